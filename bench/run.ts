@@ -1,4 +1,4 @@
-// npm run bench -- NAME [--json] [--quick] [--only TEXT] [--host SOCKET]
+// Usage: npm run bench -- NAME [--json] [--quick] [--only TEXT] [--host SOCKET]
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -7,12 +7,12 @@ import { messageOf } from '../src/base/index.ts';
 import type { Bench } from './runner/bench.ts';
 import type { Result } from './runner/statistics.ts';
 
-const known = readdirSync(join(import.meta.dirname, 'cases')).flatMap(
+const benchNames = readdirSync(join(import.meta.dirname, 'cases')).flatMap(
   (file) => /^([a-z-]+)\.ts$/.exec(file)?.[1] ?? [],
 );
 const { values, positionals } = readArguments();
 const [name] = positionals;
-if (name === undefined || !known.includes(name)) endWithUsage();
+if (name === undefined || !benchNames.includes(name)) exitWithUsage();
 
 const interrupted = new AbortController();
 process.once('SIGINT', () => interrupted.abort());
@@ -27,12 +27,12 @@ const results = bench.run({
   },
   signal: interrupted.signal,
 });
-if (!values.json) process.stdout.write(`${bench.about}\n${header()}\n`);
+if (!values.json) process.stdout.write(`${bench.description}\n${formatHeader()}\n`);
 try {
   for await (const result of results) {
     if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
-    process.stdout.write(`${values.json ? JSON.stringify(result) : line(result)}\n`);
-    // A bench that only computes would never hear that it is interrupted.
+    process.stdout.write(`${values.json ? JSON.stringify(result) : formatResult(result)}\n`);
+    // Yield to the event loop, so that a CPU-bound benchmark can receive an interrupt signal.
     await nextTurn();
   }
 } catch (error) {
@@ -42,13 +42,13 @@ try {
 process.stderr.write(`${name} took ${process.uptime().toFixed(1)} s\n`);
 if (interrupted.signal.aborted) process.exitCode = 130;
 
-function header(): string {
-  const columns = ['n', 'min', 'median', 'p99', 'max', 'floor', 'ratio'];
+function formatHeader(): string {
+  const columns = ['n', 'min', 'median', 'p99', 'max', 'baseline', 'ratio'];
   return `${'case'.padEnd(44)}${'unit'.padEnd(8)}${columns.map((column) => column.padStart(9)).join('')}${'interval'.padStart(14)}`;
 }
 
-function line(result: Result): string {
-  const numbers = [result.n, result.min, result.median, result.p99, result.max, result.floor, result.ratio];
+function formatResult(result: Result): string {
+  const numbers = [result.n, result.min, result.median, result.p99, result.max, result.baseline, result.ratio];
   const interval = result.interval?.join('–').padStart(14) ?? '';
   const cells = numbers.map((value) => (value === undefined ? '' : String(value)).padStart(9));
   return `${result.case.padEnd(44)}${result.unit.padEnd(8)}${cells.join('')}${interval}`;
@@ -67,13 +67,13 @@ function readArguments() {
     });
   } catch (error) {
     process.stderr.write(`${messageOf(error)}\n`);
-    return endWithUsage();
+    return exitWithUsage();
   }
 }
 
-function endWithUsage(): never {
+function exitWithUsage(): never {
   process.stderr.write(
-    `npm run bench -- NAME [--json] [--quick] [--only TEXT] [--host SOCKET]\nNAME is one of: ${known.join(', ')}\n`,
+    `Usage: npm run bench -- NAME [--json] [--quick] [--only TEXT] [--host SOCKET]\nNAME is one of: ${benchNames.join(', ')}\n`,
   );
   process.exit(2);
 }

@@ -1,4 +1,5 @@
-// npm run build. With --if-changed, as `npm start` has it, a bundle of the same sources stays.
+// Implements `npm run build`. With `--if-changed`, which `npm start` uses, it skips the build if the sources are
+// unchanged.
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,11 +7,11 @@ import { parseArgs } from 'node:util';
 import { bundle } from './bundle.ts';
 
 const outfile = 'dist/ruche.mjs';
-/** Says of which sources the bundle is. */
+/** Records the fingerprint of the sources that the bundle was built from. */
 const stampFile = 'dist/sources';
 
 const { values } = parseArgs({ options: { 'if-changed': { type: 'boolean', default: false } } });
-const stamp = stampOfSources();
+const stamp = sourceFingerprint();
 const isCurrent = existsSync(outfile) && existsSync(stampFile) && readFileSync(stampFile, 'utf8') === stamp;
 if (!(values['if-changed'] && isCurrent)) {
   rmSync(stampFile, { force: true });
@@ -19,16 +20,18 @@ if (!(values['if-changed'] && isCurrent)) {
 }
 process.stdout.write(`${outfile}\n`);
 
-/** Another one as soon as a file was written, added or removed, or the packages were installed anew. */
-function stampOfSources(): string {
-  const below = (folder: string) =>
+/**
+ * Returns a hash that changes whenever a source file is written, added or removed, or the dependencies are reinstalled.
+ */
+function sourceFingerprint(): string {
+  const listFiles = (folder: string) =>
     readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name));
   const files = [
     'package.json',
     'tsconfig.json',
     'node_modules/.package-lock.json',
-    ...below('src'),
-    ...below('tools'),
+    ...listFiles('src'),
+    ...listFiles('tools'),
   ];
   const lines = files.sort().map((file) => `${file} ${statSync(file, { throwIfNoEntry: false })?.ctimeMs}`);
   return createHash('sha256').update(lines.join('\n')).digest('hex');

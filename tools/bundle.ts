@@ -4,12 +4,12 @@ import { dirname, join, resolve } from 'node:path';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
 import { type BundledHelpers, HELPER_ENTRIES } from '../src/os/index.ts';
 
-/** First version of Node.js that Ruche runs on. */
+/** The minimum supported major version of Node.js. */
 const NODE_MAJOR = 24;
 
 /**
- * Runs before anything else of the bundle, on whatever Node.js was found: hence in the language of old ones. The bundle has no
- * import statements, for an older Node.js would refuse one of a name that it lacks, with a text that helps nobody.
+ * Runs first, on whichever Node.js version is installed, so it uses only old syntax. The bundle has no import
+ * statements, because an older Node.js would reject the import of a missing name with an unhelpful error.
  */
 const prelude = `#!/usr/bin/env node
 if (!(parseInt(process.versions.node, 10) >= ${NODE_MAJOR})) {
@@ -22,22 +22,28 @@ if (!(parseInt(process.versions.node, 10) >= ${NODE_MAJOR})) {
 var require = process.getBuiltinModule('node:module').createRequire(process.argv[1] || '/');
 var bundleUrl = process.getBuiltinModule('node:url').pathToFileURL(process.argv[1] || '/').href;`;
 
-/** Without its native addon: the bundle is one file, and each of its threads would search the machine for that at its start. */
+/**
+ * Use msgpackr without its native addon. The bundle is a single file, and every thread would otherwise search for the
+ * addon at startup.
+ */
 const alias = { msgpackr: 'msgpackr/pack' };
 
-const partsOfUndici: Plugin = {
-  name: 'parts of undici',
+const undiciSubset: Plugin = {
+  name: 'undici subset',
   setup: ({ onResolve }) =>
     onResolve({ filter: /^undici$/ }, () => ({ path: join(import.meta.dirname, 'undici.mjs') })),
 };
 
-/** What all programs are made with. Names stay, for stack traces: it is the size that makes a start slow. */
+/**
+ * Build options shared by all programs. Identifiers are not minified, so that stack traces stay readable. Everything
+ * else is, because size slows startup.
+ */
 const common = {
   bundle: true,
   write: false,
   alias,
   platform: 'node',
-  // What it is written in parses from here on; what runs it is the prelude's to say.
+  // This only sets the syntax level. The prelude enforces the minimum runtime version.
   target: 'node18',
   format: 'cjs',
   minifyWhitespace: true,
@@ -46,7 +52,7 @@ const common = {
   logLevel: 'warning',
 } as const satisfies BuildOptions;
 
-/** Makes a program the text of a function, as `withCompiledCode` takes it. */
+/** Wraps a program in a function expression, as `withCompiledCode` expects. */
 const asFunction = { banner: { js: '(function(require,bundleUrl){' }, footer: { js: '})' } };
 
 /** Compiles each helper into a separate script, so that it loads only the code that it uses and starts quickly. */
@@ -56,19 +62,19 @@ export async function bundleHelpers(plugins: Plugin[] = []): Promise<BundledHelp
       ...common,
       ...asFunction,
       entryPoints: [join(import.meta.dirname, '..', entry)],
-      plugins: [partsOfUndici, ...plugins],
+      plugins: [undiciSubset, ...plugins],
       // A helper runs from text, so it has no URL.
       define: { 'import.meta.url': 'undefined' },
     });
     const text = outputFiles[0]?.text ?? '';
-    return [name, { id: idOf(text), text: await withCompiledCode(`ruche-${name}`, text, 'require') }];
+    return [name, { id: contentHash(text), text: await withCompiledCode(`ruche-${name}`, text, 'require') }];
   });
   return Object.fromEntries(await Promise.all(helpers));
 }
 
 /**
- * Bundles daemon and CLI into one file, which starts in half the time of the sources. Beside it come the licences of what is in it, and the
- * map from the places of its stack traces to the sources. Plugins are for tests, which make other versions.
+ * Bundles the daemon and the CLI into one file, which starts in half the time of the sources. It also writes the
+ * licenses of the bundled dependencies and a source map. Tests use `plugins` to build other versions.
  */
 export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<void> {
   const { outputFiles } = await build({
@@ -76,11 +82,11 @@ export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<v
     ...asFunction,
     entryPoints: ['src/cli/main.ts'],
     outfile,
-    plugins: [partsOfUndici, ...plugins],
+    plugins: [undiciSubset, ...plugins],
     define: {
       'import.meta.url': 'bundleUrl',
       BUNDLED_HELPERS: JSON.stringify(await bundleHelpers(plugins)),
-      // Where it is defined, undici leaves out its second parser of HTTP, an experiment.
+      // When this is defined, undici omits its second, experimental HTTP parser.
       esbuildDetection: 'true',
     },
     sourcemap: 'external',
@@ -97,14 +103,17 @@ export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<v
   await chmod(outfile, 0o755);
 }
 
-/** A program that holds another as text, and runs it with the code that was compiled for it before; `given` are its arguments. */
-async function withCompiledCode(name: string, text: string, given: string): Promise<string> {
+/**
+ * Returns a script that embeds the program as a string and runs it with its V8 code cache. `args` is the source of its
+ * argument list.
+ */
+async function withCompiledCode(name: string, text: string, args: string): Promise<string> {
   const entryPoints = [join(import.meta.dirname, 'compiled-code.ts')];
   const { outputFiles } = await build({ ...common, entryPoints, format: 'iife', globalName: 'loader' });
   const loader = outputFiles[0]?.text ?? '';
-  return `${loader}loader.load(${JSON.stringify({ name, id: idOf(text), text })})(${given});\n`;
+  return `${loader}loader.load(${JSON.stringify({ name, id: contentHash(text), text })})(${args});\n`;
 }
 
-function idOf(text: string): string {
+function contentHash(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 12);
 }

@@ -1,54 +1,64 @@
-// Part of the bundle, and all of it that Node.js parses when it starts: see `withCompiledCode` in bundle.ts.
+// This loader is the only part of the bundle that Node.js parses at startup. See `withCompiledCode` in bundle.ts.
 
-/** A program as text, which gives the function that runs it. */
+/** The source of a program, which evaluates to its main function. */
 export interface Program {
-  /** Of the file of its compiled code, and in stack traces. */
+  /** Used for the cache file name and in stack traces. */
   readonly name: string;
-  /** Another one for each text: V8 takes any code that was made of a text as long. */
+  /** Must be unique per source text, because V8 accepts cached code for any source of the same length. */
   readonly id: string;
   readonly text: string;
 }
 
-/** After a start so long, ms, all was compiled that a start needs, and V8 has not thrown any of it away yet. */
-const KEPT_AFTER_MS = 10_000;
-
-/** Code is kept anew where there is so much more of it: a daemon that has joined a swarm since runs more of its program. */
-const GROWTH = 1.1;
-
-/** Of the digest that stands before the code. V8 checks nothing, and crashes on what is damaged. */
-const DIGEST_BYTES = 32;
-
-type Main = (...given: readonly unknown[]) => unknown;
+/**
+ * Delay before the cache is saved, in milliseconds. By then, V8 has compiled all startup code and has not yet discarded
+ * any of it.
+ */
+const SAVE_DELAY_MS = 10_000;
 
 /**
- * Gives the function of a program, with the code that V8 compiled for it in an earlier process where `NODE_COMPILE_CACHE` names a
- * directory. Node.js keeps only what it compiles before anything runs, and nothing of a thread's text: a start of a manager takes a fifth
- * less of a processor than with that.
+ * The cache is rewritten when the compiled code has grown by this factor, for example after the daemon has joined a
+ * swarm.
+ */
+const REWRITE_GROWTH_FACTOR = 1.1;
+
+/** Size of the digest that precedes the code. V8 does not validate cached code and crashes if it is corrupt. */
+const DIGEST_BYTES = 32;
+
+type Main = (...args: readonly unknown[]) => unknown;
+
+/**
+ * Returns a program's main function, using code cached by an earlier process if `NODE_COMPILE_CACHE` is set.
+ *
+ * The built-in cache of Node.js only stores code compiled before execution starts, and none for threads that run from a
+ * string. Compared with it, this cache reduces a manager's startup CPU time by 20%.
  */
 export function load(program: Program): Main {
   const directory = process.getBuiltinModule('node:module').getCompileCacheDir();
-  if (directory === undefined) return scriptOf(program).runInThisContext();
-  const { main, keep } = compiled(program, directory);
-  setTimeout(keep, KEPT_AFTER_MS).unref();
+  if (directory === undefined) return createScript(program).runInThisContext();
+  const { main, save } = compileWithCache(program, directory);
+  setTimeout(save, SAVE_DELAY_MS).unref();
   return main;
 }
 
-/** `keep` writes down what is compiled by then. Whatever is wrong with the directory or its file costs time and nothing else. */
-export function compiled(program: Program, directory: string): { readonly main: Main; keep(): Promise<void> } {
+/**
+ * Compiles a program with its cached code. `save` writes the code compiled so far. Cache errors only cost time and
+ * never cause a failure.
+ */
+export function compileWithCache(program: Program, directory: string): { readonly main: Main; save(): Promise<void> } {
   const file = `${directory}/${program.name}.code`;
-  const kept = readCode(file, program.id);
-  const script = scriptOf(program, kept);
-  const keptBytes = script.cachedDataRejected === false ? (kept?.length ?? 0) : 0;
+  const cached = readCode(file, program.id);
+  const script = createScript(program, cached);
+  const cachedBytes = script.cachedDataRejected === false ? (cached?.length ?? 0) : 0;
   return {
     main: script.runInThisContext(),
-    keep: async () => {
+    save: async () => {
       const code = script.createCachedData();
-      if (code.length > keptBytes * GROWTH) await writeCode(file, program.id, code);
+      if (code.length > cachedBytes * REWRITE_GROWTH_FACTOR) await writeCode(file, program.id, code);
     },
   };
 }
 
-function scriptOf({ name, text }: Program, cachedData?: Buffer) {
+function createScript({ name, text }: Program, cachedData?: Buffer) {
   const { Script } = process.getBuiltinModule('node:vm');
   return new Script(text, { filename: name, cachedData });
 }
@@ -58,7 +68,7 @@ function readCode(file: string, id: string): Buffer | undefined {
   try {
     bytes = process.getBuiltinModule('node:fs').readFileSync(file);
   } catch {
-    return undefined; // Most likely the first start: it is compiled as it is needed.
+    return undefined; // Probably the first start. V8 compiles the code on demand.
   }
   const code = bytes.subarray(DIGEST_BYTES);
   return digestOf(id, code).equals(bytes.subarray(0, DIGEST_BYTES)) ? code : undefined;
@@ -70,7 +80,7 @@ async function writeCode(file: string, id: string, code: Buffer): Promise<void> 
   try {
     await writeFile(file, [digestOf(id, code), code], { flag, mode: 0o600 });
   } catch {
-    // What is written in part, as on a full disk, does not fit its digest, and the next process tries again.
+    // A partial write, as on a full disk, fails the digest check, and the next process tries again.
   }
 }
 

@@ -5,7 +5,7 @@ const lists = {
   link: 'ip -brief link',
   table: 'nft list tables',
   mount: 'findmnt --list --output TARGET',
-  'control group': 'find /sys/fs/cgroup -maxdepth 2 -type d',
+  cgroup: 'find /sys/fs/cgroup -maxdepth 2 -type d',
 };
 
 /** Lists the kernel objects whose names mark them as created by Ruche, as `KIND NAME`. Requires root. */

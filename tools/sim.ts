@@ -1,5 +1,5 @@
-// npm run sim, npm run soak. Bundled, as the daemon is, the simulator begins at once and plays a seventh faster; and a soak of hours keeps
-// its code while the sources are worked on.
+// Implements `npm run sim` and `npm run soak`. Bundling makes the simulator start immediately and run about 15% faster.
+// It also lets a long soak test keep its code while the sources are edited.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -49,7 +49,7 @@ export default class ReportWriter implements Reporter {
     if (unhandled.length > 0) clearPassed([...this.#remaining.keys()]);
     const report: TestReport = {
       passed: modules.reduce((sum, { children }) => sum + [...children.allTests('passed')].length, 0),
-      failures: [...modules.flatMap(failuresOf), ...unhandled.map((error) => `unhandled error: ${textOf(error)}`)],
+      failures: [...modules.flatMap(failuresOf), ...unhandled.map((error) => `unhandled error: ${formatError(error)}`)],
       skips: modules.flatMap(skipsOf),
     };
     writeFileSync(file, JSON.stringify(report));
@@ -75,7 +75,7 @@ function skippedScope(task: TestCase | TestSuite): TestCase | TestSuite | undefi
 
 function failuresOf(module: TestModule): string[] {
   const format = (where: string, errors: readonly SerializedError[] = []) =>
-    errors.map((error) => `${module.relativeModuleId}: ${where}\n${textOf(error)}`);
+    errors.map((error) => `${module.relativeModuleId}: ${where}\n${formatError(error)}`);
   return [
     ...format('top level', module.errors()),
     ...[...module.children.allSuites()].flatMap((suite) => format(suite.fullName, suite.errors())),
@@ -84,7 +84,7 @@ function failuresOf(module: TestModule): string[] {
 }
 
 /** Formats an error with its diff, and without the stack frames of vitest itself. */
-function textOf({ message, stack = '', diff }: SerializedError): string {
+function formatError({ message, stack = '', diff }: SerializedError): string {
   const lines = stack.split('\n').filter((line) => !line.includes('/node_modules/'));
   return [...(stack.includes(message) ? [] : [message]), ...lines, ...(typeof diff === 'string' ? [diff] : [])].join(
     '\n',

@@ -74,17 +74,17 @@ async function runFullTier(): Promise<void> {
   clearPassed(suites);
 
   const queue = [...simulatorSuites].flatMap(([name, args]) => (suites.includes(name) ? [simulation(name, args)] : []));
-  const lanes = [runInBackground(queue, markPassed), runInBackground(queue, markPassed)];
+  const runners = [runInBackground(queue, markPassed), runInBackground(queue, markPassed)];
   const e2e = suites.filter((suite) => e2eSuites.includes(suite));
   if (e2e.length > 0 && canRunOnKernel(e2e, await buildBundle())) {
     // A simulation takes 50% longer next to the many short-lived processes of the end-to-end tests. Those tests
-    // therefore start when one of the two lanes is idle, and overlap only with the end of the last simulation.
-    await Promise.race(lanes);
+    // therefore start when one of the two runners is idle, and overlap only with the end of the last simulation.
+    await Promise.race(runners);
     // All suites share one vitest run, so that its workers stay busy from one suite to the next.
     const folders = e2e.map((suite) => `test/e2e/${suite}/`);
     await runInForeground(vitest('e2e', 'vitest.e2e.config.ts', folders));
   }
-  for (const output of await Promise.all(lanes)) process.stdout.write(output);
+  for (const output of await Promise.all(runners)) process.stdout.write(output);
   // A leak cannot be attributed to one suite, so `--resume` has to repeat all of them.
   if (!checkForLeaks()) clearPassed(e2e);
 }

@@ -1,8 +1,8 @@
-import { Sessions } from '../../src/agent/session/session-loop.ts';
+import { SessionLoop } from '../../src/agent/session/session-loop.ts';
 import { StatusOutbox } from '../../src/agent/session/status-outbox.ts';
 import {
+  certificateEntry,
   type KeyedCertificate,
-  listed,
   newSigningRequest,
   signNodeCertificate,
   trustedRoots,
@@ -16,34 +16,40 @@ import {
   newId,
   type TaskId,
 } from '../../src/model/index.ts';
-import { judgeByRoot } from '../../src/node/identity/peer-authorization.ts';
+import { rootAuthorizer } from '../../src/node/identity/peer-authorization.ts';
 import { openPeers } from '../../src/node/identity/peers.ts';
 import { type Assignments, agentTransport, type Fence, type RemoteManager } from '../../src/rpc/index.ts';
 
-/** Of a process that plays so many nodes: it answers with them, and connects when it is told 'connect'. */
-export interface CrowdStart {
+/**
+ * The first message to a process that simulates `count` nodes. The process replies with its nodes and connects them
+ * when it receives 'connect'.
+ */
+export interface AgentPoolOptions {
   readonly cluster: Cluster;
   readonly managers: readonly RemoteManager[];
   readonly count: number;
 }
 
-export type FromCrowd =
-  | { readonly kind: 'made'; readonly nodes: readonly Node[] }
-  /** Open sessions, and tasks that were assigned. */
+export type AgentPoolMessage =
+  | { readonly kind: 'created'; readonly nodes: readonly Node[] }
+  /** The number of open sessions and of assigned tasks. */
   | { readonly kind: 'count'; readonly sessions: number; readonly tasks: number };
 
-interface Member {
+interface FakeNode {
   readonly node: Node;
-  readonly own: KeyedCertificate;
+  readonly credentials: KeyedCertificate;
 }
 
 const DAY_MS = 86_400_000;
 
-/** Agents that open their first session at the same time. Real ones have a processor each, these would wait for one all together. */
-const OPENING = 8;
+/**
+ * The number of agents that open their first session concurrently. Real agents each have their own CPU, but these share
+ * one.
+ */
+const CONNECT_CONCURRENCY = 8;
 
-/** Between two words to the bench, ms. */
-const TELL_MS = 50;
+/** Minimum interval between reports to the benchmark, in milliseconds. */
+const REPORT_INTERVAL_MS = 50;
 
 const clock = systemClock();
 const random = systemRandom;
@@ -51,46 +57,50 @@ const silent = () => undefined;
 const log = { debug: silent, info: silent, warn: silent, error: silent };
 
 const counts = { sessions: 0, tasks: 0 };
-let isTelling = false;
+let isReportScheduled = false;
 
-function count(what: keyof typeof counts, by: number): void {
-  counts[what] += by;
-  if (isTelling) return;
-  isTelling = true;
+function addCount(counter: keyof typeof counts, delta: number): void {
+  counts[counter] += delta;
+  if (isReportScheduled) return;
+  isReportScheduled = true;
   setTimeout(() => {
-    isTelling = false;
-    tell({ kind: 'count', ...counts });
-  }, TELL_MS);
+    isReportScheduled = false;
+    sendToParent({ kind: 'count', ...counts });
+  }, REPORT_INTERVAL_MS);
 }
 
-const tell = (message: FromCrowd): void => void process.send?.(message);
+const sendToParent = (message: AgentPoolMessage): void => void process.send?.(message);
 
-/** Sessions, certificates and connections are those of real nodes; the tasks are said to run as soon as they are assigned. */
-async function run({ cluster, managers, count: size }: CrowdStart): Promise<void> {
-  // All have one key, for keys take longer to make than certificates; nobody looks at that.
+/**
+ * Runs the fake agents. They use real sessions, certificates and connections, but report each task as running as soon
+ * as it is assigned.
+ */
+async function run({ cluster, managers, count: size }: AgentPoolOptions): Promise<void> {
+  // All nodes share one key, because generating keys is slower than signing certificates and managers do not check for
+  // duplicate keys.
   const { request, privateKey } = await newSigningRequest();
   const { RootCACert: certificate, RootCAKey } = cluster.Internal;
   const issuer = { certificate, privateKey: RootCAKey };
   const validity = { now: Date.now(), expiryMs: 90 * DAY_MS };
-  const members: Member[] = [];
-  while (members.length < size) {
+  const fakeNodes: FakeNode[] = [];
+  while (fakeNodes.length < size) {
     const nodeId = newId(random) as NodeId;
     const identity = { nodeId, clusterId: cluster.ID, role: 'worker' } as const;
-    const own = { certificate: await signNodeCertificate(issuer, request, identity, validity), privateKey };
-    members.push({ own, node: nodeOf(nodeId, own) });
+    const credentials = { certificate: await signNodeCertificate(issuer, request, identity, validity), privateKey };
+    fakeNodes.push({ credentials, node: buildNode(nodeId, credentials) });
   }
-  tell({ kind: 'made', nodes: members.map(({ node }) => node) });
+  sendToParent({ kind: 'created', nodes: fakeNodes.map(({ node }) => node) });
   process.once('message', () => {
-    const waiting = members.values();
+    const waiting = fakeNodes.values();
     const next = (): void => {
       const { value } = waiting.next();
-      if (value !== undefined) void live(cluster, managers, { ...value, onFirst: next });
+      if (value !== undefined) void runAgent(cluster, managers, { ...value, onFirstSession: next });
     };
-    for (let opening = 0; opening < OPENING; opening++) next();
+    for (let opening = 0; opening < CONNECT_CONCURRENCY; opening++) next();
   });
 }
 
-function nodeOf(ID: NodeId, own: KeyedCertificate): Node {
+function buildNode(ID: NodeId, credentials: KeyedCertificate): Node {
   return {
     ID,
     Version: { Index: 0 },
@@ -98,21 +108,26 @@ function nodeOf(ID: NodeId, own: KeyedCertificate): Node {
     UpdatedAt: '',
     Spec: { Role: 'worker', Availability: 'active' },
     Status: { State: 'down' },
-    Internal: { Revision: 0, Role: 'worker', Membership: 'accepted', Certificates: [listed(own.certificate)] },
+    Internal: {
+      Revision: 0,
+      Role: 'worker',
+      Membership: 'accepted',
+      Certificates: [certificateEntry(credentials.certificate)],
+    },
   };
 }
 
-interface Life extends Member {
-  /** Called when it has its first session. */
-  readonly onFirst: () => void;
+interface FakeAgent extends FakeNode {
+  /** Called when the agent opens its first session. */
+  readonly onFirstSession: () => void;
 }
 
-function live(
+function runAgent(
   cluster: Cluster,
   managers: readonly RemoteManager[],
-  { node: { ID: nodeId }, own, onFirst }: Life,
+  { node: { ID: nodeId }, credentials, onFirstSession }: FakeAgent,
 ): Promise<void> {
-  const identity = { nodeId, ...own };
+  const identity = { nodeId, ...credentials };
   const roots = trustedRoots(cluster);
   const peers = openPeers(
     { clock, random, log },
@@ -120,41 +135,41 @@ function live(
       nodeId,
       identity: () => identity,
       roots: () => roots,
-      judge: judgeByRoot(cluster.ID, wallClock),
+      authorize: rootAuthorizer(cluster.ID, wallClock),
       addressOf: (id) => managers.find((manager) => manager.nodeId === id)?.address,
     },
   );
   const manager = () => managers[random.below(managers.length)]?.nodeId;
   const outbox = new StatusOutbox();
-  const held = new Set<TaskId>();
+  const assignedTaskIds = new Set<TaskId>();
   let fence: Fence | undefined;
   let isFirst = true;
-  return new Sessions({
+  return new SessionLoop({
     ...{ nodeId, bootId: 'boot', clock, random, log, outbox },
     transport: agentTransport({ peers, clock, random, manager }),
     describe: async () => describe(nodeId),
     fence: () => fence,
     assign: (assignments) => {
       for (const { ID, Status } of assignments.tasks) {
-        if (held.has(ID)) continue;
-        held.add(ID);
-        count('tasks', 1);
+        if (assignedTaskIds.has(ID)) continue;
+        assignedTaskIds.add(ID);
+        addCount('tasks', 1);
         outbox.put(ID, { ...Status, State: 'running', Message: 'started' });
       }
       fence = assignments.fence;
-      return isWhole(assignments) ? 'acknowledge' : 'more';
+      return isLastChunk(assignments) ? 'acknowledge' : 'more';
     },
-    inForce: async () => undefined,
-    onWithdrawn: silent,
-    readLogs: () => fail('nobody reads output here'),
-    comesBack: () => false,
+    waitForApplied: async () => undefined,
+    onDrained: silent,
+    readLogs: () => fail('fake agents do not support reading logs'),
+    willRestart: () => false,
     onOpened: () => {
-      count('sessions', 1);
-      if (isFirst) onFirst();
+      addCount('sessions', 1);
+      if (isFirst) onFirstSession();
       isFirst = false;
     },
-    onTold: silent,
-    onLost: () => count('sessions', -1),
+    onClusterInfo: silent,
+    onLost: () => addCount('sessions', -1),
     onRemoved: fail,
   }).run(new AbortController().signal);
 }
@@ -163,8 +178,8 @@ function fail(reason: string): never {
   throw new Error(reason);
 }
 
-function isWhole({ kind, part }: Assignments): boolean {
-  return kind === 'incremental' || part === undefined || part.isLast;
+function isLastChunk({ kind, chunk }: Assignments): boolean {
+  return kind === 'incremental' || chunk === undefined || chunk.isLast;
 }
 
 function describe(hostname: string): NodeDescription {
@@ -176,6 +191,6 @@ function describe(hostname: string): NodeDescription {
   };
 }
 
-// Whoever started it may end without a word.
+// Exit if the parent process dies.
 process.on('disconnect', () => process.exit());
-process.once('message', (start) => void run(start as CrowdStart)); // of `Swarm`
+process.once('message', (start) => void run(start as AgentPoolOptions)); // Sent by `Swarm`.

@@ -6,26 +6,26 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '../../src/base/index.ts';
 import { launchManagers, type Managers } from '../managers/launch.ts';
-import { kill, processorMs } from '../managers/processes.ts';
-import type { CrowdStart, FromCrowd } from './fake-agents.ts';
-import type { Order, Report } from './manager.ts';
+import { cpuMs, kill } from '../managers/processes.ts';
+import type { AgentPoolMessage, AgentPoolOptions } from './fake-agents.ts';
+import type { Command, Report } from './manager.ts';
 
-/** Processes that play agents. */
-const CROWDS = 2;
+/** The number of processes that simulate agents. */
+const AGENT_POOLS = 2;
 
-type Counts = Omit<Extract<FromCrowd, { kind: 'count' }>, 'kind'>;
+type Counts = Omit<Extract<AgentPoolMessage, { kind: 'count' }>, 'kind'>;
 
-/** How the leader did for some time. */
-export interface Led extends Pick<Report, 'loopDelay'> {
-  /** In a second, ms. */
-  readonly processor: number;
+/** The leader's load during a measurement. */
+export interface LeaderLoad extends Pick<Report, 'loopDelay'> {
+  /** CPU time in milliseconds per second. */
+  readonly cpuMs: number;
 }
 
-/** Three managers and thousands of agents, in processes of their own. */
+/** Three managers and thousands of fake agents, running in child processes. */
 export class Swarm {
   readonly #directory: string;
   readonly #signal: AbortSignal;
-  readonly #crowds: ChildProcess[] = [];
+  readonly #pools: ChildProcess[] = [];
   readonly #counts = new Map<ChildProcess, Counts>();
   #managers: Managers | undefined;
   #onCount: () => void = () => undefined;
@@ -35,11 +35,11 @@ export class Swarm {
     this.#signal = signal;
   }
 
-  /** Managers that know so many nodes, none of which is connected. Leaves nothing behind when it rejects. */
-  static async begin(agents: number, signal: AbortSignal): Promise<Swarm> {
+  /** Starts the managers and registers `agents` nodes without connecting them. Cleans up on failure. */
+  static async start(agents: number, signal: AbortSignal): Promise<Swarm> {
     const swarm = new Swarm(await mkdtemp(join(tmpdir(), 'ruche-bench-agents-')), signal);
     try {
-      await swarm.#begin(agents);
+      await swarm.#start(agents);
       return swarm;
     } catch (error) {
       await swarm.close();
@@ -47,52 +47,52 @@ export class Swarm {
     }
   }
 
-  async #begin(agents: number): Promise<void> {
+  async #start(agents: number): Promise<void> {
     this.#managers = await launchManagers(this.#directory, join(import.meta.dirname, 'manager.ts'));
     const { cluster, addresses, processes } = this.#managers;
     await Promise.all(processes.map((manager) => once(manager, 'message', { signal: this.#signal })));
-    const count = Math.ceil(agents / CROWDS);
+    const count = Math.ceil(agents / AGENT_POOLS);
     for (let first = 0; first < agents; first += count) {
-      const crowd = fork(join(import.meta.dirname, 'fake-agents.ts'), { detached: true });
-      this.#crowds.push(crowd);
+      const pool = fork(join(import.meta.dirname, 'fake-agents.ts'), { detached: true });
+      this.#pools.push(pool);
       const size = Math.min(count, agents - first);
-      crowd.send({ cluster, managers: addresses, count: size } satisfies CrowdStart);
+      pool.send({ cluster, managers: addresses, count: size } satisfies AgentPoolOptions);
     }
-    for (const made of await Promise.all(this.#crowds.map((crowd) => this.#hear(crowd)))) {
-      assert(made.kind === 'made', 'a crowd tells of its nodes first');
-      await this.#order(processes[0], { kind: 'admit', nodes: made.nodes });
+    for (const created of await Promise.all(this.#pools.map((pool) => this.#receive(pool)))) {
+      assert(created.kind === 'created', 'the first message from an agent pool lists its nodes');
+      await this.#sendCommand(processes[0], { kind: 'admit', nodes: created.nodes });
     }
   }
 
-  /** Resolves when all agents have a session. */
+  /** Connects the agents and resolves when all of them have a session. */
   async connect(agents: number): Promise<void> {
-    for (const crowd of this.#crowds) {
-      crowd.on('message', (message: FromCrowd) => {
-        if (message.kind === 'count') this.#counts.set(crowd, message);
+    for (const pool of this.#pools) {
+      pool.on('message', (message: AgentPoolMessage) => {
+        if (message.kind === 'count') this.#counts.set(pool, message);
         this.#onCount();
       });
-      crowd.send('connect');
+      pool.send('connect');
     }
-    await this.#reached('sessions', agents);
+    await this.#waitForCount('sessions', agents);
   }
 
-  /** Resolves when as many tasks of a new service have reached their agents. */
+  /** Creates a service with `tasks` replicas and resolves when the agents have received all of them. */
   async run(tasks: number): Promise<void> {
     const before = this.#total('tasks');
-    await this.#order(this.#managers?.processes[0], { kind: 'run', tasks });
-    await this.#reached('tasks', before + tasks);
+    await this.#sendCommand(this.#managers?.processes[0], { kind: 'run', tasks });
+    await this.#waitForCount('tasks', before + tasks);
   }
 
-  /** How the leader does while `work` goes on. */
-  async watch(work: () => Promise<void>): Promise<Led> {
+  /** Measures the leader's load while `work` runs. */
+  async measureLeader(work: () => Promise<void>): Promise<LeaderLoad> {
     const leader = await this.#leader();
     const startedAt = performance.now();
-    const before = processorMs(leader);
+    const before = cpuMs(leader);
     await work();
-    const processor = ((processorMs(leader) - before) / (performance.now() - startedAt)) * 1_000;
-    const { isLeader, loopDelay } = await this.#order(leader, { kind: 'report' });
-    if (!isLeader) throw new Error('another manager took the lead meanwhile');
-    return { processor, loopDelay };
+    const cpuMsPerSecond = ((cpuMs(leader) - before) / (performance.now() - startedAt)) * 1_000;
+    const { isLeader, loopDelay } = await this.#sendCommand(leader, { kind: 'report' });
+    if (!isLeader) throw new Error('the leader changed during the measurement');
+    return { cpuMs: cpuMsPerSecond, loopDelay };
   }
 
   pause(ms: number): Promise<void> {
@@ -100,24 +100,24 @@ export class Swarm {
   }
 
   async close(): Promise<void> {
-    await Promise.all([...this.#crowds, ...(this.#managers?.processes ?? [])].map(kill));
+    await Promise.all([...this.#pools, ...(this.#managers?.processes ?? [])].map(kill));
     await rm(this.#directory, { recursive: true });
   }
 
   async #leader(): Promise<ChildProcess> {
     for (;;) {
       for (const manager of this.#managers?.processes ?? [])
-        if ((await this.#order(manager, { kind: 'report' })).isLeader) return manager;
+        if ((await this.#sendCommand(manager, { kind: 'report' })).isLeader) return manager;
       await this.pause(100);
     }
   }
 
-  #reached(what: keyof Counts, count: number): Promise<void> {
+  #waitForCount(counter: keyof Counts, count: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const stop = () => reject(this.#signal.reason);
       this.#signal.addEventListener('abort', stop, { once: true });
       this.#onCount = () => {
-        if (this.#total(what) < count) return;
+        if (this.#total(counter) < count) return;
         this.#signal.removeEventListener('abort', stop);
         resolve();
       };
@@ -125,19 +125,19 @@ export class Swarm {
     });
   }
 
-  #total(what: keyof Counts): number {
-    return [...this.#counts.values()].reduce((sum, counts) => sum + counts[what], 0);
+  #total(counter: keyof Counts): number {
+    return [...this.#counts.values()].reduce((sum, counts) => sum + counts[counter], 0);
   }
 
-  async #order(manager: ChildProcess | undefined, order: Order): Promise<Report> {
-    assert(manager, 'there are managers');
-    manager.send(order);
+  async #sendCommand(manager: ChildProcess | undefined, command: Command): Promise<Report> {
+    assert(manager, 'the managers have been launched');
+    manager.send(command);
     const [report] = await once(manager, 'message', { signal: this.#signal });
     return report;
   }
 
-  async #hear(crowd: ChildProcess): Promise<FromCrowd> {
-    const [message] = await once(crowd, 'message', { signal: this.#signal });
+  async #receive(pool: ChildProcess): Promise<AgentPoolMessage> {
+    const [message] = await once(pool, 'message', { signal: this.#signal });
     return message;
   }
 }

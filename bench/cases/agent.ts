@@ -10,39 +10,43 @@ import { MemoryTaskFiles } from '../../test/support/agent/memory-task-files.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { SimulatedEngine } from '../../test/support/engine/simulated/index.ts';
 import type { Bench, BenchOptions } from '../runner/bench.ts';
-import { type Result, summarise } from '../runner/statistics.ts';
+import { type Result, summarize } from '../runner/statistics.ts';
 
 const TASKS = 10_000;
 const QUICK_TASKS = 2_000;
-/** Of one message; as managers send them. */
-const MESSAGE_TASKS = 500;
-/** An engine without limits of its own: what is measured is the agent. */
-const AT_ONCE = 64;
+/** Tasks per assignment message, the same as managers send. */
+const TASKS_PER_MESSAGE = 500;
+/** Start parallelism, high enough that the engine does not limit the agent under test. */
+const START_PARALLELISM = 64;
 const IMAGE = 'busybox:latest';
 const NODE = 'node1' as NodeId;
 const SERVICE = 'service1' as ServiceId;
 
-/** What a node of many tasks costs its daemon, without engine and network. The state file is on this machine's disk. */
+/**
+ * Measures the agent's CPU cost on a node with many tasks, excluding the engine and the network. The state file is on
+ * the local disk.
+ */
 export const bench: Bench = {
   name: 'agent',
-  about: `one node with ${TASKS} tasks on the simulated engine, ms of one thread's work`,
+  description: `one node with ${TASKS} tasks on the simulated engine; thread CPU time in ms`,
   async *run({ quick, host, only, progress, signal }: BenchOptions): AsyncIterable<Result> {
     if (host !== undefined) return;
     const directory = await mkdtemp(join(tmpdir(), 'ruche-bench-agent-'));
     const node = new BusyNode(directory, signal);
     const count = quick ? QUICK_TASKS : TASKS;
-    const wanted = (name: string) => only === undefined || name.includes(only);
+    const isSelected = (name: string) => only === undefined || name.includes(only);
     const result = (name: string, samples: readonly number[]) =>
-      summarise({ bench: 'agent', case: name, unit: 'ms' }, samples);
+      summarize({ bench: 'agent', case: name, unit: 'ms' }, samples);
     try {
       await node.start();
       for (const [name, measure] of cases(node, count, quick ? 20 : 100)) {
         if (signal.aborted) return;
         progress(name);
-        const { busy, longest } = await measure();
+        const { cpuTimes, maxLoopDelay } = await measure();
         if (signal.aborted) return;
-        if (wanted(name)) yield result(name, busy);
-        if (longest !== undefined && wanted(`${name}, longest turn`)) yield result(`${name}, longest turn`, [longest]);
+        if (isSelected(name)) yield result(name, cpuTimes);
+        if (maxLoopDelay !== undefined && isSelected(`${name}, max loop delay`))
+          yield result(`${name}, max loop delay`, [maxLoopDelay]);
       }
     } finally {
       await node.stop();
@@ -51,29 +55,32 @@ export const bench: Bench = {
   },
 };
 
-interface Measured {
-  readonly busy: readonly number[];
-  readonly longest?: number;
+interface Measurement {
+  readonly cpuTimes: readonly number[];
+  readonly maxLoopDelay?: number;
 }
 
-/** Each goes on where the one before it ended. */
+/** Returns the cases in order. Each case starts from the state that the previous one left. */
 function cases(
   node: BusyNode,
   count: number,
   rounds: number,
-): ReadonlyArray<readonly [string, () => Promise<Measured>]> {
+): ReadonlyArray<readonly [string, () => Promise<Measurement>]> {
   const ids = Array.from({ length: count }, (_, at) => `task${String(at).padStart(21, '0')}` as TaskId);
   return [
-    [`scale to ${count}`, () => node.turns(() => node.assign(ids, 'running'))],
-    [`one more at ${count}`, () => node.rounds(rounds, (at) => node.assign([`more${at}` as TaskId], 'running'))],
-    [`one exit at ${count}`, () => node.rounds(rounds, (at) => node.exit(ids[at * 7] ?? ids[0]))],
-    [`one removed at ${count}`, () => node.rounds(rounds, (at) => node.remove([`more${at}` as TaskId]))],
-    [`new session at ${count}`, () => node.turns(() => node.newSession())],
-    ['scale to 0', () => node.turns(() => node.remove(ids))],
+    [`scale to ${count}`, () => node.measureOnce(() => node.assign(ids, 'running'))],
+    [
+      `add 1 task at ${count}`,
+      () => node.measureRounds(rounds, (at) => node.assign([`more${at}` as TaskId], 'running')),
+    ],
+    [`1 task exits at ${count}`, () => node.measureRounds(rounds, (at) => node.exit(ids[at * 7] ?? ids[0]))],
+    [`remove 1 task at ${count}`, () => node.measureRounds(rounds, (at) => node.remove([`more${at}` as TaskId]))],
+    [`new session at ${count}`, () => node.measureOnce(() => node.newSession())],
+    ['scale to 0', () => node.measureOnce(() => node.remove(ids))],
   ];
 }
 
-/** This machine's time; alarms as a daemon sets them. */
+/** A clock that uses the system time and real timers. */
 const clock: Clock = {
   now: () => Date.now(),
   after: (delayMs, wake) => {
@@ -82,25 +89,25 @@ const clock: Clock = {
   },
 };
 
-/** An agent with its engine, and a manager that sends what it is told to and waits for what comes of it. */
+/** An agent on the simulated engine, plus a fake manager that sends assignments and waits for their results. */
 class BusyNode {
   readonly #engine = new SimulatedEngine({
     clock,
-    startParallelism: AT_ONCE,
+    startParallelism: START_PARALLELISM,
     times: { describe: 0, find: 0, pull: 0, create: 0, start: 0, stop: 0, remove: 0, inspect: 0, list: 0 },
-    behave: () => ({ stopMs: 1 }),
+    behaviorFor: () => ({ stopMs: 1 }),
   });
   readonly #agent: Agent;
   readonly #signal: AbortSignal;
-  readonly #held = new Map<TaskId, AssignedTask>();
+  readonly #tasks = new Map<TaskId, AssignedTask>();
   readonly #states = new Map<TaskId, TaskState>();
   #connection: ManagerConnection | undefined;
   #sessions = 0;
   #index = 1;
   #applied = 0;
-  #onNews: () => void = () => undefined;
+  #onAgentMessage: () => void = () => undefined;
 
-  /** Once `signal` is aborted nothing is waited for. */
+  /** Aborting `signal` ends all waits. */
   constructor(directory: string, signal: AbortSignal) {
     this.#signal = signal;
     this.#engine.addImage(IMAGE);
@@ -128,51 +135,54 @@ class BusyNode {
   }
 
   async assign(ids: readonly TaskId[], desired: DesiredState): Promise<void> {
-    const tasks = ids.map((id) => assigned(id, desired));
-    for (const task of tasks) this.#held.set(task.ID, task);
-    await this.#increment(tasks, []);
-    await this.#reached(ids, (state) => state === 'running');
+    const tasks = ids.map((id) => buildTask(id, desired));
+    for (const task of tasks) this.#tasks.set(task.ID, task);
+    await this.#sendIncremental(tasks, []);
+    await this.#waitForStates(ids, (state) => state === 'running');
   }
 
-  /** As a manager does it: desired `remove`, and withdrawn once they have ended. */
+  /**
+   * Removes tasks as a manager does: sets the desired state to `remove`, then unassigns the tasks once they have
+   * stopped.
+   */
   async remove(ids: readonly TaskId[]): Promise<void> {
-    await this.#increment(
-      ids.map((id) => assigned(id, 'remove')),
+    await this.#sendIncremental(
+      ids.map((id) => buildTask(id, 'remove')),
       [],
     );
-    await this.#reached(ids, isEnded);
-    for (const id of ids) this.#held.delete(id);
-    await this.#increment([], ids);
-    await this.#until(() => this.#applied === this.#index && this.#engine.containers().length === this.#held.size);
+    await this.#waitForStates(ids, isTerminal);
+    for (const id of ids) this.#tasks.delete(id);
+    await this.#sendIncremental([], ids);
+    await this.#waitFor(() => this.#applied === this.#index && this.#engine.containers().length === this.#tasks.size);
   }
 
   async exit(id: TaskId | undefined): Promise<void> {
     if (id === undefined) return;
-    this.#engine.container(`web.1.${id}`)?.end(3);
-    await this.#reached([id], isEnded);
+    this.#engine.container(`web.1.${id}`)?.exit(3);
+    await this.#waitForStates([id], isTerminal);
   }
 
   async newSession(): Promise<void> {
     const before = this.#sessions;
     this.#applied = 0;
-    this.#connection?.close('the manager went away');
-    await this.#until(() => this.#sessions > before && this.#applied === this.#index);
+    this.#connection?.close('the manager closed the connection');
+    await this.#waitFor(() => this.#sessions > before && this.#applied === this.#index);
   }
 
-  /** Runs `act` so often; the thread's work for each. */
-  async rounds(count: number, act: (round: number) => Promise<void>): Promise<Measured> {
-    const busy: number[] = [];
-    for (let round = 0; round < count; round++) busy.push(await work(() => act(round)));
-    return { busy };
+  /** Runs `action` `count` times and returns the thread CPU time of each run. */
+  async measureRounds(count: number, action: (round: number) => Promise<void>): Promise<Measurement> {
+    const cpuTimes: number[] = [];
+    for (let round = 0; round < count; round++) cpuTimes.push(await measureCpuMs(() => action(round)));
+    return { cpuTimes };
   }
 
-  /** Runs `act` once; also how long it held others up at most. */
-  async turns(act: () => Promise<void>): Promise<Measured> {
+  /** Runs `action` once and returns its thread CPU time and the maximum event loop delay. */
+  async measureOnce(action: () => Promise<void>): Promise<Measurement> {
     const delay = monitorEventLoopDelay({ resolution: 1 });
     delay.enable();
-    const busy = await work(act);
+    const cpuMs = await measureCpuMs(action);
     delay.disable();
-    return { busy: [busy], longest: delay.max / 1e6 };
+    return { cpuTimes: [cpuMs], maxLoopDelay: delay.max / 1e6 };
   }
 
   #accept(connection: ManagerConnection): void {
@@ -181,27 +191,27 @@ class BusyNode {
       if (message.kind === 'openSession') {
         this.#sessions += 1;
         connection.send({ kind: 'session', version: 1, sessionId: `s${this.#sessions}`, heartbeatPeriodMs: 5000 });
-        this.#complete();
+        this.#sendComplete();
       } else if (message.kind === 'heartbeat') connection.send({ kind: 'heartbeatAck', heartbeatPeriodMs: 5000 });
       else if (message.kind === 'applied') this.#applied = message.fence.index;
       else if (message.kind === 'statuses') {
         for (const { taskId, status } of message.statuses) this.#states.set(taskId, status.State);
         connection.send({ kind: 'statusesAck', batch: message.batch });
       }
-      this.#onNews();
+      this.#onAgentMessage();
     });
   }
 
-  async #complete(): Promise<void> {
-    const tasks = [...this.#held.values()];
-    const parts = Math.max(1, Math.ceil(tasks.length / MESSAGE_TASKS));
-    for (let at = 0; at < parts; at++) {
-      if (at > 0) await nextTurn();
+  async #sendComplete(): Promise<void> {
+    const tasks = [...this.#tasks.values()];
+    const chunks = Math.max(1, Math.ceil(tasks.length / TASKS_PER_MESSAGE));
+    for (let at = 0; at < chunks; at++) {
+      if (at > 0) await yieldToEventLoop();
       this.#send({
         kind: 'complete',
         fence: { epoch: 1, term: 1, index: this.#index },
-        part: { number: at + 1, isLast: at === parts - 1 },
-        tasks: tasks.slice(at * MESSAGE_TASKS, (at + 1) * MESSAGE_TASKS),
+        chunk: { number: at + 1, isLast: at === chunks - 1 },
+        tasks: tasks.slice(at * TASKS_PER_MESSAGE, (at + 1) * TASKS_PER_MESSAGE),
         removedTasks: [],
         templates: at === 0 ? [template] : [],
         removedTemplates: [],
@@ -209,11 +219,11 @@ class BusyNode {
     }
   }
 
-  /** Resolves when a manager has heard such a state of each. */
-  #reached(ids: readonly TaskId[], isReached: (state: TaskState | undefined) => boolean): Promise<void> {
+  /** Resolves when the agent has reported a matching state for every task. */
+  #waitForStates(ids: readonly TaskId[], isReached: (state: TaskState | undefined) => boolean): Promise<void> {
     const waiting = new Set(ids);
-    return this.#until(() => {
-      // Each look ends at the first that is not there yet: thousands of looks at thousands of tasks would be the bench's own work.
+    return this.#waitFor(() => {
+      // Stop at the first task that does not match. Scanning all tasks on every poll would distort the measurement.
       for (const id of waiting) {
         if (!isReached(this.#states.get(id))) return false;
         waiting.delete(id);
@@ -222,20 +232,20 @@ class BusyNode {
     });
   }
 
-  /** Message by message, a turn of the event loop each, as a dispatcher sends them. */
-  async #increment(tasks: readonly AssignedTask[], removedTasks: readonly TaskId[]): Promise<void> {
+  /** Sends an incremental update, one message per event loop iteration, as the dispatcher does. */
+  async #sendIncremental(tasks: readonly AssignedTask[], removedTasks: readonly TaskId[]): Promise<void> {
     const appliesTo = { epoch: 1, term: 1, index: this.#index };
     this.#index += 1;
     const reached = { ...appliesTo, index: this.#index };
     const length = Math.max(tasks.length, removedTasks.length);
-    for (let from = 0; from === 0 || from < length; from += MESSAGE_TASKS) {
-      if (from > 0) await nextTurn();
+    for (let from = 0; from === 0 || from < length; from += TASKS_PER_MESSAGE) {
+      if (from > 0) await yieldToEventLoop();
       this.#send({
         kind: 'incremental',
         appliesTo,
-        fence: from + MESSAGE_TASKS >= length ? reached : appliesTo,
-        tasks: tasks.slice(from, from + MESSAGE_TASKS),
-        removedTasks: removedTasks.slice(from, from + MESSAGE_TASKS),
+        fence: from + TASKS_PER_MESSAGE >= length ? reached : appliesTo,
+        tasks: tasks.slice(from, from + TASKS_PER_MESSAGE),
+        removedTasks: removedTasks.slice(from, from + TASKS_PER_MESSAGE),
         templates: [],
         removedTemplates: [],
       });
@@ -246,42 +256,45 @@ class BusyNode {
     this.#connection?.send({ kind: 'assignments', assignments });
   }
 
-  /** Looks when there is news, and from time to time for what the engine does unseen. */
-  #until(probe: () => boolean): Promise<void> {
+  /**
+   * Resolves when `probe` returns true. Checks after agent messages, and also periodically because some engine changes
+   * cause no message.
+   */
+  #waitFor(probe: () => boolean): Promise<void> {
     return new Promise((resolve) => {
-      let isDue = false;
-      const look = () => {
-        isDue = false;
+      let isScheduled = false;
+      const check = () => {
+        isScheduled = false;
         if (!this.#signal.aborted && !probe()) return;
         clearInterval(timer);
-        this.#onNews = () => undefined;
+        this.#onAgentMessage = () => undefined;
         resolve();
       };
-      this.#onNews = () => {
-        // Thousands of batches must not each look at thousands of tasks.
-        if (!isDue) setTimeout(look, LOOK_MS);
-        isDue = true;
+      this.#onAgentMessage = () => {
+        // Coalesce checks, so that thousands of status batches do not each trigger a scan of the tasks.
+        if (!isScheduled) setTimeout(check, POLL_MS);
+        isScheduled = true;
       };
-      const timer = setInterval(look, 10 * LOOK_MS);
-      look();
+      const timer = setInterval(check, 10 * POLL_MS);
+      check();
     });
   }
 }
 
-const nextTurn = () => new Promise((resolve) => setImmediate(resolve));
+const yieldToEventLoop = () => new Promise((resolve) => setImmediate(resolve));
 
-/** Between two looks of the manager, ms. */
-const LOOK_MS = 2;
+/** Delay between an agent message and the next check, in milliseconds. */
+const POLL_MS = 2;
 
-/** The processor's time that `act` took of this thread, ms. */
-async function work(act: () => Promise<void>): Promise<number> {
+/** Returns the CPU time that this thread used during `action`, in milliseconds. */
+async function measureCpuMs(action: () => Promise<void>): Promise<number> {
   const before = process.threadCpuUsage();
-  await act();
+  await action();
   const { user, system } = process.threadCpuUsage(before);
   return (user + system) / 1000;
 }
 
-function assigned(ID: TaskId, DesiredState: DesiredState): AssignedTask {
+function buildTask(ID: TaskId, DesiredState: DesiredState): AssignedTask {
   const Status = {
     Timestamp: '2026-01-01T00:00:00Z',
     State: 'assigned',
@@ -298,6 +311,6 @@ const template: TaskTemplate = {
   Internal: { Revision: 1 },
 };
 
-function isEnded(state: TaskState | undefined): boolean {
+function isTerminal(state: TaskState | undefined): boolean {
   return state === 'shutdown' || state === 'failed' || state === 'complete';
 }

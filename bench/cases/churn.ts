@@ -5,23 +5,23 @@ import type { Change, Commit } from '../../src/store/index.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import type { Bench } from '../runner/bench.ts';
 import { collectGarbage } from '../runner/garbage.ts';
-import { summarise } from '../runner/statistics.ts';
+import { summarize } from '../runner/statistics.ts';
 import type { CodecLog } from '../scheduler/codec-log.ts';
 import { CountingView } from '../scheduler/counting-view.ts';
-import { filled } from '../scheduler/fill.ts';
+import { populateStore } from '../scheduler/fill.ts';
 import { time } from '../scheduler/schedule.ts';
 
 const SERVICES = 1_000;
 
-/** A small change in a large cluster: until the leader has nothing more to do about it. */
+/** Measures the time from a small change in a large cluster until the leader has fully reconciled it. */
 export const bench: Bench = {
   name: 'churn',
-  about:
-    'one change in 10k nodes with 1M tasks (1k and 100k with --quick), decided and committed in memory: ms, objects read',
+  description:
+    'reconcile and commit one change in memory with 10k nodes and 1M tasks (1k and 100k with --quick); time and objects read',
   async *run({ quick, host, only, progress, signal }) {
     if (host !== undefined) return;
     progress('filling the store');
-    const log = filled({
+    const log = populateStore({
       nodes: quick ? 1_000 : 10_000,
       tasks: quick ? 100_000 : 1_000_000,
       services: SERVICES,
@@ -34,13 +34,13 @@ export const bench: Bench = {
       if (only !== undefined && !name.includes(only)) continue;
       progress(name);
       const { times, reads } = leader.measure(quick ? 20 : 100, change);
-      yield summarise({ bench: 'churn', case: name, unit: 'ms' }, times);
-      yield summarise({ bench: 'churn', case: `${name}: read`, unit: 'objects' }, reads);
+      yield summarize({ bench: 'churn', case: name, unit: 'ms' }, times);
+      yield summarize({ bench: 'churn', case: `${name}: reads`, unit: 'objects' }, reads);
     }
   },
 };
 
-/** The leader's loops on a log in memory. */
+/** Runs the leader's control loops on an in-memory log. */
 class Leader {
   readonly #log: CodecLog;
   readonly #loops: readonly Loop[] = createLoops();
@@ -51,7 +51,10 @@ class Leader {
     for (const loop of this.#loops) loop.start(log.store);
   }
 
-  /** Each round is done twice: timed on the bare store, and counted on one that counts, which takes longer. */
+  /**
+   * Runs twice as many rounds as requested. Half are timed on the plain store, and half count reads through a slower
+   * counting view.
+   */
   measure(rounds: number, change: (round: number) => readonly Change[]): { times: number[]; reads: number[] } {
     const times: number[] = [];
     const reads: number[] = [];
@@ -71,8 +74,8 @@ class Leader {
   settle({ view }: Pick<CountingView, 'view'> = { view: this.#log.store }): void {
     for (const loop of this.#loops) {
       for (;;) {
-        const decided = loop.act(view, { now: this.#log.storeTime, random: this.#random });
-        if (decided.length > 0) this.#log.commit(decided, (commit) => this.#mark(commit));
+        const transactions = loop.reconcile(view, { now: this.#log.storeTime, random: this.#random });
+        if (transactions.length > 0) this.#log.commit(transactions, (commit) => this.#mark(commit));
         else if (loop.nextDeadline() !== Number.NEGATIVE_INFINITY) break;
       }
     }
@@ -87,16 +90,16 @@ function changes(log: CodecLog): Readonly<Record<string, (round: number) => read
   const tasks = Array.from(log.store.list('task'), ({ ID }) => ID);
   const nodes = Array.from(log.store.list('node'), ({ ID }) => ID);
   const services = Array.from(log.store.list('service'), ({ ID }) => ID);
-  // Far from each other, so that no round has the objects of the one before at hand.
-  const pick = <T>(all: readonly T[], round: number): T => {
-    const one = all[(round * 7_919) % all.length];
-    assert(one !== undefined, 'one a round');
-    return one;
+  // A large stride keeps each round from finding the previous round's objects in the CPU cache.
+  const pick = <T>(items: readonly T[], round: number): T => {
+    const item = items[(round * 7_919) % items.length];
+    assert(item !== undefined, 'the list is not empty');
+    return item;
   };
   return {
     'one task fails': (round) => {
       const task = log.store.get('task', pick(tasks, round));
-      assert(task?.Status.State === 'running', 'a task a round');
+      assert(task?.Status.State === 'running', 'each round picks a running task');
       const object: Task = {
         ...task,
         Status: { ...task.Status, State: 'failed', Message: 'started', Err: 'task: non-zero exit (1)' },
@@ -104,22 +107,22 @@ function changes(log: CodecLog): Readonly<Record<string, (round: number) => read
       };
       return [{ kind: 'put', table: 'task', object }];
     },
-    'scale up by one': (round) => scaled(log, pick(services, round), 1),
-    'scale down by one': (round) => scaled(log, pick(services, round), -1),
-    'one node fails': (round) => [downed(log, pick(nodes, round))],
+    'scale up by one': (round) => scaleService(log, pick(services, round), 1),
+    'scale down by one': (round) => scaleService(log, pick(services, round), -1),
+    'one node fails': (round) => [markNodeDown(log, pick(nodes, round))],
   };
 }
 
-function scaled(log: CodecLog, id: string, by: number): readonly Change[] {
+function scaleService(log: CodecLog, id: string, delta: number): readonly Change[] {
   const service = log.store.get('service', id);
-  assert(service !== undefined, 'a service a round');
-  const Replicas = desiredReplicas(service.Spec) + by;
+  assert(service !== undefined, 'each round picks an existing service');
+  const Replicas = desiredReplicas(service.Spec) + delta;
   const object = { ...service, Spec: { ...service.Spec, Mode: { Replicated: { Replicas } } } };
   return [{ kind: 'put', table: 'service', object, newVersion: true }];
 }
 
-function downed(log: CodecLog, id: NodeId): Change {
+function markNodeDown(log: CodecLog, id: NodeId): Change {
   const node = log.store.get('node', id);
-  assert(node?.Status.State === 'ready', 'a node a round');
+  assert(node?.Status.State === 'ready', 'each round picks a ready node');
   return { kind: 'put', table: 'node', object: { ...node, Status: { ...node.Status, State: 'down' } } };
 }

@@ -1,50 +1,53 @@
 import type { ChildProcess } from 'node:child_process';
-import { ByHand } from '../dataplane/baseline.ts';
+import { BaselineNetwork } from '../dataplane/baseline.ts';
 import { BusyNode } from '../dataplane/change.ts';
-import { type Load, latency, requests, reusePorts, serve, throughput, untilServed } from '../dataplane/load.ts';
-import { type FirstAnswers, Newcomer } from '../dataplane/new-node.ts';
-import { THROUGHPUT_PORT, type Ways } from '../dataplane/paths.ts';
-import { Product } from '../dataplane/product.ts';
+import { type Load, latency, requestRate, reusePorts, serve, throughput, waitForServer } from '../dataplane/load.ts';
+import { type FirstResponseTimes, NewTaskCluster } from '../dataplane/new-task.ts';
+import { type NetworkPaths, THROUGHPUT_PORT } from '../dataplane/paths.ts';
+import { RucheNetwork } from '../dataplane/product.ts';
 import { alternate, type Bench, type BenchOptions, timed } from '../runner/bench.ts';
-import { type Result, summarise } from '../runner/statistics.ts';
+import { type Result, summarize } from '../runner/statistics.ts';
 
 const ROUNDS = 15;
 const QUICK_ROUNDS = 2;
-/** Many and short: a shared processor changes its speed within seconds, and both of a pair are to meet the same. */
-const WAY_ROUNDS = 45;
+/**
+ * Rounds are short and numerous because the speed of a shared CPU changes within seconds, and a case and its baseline
+ * must see the same speed.
+ */
+const PATH_ROUNDS = 45;
 const SECONDS = 1;
 
-interface WayCase {
+interface PathCase {
   readonly name: string;
-  readonly way: keyof Ways;
-  /** None: how many bytes a connection carries. */
+  readonly path: keyof NetworkPaths;
+  /** The HTTP load. If omitted, the case measures the throughput of one connection. */
   readonly load?: Omit<Load, 'seconds'>;
-  /** How long a request takes, and not how many there are. */
+  /** Measures request latency instead of the request rate. */
   readonly isLatency?: boolean;
 }
 
-const wayCases: readonly WayCase[] = [
-  { name: 'overlay throughput', way: 'overlay' },
-  { name: 'vip throughput', way: 'vip' },
-  { name: 'mesh local throughput', way: 'meshLocal' },
-  { name: 'mesh remote throughput', way: 'meshRemote' },
-  { name: 'overlay requests', way: 'overlay', load: {} },
-  { name: 'vip requests', way: 'vip', load: {} },
-  { name: 'vip connections', way: 'vip', load: { isEachNew: true } },
-  { name: 'mesh local requests', way: 'meshLocal', load: {} },
-  { name: 'mesh local connections', way: 'meshLocal', load: { isEachNew: true } },
-  { name: 'mesh remote requests', way: 'meshRemote', load: {} },
-  { name: 'mesh remote connections', way: 'meshRemote', load: { isEachNew: true } },
-  { name: 'overlay latency', way: 'overlay', load: { connections: 1 }, isLatency: true },
-  { name: 'vip latency', way: 'vip', load: { connections: 1 }, isLatency: true },
-  { name: 'mesh local latency', way: 'meshLocal', load: { connections: 1 }, isLatency: true },
-  { name: 'mesh remote latency', way: 'meshRemote', load: { connections: 1 }, isLatency: true },
+const pathCases: readonly PathCase[] = [
+  { name: 'overlay throughput', path: 'overlay' },
+  { name: 'vip throughput', path: 'vip' },
+  { name: 'mesh local throughput', path: 'meshLocal' },
+  { name: 'mesh remote throughput', path: 'meshRemote' },
+  { name: 'overlay requests', path: 'overlay', load: {} },
+  { name: 'vip requests', path: 'vip', load: {} },
+  { name: 'vip connections', path: 'vip', load: { disableKeepAlive: true } },
+  { name: 'mesh local requests', path: 'meshLocal', load: {} },
+  { name: 'mesh local connections', path: 'meshLocal', load: { disableKeepAlive: true } },
+  { name: 'mesh remote requests', path: 'meshRemote', load: {} },
+  { name: 'mesh remote connections', path: 'meshRemote', load: { disableKeepAlive: true } },
+  { name: 'overlay latency', path: 'overlay', load: { connections: 1 }, isLatency: true },
+  { name: 'vip latency', path: 'vip', load: { connections: 1 }, isLatency: true },
+  { name: 'mesh local latency', path: 'meshLocal', load: { connections: 1 }, isLatency: true },
+  { name: 'mesh remote latency', path: 'meshRemote', load: { connections: 1 }, isLatency: true },
 ];
 
-/** What a stray hand does on a machine. */
-const damages = [
-  ['repair of all rules', 'nft flush ruleset'],
-  ['repair of a link', 'ip link delete ruche.portsofth'],
+/** Commands that break a host's network state, as an operator might by accident. */
+const faults = [
+  ['repair flushed ruleset', 'nft flush ruleset'],
+  ['repair deleted link', 'ip link delete ruche.portsofth'],
 ] as const;
 
 const SERVICES = [10, 100, 1_000];
@@ -64,75 +67,78 @@ function isSelected(name: string, { only, quick }: BenchOptions): boolean {
   return only === undefined ? !quick || QUICK_CASES.includes(name) : name.includes(only);
 }
 
-/** What networks cost: each way beside the same devices and namespaces made by hand, with no more than one translation of an address. */
+/**
+ * Measures network overhead. The baseline for each path is a manual setup with the same devices and namespaces and at
+ * most one NAT step.
+ */
 export const bench: Bench = {
   name: 'dataplane',
-  about:
-    'requests and bytes through networks, beside the same way built by hand; how soon damage is mended; what a change costs; how soon a new task is found',
+  description:
+    'network request rate, throughput and latency against a manual setup; repair time; cost of a change; time until a new task is reachable',
   async *run(options) {
     if (options.host !== undefined) return;
-    yield* measureWays(options);
+    yield* measurePaths(options);
     yield* measureRepairs(options);
     yield* measureChanges(options);
-    yield* measureNewcomer(options);
+    yield* measureNewTask(options);
   },
 };
 
-async function* measureWays(options: BenchOptions): AsyncIterable<Result> {
+async function* measurePaths(options: BenchOptions): AsyncIterable<Result> {
   const { quick, signal, progress } = options;
-  const wanted = wayCases.filter(({ name }) => isSelected(name, options));
-  if (wanted.length === 0) return;
-  const [product, floor] = [new Product(), new ByHand()];
+  const selected = pathCases.filter(({ name }) => isSelected(name, options));
+  if (selected.length === 0) return;
+  const [product, baseline] = [new RucheNetwork(), new BaselineNetwork()];
   const servers: ChildProcess[] = [];
   try {
-    for (const one of [product, floor]) await one.begin();
-    servers.push(...serve(product.stations.task, floor.stations.task));
-    for (const one of [product, floor]) {
-      for (const way of Object.values(one.ways)) await reusePorts(way);
-      for (const way of [...Object.values(one.ways), { ...one.ways.overlay, port: THROUGHPUT_PORT }])
-        await untilServed(way);
+    for (const network of [product, baseline]) await network.start();
+    servers.push(...serve(product.serverNamespaces.task, baseline.serverNamespaces.task));
+    for (const network of [product, baseline]) {
+      for (const path of Object.values(network.paths)) await reusePorts(path);
+      for (const path of [...Object.values(network.paths), { ...network.paths.overlay, port: THROUGHPUT_PORT }])
+        await waitForServer(path);
     }
-    for (const { name, way, load, isLatency } of wanted) {
+    for (const { name, path, load, isLatency } of selected) {
       progress(name);
-      const measure = ({ ways }: { readonly ways: Ways }) =>
+      const measure = ({ paths }: { readonly paths: NetworkPaths }) =>
         load === undefined
-          ? throughput(ways[way], SECONDS)
-          : (isLatency ? latency : requests)(ways[way], { ...load, seconds: SECONDS });
-      const pair = { measure: () => measure(product), floor: () => measure(floor) };
-      const { samples, floor: limits } = await alternate(quick ? QUICK_ROUNDS : WAY_ROUNDS, pair, signal);
+          ? throughput(paths[path], SECONDS)
+          : (isLatency ? latency : requestRate)(paths[path], { ...load, seconds: SECONDS });
+      const pair = { measure: () => measure(product), baseline: () => measure(baseline) };
+      const { samples, baseline: baselineSamples } = await alternate(quick ? QUICK_ROUNDS : PATH_ROUNDS, pair, signal);
       if (signal.aborted) return;
-      yield summarise(
+      yield summarize(
         { bench: 'dataplane', case: name, unit: load === undefined ? 'MB/s' : isLatency ? 'ms' : '1/s' },
         samples,
-        limits,
+        baselineSamples,
       );
     }
   } finally {
     for (const server of servers) server.kill('SIGKILL');
-    await product.end();
-    await floor.end();
+    await product.stop();
+    await baseline.stop();
   }
 }
 
 async function* measureRepairs({ only = '', quick, signal, progress }: BenchOptions): AsyncIterable<Result> {
-  const wanted = damages.filter(([name]) => name.includes(only));
-  if (wanted.length === 0 || signal.aborted) return;
-  const product = new Product();
+  const selected = faults.filter(([name]) => name.includes(only));
+  if (selected.length === 0 || signal.aborted) return;
+  const product = new RucheNetwork();
   let servers: readonly ChildProcess[] = [];
   try {
-    await product.begin();
-    servers = serve(product.stations.task);
-    await untilServed(product.ways.meshLocal);
-    for (const [name, command] of wanted) {
+    await product.start();
+    servers = serve(product.serverNamespaces.task);
+    await waitForServer(product.paths.meshLocal);
+    for (const [name, command] of selected) {
       progress(name);
       const samples: number[] = [];
       for (let round = 0; round < (quick ? QUICK_ROUNDS : ROUNDS) && !signal.aborted; round++)
-        samples.push(await product.repair(command));
-      if (!signal.aborted) yield summarise({ bench: 'dataplane', case: name, unit: 'ms' }, samples);
+        samples.push(await product.measureRepair(command));
+      if (!signal.aborted) yield summarize({ bench: 'dataplane', case: name, unit: 'ms' }, samples);
     }
   } finally {
     for (const server of servers) server.kill('SIGKILL');
-    await product.end();
+    await product.stop();
   }
 }
 
@@ -144,32 +150,32 @@ async function* measureChanges(options: BenchOptions): AsyncIterable<Result> {
     progress(name);
     const node = new BusyNode(services);
     try {
-      await node.begin();
+      await node.start();
       const samples: number[] = [];
       for (let round = 0; round < (quick ? QUICK_ROUNDS : ROUNDS) && !signal.aborted; round++)
-        samples.push(await timed(() => node.change(round % 2 === 0 ? 9 : 10)));
-      if (!signal.aborted) yield summarise({ bench: 'dataplane', case: name, unit: 'ms' }, samples);
+        samples.push(await timed(() => node.setBackends(round % 2 === 0 ? 9 : 10)));
+      if (!signal.aborted) yield summarize({ bench: 'dataplane', case: name, unit: 'ms' }, samples);
     } finally {
-      await node.end();
+      await node.stop();
     }
   }
 }
 
-async function* measureNewcomer({ only = '', quick, signal, progress }: BenchOptions): AsyncIterable<Result> {
-  const names = { dns: 'first answer by name', vip: 'first answer by vip', mesh: 'first answer by mesh' };
+async function* measureNewTask({ only = '', quick, signal, progress }: BenchOptions): AsyncIterable<Result> {
+  const names = { dns: 'first response via dns', vip: 'first response via vip', mesh: 'first response via mesh' };
   if (!Object.values(names).some((name) => name.includes(only)) || signal.aborted) return;
-  progress('first answer');
-  const newcomer = await Newcomer.begin();
+  progress('first response');
+  const cluster = await NewTaskCluster.start();
   try {
-    const found: FirstAnswers[] = [];
+    const responseTimes: FirstResponseTimes[] = [];
     for (let round = 0; round < (quick ? QUICK_ROUNDS : ROUNDS) && !signal.aborted; round++)
-      found.push(await newcomer.comes());
+      responseTimes.push(await cluster.measure());
     if (signal.aborted) return;
-    for (const way of ['dns', 'vip', 'mesh'] as const) {
-      const samples = found.map((one) => one[way]);
-      yield summarise({ bench: 'dataplane', case: names[way], unit: 'ms' }, samples);
+    for (const path of ['dns', 'vip', 'mesh'] as const) {
+      const samples = responseTimes.map((one) => one[path]);
+      yield summarize({ bench: 'dataplane', case: names[path], unit: 'ms' }, samples);
     }
   } finally {
-    await newcomer.end();
+    await cluster.stop();
   }
 }

@@ -3,40 +3,41 @@ import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { alternate, type Bench } from '../runner/bench.ts';
-import { type Result, summarise } from '../runner/statistics.ts';
+import { type Result, summarize } from '../runner/statistics.ts';
 
-/** Questions under way at a time: as many as wait in a socket without loss. */
-const AT_ONCE = 64;
-/** So long without an answer none is on its way, ms. */
-const SILENCE_MS = 500;
+/** The number of queries in flight. A socket buffer holds this many without dropping any. */
+const CONCURRENCY = 64;
+/** After this many milliseconds without a response, the queries in flight are considered lost. */
+const LOSS_TIMEOUT_MS = 500;
 
 const cases = [
-  { name: 'service, questions a core', question: 'service500' },
-  { name: 'tasks of a service, questions a core', question: 'tasks.service500' },
-  { name: 'no such task, questions a core', question: `service500.1.${'a'.repeat(25)}` },
+  { name: 'service name, queries per core', query: 'service500' },
+  { name: 'tasks of a service, queries per core', query: 'tasks.service500' },
+  { name: 'unknown task, queries per core', query: `service500.1.${'a'.repeat(25)}` },
 ] as const;
 
-/** For each second of the server's processor time. Who asks has a process of its own. */
+/** Measures DNS queries per second of server CPU time. The client and the server run in separate processes. */
 export const bench: Bench = {
   name: 'dns',
-  about: 'names of 1,000 services of 10 tasks each, asked for over UDP on loopback, beside a bare UDP echo',
+  description:
+    'DNS queries over UDP on loopback for 1,000 services with 10 tasks each; baseline: a plain UDP echo server',
   async *run({ quick, host, only, progress, signal }) {
     if (host !== undefined) return;
-    const questions = quick ? 4_000 : 10_000;
-    const [names, echo] = [await Server.start('names'), await Server.start('echo')];
+    const queryCount = quick ? 4_000 : 10_000;
+    const [dns, echo] = [await Server.start('dns'), await Server.start('echo')];
     try {
-      for (const { name, question } of cases) {
+      for (const { name, query } of cases) {
         if (signal.aborted || !name.includes(only ?? '')) continue;
         progress(name);
-        const message = messageOf(question);
-        const measure = () => names.rate(message, questions);
-        const floor = () => echo.rate(message, questions);
-        const { samples, floor: floors } = await alternate(quick ? 4 : 15, { measure, floor }, signal);
-        yield summarise({ bench: 'dns', case: name, unit: '1/s' }, samples, floors) satisfies Result;
+        const message = encodeQuery(query);
+        const measure = () => dns.rate(message, queryCount);
+        const baseline = () => echo.rate(message, queryCount);
+        const { samples, baseline: baselines } = await alternate(quick ? 4 : 15, { measure, baseline }, signal);
+        yield summarize({ bench: 'dns', case: name, unit: '1/s' }, samples, baselines) satisfies Result;
       }
     } finally {
-      names.end();
-      echo.end();
+      dns.stop();
+      echo.stop();
     }
   },
 };
@@ -50,7 +51,7 @@ class Server {
     this.#socket = socket;
   }
 
-  static async start(kind: 'names' | 'echo'): Promise<Server> {
+  static async start(kind: 'dns' | 'echo'): Promise<Server> {
     const child = fork(join(import.meta.dirname, '../dns/server.ts'), [kind]);
     const [port]: number[] = await once(child, 'message');
     const socket = createSocket('udp4');
@@ -58,47 +59,48 @@ class Server {
     return new Server(child, socket);
   }
 
-  /** Answers in a second of its processor. */
-  async rate(message: Buffer, questions: number): Promise<number> {
-    const before = await this.#processorMs();
-    await this.#ask(message, questions);
-    return (questions / ((await this.#processorMs()) - before)) * 1_000;
+  /** Returns the number of responses per second of server CPU time. */
+  async rate(message: Buffer, queryCount: number): Promise<number> {
+    const before = await this.#cpuMs();
+    await this.#sendQueries(message, queryCount);
+    return (queryCount / ((await this.#cpuMs()) - before)) * 1_000;
   }
 
-  #ask(message: Buffer, questions: number): Promise<void> {
+  #sendQueries(message: Buffer, queryCount: number): Promise<void> {
     return new Promise((resolve) => {
-      let answered = 0;
+      let responses = 0;
       const send = () => this.#socket.send(message);
       const sendMany = () => {
-        for (let sent = 0; sent < AT_ONCE; sent++) send();
+        for (let sent = 0; sent < CONCURRENCY; sent++) send();
       };
-      const take = () => {
-        // Each answer makes a question: a kernel that is short of time may lose some, which are then asked again.
-        alarm.refresh();
-        if (++answered < questions) return send();
-        clearTimeout(alarm);
-        this.#socket.off('message', take);
+      const onResponse = () => {
+        // Each response triggers the next query. An overloaded kernel may drop packets, so the timer sends more queries
+        // after a silence.
+        timer.refresh();
+        if (++responses < queryCount) return send();
+        clearTimeout(timer);
+        this.#socket.off('message', onResponse);
         resolve();
       };
-      const alarm = setTimeout(sendMany, SILENCE_MS);
-      this.#socket.on('message', take);
+      const timer = setTimeout(sendMany, LOSS_TIMEOUT_MS);
+      this.#socket.on('message', onResponse);
       sendMany();
     });
   }
 
-  async #processorMs(): Promise<number> {
-    this.#process.send('processor');
+  async #cpuMs(): Promise<number> {
+    this.#process.send('cpu-usage');
     const [{ user, system }] = (await once(this.#process, 'message')) as [NodeJS.CpuUsage];
     return (user + system) / 1_000;
   }
 
-  end(): void {
+  stop(): void {
     this.#socket.close();
     this.#process.kill();
   }
 }
 
-function messageOf(name: string): Buffer {
+function encodeQuery(name: string): Buffer {
   const labels = name.split('.').flatMap((label) => [label.length, ...Buffer.from(label)]);
   return Buffer.from([0, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...labels, 0, 0, 1, 0, 1]);
 }

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '../../src/base/index.ts';
-import { FragileCluster, type Loss } from '../failover/cluster.ts';
+import { FailoverCluster, type FailureMode } from '../failover/cluster.ts';
 import { type Bench, timed } from '../runner/bench.ts';
-import { summarise } from '../runner/statistics.ts';
+import { summarize } from '../runner/statistics.ts';
 
 const SAMPLES = 20;
 const QUICK_SAMPLES = 1;
@@ -14,80 +14,84 @@ const STALL_MS = 1_000;
 const STALL_EVERY_MS = 5_000;
 const BUSY_PROCESSES = 4;
 
-/** How long a cluster of three managers and three workers does without what it loses. */
+/** Measures how long a cluster of three managers and three workers takes to recover from a host failure. */
 export const bench: Bench = {
   name: 'failover',
-  about: 'from the loss of a host until a write is acknowledged again, or until its tasks run elsewhere',
+  description:
+    "time from a host failure until a write is acknowledged again, or until the host's tasks run on other hosts",
   async *run({ quick, host, only = '', progress, signal }) {
-    const wanted = cases.filter(({ name }) => name.includes(only));
-    if (host !== undefined || (wanted.length === 0 && !STALLED.includes(only))) return;
-    const cluster = await FragileCluster.begin(signal, progress);
+    const selected = cases.filter(({ name }) => name.includes(only));
+    if (host !== undefined || (selected.length === 0 && !STALLED.includes(only))) return;
+    const cluster = await FailoverCluster.start(signal, progress);
     try {
-      for (const { name, loss, measure } of wanted) {
+      for (const { name, failure, measure } of selected) {
         const samples: number[] = [];
         const count = quick ? QUICK_SAMPLES : SAMPLES;
-        for (let turn = 0; turn < count && !signal.aborted; turn++) {
-          progress(`${name} ${turn + 1}/${count}`);
-          samples.push(await measure(cluster, loss, turn));
-          await cluster.mend();
+        for (let round = 0; round < count && !signal.aborted; round++) {
+          progress(`${name} ${round + 1}/${count}`);
+          samples.push(await measure(cluster, failure, round));
+          await cluster.recover();
         }
-        if (samples.length > 0) yield summarise({ bench: 'failover', case: name, unit: 'ms' }, samples);
+        if (samples.length > 0) yield summarize({ bench: 'failover', case: name, unit: 'ms' }, samples);
       }
       if (!STALLED.includes(only) || signal.aborted) return;
       progress(STALLED);
-      const alarms = await stallLeader(cluster, quick ? QUICK_SAMPLES : STALLS, signal);
-      yield summarise({ bench: 'failover', case: STALLED, unit: 'alarms' }, alarms);
+      const failovers = await stallLeader(cluster, quick ? QUICK_SAMPLES : STALLS, signal);
+      yield summarize({ bench: 'failover', case: STALLED, unit: 'events' }, failovers);
     } finally {
-      await cluster.end();
+      await cluster.stop();
     }
   },
 };
 
-type Measure = (cluster: FragileCluster, loss: Loss, turn: number) => Promise<number>;
+type Measure = (cluster: FailoverCluster, failure: FailureMode, round: number) => Promise<number>;
 
-async function loseLeader(cluster: FragileCluster, loss: Loss, turn: number): Promise<number> {
+async function failLeader(cluster: FailoverCluster, failure: FailureMode, round: number): Promise<number> {
   const leader = await cluster.leader();
   return timed(async () => {
-    await cluster.lose(leader, loss);
-    await cluster.untilWritable(leader, turn);
+    await cluster.failHost(leader, failure);
+    await cluster.waitForWritable(leader, round);
   });
 }
 
-async function loseWorker(cluster: FragileCluster, loss: Loss): Promise<number> {
+async function failWorker(cluster: FailoverCluster, failure: FailureMode): Promise<number> {
   const worker = await cluster.busyWorker();
   return timed(async () => {
-    await cluster.lose(worker, loss);
-    await cluster.untilElsewhere(worker);
+    await cluster.failHost(worker, failure);
+    await cluster.waitForReschedule(worker);
   });
 }
 
-/** Elections and lost nodes that came of each stall, on a machine that others keep busy. There should be none. */
-async function stallLeader(cluster: FragileCluster, times: number, signal: AbortSignal): Promise<readonly number[]> {
-  const spinning = ['--pdeathsig', 'KILL', 'sh', '-c', 'while :; do :; done'];
-  // Each in a session of its own: Linux shares its processors between sessions first.
+/**
+ * Stalls the leader repeatedly under CPU load and counts the elections and lost nodes that each stall causes. The count
+ * should be zero.
+ */
+async function stallLeader(cluster: FailoverCluster, times: number, signal: AbortSignal): Promise<readonly number[]> {
+  const busyLoop = ['--pdeathsig', 'KILL', 'sh', '-c', 'while :; do :; done'];
+  // Each process gets its own session, because Linux divides CPU time between sessions first.
   const busy = Array.from({ length: BUSY_PROCESSES }, () =>
-    spawn('setpriv', spinning, { stdio: 'ignore', detached: true }),
+    spawn('setpriv', busyLoop, { stdio: 'ignore', detached: true }),
   );
   try {
     const samples: number[] = [];
-    let before = await cluster.alarms();
-    assert(before > 0, 'the logs tell of the first election');
+    let before = await cluster.countFailovers();
+    assert(before > 0, 'the logs contain the first election');
     while (samples.length < times && !signal.aborted) {
       await cluster.stall(await cluster.leader(), STALL_MS);
       await delay(STALL_EVERY_MS - STALL_MS);
-      const after = await cluster.alarms();
+      const after = await cluster.countFailovers();
       samples.push(after - before);
       before = after;
     }
     return samples;
   } finally {
-    for (const one of busy) one.kill('SIGKILL');
+    for (const child of busy) child.kill('SIGKILL');
   }
 }
 
-const cases: readonly { readonly name: string; readonly loss: Loss; readonly measure: Measure }[] = [
-  { name: 'leader killed', loss: 'killed', measure: loseLeader },
-  { name: 'leader cut', loss: 'cut', measure: loseLeader },
-  { name: 'worker killed', loss: 'killed', measure: loseWorker },
-  { name: 'worker cut', loss: 'cut', measure: loseWorker },
+const cases: readonly { readonly name: string; readonly failure: FailureMode; readonly measure: Measure }[] = [
+  { name: 'leader killed', failure: 'killed', measure: failLeader },
+  { name: 'leader partitioned', failure: 'partitioned', measure: failLeader },
+  { name: 'worker killed', failure: 'killed', measure: failWorker },
+  { name: 'worker partitioned', failure: 'partitioned', measure: failWorker },
 ];

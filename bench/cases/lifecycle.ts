@@ -1,45 +1,45 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hasDockerd, startDockerd } from '../../test/support/dockerd.ts';
-import { callCases, isWanted, lifeCases, runCases } from '../lifecycle/api-cases.ts';
+import { apiCases, isSelected, lifecycleCases, runCases } from '../lifecycle/api-cases.ts';
 import { ensureImage } from '../lifecycle/busybox.ts';
 import { Client } from '../lifecycle/client.ts';
 import { Daemon } from '../lifecycle/daemon.ts';
-import { DockerFloor } from '../lifecycle/docker-baseline.ts';
-import { EmbeddedFloor } from '../lifecycle/embedded-baseline.ts';
-import { enterSwarm } from '../lifecycle/swarm.ts';
+import { DockerBaseline } from '../lifecycle/docker-baseline.ts';
+import { EmbeddedBaseline } from '../lifecycle/embedded-baseline.ts';
+import { ensureSwarm } from '../lifecycle/swarm.ts';
 import { Workload } from '../lifecycle/workload.ts';
 import type { Bench, BenchOptions } from '../runner/bench.ts';
 import type { Result } from '../runner/statistics.ts';
 
-const onEmbedded = lifeCases({ isSlow: false });
-const onDocker = lifeCases({ isSlow: true });
+const embeddedCases = lifecycleCases({ isSlow: false });
+const dockerCases = lifecycleCases({ isSlow: true });
 const loopDelay = { names: ['loop delay'] } as const;
 
-/** Services on one node, from the API's call to what a client sees of it. */
+/** Measures service operations on one node, from the API request until a client can see the result. */
 export const bench: Bench = {
   name: 'lifecycle',
-  about: 'create -> Running, removal, roll-out, replacement and calls, as a client of the API sees them',
+  description: 'service creation, removal, rolling update, task replacement and API requests, as seen by an API client',
   async *run(options: BenchOptions): AsyncIterable<Result> {
     if (options.host !== undefined) {
-      yield* foreign(options.host, options);
+      yield* runOnExternalDaemon(options.host, options);
       return;
     }
-    if (isWanted([...onEmbedded, ...callCases, loopDelay], 'embedded ', options)) yield* embedded(options);
+    if (isSelected([...embeddedCases, ...apiCases, loopDelay], 'embedded ', options)) yield* runOnEmbedded(options);
     if (options.signal.aborted || !hasDockerd) return;
-    if (isWanted([...onDocker, loopDelay], 'docker ', options)) yield* docker(options);
+    if (isSelected([...dockerCases, loopDelay], 'docker ', options)) yield* runOnDocker(options);
   },
 };
 
-/** Any daemon that speaks the API, e.g. a Docker Swarm. It is left as it was found. */
-async function* foreign(socket: string, options: BenchOptions): AsyncGenerator<Result> {
+/** Benchmarks any daemon that serves the Engine API, such as Docker Swarm, and restores its state afterward. */
+async function* runOnExternalDaemon(socket: string, options: BenchOptions): AsyncGenerator<Result> {
   const client = new Client(socket, options.signal);
   try {
-    const leave = await enterSwarm(client);
+    const leave = await ensureSwarm(client);
     try {
-      const isOurImage = await ensureImage(client);
-      yield* runCases([...onDocker, ...callCases], client, '', options);
-      if (isOurImage) await client.status('DELETE', '/images/busybox:latest');
+      const wasImported = await ensureImage(client);
+      yield* runCases([...dockerCases, ...apiCases], client, '', options);
+      if (wasImported) await client.status('DELETE', '/images/busybox:latest');
     } finally {
       await leave();
     }
@@ -48,56 +48,59 @@ async function* foreign(socket: string, options: BenchOptions): AsyncGenerator<R
   }
 }
 
-async function* embedded(options: BenchOptions): AsyncGenerator<Result> {
+async function* runOnEmbedded(options: BenchOptions): AsyncGenerator<Result> {
   options.progress('embedded: start');
   const daemon = await Daemon.start('embedded');
   try {
     const client = new Client(daemon.socket, options.signal);
-    const leave = await enterSwarm(client);
+    const leave = await ensureSwarm(client);
     await ensureImage(client);
-    const floor = await embeddedFloor(daemon, client);
+    const baseline = await openEmbeddedBaseline(daemon, client);
     try {
-      yield* runCases(onEmbedded, client, 'embedded ', options, floor);
-      yield* runCases(callCases, client, '', options);
+      yield* runCases(embeddedCases, client, 'embedded ', options, baseline);
+      yield* runCases(apiCases, client, '', options);
     } finally {
-      // What the node has of networks goes with that.
+      // Leaving the swarm also removes the node's networks.
       await leave();
       client.close();
-      await floor.close();
+      await baseline.close();
     }
-    yield* loopDelayOf('embedded ', daemon, options);
+    yield* reportLoopDelay('embedded ', daemon, options);
   } finally {
     await daemon.dispose();
   }
 }
 
-/** A container of the workload is made by the engine, copied, and removed. */
-async function embeddedFloor(daemon: Daemon, client: Client): Promise<EmbeddedFloor> {
+/**
+ * Creates the baseline by starting one workload container on the engine, copying its bundle as a template, and removing
+ * it.
+ */
+async function openEmbeddedBaseline(daemon: Daemon, client: Client): Promise<EmbeddedBaseline> {
   const workload = new Workload(client);
-  const name = `bench-${process.pid}-pattern`;
+  const name = `bench-${process.pid}-template`;
   await workload.createAndWait({ name, replicas: 1 });
   try {
     const [id = ''] = await readdir(daemon.bundles);
-    return await EmbeddedFloor.open(join(daemon.directory, 'floor'), join(daemon.bundles, id));
+    return await EmbeddedBaseline.open(join(daemon.directory, 'baseline'), join(daemon.bundles, id));
   } finally {
     await workload.removeAndWait(name);
   }
 }
 
-async function* docker(options: BenchOptions): AsyncGenerator<Result> {
+async function* runOnDocker(options: BenchOptions): AsyncGenerator<Result> {
   options.progress('docker: start');
   const dockerd = await startDockerd('bench');
   try {
     const daemon = await Daemon.start('docker', dockerd.socket);
     const client = new Client(daemon.socket, options.signal);
-    const floor = new DockerFloor(dockerd.socket);
+    const baseline = new DockerBaseline(dockerd.socket);
     try {
-      await enterSwarm(client);
-      yield* runCases(onDocker, client, 'docker ', options, floor);
-      yield* loopDelayOf('docker ', daemon, options);
+      await ensureSwarm(client);
+      yield* runCases(dockerCases, client, 'docker ', options, baseline);
+      yield* reportLoopDelay('docker ', daemon, options);
     } finally {
       client.close();
-      floor.close();
+      baseline.close();
       await daemon.dispose();
     }
   } finally {
@@ -105,11 +108,11 @@ async function* docker(options: BenchOptions): AsyncGenerator<Result> {
   }
 }
 
-/** How long the daemon's event loop was held up during all of its cases, as the daemon tells when it stops. */
-async function* loopDelayOf(prefix: string, daemon: Daemon, options: BenchOptions): AsyncGenerator<Result> {
-  if (!isWanted([loopDelay], prefix, options)) return;
+/** Reports the daemon's event loop delay over all cases. The daemon prints the delay when it stops. */
+async function* reportLoopDelay(prefix: string, daemon: Daemon, options: BenchOptions): AsyncGenerator<Result> {
+  if (!isSelected([loopDelay], prefix, options)) return;
   const delay = await daemon.stop();
-  if (delay === undefined) throw new Error('the daemon did not tell the delay of its event loop');
+  if (delay === undefined) throw new Error('the daemon did not report its event loop delay');
   const [name] = loopDelay.names;
   yield { bench: 'lifecycle', case: `${prefix}${name}`, unit: 'ms', ...delay };
 }

@@ -2,14 +2,14 @@ import { assert } from '../../src/base/index.ts';
 import { createLoops } from '../../src/control/index.ts';
 import type { Bench } from '../runner/bench.ts';
 import { collectGarbage } from '../runner/garbage.ts';
-import { summarise } from '../runner/statistics.ts';
-import { filled, type Population } from '../scheduler/fill.ts';
+import { summarize } from '../runner/statistics.ts';
+import { type Population, populateStore } from '../scheduler/fill.ts';
 import { settle } from '../scheduler/schedule.ts';
 
-/** What a running task, with its container's status and one network attachment, takes of a manager's heap. */
+/** Measures a manager's heap usage per running task. Each task has a container status and one network attachment. */
 export const bench: Bench = {
   name: 'memory',
-  about: 'bytes of heap for each running task: 1k nodes and 100k tasks, 10k and 1M',
+  description: 'heap bytes per running task, with 1k nodes and 100k tasks, and with 10k nodes and 1M tasks',
   async *run({ quick, host, progress, signal }) {
     if (host !== undefined) return;
     const sizes = quick
@@ -21,33 +21,37 @@ export const bench: Bench = {
     for (const [nodes = 0, tasks = 0] of sizes) {
       if (signal.aborted) return;
       progress(`${tasks} tasks`);
-      const of = (what: string) =>
-        ({ bench: 'memory', case: `${nodes / 1_000}k x ${tasks / 1_000}k ${what}`, unit: 'B' }) as const;
-      const { store, leader } = heldBy({ nodes, tasks, services: 100, state: 'running', isReported: true });
-      yield summarise(of('store'), [store / tasks]);
-      yield summarise(of('store and leader'), [(store + leader) / tasks]);
+      const caseInfo = (label: string) =>
+        ({ bench: 'memory', case: `${nodes / 1_000}k x ${tasks / 1_000}k ${label}`, unit: 'B' }) as const;
+      const { store, leader } = measureHeap({ nodes, tasks, services: 100, state: 'running', withRuntimeState: true });
+      yield summarize(caseInfo('store'), [store / tasks]);
+      yield summarize(caseInfo('store and leader'), [(store + leader) / tasks]);
     }
   },
 };
 
-/** Bytes that the store holds for its tasks, and that the leader's loops hold on top once they have read it all. */
-function heldBy(population: Population): { readonly store: number; readonly leader: number } {
-  const atFirst = heapBytes();
-  const empty = filled({ ...population, tasks: 0 });
-  const withoutTasks = heapBytes() - atFirst;
-  const log = filled(population);
-  const store = heapBytes() - atFirst - 2 * withoutTasks;
+/**
+ * Returns the heap bytes that the store uses for its tasks, and the additional bytes that the leader's control loops
+ * use after reading them all.
+ */
+function measureHeap(population: Population): { readonly store: number; readonly leader: number } {
+  const initial = heapBytes();
+  const empty = populateStore({ ...population, tasks: 0 });
+  const withoutTasks = heapBytes() - initial;
+  const log = populateStore(population);
+  const store = heapBytes() - initial - 2 * withoutTasks;
   const loops = createLoops();
   for (const loop of loops) {
     loop.start(log.store);
     settle(loop, log);
   }
-  const leader = heapBytes() - atFirst - 2 * withoutTasks - store;
-  // They are used to the end, so that nothing of them is collected before.
-  assert(empty.store.count('node') === log.store.count('node'), 'the two stores differ in tasks alone');
+  const leader = heapBytes() - initial - 2 * withoutTasks - store;
+  // These assertions also keep the stores and loops reachable, so that they are not garbage collected before the
+  // measurement.
+  assert(empty.store.count('node') === log.store.count('node'), 'both stores have the same number of nodes');
   assert(
     loops.every((loop) => loop.nextDeadline() !== Number.NEGATIVE_INFINITY),
-    'the loops rest',
+    'all control loops are idle',
   );
   return { store, leader };
 }

@@ -5,10 +5,10 @@ import { defaultPlan, type Scenario } from '../../test/sim/index.ts';
 import type { Request } from '../../test/sim/plan/request.ts';
 import { drive, ms } from '../../test/sim/virtual/index.ts';
 import type { Host } from '../../test/sim/world/host.ts';
-import { untouched } from '../../test/sim/world/seams.ts';
+import { defaultSeams } from '../../test/sim/world/seams.ts';
 import { World } from '../../test/sim/world/world.ts';
 import type { Bench } from '../runner/bench.ts';
-import { summarise } from '../runner/statistics.ts';
+import { summarize } from '../runner/statistics.ts';
 
 const REPLICAS = 20;
 const WORKERS = 4;
@@ -16,28 +16,28 @@ const MONITOR_MS = 5_000;
 const CREATE_AT_MS = 5_000;
 const UPDATE_AT_MS = 30_000;
 
-/** What a roll-out adds to the time that stopping, starting and watching take, on the simulator's clock. */
+/** Measures, in simulated time, the overhead of a rolling update beyond stopping, starting and monitoring the tasks. */
 export const bench: Bench = {
   name: 'rollout',
-  about: `${REPLICAS} replicas on the simulated engine, stop-first, virtual ms; floor: all stops and starts, and the monitor`,
+  description: `stop-first update of ${REPLICAS} replicas on the simulated engine, in virtual ms; baseline: all stops and starts plus the monitor period`,
   async *run({ quick, host, only, signal }) {
     if (host !== undefined) return;
     for (const parallelism of [1, 4]) {
-      const name = parallelism === 1 ? 'one by one' : `by ${parallelism}`;
+      const name = parallelism === 1 ? 'replicas, parallelism 1' : `replicas, parallelism ${parallelism}`;
       if (signal.aborted || (only !== undefined && !name.includes(only))) continue;
       const samples: number[] = [];
-      const floors: number[] = [];
+      const baselines: number[] = [];
       for (let seed = 1; seed <= (quick ? 2 : 10); seed++) {
-        const { took, floor } = await rollOut(seed, parallelism);
-        samples.push(took);
-        floors.push(floor / parallelism + MONITOR_MS);
+        const { elapsedMs, baseline } = await rollOut(seed, parallelism);
+        samples.push(elapsedMs);
+        baselines.push(baseline / parallelism + MONITOR_MS);
       }
-      yield summarise({ bench: 'rollout', case: `${REPLICAS} ${name}`, unit: 'ms' }, samples, floors);
+      yield summarize({ bench: 'rollout', case: `${REPLICAS} ${name}`, unit: 'ms' }, samples, baselines);
     }
   },
 };
 
-const wish = (parallelism: number) => ({
+const serviceOptions = (parallelism: number) => ({
   mode: 'replicated' as const,
   replicas: REPLICAS,
   image: 'steady:1',
@@ -53,8 +53,13 @@ const wish = (parallelism: number) => ({
   milliCpus: 0,
 });
 
-/** One cluster in which nothing goes wrong; how long the roll-out took, and the sum of its stops and starts. */
-async function rollOut(seed: number, parallelism: number): Promise<{ readonly took: number; readonly floor: number }> {
+/**
+ * Runs a rolling update on a cluster without faults. Returns its duration and the total time of its stops and starts.
+ */
+async function rollOut(
+  seed: number,
+  parallelism: number,
+): Promise<{ readonly elapsedMs: number; readonly baseline: number }> {
   const plan = {
     ...defaultPlan,
     cluster: { ...defaultPlan.cluster, workers: WORKERS },
@@ -62,31 +67,31 @@ async function rollOut(seed: number, parallelism: number): Promise<{ readonly to
     workload: { ...defaultPlan.workload, services: 0 },
   };
   const scenario: Scenario = { seed, plan, events: [] };
-  const world = new World({ scenario, seams: untouched });
-  const watch = new Watch(world);
-  world.observers.push(watch);
+  const world = new World({ scenario, seams: defaultSeams });
+  const observer = new RolloutObserver(world);
+  world.observers.push(observer);
   const send = (atMs: number, request: Request) => world.timeline.at(ms(atMs), () => world.client.send(request));
-  world.timeline.after(0, () => world.begin());
-  send(CREATE_AT_MS, { kind: 'create', service: 'web', wish: wish(parallelism) });
-  send(UPDATE_AT_MS, { kind: 'update', service: 'web', wish: { image: 'steady:2' } });
+  world.timeline.after(0, () => world.startCluster());
+  send(CREATE_AT_MS, { kind: 'create', service: 'web', defaultSpec: serviceOptions(parallelism) });
+  send(UPDATE_AT_MS, { kind: 'update', service: 'web', defaultSpec: { image: 'steady:2' } });
   await drive(world.timeline, {
-    isOver: () => watch.completedMs !== undefined || world.failure !== undefined,
+    isDone: () => observer.completedMs !== undefined || world.failure !== undefined,
     onError: (error) => {
       throw error;
     },
   });
-  assert(world.failure === undefined, 'nothing goes wrong', { failure: world.failure?.text });
-  assert(watch.startedMs !== undefined && watch.completedMs !== undefined, 'the roll-out began and ended');
-  assert(watch.stops === REPLICAS && watch.starts === REPLICAS, 'each replica was replaced once');
-  return { took: watch.completedMs - watch.startedMs, floor: watch.busyMs };
+  assert(world.failure === undefined, 'the simulation has no failure', { failure: world.failure?.text });
+  assert(observer.startedMs !== undefined && observer.completedMs !== undefined, 'the update started and completed');
+  assert(observer.stops === REPLICAS && observer.starts === REPLICAS, 'each replica was replaced exactly once');
+  return { elapsedMs: observer.completedMs - observer.startedMs, baseline: observer.busyMs };
 }
 
-class Watch {
+class RolloutObserver {
   startedMs: number | undefined;
   completedMs: number | undefined;
   stops = 0;
   starts = 0;
-  /** All stops and starts, one after the other. */
+  /** The total duration of all stops and starts. */
   busyMs = 0;
   readonly #world: World;
 
@@ -94,7 +99,7 @@ class Watch {
     this.#world = world;
   }
 
-  committed(commit: Commit): void {
+  onCommit(commit: Commit): void {
     for (const { table, after } of commit.changes) {
       if (table !== 'service') continue;
       if (after?.UpdateStatus?.State === 'updating') this.startedMs ??= this.#nowMs();
@@ -102,12 +107,14 @@ class Watch {
     }
   }
 
-  /** From the engine's order to the end of what it ordered. */
-  container(host: Host, { kind, id }: ContainerEvent): void {
+  /** Adds the time from an engine start or stop call to the resulting container event. */
+  onContainerEvent(host: Host, { kind, id }: ContainerEvent): void {
     if (this.startedMs === undefined || (kind !== 'died' && kind !== 'started')) return;
-    const order = kind === 'died' ? 'stop' : 'start';
-    const call = host.engine.calls.findLast(({ operation, target }) => operation === order && target === id);
-    assert(call !== undefined, 'nothing happens without an order');
+    const expectedOperation = kind === 'died' ? 'stop' : 'start';
+    const call = host.engine.calls.findLast(
+      ({ operation, target }) => operation === expectedOperation && target === id,
+    );
+    assert(call !== undefined, 'every container event follows an engine call');
     this.busyMs += host.wall() - call.at;
     if (kind === 'died') this.stops++;
     else this.starts++;

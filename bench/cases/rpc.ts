@@ -1,17 +1,17 @@
 import { once } from 'node:events';
-import { bare, pair } from '../rpc/pair.ts';
+import { connectPair, connectPlainTls } from '../rpc/pair.ts';
 import { alternate, type Bench } from '../runner/bench.ts';
-import { type Result, summarise } from '../runner/statistics.ts';
+import { type Result, summarize } from '../runner/statistics.ts';
 
 const BODY_BYTES = 256;
 const STREAM_BYTES = 64 * 1024 * 1024;
 const MESSAGE_BYTES = 256 * 1024;
 
-/** Processor time is that of this process, which is both ends. */
+/** Measures RPC overhead. The client and the server both run in this process, so the CPU time includes both. */
 export const bench: Bench = {
   name: 'rpc',
-  about:
-    'calls of 256 B between two managers over mutual TLS on loopback, beside a bare TLS echo; both ends in this process',
+  description:
+    '256 B calls between two managers in one process, over mutual TLS on loopback; baseline: a plain TLS echo',
   async *run({ quick, host, only, progress, signal }) {
     if (host !== undefined) return;
     const rounds = quick ? 4 : 12;
@@ -35,75 +35,82 @@ interface Load {
 }
 
 async function* callCases(name: string, { callers, calls, rounds }: Load, signal: AbortSignal): AsyncGenerator<Result> {
-  const { call, close } = await pair();
-  const echo = await bare(true);
+  const { call, close } = await connectPair();
+  const echo = await connectPlainTls(true);
   const body = new Uint8Array(BODY_BYTES);
-  const rates = { measure: [] as number[], floor: [] as number[] };
+  const rates = { measure: [] as number[], baseline: [] as number[] };
   const measure = () =>
-    processorMs(calls, rates.measure, async () => {
-      let left = calls;
+    cpuMs(calls, rates.measure, async () => {
+      let remaining = calls;
       const caller = async (): Promise<void> => {
-        while (left-- > 0) await call(body);
+        while (remaining-- > 0) await call(body);
       };
       await Promise.all(Array.from({ length: callers }, caller));
     });
-  // As many at once as there are callers, in one write: what batches could cost at least.
+  // The baseline sends one body per caller in a single write, which is the lowest possible cost of a batch.
   const batch = Buffer.alloc(BODY_BYTES * callers);
-  const floor = () =>
-    processorMs(calls, rates.floor, async () => {
+  const baseline = () =>
+    cpuMs(calls, rates.baseline, async () => {
       for (let sent = 0; sent < calls; sent += callers) await exchange(echo.socket, batch);
     });
-  const { samples, floor: floors } = await alternate(rounds, { measure, floor }, signal);
-  yield summarise({ bench: 'rpc', case: `${name}, processor a call`, unit: 'ms' }, samples, floors);
-  yield summarise({ bench: 'rpc', case: `${name}, calls`, unit: '1/s' }, rates.measure.slice(1), rates.floor.slice(1));
+  const { samples, baseline: baselines } = await alternate(rounds, { measure, baseline }, signal);
+  yield summarize({ bench: 'rpc', case: `${name}, CPU per call`, unit: 'ms' }, samples, baselines);
+  yield summarize(
+    { bench: 'rpc', case: `${name}, calls`, unit: '1/s' },
+    rates.measure.slice(1),
+    rates.baseline.slice(1),
+  );
   echo.close();
   await close();
 }
 
-function exchange(socket: Awaited<ReturnType<typeof bare>>['socket'], batch: Buffer): Promise<void> {
+function exchange(socket: Awaited<ReturnType<typeof connectPlainTls>>['socket'], batch: Buffer): Promise<void> {
   return new Promise((resolve) => {
-    let got = 0;
-    const take = (piece: Buffer): void => {
-      got += piece.length;
-      if (got < batch.length) return;
-      socket.off('data', take);
+    let received = 0;
+    const onData = (chunk: Buffer): void => {
+      received += chunk.length;
+      if (received < batch.length) return;
+      socket.off('data', onData);
       resolve();
     };
-    socket.on('data', take);
+    socket.on('data', onData);
     socket.write(batch);
   });
 }
 
-/** A snapshot's worth of bytes on a bulk connection. */
+/** Streams a snapshot-sized payload over a bulk connection. */
 async function streamCase(rounds: number, signal: AbortSignal): Promise<Result> {
-  const { open, close } = await pair();
+  const { open, close } = await connectPair();
   const message = new Uint8Array(MESSAGE_BYTES);
   const measure = () =>
-    processorMs(STREAM_BYTES / 1024 ** 2, [], async () => {
+    cpuMs(STREAM_BYTES / 1024 ** 2, [], async () => {
       const stream = await open();
       for (let sent = 0; sent < STREAM_BYTES; sent += MESSAGE_BYTES) await stream.send(message);
       stream.end();
       await stream.receive();
     });
-  const floor = async () => {
-    const swallowing = await bare(false);
-    const ms = await processorMs(STREAM_BYTES / 1024 ** 2, [], async () => {
-      const { socket } = swallowing;
+  const baseline = async () => {
+    const sink = await connectPlainTls(false);
+    const ms = await cpuMs(STREAM_BYTES / 1024 ** 2, [], async () => {
+      const { socket } = sink;
       for (let sent = 0; sent < STREAM_BYTES; sent += MESSAGE_BYTES)
         if (!socket.write(message)) await once(socket, 'drain');
       socket.resume().end();
       await once(socket, 'close');
     });
-    swallowing.close();
+    sink.close();
     return ms;
   };
-  const { samples, floor: floors } = await alternate(rounds, { measure, floor }, signal);
+  const { samples, baseline: baselines } = await alternate(rounds, { measure, baseline }, signal);
   await close();
-  return summarise({ bench: 'rpc', case: 'stream, processor a MiB', unit: 'ms' }, samples, floors);
+  return summarize({ bench: 'rpc', case: 'stream, CPU per MiB', unit: 'ms' }, samples, baselines);
 }
 
-/** Processor time for each of `count`, ms; notes how many there were in a second. */
-async function processorMs(count: number, rates: number[], work: () => Promise<void>): Promise<number> {
+/**
+ * Runs `work`, which performs `count` operations, and returns the CPU time per operation in milliseconds. Appends the
+ * operations per second to `rates`.
+ */
+async function cpuMs(count: number, rates: number[], work: () => Promise<void>): Promise<number> {
   const startedAt = performance.now();
   const before = process.cpuUsage();
   await work();

@@ -5,18 +5,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client } from '../lifecycle/client.ts';
 import type { Bench } from '../runner/bench.ts';
-import { type Result, summarise } from '../runner/statistics.ts';
+import { type Result, summarize } from '../runner/statistics.ts';
 
 const REPLICAS = 10_000;
 const QUICK_REPLICAS = 2_000;
 
-/** Between two questions to the API while the service changes, ms. */
+/** Interval between API requests while the service scales, in milliseconds. */
 const PROBE_MS = 20;
 
-/** What one node does when a service grows from nothing to thousands of replicas and back; containers cost nothing here. */
+/**
+ * Measures scaling a service on one node from zero to thousands of replicas and back. The simulated containers take
+ * almost no time.
+ */
 export const bench: Bench = {
   name: 'scale',
-  about: `a service of one simulated node from 0 to ${REPLICAS} replicas (${QUICK_REPLICAS} with --quick) and back, ms`,
+  description: `scale a service on one simulated node from 0 to ${REPLICAS} replicas (${QUICK_REPLICAS} with --quick) and back, in ms`,
   async *run({ quick, host, progress, signal }) {
     if (host !== undefined) return;
     const replicas = quick ? QUICK_REPLICAS : REPLICAS;
@@ -25,13 +28,13 @@ export const bench: Bench = {
     const node = fork(join(import.meta.dirname, '../scale/node.ts'), [directory, socket], { stdio: 'inherit' });
     try {
       await once(node, 'message');
-      const world = new World(socket, node);
-      await world.begin();
+      const target = new ScaleTarget(socket, node);
+      await target.start();
       progress('up');
-      yield* world.scale(replicas, `up to ${replicas}`, signal);
+      yield* target.scale(replicas, `up to ${replicas}`, signal);
       progress('down');
-      yield* world.scale(0, `down from ${replicas}`, signal);
-      await world.close();
+      yield* target.scale(0, `down from ${replicas}`, signal);
+      await target.close();
     } finally {
       node.kill('SIGKILL');
       await rm(directory, { recursive: true, force: true });
@@ -48,7 +51,7 @@ interface LoopReport {
   readonly max: number;
 }
 
-class World {
+class ScaleTarget {
   readonly #client: Client;
   readonly #node: ChildProcess;
   #id = '';
@@ -58,41 +61,43 @@ class World {
     this.#node = node;
   }
 
-  async begin(): Promise<void> {
+  async start(): Promise<void> {
     await this.#client.call('POST', '/swarm/init', { ListenAddr: '127.0.0.1:2377', AdvertiseAddr: '127.0.0.1' });
     const { ID } = await this.#client.call<{ readonly ID: string }>('POST', '/services/create', spec(0));
     this.#id = ID;
   }
 
-  /** Changes the number and waits until all tasks run, or are gone; asks the API meanwhile, as people do. */
+  /**
+   * Scales the service and waits until all tasks are running or removed. Polls the API in the meantime, as users do.
+   */
   async *scale(replicas: number, name: string, signal: AbortSignal): AsyncGenerator<Result> {
-    await this.#loop();
+    await this.#readLoopDelay();
     const path = `/services/${this.#id}`;
     const { Version } = await this.#client.call<{ readonly Version: { readonly Index: number } }>('GET', path);
     const startedAt = performance.now();
     await this.#client.call('POST', `${path}/update?version=${Version.Index}`, spec(replicas));
-    const answers: number[] = [];
-    const ask = async <T>(asked: string): Promise<T> => {
-      const askedAt = performance.now();
-      const answer = await this.#client.call<T>('GET', asked);
-      answers.push(performance.now() - askedAt);
-      return answer;
+    const latencies: number[] = [];
+    const timedGet = async <T>(url: string): Promise<T> => {
+      const sentAt = performance.now();
+      const response = await this.#client.call<T>('GET', url);
+      latencies.push(performance.now() - sentAt);
+      return response;
     };
     while (!signal.aborted) {
       for (const other of [path, '/nodes', '/info']) {
-        await ask(other);
+        await timedGet(other);
         await pause();
       }
-      if (await this.#isThere(await ask<readonly Service[]>('/services?status=true'), replicas)) break;
+      if (await this.#hasConverged(await timedGet<readonly Service[]>('/services?status=true'), replicas)) break;
       await pause();
     }
-    const took = performance.now() - startedAt;
-    const loop = await this.#loop();
-    const result = (what: string, unit: Result['unit'], samples: readonly number[]) =>
-      summarise({ bench: 'scale', case: `${name}${what}`, unit }, samples);
-    yield result('', 'ms', [took]);
-    yield result(': API answers', 'ms', answers);
-    yield result(': event loop held', 'ms', [loop.p99, loop.max]);
+    const elapsedMs = performance.now() - startedAt;
+    const loop = await this.#readLoopDelay();
+    const result = (suffix: string, unit: Result['unit'], samples: readonly number[]) =>
+      summarize({ bench: 'scale', case: `${name}${suffix}`, unit }, samples);
+    yield result('', 'ms', [elapsedMs]);
+    yield result(': API latency', 'ms', latencies);
+    yield result(': event loop delay', 'ms', [loop.p99, loop.max]);
   }
 
   async close(): Promise<void> {
@@ -101,13 +106,13 @@ class World {
     await once(this.#node, 'exit');
   }
 
-  async #isThere(services: readonly Service[], replicas: number): Promise<boolean> {
+  async #hasConverged(services: readonly Service[], replicas: number): Promise<boolean> {
     if (services[0]?.ServiceStatus.RunningTasks !== replicas) return false;
     if (replicas > 0) return true;
     return (await this.#client.call<readonly unknown[]>('GET', '/tasks')).length === 0;
   }
 
-  async #loop(): Promise<LoopReport> {
+  async #readLoopDelay(): Promise<LoopReport> {
     this.#node.send('report');
     const [report] = await once(this.#node, 'message');
     return report;

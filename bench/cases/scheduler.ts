@@ -7,31 +7,38 @@ import type { Transaction } from '../../src/store/index.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import type { Bench } from '../runner/bench.ts';
 import { collectGarbage } from '../runner/garbage.ts';
-import { type Result, summarise } from '../runner/statistics.ts';
+import { type Result, summarize } from '../runner/statistics.ts';
 import type { CodecLog } from '../scheduler/codec-log.ts';
-import { filled, type Population } from '../scheduler/fill.ts';
-import { replay, settle, type Took, took } from '../scheduler/schedule.ts';
+import { type Population, populateStore } from '../scheduler/fill.ts';
+import { measureTiming, replay, settle, type Timing } from '../scheduler/schedule.ts';
 
-/** Tasks up to which a case is measured five times; a million take half a minute to write, and are measured twice. */
-const MANY = 200_000;
+/**
+ * Cases with up to this many tasks run five rounds. Writing a million tasks takes half a minute, so larger cases run
+ * two.
+ */
+const LARGE_TASK_COUNT = 200_000;
 const ROUNDS = 5;
-const ROUNDS_OF_MANY = 2;
+const LARGE_ROUNDS = 2;
 /** The cases of a quick run, unless --only selects others. Every case fills four stores, which takes most of the time. */
-const QUICK_CASES = /^1k x 10k |^1k x 100k hundred$/;
+const QUICK_CASES = /^1k x 10k |^1k x 100k 100 services$/;
 
-/** From tasks in the store to assignments committed through the log's codec, beside committing the same assignments ready-made. */
+/**
+ * Measures the time from pending tasks in the store to assignments committed through the log codec. The baseline
+ * commits the same assignments, precomputed.
+ */
 export const bench: Bench = {
   name: 'scheduler',
-  about: 'placing pending tasks on nodes, committed through the codec of the log in memory, ms; floor: only committing',
+  description:
+    'schedule pending tasks and commit them through the log codec in memory, in ms; baseline: the commits alone',
   async *run({ quick, host, only, progress, signal }) {
     if (host !== undefined) return;
     for (const [name, population] of cases()) {
       if (signal.aborted) return;
       if (only !== undefined && !name.includes(only)) continue;
-      if (quick && (only === undefined ? !QUICK_CASES.test(name) : population.tasks > MANY)) continue;
+      if (quick && (only === undefined ? !QUICK_CASES.test(name) : population.tasks > LARGE_TASK_COUNT)) continue;
       progress(name);
-      const rounds = quick ? 1 : population.tasks > MANY ? ROUNDS_OF_MANY : ROUNDS;
-      yield* measured(name, rounds, population);
+      const rounds = quick ? 1 : population.tasks > LARGE_TASK_COUNT ? LARGE_ROUNDS : ROUNDS;
+      yield* measureCase(name, rounds, population);
     }
     if (signal.aborted || (only !== undefined && !'cold start'.includes(only))) return;
     progress('cold start');
@@ -41,15 +48,15 @@ export const bench: Bench = {
 
 type Placement = NonNullable<NonNullable<ServiceSpec['TaskTemplate']>['Placement']>;
 
-const placing = (Placement: Placement): Partial<ServiceSpec> => ({
+const withPlacement = (Placement: Placement): Partial<ServiceSpec> => ({
   TaskTemplate: { Placement },
 });
 const spread = (SpreadDescriptor: string) => ({ Spread: { SpreadDescriptor } });
 
 const variants: Readonly<Record<string, Partial<ServiceSpec>>> = {
   '': {},
-  ', constraint': placing({ Constraints: ['node.labels.zone==zone1'] }),
-  ', spread': placing({ Preferences: [spread('node.labels.zone'), spread('node.labels.rack')] }),
+  ', constraint': withPlacement({ Constraints: ['node.labels.zone==zone1'] }),
+  ', spread': withPlacement({ Preferences: [spread('node.labels.zone'), spread('node.labels.rack')] }),
 };
 
 function* cases(): Iterable<readonly [string, Population]> {
@@ -61,83 +68,86 @@ function* cases(): Iterable<readonly [string, Population]> {
     ['10k x 1M', 10_000, 1_000_000],
   ] as const;
   for (const [size, nodes, tasks] of sizes) {
-    const services = { one: 1, hundred: 100, single: tasks };
+    const services = { '1 service': 1, '100 services': 100, 'service per task': tasks };
     for (const [kind, count] of Object.entries(services))
       for (const [variant, spec] of Object.entries(variants))
         yield [`${size} ${kind}${variant}`, { nodes, tasks, services: count, spec, state: 'pending' }];
   }
 }
 
-/** Each round on stores of its own, made in the same way; which of the two comes first alternates. */
-function measured(name: string, rounds: number, population: Population): readonly Result[] {
-  const acts: (readonly Transaction[])[] = [];
-  const measure = (keep?: (decided: readonly Transaction[]) => void) =>
+/**
+ * Measures one case. Every round uses fresh, identical stores, and the case and the baseline alternate in running
+ * first.
+ */
+function measureCase(name: string, rounds: number, population: Population): readonly Result[] {
+  const passes: (readonly Transaction[])[] = [];
+  const measure = (onTransactions?: (transactions: readonly Transaction[]) => void) =>
     onFreshStore(population, (log) => {
-      // As the leader runs it: in a pipeline, which collects what its loops decide into one log entry.
+      // The leader runs the scheduler in a pipeline, which combines the decisions of its loops into one log entry.
       const loop = pipeline('services', [scheduleLoop()]);
       loop.start(log.store);
-      settle(loop, log, keep);
+      settle(loop, log, onTransactions);
     });
-  const floor = () => onFreshStore(population, (log) => replay(acts, log));
-  const samples: Took[] = [];
-  const floors: Took[] = [];
-  // Not counted: the engine compiles what is hot. What is decided is the same each time.
-  measure((decided) => acts.push(decided));
-  floor();
+  const baseline = () => onFreshStore(population, (log) => replay(passes, log));
+  const samples: Timing[] = [];
+  const baselines: Timing[] = [];
+  // An unmeasured warm-up round lets V8 optimize the hot code. It also records the decisions, which are the same in
+  // every round.
+  measure((transactions) => passes.push(transactions));
+  baseline();
   for (let round = 0; round < rounds; round++) {
-    if (round % 2 === 0) floors.push(floor());
+    if (round % 2 === 0) baselines.push(baseline());
     samples.push(measure());
-    if (round % 2 === 1) floors.push(floor());
+    if (round % 2 === 1) baselines.push(baseline());
   }
   return [
-    summarise({ bench: 'scheduler', case: name, unit: 'ms' }, samples.map(realMs), floors.map(realMs)),
-    summarise(
-      { bench: 'scheduler', case: `${name}: processor`, unit: 'ms' },
-      samples.map(processorMs),
-      floors.map(processorMs),
-    ),
+    summarize({ bench: 'scheduler', case: name, unit: 'ms' }, samples.map(wallMs), baselines.map(wallMs)),
+    summarize({ bench: 'scheduler', case: `${name}: CPU`, unit: 'ms' }, samples.map(cpuMs), baselines.map(cpuMs)),
   ];
 }
 
-const realMs = (took: Took) => took.realMs;
-const processorMs = (took: Took) => took.processorMs;
+const wallMs = (timing: Timing) => timing.wallMs;
+const cpuMs = (timing: Timing) => timing.cpuMs;
 
-function onFreshStore(population: Population, work: (log: CodecLog) => void): Took {
-  const log = filled(population);
+function onFreshStore(population: Population, work: (log: CodecLog) => void): Timing {
+  const log = populateStore(population);
   collectGarbage();
-  const taken = took(() => work(log));
-  for (const task of log.store.list('task')) assert(task.NodeID !== undefined, 'every task has its place');
-  return taken;
+  const timing = measureTiming(() => work(log));
+  for (const task of log.store.list('task')) assert(task.NodeID !== undefined, 'every task is assigned to a node');
+  return timing;
 }
 
-/** A new leader: all its loops read what there is until they rest. Nothing is to be done. The longest step is one act of theirs. */
+/**
+ * Measures a new leader whose control loops scan an already converged store until they are idle. The longest step is
+ * the slowest single start or reconcile pass.
+ */
 function coldStart(nodes: number, tasks: number): readonly Result[] {
-  const log = filled({ nodes, tasks, services: 100, state: 'running' });
+  const log = populateStore({ nodes, tasks, services: 100, state: 'running' });
   const random = new SeededRandom(1);
-  const samples: Took[] = [];
+  const samples: Timing[] = [];
   const longest: number[] = [];
   for (let round = 0; round < 3; round++) {
     collectGarbage();
-    const steps: Took[] = [];
+    const steps: Timing[] = [];
     for (const loop of createLoops()) {
-      steps.push(took(() => loop.start(log.store)));
+      steps.push(measureTiming(() => loop.start(log.store)));
       do {
         const step = () => {
-          const decided = loop.act(log.store, { now: log.storeTime, random });
-          assert(decided.length === 0, 'there is nothing to do');
+          const transactions = loop.reconcile(log.store, { now: log.storeTime, random });
+          assert(transactions.length === 0, 'the cluster is already converged');
         };
-        steps.push(took(step));
+        steps.push(measureTiming(step));
       } while (loop.nextDeadline() === Number.NEGATIVE_INFINITY);
     }
-    samples.push({ realMs: sum(steps.map(realMs)), processorMs: sum(steps.map(processorMs)) });
-    longest.push(Math.max(...steps.map(processorMs)));
+    samples.push({ wallMs: sum(steps.map(wallMs)), cpuMs: sum(steps.map(cpuMs)) });
+    longest.push(Math.max(...steps.map(cpuMs)));
   }
   const name = `cold start ${nodes / 1_000}k x ${tasks / 1_000}k`;
-  const of = (what: string) => ({ bench: 'scheduler', case: `${name}${what}`, unit: 'ms' }) as const;
+  const caseInfo = (suffix: string) => ({ bench: 'scheduler', case: `${name}${suffix}`, unit: 'ms' }) as const;
   return [
-    summarise(of(''), samples.map(realMs)),
-    summarise(of(': processor'), samples.map(processorMs)),
-    summarise(of(': longest step'), longest),
+    summarize(caseInfo(''), samples.map(wallMs)),
+    summarize(caseInfo(': CPU'), samples.map(cpuMs)),
+    summarize(caseInfo(': longest step'), longest),
   ];
 }
 

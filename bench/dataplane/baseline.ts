@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { succeed } from '../../test/support/command.ts';
-import { PUBLISHED, type Stations, TARGET, THROUGHPUT_PORT, type Ways } from './paths.ts';
+import { type NetworkPaths, PUBLISHED_PORT, type ServerNamespaces, TARGET_PORT, THROUGHPUT_PORT } from './paths.ts';
 
 const HOSTS = [1, 2] as const;
 type HostNumber = (typeof HOSTS)[number];
@@ -14,88 +14,90 @@ const VIP = '10.79.0.200';
 const underlay = (host: HostNumber) => `192.0.2.${host}`;
 const gateway = (host: HostNumber) => `10.79.0.${host}`;
 const task = (host: HostNumber) => `10.79.0.1${host}`;
-/** Each client from outside comes from an address of its own, for answers to find the way back by a plain route. */
-const outsider = (host: HostNumber) => `192.0.2.10${host}`;
+/** External clients use a different source address for each host, so that a plain route can return the responses. */
+const externalClient = (host: HostNumber) => `192.0.2.10${host}`;
 const mac = (kind: number, host: HostNumber) => `02:42:0a:4f:0${kind}:0${host}`;
 
 /**
- * The floor: two machines with the same devices and namespaces as Ruche makes, and on each way no more rules than one translation of an address.
- * Nobody counts members, nothing is kept apart, and the way back is a route for one client.
+ * The data plane baseline: two hosts with the same devices and namespaces that Ruche creates, and at most one NAT rule
+ * on each path.
+ *
+ * It has no membership filtering and no network isolation, and the return path is a static route for a single client.
  */
-export class ByHand {
-  readonly #key = `ruche-hand${randomBytes(3).toString('hex')}`;
+export class BaselineNetwork {
+  readonly #prefix = `ruche-base${randomBytes(3).toString('hex')}`;
 
-  async begin(): Promise<void> {
-    const all = HOSTS.flatMap((host) => [this.#machine(host), this.#sandbox(host), this.#task(host)]);
+  async start(): Promise<void> {
+    const all = HOSTS.flatMap((host) => [this.#hostNamespace(host), this.#sandbox(host), this.#task(host)]);
     await this.#batch(
       [],
-      [this.#key, ...all].map((name) => `netns add ${name}`),
+      [this.#prefix, ...all].map((name) => `netns add ${name}`),
     );
-    await this.#ip(this.#key, ['link add br0 type bridge', 'link set br0 up', 'link set lo up']);
-    for (const host of HOSTS) await this.#wire(host);
-    for (const host of HOSTS) await this.#makeOverlay(host);
+    await this.#ip(this.#prefix, ['link add br0 type bridge', 'link set br0 up', 'link set lo up']);
+    for (const host of HOSTS) await this.#createUnderlay(host);
+    for (const host of HOSTS) await this.#createOverlay(host);
     for (const host of HOSTS) await this.#publish(host);
-    await this.#rules(
+    await this.#loadRules(
       this.#task(CLIENT),
       `type nat hook output priority -100; ip daddr ${VIP} dnat to ${task(SERVER)};`,
     );
-    // What came in at the first machine goes back through it.
-    await this.#ip(this.#sandbox(SERVER), [`route add ${outsider(CLIENT)} via ${gateway(CLIENT)} dev br0`]);
+    // Responses to requests that entered at the first host must return through that host.
+    await this.#ip(this.#sandbox(SERVER), [`route add ${externalClient(CLIENT)} via ${gateway(CLIENT)} dev br0`]);
   }
 
-  get stations(): Stations {
-    return { machine: this.#machine(SERVER), sandbox: this.#sandbox(SERVER), task: this.#task(SERVER) };
+  get serverNamespaces(): ServerNamespaces {
+    return { machine: this.#hostNamespace(SERVER), sandbox: this.#sandbox(SERVER), task: this.#task(SERVER) };
   }
 
-  get ways(): Ways {
+  get paths(): NetworkPaths {
     const from = this.#task(CLIENT);
-    const published = (host: HostNumber) => ({ from: this.#key, host: underlay(host), port: PUBLISHED });
+    const published = (host: HostNumber) => ({ from: this.#prefix, host: underlay(host), port: PUBLISHED_PORT });
     return {
-      overlay: { from, host: task(SERVER), port: TARGET },
-      vip: { from, host: VIP, port: TARGET },
+      overlay: { from, host: task(SERVER), port: TARGET_PORT },
+      vip: { from, host: VIP, port: TARGET_PORT },
       meshLocal: published(SERVER),
       meshRemote: published(CLIENT),
     };
   }
 
-  async end(): Promise<void> {
-    const left = (await readdir('/run/netns')).filter((name) => name.startsWith(this.#key));
+  async stop(): Promise<void> {
+    const leftovers = (await readdir('/run/netns')).filter((name) => name.startsWith(this.#prefix));
     await this.#batch(
       [],
-      left.map((name) => `netns delete ${name}`),
+      leftovers.map((name) => `netns delete ${name}`),
     );
   }
 
-  #machine(host: HostNumber): string {
-    return `${this.#key}-h${host}`;
+  #hostNamespace(host: HostNumber): string {
+    return `${this.#prefix}-h${host}`;
   }
 
   #sandbox(host: HostNumber): string {
-    return `${this.#key}-s${host}`;
+    return `${this.#prefix}-s${host}`;
   }
 
   #task(host: HostNumber): string {
-    return `${this.#key}-t${host}`;
+    return `${this.#prefix}-t${host}`;
   }
 
-  async #wire(host: HostNumber): Promise<void> {
-    await this.#ip(this.#key, [
-      `link add p${host} type veth peer name eth0 netns ${this.#machine(host)}`,
+  async #createUnderlay(host: HostNumber): Promise<void> {
+    await this.#ip(this.#prefix, [
+      `link add p${host} type veth peer name eth0 netns ${this.#hostNamespace(host)}`,
       `link set p${host} master br0 up`,
-      `address add ${outsider(host)}/32 dev br0`,
-      `route add ${underlay(host)} dev br0 src ${outsider(host)}`,
+      `address add ${externalClient(host)}/32 dev br0`,
+      `route add ${underlay(host)} dev br0 src ${externalClient(host)}`,
     ]);
-    await this.#ip(this.#machine(host), [
+    await this.#ip(this.#hostNamespace(host), [
       'link set lo up',
       `address add ${underlay(host)}/24 dev eth0`,
       'link set eth0 up',
     ]);
   }
 
-  async #makeOverlay(host: HostNumber): Promise<void> {
-    const [machine, sandbox, inside] = [this.#machine(host), this.#sandbox(host), this.#task(host)];
-    const far = other(host);
-    await this.#ip(machine, [
+  async #createOverlay(host: HostNumber): Promise<void> {
+    const [hostNamespace, sandbox, taskNamespace] = [this.#hostNamespace(host), this.#sandbox(host), this.#task(host)];
+    const peer = other(host);
+    await this.#ip(hostNamespace, [
       `link add vx0 netns ${sandbox} mtu 1450 type vxlan id 4099 dstport 4789 srcport 49152 49407 local ${underlay(host)} nolearning proxy`,
       `link add uplink type veth peer name gw netns ${sandbox}`,
       'address add 169.254.255.1/30 dev uplink',
@@ -104,7 +106,7 @@ export class ByHand {
     ]);
     await this.#ip(sandbox, [
       `link add br0 mtu 1450 address ${mac(0, host)} type bridge`,
-      `link add t0 mtu 1450 type veth peer name eth0 mtu 1450 address ${mac(1, host)} netns ${inside}`,
+      `link add t0 mtu 1450 type veth peer name eth0 mtu 1450 address ${mac(1, host)} netns ${taskNamespace}`,
       'link set vx0 master br0 up',
       'link set t0 master br0 up',
       'link set br0 up',
@@ -113,43 +115,43 @@ export class ByHand {
       'address add 169.254.255.2/30 dev gw',
       'link set gw up',
       'route add default via 169.254.255.1 dev gw',
-      `neigh add ${gateway(far)} lladdr ${mac(0, far)} dev br0 nud permanent`,
-      `neigh add ${task(far)} lladdr ${mac(1, far)} dev br0 nud permanent`,
-      `neigh add ${gateway(far)} lladdr ${mac(0, far)} dev vx0 nud permanent`,
-      `neigh add ${task(far)} lladdr ${mac(1, far)} dev vx0 nud permanent`,
+      `neigh add ${gateway(peer)} lladdr ${mac(0, peer)} dev br0 nud permanent`,
+      `neigh add ${task(peer)} lladdr ${mac(1, peer)} dev br0 nud permanent`,
+      `neigh add ${gateway(peer)} lladdr ${mac(0, peer)} dev vx0 nud permanent`,
+      `neigh add ${task(peer)} lladdr ${mac(1, peer)} dev vx0 nud permanent`,
     ]);
-    await this.#ip(inside, [
+    await this.#ip(taskNamespace, [
       'link set lo up',
       `address add ${task(host)}/24 dev eth0`,
       'link set eth0 up',
       `route add default via ${gateway(host)}`,
     ]);
-    const known = [mac(0, far), mac(1, far)].flatMap((address) => [
-      `fdb replace ${address} dev vx0 dst ${underlay(far)} self permanent`,
+    const fdbCommands = [mac(0, peer), mac(1, peer)].flatMap((address) => [
+      `fdb replace ${address} dev vx0 dst ${underlay(peer)} self permanent`,
       `fdb replace ${address} dev vx0 master static`,
     ]);
-    await succeed('bridge', ['-n', sandbox, '-batch', '-'], { input: `${known.join('\n')}\n` });
-    await this.#switch(sandbox, [
+    await succeed('bridge', ['-n', sandbox, '-batch', '-'], { input: `${fdbCommands.join('\n')}\n` });
+    await this.#setSysctls(sandbox, [
       'net.bridge.bridge-nf-call-iptables=0',
       'net.bridge.bridge-nf-call-ip6tables=0',
       'net.ipv4.conf.all.send_redirects=0',
     ]);
-    for (const namespace of [machine, sandbox])
-      await this.#switch(namespace, ['net.ipv4.ip_forward=1', 'net.ipv4.conf.all.rp_filter=0']);
+    for (const namespace of [hostNamespace, sandbox])
+      await this.#setSysctls(namespace, ['net.ipv4.ip_forward=1', 'net.ipv4.conf.all.rp_filter=0']);
   }
 
   async #publish(host: HostNumber): Promise<void> {
-    const rule = `tcp dport ${PUBLISHED} dnat to ${task(SERVER)}:${TARGET}; tcp dport ${THROUGHPUT_PORT} dnat to ${task(SERVER)};`;
-    await this.#rules(this.#machine(host), `type nat hook prerouting priority dstnat; ${rule}`);
+    const rule = `tcp dport ${PUBLISHED_PORT} dnat to ${task(SERVER)}:${TARGET_PORT}; tcp dport ${THROUGHPUT_PORT} dnat to ${task(SERVER)};`;
+    await this.#loadRules(this.#hostNamespace(host), `type nat hook prerouting priority dstnat; ${rule}`);
   }
 
-  async #rules(namespace: string, chain: string): Promise<void> {
-    const input = `table ip by_hand {\nchain only {\n${chain}\n}\n}\n`;
+  async #loadRules(namespace: string, chain: string): Promise<void> {
+    const input = `table ip baseline {\nchain only {\n${chain}\n}\n}\n`;
     await succeed('nsenter', [`--net=/run/netns/${namespace}`, 'nft', '-f', '-'], { input });
   }
 
-  async #switch(namespace: string, settings: readonly string[]): Promise<void> {
-    // One that this kernel does not have needs no turning.
+  async #setSysctls(namespace: string, settings: readonly string[]): Promise<void> {
+    // --ignore skips sysctls that this kernel does not have.
     await succeed('nsenter', [
       `--net=/run/netns/${namespace}`,
       'sysctl',
@@ -164,7 +166,7 @@ export class ByHand {
     return this.#batch(['-n', namespace], lines);
   }
 
-  async #batch(where: readonly string[], lines: readonly string[]): Promise<void> {
-    await succeed('ip', [...where, '-batch', '-'], { input: lines.map((line) => `${line}\n`).join('') });
+  async #batch(options: readonly string[], lines: readonly string[]): Promise<void> {
+    await succeed('ip', [...options, '-batch', '-'], { input: lines.map((line) => `${line}\n`).join('') });
   }
 }

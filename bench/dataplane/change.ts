@@ -1,22 +1,25 @@
 import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import type { NetworkId, ServiceId, TaskId } from '../../src/model/index.ts';
-import { type KnownNetworks, type KnownService, NetworkKernel, planNode } from '../../src/network/index.ts';
+import { type DesiredNetworks, type DesiredService, NetworkKernel, planNode } from '../../src/network/index.ts';
 import { succeed } from '../../test/support/command.ts';
 
 const LOCAL_TASKS = 50;
 const BACKENDS = 10;
 const SUBNET = '10.64.0.0/12';
 
-/** The nth address of the subnet. */
+/** Returns the nth address of the subnet. */
 function address(n: number): string {
   const value = (10 << 24) + (64 << 16) + n;
   return `${[24, 16, 8, 0].map((shift) => (value >>> shift) & 0xff).join('.')}/12`;
 }
 
-/** A node with fifty tasks in a network of many services with ten tasks each: what one task of one service that comes or goes costs it. */
+/**
+ * A node with 50 local tasks on a network of many services with 10 tasks each. It measures the cost of adding or
+ * removing one backend.
+ */
 export class BusyNode {
-  readonly #key = `ruche-busy${randomBytes(3).toString('hex')}`;
+  readonly #prefix = `ruche-busy${randomBytes(3).toString('hex')}`;
   readonly #kernel: NetworkKernel;
   readonly #services: number;
 
@@ -24,41 +27,41 @@ export class BusyNode {
     this.#services = services;
     this.#kernel = new NetworkKernel({
       run: ([program = '', ...args], input) =>
-        succeed('nsenter', [`--net=/run/netns/${this.#key}`, program, ...args], { input }),
+        succeed('nsenter', [`--net=/run/netns/${this.#prefix}`, program, ...args], { input }),
       list: () => readdir('/run/netns'),
-      isSandbox: (name) => name.startsWith(`${this.#key}-net-`),
+      isSandbox: (name) => name.startsWith(`${this.#prefix}-net-`),
     });
   }
 
-  async begin(): Promise<void> {
+  async start(): Promise<void> {
     const tasks = Array.from({ length: LOCAL_TASKS }, (_, n) => this.#namespace(n));
-    await this.#namespaces('add', [this.#key, ...tasks]);
-    await succeed('ip', ['-n', this.#key, 'link', 'set', 'lo', 'up']);
-    await this.change(BACKENDS);
+    await this.#namespaces('add', [this.#prefix, ...tasks]);
+    await succeed('ip', ['-n', this.#prefix, 'link', 'set', 'lo', 'up']);
+    await this.setBackends(BACKENDS);
   }
 
-  /** The first service has so many tasks now; resolves when the node's kernel has it so. */
-  async change(backends: number): Promise<void> {
-    await this.#kernel.make(planNode(this.#known(backends)));
+  /** Sets the number of backends of the first service. Resolves when the kernel state is updated. */
+  async setBackends(backends: number): Promise<void> {
+    await this.#kernel.reconcile(planNode(this.#desiredState(backends)));
   }
 
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     await this.#namespaces(
       'delete',
-      (await readdir('/run/netns')).filter((name) => name.startsWith(this.#key)),
+      (await readdir('/run/netns')).filter((name) => name.startsWith(this.#prefix)),
     );
   }
 
   #namespace(n: number): string {
-    return `${this.#key}-task${n}`;
+    return `${this.#prefix}-task${n}`;
   }
 
   async #namespaces(verb: 'add' | 'delete', names: readonly string[]): Promise<void> {
     await succeed('ip', ['-batch', '-'], { input: names.map((name) => `netns ${verb} ${name}\n`).join('') });
   }
 
-  #known(firstBackends: number): KnownNetworks {
-    const services = Array.from({ length: this.#services }, (_, n): KnownService => {
+  #desiredState(firstBackends: number): DesiredNetworks {
+    const services = Array.from({ length: this.#services }, (_, n): DesiredService => {
       const count = n === 0 ? firstBackends : BACKENDS;
       const backends = Array.from({ length: count }, (_, at) => [address(0x2_0000 + n * BACKENDS + at)]);
       return { id: `service${n}` as ServiceId, vips: [address(0x1_0000 + n)], backends, balance: 'round-robin' };
@@ -68,8 +71,8 @@ export class BusyNode {
       namespace: this.#namespace(n),
       interface: 0,
       addresses: [address(0x100 + n)],
-      isWayOut: true,
-      isWayToNames: false,
+      hasDefaultRoute: true,
+      hasDnsRoute: false,
     }));
     const network = {
       id: 'busynetworkofmanyservices' as NetworkId,
@@ -77,17 +80,17 @@ export class BusyNode {
       subnets: [SUBNET],
       mtu: 1450,
       isInternal: false,
-      own: [address(2)],
+      nodeAddresses: [address(2)],
       tasks,
       remote: [],
       services,
     };
     return {
-      owner: this.#key,
+      owner: this.#prefix,
       dataPath: { address: '127.0.0.1', port: 4789 },
       members: ['127.0.0.1'],
       networks: [network],
-      alone: [],
+      defaultBridgeTasks: [],
       hostPorts: [],
     };
   }

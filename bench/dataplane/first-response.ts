@@ -3,18 +3,18 @@ import { get } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 
 /*
- * Asks without rest until each of its ways is answered for the first time, and writes when that was: `NAME MS` a line, milliseconds of the
- * clock. A program of its own, for it stands in a client's network namespace.
+ * Polls each target until it first responds, then prints a line `LABEL TIME`, where TIME is in milliseconds since the
+ * epoch. This is a separate program because it runs in a client's network namespace.
  *
- * first-answer.ts NAME-SERVER NAME=NAME-TO-RESOLVE|http://…
+ * Usage: first-response.ts DNS-SERVER LABEL=HOSTNAME|URL...
  */
-const [server = '', ...ways] = process.argv.slice(2);
-const REST_MS = 2;
+const [server = '', ...targets] = process.argv.slice(2);
+const POLL_MS = 2;
 
 const resolver = new Resolver({ timeout: 250, tries: 1 });
 resolver.setServers([server]);
 
-function answers(url: string): Promise<boolean> {
+function respondsOk(url: string): Promise<boolean> {
   return new Promise((resolve) => {
     const call = get(url, { agent: false, timeout: 250 }, (response) => {
       response.resume();
@@ -25,17 +25,17 @@ function answers(url: string): Promise<boolean> {
   });
 }
 
-async function isThere(way: string): Promise<boolean> {
-  if (way.startsWith('http:')) return answers(way);
-  // That there is no such name yet is an answer like any other.
-  const found = await resolver.resolve4(way).catch(() => []);
-  return found.length > 0;
+async function isReachable(target: string): Promise<boolean> {
+  if (target.startsWith('http:')) return respondsOk(target);
+  // A failed lookup means that the name does not exist yet.
+  const addresses = await resolver.resolve4(target).catch(() => []);
+  return addresses.length > 0;
 }
 
 await Promise.all(
-  ways.map(async (each) => {
-    const [name = '', way = ''] = each.split('=', 2);
-    while (!(await isThere(way))) await delay(REST_MS);
+  targets.map(async (argument) => {
+    const [name = '', target = ''] = argument.split('=', 2);
+    while (!(await isReachable(target))) await delay(POLL_MS);
     process.stdout.write(`${name} ${Date.now()}\n`);
   }),
 );

@@ -1,29 +1,34 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { run, succeed, until } from '../../test/support/command.ts';
+import { run, succeed, waitFor } from '../../test/support/command.ts';
 
-/** From which network namespace something is reached, and at which address. */
-export interface Way {
+/** A network path: the client's network namespace and the address that the client connects to. */
+export interface NetworkPath {
   readonly from: string;
   readonly host: string;
   readonly port: number;
 }
 
-/** A program that stands in a network namespace until it is ended. */
-export function standIn(namespace: string, program: string, ...args: readonly string[]): ChildProcess {
+/** Starts a long-running program in a network namespace. */
+export function spawnInNamespace(namespace: string, program: string, ...args: readonly string[]): ChildProcess {
   return spawn('nsenter', [`--net=/run/netns/${namespace}`, program, ...args], { stdio: 'ignore' });
 }
 
-/** Servers of HTTP on port 80, one process for all, and of iperf3, as tasks would have them. */
+/**
+ * Starts an HTTP server on port 80 and an iperf3 server in each namespace. One process serves HTTP for all namespaces.
+ */
 export function serve(first: string, ...others: readonly string[]): readonly ChildProcess[] {
   return [
-    standIn(first, process.execPath, join(import.meta.dirname, 'responder.ts'), ...others),
-    ...[first, ...others].map((namespace) => standIn(namespace, 'iperf3', '--server')),
+    spawnInNamespace(first, process.execPath, join(import.meta.dirname, 'responder.ts'), ...others),
+    ...[first, ...others].map((namespace) => spawnInNamespace(namespace, 'iperf3', '--server')),
   ];
 }
 
-/** Resolves when somebody takes connections at the end of a way. Who times that gives each try less, for a packet may be lost. */
-export function untilServed({ from, host, port }: Way, trySeconds = 1): Promise<unknown> {
+/**
+ * Resolves when the path's server accepts connections. Callers that time this wait should pass a short `trySeconds`,
+ * because a packet may be lost.
+ */
+export function waitForServer({ from, host, port }: NetworkPath, trySeconds = 1): Promise<unknown> {
   const connect = [
     `--net=/run/netns/${from}`,
     'timeout',
@@ -34,48 +39,51 @@ export function untilServed({ from, host, port }: Way, trySeconds = 1): Promise<
     host,
     String(port),
   ];
-  return until(`${host}:${port} answers`, async () => (await run('nsenter', connect)).status === 0);
+  return waitFor(`${host}:${port} accepts connections`, async () => (await run('nsenter', connect)).status === 0);
 }
 
-/** Has the client of a way use its ports again after a second: else they all wait within seconds, and what is measured is its search for a free one. */
-export async function reusePorts({ from }: Way): Promise<void> {
+/**
+ * Lets the client reuse ports in TIME_WAIT after one second. Otherwise it runs out of ports within seconds, and the
+ * benchmark measures the search for a free port.
+ */
+export async function reusePorts({ from }: NetworkPath): Promise<void> {
   await succeed('nsenter', [`--net=/run/netns/${from}`, 'sysctl', '--write', 'net.ipv4.tcp_tw_reuse=1']);
 }
 
 export interface Load {
   readonly seconds: number;
   readonly connections?: number;
-  /** A connection of its own for each request. */
-  readonly isEachNew?: boolean;
+  /** Opens a new connection for every request. */
+  readonly disableKeepAlive?: boolean;
 }
 
-/** Requests in a second that are answered, each connection sending one after the other. */
-export async function requests(way: Way, load: Load): Promise<number> {
-  const [, rate] = await wrk(way, load, /Requests\/sec:\s+([\d.]+)/);
+/** Returns completed requests per second. Each connection sends its requests sequentially. */
+export async function requestRate(path: NetworkPath, load: Load): Promise<number> {
+  const [, rate] = await wrk(path, load, /Requests\/sec:\s+([\d.]+)/);
   return Number(rate);
 }
 
-/** The median of the times from a request to its answer, ms. */
-export async function latency(way: Way, load: Load): Promise<number> {
-  const [, time, unit] = await wrk(way, load, /^\s+50%\s+([\d.]+)(us|ms)/m);
+/** Returns the median request latency, in milliseconds. */
+export async function latency(path: NetworkPath, load: Load): Promise<number> {
+  const [, time, unit] = await wrk(path, load, /^\s+50%\s+([\d.]+)(us|ms)/m);
   return Number(time) / (unit === 'us' ? 1_000 : 1);
 }
 
-async function wrk({ from, host, port }: Way, load: Load, wanted: RegExp): Promise<RegExpExecArray> {
-  const { seconds, connections = 32, isEachNew = false } = load;
-  const header = isEachNew ? ['--header', 'Connection: close'] : [];
+async function wrk({ from, host, port }: NetworkPath, load: Load, pattern: RegExp): Promise<RegExpExecArray> {
+  const { seconds, connections = 32, disableKeepAlive = false } = load;
+  const header = disableKeepAlive ? ['--header', 'Connection: close'] : [];
   const url = `http://${host}:${port}/`;
   const args = ['--threads', '1', '--connections', String(connections), '--duration', `${seconds}s`, ...header, url];
-  const said = await succeed('nsenter', [`--net=/run/netns/${from}`, 'wrk', '--latency', ...args]);
-  const found = wanted.exec(said);
-  if (found === null) throw new Error(`wrk said nothing like ${wanted}: ${said}`);
-  return found;
+  const output = await succeed('nsenter', [`--net=/run/netns/${from}`, 'wrk', '--latency', ...args]);
+  const match = pattern.exec(output);
+  if (match === null) throw new Error(`wrk output does not match ${pattern}: ${output}`);
+  return match;
 }
 
-/** Megabytes in a second that one connection carries. */
-export async function throughput({ from, host }: Way, seconds: number): Promise<number> {
+/** Returns the throughput of one connection, in megabytes per second. */
+export async function throughput({ from, host }: NetworkPath, seconds: number): Promise<number> {
   const args = ['--client', host, '--time', String(seconds), '--json'];
-  const said = await succeed('nsenter', [`--net=/run/netns/${from}`, 'iperf3', ...args]);
-  const { end } = JSON.parse(said) as { end: { sum_received: { bits_per_second: number } } };
+  const output = await succeed('nsenter', [`--net=/run/netns/${from}`, 'iperf3', ...args]);
+  const { end } = JSON.parse(output) as { end: { sum_received: { bits_per_second: number } } };
   return end.sum_received.bits_per_second / 8e6;
 }

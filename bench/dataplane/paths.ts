@@ -1,21 +1,21 @@
-import type { Way } from './load.ts';
+import type { NetworkPath } from './load.ts';
 
-/** The ways that are measured, of the product and of what is built by hand: the same clients and servers on the same machines. */
-export interface Ways {
-  /** From a task to a task of another node. */
-  readonly overlay: Way;
-  /** The same by the address of the service. */
-  readonly vip: Way;
-  /** From outside by a published port of the node on which the task runs. */
-  readonly meshLocal: Way;
-  /** By that of another node. */
-  readonly meshRemote: Way;
+/** The measured network paths. Ruche and the baseline use the same clients and servers on the same hosts. */
+export interface NetworkPaths {
+  /** From a task to a task on another node. */
+  readonly overlay: NetworkPath;
+  /** From a task to a task on another node, through the service VIP. */
+  readonly vip: NetworkPath;
+  /** From an external client to a published port on the node that runs the task. */
+  readonly meshLocal: NetworkPath;
+  /** From an external client to a published port on another node. */
+  readonly meshRemote: NetworkPath;
 }
 
-/** The namespaces that a packet to the server passes on its node. */
-export type Stations = Readonly<Record<'machine' | 'sandbox' | 'task', string>>;
+/** The network namespaces that a packet passes through on the server's node. */
+export type ServerNamespaces = Readonly<Record<'machine' | 'sandbox' | 'task', string>>;
 
-export const PUBLISHED = 8080;
-export const TARGET = 80;
-/** Where iperf3 serves, and is published. */
+export const PUBLISHED_PORT = 8080;
+export const TARGET_PORT = 80;
+/** The port of the iperf3 server, used as both the target port and the published port. */
 export const THROUGHPUT_PORT = 5201;

@@ -1,9 +1,9 @@
-// Runs as a process of its own: what it takes of a processor is the server's alone.
+// The DNS server runs in its own process, so that the measured CPU time excludes the client.
 import { createSocket } from 'node:dgram';
 import { systemClock } from '../../src/daemon/system.ts';
-import type { NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../src/model/index.ts';
+import type { EndpointRecord, NetworkId, NodeId, ServiceId, TaskId } from '../../src/model/index.ts';
 import { Resolver } from '../../src/network/dns/resolver.ts';
-import { NameServer } from '../../src/network/dns/server.ts';
+import { DnsServer } from '../../src/network/dns/server.ts';
 import { unusedPort } from '../../test/support/network/ports.ts';
 
 const SERVICES = 1_000;
@@ -12,8 +12,8 @@ const TASKS = 10;
 const Network = 'bench' as NetworkId;
 const nodeId = 'here' as NodeId;
 
-/** All services with their tasks in one network; the one who asks is at 127.0.0.1. */
-function* facts(): Iterable<NetworkFact> {
+/** Generates the records for all services and tasks on one network. The client is the task at 127.0.0.1. */
+function* endpointRecords(): Iterable<EndpointRecord> {
   yield {
     Kind: 'network',
     Network,
@@ -37,29 +37,33 @@ function* facts(): Iterable<NetworkFact> {
       Ports: [],
     };
     for (let Slot = 1; Slot <= TASKS; Slot++) {
-      const isAsking = at === 0 && Slot === 1;
+      const isClient = at === 0 && Slot === 1;
       yield {
         ...{ Kind: 'task', Network, ServiceID, Slot, Interface: 0, IsServing: true },
         ID: `${at}x${Slot}`.padStart(25, '0') as TaskId,
-        NodeID: isAsking ? nodeId : ('there' as NodeId),
-        Addresses: [isAsking ? '127.0.0.1/8' : address(Slot)],
+        NodeID: isClient ? nodeId : ('there' as NodeId),
+        Addresses: [isClient ? '127.0.0.1/8' : address(Slot)],
       };
     }
   }
 }
 
-async function startNames(): Promise<number> {
+async function startDns(): Promise<number> {
   const resolver = new Resolver({ clock: systemClock(), servers: async () => [] });
-  resolver.know({ nodeId, isWhole: true, changed: [...facts()], gone: [] });
-  const fail = (said: unknown): never => {
-    throw new Error(JSON.stringify(said));
+  resolver.update({ nodeId, isFull: true, changed: [...endpointRecords()], removed: [] });
+  const fail = (details: unknown): never => {
+    throw new Error(JSON.stringify(details));
   };
-  const server = new NameServer({ resolver, log: { warn: fail }, place: { address: '127.0.0.1', port: unusedPort() } });
-  await server.hold();
+  const server = new DnsServer({
+    resolver,
+    log: { warn: fail },
+    listenAddress: { address: '127.0.0.1', port: unusedPort() },
+  });
+  await server.listen();
   return server.port;
 }
 
-/** The least that Node.js can do with a question. */
+/** Starts the baseline: a UDP echo server, which does the least work per query that Node.js can. */
 async function startEcho(): Promise<number> {
   const socket = createSocket('udp4');
   socket.on('message', (message, from) => socket.send(message, from.port, from.address));
@@ -68,4 +72,4 @@ async function startEcho(): Promise<number> {
 }
 
 process.on('message', () => process.send?.(process.cpuUsage()));
-process.send?.(await (process.argv[2] === 'echo' ? startEcho() : startNames()));
+process.send?.(await (process.argv[2] === 'echo' ? startEcho() : startDns()));

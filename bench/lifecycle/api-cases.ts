@@ -1,35 +1,41 @@
 import { alternate, type BenchOptions, timed } from '../runner/bench.ts';
-import { type Result, summarise } from '../runner/statistics.ts';
-import { CallFloor } from './call-baseline.ts';
+import { type Result, summarize } from '../runner/statistics.ts';
+import { ApiBaseline } from './api-baseline.ts';
 import type { Client } from './client.ts';
 import { serviceSpec, Workload } from './workload.ts';
 
-/** What a case measures beside the daemon: the same containers, made without it. Absent when only a daemon is there. */
-export interface Floor {
-  /** From nothing to `count` running containers. */
+/**
+ * Creates the same containers without the daemon, for comparison. There is no baseline when benchmarking an external
+ * daemon.
+ */
+export interface Baseline {
+  /** Creates and starts `count` containers. */
   create(count: number): Promise<void>;
-  /** From those to none. */
+  /** Stops and removes all containers. */
   remove(): Promise<void>;
-  /** From those to as many new ones, `parallelism` at once, each begun when its old one has stopped. The old ones stay, uncounted. */
-  roll?(parallelism: number): Promise<void>;
+  /**
+   * Replaces all containers, `parallelism` at a time. Each new container starts after the old one has stopped. The old
+   * containers are removed later, outside the measurement.
+   */
+  update?(parallelism: number): Promise<void>;
 }
 
 interface Context {
   readonly client: Client;
   readonly workload: Workload;
-  /** Names what is measured, e.g. `embedded `. */
+  /** Prefix for case names that identifies the engine, such as `embedded `. */
   readonly prefix: string;
-  readonly floor: Floor | undefined;
+  readonly baseline: Baseline | undefined;
   readonly options: BenchOptions;
 }
 
 interface Case {
-  /** Of its results, without prefix. */
+  /** The names of the case's results, without the prefix. */
   readonly names: readonly string[];
   readonly run: (context: Context) => AsyncGenerator<Result>;
 }
 
-/** Replicas, and how many rounds are measured, thoroughly and quickly. What is slow gets few. */
+/** Replica counts, and the number of rounds in full and quick runs. Slower cases run fewer rounds. */
 const sizes = [
   { count: 1, rounds: 20, quickRounds: 5, slowQuickRounds: 3 },
   { count: 10, rounds: 8, quickRounds: 1, slowQuickRounds: 1 },
@@ -37,8 +43,11 @@ const sizes = [
   { count: 100, rounds: 4, quickRounds: 0, slowQuickRounds: 0 },
 ];
 
-/** What a service goes through on its engine. Where that takes a tenth of a second a container, a quick run leaves out the longest. */
-export function lifeCases({ isSlow }: { readonly isSlow: boolean }): readonly Case[] {
+/**
+ * Returns the service lifecycle cases. On a slow engine (about 0.1 s per container), a quick run skips the longest
+ * cases.
+ */
+export function lifecycleCases({ isSlow }: { readonly isSlow: boolean }): readonly Case[] {
   return [
     ...sizes.map((size) => ({
       names: [`create ${size.count}`, `remove ${size.count}`],
@@ -46,74 +55,75 @@ export function lifeCases({ isSlow }: { readonly isSlow: boolean }): readonly Ca
         createAndRemove(context, isSlow ? { ...size, quickRounds: size.slowQuickRounds } : size),
     })),
     ...[
-      { name: 'roll 20 one by one', parallelism: 1, isQuick: false },
-      { name: 'roll 20 by 4', parallelism: 4, isQuick: true },
-    ].map((plan) => ({ names: [plan.name], run: (context: Context) => roll(context, plan) })),
+      { name: 'update 20, parallelism 1', parallelism: 1, isQuick: false },
+      { name: 'update 20, parallelism 4', parallelism: 4, isQuick: true },
+    ].map((plan) => ({ names: [plan.name], run: (context: Context) => rollingUpdate(context, plan) })),
     { names: ['replace'], run: (context: Context) => replace(context, isSlow ? 3 : 5) },
   ];
 }
 
-/** What the API takes by itself, whatever the engine. */
-export const callCases: readonly Case[] = [
+/** Cases that measure API latency, independent of the engine. */
+export const apiCases: readonly Case[] = [
   { names: ['GET /services'], run: list },
   { names: ['POST /services/create'], run: create },
 ];
 
-/** Whether `only` asks for something of these. */
-export function isWanted(cases: ReadonlyArray<Pick<Case, 'names'>>, prefix: string, { only }: BenchOptions): boolean {
+/** Returns whether the `only` filter selects any of these cases. */
+export function isSelected(cases: ReadonlyArray<Pick<Case, 'names'>>, prefix: string, { only }: BenchOptions): boolean {
   return only === undefined || cases.some(({ names }) => names.some((name) => `${prefix}${name}`.includes(only)));
 }
 
-/** Those of the cases that are asked for, one after the other. */
+/** Runs the selected cases sequentially. */
 export async function* runCases(
   cases: readonly Case[],
   client: Client,
   prefix: string,
   options: BenchOptions,
-  floor?: Floor,
+  baseline?: Baseline,
 ): AsyncGenerator<Result> {
-  const context = { client, workload: new Workload(client), prefix, floor, options };
-  for (const one of cases) {
+  const context = { client, workload: new Workload(client), prefix, baseline, options };
+  for (const benchCase of cases) {
     if (options.signal.aborted) return;
-    if (isWanted([one], prefix, options)) yield* one.run(context);
+    if (isSelected([benchCase], prefix, options)) yield* benchCase.run(context);
   }
 }
 
 let serial = 0;
 const nextName = () => `bench-${process.pid}-${serial++}`;
 
-const result = (context: Context, name: string, samples: readonly number[], floor?: readonly number[]): Result =>
-  summarise({ bench: 'lifecycle', case: `${context.prefix}${name}`, unit: 'ms' }, samples, floor);
+const result = (context: Context, name: string, samples: readonly number[], baseline?: readonly number[]): Result =>
+  summarize({ bench: 'lifecycle', case: `${context.prefix}${name}`, unit: 'ms' }, samples, baseline);
 
 async function* createAndRemove(
   context: Context,
   size: Omit<(typeof sizes)[number], 'slowQuickRounds'>,
 ): AsyncGenerator<Result> {
-  const { prefix, workload, floor, options } = context;
+  const { prefix, workload, baseline, options } = context;
   const { count } = size;
   const total = options.quick ? size.quickRounds : size.rounds;
   if (total === 0) return;
-  // Round -1 warms the caches of both sides and is not counted; the smallest size does so for all when time is short.
+  // Round -1 is an unmeasured warm-up for both the daemon and the baseline. In a quick run, only the smallest size has
+  // one.
   const first = options.quick && count > 1 ? 0 : -1;
-  const create = { samples: [] as number[], floor: [] as number[] };
-  const remove = { samples: [] as number[], floor: [] as number[] };
+  const create = { samples: [] as number[], baseline: [] as number[] };
+  const remove = { samples: [] as number[], baseline: [] as number[] };
   for (let round = first; round < total && !options.signal.aborted; round++) {
     options.progress(`${prefix}create ${count}: ${round + 1} of ${total}`);
-    // Who goes first alternates, so that neither has the warmer machine.
-    const early = round % 2 !== 0 && floor !== undefined ? await floorRound(floor, count) : undefined;
+    // Alternate the order, so that neither side always runs with warmer caches.
+    const earlyBaseline = round % 2 !== 0 && baseline !== undefined ? await baselineRound(baseline, count) : undefined;
     const [created, removed] = await daemonRound(workload, count);
-    const limits = early ?? (floor === undefined ? undefined : await floorRound(floor, count));
+    const baselineTimes = earlyBaseline ?? (baseline === undefined ? undefined : await baselineRound(baseline, count));
     if (round < 0) continue;
     create.samples.push(created);
     remove.samples.push(removed);
-    if (limits === undefined) continue;
-    create.floor.push(limits[0]);
-    remove.floor.push(limits[1]);
+    if (baselineTimes === undefined) continue;
+    create.baseline.push(baselineTimes[0]);
+    remove.baseline.push(baselineTimes[1]);
   }
   if (create.samples.length === 0) return;
-  const limits = (kind: typeof create) => (floor === undefined ? undefined : kind.floor);
-  yield result(context, `create ${count}`, create.samples, limits(create));
-  yield result(context, `remove ${count}`, remove.samples, limits(remove));
+  const baselineTimes = (kind: typeof create) => (baseline === undefined ? undefined : kind.baseline);
+  yield result(context, `create ${count}`, create.samples, baselineTimes(create));
+  yield result(context, `remove ${count}`, remove.samples, baselineTimes(remove));
 }
 
 async function daemonRound(workload: Workload, count: number): Promise<readonly [number, number]> {
@@ -122,47 +132,47 @@ async function daemonRound(workload: Workload, count: number): Promise<readonly 
   return [created, await timed(() => workload.removeAndWait(name))];
 }
 
-async function floorRound(floor: Floor, count: number): Promise<readonly [number, number]> {
-  const created = await timed(() => floor.create(count));
-  return [created, await timed(() => floor.remove())];
+async function baselineRound(baseline: Baseline, count: number): Promise<readonly [number, number]> {
+  const created = await timed(() => baseline.create(count));
+  return [created, await timed(() => baseline.remove())];
 }
 
-interface RollPlan {
+interface UpdatePlan {
   readonly name: string;
   readonly parallelism: number;
   readonly isQuick: boolean;
 }
 
-async function* roll(context: Context, { name, parallelism, isQuick }: RollPlan): AsyncGenerator<Result> {
+async function* rollingUpdate(context: Context, { name, parallelism, isQuick }: UpdatePlan): AsyncGenerator<Result> {
   const { prefix, workload, options } = context;
   if (options.quick && !isQuick) return;
   const replicas = 20;
   const service = nextName();
   const samples: number[] = [];
-  // A quick run has no time for a second service.
-  const floor = options.quick ? undefined : await floorToRoll(context.floor, replicas, parallelism);
-  const limits: number[] = [];
+  // A quick run skips the baseline to save time.
+  const baseline = options.quick ? undefined : await startUpdateBaseline(context.baseline, replicas, parallelism);
+  const baselineTimes: number[] = [];
   await workload.createAndWait({ name: service, replicas, parallelism });
   try {
     for (let round = 0; round < (options.quick ? 1 : 3) && !options.signal.aborted; round++) {
       options.progress(`${prefix}${name}: ${round + 1}`);
-      if (floor !== undefined) limits.push(await timed(floor.roll));
+      if (baseline !== undefined) baselineTimes.push(await timed(baseline.update));
       samples.push(
-        await timed(() => workload.rollAndWait({ name: service, replicas, parallelism, env: [`ROUND=${round}`] })),
+        await timed(() => workload.updateAndWait({ name: service, replicas, parallelism, env: [`ROUND=${round}`] })),
       );
     }
   } finally {
     await workload.removeAndWait(service);
-    await floor?.end();
+    await baseline?.cleanUp();
   }
-  if (samples.length > 0) yield result(context, name, samples, floor && limits);
+  if (samples.length > 0) yield result(context, name, samples, baseline && baselineTimes);
 }
 
-/** The same containers without the daemon, beside those of the service. */
-async function floorToRoll(floor: Floor | undefined, replicas: number, parallelism: number) {
-  if (floor?.roll === undefined) return undefined;
-  await floor.create(replicas);
-  return { roll: () => floor.roll?.(parallelism) ?? Promise.resolve(), end: () => floor.remove() };
+/** Starts the baseline containers for a rolling update. Returns undefined if the baseline does not support updates. */
+async function startUpdateBaseline(baseline: Baseline | undefined, replicas: number, parallelism: number) {
+  if (baseline?.update === undefined) return undefined;
+  await baseline.create(replicas);
+  return { update: () => baseline.update?.(parallelism) ?? Promise.resolve(), cleanUp: () => baseline.remove() };
 }
 
 async function* replace(context: Context, quickRounds: number): AsyncGenerator<Result> {
@@ -182,9 +192,14 @@ async function* replace(context: Context, quickRounds: number): AsyncGenerator<R
   if (samples.length > 0) yield result(context, 'replace', samples);
 }
 
-/** Calls go one after the other on a kept connection, as a script makes them. */
-const calls = ({ options }: Context) => (options.quick ? 200 : 1000);
-/** Not counted: a daemon runs for months, and V8 has compiled what they need after some hundreds. The first take twice as long. */
+/**
+ * The number of measured requests. They are sent sequentially on a keep-alive connection, as a script would send them.
+ */
+const requestCount = ({ options }: Context) => (options.quick ? 200 : 1000);
+/**
+ * Unmeasured warm-up requests. The first requests take twice as long, until V8 has optimized the code after a few
+ * hundred. A real daemon runs for months.
+ */
 const WARM_UP_CALLS = 500;
 
 async function* list(context: Context): AsyncGenerator<Result> {
@@ -192,8 +207,8 @@ async function* list(context: Context): AsyncGenerator<Result> {
   const service = nextName();
   await client.call('POST', '/services/create', serviceSpec({ name: service, replicas: 0 }));
   try {
-    const answer = JSON.stringify(await client.call('GET', '/services'));
-    yield* oneByOne(context, 'GET /services', answer, (at) => at.call('GET', '/services'));
+    const responseBody = JSON.stringify(await client.call('GET', '/services'));
+    yield* measureRequests(context, 'GET /services', responseBody, (target) => target.call('GET', '/services'));
   } finally {
     await client.status('DELETE', `/services/${service}`);
   }
@@ -201,34 +216,36 @@ async function* list(context: Context): AsyncGenerator<Result> {
 
 async function* create(context: Context): AsyncGenerator<Result> {
   const { client } = context;
-  const made: string[] = [];
+  const created: string[] = [];
   try {
-    yield* oneByOne(context, 'POST /services/create', '', (at) => {
+    yield* measureRequests(context, 'POST /services/create', '', (target) => {
       const name = nextName();
-      if (at === client) made.push(name);
-      return at.call('POST', '/services/create', serviceSpec({ name, replicas: 0 }));
+      if (target === client) created.push(name);
+      return target.call('POST', '/services/create', serviceSpec({ name, replicas: 0 }));
     });
   } finally {
-    for (const name of made) await client.status('DELETE', `/services/${name}`);
+    for (const name of created) await client.status('DELETE', `/services/${name}`);
   }
 }
 
-/** A call to the daemon, in turn with the same call to a server that decides nothing; `answer` is what that one says to a GET. */
-async function* oneByOne(
+/**
+ * Alternates a request to the daemon with the same request to a stub server. The stub returns `responseBody` for a GET.
+ */
+async function* measureRequests(
   context: Context,
   name: string,
-  answer: string,
-  call: (at: Client) => Promise<unknown>,
+  responseBody: string,
+  call: (target: Client) => Promise<unknown>,
 ): AsyncGenerator<Result> {
   const { client, options } = context;
   options.progress(name);
-  const floor = await CallFloor.open(answer);
+  const baseline = await ApiBaseline.open(responseBody);
   try {
-    const pair = { measure: () => timed(() => call(client)), floor: () => timed(() => call(floor.client)) };
+    const pair = { measure: () => timed(() => call(client)), baseline: () => timed(() => call(baseline.client)) };
     await alternate(WARM_UP_CALLS, pair, options.signal);
-    const { samples, floor: limits } = await alternate(calls(context), pair, options.signal);
-    if (samples.length > 0) yield result(context, name, samples, limits);
+    const { samples, baseline: baselineTimes } = await alternate(requestCount(context), pair, options.signal);
+    if (samples.length > 0) yield result(context, name, samples, baselineTimes);
   } finally {
-    await floor.close();
+    await baseline.close();
   }
 }

@@ -8,11 +8,11 @@ import { image } from './workload.ts';
 
 const run = promisify(execFile);
 
-/** Debian's busybox-static: one file without libraries. */
+/** The statically linked binary from Debian's busybox-static package. */
 const BUSYBOX = '/bin/busybox';
 
-/** A root file system with busybox under the names that the workload needs, as a tar. */
-async function archive(): Promise<Uint8Array> {
+/** Builds a tar archive of a root file system with busybox and the symlinks that the workload needs. */
+async function buildRootArchive(): Promise<Uint8Array> {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-bench-image-'));
   try {
     const root = join(directory, 'root');
@@ -28,13 +28,19 @@ async function archive(): Promise<Uint8Array> {
   }
 }
 
-/** Imports the workload's image unless the daemon has it. Returns whether it did. */
+/** Imports the workload's image unless the daemon already has it. Returns true if it was imported. */
 export async function ensureImage(client: Client): Promise<boolean> {
   if ((await client.status('GET', `/images/${image}/json`)) === 200) return false;
   const [repository, tag] = image.split(':');
   const query = `fromSrc=-&repo=${repository}&tag=${tag}`;
-  const { status, text } = await client.send('POST', `/images/create?${query}`, await archive(), 'application/x-tar');
-  // An import says what went wrong in its stream, after a status of 200.
-  if (status !== 200 || text.includes('"error"')) throw new Error(`import of ${image}: ${status} ${text.trim()}`);
+  const { status, text } = await client.send(
+    'POST',
+    `/images/create?${query}`,
+    await buildRootArchive(),
+    'application/x-tar',
+  );
+  // An import reports errors in the response stream, after status 200.
+  if (status !== 200 || text.includes('"error"'))
+    throw new Error(`failed to import ${image}: ${status} ${text.trim()}`);
   return true;
 }

@@ -5,16 +5,16 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { engineRunDirectory } from '../../src/node/runtime/embedded/embedded.ts';
-import { endBundles } from './bundles.ts';
+import { cleanUpBundles } from './bundles.ts';
 import { Client } from './client.ts';
 
 const REPOSITORY = join(import.meta.dirname, '../..');
-/** Opening all that a new daemon needs takes half a second; a loaded machine does it within this. */
+/** A daemon normally starts in half a second. This allows for a heavily loaded host. */
 const START_TIMEOUT_MS = 30_000;
-/** It stops within a second; what takes longer hangs and is killed. */
+/** A daemon normally stops within a second. After this timeout it is considered hung and is killed. */
 const STOP_TIMEOUT_MS = 15_000;
 
-/** Times by which the event loop was late, ms. */
+/** Event loop delay statistics, in milliseconds. */
 export interface LoopDelay {
   readonly n: number;
   readonly min: number;
@@ -23,7 +23,7 @@ export interface LoopDelay {
   readonly max: number;
 }
 
-/** A daemon of ours in directories of its own, from the bundle where there is one. */
+/** A Ruche daemon in a temporary directory. It runs from the built bundle if one exists, and otherwise from source. */
 export class Daemon {
   readonly directory: string;
   readonly #child: ChildProcess;
@@ -38,30 +38,30 @@ export class Daemon {
       });
   }
 
-  /** Resolves when it answers. What was started is ended also when it does not. */
+  /** Starts the daemon and resolves when its API responds. Cleans up on failure. */
   static async start(engine: 'embedded' | 'docker', dockerSocket?: string): Promise<Daemon> {
     const directory = await mkdtemp(join(tmpdir(), `ruche-bench-${engine}-`));
-    const at = (name: string) => join(directory, name);
+    const pathTo = (name: string) => join(directory, name);
     const configuration = {
       group: 'root',
       engine,
-      socket: at('ruche.sock'),
-      stateDirectory: at('state'),
-      runDirectory: at('run'),
+      socket: pathTo('ruche.sock'),
+      stateDirectory: pathTo('state'),
+      runDirectory: pathTo('run'),
       ...(dockerSocket !== undefined && { dockerSocket }),
     };
-    await writeFile(at('ruche.json'), JSON.stringify(configuration));
+    await writeFile(pathTo('ruche.json'), JSON.stringify(configuration));
     const bundle = join(REPOSITORY, 'dist/ruche.mjs');
     const program = existsSync(bundle) ? bundle : join(REPOSITORY, 'src/cli/main.ts');
-    const watch = ['--import', join(import.meta.dirname, 'loop-delay.mjs')];
-    // In a process group of its own: an interrupt from the terminal must reach the bench first.
-    const child = spawn(process.execPath, [...watch, program, 'daemon', '--config', at('ruche.json')], {
+    const preload = ['--import', join(import.meta.dirname, 'loop-delay.mjs')];
+    // Use a separate process group, so that Ctrl-C reaches only the benchmark, which then cleans up.
+    const child = spawn(process.execPath, [...preload, program, 'daemon', '--config', pathTo('ruche.json')], {
       stdio: ['ignore', 'pipe', 'pipe'],
       detached: true,
     });
     const daemon = new Daemon(directory, child);
     try {
-      await daemon.#answers();
+      await daemon.#waitForReady();
       child.kill('SIGUSR2');
       return daemon;
     } catch (error) {
@@ -74,42 +74,42 @@ export class Daemon {
     return join(this.directory, 'ruche.sock');
   }
 
-  /** Where the embedded engine keeps the bundles of its containers. */
+  /** The directory where the embedded engine stores container bundles. */
   get bundles(): string {
     return join(this.directory, 'state/engine/containers');
   }
 
-  /** Stops it as an init system would; what it said of its event loop, unless it ended otherwise. */
+  /** Stops the daemon with SIGTERM. Returns its event loop delay, or undefined if it exited without reporting one. */
   async stop(): Promise<LoopDelay | undefined> {
     if (this.#child.exitCode === null && this.#child.signalCode === null) {
-      const ended = once(this.#child, 'close');
+      const closed = once(this.#child, 'close');
       const timer = setTimeout(() => this.#child.kill('SIGKILL'), STOP_TIMEOUT_MS);
       this.#child.kill('SIGTERM');
-      await ended;
+      await closed;
       clearTimeout(timer);
     }
     const line = this.#output.split('\n').find((text) => text.startsWith('{"loopDelay"'));
-    // As `loop-delay.mjs` writes it.
+    // `loop-delay.mjs` writes this line.
     return line === undefined ? undefined : (JSON.parse(line) as { readonly loopDelay: LoopDelay }).loopDelay;
   }
 
-  /** Ends it with all containers that are still there, and removes its directories. May be called twice. */
+  /** Stops the daemon and any remaining containers, and removes its directory. Safe to call twice. */
   async dispose(): Promise<void> {
     await this.stop();
     const [stateDirectory, runDirectory] = [join(this.directory, 'state'), join(this.directory, 'run')];
-    await endBundles(this.bundles, join(engineRunDirectory({ stateDirectory, runDirectory }), 'runc'));
+    await cleanUpBundles(this.bundles, join(engineRunDirectory({ stateDirectory, runDirectory }), 'runc'));
     await rm(this.directory, { recursive: true, force: true });
   }
 
-  async #answers(): Promise<void> {
+  async #waitForReady(): Promise<void> {
     const client = new Client(this.socket);
     const isUp = async () => {
-      if (this.#child.exitCode !== null) throw new Error(`the daemon ended: ${this.#output}`);
+      if (this.#child.exitCode !== null) throw new Error(`the daemon exited during startup: ${this.#output}`);
       if (!existsSync(this.socket)) return false;
       return (await client.status('GET', '/_ping').catch(() => 0)) === 200;
     };
     try {
-      await client.until('the daemon answers', isUp, START_TIMEOUT_MS);
+      await client.waitFor('the daemon responds', isUp, START_TIMEOUT_MS);
     } finally {
       client.close();
     }

@@ -1,45 +1,50 @@
-import type { Floor } from './api-cases.ts';
+import type { Baseline } from './api-cases.ts';
 import { Client, type Json } from './client.ts';
 import { inParallel } from './pool.ts';
 import { command, image, stopSignal } from './workload.ts';
 
-/** What the engine does best at once: creating and starting, and stopping and deleting. See docs/benchmarks.md. */
-const BEST_CREATES = 4;
-const BEST_REMOVALS = 8;
-/** As the tasks' grace period. */
+/** The concurrency at which Docker is fastest, for create and start and for stop and delete. See docs/benchmarks.md. */
+const CREATE_CONCURRENCY = 4;
+const REMOVE_CONCURRENCY = 8;
+/** The stop timeout in seconds, equal to the tasks' grace period. */
 const GRACE_S = 10;
 
-const LABEL = 'ruche.bench.floor';
+const LABEL = 'ruche.bench.baseline';
 
 interface Parallelism {
   readonly creates: number;
   readonly removals: number;
 }
 
-/** The workload's containers, made directly through the Engine API, without anything that decides, watches or remembers. */
-export class DockerFloor implements Floor {
+/**
+ * Creates the workload's containers directly through the Engine API, without orchestration, monitoring or persistence.
+ */
+export class DockerBaseline implements Baseline {
   readonly #client: Client;
   readonly #parallelism: Parallelism;
   #ids: readonly string[] = [];
-  /** Stopped by a roll, and to be removed with the others. */
+  /** Containers that an update stopped. `remove` deletes them along with the running ones. */
   #stopped: string[] = [];
 
-  constructor(socket: string, parallelism: Parallelism = { creates: BEST_CREATES, removals: BEST_REMOVALS }) {
+  constructor(
+    socket: string,
+    parallelism: Parallelism = { creates: CREATE_CONCURRENCY, removals: REMOVE_CONCURRENCY },
+  ) {
     this.#client = new Client(socket);
     this.#parallelism = parallelism;
   }
 
   async create(count: number): Promise<void> {
     this.#ids = await inParallel(Array.from({ length: count }), this.#parallelism.creates, async () =>
-      this.#start(await this.#make()),
+      this.#start(await this.#createContainer()),
     );
   }
 
-  async roll(parallelism: number): Promise<void> {
+  async update(parallelism: number): Promise<void> {
     const old = this.#ids;
     this.#ids = await inParallel(old, parallelism, async (id) => {
-      const [made] = await Promise.all([this.#make(), this.#stop(id)]);
-      return this.#start(made);
+      const [created] = await Promise.all([this.#createContainer(), this.#stop(id)]);
+      return this.#start(created);
     });
     this.#stopped.push(...old);
   }
@@ -53,19 +58,19 @@ export class DockerFloor implements Floor {
       await this.#stop(id);
       await this.#client.call('DELETE', `/containers/${id}?force=1&v=1`);
     });
-    // Watched all the while and over when a look shows none, as the case is: listing containers costs the engine something too.
-    const gone = this.#client.until('the containers of the floor are gone', async () => {
-      const left = await this.#client.call<readonly Json[]>('GET', `/containers/json?all=1&filters=${filters}`);
-      return left.length === 0;
+    // Poll until no container is listed, as the measured case does, because listing containers also loads the engine.
+    const noneListed = this.#client.waitFor('the baseline containers are removed', async () => {
+      const remaining = await this.#client.call<readonly Json[]>('GET', `/containers/json?all=1&filters=${filters}`);
+      return remaining.length === 0;
     });
-    await Promise.all([removed, gone]);
+    await Promise.all([removed, noneListed]);
   }
 
   close(): void {
     this.#client.close();
   }
 
-  async #make(): Promise<string> {
+  async #createContainer(): Promise<string> {
     const body = { Image: image, Entrypoint: command, StopSignal: stopSignal, Labels: { [LABEL]: '' }, HostConfig: {} };
     return (await this.#client.call<{ readonly Id: string }>('POST', '/containers/create', body)).Id;
   }

@@ -4,25 +4,25 @@ import { mkdir, readdir, readFile, readlink, rm, writeFile } from 'node:fs/promi
 import { join } from 'node:path';
 import { Launcher } from '../../src/engine/embedded/host/launcher.ts';
 import { bundleHelpers } from '../../tools/bundle.ts';
-import type { Floor } from './api-cases.ts';
-import { ControlGroups, endBundles } from './bundles.ts';
+import type { Baseline } from './api-cases.ts';
+import { cleanUpBundles, MonitorCgroups } from './bundles.ts';
 import { inParallel } from './pool.ts';
 import { stopSignal } from './workload.ts';
 
 // The baseline uses the compiled launcher, as the daemon does. Run from source, the launcher is larger and forks more slowly.
 Object.assign(globalThis, { BUNDLED_HELPERS: await bundleHelpers() });
 
-/** Containers made, and ended, at once, where two processors do most a second; see docs/benchmarks.md. */
-const BEST_CREATES = 4;
-const BEST_REMOVALS = 4;
+/** The concurrency that gives the highest container throughput on two CPUs. See docs/benchmarks.md. */
+const CREATE_CONCURRENCY = 4;
+const REMOVE_CONCURRENCY = 4;
 
-/** Making a container takes 30 ms; many at once on a loaded machine some seconds. */
+/** Creating a container takes 30 ms, but many concurrent creations on a loaded host can take seconds. */
 const START_TIMEOUT_MS = 60_000;
 const MOUNT_AND_MONITOR = 'mount -t overlay overlay -o "$1" merged && shift && exec "$@"';
-/** A killed process ends within milliseconds. */
-const END_TIMEOUT_MS = 20_000;
+/** A killed process normally exits within milliseconds. */
+const EXIT_TIMEOUT_MS = 20_000;
 const LOG_BYTES = '10485760';
-/** Of the machine in the links of all containers. */
+/** The host's address on every container's veth link. */
 const GATEWAY = '198.19.255.1';
 
 interface Parallelism {
@@ -30,8 +30,8 @@ interface Parallelism {
   readonly removals: number;
 }
 
-/** A container of the engine, from which those of the floor are copied. */
-interface Pattern {
+/** An engine container that the baseline containers are copied from. */
+interface Template {
   readonly id: string;
   readonly bundle: string;
   readonly config: string;
@@ -39,32 +39,34 @@ interface Pattern {
   readonly files: ReadonlyMap<string, string>;
 }
 
-interface Made {
+interface Container {
   readonly id: string;
   readonly bundle: string;
   readonly pid: number;
 }
 
 /**
- * The workload's containers, made by hand: the same files, overlay mount, `config.json`, monitor and runc as the embedded engine's,
- * a network namespace with loopback up made by runc and linked to the machine with an address and a route, and nothing that is remembered,
- * synced, watched or decided.
+ * Creates the workload's containers directly, with the same files, overlay mount, `config.json`, monitor and runc as
+ * the embedded engine.
+ *
+ * runc creates each network namespace with loopback up, and a veth pair with an address and a route connects it to the
+ * host. There is no orchestration, monitoring, persistence or fsync.
  */
-export class EmbeddedFloor implements Floor {
+export class EmbeddedBaseline implements Baseline {
   readonly #directory: string;
-  readonly #pattern: Pattern;
-  readonly #groups: ControlGroups;
+  readonly #template: Template;
+  readonly #groups: MonitorCgroups;
   readonly #parallelism: Parallelism;
   readonly #watcher: FSWatcher;
-  /** Programs are started by a small process: a fork of this one would cost what no container needs. */
+  /** A small helper process starts the programs, because forking this large process would add unrelated overhead. */
   readonly #launcher: Launcher;
   readonly #onExit = new Map<string, () => void>();
-  #made: readonly Made[] = [];
+  #containers: readonly Container[] = [];
   #links = 0;
 
-  private constructor(directory: string, pattern: Pattern, groups: ControlGroups, parallelism: Parallelism) {
+  private constructor(directory: string, template: Template, groups: MonitorCgroups, parallelism: Parallelism) {
     this.#directory = directory;
-    this.#pattern = pattern;
+    this.#template = template;
     this.#groups = groups;
     this.#parallelism = parallelism;
     this.#launcher = new Launcher(`launcher-of=${directory}`, { groups: async () => groups.monitorFiles });
@@ -73,55 +75,60 @@ export class EmbeddedFloor implements Floor {
     });
   }
 
-  /** Takes the container in `bundle`, one that the engine has made of the workload, for its pattern. `directory` must not be there. */
+  /**
+   * Creates the baseline, using the engine's workload container in `bundle` as the template. `directory` must not
+   * exist.
+   */
   static async open(
     directory: string,
     bundle: string,
-    parallelism: Parallelism = { creates: BEST_CREATES, removals: BEST_REMOVALS },
-  ): Promise<EmbeddedFloor> {
+    parallelism: Parallelism = { creates: CREATE_CONCURRENCY, removals: REMOVE_CONCURRENCY },
+  ): Promise<EmbeddedBaseline> {
     for (const name of ['', 'exit', 'runc', 'containers']) await mkdir(join(directory, name));
-    const groups = await ControlGroups.make(`ruche-bench-${process.pid}`);
-    return new EmbeddedFloor(directory, await readPattern(bundle), groups, parallelism);
+    const groups = await MonitorCgroups.create(`ruche-bench-${process.pid}`);
+    return new EmbeddedBaseline(directory, await readTemplate(bundle), groups, parallelism);
   }
 
   async create(count: number): Promise<void> {
-    this.#made = await inParallel(Array.from({ length: count }), this.#parallelism.creates, () => this.#make());
+    this.#containers = await inParallel(Array.from({ length: count }), this.#parallelism.creates, () =>
+      this.#createContainer(),
+    );
   }
 
   async remove(): Promise<void> {
-    const made = this.#made;
-    this.#made = [];
-    await inParallel(made, this.#parallelism.removals, (container) => this.#end(container));
+    const containers = this.#containers;
+    this.#containers = [];
+    await inParallel(containers, this.#parallelism.removals, (container) => this.#removeContainer(container));
   }
 
   async close(): Promise<void> {
     this.#watcher.close();
     await this.#launcher.close();
-    await endBundles(join(this.#directory, 'containers'), join(this.#directory, 'runc'));
+    await cleanUpBundles(join(this.#directory, 'containers'), join(this.#directory, 'runc'));
     await this.#groups.remove();
     await rm(this.#directory, { recursive: true, force: true });
   }
 
-  async #make(): Promise<Made> {
+  async #createContainer(): Promise<Container> {
     const id = randomBytes(32).toString('hex');
     const bundle = join(this.#directory, 'containers', id);
     await mkdir(bundle);
     await Promise.all(['upper', 'work', 'merged', 'files', 'logs'].map((name) => mkdir(join(bundle, name))));
-    const { files, config } = this.#pattern;
+    const { files, config } = this.#template;
     const texts = [...files].map(([name, text]) => [join('files', name), text] as const);
-    const own = config.replaceAll('PATTERN_BUNDLE', bundle).replaceAll('PATTERN_ID', id);
+    const containerConfig = config.replaceAll('TEMPLATE_BUNDLE', bundle).replaceAll('TEMPLATE_ID', id);
     await Promise.all(
-      [...texts, ['config.json', own] as const].map(([name, text]) => writeFile(join(bundle, name), text)),
+      [...texts, ['config.json', containerConfig] as const].map(([name, text]) => writeFile(join(bundle, name), text)),
     );
     const pid = await this.#monitor(id, bundle);
-    await this.#link(`floor-${id.slice(0, 9)}`, pid);
+    await this.#link(`bench-${id.slice(0, 9)}`, pid);
     await this.#runc('start', id);
     return { id, bundle, pid };
   }
 
-  /** Starts the monitor, which has runc make the container; gives the process id of the container's first process. */
+  /** Starts the monitor, which creates the container with runc. Returns the PID of the container's init process. */
   async #monitor(id: string, bundle: string): Promise<number> {
-    const options = `lowerdir=${this.#pattern.layers.join(':')},upperdir=upper,workdir=work`;
+    const options = `lowerdir=${this.#template.layers.join(':')},upperdir=upper,workdir=work`;
     const monitor = [
       ...['/usr/bin/conmon', '--api-version=1', '-c', id, '-u', id, '-n', id, '-r', '/usr/sbin/runc'],
       ...[`--runtime-arg=--root=${join(this.#directory, 'runc')}`, '-b', bundle, '-p', join(bundle, 'pidfile')],
@@ -141,8 +148,9 @@ export class EmbeddedFloor implements Floor {
       },
       START_TIMEOUT_MS,
     );
-    const { data, message } = JSON.parse(line || '{"data":-1}') as { readonly data: number; readonly message?: string }; // conmon's own
-    if (data <= 0) throw new Error(`floor: ${message} ${await readFile(errorPath, 'utf8')}`);
+    const { data, message } = JSON.parse(line || '{"data":-1}') as { readonly data: number; readonly message?: string }; // conmon defines this format.
+    if (data <= 0)
+      throw new Error(`failed to create baseline container: ${message} ${await readFile(errorPath, 'utf8')}`);
     return data;
   }
 
@@ -150,33 +158,34 @@ export class EmbeddedFloor implements Floor {
     await this.#run('runc', ['--root', join(this.#directory, 'runc'), command, id]);
   }
 
-  /** The link goes with the container's namespace. */
+  /** Connects the container to the host. The kernel deletes the link along with the container's namespace. */
   async #link(device: string, pid: number): Promise<void> {
     const address = `198.19.${this.#links >>> 8}.${this.#links++ & 0xff}`;
-    const own = [
+    const hostCommands = [
       `link add ${device} type veth peer name eth0 netns ${pid}`,
       `link set ${device} up`,
       `address add ${GATEWAY}/32 dev ${device}`,
       `route add ${address} dev ${device}`,
     ];
-    const inside = [
+    const containerCommands = [
       'link set eth0 up',
       `address add ${address}/32 dev eth0`,
       `route add default via ${GATEWAY} onlink dev eth0`,
     ];
-    await this.#run('ip', ['-batch', '-'], own);
-    await this.#run('nsenter', [`--net=/proc/${pid}/ns/net`, 'ip', '-batch', '-'], inside);
+    await this.#run('ip', ['-batch', '-'], hostCommands);
+    await this.#run('nsenter', [`--net=/proc/${pid}/ns/net`, 'ip', '-batch', '-'], containerCommands);
   }
 
   async #run(file: string, args: readonly string[], lines: readonly string[] = []): Promise<void> {
     const { code, stderr } = await this.#launcher.run(file, args, START_TIMEOUT_MS, { input: lines.join('\n') });
-    if (code !== 0) throw new Error(`floor: ${file} ${args.join(' ')}: ${code} ${stderr.trim()}`);
+    if (code !== 0)
+      throw new Error(`baseline command ${file} ${args.join(' ')} failed with exit code ${code}: ${stderr.trim()}`);
   }
 
-  async #end({ id, bundle, pid }: Made): Promise<void> {
+  async #removeContainer({ id, bundle, pid }: Container): Promise<void> {
     const exited = new Promise<void>((resolve, reject) => {
-      const late = () => reject(new Error(`floor: ${id} did not end within ${END_TIMEOUT_MS} ms`));
-      const timer = setTimeout(late, END_TIMEOUT_MS);
+      const onTimeout = () => reject(new Error(`baseline container ${id} did not exit within ${EXIT_TIMEOUT_MS} ms`));
+      const timer = setTimeout(onTimeout, EXIT_TIMEOUT_MS);
       this.#onExit.set(id, () => {
         clearTimeout(timer);
         resolve();
@@ -191,12 +200,13 @@ export class EmbeddedFloor implements Floor {
   }
 }
 
-async function readPattern(bundle: string): Promise<Pattern> {
+async function readTemplate(bundle: string): Promise<Template> {
   const id = bundle.slice(bundle.lastIndexOf('/') + 1);
   const config = JSON.parse(await readFile(join(bundle, 'config.json'), 'utf8'));
-  // The engine joins a namespace that was made before; runc makes it in the same clone call.
+  // The engine joins an existing namespace. Without a path, runc creates the namespace in the same clone call as the
+  // process.
   for (const namespace of config.linux.namespaces) delete namespace.path;
-  config.linux.cgroupsPath = `/ruche-bench-${process.pid}/PATTERN_ID`;
+  config.linux.cgroupsPath = `/ruche-bench-${process.pid}/TEMPLATE_ID`;
   const links = await readdir(join(bundle, 'l'));
   const names = await readdir(join(bundle, 'files'));
   const texts = names.map(async (name) => [name, await readFile(join(bundle, 'files', name), 'utf8')] as const);
@@ -204,7 +214,7 @@ async function readPattern(bundle: string): Promise<Pattern> {
   return {
     id,
     bundle,
-    config: JSON.stringify(config).replaceAll(bundle, 'PATTERN_BUNDLE'),
+    config: JSON.stringify(config).replaceAll(bundle, 'TEMPLATE_BUNDLE'),
     layers: await Promise.all(layers),
     files: new Map(await Promise.all(texts)),
   };

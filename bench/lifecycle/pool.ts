@@ -1,4 +1,7 @@
-/** Runs `work` for every item, at most `limit` at once; the first failure ends it after what runs has ended. */
+/**
+ * Runs `work` for every item, at most `limit` at a time. After the first failure, waits for the running calls and then
+ * throws that error.
+ */
 export async function inParallel<T, R>(
   items: readonly T[],
   limit: number,

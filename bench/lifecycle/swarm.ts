@@ -4,8 +4,10 @@ interface Info {
   readonly Swarm?: { readonly LocalNodeState?: string };
 }
 
-/** Makes the daemon a swarm of one unless it is in a swarm. Resolves with what undoes it. */
-export async function enterSwarm(client: Client): Promise<() => Promise<void>> {
+/**
+ * Initializes a single-node swarm unless the daemon is already in a swarm. Returns a function that undoes the change.
+ */
+export async function ensureSwarm(client: Client): Promise<() => Promise<void>> {
   const { Swarm } = await client.call<Info>('GET', '/info');
   if (Swarm?.LocalNodeState === 'active') return async () => undefined;
   await client.call('POST', '/swarm/init', { ListenAddr: '127.0.0.1:2377', AdvertiseAddr: '127.0.0.1' });

@@ -1,8 +1,10 @@
 import type { Client, Json } from './client.ts';
 
-/** Does nothing until it is ended. */
+/** An idle command that runs until it is killed. */
 export const command = ['sleep', '86400'];
-/** The first process of a container ignores others until it has made itself a handler, which nothing announces. */
+/**
+ * PID 1 of a container ignores other signals until it has installed a handler, and there is no way to tell when it has.
+ */
 export const stopSignal = 'SIGKILL';
 export const image = 'busybox:latest';
 
@@ -14,7 +16,7 @@ export interface ServiceOptions {
   readonly restartDelayNs?: number;
 }
 
-/** A service of idle containers without networks. */
+/** Returns the spec of a service with idle containers and no networks. */
 export function serviceSpec({ name, replicas, env = [], parallelism, restartDelayNs }: ServiceOptions): Json {
   return {
     Name: name,
@@ -46,7 +48,7 @@ interface ServiceView {
   readonly ServiceStatus: { readonly RunningTasks: number };
 }
 
-/** Services as a client makes, watches and removes them. */
+/** Creates, polls and removes services through the API, as a client would. */
 export class Workload {
   readonly #client: Client;
 
@@ -54,10 +56,13 @@ export class Workload {
     this.#client = client;
   }
 
-  /** Asks for those alone that are to run: showing a history of a hundred takes the processor from what is measured. */
-  async running(service: string): Promise<readonly TaskView[]> {
-    const wanted = { service: { [service]: true }, 'desired-state': { running: true } };
-    const filters = encodeURIComponent(JSON.stringify(wanted));
+  /**
+   * Lists the running tasks. Filters on the server, because serializing a long task history would take CPU time from
+   * the measured work.
+   */
+  async runningTasks(service: string): Promise<readonly TaskView[]> {
+    const filter = { service: { [service]: true }, 'desired-state': { runningTasks: true } };
+    const filters = encodeURIComponent(JSON.stringify(filter));
     const tasks = await this.#client.call<TaskView[]>('GET', `/tasks?filters=${filters}`);
     return tasks.filter((task) => task.Status.State === 'running');
   }
@@ -66,52 +71,54 @@ export class Workload {
     await this.#client.call('POST', '/services/create', serviceSpec(options));
   }
 
-  /** From the call to the moment at which a client sees all replicas Running. */
+  /** Creates a service and waits until the API shows all replicas running. */
   async createAndWait(options: ServiceOptions): Promise<void> {
     await this.create(options);
     const { name, replicas } = options;
-    // The count first: to show all tasks again and again takes the processor from making them.
-    const run = async () =>
-      (await this.#runningCount(name)) === replicas && (await this.running(name)).length === replicas;
-    await this.#client.until(`${replicas} replicas of ${name} run`, run);
+    // Check the count first, because listing all tasks repeatedly would take CPU time from starting them.
+    const allRunning = async () =>
+      (await this.#runningCount(name)) === replicas && (await this.runningTasks(name)).length === replicas;
+    await this.#client.waitFor(`${replicas} replicas of ${name} are running`, allRunning);
   }
 
-  /** As `docker service ls` shows it. */
+  /** Returns the running task count that `docker service ls` shows. */
   async #runningCount(name: string): Promise<number | undefined> {
     const filters = encodeURIComponent(JSON.stringify({ name: { [name]: true } }));
     const services = await this.#client.call<ServiceView[]>('GET', `/services?status=true&filters=${filters}`);
     return services.find(({ Spec }) => Spec.Name === name)?.ServiceStatus.RunningTasks;
   }
 
-  /** From the call to the moment at which the containers are gone. */
+  /** Removes a service and waits until its containers are removed. */
   async removeAndWait(name: string): Promise<void> {
     const label = encodeURIComponent(JSON.stringify({ label: { [`com.docker.swarm.service.name=${name}`]: true } }));
     await this.#client.call('DELETE', `/services/${name}`);
-    const gone = async () =>
+    const allRemoved = async () =>
       (await this.#client.call<Json[]>('GET', `/containers/json?all=1&filters=${label}`)).length === 0;
-    await this.#client.until(`the containers of ${name} are gone`, gone);
+    await this.#client.waitFor(`the containers of ${name} are removed`, allRemoved);
   }
 
-  /** From the update to the moment at which all replicas of the new spec run. */
-  async rollAndWait(options: ServiceOptions): Promise<void> {
+  /** Updates a service and waits until all replicas run the new spec. */
+  async updateAndWait(options: ServiceOptions): Promise<void> {
     const { Version } = await this.#client.call<{ Version: { Index: number } }>('GET', `/services/${options.name}`);
     await this.#client.call('POST', `/services/${options.name}/update?version=${Version.Index}`, serviceSpec(options));
-    const wanted = options.env?.[0] ?? '';
-    await this.#client.until(`${options.name} is rolled out`, async () => {
-      const fresh = (await this.running(options.name)).filter((task) => task.Spec.ContainerSpec.Env?.includes(wanted));
-      return fresh.length === options.replicas;
+    const newEnv = options.env?.[0] ?? '';
+    await this.#client.waitFor(`the update of ${options.name} is complete`, async () => {
+      const updated = (await this.runningTasks(options.name)).filter((task) =>
+        task.Spec.ContainerSpec.Env?.includes(newEnv),
+      );
+      return updated.length === options.replicas;
     });
   }
 
-  /** From a container's death by signal to its replacement's Running. */
+  /** Kills a container of the service and waits until its replacement is running. */
   async killAndWait(service: string): Promise<void> {
-    const [victim] = await this.running(service);
+    const [victim] = await this.runningTasks(service);
     const container = victim?.Status.ContainerStatus?.ContainerID;
-    if (victim === undefined || container === undefined) throw new Error(`no task of ${service} runs`);
+    if (victim === undefined || container === undefined) throw new Error(`service ${service} has no running task`);
     await this.#client.call('POST', `/containers/${container}/kill?signal=KILL`);
-    await this.#client.until(`${service} has a replacement`, async () => {
-      const now = await this.running(service);
-      return now.length > 0 && now.every((task) => task.ID !== victim.ID);
+    await this.#client.waitFor(`${service} has a replacement task`, async () => {
+      const tasks = await this.runningTasks(service);
+      return tasks.length > 0 && tasks.every((task) => task.ID !== victim.ID);
     });
   }
 }

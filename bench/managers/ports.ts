@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 
-/** Ports of loopback that nobody has just now. */
+/** Returns loopback ports that are currently unused. */
 export async function freePorts(count: number): Promise<readonly number[]> {
   const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
   await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port); // of TCP
+  const ports = servers.map((server) => (server.address() as AddressInfo).port); // A TCP server always has an AddressInfo.
   await Promise.all(servers.map((server) => once(server.close(), 'close')));
   return ports;
 }

@@ -4,35 +4,38 @@ import { median, percentile } from '../runner/statistics.ts';
 import type { Members } from './members.ts';
 
 const VALUE = Buffer.alloc(256, 'v');
-/** Written in turn; ids, for by these managers keep what they hold. */
+/** The keys, written round-robin. They are IDs because managers store objects by ID. */
 const KEYS = Array.from({ length: 1_000 }, () => newId(systemRandom));
 
-/** Until all is under way, and what was measured before has ended what it does in the background, ms. */
-const RUN_UP_MS = 300;
+/**
+ * Unmeasured ramp-up time, in milliseconds. It lets the load build up and the previous measurement's background work
+ * finish.
+ */
+const RAMP_UP_MS = 300;
 
-export interface Measured {
-  /** In a second. */
+export interface Measurement {
+  /** Writes per second. */
   readonly writes: number;
-  /** ms. */
+  /** Write latency, in milliseconds. */
   readonly median: number;
   readonly p99: number;
-  /** What the members had of the processors for a write, ms. */
-  readonly processor: number;
+  /** CPU time of all members per write, in milliseconds. */
+  readonly cpuMs: number;
 }
 
-/** So many clients for so long, each with one put on its way. */
-export async function load(members: Members, clients: number, durationMs: number): Promise<Measured> {
+/** Runs `clients` clients for `durationMs`. Each client has one put in flight at a time. */
+export async function load(members: Members, clients: number, durationMs: number): Promise<Measurement> {
   const times: number[] = [];
-  const processorBefore = members.processorMs();
-  const beginsAt = performance.now() + RUN_UP_MS;
-  const endsAt = beginsAt + durationMs;
+  const cpuBefore = members.cpuMs();
+  const startsAt = performance.now() + RAMP_UP_MS;
+  const endsAt = startsAt + durationMs;
   let puts = 0;
   const write = async (): Promise<void> => {
-    for (let askedAt = performance.now(); askedAt < endsAt; ) {
+    for (let sentAt = performance.now(); sentAt < endsAt; ) {
       await members.client.put(KEYS[puts++ % KEYS.length] ?? '', VALUE);
       const now = performance.now();
-      if (now >= beginsAt && now < endsAt) times.push(now - askedAt);
-      askedAt = now;
+      if (now >= startsAt && now < endsAt) times.push(now - sentAt);
+      sentAt = now;
     }
   };
   await Promise.all(Array.from({ length: clients }, write));
@@ -40,6 +43,6 @@ export async function load(members: Members, clients: number, durationMs: number
     writes: (times.length / durationMs) * 1_000,
     median: median(times),
     p99: percentile(times, 0.99),
-    processor: (members.processorMs() - processorBefore) / puts,
+    cpuMs: (members.cpuMs() - cpuBefore) / puts,
   };
 }

@@ -1,13 +1,16 @@
 import type { Manager } from '../../src/manager/index.ts';
 import type { Config, ConfigId } from '../../src/model/index.ts';
 import { replicationError } from '../../src/replication/index.ts';
-import { beginManager, type ManagerStart } from '../managers/manager.ts';
+import { type ManagerOptions, startBenchManager } from '../managers/manager.ts';
 import { servePuts } from './put-server.ts';
 
-/** Answers with the port at which it takes puts, if it is the founder, who leads. */
-async function run(start: ManagerStart): Promise<void> {
-  const { manager } = await beginManager(start);
-  if (start.isFounder) process.send?.(await servePuts((key, value) => putConfig(manager, key, value)));
+/**
+ * Starts a manager. The bootstrap manager, which is the leader, also serves puts and sends its port to the parent
+ * process.
+ */
+async function run(start: ManagerOptions): Promise<void> {
+  const { manager } = await startBenchManager(start);
+  if (start.isBootstrap) process.send?.(await servePuts((key, value) => putConfig(manager, key, value)));
 }
 
 async function putConfig(manager: Manager, key: string, value: Buffer): Promise<void> {
@@ -26,6 +29,6 @@ async function putConfig(manager: Manager, key: string, value: Buffer): Promise<
   if (!applied) throw replicationError('outcome-unknown');
 }
 
-// Whoever started it may end without a word.
+// Exit if the parent process dies.
 process.on('disconnect', () => process.exit());
-process.once('message', (start) => void run(start as ManagerStart)); // of `launchManagers`
+process.once('message', (start) => void run(start as ManagerOptions)); // Sent by `launchManagers`.

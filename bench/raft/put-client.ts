@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { encodePut, PUT_PATH } from './put-message.ts';
 
-/** Puts values as clients of etcd do, by gRPC without TLS: one connection, on which calls don't wait for each other. */
+/** Puts values as etcd clients do: over gRPC without TLS, with concurrent calls on one connection. */
 export class PutClient {
   readonly #session: ClientHttp2Session;
 
@@ -16,7 +16,7 @@ export class PutClient {
     return new PutClient(session);
   }
 
-  /** Resolves when the value is acknowledged. Rejects with what the server says otherwise. */
+  /** Resolves when the server acknowledges the value. Otherwise rejects with the gRPC status. */
   put(key: string, value: Uint8Array): Promise<void> {
     return new Promise((resolve, reject) => {
       const call = this.#session.request({
@@ -26,14 +26,14 @@ export class PutClient {
         te: 'trailers',
       });
       let status: unknown = 'no status';
-      const note = (headers: Readonly<Record<string, unknown>>): void => {
+      const recordStatus = (headers: Readonly<Record<string, unknown>>): void => {
         if (headers['grpc-status'] !== undefined) status = `${headers['grpc-status']} ${headers['grpc-message'] ?? ''}`;
       };
-      // An error comes without an answer, and tells in its only headers.
-      call.on('response', note);
-      call.on('trailers', note);
+      // An error response has no body or trailers, so its status is in the headers.
+      call.on('response', recordStatus);
+      call.on('trailers', recordStatus);
       call.on('error', reject);
-      call.on('end', () => (status === '0 ' ? resolve() : reject(new Error(`the put was answered with ${status}`))));
+      call.on('end', () => (status === '0 ' ? resolve() : reject(new Error(`put failed with gRPC status ${status}`))));
       call.resume();
       call.end(encodePut(key, value));
     });

@@ -1,4 +1,4 @@
-/** The method of etcd that writes one value. */
+/** The gRPC method of etcd that writes one value. */
 export const PUT_PATH = '/etcdserverpb.KV/Put';
 
 const PREFIX_BYTES = 5;
@@ -20,20 +20,21 @@ export function encodePut(key: string, value: Uint8Array): Buffer {
   return Buffer.concat([prefix, message]);
 }
 
-/** Takes what `encodePut` makes, and throws for all else. */
+/** Decodes the output of `encodePut`. Throws on any other input. */
 export function decodePut(bytes: Buffer): { readonly key: string; readonly value: Buffer } {
-  let at = PREFIX_BYTES;
+  let offset = PREFIX_BYTES;
   const field = (tag: number): Buffer => {
-    if (bytes[at++] !== tag) throw new Error(`a put has no field ${tag >> 3} at ${at - 1}`);
+    if (bytes[offset++] !== tag)
+      throw new Error(`invalid put request: expected field ${tag >> 3} at offset ${offset - 1}`);
     let length = 0;
     for (let shift = 0, more = true; more; shift += 7) {
-      const byte = bytes[at++] ?? 0;
+      const byte = bytes[offset++] ?? 0;
       length |= (byte & 0x7f) << shift;
       more = byte >= 0x80;
     }
-    at += length;
-    if (at > bytes.length) throw new Error(`a put ends within field ${tag >> 3}`);
-    return bytes.subarray(at - length, at);
+    offset += length;
+    if (offset > bytes.length) throw new Error(`invalid put request: field ${tag >> 3} is truncated`);
+    return bytes.subarray(offset - length, offset);
   };
   return { key: field(KEY_TAG).toString(), value: field(VALUE_TAG) };
 }

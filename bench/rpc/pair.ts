@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
-import { clientOptions, serverOptions, shownByPeer } from '../../src/ca/index.ts';
+import { clientOptions, peerCertificate, serverOptions } from '../../src/ca/index.ts';
 import { systemClock, systemRandom } from '../../src/daemon/system.ts';
 import { type CallMethod, listenTls, opaque, Peers, type StreamMethod, tlsNetwork } from '../../src/rpc/index.ts';
 import { clusterWithRoot, type Member, member } from '../../test/support/ca/fixtures.ts';
@@ -12,10 +12,10 @@ export const echo: CallMethod<Uint8Array, Uint8Array> = {
   kind: 'call',
   name: 'bench.echo',
   callers: ['manager'],
-  lane: 'control',
-  mostOpen: 4096,
+  channel: 'control',
+  maxConcurrent: 4096,
   request: opaque,
-  answer: opaque,
+  response: opaque,
   timeoutMs: 10_000,
 };
 
@@ -23,47 +23,48 @@ export const sink: StreamMethod<Uint8Array, Uint8Array, Uint8Array> = {
   kind: 'stream',
   name: 'bench.sink',
   callers: ['manager'],
-  lane: 'bulk',
-  mostOpen: 4,
+  channel: 'bulk',
+  maxConcurrent: 4,
   request: opaque,
   up: opaque,
   down: opaque,
   limits: { windowBytes: 4 * 1024 * 1024, messageBytes: 1024 * 1024, queueBytes: 1024 * 1024 },
 };
 
-/** Two managers over TLS on loopback, in this process. */
-export async function pair() {
+/** Connects two managers in this process over TLS on loopback. */
+export async function connectPair() {
   const cluster = await clusterWithRoot(Date.now());
   const [server, client] = [
     await member(cluster, 's', 'manager', Date.now()),
     await member(cluster, 'k', 'manager', Date.now()),
   ];
   const target = server.node.ID;
-  const shown: Parameters<typeof tlsNetwork>[0]['shown'] = (socket) => shownByPeer(socket, server.roots);
-  const peersOf = ({ node, own, roots }: Member, addressOf: () => string | undefined): Peers => {
-    const fail = (what: unknown): never => {
-      throw new Error(`nothing is refused here: ${JSON.stringify(what)}`);
+  const readCertificate: Parameters<typeof tlsNetwork>[0]['readCertificate'] = (socket) =>
+    peerCertificate(socket, server.roots);
+  const createPeers = ({ node, credentials, roots }: Member, addressOf: () => string | undefined): Peers => {
+    const fail = (details: unknown): never => {
+      throw new Error(`unexpected RPC failure: ${JSON.stringify(details)}`);
     };
     return new Peers({
       nodeId: node.ID,
-      network: tlsNetwork({ options: () => clientOptions(own, roots), shown }, clock),
+      network: tlsNetwork({ options: () => clientOptions(credentials, roots), readCertificate }, clock),
       clock,
       random: systemRandom,
       soon: (run) => {
         setImmediate(run);
       },
-      judge: () => 'manager',
+      authorize: () => 'manager',
       addressOf,
-      onRefused: fail,
+      onRejected: fail,
       onFailed: fail,
     });
   };
-  const near = peersOf(server, () => undefined);
-  const options = serverOptions(server.own, server.roots);
-  const listener = await listenTls({ host: '127.0.0.1', port: 0, options, shown, clock, peers: near });
-  const peers = peersOf(client, () => `127.0.0.1:${listener.port}`);
-  near.answer(echo, (request) => request);
-  near.accept(sink, async (stream) => {
+  const serverPeers = createPeers(server, () => undefined);
+  const options = serverOptions(server.credentials, server.roots);
+  const listener = await listenTls({ host: '127.0.0.1', port: 0, options, readCertificate, clock, peers: serverPeers });
+  const peers = createPeers(client, () => `127.0.0.1:${listener.port}`);
+  serverPeers.handleCall(echo, (request) => request);
+  serverPeers.handleStream(sink, async (stream) => {
     for await (const _ of stream);
     stream.end();
   });
@@ -71,27 +72,27 @@ export async function pair() {
     call: (body: Uint8Array) => peers.call(target, echo, body),
     open: () => peers.open(target, sink, new Uint8Array(0)),
     close: async (): Promise<void> => {
-      peers.close('the bench is over');
-      near.close('the bench is over');
+      peers.close('the benchmark has finished');
+      serverPeers.close('the benchmark has finished');
       await listener.close();
     },
   };
 }
 
-/** TLS as it comes, whose other end sends back or swallows what it gets. */
-export async function bare(isEcho: boolean) {
-  const { own, roots } = await member(await clusterWithRoot(Date.now()), 's', 'manager', Date.now());
+/** Opens a plain TLS connection whose server either echoes or discards what it receives. */
+export async function connectPlainTls(isEcho: boolean) {
+  const { credentials, roots } = await member(await clusterWithRoot(Date.now()), 's', 'manager', Date.now());
   const sockets: TLSSocket[] = [];
-  const listener = createServer(serverOptions(own, roots), (socket) => {
+  const listener = createServer(serverOptions(credentials, roots), (socket) => {
     sockets.push(socket);
     socket.setNoDelay(true);
-    socket.on('data', (piece) => isEcho && socket.write(piece));
+    socket.on('data', (chunk) => isEcho && socket.write(chunk));
     socket.on('end', () => socket.end());
   });
   listener.listen(0, '127.0.0.1');
   await once(listener, 'listening');
-  const { port } = listener.address() as AddressInfo; // of TCP
-  const socket = connect({ ...clientOptions(own, roots), host: '127.0.0.1', port });
+  const { port } = listener.address() as AddressInfo; // A TCP server always has an AddressInfo.
+  const socket = connect({ ...clientOptions(credentials, roots), host: '127.0.0.1', port });
   await once(socket, 'secureConnect');
   socket.setNoDelay(true);
   sockets.push(socket);

@@ -3,24 +3,26 @@ import type { Result } from './statistics.ts';
 export interface BenchOptions {
   /** Runs fewer cases and samples, so that the benchmark takes at most about a minute on two idle cores. */
   readonly quick: boolean;
-  /** Only the cases that go through the API, against the daemon at this socket, whatever it is. */
+  /** The socket of an external daemon. If set, only the cases that use the API run, against that daemon. */
   readonly host: string | undefined;
-  /** Only cases whose name contains this. */
+  /** Runs only the cases whose name contains this string. */
   readonly only: string | undefined;
-  /** What is under way, for the terminal. */
+  /** Shows the current step on the terminal. */
   readonly progress: (text: string) => void;
-  /** Aborted by the first interrupt: end the case, clean up, return. */
+  /** Aborted on the first interrupt. The benchmark must then stop the current case, clean up and return. */
   readonly signal: AbortSignal;
 }
 
-/** A bench: yields each result as it is there. Cleans up what it made, also when it is interrupted or fails. */
+/**
+ * A benchmark. It yields each result as soon as it is available, and cleans up even when it is interrupted or fails.
+ */
 export interface Bench {
   readonly name: string;
-  readonly about: string;
+  readonly description: string;
   run(options: BenchOptions): AsyncIterable<Result>;
 }
 
-/** Time of one call, in ms. */
+/** Returns the duration of one call, in milliseconds. */
 export async function timed(work: () => Promise<unknown>): Promise<number> {
   const startedAt = performance.now();
   await work();
@@ -28,25 +30,25 @@ export async function timed(work: () => Promise<unknown>): Promise<number> {
 }
 
 /**
- * Measures a case and its floor in turn, after one round of each that is not counted; which of the two goes first alternates, so
- * that neither has the warmer machine.
+ * Measures a case and its baseline in pairs, after one unmeasured warm-up round of each. The order within a pair
+ * alternates, so that neither side always runs with warmer caches.
  */
 export async function alternate(
   rounds: number,
-  pair: { readonly measure: () => Promise<number>; readonly floor: () => Promise<number> },
+  pair: { readonly measure: () => Promise<number>; readonly baseline: () => Promise<number> },
   signal: AbortSignal,
-): Promise<{ readonly samples: number[]; readonly floor: number[] }> {
+): Promise<{ readonly samples: number[]; readonly baseline: number[] }> {
   const samples: number[] = [];
-  const floor: number[] = [];
+  const baseline: number[] = [];
   for (let round = -1; round < rounds && !signal.aborted; round++) {
-    const floorFirst = round % 2 === 0;
-    const early = floorFirst ? await pair.floor() : undefined;
+    const baselineFirst = round % 2 === 0;
+    const earlyBaseline = baselineFirst ? await pair.baseline() : undefined;
     const sample = await pair.measure();
-    const limit = early ?? (await pair.floor());
+    const baselineSample = earlyBaseline ?? (await pair.baseline());
     if (round >= 0) {
       samples.push(sample);
-      floor.push(limit);
+      baseline.push(baselineSample);
     }
   }
-  return { samples, floor };
+  return { samples, baseline };
 }

@@ -2,10 +2,10 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 setFlagsFromString('--expose-gc');
-/** The one way to the collector without a flag on the command line. */
+/** This is the only way to reach the garbage collector without a command-line flag. */
 const collect: () => void = runInNewContext('gc');
 
-/** Collects all garbage, so that what was made before is not paid for by what is measured next. */
+/** Forces a garbage collection, so that the next measurement does not pay for earlier allocations. */
 export function collectGarbage(): void {
   collect();
 }

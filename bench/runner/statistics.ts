@@ -1,25 +1,28 @@
-/** One line of a bench's result. Times in ms, rates in 1/s or MB/s. */
+/** One row of benchmark output. Times are in milliseconds, and rates are in 1/s or MB/s. */
 export interface Result {
   readonly bench: string;
   readonly case: string;
-  readonly unit: 'ms' | '1/s' | 'B' | 'MB/s' | 'objects' | 'requests' | 'alarms';
+  readonly unit: 'ms' | '1/s' | 'B' | 'MB/s' | 'objects' | 'requests' | 'events';
   readonly n: number;
   readonly min: number;
   readonly median: number;
   readonly p99: number;
   readonly max: number;
-  /** Median of the physical limit, or of the peer, measured by the same path in turn with the case. */
-  readonly floor?: number;
-  /** Median of the ratios of each sample to the floor's sample beside it. */
+  /**
+   * The median of the baseline: a physical limit or a comparable system, measured the same way and alternating with the
+   * case.
+   */
+  readonly baseline?: number;
+  /** The median of the ratios of each sample to its paired baseline sample. */
   readonly ratio?: number;
-  /** Within these the true median of the ratios lies, nine times of ten. */
+  /** The 90% confidence interval of `ratio`. */
   readonly interval?: readonly [low: number, high: number];
 }
 
-/** The value below which `share` of the sorted samples lie (nearest rank). */
-export function percentile(samples: readonly number[], share: number): number {
+/** Returns the value below which `fraction` of the samples lie, by the nearest-rank method. */
+export function percentile(samples: readonly number[], fraction: number): number {
   const sorted = samples.toSorted((a, b) => a - b);
-  return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? Number.NaN;
+  return sorted[Math.max(0, Math.ceil(sorted.length * fraction) - 1)] ?? Number.NaN;
 }
 
 export function median(samples: readonly number[]): number {
@@ -29,25 +32,25 @@ export function median(samples: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2;
 }
 
-/** Half of the width of a normal distribution's middle nine tenths, in standard deviations. */
-const NINE_TENTHS = 1.645;
+/** The z-score of a two-sided 90% confidence interval. */
+const Z_90 = 1.645;
 
 /**
- * The 90 % interval of a median: of sorted samples those whose ranks stand as far from the middle as chance takes the number of samples below
- * the true median. None where the samples are too few to say.
+ * Returns the 90% confidence interval of the median, using order statistics and the normal approximation to the
+ * binomial distribution. Returns undefined if there are too few samples.
  */
 export function medianInterval(samples: readonly number[]): readonly [low: number, high: number] | undefined {
   const sorted = samples.toSorted((a, b) => a - b);
-  const rank = Math.floor((samples.length - NINE_TENTHS * Math.sqrt(samples.length)) / 2);
+  const rank = Math.floor((samples.length - Z_90 * Math.sqrt(samples.length)) / 2);
   const [low, high] = [sorted[rank - 1], sorted[samples.length - rank]];
   return low === undefined || high === undefined ? undefined : [low, high];
 }
 
-/** `floor`, where given, has one sample for each of `samples`, taken in turn with it. */
-export function summarise(
+/** Computes the statistics of a case. If `baseline` is given, it must have one paired sample for each of `samples`. */
+export function summarize(
   name: { readonly bench: string; readonly case: string; readonly unit: Result['unit'] },
   samples: readonly number[],
-  floor?: readonly number[],
+  baseline?: readonly number[],
 ): Result {
   const result = {
     ...name,
@@ -57,12 +60,12 @@ export function summarise(
     p99: round(percentile(samples, 0.99)),
     max: round(Math.max(...samples)),
   };
-  if (floor === undefined) return result;
-  const ratios = samples.map((sample, i) => sample / (floor[i] ?? Number.NaN));
+  if (baseline === undefined) return result;
+  const ratios = samples.map((sample, i) => sample / (baseline[i] ?? Number.NaN));
   const [low, high] = medianInterval(ratios) ?? [];
   return {
     ...result,
-    floor: round(median(floor)),
+    baseline: round(median(baseline)),
     ratio: round(median(ratios)),
     ...(low !== undefined && high !== undefined && { interval: [round(low), round(high)] }),
   };

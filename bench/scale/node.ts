@@ -1,10 +1,11 @@
-// A swarm of one node on the simulated engine, in a process of its own: what its event loop shows is the daemon's share.
+// A single-node swarm on the simulated engine. It runs in its own process, so that the event loop delay reflects only
+// the daemon.
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { noNetwork } from '../../src/agent/index.ts';
 import { createApi } from '../../src/api/index.ts';
 import { parseConfiguration } from '../../src/daemon/configuration.ts';
 import { createLog } from '../../src/daemon/log.ts';
-import { Measures } from '../../src/daemon/metrics/measures.ts';
+import { Metrics } from '../../src/daemon/metrics/metrics.ts';
 import { systemClock, systemEnvironment, systemRandom, wallClock } from '../../src/daemon/system.ts';
 import { backupPort } from '../../src/node/backup/backup.ts';
 import { SwarmNode } from '../../src/node/lifecycle/swarm-node.ts';
@@ -15,9 +16,9 @@ const [stateDirectory = '', socket = ''] = process.argv.slice(2);
 const clock = systemClock();
 const random = systemRandom;
 const log = createLog('error');
-/** As fast as timers go: the time that shows is that of the managers and the agent. */
+/** The engine is as fast as timers allow, so that the benchmark measures the manager and the agent. */
 const times = { find: 0, pull: 1, create: 0, start: 0, stop: 0, remove: 0, inspect: 0, list: 0 };
-const engine = new SimulatedEngine({ clock, times, startParallelism: 16, behave: () => ({ stopMs: 0 }) });
+const engine = new SimulatedEngine({ clock, times, startParallelism: 16, behaviorFor: () => ({ stopMs: 0 }) });
 engine.addImage('busybox:latest');
 const node: NodeEngine = {
   engine,
@@ -33,13 +34,13 @@ const configuration = { ...parseConfiguration('{}', 'bench'), stateDirectory };
 const fatal = (error: Error) => {
   throw error;
 };
-const measures = new Measures();
+const metrics = new Metrics();
 const system = { ...systemEnvironment(), clock, log };
-const swarm = await SwarmNode.open({ ...system, configuration, version, node, measures, fatal });
-const facts = { gitCommit: '', buildTime: '', kernelVersion: '', arch: 'amd64', runtime: '', components: [] };
-const engineInfo = { ...node.info, version: () => ({ version, ...facts }) };
+const swarm = await SwarmNode.open({ ...system, configuration, version, node, metrics, fatal });
+const buildInfo = { gitCommit: '', buildTime: '', kernelVersion: '', arch: 'amd64', runtime: '', components: [] };
+const engineInfo = { ...node.info, version: () => ({ version, ...buildInfo }) };
 const backup = backupPort(swarm, wallClock, random);
-const { timeRequest } = measures;
+const { timeRequest } = metrics;
 const api = createApi({
   clock,
   random,

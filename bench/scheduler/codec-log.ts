@@ -13,8 +13,8 @@ import {
 } from '../../src/store/index.ts';
 
 /**
- * A log without disk and callers: what the proposer, the log's check and the state machine do with transactions, in the same
- * entries, each encoded, joined, decoded, checked and applied once.
+ * An in-memory log that processes transactions as the proposer, entry validation and the state machine do. It batches
+ * them into the same entries, and encodes, decodes, validates and applies each entry once.
  */
 export class CodecLog {
   readonly store: Store;
@@ -25,7 +25,10 @@ export class CodecLog {
     this.storeTime = store.storeTime;
   }
 
-  /** Commits transactions in as many entries as they take, and tells of each. All must be applied. */
+  /**
+   * Commits transactions in as many entries as needed and calls `onCommit` for each entry. Every transaction must
+   * apply.
+   */
   commit(transactions: readonly Transaction[], onCommit: (commit: Commit) => void = () => undefined): void {
     let batch: Uint8Array[] = [];
     let changes = 0;
@@ -52,7 +55,8 @@ export class CodecLog {
     const entry = decodeEntry(joinEntry({ epoch: 1, storeTime: this.storeTime }, transactions));
     checkEntry(entry);
     const { commit, outcomes } = this.store.apply(this.store.index + 1, entry);
-    for (const outcome of outcomes) assert(outcome.applied, 'nobody else writes here', { outcome });
+    for (const outcome of outcomes)
+      assert(outcome.applied, 'transactions apply because there is no concurrent writer', { outcome });
     return commit;
   }
 }

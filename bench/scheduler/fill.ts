@@ -16,7 +16,7 @@ import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { clusterObject, nodeObject, put, serviceObject } from '../../test/support/store/fixtures.ts';
 import { CodecLog } from './codec-log.ts';
 
-/** Zones that the nodes' label `zone` names in turn. */
+/** The number of values of the `zone` label, which is assigned to nodes round-robin. */
 const ZONES = 4;
 
 export interface Population {
@@ -24,26 +24,29 @@ export interface Population {
   readonly tasks: number;
   readonly services: number;
   readonly spec?: Partial<ServiceSpec>;
-  /** `pending` tasks have no node; `running` ones are spread over the nodes in turn. */
+  /** `pending` tasks have no node. `running` tasks are spread over the nodes round-robin. */
   readonly state: 'pending' | 'running';
-  /** Running tasks say what agents report of a container, and have an address in one network. */
-  readonly isReported?: boolean;
+  /** Gives each task a container status, as agents report it, and an address on one network. */
+  readonly withRuntimeState?: boolean;
 }
 
-/** A store with so many nodes and tasks, the same at each call: written through the log's codec, as a manager has it. */
-export function filled({ nodes, tasks, services, spec, state, isReported }: Population): CodecLog {
+/**
+ * Builds a deterministic store with the given population. It is written through the log codec, so its objects match
+ * those on a real manager.
+ */
+export function populateStore({ nodes, tasks, services, spec, state, withRuntimeState }: Population): CodecLog {
   const random = new SeededRandom(1);
   const log = new CodecLog(new Store());
   log.storeTime = Date.UTC(2026, 0, 1);
   write(log, [{ kind: 'put', table: 'cluster', object: clusterObject() }]);
   const nodeIds = Array.from({ length: nodes }, () => newId(random) as NodeId);
-  const inZone = (at: number) => ({ zone: `zone${at % ZONES}`, rack: `rack${at % (ZONES * 8)}` });
+  const nodeLabels = (at: number) => ({ zone: `zone${at % ZONES}`, rack: `rack${at % (ZONES * 8)}` });
   writeAll(log, nodes, (at) =>
-    put('node', nodeObject({ id: nodeIds[at] ?? '', labels: inZone(at), nanoCpus: 1e13, memoryBytes: 2 ** 50 })),
+    put('node', nodeObject({ id: nodeIds[at] ?? '', labels: nodeLabels(at), nanoCpus: 1e13, memoryBytes: 2 ** 50 })),
   );
   const serviceIds = Array.from({ length: services }, () => newId(random) as ServiceId);
   const network = newId(random) as NetworkId;
-  if (isReported === true) write(log, [{ kind: 'put', table: 'network', object: networkObject(network) }]);
+  if (withRuntimeState === true) write(log, [{ kind: 'put', table: 'network', object: networkObject(network) }]);
   const replicas = Math.ceil(tasks / services);
   writeAll(log, services, (at) =>
     put('service', serviceObject({ id: serviceIds[at] ?? '', name: `web${at}`, replicas, spec: withTemplate(spec) })),
@@ -61,16 +64,21 @@ export function filled({ nodes, tasks, services, spec, state, isReported }: Popu
       ServiceID: serviceIds[at % services] as ServiceId,
       Slot: Math.floor(at / services) + 1,
       ...(node === undefined ? {} : { NodeID: node }),
-      Status: { Timestamp: CreatedAt, State: state, Message, ...(isReported === true ? reported(random) : {}) },
+      Status: {
+        Timestamp: CreatedAt,
+        State: state,
+        Message,
+        ...(withRuntimeState === true ? containerStatus(random) : {}),
+      },
       DesiredState: 'running',
-      ...(isReported === true ? { NetworksAttachments: [attachment(network, at)] } : {}),
+      ...(withRuntimeState === true ? { NetworksAttachments: [attachment(network, at)] } : {}),
       Internal: { Revision: 0, SpecVersion: service?.Internal.SpecVersion ?? 0, AppliedAt: log.storeTime },
     });
   });
   return log;
 }
 
-function reported(random: SeededRandom): Pick<TaskStatus, 'ContainerStatus'> {
+function containerStatus(random: SeededRandom): Pick<TaskStatus, 'ContainerStatus'> {
   const id = Array.from(random.bytes(32), (byte) => byte.toString(16).padStart(2, '0')).join('');
   return { ContainerStatus: { ContainerID: id as ContainerId, PID: 2 + random.below(4_000_000), ExitCode: 0 } };
 }
@@ -90,7 +98,7 @@ function networkObject(ID: NetworkId): Network {
 }
 
 function attachment(Network: NetworkId, at: number) {
-  // The first addresses are the network's own.
+  // Skip the first addresses, which are reserved for the network.
   const number = at + 256;
   const address = `10.${(number >> 16) & 255}.${(number >> 8) & 255}.${number & 255}/8`;
   return { Network, Addresses: [address] };

@@ -4,27 +4,27 @@ import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import type { CodecLog } from './codec-log.ts';
 
 /**
- * Lets a loop act and commits what it decides until it rests. `keep` is given what was decided, act by act; who measures keeps nothing of
- * it, as a manager does not.
+ * Runs a control loop and commits its transactions until it is idle. `onTransactions` receives the output of each
+ * reconcile pass. Measured runs should not retain that output, because a manager does not.
  */
 export function settle(
   loop: Loop,
   log: CodecLog,
-  keep: (decided: readonly Transaction[]) => void = () => undefined,
+  onTransactions: (transactions: readonly Transaction[]) => void = () => undefined,
 ): void {
   const random = new SeededRandom(1);
   for (;;) {
-    const decided = loop.act(log.store, { now: log.storeTime, random });
-    if (decided.length > 0) {
-      keep(decided);
-      log.commit(decided, (commit) => loop.mark(commit));
+    const transactions = loop.reconcile(log.store, { now: log.storeTime, random });
+    if (transactions.length > 0) {
+      onTransactions(transactions);
+      log.commit(transactions, (commit) => loop.mark(commit));
     } else if (loop.nextDeadline() !== Number.NEGATIVE_INFINITY) return;
   }
 }
 
-/** Commits what was decided once more, on a store like the one that it was decided on. */
-export function replay(acts: readonly (readonly Transaction[])[], log: CodecLog): void {
-  for (const decided of acts) log.commit(decided);
+/** Commits recorded transactions again, on a store identical to the one they were computed from. */
+export function replay(passes: readonly (readonly Transaction[])[], log: CodecLog): void {
+  for (const transactions of passes) log.commit(transactions);
 }
 
 export function time(work: () => unknown): number {
@@ -33,15 +33,15 @@ export function time(work: () => unknown): number {
   return performance.now() - startedAt;
 }
 
-/** Real time, and what this thread had of a processor meanwhile: on a machine that others use too, the one that says something. */
-export interface Took {
-  readonly realMs: number;
-  readonly processorMs: number;
+/** Wall-clock time and this thread's CPU time. On a shared host, the CPU time is the more reliable of the two. */
+export interface Timing {
+  readonly wallMs: number;
+  readonly cpuMs: number;
 }
 
-export function took(work: () => unknown): Took {
+export function measureTiming(work: () => unknown): Timing {
   const before = process.threadCpuUsage();
-  const realMs = time(work);
+  const wallMs = time(work);
   const { user, system } = process.threadCpuUsage(before);
-  return { realMs, processorMs: (user + system) / 1_000 };
+  return { wallMs, cpuMs: (user + system) / 1_000 };
 }

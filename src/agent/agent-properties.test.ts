@@ -3,11 +3,11 @@ import { expect, test } from 'vitest';
 import { AgentWorld, complete, increment, task } from '../../test/support/agent/world.ts';
 import { compareStates, type DesiredState, isTerminal, type TaskId } from '../model/index.ts';
 
-/** What may befall a node. */
-type Act =
-  | { readonly kind: 'add' | 'remove' | 'exit' | 'foreignRemoval'; readonly which: number }
-  | { readonly kind: 'desire'; readonly which: number; readonly state: DesiredState }
-  | { readonly kind: 'pass'; readonly ms: number }
+/** An event that can happen to a node. */
+type Action =
+  | { readonly kind: 'add' | 'remove' | 'exit' | 'externalRemoval'; readonly taskIndex: number }
+  | { readonly kind: 'setDesiredState'; readonly taskIndex: number; readonly state: DesiredState }
+  | { readonly kind: 'advance'; readonly ms: number }
   | {
       readonly kind:
         | 'crash'
@@ -21,22 +21,22 @@ type Act =
         | 'late';
     };
 
-const which = fc.integer({ min: 0, max: 3 });
-const act: fc.Arbitrary<Act> = fc.oneof(
-  { weight: 4, arbitrary: fc.record({ kind: fc.constant('add' as const), which }) },
-  fc.record({ kind: fc.constantFrom('remove' as const, 'exit' as const, 'foreignRemoval' as const), which }),
+const taskIndex = fc.integer({ min: 0, max: 3 });
+const action: fc.Arbitrary<Action> = fc.oneof(
+  { weight: 4, arbitrary: fc.record({ kind: fc.constant('add' as const), taskIndex }) },
+  fc.record({ kind: fc.constantFrom('remove' as const, 'exit' as const, 'externalRemoval' as const), taskIndex }),
   {
     weight: 2,
     arbitrary: fc.record({
-      kind: fc.constant('desire' as const),
-      which,
+      kind: fc.constant('setDesiredState' as const),
+      taskIndex,
       state: fc.constantFrom<DesiredState>('running', 'shutdown', 'remove'),
     }),
   },
   {
     weight: 6,
     arbitrary: fc.record({
-      kind: fc.constant('pass' as const),
+      kind: fc.constant('advance' as const),
       ms: fc.oneof(fc.integer({ min: 0, max: 150 }), fc.integer({ min: 200, max: 20_000 })),
     }),
   },
@@ -58,35 +58,35 @@ const act: fc.Arbitrary<Act> = fc.oneof(
   },
 );
 
-/** The cluster's side: what is assigned, and the set that says so. */
-class Story {
+/** Models the cluster side: the desired tasks and the assignment messages that describe them. */
+class Scenario {
   readonly world = new AgentWorld({ behave: () => ({ stopMs: 30 }) });
   readonly desired = new Map<string, DesiredState>();
   #index = 1;
   #previous = complete(1, []);
 
-  async act(act: Act): Promise<void> {
+  async apply(action: Action): Promise<void> {
     const { world, desired } = this;
-    const id = 'which' in act ? `t${act.which}` : '';
-    // A removed task never comes back: its successor has an id of its own.
+    const id = 'taskIndex' in action ? `t${action.taskIndex}` : '';
+    // A removed task never returns. Its replacement has a new ID.
     const current = [...desired.keys()].find((one) => one.startsWith(`${id}-`)) ?? '';
-    if (act.kind === 'pass') await world.pass(act.ms);
-    else if (act.kind === 'add' && current === '') this.#assign(`${id}-${this.#index}`, 'running');
-    else if (act.kind === 'desire' && desired.has(current)) this.#assign(current, act.state);
-    else if (act.kind === 'remove' && desired.has(current)) this.#unassign(current);
-    else if (act.kind === 'exit') world.engine.container(`web.1.${current}`)?.end(4);
-    else if (act.kind === 'foreignRemoval') this.#removeBehindItsBack(current);
-    else if (act.kind === 'crash') await world.restart();
-    else if (act.kind === 'reboot') await world.reboot();
-    else if (act.kind === 'engineDown') world.engine.setAvailability('down');
-    else if (act.kind === 'engineHangs') world.engine.setAvailability('hangs');
-    else if (act.kind === 'engineUp') world.engine.setAvailability('up');
-    else if (act.kind === 'managerDown') world.manager.goDown();
-    else if (act.kind === 'managerUp') world.manager.isUp = true;
-    else if (act.kind === 'repeat') world.manager.assign(this.#whole());
-    else if (act.kind === 'late') world.manager.assign(this.#previous);
-    // A session opens with the whole truth whatever was sent last.
-    world.manager.assignments = this.#whole();
+    if (action.kind === 'advance') await world.advance(action.ms);
+    else if (action.kind === 'add' && current === '') this.#assign(`${id}-${this.#index}`, 'running');
+    else if (action.kind === 'setDesiredState' && desired.has(current)) this.#assign(current, action.state);
+    else if (action.kind === 'remove' && desired.has(current)) this.#unassign(current);
+    else if (action.kind === 'exit') world.engine.container(`web.1.${current}`)?.exit(4);
+    else if (action.kind === 'externalRemoval') this.#removeExternally(current);
+    else if (action.kind === 'crash') await world.restart();
+    else if (action.kind === 'reboot') await world.reboot();
+    else if (action.kind === 'engineDown') world.engine.setAvailability('down');
+    else if (action.kind === 'engineHangs') world.engine.setAvailability('hangs');
+    else if (action.kind === 'engineUp') world.engine.setAvailability('up');
+    else if (action.kind === 'managerDown') world.manager.goDown();
+    else if (action.kind === 'managerUp') world.manager.isUp = true;
+    else if (action.kind === 'repeat') world.manager.assign(this.#completeAssignments());
+    else if (action.kind === 'late') world.manager.assign(this.#previous);
+    // A new session always starts with the complete, current assignments, regardless of the last message.
+    world.manager.assignments = this.#completeAssignments();
   }
 
   #assign(id: string, state: DesiredState): void {
@@ -95,7 +95,10 @@ class Story {
     this.#step();
     this.desired.set(id, state);
     this.world.manager.assign(
-      increment(this.#index - 1, this.#index, { tasks: [task(id, state)], templates: this.#whole().templates }),
+      increment(this.#index - 1, this.#index, {
+        tasks: [task(id, state)],
+        templates: this.#completeAssignments().templates,
+      }),
     );
   }
 
@@ -106,34 +109,36 @@ class Story {
   }
 
   #step(): void {
-    this.#previous = this.#whole();
+    this.#previous = this.#completeAssignments();
     this.#index += 1;
   }
 
-  #whole() {
+  #completeAssignments() {
     return complete(
       this.#index,
       [...this.desired].map(([id, state]) => task(id, state)),
     );
   }
 
-  #removeBehindItsBack(id: string): void {
+  #removeExternally(id: string): void {
     const container = this.world.engine.container(`web.1.${id}`);
     if (container !== undefined)
-      this.world.engine.removeContainer(container.id, new AbortController().signal).catch(() => 'the engine is away');
+      this.world.engine
+        .removeContainer(container.id, new AbortController().signal)
+        .catch(() => 'the engine is unavailable');
   }
 }
 
-test('whatever befalls a node: no state goes back, no container is left, and in the end all is as assigned', async () => {
+test('converges to the assignments after any sequence of events, without state regressions or leaked containers', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(act, { minLength: 4, maxLength: 30 }), async (acts) => {
-      const story = new Story();
-      const { world, desired } = story;
+    fc.asyncProperty(fc.array(action, { minLength: 4, maxLength: 30 }), async (actions) => {
+      const scenario = new Scenario();
+      const { world, desired } = scenario;
       await world.start();
-      for (const one of acts) await story.act(one);
+      for (const one of actions) await scenario.apply(one);
       world.engine.setAvailability('up');
       world.manager.isUp = true;
-      await world.pass(200_000);
+      await world.advance(200_000);
       const statuses = world.agent.statuses();
       expect([...statuses.keys()].sort()).toEqual([...desired.keys()].sort());
       for (const [id, state] of desired) {
@@ -145,8 +150,8 @@ test('whatever befalls a node: no state goes back, no container is left, and in 
       }
       for (const { name } of world.engine.containers()) expect(desired.has(name.slice('web.1.'.length))).toBe(true);
       for (const id of desired.keys()) {
-        const ends = world.manager.statesOf(id).filter(isTerminal);
-        expect(new Set(ends).size).toBeLessThanOrEqual(1);
+        const terminalStates = world.manager.statesOf(id).filter(isTerminal);
+        expect(new Set(terminalStates).size).toBeLessThanOrEqual(1);
       }
       await world.crash();
     }),

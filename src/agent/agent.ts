@@ -9,33 +9,36 @@ import {
   taskIdOf,
 } from '../model/index.ts';
 import type { RemoteManager, Transport } from '../rpc/index.ts';
-import { EngineFollower } from './container/engine-watcher.ts';
+import { EngineWatcher } from './container/engine-watcher.ts';
 import { withDeadline } from './deadline.ts';
 import { type AgentLog, type AgentNetwork, type AgentStateStorage, noNetwork, type TaskFiles } from './dependencies.ts';
 import { agentError } from './errors.ts';
-import { type FetchImage, ImageShelf } from './images/image-puller.ts';
+import { type FetchImage, ImagePuller } from './images/image-puller.ts';
 import { taskLogs } from './logs/task-logs.ts';
-import { HeldPayloads } from './session/payload-cache.ts';
-import type { ToldOfCluster } from './session/session.ts';
-import { Sessions } from './session/session-loop.ts';
+import { PayloadCache } from './session/payload-cache.ts';
+import type { SessionClusterInfo } from './session/session.ts';
+import { SessionLoop } from './session/session-loop.ts';
 import { StatusOutbox } from './session/status-outbox.ts';
 import { decodeState } from './state/format.ts';
 import { StateSaver } from './state/saver.ts';
 import { StepRunner } from './task/step-runner.ts';
-import { Worker } from './task/task-manager.ts';
+import { TaskManager } from './task/task-manager.ts';
 import { WorkQueue } from './task/work-queue.ts';
 
 const DESCRIBE_TIMEOUT_MS = 5000;
-/** `leave` waits so long for tasks to stop by themselves, then removes their containers by force, ms. Swarm: 15 s for all. */
+/**
+ * How long `leave` waits for tasks to stop before it force-removes their containers, in milliseconds. Docker Swarm
+ * waits 15 s in total.
+ */
 const LEAVE_TIMEOUT_MS = 60_000;
 const FORCED_REMOVE_TIMEOUT_MS = 30_000;
 const REMOVE_NETWORKS_TIMEOUT_MS = 30_000;
 
 export interface AgentOptions {
   readonly nodeId: NodeId;
-  /** Changes with every boot of the machine. */
+  /** Changes every time the host boots. */
   readonly bootId: string;
-  /** Where the node is reached, without port; absent: managers go by its connection. */
+  /** The node's advertised address, without a port. If omitted, managers use the source address of its connection. */
   readonly address?: string | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -45,41 +48,50 @@ export interface AgentOptions {
   readonly state: AgentStateStorage;
   readonly files: TaskFiles;
   readonly network?: AgentNetwork;
-  /** What the engine can't know of the node, e.g. TLSInfo; laid over its description, which it is given. */
-  readonly describeMore?: (described: NodeDescription) => Partial<NodeDescription>;
+  /**
+   * Returns fields that the engine does not know, such as TLSInfo. They override the engine's description of the node.
+   */
+  readonly extendDescription?: (engineDescription: NodeDescription) => Partial<NodeDescription>;
   readonly hostPathExists?: (path: string) => Promise<boolean>;
-  /** Never ask a registry for an image that is here. */
+  /** Never contact a registry for an image that is available locally. */
   readonly prefersLocalImages?: boolean;
   readonly fetchImage?: FetchImage;
-  /** A session was opened; with the managers that there are, where the one that holds it tells. */
+  /** Called when a session opens, with the list of managers if the manager sent one. */
   readonly onSession?: (managers: readonly RemoteManager[] | undefined) => void;
   /**
-   * What the cluster says of its managers and of this node's role: after each opening, and when either changed. A node that became a manager
-   * gets its certificate and starts its manager, with an empty log, on the leader's word alone: it is taken into the log then.
+   * Called with the cluster's managers and this node's role after each session opens and whenever either changes.
+   *
+   * A promoted node acts on this notification alone: it obtains its certificate and starts a manager with an empty Raft
+   * log. The leader then adds it to the Raft cluster.
    */
-  readonly onTold?: (told: ToldOfCluster) => void;
-  /** The cluster has removed this node; the daemon decides what follows (`leave`). */
+  readonly onClusterInfo?: (info: SessionClusterInfo) => void;
+  /** Called when the cluster has removed this node. The daemon decides whether to call `leave`. */
   readonly onRemoved?: (reason: string) => void;
 }
 
-/** The part of a node that runs tasks. */
+/** The component of a node that runs tasks. */
 export interface Agent {
-  /** Reads what an earlier process left and begins; rejects when the state file can't be trusted. Needs no manager. */
+  /**
+   * Restores the persisted state and starts the agent. Does not need a manager. Rejects if the state file is corrupt.
+   */
   start(): Promise<void>;
-  /** Ends this process's part; containers run on and the next `start` finds them. */
+  /** Stops the agent. Containers keep running, and the next `start` finds them again. */
   stop(): Promise<void>;
-  /** Stops and removes all tasks of the node, forgets them, and ends. */
+  /** Stops and removes all of the node's tasks, clears their state, and stops the agent. */
   leave(): Promise<void>;
-  /** Output of a task's container, also after its end, as long as the container is kept. */
+  /** Streams the logs of a task's container. Logs remain available after the container exits, until it is removed. */
   logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord>;
-  /** Why no manager holds a session of this node; `undefined` while one does. */
+  /** The reason that the node has no session with a manager, or `undefined` if it has one. */
   readonly sessionProblem: string | undefined;
-  /** `describeMore` says something else now: the manager is to know at once, and not at the next look. */
+  /**
+   * Sends a changed node description immediately instead of at the next poll. Call this when the result of
+   * `extendDescription` changes.
+   */
   checkDescription(): void;
   statuses(): ReadonlyMap<TaskId, TaskStatus>;
 }
 
-/** An agent, not yet started. */
+/** Creates an agent. Call `start` to run it. */
 export function createAgent(options: AgentOptions): Agent {
   return new NodeAgent(options);
 }
@@ -87,32 +99,32 @@ export function createAgent(options: AgentOptions): Agent {
 class NodeAgent implements Agent {
   readonly #options: AgentOptions;
   readonly #stopping = new AbortController();
-  readonly #sessionsOver = new AbortController();
+  readonly #stopSessions = new AbortController();
   readonly #outbox: StatusOutbox;
   readonly #queue: WorkQueue;
   readonly #saver: StateSaver;
-  readonly #worker: Worker;
-  readonly #follower: EngineFollower;
+  readonly #taskManager: TaskManager;
+  readonly #engineWatcher: EngineWatcher;
   readonly #runner: StepRunner;
-  readonly #images: ImageShelf;
+  readonly #images: ImagePuller;
   readonly #running: Promise<void>[] = [];
-  #sessions: Promise<void> = Promise.resolve();
+  #sessionLoop: Promise<void> = Promise.resolve();
   #isLeaving = false;
-  #keeper: Sessions | undefined;
+  #sessionManager: SessionLoop | undefined;
   #description: NodeDescription | undefined;
 
   constructor(options: AgentOptions) {
     const { bootId, clock, engine, files, log, network = noNetwork, nodeId, random } = options;
     this.#options = options;
     this.#queue = new WorkQueue(engine.startParallelism, clock);
-    const source = () => this.#worker.state;
+    const source = () => this.#taskManager.state;
     this.#saver = new StateSaver({ storage: options.state, source, clock, random, log });
     const { marks } = this.#saver;
-    // Nobody waits for that to be written: it goes with what is written next.
+    // An acknowledgment does not need its own write. It is persisted with the next one.
     this.#outbox = new StatusOutbox((taskId) => marks.markAcknowledged(taskId));
     const { fetchImage: fetch, prefersLocalImages = false } = options;
-    this.#images = new ImageShelf({ engine, clock, queue: this.#queue, log, prefersLocalImages, fetch });
-    const payloads = new HeldPayloads();
+    this.#images = new ImagePuller({ engine, clock, queue: this.#queue, log, prefersLocalImages, fetch });
+    const payloads = new PayloadCache();
     this.#runner = new StepRunner({
       files,
       payloads,
@@ -125,7 +137,7 @@ class NodeAgent implements Agent {
       describe: async (signal) => this.#description ?? this.#describe(signal),
       hostPathExists: options.hostPathExists,
     });
-    this.#worker = new Worker({
+    this.#taskManager = new TaskManager({
       nodeId,
       bootId,
       clock,
@@ -138,17 +150,17 @@ class NodeAgent implements Agent {
       marks,
       save: () => this.#saver.save(),
       touch: () => this.#saver.touch(),
-      relist: (reason) => this.#follower.relist(reason),
+      relist: (reason) => this.#engineWatcher.relist(reason),
     });
-    this.#follower = new EngineFollower({
+    this.#engineWatcher = new EngineWatcher({
       engine,
       clock,
       random,
       log,
       label: `${NODE_ID_LABEL}=${nodeId}`,
-      onList: (containers) => this.#worker.listed(containers),
-      onEvent: (event) => this.#worker.happened(event),
-      onLost: (reason) => this.#worker.engineLost(reason),
+      onList: (containers) => this.#taskManager.onListed(containers),
+      onEvent: (event) => this.#taskManager.onContainerEvent(event),
+      onLost: (reason) => this.#taskManager.engineLost(reason),
     });
   }
 
@@ -157,20 +169,22 @@ class NodeAgent implements Agent {
     const bytes = await state.read();
     const decoded = bytes === undefined || bytes.length === 0 ? undefined : decodeState(bytes);
     const record = decoded?.record;
-    if (decoded !== undefined && decoded.cutBytes > 0)
-      log.warn({ bytes: decoded.cutBytes }, 'unfinished write at the end of the agent state was cut');
-    // What another node left here is not this one's to run; its containers are not listed either.
-    if (record !== undefined && record.nodeId === nodeId) this.#worker.restore(record);
-    else if (record !== undefined) log.warn({ nodeId, left: record.nodeId }, 'state of another node ignored');
-    this.#running.push(this.#follower.run(this.#stopping.signal));
-    this.#sessions = this.#openSessions();
+    if (decoded !== undefined && decoded.truncatedBytes > 0)
+      log.warn({ bytes: decoded.truncatedBytes }, 'discarded an incomplete write at the end of the agent state file');
+    // Do not run tasks from another node's state. That node's containers are not listed either, because the list
+    // filters by node ID.
+    if (record !== undefined && record.nodeId === nodeId) this.#taskManager.restore(record);
+    else if (record !== undefined)
+      log.warn({ nodeId, stateNodeId: record.nodeId }, 'ignoring agent state that belongs to another node');
+    this.#running.push(this.#engineWatcher.run(this.#stopping.signal));
+    this.#sessionLoop = this.#openSessions();
   }
 
   async stop(): Promise<void> {
-    this.#sessionsOver.abort(agentError('agent-stopped'));
+    this.#stopSessions.abort(agentError('agent-stopped'));
     this.#stopping.abort(agentError('agent-stopped'));
-    this.#worker.stop();
-    await Promise.all([...this.#running, this.#sessions, this.#images.close()]);
+    this.#taskManager.stop();
+    await Promise.all([...this.#running, this.#sessionLoop, this.#images.close()]);
     this.#options.network?.dataPlane?.close();
     await this.#saver.close();
   }
@@ -178,27 +192,27 @@ class NodeAgent implements Agent {
   async leave(): Promise<void> {
     const { clock, log } = this.#options;
     this.#isLeaving = true;
-    this.#sessionsOver.abort(agentError('agent-stopped'));
-    await this.#sessions;
+    this.#stopSessions.abort(agentError('agent-stopped'));
+    await this.#sessionLoop;
     const limit = { what: 'stopping all tasks', timeoutMs: LEAVE_TIMEOUT_MS, signal: this.#stopping.signal };
     try {
-      await withDeadline(clock, limit, () => this.#worker.removeAll());
+      await withDeadline(clock, limit, () => this.#taskManager.removeAll());
     } catch (error) {
-      log.warn({ reason: messageOf(error) }, 'tasks removed by force');
+      log.warn({ reason: messageOf(error) }, 'tasks did not stop cleanly; force-removing their containers');
     }
-    await this.#removeByForce();
-    // A stop in between would leave the namespaces of the last tasks behind, and no later daemon knows of them.
-    await this.#runner.allReleased();
+    await this.#forceRemoveContainers();
+    // Stopping before this completes would leak the last tasks' namespaces, because no later daemon knows about them.
+    await this.#runner.waitForReleases();
     try {
-      const removal = { ...limit, what: 'removing the networks of the swarm', timeoutMs: REMOVE_NETWORKS_TIMEOUT_MS };
+      const removal = { ...limit, what: 'removing swarm networks', timeoutMs: REMOVE_NETWORKS_TIMEOUT_MS };
       await withDeadline(clock, removal, async () => this.#options.network?.dataPlane?.leave());
     } catch (error) {
-      log.error({ reason: messageOf(error) }, 'networks left behind');
+      log.error({ reason: messageOf(error) }, 'failed to remove swarm networks');
     }
     try {
       await this.#options.files.keepOnly(() => false);
     } catch (error) {
-      log.error({ reason: messageOf(error) }, 'secrets and configs left behind');
+      log.error({ reason: messageOf(error) }, 'failed to remove secret and config files');
     }
     try {
       await this.#saver.save();
@@ -209,28 +223,29 @@ class NodeAgent implements Agent {
 
   logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord> {
     const { clock, engine } = this.#options;
-    const containerOf = () => this.#worker.containerOf(taskId);
-    const isKnown = () => this.#worker.tasks.has(taskId);
+    const containerOf = () => this.#taskManager.containerOf(taskId);
+    const isKnown = () => this.#taskManager.tasks.has(taskId);
     return taskLogs({ clock, engine, containerOf, isKnown }, options, signal);
   }
 
   checkDescription(): void {
-    this.#keeper?.checkDescription();
+    this.#sessionManager?.checkDescription();
   }
 
   get sessionProblem(): string | undefined {
-    return this.#keeper === undefined ? 'the agent has not started' : this.#keeper.problem;
+    return this.#sessionManager === undefined ? 'the agent has not started' : this.#sessionManager.problem;
   }
 
   statuses(): ReadonlyMap<TaskId, TaskStatus> {
-    return new Map([...this.#worker.tasks].map(([id, { machine }]) => [id, machine.status]));
+    return new Map([...this.#taskManager.tasks].map(([id, { machine }]) => [id, machine.status]));
   }
 
   #openSessions(): Promise<void> {
-    // People see such a port with its service.
+    // Port conflicts are part of the node description, so that users can see them on the service.
     this.#options.network?.status.onPortConflictsChanged(() => this.checkDescription());
-    const { address, bootId, clock, log, nodeId, onRemoved, onSession, onTold, random, transport } = this.#options;
-    const sessions = new Sessions({
+    const { address, bootId, clock, log, nodeId, onRemoved, onSession, onClusterInfo, random, transport } =
+      this.#options;
+    const sessions = new SessionLoop({
       nodeId,
       address,
       bootId,
@@ -239,51 +254,54 @@ class NodeAgent implements Agent {
       log,
       transport,
       outbox: this.#outbox,
-      describe: (signal) => this.#describeOrLast(signal),
-      fence: () => this.#worker.fence,
-      assign: (assignments) => this.#worker.assign(assignments),
-      inForce: async (signal) => {
+      describe: (signal) => this.#describeWithFallback(signal),
+      fence: () => this.#taskManager.fence,
+      assign: (assignments) => this.#taskManager.assign(assignments),
+      waitForApplied: async (signal) => {
         const applied = this.#options.network?.dataPlane?.applied();
-        await this.#worker.durable(signal);
+        await this.#taskManager.waitForDurable(signal);
         await applied;
       },
-      onWithdrawn: (tasks) => this.#worker.withdrawn(tasks),
+      onDrained: (tasks) => this.#taskManager.onDrained(tasks),
       readLogs: (taskId, options, signal) => this.logs(taskId, options, signal),
-      comesBack: () => !this.#isLeaving,
+      willRestart: () => !this.#isLeaving,
       onOpened: (managers) => {
-        this.#worker.sessionOpened();
+        this.#taskManager.sessionOpened();
         onSession?.(managers);
       },
-      onTold: (told) => onTold?.(told),
-      onLost: () => this.#worker.sessionLost(),
+      onClusterInfo: (info) => onClusterInfo?.(info),
+      onLost: () => this.#taskManager.sessionLost(),
       onRemoved: (reason) => onRemoved?.(reason),
     });
-    this.#keeper = sessions;
-    return sessions.run(this.#sessionsOver.signal);
+    this.#sessionManager = sessions;
+    return sessions.run(this.#stopSessions.signal);
   }
 
-  /** What is not reachable any more is taken away too: containers of this node whose task nobody knows. */
-  async #removeByForce(): Promise<void> {
+  /** Force-removes all containers labeled with this node's ID, including those of unknown tasks. */
+  async #forceRemoveContainers(): Promise<void> {
     const { clock, engine, log, nodeId } = this.#options;
     const signal = this.#stopping.signal;
     const limit = { what: 'removing all containers', timeoutMs: FORCED_REMOVE_TIMEOUT_MS, signal };
     try {
       await withDeadline(clock, limit, async (inner) => {
-        const left = await engine.listContainers(`${NODE_ID_LABEL}=${nodeId}`, inner);
+        const remaining = await engine.listContainers(`${NODE_ID_LABEL}=${nodeId}`, inner);
         const remove = async ({ Id, Config }: ContainerInspect): Promise<void> => {
-          await this.#runner.removeStray(Id, inner);
+          await this.#runner.removeContainer(Id, inner);
           const taskId = taskIdOf(Config.Labels);
           if (taskId !== undefined) await this.#runner.releaseNetwork(taskId, inner);
         };
-        await Promise.all(left.map(remove));
+        await Promise.all(remaining.map(remove));
       });
     } catch (error) {
-      log.error({ reason: messageOf(error) }, 'containers left behind');
+      log.error({ reason: messageOf(error) }, 'failed to remove task containers');
     }
   }
 
-  /** While the engine is away the node is what it was: its session must not end for that. */
-  async #describeOrLast(signal: AbortSignal): Promise<NodeDescription> {
+  /**
+   * Falls back to the last description while the engine is unavailable, so that an engine outage does not end the
+   * session.
+   */
+  async #describeWithFallback(signal: AbortSignal): Promise<NodeDescription> {
     try {
       return await this.#describe(signal);
     } catch (error) {
@@ -293,10 +311,10 @@ class NodeAgent implements Agent {
   }
 
   async #describe(signal: AbortSignal): Promise<NodeDescription> {
-    const { clock, describeMore, engine } = this.#options;
+    const { clock, extendDescription, engine } = this.#options;
     const limit = { what: 'describing the node', timeoutMs: DESCRIBE_TIMEOUT_MS, signal };
-    const described = await withDeadline(clock, limit, (inner) => engine.describe(inner));
-    this.#description = { ...described, ...describeMore?.(described) };
+    const engineDescription = await withDeadline(clock, limit, (inner) => engine.describe(inner));
+    this.#description = { ...engineDescription, ...extendDescription?.(engineDescription) };
     return this.#description;
   }
 }

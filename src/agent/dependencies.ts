@@ -1,9 +1,17 @@
 import type { ContainerEndpoint, JoinedNetwork } from '../engine/index.ts';
-import type { NetworkFact, NetworkId, NodeEnd, NodeId, PortConfig, TaskId, TunnelKey } from '../model/index.ts';
+import type {
+  EndpointRecord,
+  NetworkId,
+  NodeId,
+  NodeNetworkAttachment,
+  PortConfig,
+  TaskId,
+  TunnelKey,
+} from '../model/index.ts';
 import type { AssignedTask } from '../rpc/index.ts';
-import type { Asking } from './container/dns-config.ts';
+import type { DnsMode } from './container/dns-config.ts';
 
-/** Where the agent logs: events with fields. A pino logger is one. */
+/** The agent's structured logger. A pino logger satisfies this interface. */
 export interface AgentLog {
   debug(fields: Readonly<Record<string, unknown>>, event: string): void;
   info(fields: Readonly<Record<string, unknown>>, event: string): void;
@@ -11,16 +19,19 @@ export interface AgentLog {
   error(fields: Readonly<Record<string, unknown>>, event: string): void;
 }
 
-/** Where a task runs, and the ports of its node that lead to it, with their numbers. */
-export interface TaskPlace {
-  /** Of its network namespace; absent where the engine makes that itself. */
+/** A task's network sandbox and its published host ports, with their assigned port numbers. */
+export interface TaskSandbox {
+  /** The path of the network namespace. Omitted if the engine creates the namespace itself. */
   readonly path?: string;
   readonly ports: readonly PortConfig[];
-  /** Of its own, by which others know it. */
+  /** The task's own IP addresses. */
   readonly addresses?: readonly string[];
-  /** Those that it is in, as the engine is to show them. */
+  /** The networks that the task is attached to, as the engine should report them. */
   readonly networks?: readonly JoinedNetwork[];
-  /** Where there is more to do than a container has to wait for to be made: resolves when it may start, rejects when that can't be done. */
+  /**
+   * Set if network setup continues while the container is created. Resolves when the container may start, and rejects
+   * if the setup fails.
+   */
   readonly linked?: Promise<void>;
 }
 
@@ -28,7 +39,7 @@ export interface TaskPlace {
 export interface TaskDns {
   readonly address: string;
   /** Whether containers query the server themselves, or the engine's own resolver forwards to it. */
-  readonly mode: Asking;
+  readonly mode: DnsMode;
 }
 
 /** Sets up and removes the networking of individual tasks. All calls are idempotent, and the agent retries a call that fails. */
@@ -46,7 +57,7 @@ export interface TaskNetwork {
     networks: readonly NetworkId[],
     ports: readonly PortConfig[],
     signal: AbortSignal,
-  ): Promise<TaskPlace | undefined>;
+  ): Promise<TaskSandbox | undefined>;
   /** The endpoints that the engine must connect the container to. Empty if the container joins a prepared namespace instead. */
   endpoints(task: Pick<AssignedTask, 'ServiceID' | 'NetworksAttachments'>): readonly ContainerEndpoint[];
   /** Removes the task's sandbox, if it has one. */
@@ -58,7 +69,7 @@ export interface TaskNetwork {
 /** Programs the cluster's networks and load balancers into this node's kernel. */
 export interface DataPlane {
   /** Sets the desired state. The agent calls this with the first assignments and after every change. The map is live, not a copy. */
-  update(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): void;
+  update(records: ReadonlyMap<string, EndpointRecord>, nodeId: NodeId): void;
   /** Resolves when the kernel reflects every earlier call to `update`. */
   applied(): Promise<void>;
   /** Removes all networks when the node leaves the cluster. The node's tasks must already be removed. */
@@ -71,7 +82,7 @@ export interface DataPlane {
 export interface NetworkStatus {
   readonly supportsOverlay: boolean;
   /** The networks in which the node itself has addresses. */
-  nodeEndpoints(): readonly NodeEnd[];
+  nodeEndpoints(): readonly NodeNetworkAttachment[];
   /** The node's WireGuard public keys, or `undefined` if it does not support encrypted networks. */
   tunnelKeys(): readonly TunnelKey[] | undefined;
   /** Ingress ports, such as `tcp/22`, that this node cannot publish because a process on the host uses them. */
@@ -107,7 +118,7 @@ export const noNetwork: AgentNetwork = {
   },
 };
 
-/** A secret or config as one task is to see it. */
+/** The content, owner and mode of a secret or config file for one task. */
 export interface TaskFile {
   readonly bytes: Uint8Array;
   readonly uid: number;
@@ -116,34 +127,38 @@ export interface TaskFile {
 }
 
 /**
- * Where the secrets and configs of tasks stand for their containers. They outlive this process, and not the machine's boot. Calls take effect
- * in their order, and may name tasks without files.
+ * Stores the secret and config files that task containers mount. The files survive a daemon restart but not a reboot.
+ *
+ * Calls take effect in order and may name a task that has no files.
  */
 export interface TaskFiles {
-  /** On the node, of the file at this place in the task's list. */
-  pathOf(taskId: TaskId, place: number): string;
-  /** In place of what the task had. Rejects with a `RucheError`, and leaves none of them then. */
+  /** Returns the host path of the file at `index` in the task's file list. */
+  pathOf(taskId: TaskId, index: number): string;
+  /** Replaces the task's files. On failure, rejects with a `RucheError` and leaves no files for the task. */
   write(taskId: TaskId, files: readonly TaskFile[]): Promise<void>;
-  /** Whether they were all written, and not emptied since. */
-  isWhole(taskId: TaskId): Promise<boolean>;
-  /** Leaves files that hold nothing: engines want the mounts of an ended container for `docker cp`. */
+  /** Returns whether all of the task's files were written and have not been emptied since. */
+  isComplete(taskId: TaskId): Promise<boolean>;
+  /** Truncates the files but keeps them, because engines need a stopped container's mount sources for `docker cp`. */
   empty(taskId: TaskId): Promise<void>;
   remove(taskId: TaskId): Promise<void>;
-  /** Removes those of all other tasks. */
-  keepOnly(isKept: (taskId: TaskId) => boolean): Promise<void>;
+  /** Removes the files of every task for which `shouldKeep` returns false. */
+  keepOnly(shouldKeep: (taskId: TaskId) => boolean): Promise<void>;
 }
 
-/** The agent's one file. One call at a time; parts are asked for one by one as they are written. */
+/** Storage for the agent's state file. Calls must not overlap. Chunks are consumed lazily as they are written. */
 export interface AgentStateStorage {
-  /** `undefined` when there is none. */
+  /** Returns the content, or `undefined` if the file does not exist. */
   read(): Promise<Uint8Array | undefined>;
-  /** Durable and atomic: after a crash `read` gives the old or the new content, whole. */
-  replace(parts: Iterable<Uint8Array>): Promise<void>;
   /**
-   * Adds to the content, durably. After a crash in between, or a failure, anything may stand behind the content before; the next
-   * write must then be a `replace`.
+   * Replaces the content durably and atomically. After a crash, `read` returns either the complete old content or the
+   * complete new content.
    */
-  append(parts: Iterable<Uint8Array>): Promise<void>;
-  /** Lets go of what it holds open; a later write opens it again. */
+  replace(chunks: Iterable<Uint8Array>): Promise<void>;
+  /**
+   * Appends to the content durably. After a crash or an error, arbitrary bytes may follow the previous content, so the
+   * next write must be a `replace`.
+   */
+  append(chunks: Iterable<Uint8Array>): Promise<void>;
+  /** Closes the file. A later write reopens it. */
   close(): Promise<void>;
 }

@@ -9,7 +9,7 @@ export const agentError = defineErrors({
     kind: 'invalid',
     message: ({ source }: { source: string }) => `invalid bind mount source, must be an absolute path: ${source}`,
   },
-  /** As the engine under Swarm 20.10 words it; recorded. */
+  /** The wording was recorded from Docker Swarm 20.10. */
   'mount-bind-missing': {
     kind: 'invalid',
     message: ({ source }: { source: string }) =>
@@ -21,18 +21,18 @@ export const agentError = defineErrors({
   },
   'mount-tmpfs-source': { kind: 'invalid', message: () => 'invalid tmpfs source, source must be empty' },
   'mount-type': { kind: 'invalid', message: ({ type }: { type: string }) => `invalid MountType: "${type}"` },
-  'payload-awaited': {
+  'payload-pending': {
     kind: 'unavailable',
     retryable: true,
     message: ({ kind, name }: { kind: string; name: string }) =>
-      `waiting for a manager to send ${kind} ${name}: nodes keep none on their disks`,
+      `waiting for a manager to send ${kind} ${name}: nodes do not store secrets or configs on disk`,
   },
-  'payload-gone': {
+  'payload-not-found': {
     kind: 'notFound',
     message: ({ kind, name }: { kind: string; name: string }) =>
-      `${kind} ${name} not found: it was removed; update the service to one that exists`,
+      `${kind} ${name} not found: it was removed; update the service to use an existing one`,
   },
-  'payload-not-expanded': {
+  'payload-template-failed': {
     kind: 'invalid',
     message: ({ kind, name, reason }: { kind: string; name: string; reason: string }) =>
       `failed to expand templated ${kind} ${name}: ${reason}`,
@@ -40,20 +40,20 @@ export const agentError = defineErrors({
   'task-template-missing': {
     kind: 'internal',
     message: ({ taskId, specVersion }: { taskId: string; specVersion: number }) =>
-      `the managers sent no specification ${specVersion} for task ${taskId}`,
+      `the manager did not send spec version ${specVersion} for task ${taskId}`,
   },
-  'task-container-gone': {
+  'task-container-not-found': {
     kind: 'notFound',
-    message: ({ taskId }: { taskId: string }) => `No such container: of task ${taskId}`,
+    message: ({ taskId }: { taskId: string }) => `No such container: the container of task ${taskId} does not exist`,
   },
-  'container-not-shown': {
+  'container-inspect-failed': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ reason }: { reason: string }) => `the engine does not show the container: ${reason}`,
+    message: ({ reason }: { reason: string }) => `failed to inspect the container: ${reason}`,
   },
   'task-runtime': {
     kind: 'notImplemented',
-    message: ({ runtime }: { runtime: string }) => `task runtime ${runtime} can't run on this node`,
+    message: ({ runtime }: { runtime: string }) => `task runtime ${runtime} is not supported on this node`,
   },
   'no-such-image': {
     kind: 'notFound',
@@ -68,32 +68,32 @@ export const agentError = defineErrors({
     }) =>
       `No such image: ${image}${reason === undefined ? '' : ` (pull: ${reason})`}${transfer === undefined ? '' : ` (transfer ${transfer})`}`,
   },
-  'agent-state-damaged': {
+  'agent-state-corrupt': {
     kind: 'internal',
     message: ({ problem }: { problem: string }) =>
-      `the agent's state file is damaged (${problem}): move it away and start again, the managers will send what this node runs`,
+      `the agent's state file is corrupt (${problem}): move it aside and restart the daemon; the managers will resend this node's tasks`,
   },
   'agent-state-version': {
     kind: 'internal',
     message: ({ version }: { version: number }) =>
-      `the agent's state file has format version ${version}, which this daemon can't read: use the one that wrote it, or move the file away and start again, the managers will send what this node runs`,
+      `the agent's state file has format version ${version}, which this daemon cannot read: run the daemon version that wrote it, or move the file aside and restart; the managers will resend this node's tasks`,
   },
-  'engine-relisted': {
+  'engine-resync': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ reason }: { reason: string }) => `the container engine is asked again for all containers: ${reason}`,
+    message: ({ reason }: { reason: string }) => `resyncing containers with the engine: ${reason}`,
   },
   'agent-stopped': { kind: 'unavailable', retryable: true, message: () => 'the agent is stopping' },
   'step-cancelled': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ what }: { what: string }) => `${what} was given up, it is not wanted any more`,
+    message: ({ what }: { what: string }) => `${what} was canceled because it is no longer needed`,
   },
   'pull-stalled': {
     kind: 'unavailable',
     retryable: true,
     message: ({ image, timeoutMs }: { image: string; timeoutMs: number }) =>
-      `pulling ${image}: the registry sent nothing for ${timeoutMs} ms`,
+      `pulling ${image}: no data from the registry for ${timeoutMs} ms`,
   },
   'session-lost': {
     kind: 'unavailable',

@@ -1,14 +1,18 @@
 /**
- * The part of a node that runs tasks: takes assignments from any manager, drives each task through its states on the container
- * engine, and reports. The task machine, the container's plan and reconciliation are pure; the rest is their shell.
- * - One machine per task, one step at a time, at most one container per task. Observed state never goes down.
- * - What is older than what was obeyed is refused, and stops nothing.
- * - Acknowledged means durable. An ended task is durable before a manager hears of it; statuses are sent at least once.
- * - Containers outlive this process. It finds them again by their labels, and runs what it had also without managers.
- * - No secret and no registry credential is written to the agent's file.
+ * The agent runs a node's tasks. It receives assignments from any manager, drives each task through its states on the
+ * container engine, and reports task status. The task state machine, container planning and reconciliation are pure
+ * functions; the other modules perform their I/O.
+ *
+ * Invariants:
+ * - Each task has one state machine, one step in flight, and at most one container. Its observed state never regresses.
+ * - Assignments older than those already applied are rejected and stop no tasks.
+ * - Assignments are persisted before they are acknowledged. A terminal state is persisted before it is reported.
+ * - Statuses are delivered at least once.
+ * - Containers outlive this process. The agent finds them again by label and runs its tasks even without a manager.
+ * - Secrets and registry credentials are never written to the agent's state file.
  */
 export { type Agent, type AgentOptions, createAgent } from './agent.ts';
-export { portsBesideEngine, portsMadeWith, portsOf } from './container/host-ports.ts';
+export { configuredPorts, portsPublishedByNode, publishedPorts } from './container/host-ports.ts';
 export {
   type AgentLog,
   type AgentNetwork,
@@ -21,5 +25,5 @@ export {
   type TaskNetwork,
 } from './dependencies.ts';
 export { agentError } from './errors.ts';
-export type { ToldOfCluster } from './session/session.ts';
+export type { SessionClusterInfo } from './session/session.ts';
 export { fileStateStorage, memoryStateStorage } from './state/storage.ts';

@@ -12,46 +12,46 @@ import type { ClusterId, NodeId } from '../model/index.ts';
 import { type Api, createApi } from './api.ts';
 import type { ApiEvent, ApiPorts } from './ports.ts';
 
-let folder = '';
+let directory = '';
 let api: Api | undefined;
 let publish: (event: ApiEvent) => void = () => undefined;
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'ruche-api-'));
+  directory = await mkdtemp(join(tmpdir(), 'ruche-api-'));
   api = createApi(ports());
 });
 
 afterEach(async () => {
   await api?.close(0);
-  await rm(folder, { recursive: true });
+  await rm(directory, { recursive: true });
 });
 
 function ports(): ApiPorts {
   const version = { version: '0.0.0', gitCommit: '', buildTime: '', kernelVersion: '', arch: '', runtime: '' };
-  const untouched = () => {
+  const unused = () => {
     throw new Error('not used by these tests');
   };
   return {
     clock: new ManualClock(),
     random: new SeededRandom(1),
-    log: { warn: untouched, error: untouched },
+    log: { warn: unused, error: unused },
     swarm: {
       membership: () => ({ kind: 'inactive' }),
       manager: () => undefined,
-      init: untouched,
-      forceNewCluster: untouched,
-      hasLostManagers: untouched,
-      join: untouched,
-      leave: untouched,
-      changeRoot: untouched,
-      changeUnlockKey: untouched,
-      unlock: untouched,
-      newJoinToken: untouched,
+      init: unused,
+      forceNewCluster: unused,
+      hasLostManagers: unused,
+      join: unused,
+      leave: unused,
+      changeRoot: unused,
+      changeUnlockKey: unused,
+      unlock: unused,
+      newJoinToken: unused,
       interfaces: () => [],
       watchCommits: () => () => undefined,
     },
-    logs: { taskLogs: untouched },
-    backup: untouched,
+    logs: { taskLogs: unused },
+    backup: unused,
     engineInfo: {
       info: async () => ({ Name: 'hive-1', Warnings: ['mind the gap'] }),
       version: () => ({ ...version, components: [] }),
@@ -78,17 +78,17 @@ function get(options: https.RequestOptions, isTls = false): Promise<http.Incomin
   });
 }
 
-async function textOf(response: http.IncomingMessage): Promise<string> {
+async function readText(response: http.IncomingMessage): Promise<string> {
   let text = '';
-  for await (const part of response.setEncoding('utf8')) text += part;
+  for await (const chunk of response.setEncoding('utf8')) text += chunk;
   return text;
 }
 
-test('the same API is served on several listeners', async () => {
-  const sockets = [join(folder, 'a.sock'), join(folder, 'b.sock')];
+test('serves the same API on several listeners', async () => {
+  const sockets = [join(directory, 'a.sock'), join(directory, 'b.sock')];
   for (const path of sockets) expect(await api?.listen({ kind: 'unix', path })).toBe(`unix://${path}`);
   for (const socketPath of sockets) {
-    expect(JSON.parse(await textOf(await get({ socketPath, path: '/info' })))).toMatchObject({
+    expect(JSON.parse(await readText(await get({ socketPath, path: '/info' })))).toMatchObject({
       Name: 'hive-1',
       Swarm: { LocalNodeState: 'inactive', NodeID: '', RemoteManagers: null },
       Warnings: ['mind the gap'],
@@ -96,8 +96,8 @@ test('the same API is served on several listeners', async () => {
   }
 });
 
-test('events of the engine are streamed as they come, and the stream ends when the API stops', async () => {
-  const socketPath = join(folder, 'api.sock');
+test('streams engine events and ends the stream when the API stops', async () => {
+  const socketPath = join(directory, 'api.sock');
   await api?.listen({ kind: 'unix', path: socketPath });
   const response = await get({ socketPath, path: '/events' });
   response.setEncoding('utf8');
@@ -110,31 +110,31 @@ test('events of the engine are streamed as they come, and the stream ends when t
   await expect(get({ socketPath, path: '/_ping' })).rejects.toThrow('ENOENT');
 });
 
-test('with TLS only clients with a certificate of the CA are served', async () => {
+test('a TLS listener serves only clients with a certificate from the CA', async () => {
   const now = Date.now();
   const root = await createRoot(now);
   const identity = { nodeId: 'n1' as NodeId, clusterId: 'c1' as ClusterId, role: 'manager' as const };
-  const own = await issueNodeCertificate(root, identity, { now, expiryMs: 3_600_000 });
-  const tls = { ca: root.certificate, cert: own.certificate, key: own.privateKey };
+  const credentials = await issueNodeCertificate(root, identity, { now, expiryMs: 3_600_000 });
+  const tls = { ca: root.certificate, cert: credentials.certificate, key: credentials.privateKey };
   const address = await api?.listen({ kind: 'tcp', host: '127.0.0.1', port: 0, tls });
   const { port } = new URL(address ?? '');
   const target = { host: '127.0.0.1', port, servername: 'swarm-manager', ca: root.certificate, path: '/_ping' };
-  const answer = await get({ ...target, cert: own.certificate, key: own.privateKey }, true);
-  expect(await textOf(answer)).toBe('OK');
+  const response = await get({ ...target, cert: credentials.certificate, key: credentials.privateKey }, true);
+  expect(await readText(response)).toBe('OK');
   await expect(get(target, true)).rejects.toThrow(/certificate required|ECONNRESET|socket hang up|EPROTO/);
-  const stranger = await createRoot(now);
-  const foreign = await issueNodeCertificate(stranger, identity, { now, expiryMs: 3_600_000 });
+  const otherRoot = await createRoot(now);
+  const foreign = await issueNodeCertificate(otherRoot, identity, { now, expiryMs: 3_600_000 });
   await expect(get({ ...target, cert: foreign.certificate, key: foreign.privateKey }, true)).rejects.toThrow();
 });
 
-test('on loopback without TLS a web page gets nothing', async () => {
+test('a plain loopback listener rejects requests from web pages', async () => {
   const address = await api?.listen({ kind: 'tcp', host: '127.0.0.1', port: 0, insecureLoopback: true });
   const { port } = new URL(address ?? '');
-  const ask = async (headers: Record<string, string>) =>
+  const request = async (headers: Record<string, string>) =>
     (await get({ host: '127.0.0.1', port, path: '/_ping', headers })).statusCode;
-  expect(await ask({})).toBe(200);
-  expect(await ask({ host: 'evil.example' })).toBe(403);
-  expect(await ask({ origin: 'https://evil.example' })).toBe(403);
+  expect(await request({})).toBe(200);
+  expect(await request({ host: 'evil.example' })).toBe(403);
+  expect(await request({ origin: 'https://evil.example' })).toBe(403);
 });
 
 test.each([
@@ -143,39 +143,39 @@ test.each([
   ['POST', '/plugins/create'],
   ['POST', '/plugins/foo/enable'],
   ['DELETE', '/plugins/foo'],
-])('%s %s is refused by name', async (method, path) => {
-  const socketPath = join(folder, 'api.sock');
+])('%s %s fails with 501 and names the feature', async (method, path) => {
+  const socketPath = join(directory, 'api.sock');
   await api?.listen({ kind: 'unix', path: socketPath });
   const response = await get({ socketPath, path, method });
-  expect([response.statusCode, JSON.parse(await textOf(response)).message]).toEqual([
+  expect([response.statusCode, JSON.parse(await readText(response)).message]).toEqual([
     501,
     'managing plugins (docker plugin) is not implemented yet',
   ]);
 });
 
-test('there is no plugin yet: a list of none, and none by name', async () => {
-  const socketPath = join(folder, 'api.sock');
+test('lists no plugins and returns 404 for a plugin name', async () => {
+  const socketPath = join(directory, 'api.sock');
   await api?.listen({ kind: 'unix', path: socketPath });
-  const ask = async (path: string) => {
+  const request = async (path: string) => {
     const response = await get({ socketPath, path });
-    return [response.statusCode, JSON.parse(await textOf(response))];
+    return [response.statusCode, JSON.parse(await readText(response))];
   };
-  expect(await ask('/plugins')).toEqual([200, []]);
-  expect(await ask('/plugins/vieux/sshfs:latest/json')).toEqual([
+  expect(await request('/plugins')).toEqual([200, []]);
+  expect(await request('/plugins/vieux/sshfs:latest/json')).toEqual([
     404,
     { message: 'plugin "vieux/sshfs:latest" not found' },
   ]);
 });
 
-test('networks that services may name are there on every node, an unknown one is not found', async () => {
-  const socketPath = join(folder, 'api.sock');
+test('finds the predefined networks on any node and returns 404 for an unknown one', async () => {
+  const socketPath = join(directory, 'api.sock');
   await api?.listen({ kind: 'unix', path: socketPath });
-  const ask = async (name: string) => {
+  const request = async (name: string) => {
     const response = await get({ socketPath, path: `/networks/${name}?scope=swarm` });
-    const { message, Id } = JSON.parse(await textOf(response));
+    const { message, Id } = JSON.parse(await readText(response));
     return [response.statusCode, message ?? Id];
   };
-  expect(await ask('host')).toEqual([200, 'host']);
-  expect(await ask('bridge')).toEqual([200, 'bridge']);
-  expect(await ask('nope')).toEqual([404, 'network nope not found']);
+  expect(await request('host')).toEqual([200, 'host']);
+  expect(await request('bridge')).toEqual([200, 'bridge']);
+  expect(await request('nope')).toEqual([404, 'network nope not found']);
 });

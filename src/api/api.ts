@@ -9,21 +9,30 @@ import type { ApiPorts } from './ports.ts';
 import { routeTable } from './routes.ts';
 import { EventJournal } from './swarm/events/journal.ts';
 
-/** Answers that are under way have this long to end when the API stops; then they are cut off. */
+/**
+ * Time that in-flight responses get to finish when the API stops, in milliseconds. Their connections are then closed.
+ */
 const STOP_GRACE_MS = 5_000;
 
-/** The Docker Engine API of this node. */
+/** This node's Docker Engine API server. */
 export interface Api {
   /**
-   * Serves on one more listener. Resolves with the address in the form of DOCKER_HOST once it is bound; rejects with a `RucheError`
-   * for a listener that would not be safe or whose socket is taken.
+   * Adds a listener and resolves with its address, in `DOCKER_HOST` format, once it is bound.
+   *
+   * @throws {RucheError} If the listener would be insecure or its address is in use.
    */
   listen(listener: ApiListener): Promise<string>;
-  /** Stops listening, ends streams, waits for answers under way up to `graceMs`, then cuts them off. */
+  /**
+   * Stops listening, ends streams, and waits up to `graceMs` for in-flight responses before closing their connections.
+   */
   close(graceMs?: number): Promise<void>;
 }
 
-/** @param createRoutes Tests pass a wrapper around the route table to observe which handlers are called. */
+/**
+ * Creates the API server. It serves nothing until `listen` is called.
+ *
+ * @param createRoutes Tests pass a wrapper around the route table to observe which handlers are called.
+ */
 export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
   const journal = new EventJournal(ports);
   const stopping = new AbortController();
@@ -38,19 +47,19 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
     stopping: stopping.signal,
   };
   const standard = standardHeaders(ports.engineInfo.version().version);
-  const served: Array<{ readonly server: Server; readonly unbind: () => Promise<void> }> = [];
+  const servers: Array<{ readonly server: Server; readonly unbind: () => Promise<void> }> = [];
 
   return {
     async listen(listener) {
       const server = createHttpServer({ ...pipeline, standard, transport: secureListener(listener) });
-      served.push({ server, unbind: await bind(server, listener) });
-      return addressOf(server, listener);
+      servers.push({ server, unbind: await bind(server, listener) });
+      return listenerUrl(server, listener);
     },
     async close(graceMs = STOP_GRACE_MS) {
       journal.close();
       stopping.abort();
       await Promise.all(
-        served.splice(0).map(async ({ server, unbind }) => {
+        servers.splice(0).map(async ({ server, unbind }) => {
           await unbind();
           await closeServer(server, graceMs);
         }),
@@ -59,9 +68,9 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
   };
 }
 
-function addressOf(server: Server, listener: ApiListener): string {
+function listenerUrl(server: Server, listener: ApiListener): string {
   if (listener.kind === 'unix') return `unix://${listener.path}`;
-  const { port } = server.address() as AddressInfo; // a TCP listener's address is one
+  const { port } = server.address() as AddressInfo; // Always an `AddressInfo` for TCP.
   return `tcp://${listener.host.includes(':') ? `[${listener.host}]` : listener.host}:${port}`;
 }
 

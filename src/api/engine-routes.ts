@@ -14,8 +14,8 @@ export interface EngineEndpointInfo {
   readonly resource: Resource;
   readonly verb: Verb;
   /**
-   * A `stream` response can be of any size and can be idle for hours. An `upgrade` endpoint also streams, and switches to a raw
-   * connection if the client asks for it. All other endpoints respond with one document.
+   * A `stream` response can be of any size and can be idle for hours. An `upgrade` endpoint also streams, and switches
+   * to a raw connection if the client requests it. All other endpoints respond with one document.
    */
   readonly response?: 'stream' | 'upgrade';
 }
@@ -96,7 +96,7 @@ export type EngineHandlers = Readonly<Partial<Record<EngineEndpoint, Handler>>>;
 export function engineRoutes(backend: EngineBackend | undefined): readonly Route[] {
   return (Object.entries(endpoints) as Array<[EngineEndpoint, EngineEndpointInfo]>).map(([endpoint, info]) => {
     const what = `the ${endpoint.includes(' /exec/') ? 'exec' : info.resource} API on this engine`;
-    const unsupported = failWith(() => baseError('not-built-yet', { what }));
+    const unsupported = failWith(() => baseError('not-implemented', { what }));
     return {
       ...unboundedRoute(endpoint, info.resource, info.verb, unsupported),
       ...backend?.handlersFor(endpoint, info),

@@ -12,36 +12,36 @@ export const apiError = defineErrors({
   },
   'engine-volume-prune-anonymous': {
     kind: 'notImplemented',
-    message: ({ needs, has }: { needs: string; has: string }) =>
-      `pruning anonymous volumes only needs Docker Engine API ${needs}, the engine of this node speaks ${has}: prune all unused volumes (--all), or upgrade the engine`,
+    message: ({ required, actual }: { required: string; actual: string }) =>
+      `pruning only anonymous volumes requires Docker Engine API ${required}, but this node's engine supports ${actual}: prune all unused volumes (--all), or upgrade the engine`,
   },
   'api-no-such-exec': { kind: 'notFound', message: ({ id }: { id: string }) => `No such exec instance: ${id}` },
   'api-body-not-object': {
     kind: 'invalid',
-    message: () => 'the body must be one JSON object with the fields of the Engine API',
+    message: () => 'the request body must be a single JSON object',
   },
   'disk-usage-type': { kind: 'invalid', message: ({ type }: { type: string }) => `unknown object type: ${type}` },
-  'engine-not-built': {
+  'embedded-engine-unsupported': {
     kind: 'notImplemented',
     message: ({ what }: { what: string }) =>
-      `${what} is not implemented yet on the embedded engine: run Ruche with a Docker Engine for it`,
+      `${what} is not implemented yet on the embedded engine: run Ruche with a Docker Engine to use it`,
   },
-  'container-runs': {
+  'container-running': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>
       `cannot remove container "${name}": container is running: stop the container before removing or force remove`,
   },
-  'container-task-over': {
+  'container-task-finished': {
     kind: 'conflict',
     message: ({ name, service }: { name: string; service: string }) =>
-      `container ${name} belongs to a task of service ${service} that has ended and can't be started again: the service starts a new one by its restart policy; to start all of its tasks anew: docker service update --force ${service}`,
+      `container ${name} belongs to a finished task of service ${service} and cannot be restarted: the service replaces the task according to its restart policy. To restart all of its tasks, run: docker service update --force ${service}`,
   },
-  'container-without-image': { kind: 'invalid', message: () => 'no image specified: name one in the field Image' },
+  'container-without-image': { kind: 'invalid', message: () => 'no image specified: set the Image field' },
   'exec-without-command': { kind: 'invalid', message: () => 'No exec command specified' },
   'api-invalid-number': {
     kind: 'invalid',
     message: ({ name, value }: { name: string; value: string }) =>
-      `the query value ${name} must be a number, not "${value}"`,
+      `query parameter ${name} must be a number, not "${value}"`,
   },
   'invalid-wait-condition': {
     kind: 'invalid',
@@ -66,35 +66,35 @@ export const apiError = defineErrors({
   'body-too-large': {
     kind: 'invalid',
     message: ({ limitBytes }: { limitBytes: number }) =>
-      `http: request body too large: the limit for this call is ${limitBytes} bytes`,
+      `http: request body too large: the limit for this endpoint is ${limitBytes} bytes`,
   },
   'body-too-slow': {
     kind: 'invalid',
-    message: ({ timeoutMs }: { timeoutMs: number }) => `the request's body did not arrive within ${timeoutMs} ms`,
+    message: ({ timeoutMs }: { timeoutMs: number }) => `the request body was not received within ${timeoutMs} ms`,
   },
   'upgrade-body-chunked': {
     kind: 'invalid',
-    message: () => 'a request that upgrades its connection must state the Content-Length of its body',
+    message: () => 'an upgrade request with a body must set Content-Length',
   },
-  'origin-refused': {
+  'origin-forbidden': {
     kind: 'forbidden',
     message: ({ header, value }: { header: string; value: string }) =>
-      `the loopback API refuses ${header} ${JSON.stringify(value)}: it serves local programs only, not web pages`,
+      `the loopback API rejects ${header} ${JSON.stringify(value)}: it serves only local clients, not web pages`,
   },
   'listener-insecure': {
     kind: 'invalid',
     message: ({ address }: { address: string }) =>
-      `refusing to serve the API on tcp://${address} without TLS: set tlsVerify with tlsCa, tlsCert and tlsKey, or for a loopback address insecureLoopback`,
+      `refusing to serve the API on tcp://${address} without TLS: set tlsVerify with tlsCa, tlsCert and tlsKey, or set insecureLoopback for a loopback address`,
   },
   'listener-not-loopback': {
     kind: 'invalid',
     message: ({ address }: { address: string }) =>
-      `insecureLoopback takes an address of the loopback interface only, not ${address}: anyone who reaches the API is root on this machine`,
+      `insecureLoopback requires a loopback address, not ${address}: anyone who can reach the API has root access to this host`,
   },
-  'socket-taken': {
+  'socket-in-use': {
     kind: 'conflict',
     message: ({ path }: { path: string }) =>
-      `${path} is served by another process already; stop it, or choose another path with --socket`,
+      `${path} is already in use by another process; stop it, or choose another path with --socket`,
   },
   'plugin-unknown': {
     kind: 'notFound',
@@ -112,10 +112,10 @@ export const apiError = defineErrors({
 
   'invalid-version': {
     kind: 'invalid',
-    message: ({ object, value, why }: { object: string; value: string; why: string }) =>
+    message: ({ object, value, reason }: { object: string; value: string; reason: string }) =>
       object === 'secret' || object === 'config'
         ? `invalid ${object} version`
-        : `invalid ${object} version '${value}': strconv.ParseUint: parsing ${JSON.stringify(value)}: ${why}`,
+        : `invalid ${object} version '${value}': strconv.ParseUint: parsing ${JSON.stringify(value)}: ${reason}`,
   },
   'invalid-bool': {
     kind: 'invalid',
@@ -131,8 +131,8 @@ export const apiError = defineErrors({
     kind: 'internal',
     message: ({ key, value }: { key: string; value: string }) => `Invalid ${key} filter: '${value}'`,
   },
-  'malformed-filters': { kind: 'internal', message: ({ why }: { why: string }) => why },
-  'malformed-service-filters': { kind: 'invalid', message: ({ why }: { why: string }) => why },
+  'malformed-filters': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
+  'malformed-service-filters': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
 
   'not-a-manager': {
     kind: 'unavailable',
@@ -171,8 +171,8 @@ export const apiError = defineErrors({
   },
   'leave-loses-quorum': {
     kind: 'unavailable',
-    message: ({ left, total }: { left: number; total: number }) =>
-      `You are attempting to leave the swarm on a node that is participating as a manager. Removing this node leaves ${left} managers out of ${total}. Without a Raft quorum your swarm will be inaccessible. The only way to restore a swarm that has lost consensus is to reinitialize it with \`--force-new-cluster\`. Use \`--force\` to suppress this message.`,
+    message: ({ remaining, total }: { remaining: number; total: number }) =>
+      `You are attempting to leave the swarm on a node that is participating as a manager. Removing this node leaves ${remaining} managers out of ${total}. Without a Raft quorum your swarm will be inaccessible. The only way to restore a swarm that has lost consensus is to reinitialize it with \`--force-new-cluster\`. Use \`--force\` to suppress this message.`,
   },
   'leave-manager': {
     kind: 'unavailable',
@@ -180,15 +180,15 @@ export const apiError = defineErrors({
       'You are attempting to leave the swarm on a node that is participating as a manager. The only way to restore a swarm that has lost consensus is to reinitialize it with `--force-new-cluster`. Use `--force` to suppress this message.',
   },
 
-  'socket-path-long': {
+  'socket-path-too-long': {
     kind: 'invalid',
     message: ({ path, limit }: { path: string; limit: number }) =>
-      `the path of the socket ${path} is too long for the kernel: choose one of at most ${limit} bytes with --socket`,
+      `socket path ${path} is too long: choose a path of at most ${limit} bytes with --socket`,
   },
   'listen-address-unusable': {
     kind: 'conflict',
     message: ({ address, reason }: { address: string; reason: string }) =>
-      `nothing can be served at ${address}: ${reason}. Choose another address ("listen" in the configuration, --metrics-addr for metrics)`,
+      `failed to listen on ${address}: ${reason}. Choose another address ("listen" in the configuration, --metrics-addr for metrics)`,
   },
   'listen-address-empty': { kind: 'invalid', message: () => 'invalid ListenAddr "": invalid empty address' },
   'listen-address-bad': {
@@ -226,13 +226,13 @@ export const apiError = defineErrors({
   'network-until-filter': {
     kind: 'invalid',
     message: ({ value }: { value: string }) =>
-      `invalid filter 'until': ${JSON.stringify(value)} is no time and no duration`,
+      `invalid filter 'until': ${JSON.stringify(value)} is not a timestamp or a duration`,
   },
   'network-name-taken': {
     kind: 'conflict',
     message: ({ name }: { name: string }) => `network with name ${name} already exists`,
   },
-  /** The same name in other letters. */
+  /** The name differs from an existing one only in case. */
   'network-name-conflict': {
     kind: 'internal',
     rpc: 'Unknown',
@@ -271,22 +271,23 @@ export const apiError = defineErrors({
   'network-in-use': {
     kind: 'invalid',
     rpc: 'FailedPrecondition',
-    message: ({ id, user, by }: { id: string; user: string; by: string }) => `network ${id} is in use by ${user} ${by}`,
+    message: ({ id, user, userId }: { id: string; user: string; userId: string }) =>
+      `network ${id} is in use by ${user} ${userId}`,
   },
-  'subnet-taken': {
+  'subnet-in-use': {
     kind: 'conflict',
     message: ({ subnet, other, network }: { subnet: string; other: string; network: string }) =>
-      `subnet ${subnet} overlaps subnet ${other} of network ${network}: choose another one`,
+      `subnet ${subnet} overlaps subnet ${other} of network ${network}: choose another subnet`,
   },
   'subnet-on-node': {
     kind: 'conflict',
     message: ({ subnet, what, node }: { subnet: string; what: string; node: string }) =>
-      `subnet ${subnet} overlaps ${what} on node ${node}, which could not tell the two apart: choose another one`,
+      `subnet ${subnet} overlaps ${what} on node ${node}, which would make routing ambiguous: choose another subnet`,
   },
-  'vxlan-id-taken': {
+  'vxlan-id-in-use': {
     kind: 'conflict',
     message: ({ id, network }: { id: number; network: string }) =>
-      `VXLAN id ${id} belongs to network ${network}: choose another one`,
+      `VXLAN ID ${id} is already used by network ${network}: choose another ID`,
   },
   'service-network-local': {
     kind: 'forbidden',
@@ -359,7 +360,7 @@ export const apiError = defineErrors({
   },
   'logs-mixed-terminal': {
     kind: 'invalid',
-    message: () => 'tasks with and without a terminal have different output formats, ask for their logs one by one',
+    message: () => 'tasks with and without a TTY have different log formats: request their logs separately',
   },
   'events-bad-time': {
     kind: 'internal',
@@ -372,7 +373,8 @@ export const apiError = defineErrors({
   },
   'swarm-state-unusable': {
     kind: 'unavailable',
-    message: ({ reason }: { reason: string }) => `This node is in a swarm that it can't take part in now: ${reason}`,
+    message: ({ reason }: { reason: string }) =>
+      `This node is part of a swarm but cannot currently participate in it: ${reason}`,
   },
 });
 

@@ -1,12 +1,13 @@
 /**
  * The Docker Engine API, versions 1.24 to 1.51, as Swarm mode serves it.
  * - `http/` has the server and the request pipeline. `routes.ts` is the route table.
- * - `swarm/` handles the cluster endpoints. `engine/` (embedded engine) and `proxy/` (Docker Engine) handle the engine endpoints.
- * - Every body, queue and wait is bounded. Docker features that Ruche lacks fail with 501 and are never ignored.
+ * - `swarm/` handles the cluster endpoints. `engine/` (embedded engine) and `proxy/` (Docker Engine) handle the engine
+ *   endpoints.
+ * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
 export { type Api, createApi } from './api.ts';
 export { apiError } from './errors.ts';
-export { type ApiListener, refuseUnusable, secureListener } from './http/listeners.ts';
+export { type ApiListener, checkListener, secureListener } from './http/listeners.ts';
 export { MAX_API_MINOR, MAX_API_VERSION, MIN_API_MINOR, MIN_API_VERSION } from './http/path.ts';
 export { frame, streamContentType } from './http/raw-stream.ts';
 export type {
@@ -20,7 +21,7 @@ export type {
   HostPort,
   LogsPort,
   ManagerPort,
-  Place,
+  NodeAddresses,
   ResolvedInit,
   ResolvedJoin,
   ServerVersion,

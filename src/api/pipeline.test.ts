@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
-import { answerJson, StubEngine } from '../../test/support/engine/docker/stub-engine.ts';
+import { StubEngine, sendJson } from '../../test/support/engine/docker/stub-engine.ts';
 import { createRoot, issueNodeCertificate } from '../ca/index.ts';
 import type { ClusterId, NodeId } from '../model/index.ts';
 import { type Api, createApi } from './api.ts';
@@ -41,14 +41,14 @@ const recordedRoutes: typeof routeTable = (ports, journal) => {
   }));
 };
 
-let folder: string;
+let directory: string;
 let dockerEngine: StubEngine;
 let api: Api;
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'ruche-pipeline-'));
+  directory = await mkdtemp(join(tmpdir(), 'ruche-pipeline-'));
   dockerEngine = await StubEngine.start({
-    handle: (_call, response) => answerJson(response, 201, {}),
+    handle: (_call, response) => sendJson(response, 201, {}),
     upgrade: (_call, socket) => socket.end('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n'),
   });
 });
@@ -56,7 +56,7 @@ beforeEach(async () => {
 afterEach(async () => {
   await api.close(0);
   await dockerEngine.stop();
-  await rm(folder, { recursive: true });
+  await rm(directory, { recursive: true });
 });
 
 /** Returns a dependency that records every use of it. Its methods do nothing. */
@@ -78,7 +78,7 @@ type Client = https.RequestOptions;
 /** Each function starts a listener and returns the options to connect to it, and the caller that the pipeline should see. */
 const listeners: Record<Caller['kind'], () => Promise<{ client: Client; caller: unknown }>> = {
   async unix() {
-    const socketPath = join(folder, 'api.sock');
+    const socketPath = join(directory, 'api.sock');
     await api.listen({ kind: 'unix', path: socketPath });
     return { client: { socketPath }, caller: { kind: 'unix' } };
   },

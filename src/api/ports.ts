@@ -2,8 +2,8 @@ import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../engine/index.ts';
 import type {
   Cluster,
-  NodeEnd,
   NodeId,
+  NodeNetworkAttachment,
   NodeRole,
   SwarmInitRequest,
   SwarmJoinRequest,
@@ -15,29 +15,35 @@ import type { EngineEndpoint, EngineEndpointInfo } from './engine-routes.ts';
 import type { Middleware } from './http/pipeline.ts';
 import type { RouteHandlers } from './http/route.ts';
 
-/** The cluster's state as a manager holds it, and the one way to change it. Present only while this node is a working manager. */
+/** Read and write access to the cluster state. It is available only while this node is a running manager. */
 export interface ManagerPort {
-  /** The local store; valid until the next `await`. */
+  /** Returns a view of the local store, valid until the next `await`. */
   view(): View;
-  /** Resolves when everything that was committed before this call is in `view()`: reads after it are linearizable. */
+  /**
+   * Resolves when `view()` includes everything committed before this call, which makes subsequent reads linearizable.
+   */
   readBarrier(signal: AbortSignal): Promise<void>;
   /**
-   * Calls `build` with the current view and store time, proposes what it returns and resolves when that is applied or refused by a precondition.
-   * What `build` throws comes out unchanged. Rejects with a retryable `RucheError` when there is no leader or the outcome is unknown.
+   * Calls `build` with the current view and store time, and proposes the transaction. Resolves when the transaction is
+   * applied or fails a precondition. Errors thrown by `build` propagate unchanged.
+   *
+   * @throws {RucheError} A retryable error if there is no leader or the outcome is unknown.
    */
   update(build: (view: View, now: Instant) => Transaction, signal: AbortSignal): Promise<Outcome>;
-  /** Every commit from now on, in log order, within the turn that applied it. The listener must not throw and must not block. */
+  /**
+   * Calls `listener` synchronously for every future commit, in Raft log order. The listener must not throw or block.
+   */
   watch(listener: (commit: Commit) => void): Cancel;
-  /** The node that leads, as this one knows it. */
+  /** Returns the current leader as seen by this node. */
   leader(): NodeId | undefined;
-  /** Store time now, ms, as far as this manager knows it. */
+  /** Returns this manager's estimate of the current store time, in milliseconds. */
   storeNow(): Instant;
 }
 
-/** Where this node stands towards a swarm. */
+/** This node's swarm membership state. */
 export type SwarmMembership =
   | { readonly kind: 'inactive' }
-  /** Joining, or a manager that is starting or cut off from its cluster. */
+  /** The node is joining, or is a manager that is starting or disconnected from its cluster. */
   | { readonly kind: 'pending'; readonly nodeId?: NodeId; readonly nodeAddr?: string; readonly isManager?: boolean }
   | {
       readonly kind: 'error';
@@ -50,37 +56,40 @@ export type SwarmMembership =
       readonly kind: 'active';
       readonly role: NodeRole;
       readonly nodeId: NodeId;
-      /** Address without port that this node advertises. */
+      /** The address that this node advertises, without the port. */
       readonly nodeAddr: string;
       readonly remoteManagers: ReadonlyArray<{ readonly NodeID: NodeId; readonly Addr: string }>;
-      readonly place: Place;
+      readonly addresses: NodeAddresses;
     };
 
-/** A host and port that were checked: an IP address, an interface's address, or a host name where Swarm takes one. */
+/** A validated host and port. The host is an IP address, or a hostname where Swarm accepts one. */
 export interface HostPort {
   readonly host: string;
   readonly port: number;
 }
 
-/** Where a node listens as a manager, and where the others look for it. */
-export interface Place {
+/** The addresses that a node listens on as a manager and advertises to other nodes. */
+export interface NodeAddresses {
   readonly listen: HostPort;
   readonly advertise: HostPort;
   readonly dataPathHost?: string;
 }
 
-/** `SwarmInitRequest` with its addresses resolved on this machine and its checks passed. */
+/** A validated `SwarmInitRequest` with its addresses resolved on this host. */
 export interface ResolvedInit {
   readonly request: SwarmInitRequest;
   readonly listen: HostPort;
   readonly advertise: HostPort;
-  /** Address without port for traffic between containers; absent = the advertised one. */
+  /** The address for container traffic, without a port. Defaults to the advertised address. */
   readonly dataPathHost?: string;
-  /** As sent: with the key of a root that the user brings. */
-  readonly authority?: SwarmSpec['CAConfig'];
+  /** The CA configuration as sent by the client, including the key of a user-supplied root CA. */
+  readonly caConfig?: SwarmSpec['CAConfig'];
 }
 
-/** `SwarmJoinRequest` with its addresses resolved on this machine. `advertise` is absent when the managers are to find out. */
+/**
+ * A `SwarmJoinRequest` with its addresses resolved on this host. If `advertise` is absent, the managers detect the
+ * address.
+ */
 export interface ResolvedJoin {
   readonly request: SwarmJoinRequest;
   readonly listen: HostPort;
@@ -88,54 +97,71 @@ export interface ResolvedJoin {
   readonly dataPathHost?: string;
 }
 
-/** Becoming a member of a swarm and ceasing to be one. Implemented by the daemon. */
+/** Swarm membership operations, such as init, join and leave. The daemon implements them. */
 export interface SwarmControl {
   membership(): SwarmMembership;
-  /** The cluster's state; present only while this node is a working manager. */
+  /** Returns access to the cluster state, or `undefined` unless this node is a running manager. */
   manager(): ManagerPort | undefined;
-  /** Makes a swarm with this node as its only manager; resolves with the node's id once the manager serves. */
+  /** Creates a swarm with this node as its only manager. Resolves with the node ID once the manager is serving. */
   init(init: ResolvedInit, signal: AbortSignal): Promise<NodeId>;
-  /** Has this manager go on as the only one of its swarm, with all that it knows; resolves with the node's id. */
+  /**
+   * Makes this node the only manager of its swarm, preserving its copy of the cluster state. Resolves with the node ID.
+   */
   forceNewCluster(init: ResolvedInit, signal: AbortSignal): Promise<NodeId>;
-  /** Whether this member reaches no manager, and the token is of its own swarm: `join` then leads it back as the node that it is. */
+  /**
+   * Returns whether this node cannot reach any manager and `token` belongs to its swarm. If so, `join` reconnects it
+   * under its existing identity.
+   */
   hasLostManagers(token: string): boolean;
   join(join: ResolvedJoin, signal: AbortSignal): Promise<void>;
-  /** Stops this node's tasks, removes their containers and erases the swarm's state here. */
+  /** Stops this node's tasks, removes their containers and deletes the local swarm state. */
   leave(signal: AbortSignal): Promise<void>;
   /**
-   * The cluster as `docker swarm ca --rotate` changes it, and any update of its settings; the same object where its root stays. `config` is as
-   * it was sent: with the key of a root that the user brings.
+   * Applies a CA configuration change, such as `docker swarm ca --rotate`. Returns the same object if the root CA is
+   * unchanged.
+   *
+   * @param config The configuration as sent by the client, including the key of a user-supplied root CA.
    */
   changeRoot(cluster: Cluster, config: SwarmSpec['CAConfig']): Promise<Cluster>;
-  /** The cluster with the unlock key that its settings ask for, another one where it is rotated; the same object where nothing changes. */
+  /**
+   * Adds, removes or rotates the unlock key to match the cluster's settings. Returns the same object if nothing
+   * changes.
+   */
   changeUnlockKey(cluster: Cluster, isRotated: boolean): Cluster;
-  /** Starts a locked manager. Refuses another key than that of its swarm, and leaves it locked then. */
+  /** Unlocks and starts a locked manager. If the key is wrong, the call fails and the manager stays locked. */
   unlock(unlockKey: string, signal: AbortSignal): Promise<void>;
-  /** A fresh join token for the cluster's present root certificate; the API writes it into the cluster object. */
+  /** Generates a join token for the current root certificate. The API stores it in the cluster object. */
   newJoinToken(role: NodeRole): string;
-  /** Addresses of this machine's interfaces, for requests that name an interface or none. */
+  /** Returns the addresses of the host's interfaces, to resolve requests that name an interface or omit the address. */
   interfaces(): ReadonlyArray<{ readonly name: string; readonly address: string; readonly isLoopback: boolean }>;
-  /** Calls back with every commit while this node is a manager, across leaving and joining. */
+  /**
+   * Calls `listener` for every commit while this node is a manager. The subscription survives leaving and rejoining.
+   */
   watchCommits(listener: (commit: Commit) => void): Cancel;
 }
 
-/** Output of tasks, wherever in the cluster they run. */
+/** Access to the logs of tasks on any node. */
 export interface LogsPort {
   /**
-   * The records of one task, oldest first. With `follow` it waits for the container to come and ends when it is gone; without, it
-   * ends after what is there. Pull-based: nothing is read ahead of what the consumer takes. Rejects with a text for people when the
-   * task's node can't be reached.
+   * Streams the log records of one task, oldest first. With `follow`, the stream waits for the container to be created
+   * and lasts as long as the container does. Otherwise it ends after the existing records. Records are read only as
+   * fast as they are consumed.
+   *
+   * @throws A user-facing error if the task's node is unreachable.
    */
   taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord>;
 }
 
-/** What this machine and its container engine say of themselves. */
+/** Information about this host and its container engine. */
 export interface EngineInfoPort {
-  /** Fields of the Engine API's `GET /info` but for `Swarm`; `Name` (the host name) is always among them. */
+  /** Returns the fields of `GET /info` except `Swarm`. `Name`, the hostname, is always present. */
   info(signal: AbortSignal): Promise<EngineInfo>;
-  /** For `GET /version`. */
+  /** Returns the data for `GET /version`. */
   version(): ServerVersion;
-  /** Events of the engine (containers, images, …) in the Engine API's shape; absent when there are none to tell. */
+  /**
+   * Subscribes to engine events, such as container and image events, in Engine API format. Absent if the engine emits
+   * none.
+   */
   watchEvents?(listener: (event: ApiEvent) => void): Cancel;
 }
 
@@ -145,16 +171,16 @@ export type EngineInfo = Readonly<Record<string, unknown>> & {
 };
 
 export interface ServerVersion {
-  /** Our version. */
+  /** The Ruche version. */
   readonly version: string;
   readonly gitCommit: string;
-  /** RFC 3339. */
+  /** An RFC 3339 timestamp. */
   readonly buildTime: string;
   readonly kernelVersion: string;
-  /** Go's name of the architecture, e.g. `amd64`. */
+  /** The architecture in Go's naming, for example `amd64`. */
   readonly arch: string;
   readonly runtime: string;
-  /** Parts under us that have versions: the container engine, runc, … */
+  /** Versions of the underlying components, such as the container engine and runc. */
   readonly components: ReadonlyArray<{
     readonly Name: string;
     readonly Version: string;
@@ -162,7 +188,7 @@ export interface ServerVersion {
   }>;
 }
 
-/** One message of `GET /events`. */
+/** One message in the `GET /events` stream. */
 export interface ApiEvent {
   readonly Type: string;
   readonly Action: string;
@@ -179,36 +205,41 @@ export interface ApiEvent {
 export interface EngineBackend {
   /** Called once per endpoint when the route table is built. An endpoint without handlers responds with 501. */
   handlersFor(endpoint: EngineEndpoint, info: EngineEndpointInfo): RouteHandlers | undefined;
-  /** Answers a question about the networks of the machine's own engine, in the Engine API's shape; rejects with its refusal. */
-  askNetworks?(question: NetworkQuestion): Promise<unknown>;
+  /**
+   * Handles a request for the engine's local networks. Resolves with the Engine API response body, or rejects with the
+   * engine's error.
+   */
+  requestNetworks?(request: LocalNetworkRequest): Promise<unknown>;
 }
 
-/** A request about networks that are not the swarm's. */
-export interface NetworkQuestion {
+/** A request for networks with local scope. */
+export interface LocalNetworkRequest {
   readonly method: 'GET' | 'POST' | 'DELETE';
-  /** Below `/networks`, encoded. */
+  /** The URL-encoded path below `/networks`. */
   readonly path: string;
-  /** With its question mark, or empty. */
+  /** The query string including its `?`, or an empty string. */
   readonly query: string;
-  /** JSON. */
+  /** The JSON request body. */
   readonly body: string | undefined;
   readonly apiMinor: number;
   readonly signal: AbortSignal;
 }
 
-/** What the API notes for operators; the daemon gives its logger. */
+/** The logger that the daemon provides to the API. */
 export interface ApiLog {
-  warn(facts: Readonly<Record<string, unknown>>, event: string): void;
-  error(facts: Readonly<Record<string, unknown>>, event: string): void;
+  warn(fields: Readonly<Record<string, unknown>>, event: string): void;
+  error(fields: Readonly<Record<string, unknown>>, event: string): void;
 }
 
 /**
- * Backs up the state of the swarm, everything that was committed before the call: bytes for a file, sealed with the passphrase, or without
- * one with the unlock key. Refuses with `backup-without-key` where there is neither.
+ * Streams a backup of all cluster state committed before the call. The backup is encrypted with the passphrase, or with
+ * the unlock key if no passphrase is provided.
+ *
+ * @throws {RucheError} `backup-without-key` if there is neither.
  */
 export type BackupPort = (passphrase: string | undefined, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
 
-/** Everything that the API stands on. */
+/** The API's dependencies. */
 export interface ApiPorts {
   readonly clock: Clock;
   readonly random: Random;
@@ -220,13 +251,13 @@ export interface ApiPorts {
   readonly engine?: EngineBackend;
   /** Runs for every request, before the built-in middleware. */
   readonly middleware?: readonly Middleware[];
-  /** The networks of the swarm in which this node has addresses of its own, as it was told. */
-  readonly nodeEnds?: (() => readonly NodeEnd[]) | undefined;
+  /** Returns this node's own attachments to swarm networks, as assigned by the managers. */
+  readonly nodeAttachments?: (() => readonly NodeNetworkAttachment[]) | undefined;
   readonly timeRequest?: TimeRequest;
 }
 
 /**
- * Begins to measure a request, given its method and the path of its route; what it returns is told the status once the answer is out. Asked for
- * all that is to be answered at once, and not for what follows something or belongs to the engine.
+ * Starts timing a request, identified by its method and route path. Call the returned function with the status once the
+ * response is sent. Long-running streams and engine endpoints are not timed.
  */
 export type TimeRequest = (method: string, path: string) => ((status: number) => void) | undefined;

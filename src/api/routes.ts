@@ -9,7 +9,7 @@ import { networkRoutes } from './swarm/networks/routes.ts';
 import { nodeRoutes } from './swarm/nodes.ts';
 import { placementRoutes } from './swarm/placement.ts';
 import { pluginRoutes } from './swarm/plugins.ts';
-import { storedDataRoutes } from './swarm/secrets-and-configs.ts';
+import { secretAndConfigRoutes } from './swarm/secrets-and-configs.ts';
 import { serviceRoutes } from './swarm/services/routes.ts';
 import { systemRoutes } from './swarm/system.ts';
 import { taskRoutes } from './swarm/tasks.ts';
@@ -25,7 +25,7 @@ export function routeTable(ports: ApiPorts, journal: EventJournal): readonly Rou
     ...taskRoutes(ports),
     ...placementRoutes(ports),
     ...logRoutes(ports),
-    ...storedDataRoutes(ports),
+    ...secretAndConfigRoutes(ports),
     ...networkRoutes(ports),
     ...pluginRoutes,
     ...engineRoutes(ports.engine),

@@ -1,11 +1,17 @@
-/** One end of a way between two threads, or two parts of one. Messages arrive in order, and are not changed after they were posted. */
-export interface Line<Out, In> {
+/**
+ * One end of a message channel between two threads, or between two components of one thread. Messages arrive in order
+ * and must not be modified after posting.
+ */
+export interface Channel<Out, In> {
   post(message: Out): void;
-  /** One listener; what came before it waits for it. */
+  /** Sets the only listener. Messages that arrive earlier are queued until then. */
   listen(receive: (message: In) => void): void;
 }
 
-/** Bytes as they may cross a thread: these are copied with all of the buffer that they stand in. */
-export function alone(bytes: Uint8Array): Uint8Array {
+/**
+ * Returns bytes that span their entire buffer, copying them if needed. Posting a view to another thread copies all of
+ * its underlying buffer.
+ */
+export function withOwnBuffer(bytes: Uint8Array): Uint8Array {
   return bytes.byteLength === bytes.buffer.byteLength ? bytes : Uint8Array.prototype.slice.call(bytes);
 }

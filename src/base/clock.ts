@@ -1,13 +1,16 @@
-/** Milliseconds. On a shell's clock since the Unix epoch; in the store, store time (see the store's doc). Never compared across machines. */
+/**
+ * A time in milliseconds: since the Unix epoch on a host clock, or store time in the store. Never compare instants from
+ * different hosts.
+ */
 export type Instant = number;
 
-/** Takes a wake-up back; calling it twice, or after the wake-up, does nothing. */
+/** Cancels a timer or subscription. Calling it twice, or after the timer has fired, has no effect. */
 export type Cancel = () => void;
 
-/** The only source of time. The daemon passes the machine's, tests and the simulator a `ManualClock`. */
+/** The only source of time. The daemon uses the system clock; tests and the simulator use a `ManualClock`. */
 export interface Clock {
   now(): Instant;
-  /** Calls `wake` once, `delayMs` from now, never within this call. */
+  /** Calls `wake` once after `delayMs`, and never synchronously. */
   after(delayMs: number, wake: () => void): Cancel;
 }
 
@@ -15,7 +18,7 @@ export interface Clock {
 export type Timers = Pick<Clock, 'after'>;
 
 /**
- * Begins to measure how long something takes; what it returns is called at its end. For figures that people look at, finer than a `Clock`
- * is: nothing may be decided by them.
+ * Starts timing an operation and returns a function that stops the measurement. It has a finer resolution than `Clock`
+ * and is for metrics only; no decision may depend on it.
  */
 export type Stopwatch = () => () => void;

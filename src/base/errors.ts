@@ -140,7 +140,7 @@ export function invalidArgument<Message extends ErrorDefinition['message']>(mess
 
 /** Errors that any package can raise. */
 export const baseError = defineErrors({
-  'deadline-passed': {
+  'deadline-exceeded': {
     kind: 'unavailable',
     retryable: true,
     message: ({ what, timeoutMs }: { what: string; timeoutMs: number }) => `${what} took longer than ${timeoutMs} ms`,
@@ -149,9 +149,9 @@ export const baseError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ what, limit }: { what: string; limit: number }) =>
-      `${what}: ${limit} requests are waiting already, try again later`,
+      `${what}: ${limit} requests are already waiting, try again later`,
   },
-  'not-built-yet': {
+  'not-implemented': {
     kind: 'notImplemented',
     message: ({ what }: { what: string }) => `${what} is not implemented yet`,
   },
@@ -174,7 +174,7 @@ export function errorToWire({ code, kind, retryable, message }: RucheError): Err
 export function errorFromWire(value: unknown): RucheError | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   const { code, kind: sentKind, retryable, message }: Partial<Record<keyof ErrorFields, unknown>> = value;
-  const kind = ERROR_KINDS.find((known) => known === sentKind);
+  const kind = ERROR_KINDS.find((candidate) => candidate === sentKind);
   if (typeof code !== 'string' || !/^[a-z0-9-]{1,64}$/.test(code)) return undefined;
   if (kind === undefined || typeof retryable !== 'boolean' || typeof message !== 'string') return undefined;
   return new RucheError({

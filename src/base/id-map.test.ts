@@ -6,58 +6,62 @@ import { IdMap } from './id-map.ts';
 const anyKey = fc.oneof(fc.string({ maxLength: 3 }), fc.constantFrom('task1', 'task2', 'task12'));
 const anyStep = fc.tuple(fc.constantFrom('set', 'delete'), anyKey, fc.nat());
 
-test('whatever is done, it holds what a map holds, in the same order', () => {
+test('matches Map in contents and order after any sequence of operations', () => {
   fc.assert(
     fc.property(fc.array(anyStep), (steps) => {
       const byId = new IdMap<string, number>();
-      const plain = new Map<string, number>();
+      const reference = new Map<string, number>();
       for (const [kind, key, value] of steps) {
-        if (kind === 'delete') for (const map of [byId, plain]) map.delete(key);
-        else for (const map of [byId, plain]) map.set(key, value);
-        expect([byId.has(key), byId.get(key), byId.size]).toEqual([plain.has(key), plain.get(key), plain.size]);
+        if (kind === 'delete') for (const map of [byId, reference]) map.delete(key);
+        else for (const map of [byId, reference]) map.set(key, value);
+        expect([byId.has(key), byId.get(key), byId.size]).toEqual([
+          reference.has(key),
+          reference.get(key),
+          reference.size,
+        ]);
       }
-      expect([...byId.entries()]).toEqual([...plain.entries()]);
+      expect([...byId.entries()]).toEqual([...reference.entries()]);
       byId.clear();
       expect([byId.size, ...byId.entries()]).toEqual([0]);
     }),
   );
 });
 
-test('it holds what a map holds while it grows to thousands and shrinks again', () => {
+test('matches Map while growing to thousands of keys and shrinking again', () => {
   const byId = new IdMap<string, number>();
-  const plain = new Map<string, number>();
+  const reference = new Map<string, number>();
   const random = new SeededRandom(1);
   for (const share of [0.9, 0.5, 0.1]) {
     for (let step = 0; step < 20_000; step++) {
       const key = `task${random.below(5_000)}`;
-      if (random.below(1_000) < share * 1_000) for (const map of [byId, plain]) map.set(key, step);
-      else for (const map of [byId, plain]) map.delete(key);
+      if (random.below(1_000) < share * 1_000) for (const map of [byId, reference]) map.set(key, step);
+      else for (const map of [byId, reference]) map.delete(key);
     }
-    expect([...byId.entries()]).toEqual([...plain.entries()]);
-    expect(byId.toArray()).toEqual([...plain.values()]);
+    expect([...byId.entries()]).toEqual([...reference.entries()]);
+    expect(byId.toArray()).toEqual([...reference.values()]);
     for (let number = 0; number < 5_000; number++)
-      if (byId.get(`task${number}`) !== plain.get(`task${number}`)) expect.unreachable(`task${number}`);
+      if (byId.get(`task${number}`) !== reference.get(`task${number}`)) expect.unreachable(`task${number}`);
   }
 });
 
-test('who walks through it while it is written meets what one meets in a map', () => {
+test('matches Map when modified during iteration', () => {
   const random = new SeededRandom(2);
   for (let round = 0; round < 50; round++) {
     const byId = new IdMap<string, number>();
-    const plain = new Map<string, number>();
-    for (let number = 0; number < 300; number++) for (const map of [byId, plain]) map.set(`task${number}`, number);
-    const walks = [byId.entries(), plain.entries()].map((entries) => entries[Symbol.iterator]());
+    const reference = new Map<string, number>();
+    for (let number = 0; number < 300; number++) for (const map of [byId, reference]) map.set(`task${number}`, number);
+    const iterators = [byId.entries(), reference.entries()].map((entries) => entries[Symbol.iterator]());
     const share = random.below(1_000);
     for (let isDone = false; !isDone; ) {
-      const [one, other] = walks.map((walk) => walk.next());
+      const [one, other] = iterators.map((iterator) => iterator.next());
       expect(one).toEqual(other);
       isDone = one?.done === true;
       for (let step = 0; step < 20; step++) {
         const key = `task${random.below(600)}`;
-        if (random.below(2_000) < share) for (const map of [byId, plain]) map.set(key, step);
-        else for (const map of [byId, plain]) map.delete(key);
+        if (random.below(2_000) < share) for (const map of [byId, reference]) map.set(key, step);
+        else for (const map of [byId, reference]) map.delete(key);
       }
-      if (random.below(400) === 0) for (const map of [byId, plain]) map.clear();
+      if (random.below(400) === 0) for (const map of [byId, reference]) map.clear();
     }
   }
 });

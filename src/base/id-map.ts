@@ -1,83 +1,97 @@
-/** Parts of the index; a power of two. That of a million keys grows by parts of 16,000, which takes less than 1 ms each. */
+/** The index has 2^SHARD_BITS shards. With a million keys each shard has about 16,000, and resizes in under 1 ms. */
 const SHARD_BITS = 6;
 
 /**
- * Characters that a hash is made of, from each end: those of an id are chance, and eight of them have more than 32 bits. Keys of templates begin
- * with an id, and end in a number that many share.
+ * Number of characters hashed from each end of a key. IDs are random, so eight characters provide more than 32 bits.
+ * Template keys start with an ID and end with a number that many keys share.
  */
 const HASHED_LENGTH = 4;
 
-/** Places that may be empty before what is held moves together. */
-const MAX_EMPTY = 32;
+/** Number of deleted entries that are always tolerated without compaction. */
+const MAX_DELETED = 32;
 
-/** Places of one part of a row, 8 KiB: an array of millions is copied when it grows, and looked through whole when garbage is collected. */
-const PART_BITS = 10;
-const PART_PLACES = 1 << PART_BITS;
+/**
+ * An entry list is stored in chunks of 2^CHUNK_BITS slots (8 KiB). A single array with millions of slots would be
+ * copied on growth and scanned in full by the garbage collector.
+ */
+const CHUNK_BITS = 10;
+const CHUNK_SLOTS = 1 << CHUNK_BITS;
 
-/** What a map holds, in the order of its coming: a key at each even place, its value behind it; of one that was deleted neither. */
-class Row<K, V> {
-  /** Places in use so far. */
+/**
+ * The entries of a map in insertion order. Each even slot holds a key and the next slot holds its value. Both are
+ * undefined after a delete.
+ */
+class EntryList<K, V> {
+  /** Number of slots used, including those of deleted entries. */
   length = 0;
-  /** Where all of it went when it moved together, for those who are on their way through it. */
-  moved: { readonly to: Row<K, V>; readonly places: Int32Array } | undefined;
-  readonly #parts: (K | V | undefined)[][] = [];
+  /**
+   * Set after compaction, so that active iterators can continue: the new list, and the new position of each old
+   * position.
+   */
+  moved: { readonly to: EntryList<K, V>; readonly positions: Int32Array } | undefined;
+  readonly #chunks: (K | V | undefined)[][] = [];
 
-  at(place: number): K | V | undefined {
-    return this.#parts[place >> PART_BITS]?.[place & (PART_PLACES - 1)];
+  at(position: number): K | V | undefined {
+    return this.#chunks[position >> CHUNK_BITS]?.[position & (CHUNK_SLOTS - 1)];
   }
 
-  write(place: number, what: K | V | undefined): void {
-    const part = this.#parts[place >> PART_BITS];
-    if (part !== undefined) part[place & (PART_PLACES - 1)] = what;
+  write(position: number, item: K | V | undefined): void {
+    const chunk = this.#chunks[position >> CHUNK_BITS];
+    if (chunk !== undefined) chunk[position & (CHUNK_SLOTS - 1)] = item;
   }
 
-  /** The two of them stand in one part. */
+  /** A key and its value are always in the same chunk. */
   push(key: K, value: V): void {
-    const part = this.#parts[this.length >> PART_BITS];
-    if (part === undefined) this.#parts.push([key, value]);
-    else part.push(key, value);
+    const chunk = this.#chunks[this.length >> CHUNK_BITS];
+    if (chunk === undefined) this.#chunks.push([key, value]);
+    else chunk.push(key, value);
     this.length += 2;
   }
 }
 
-/** The way through a row, which goes on where its keys went when they moved together. */
-class Walk<K, V> {
-  #row: Row<K, V>;
+/** An iterator over an entry list that keeps its position across compactions. */
+class Cursor<K, V> {
+  #list: EntryList<K, V>;
   #at = -2;
 
-  constructor(row: Row<K, V>) {
-    this.#row = row;
+  constructor(list: EntryList<K, V>) {
+    this.#list = list;
   }
 
-  /** Whether there is another one. */
+  /** Advances to the next live entry. Returns false at the end. */
   next(): boolean {
     do {
       this.#at += 2;
-      for (; this.#row.moved !== undefined; this.#row = this.#row.moved.to)
-        this.#at = this.#row.moved.places[this.#at] ?? 0;
-    } while (this.#at < this.#row.length && this.#row.at(this.#at) === undefined);
-    return this.#at < this.#row.length;
+      for (; this.#list.moved !== undefined; this.#list = this.#list.moved.to)
+        this.#at = this.#list.moved.positions[this.#at] ?? 0;
+    } while (this.#at < this.#list.length && this.#list.at(this.#at) === undefined);
+    return this.#at < this.#list.length;
   }
 
   get key(): K {
-    // At an even place stands a key, and its value behind it.
-    return this.#row.at(this.#at) as K;
+    // The cursor is always at an even slot, which holds a key.
+    return this.#list.at(this.#at) as K;
   }
 
   get value(): V {
-    return this.#row.at(this.#at + 1) as V;
+    return this.#list.at(this.#at + 1) as V;
   }
 }
 
 /**
- * A map by id for a million of them; in all that it does, order included, as a plain one. That reads the texts of other keys on its way to
- * one, each of which is far away in memory by then. Here hashes are compared first, and what came together stands together: who asks in that
- * order waits for memory once a key, and not three or four times (bench `scheduler`). And a plain one that is full is put in order anew in
- * one go, in 30 to 45 ms at half a million keys, which is longer than a step of a manager may take.
+ * A map for up to about a million ID keys that behaves like `Map`, including iteration order. It avoids two costs of
+ * `Map` at that size.
+ *
+ * A `Map` lookup reads other key strings along its way, and each is a cache miss. This map compares hashes first and
+ * stores entries in insertion order, so lookups in that order cost one cache miss per key instead of three or four (see
+ * the `scheduler` benchmark).
+ *
+ * A full `Map` also rehashes in one step, which takes 30 to 45 ms for half a million keys. That is longer than a
+ * manager may block its event loop.
  */
 export class IdMap<K extends string, V> {
   readonly #shards: (Shard | undefined)[] = new Array(1 << SHARD_BITS).fill(undefined);
-  #row = new Row<K, V>();
+  #list = new EntryList<K, V>();
   #size = 0;
 
   get size(): number {
@@ -89,8 +103,8 @@ export class IdMap<K extends string, V> {
     const index = this.#shards[hash >>> (32 - SHARD_BITS)]?.index;
     if (index === undefined) return undefined;
     const at = this.#find(index, key, hash);
-    // Behind a key stands its value.
-    return index[at] === FREE ? undefined : (this.#row.at((index[at + 1] ?? 0) + 1) as V);
+    // The value is in the slot after its key.
+    return index[at] === FREE ? undefined : (this.#list.at((index[at + 1] ?? 0) + 1) as V);
   }
 
   has(key: K): boolean {
@@ -101,19 +115,19 @@ export class IdMap<K extends string, V> {
 
   set(key: K, value: V): void {
     const hash = hashOf(key);
-    const number = hash >>> (32 - SHARD_BITS);
-    let shard = this.#shards[number];
+    const shardIndex = hash >>> (32 - SHARD_BITS);
+    let shard = this.#shards[shardIndex];
     if (shard === undefined) {
-      shard = new Shard(LEAST_FULL + ((MOST_FULL - LEAST_FULL) * number) / this.#shards.length);
-      this.#shards[number] = shard;
+      shard = new Shard(MIN_LOAD_FACTOR + ((MAX_LOAD_FACTOR - MIN_LOAD_FACTOR) * shardIndex) / this.#shards.length);
+      this.#shards[shardIndex] = shard;
     }
     const at = this.#find(shard.index, key, hash);
     if (shard.index[at] !== FREE) {
-      this.#row.write((shard.index[at + 1] ?? 0) + 1, value);
+      this.#list.write((shard.index[at + 1] ?? 0) + 1, value);
       return;
     }
-    shard.take(at, hash, this.#row.length);
-    this.#row.push(key, value);
+    shard.insert(at, hash, this.#list.length);
+    this.#list.push(key, value);
     this.#size++;
   }
 
@@ -123,73 +137,79 @@ export class IdMap<K extends string, V> {
     if (shard === undefined) return;
     const at = this.#find(shard.index, key, hash);
     if (shard.index[at] === FREE) return;
-    const place = shard.index[at + 1] ?? 0;
-    this.#row.write(place, undefined);
-    this.#row.write(place + 1, undefined);
+    const position = shard.index[at + 1] ?? 0;
+    this.#list.write(position, undefined);
+    this.#list.write(position + 1, undefined);
     shard.free(at);
     this.#size--;
-    const empty = this.#row.length / 2 - this.#size;
-    if (empty > MAX_EMPTY && empty > this.#size) this.#moveTogether();
+    const empty = this.#list.length / 2 - this.#size;
+    if (empty > MAX_DELETED && empty > this.#size) this.#compact();
   }
 
   clear(): void {
     this.#shards.fill(undefined);
-    const empty = new Row<K, V>();
-    this.#row.moved = { to: empty, places: new Int32Array(this.#row.length + 2) };
-    this.#row = empty;
+    const empty = new EntryList<K, V>();
+    this.#list.moved = { to: empty, positions: new Int32Array(this.#list.length + 2) };
+    this.#list = empty;
     this.#size = 0;
   }
 
-  /** What is written meanwhile is met where it stands, as in a plain map. */
+  /** As with `Map`, iteration sees changes that are made while it runs. */
   *entries(): Iterable<[K, V]> {
-    const walk = new Walk(this.#row);
-    while (walk.next()) yield [walk.key, walk.value];
+    const cursor = new Cursor(this.#list);
+    while (cursor.next()) yield [cursor.key, cursor.value];
   }
 
   *values(): Iterable<V> {
-    const walk = new Walk(this.#row);
-    while (walk.next()) yield walk.value;
+    const cursor = new Cursor(this.#list);
+    while (cursor.next()) yield cursor.value;
   }
 
-  /** All values as of now, copied. */
+  /** Returns a copy of all current values. */
   toArray(): V[] {
-    const row = this.#row;
-    // With room for all from the start: growing takes longer than the copy.
+    const list = this.#list;
+    // Preallocate, because growing the array costs more than copying the values.
     const values = new Array<V>(this.#size);
     let count = 0;
-    for (let at = 0; at < row.length; at += 2) if (row.at(at) !== undefined) values[count++] = row.at(at + 1) as V;
+    for (let at = 0; at < list.length; at += 2) if (list.at(at) !== undefined) values[count++] = list.at(at + 1) as V;
     return values;
   }
 
-  /** Where the key stands in its part of the index, or would. There is always a free place. */
+  /**
+   * Returns the key's bucket in the shard index, or the free bucket where it would go. A shard always has a free
+   * bucket.
+   */
   #find(index: Int32Array, key: K, hash: number): number {
-    const row = this.#row;
+    const list = this.#list;
     const last = index.length - 2;
     let at = (hash << 1) & last;
     for (;;) {
       const other = index[at];
-      if (other === FREE || (other === hash && row.at(index[at + 1] ?? 0) === key)) return at;
+      if (other === FREE || (other === hash && list.at(index[at + 1] ?? 0) === key)) return at;
       at = (at + 2) & last;
     }
   }
 
-  /** Closes the gaps of those that were deleted, once as many were as are left: half a million in 50 ms. */
-  #moveTogether(): void {
-    const row = this.#row;
-    const places = new Int32Array(row.length + 2);
-    const to = new Row<K, V>();
-    for (let at = 0; at < row.length; at += 2) {
-      places[at] = to.length;
-      if (row.at(at) !== undefined) to.push(row.at(at) as K, row.at(at + 1) as V);
+  /**
+   * Removes the gaps left by deleted entries, once they outnumber the live ones. This takes 50 ms for half a million
+   * entries.
+   */
+  #compact(): void {
+    const list = this.#list;
+    const positions = new Int32Array(list.length + 2);
+    const to = new EntryList<K, V>();
+    for (let at = 0; at < list.length; at += 2) {
+      positions[at] = to.length;
+      if (list.at(at) !== undefined) to.push(list.at(at) as K, list.at(at + 1) as V);
     }
-    places[row.length] = to.length;
-    for (const shard of this.#shards) shard?.move(places);
-    row.moved = { to, places };
-    this.#row = to;
+    positions[list.length] = to.length;
+    for (const shard of this.#shards) shard?.remap(positions);
+    list.moved = { to, positions };
+    this.#list = to;
   }
 }
 
-/** Not 0, which says that a place is free. */
+/** Never returns 0, which marks a free bucket. */
 function hashOf(key: string): number {
   const { length } = key;
   let hash = length;
@@ -200,51 +220,56 @@ function hashOf(key: string): number {
 }
 
 const FREE = 0;
-const LEAST_PLACES = 8;
+const MIN_BUCKETS = 8;
 
-/** Shares of its places that are taken when a shard grows: each has its own, or all would grow within a few steps of the leader. */
-const LEAST_FULL = 0.5;
-const MOST_FULL = 0.75;
+/**
+ * Range of load factors at which shards grow. Each shard has a different one, so that they do not all resize at about
+ * the same time.
+ */
+const MIN_LOAD_FACTOR = 0.5;
+const MAX_LOAD_FACTOR = 0.75;
 
-/** A part of the index. Open addressing: a key is found at the place that its hash names, or at the next one that was free. */
+/** One shard of the index: a hash table with open addressing and linear probing. */
 class Shard {
-  /** At each even place a hash, behind it where in the row its key stands: one look at memory for both. */
-  index = new Int32Array(2 * LEAST_PLACES);
-  readonly #mostFull: number;
+  /**
+   * Pairs of a hash and the key's position in the entry list. They are adjacent so that one memory access fetches both.
+   */
+  index = new Int32Array(2 * MIN_BUCKETS);
+  readonly #loadFactor: number;
   #size = 0;
 
-  constructor(mostFull: number) {
-    this.#mostFull = mostFull;
+  constructor(loadFactor: number) {
+    this.#loadFactor = loadFactor;
   }
 
-  take(at: number, hash: number, place: number): void {
+  insert(at: number, hash: number, position: number): void {
     this.index[at] = hash;
-    this.index[at + 1] = place;
+    this.index[at + 1] = position;
     this.#size++;
-    if (2 * this.#size > this.index.length * this.#mostFull) this.#resize(2 * this.index.length);
+    if (2 * this.#size > this.index.length * this.#loadFactor) this.#resize(2 * this.index.length);
   }
 
-  /** Whoever was put behind it for want of a place moves up: a search ends at the first free one. */
+  /** Removes a bucket with backward-shift deletion, because a probe stops at the first free bucket. */
   free(at: number): void {
     const { index } = this;
     const last = index.length - 2;
     let free = at;
     for (let from = (free + 2) & last; index[from] !== FREE; from = (from + 2) & last) {
-      const wished = ((index[from] ?? FREE) << 1) & last;
-      if (((from - wished) & last) < ((from - free) & last)) continue;
+      const home = ((index[from] ?? FREE) << 1) & last;
+      if (((from - home) & last) < ((from - free) & last)) continue;
       index[free] = index[from] ?? FREE;
       index[free + 1] = index[from + 1] ?? 0;
       free = from;
     }
     index[free] = FREE;
     this.#size--;
-    if (this.#size * 16 < index.length && index.length > 2 * LEAST_PLACES) this.#resize(index.length / 2);
+    if (this.#size * 16 < index.length && index.length > 2 * MIN_BUCKETS) this.#resize(index.length / 2);
   }
 
-  move(places: Int32Array): void {
+  remap(positions: Int32Array): void {
     const { index } = this;
     for (let at = 0; at < index.length; at += 2)
-      if (index[at] !== FREE) index[at + 1] = places[index[at + 1] ?? 0] ?? 0;
+      if (index[at] !== FREE) index[at + 1] = positions[index[at + 1] ?? 0] ?? 0;
   }
 
   #resize(length: number): void {

@@ -5,7 +5,7 @@ export { Backoff, type BackoffPolicy, backoffDelay } from './async/backoff.ts';
 export { Semaphore } from './async/semaphore.ts';
 export { sleep } from './async/sleep.ts';
 export { type TimeoutOptions, withTimeout, withTimeoutSignal } from './async/timeout.ts';
-export { alone, type Line } from './channel.ts';
+export { type Channel, withOwnBuffer } from './channel.ts';
 export type { Cancel, Clock, Instant, Stopwatch, Timers } from './clock.ts';
 export {
   AssertionFailed,

@@ -1,7 +1,7 @@
-/** The only source of chance. The daemon passes the system's, tests and the simulator a seeded one. */
+/** The only source of randomness. The daemon uses the system's generator; tests and the simulator use a seeded one. */
 export interface Random {
-  /** An integer in 0 … `below` - 1; `below` is at most 2^32. */
+  /** Returns an integer from 0 to `below` - 1. `below` must not exceed 2^32. */
   below(below: number): number;
-  /** `length` random bytes. */
+  /** Returns `length` random bytes. */
   bytes(length: number): Uint8Array;
 }

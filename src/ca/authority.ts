@@ -3,18 +3,21 @@ import { assert, type Instant } from '../base/index.ts';
 import type { Cluster } from '../model/index.ts';
 import { CURVE, loadX509, newSerialNumber, SIGNATURE, signingKey, toPem } from './x509.ts';
 
-/** Swarm's: 20 years. */
+/** 20 years, as in Swarm. */
 const ROOT_VALIDITY_MS = 630_720_000_000;
-/** Certificates begin this long before they are issued and end this long after their expiry, for clocks that disagree. */
+/**
+ * Allowance for clock skew. A certificate is valid from this long before it is issued until this long after its nominal
+ * expiry.
+ */
 export const CLOCK_TOLERANCE_MS = 3_600_000;
 
-/** A certificate, with the intermediates that lead to a root behind it, and its key; all PEM. */
+/** A certificate, followed by any intermediates, and its private key. Both are PEM. */
 export interface KeyedCertificate {
   readonly certificate: string;
   readonly privateKey: string;
 }
 
-/** A new root: ECDSA P-256, self-signed, CN `swarm-ca`, 20 years. */
+/** Creates a self-signed root CA with an ECDSA P-256 key, the common name `swarm-ca`, and a validity of 20 years. */
 export async function createRoot(now: Instant): Promise<KeyedCertificate> {
   const x509 = await loadX509();
   const keys = await webcrypto.subtle.generateKey(CURVE, true, ['sign', 'verify']);
@@ -44,8 +47,9 @@ export async function createRoot(now: Instant): Promise<KeyedCertificate> {
 }
 
 /**
- * The certificate of root `next` once more, signed by root `signer`: who trusts only the signer then trusts what `next` issues. Subject,
- * key, key identifier and dates are those of `next`, so that either leads from a node's certificate to a root.
+ * Cross-signs the root certificate `next` with the root `signer`, so that nodes that trust only `signer` accept
+ * certificates issued by `next`. The result has the subject, key, key identifier and validity of `next`, so either one
+ * completes a node's chain.
  */
 export async function crossSign(next: string, signer: KeyedCertificate): Promise<string> {
   const x509 = await loadX509();
@@ -76,9 +80,9 @@ export async function crossSign(next: string, signer: KeyedCertificate): Promise
   return toPem('CERTIFICATE', new Uint8Array(certificate.rawData));
 }
 
-/** What `docker swarm ca` and node descriptions show of a root: PEM, and base64 of the DER of subject and public key. */
+/** Returns the `TLSInfo` of a root: its PEM, and its subject and public key as base64-encoded DER. */
 export function trustInfo(rootCertificate: string): Cluster['TLSInfo'] {
-  const { subject, publicKey } = subjectOf(rootCertificate);
+  const { subject, publicKey } = parseSubject(rootCertificate);
   return {
     TrustRoot: rootCertificate,
     CertIssuerSubject: subject.toString('base64'),
@@ -86,7 +90,7 @@ export function trustInfo(rootCertificate: string): Cluster['TLSInfo'] {
   };
 }
 
-/** SHA-256 of the root's PEM, as join tokens carry it. */
+/** Returns the SHA-256 digest of the root's PEM, which join tokens contain. */
 export function rootDigest(rootCertificate: string): Uint8Array {
   return createHash('sha256').update(rootCertificate).digest();
 }
@@ -94,23 +98,26 @@ export function rootDigest(rootCertificate: string): Uint8Array {
 const VERSION_TAG = 0xa0;
 
 /**
- * Name and public key of a certificate's subject, DER (RFC 5280, 4.1). Throws on what is no certificate (PEM). Node tells names as text alone,
- * and to load the library of certificates for this would be a sixth of every start of a daemon.
+ * Returns the subject and public key of a PEM certificate as DER (RFC 5280, section 4.1). Throws if the input is not a
+ * certificate.
  *
- *     signed part: | version? | serial number | algorithm | issuer | validity | subject | public key | … |
+ * Node.js exposes names only as strings, and loading the X.509 library for this would account for a sixth of the
+ * daemon's startup time.
+ *
+ * TBSCertificate: | version? | serial number | algorithm | issuer | validity | subject | public key | ... |
  */
-export function subjectOf(certificate: string): { readonly subject: Buffer; readonly publicKey: Buffer } {
-  const [signed] = elementsOf(new X509Certificate(certificate).raw);
-  assert(signed, 'a certificate has a signed part');
-  const [subject, publicKey] = elementsOf(signed)
+export function parseSubject(certificate: string): { readonly subject: Buffer; readonly publicKey: Buffer } {
+  const [tbsCertificate] = derElements(new X509Certificate(certificate).raw);
+  assert(tbsCertificate, 'certificate has no TBSCertificate');
+  const [subject, publicKey] = derElements(tbsCertificate)
     .filter(([tag]) => tag !== VERSION_TAG)
     .slice(4);
-  assert(subject && publicKey, 'a certificate has a subject and a key');
+  assert(subject && publicKey, 'certificate has no subject or public key');
   return { subject, publicKey };
 }
 
-/** Of a sequence that OpenSSL has read, each with its tag and length. */
-function elementsOf(sequence: Buffer): readonly Buffer[] {
+/** Splits a DER sequence that OpenSSL has already validated into its elements, each including its tag and length. */
+function derElements(sequence: Buffer): readonly Buffer[] {
   const elements: Buffer[] = [];
   for (let at = extentAt(sequence, 0).content; at < sequence.length; ) {
     const { end } = extentAt(sequence, at);
@@ -120,7 +127,7 @@ function elementsOf(sequence: Buffer): readonly Buffer[] {
   return elements;
 }
 
-// element: | u8 tag | u8 length, or 0x80 + the number of bytes that hold it | … | content |
+// DER element: | u8 tag | u8 length, or 0x80 + the number of length bytes | length bytes | content |
 function extentAt(bytes: Buffer, at: number): { readonly content: number; readonly end: number } {
   const first = bytes.readUInt8(at + 1);
   const lengthBytes = first < 0x80 ? 0 : first - 0x80;

@@ -1,45 +1,45 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
-import { openBackup, sealBackup } from './backup-file.ts';
+import { encryptBackup, openBackup } from './backup-file.ts';
 
-const facts = { clusterId: 'c1', createdAt: '2026-01-02T03:04:05Z' };
+const metadata = { clusterId: 'c1', createdAt: '2026-01-02T03:04:05Z' };
 const state = ['one', 'two', 'three'];
 
-async function* each(pieces: Iterable<Uint8Array | string>): AsyncGenerator<Uint8Array> {
-  for (const piece of pieces) yield Buffer.from(piece as string);
+async function* streamOf(chunks: Iterable<Uint8Array | string>): AsyncGenerator<Uint8Array> {
+  for (const part of chunks) yield Buffer.from(part as string);
 }
 
-async function written(): Promise<Buffer> {
-  const pieces: Uint8Array[] = [];
-  for await (const piece of sealBackup(facts, 'secret', each(state), new SeededRandom(1))) pieces.push(piece);
-  return Buffer.concat(pieces);
+async function createBackup(): Promise<Buffer> {
+  const chunks: Uint8Array[] = [];
+  for await (const part of encryptBackup(metadata, 'secret', streamOf(state), new SeededRandom(1))) chunks.push(part);
+  return Buffer.concat(chunks);
 }
 
-/** What a backup holds, or why it does not open. Its bytes come in small pieces. */
+/** Decrypts a backup that is fed in small chunks. Returns its contents, or the error code. */
 async function read(backup: Uint8Array, passphrase = 'secret'): Promise<string> {
-  const pieces = Array.from({ length: Math.ceil(backup.length / 7) }, (_, at) => backup.subarray(at * 7, at * 7 + 7));
+  const chunks = Array.from({ length: Math.ceil(backup.length / 7) }, (_, at) => backup.subarray(at * 7, at * 7 + 7));
   try {
     const found: string[] = [];
-    for await (const chunk of (await openBackup(each(pieces), passphrase)).chunks) found.push(chunk.toString());
+    for await (const chunk of (await openBackup(streamOf(chunks), passphrase)).chunks) found.push(chunk.toString());
     return found.join();
   } catch (error) {
     return (error as { code: string }).code;
   }
 }
 
-test('a backup holds what was sealed, and says of which cluster and when', async () => {
-  const backup = await written();
+test('round-trips the contents and exposes the cluster ID and creation time', async () => {
+  const backup = await createBackup();
   expect(await read(backup)).toBe('one,two,three');
-  expect(await openBackup(each([backup]), 'secret')).toMatchObject(facts);
+  expect(await openBackup(streamOf([backup]), 'secret')).toMatchObject(metadata);
   expect(backup.includes('two')).toBe(false);
 });
 
-test('another passphrase opens nothing', async () => {
-  expect(await read(await written(), 'Secret')).toBe('backup-key-wrong');
+test('rejects a wrong passphrase', async () => {
+  expect(await read(await createBackup(), 'Secret')).toBe('backup-key-wrong');
 });
 
-test('what is no backup, or of a later version, is told apart from one that is damaged', async () => {
-  const backup = await written();
+test('distinguishes other files and newer formats from damaged backups', async () => {
+  const backup = await createBackup();
   expect(await read(Buffer.from('{"some":"file"}\n'))).toBe('backup-unreadable');
   expect(await read(Buffer.alloc(10_000))).toBe('backup-unreadable');
   expect(await read(Buffer.from(backup.toString('latin1').replace('"version":1', '"version":2'), 'latin1'))).toBe(
@@ -47,20 +47,20 @@ test('what is no backup, or of a later version, is told apart from one that is d
   );
 });
 
-test('no byte can be changed, cut or added unnoticed', async () => {
-  const backup = await written();
+test('detects modified, truncated and appended bytes', async () => {
+  const backup = await createBackup();
   const body = backup.indexOf('\n') + 1;
-  const answers = new Set<string>();
-  // One in each part of the frames; each try costs a tenth of a second.
+  const results = new Set<string>();
+  // Test one offset in each part of a frame, because every attempt takes about 0.1 s.
   for (const at of [body, body + 5, body + 25, body + 30, backup.length - 1]) {
     const changed = Buffer.from(backup);
     changed[at] = (changed[at] ?? 0) ^ 1;
-    answers.add(await read(changed));
+    results.add(await read(changed));
   }
-  answers.add(await read(backup.subarray(0, -20)));
-  answers.add(await read(backup.subarray(0, -1)));
-  answers.add(await read(Buffer.concat([backup, Buffer.from('x')])));
+  results.add(await read(backup.subarray(0, -20)));
+  results.add(await read(backup.subarray(0, -1)));
+  results.add(await read(Buffer.concat([backup, Buffer.from('x')])));
   const renamed = Buffer.from(backup.toString('latin1').replace('"c1"', '"c2"'), 'latin1');
-  answers.add(await read(renamed));
-  expect([...answers].sort()).toEqual(['backup-damaged', 'backup-key-wrong']);
+  results.add(await read(renamed));
+  expect([...results].sort()).toEqual(['backup-damaged', 'backup-key-wrong']);
 });

@@ -2,128 +2,139 @@ import { createCipheriv, createDecipheriv, scrypt } from 'node:crypto';
 import type { Random, RucheError } from '../base/index.ts';
 import { caError } from './errors.ts';
 
-// backup: header, JSON in one line | frame … | frame of nothing: the end
+// Backup file format:
+// file: one-line JSON header | frames | an empty frame that marks the end
 // header: {"ruche":"backup","version":1,"clusterId","createdAt","salt":"<base64>"}
-// frame:  | u32 length of what follows | ciphertext | 16 tag |     AES-256-GCM, the frame's number is the nonce
-// Each frame authenticates the tag of the one before, the first one the header: nothing can be cut, moved or changed unnoticed.
+// frame: | u32 length of the remainder | ciphertext | 16-byte tag |
+//
+// Frames use AES-256-GCM with the frame number as the nonce. Each frame authenticates the previous frame's tag, and the
+// first one authenticates the header, so truncation, reordering and modification are all detected.
 const VERSION = 1;
 const SALT_BYTES = 32;
 const TAG_BYTES = 16;
 const LENGTH_BYTES = 4;
 const MAX_HEADER_BYTES = 4 * 1024;
-/** Slices of the state are smaller; a length beyond it is damage. */
+/** State chunks are smaller than this, so a larger frame length means corruption. */
 const MAX_FRAME_BYTES = 16 * 1024 * 1024;
-/** 32 MB and a tenth of a second for each guess at a passphrase. */
+/** Each passphrase guess costs 32 MB of memory and about 0.1 s. */
 const SCRYPT = { N: 2 ** 15, r: 8, p: 1, maxmem: 64 * 1024 * 1024 };
 
-/** What a backup says of itself to anybody. */
-export interface BackupFacts {
+/** The unencrypted metadata in a backup's header. */
+export interface BackupMetadata {
   readonly clusterId: string;
-  /** RFC 3339. */
+  /** An RFC 3339 timestamp. */
   readonly createdAt: string;
 }
 
-/** A backup as it is written: `chunks` sealed with a passphrase. An unlock key is one, too. */
-export async function* sealBackup(
-  facts: BackupFacts,
+/** Encrypts `chunks` with a passphrase, which may be the unlock key, and yields the bytes of the backup file. */
+export async function* encryptBackup(
+  metadata: BackupMetadata,
   passphrase: string,
   chunks: AsyncIterable<Uint8Array>,
   random: Random,
 ): AsyncGenerator<Uint8Array> {
   const salt = Buffer.from(random.bytes(SALT_BYTES));
-  const { clusterId, createdAt } = facts;
+  const { clusterId, createdAt } = metadata;
   const fields = { ruche: 'backup', version: VERSION, clusterId, createdAt, salt: salt.toString('base64') };
   const header = Buffer.from(`${JSON.stringify(fields)}\n`);
-  const key = await keyOf(passphrase, salt);
-  let link: Uint8Array = header;
-  let number = 0;
-  const seal = (plain: Uint8Array): Uint8Array => {
-    const cipher = createCipheriv('aes-256-gcm', key, nonceOf(number++));
-    cipher.setAAD(link);
-    const sealed = Buffer.concat([cipher.update(plain), cipher.final()]);
-    link = cipher.getAuthTag();
+  const key = await deriveKey(passphrase, salt);
+  let associatedData: Uint8Array = header;
+  let frameNumber = 0;
+  const encryptFrame = (plaintext: Uint8Array): Uint8Array => {
+    const cipher = createCipheriv('aes-256-gcm', key, frameNonce(frameNumber++));
+    cipher.setAAD(associatedData);
+    const ciphertext = Buffer.concat([cipher.update(plaintext), cipher.final()]);
+    associatedData = cipher.getAuthTag();
     const length = Buffer.alloc(LENGTH_BYTES);
-    length.writeUInt32BE(sealed.length + TAG_BYTES);
-    return Buffer.concat([length, sealed, link]);
+    length.writeUInt32BE(ciphertext.length + TAG_BYTES);
+    return Buffer.concat([length, ciphertext, associatedData]);
   };
   yield header;
-  for await (const chunk of chunks) if (chunk.length > 0) yield seal(chunk);
-  yield seal(new Uint8Array(0));
+  for await (const chunk of chunks) if (chunk.length > 0) yield encryptFrame(chunk);
+  yield encryptFrame(new Uint8Array(0));
 }
 
 /**
- * Opens a backup. Rejects with `backup-unreadable` for what is none, with `backup-newer` for one of a later version. `chunks` are what was
- * sealed, each checked as it is read; they throw `backup-key-wrong` or `backup-damaged`, and end only where the backup does.
+ * Reads a backup's header and returns its metadata and decrypted chunks.
+ *
+ * Each chunk is authenticated as it is read. Iteration throws `backup-key-wrong` or `backup-damaged`, and finishes
+ * normally only at the end marker.
+ *
+ * @throws `backup-unreadable` if the input is not a backup, or `backup-newer` if its format version is too new.
  */
 export async function openBackup(
   bytes: AsyncIterable<Uint8Array>,
   passphrase: string,
-): Promise<BackupFacts & { readonly chunks: AsyncGenerator<Uint8Array> }> {
+): Promise<BackupMetadata & { readonly chunks: AsyncGenerator<Uint8Array> }> {
   const source = new ByteSource(bytes);
-  const header = await source.takeLine(MAX_HEADER_BYTES);
-  const { ruche, version, clusterId, createdAt, salt } = headerFields(header);
+  const header = await source.readLine(MAX_HEADER_BYTES);
+  const { ruche, version, clusterId, createdAt, salt } = parseHeader(header);
   if (ruche !== 'backup' || typeof version !== 'number') throw caError('backup-unreadable');
-  if (version > VERSION) throw caError('backup-newer', { version, known: VERSION });
+  if (version > VERSION) throw caError('backup-newer', { version, supported: VERSION });
   if (typeof clusterId !== 'string' || typeof createdAt !== 'string' || typeof salt !== 'string')
     throw caError('backup-unreadable');
-  const key = await keyOf(passphrase, Buffer.from(salt, 'base64'));
-  return { clusterId, createdAt, chunks: openFrames(source, key, header) };
+  const key = await deriveKey(passphrase, Buffer.from(salt, 'base64'));
+  return { clusterId, createdAt, chunks: decryptFrames(source, key, header) };
 }
 
-async function* openFrames(source: ByteSource, key: Buffer, header: Uint8Array): AsyncGenerator<Uint8Array> {
-  let link = header;
-  for (let number = 0; ; number++) {
-    const length = (await source.take(LENGTH_BYTES))?.readUInt32BE(0);
-    if (length === undefined) throw damaged('its end is missing');
-    if (length < TAG_BYTES || length > MAX_FRAME_BYTES) throw damaged(`piece ${number} is not whole`);
-    const sealed = await source.take(length);
-    if (sealed === undefined) throw damaged('its end is missing');
-    const decipher = createDecipheriv('aes-256-gcm', key, nonceOf(number));
-    decipher.setAAD(link);
-    link = sealed.subarray(-TAG_BYTES);
-    decipher.setAuthTag(link);
-    const plain = decipher.update(sealed.subarray(0, -TAG_BYTES));
+async function* decryptFrames(source: ByteSource, key: Buffer, header: Uint8Array): AsyncGenerator<Uint8Array> {
+  let associatedData = header;
+  for (let frameNumber = 0; ; frameNumber++) {
+    const length = (await source.read(LENGTH_BYTES))?.readUInt32BE(0);
+    if (length === undefined) throw damagedError('the file is truncated');
+    if (length < TAG_BYTES || length > MAX_FRAME_BYTES)
+      throw damagedError(`frame ${frameNumber} has an invalid length`);
+    const ciphertext = await source.read(length);
+    if (ciphertext === undefined) throw damagedError('the file is truncated');
+    const decipher = createDecipheriv('aes-256-gcm', key, frameNonce(frameNumber));
+    decipher.setAAD(associatedData);
+    associatedData = ciphertext.subarray(-TAG_BYTES);
+    decipher.setAuthTag(associatedData);
+    const plaintext = decipher.update(ciphertext.subarray(0, -TAG_BYTES));
     try {
       decipher.final();
     } catch {
-      // GCM does not tell a wrong key from changed bytes; after the first piece the key is right.
-      throw number === 0 ? caError('backup-key-wrong') : damaged(`piece ${number} was changed`);
+      // GCM cannot distinguish a wrong key from modified data, but once the first frame is authenticated the key must
+      // be correct.
+      throw frameNumber === 0
+        ? caError('backup-key-wrong')
+        : damagedError(`frame ${frameNumber} failed authentication`);
     }
-    if (plain.length === 0) break;
-    yield plain;
+    if (plaintext.length === 0) break;
+    yield plaintext;
   }
-  if ((await source.take(1)) !== undefined) throw damaged('it goes on after its end');
+  if ((await source.read(1)) !== undefined) throw damagedError('there is unexpected data after the last frame');
 }
 
-/** Bytes in the pieces that a reader asks for, out of those that come. */
+/** Reads exact byte counts from a stream of arbitrarily sized chunks. */
 class ByteSource {
   readonly #bytes: AsyncIterator<Uint8Array>;
-  #held: Buffer = Buffer.alloc(0);
+  #buffer: Buffer = Buffer.alloc(0);
 
   constructor(bytes: AsyncIterable<Uint8Array>) {
     this.#bytes = bytes[Symbol.asyncIterator]();
   }
 
-  /** `undefined` when there are fewer. */
-  async take(length: number): Promise<Buffer | undefined> {
-    const pieces = [this.#held];
-    let held = this.#held.length;
-    while (held < length) {
+  /** Returns `length` bytes, or `undefined` if the stream ends first. */
+  async read(length: number): Promise<Buffer | undefined> {
+    const buffers = [this.#buffer];
+    let bufferedBytes = this.#buffer.length;
+    while (bufferedBytes < length) {
       const { value, done } = await this.#bytes.next();
       if (done === true) return undefined;
-      pieces.push(Buffer.from(value));
-      held += value.length;
+      buffers.push(Buffer.from(value));
+      bufferedBytes += value.length;
     }
-    const all = pieces.length === 1 ? this.#held : Buffer.concat(pieces);
-    this.#held = all.subarray(length);
+    const all = buffers.length === 1 ? this.#buffer : Buffer.concat(buffers);
+    this.#buffer = all.subarray(length);
     return all.subarray(0, length);
   }
 
-  /** With its end. What has none within the limit is nothing that we wrote. */
-  async takeLine(limitBytes: number): Promise<Buffer> {
+  /** Reads one line, including its newline. Input that has no newline within the limit is not a backup. */
+  async readLine(limitBytes: number): Promise<Buffer> {
     const line: Buffer[] = [];
     for (let length = 0; length < limitBytes; length++) {
-      const byte = await this.take(1);
+      const byte = await this.read(1);
       if (byte === undefined) break;
       line.push(byte);
       if (byte[0] === 0x0a) return Buffer.concat(line);
@@ -132,28 +143,28 @@ class ByteSource {
   }
 }
 
-function headerFields(header: Buffer): Readonly<Record<string, unknown>> {
+function parseHeader(header: Buffer): Readonly<Record<string, unknown>> {
   let value: unknown;
   try {
     value = JSON.parse(header.toString());
   } catch (cause) {
     throw caError('backup-unreadable', { cause });
   }
-  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {}; // each field is looked at
+  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {}; // The caller validates each field.
 }
 
-function keyOf(passphrase: string, salt: Uint8Array): Promise<Buffer> {
+function deriveKey(passphrase: string, salt: Uint8Array): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     scrypt(passphrase, salt, 32, SCRYPT, (error, key) => (error === null ? resolve(key) : reject(error)));
   });
 }
 
-function nonceOf(number: number): Buffer {
+function frameNonce(frameNumber: number): Buffer {
   const nonce = Buffer.alloc(12);
-  nonce.writeUInt32BE(number, 8);
+  nonce.writeUInt32BE(frameNumber, 8);
   return nonce;
 }
 
-function damaged(reason: string): RucheError {
+function damagedError(reason: string): RucheError {
   return caError('backup-damaged', { reason });
 }

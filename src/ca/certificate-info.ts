@@ -3,9 +3,9 @@ import type { Instant } from '../base/index.ts';
 import type { ClusterId, NodeId, NodeRole } from '../model/index.ts';
 import type { NodeIdentity } from './node-certificate.ts';
 
-/** What a node's certificate says, read once at the edge. Says nothing of who signed it. */
-export interface CertificateFacts extends NodeIdentity {
-  /** SHA-256 of the certificate, hex: how the store lists it. */
+/** The parsed fields of a node certificate. They do not imply that its signature was verified. */
+export interface CertificateInfo extends NodeIdentity {
+  /** Hex-encoded SHA-256 of the certificate, which identifies it in the store. */
   readonly fingerprint: string;
   readonly validFrom: Instant;
   readonly validUntil: Instant;
@@ -13,27 +13,30 @@ export interface CertificateFacts extends NodeIdentity {
 
 const SUBJECT = /^O=([a-z0-9]{25})\nOU=swarm-(manager|worker)\nCN=([a-z0-9]{25})$/;
 
-/** Reads the first certificate of a PEM text, or one in DER; `undefined` when it is none of a node. */
-export function certificateFacts(certificate: string | Uint8Array | X509Certificate): CertificateFacts | undefined {
-  let read: X509Certificate;
+/**
+ * Parses a DER certificate or the first certificate of a PEM string. Returns `undefined` if it is not a node
+ * certificate.
+ */
+export function parseNodeCertificate(certificate: string | Uint8Array | X509Certificate): CertificateInfo | undefined {
+  let parsed: X509Certificate;
   try {
-    read = certificate instanceof X509Certificate ? certificate : new X509Certificate(certificate);
+    parsed = certificate instanceof X509Certificate ? certificate : new X509Certificate(certificate);
   } catch {
-    return undefined; // What is none can not be read: the answer of this function.
+    return undefined; // Unparsable input is not a node certificate.
   }
-  const [, clusterId, role, nodeId] = SUBJECT.exec(read.subject) ?? [];
+  const [, clusterId, role, nodeId] = SUBJECT.exec(parsed.subject) ?? [];
   if (clusterId === undefined || nodeId === undefined) return undefined;
   return {
-    fingerprint: fingerprintOf(read),
+    fingerprint: fingerprintOf(parsed),
     nodeId: nodeId as NodeId,
     clusterId: clusterId as ClusterId,
-    role: role as NodeRole, // the words that the expression lets pass
-    validFrom: read.validFromDate.getTime(),
-    validUntil: read.validToDate.getTime(),
+    role: role as NodeRole, // The SUBJECT pattern matches only valid roles.
+    validFrom: parsed.validFromDate.getTime(),
+    validUntil: parsed.validToDate.getTime(),
   };
 }
 
-/** When a certificate of any kind, PEM, ends. */
+/** Returns the expiry time of any PEM certificate. */
 export function validUntil(certificate: string): Instant {
   return new X509Certificate(certificate).validToDate.getTime();
 }

@@ -5,21 +5,21 @@ export const caError = defineErrors({
   'key-file-unreadable': {
     kind: 'internal',
     message: ({ file, reason }: { file: string; reason: string }) =>
-      `the key file ${file} can't be used: ${reason}. Without it the cluster state on this node can't be read. Restore it from a backup, ` +
-      'or remove the state directory to begin anew',
+      `cannot use the key file ${file}: ${reason}. The cluster state on this node cannot be read without it. Restore it from a backup, ` +
+      'or remove the state directory to start over',
   },
   'unlock-key-malformed': { kind: 'invalid', message: () => 'invalid key string' },
   'unlock-key-wrong': { kind: 'unauthorized', message: () => 'swarm could not be unlocked: invalid key provided' },
-  'backup-unreadable': { kind: 'invalid', message: () => 'this is no backup of a swarm' },
+  'backup-unreadable': { kind: 'invalid', message: () => 'the file is not a Ruche backup' },
   'backup-newer': {
     kind: 'invalid',
-    message: ({ version, known }: { version: number; known: number }) =>
-      `the backup has format ${version}, and this version of Ruche reads up to ${known}: take a newer one`,
+    message: ({ version, supported }: { version: number; supported: number }) =>
+      `the backup has format version ${version}, but this version of Ruche supports only up to ${supported}; upgrade Ruche`,
   },
   'backup-key-wrong': {
     kind: 'unauthorized',
     message: () =>
-      'the backup does not open: it was sealed with another passphrase or unlock key, or its beginning was changed',
+      'failed to decrypt the backup: the passphrase or unlock key is wrong, or the start of the file is damaged',
   },
   'backup-damaged': {
     kind: 'invalid',
@@ -28,25 +28,27 @@ export const caError = defineErrors({
   'backup-managers-live': {
     kind: 'conflict',
     message: ({ addresses }: { addresses: string }) =>
-      `other managers of this swarm still run (${addresses}), and would give up all that they know for this backup. To replace one manager, join this machine with "docker swarm join"; where they have lost their majority, use "docker swarm init --force-new-cluster" on one of them. To go back to the backup all the same, add --force`,
+      `other managers of this swarm are still running (${addresses}), and restoring would replace their state with this backup. To replace one manager, run "docker swarm join" on this host. If the managers have lost quorum, run "docker swarm init --force-new-cluster" on one of them. To restore anyway, add --force`,
   },
   'backup-without-key': {
     kind: 'invalid',
     message: () =>
-      'a backup holds the keys of the swarm: give a passphrase to seal it with (--passphrase-file), or turn --autolock on, whose unlock key does it',
+      "a backup contains the swarm's keys and must be encrypted: provide a passphrase with --passphrase-file, or enable --autolock to use the unlock key",
   },
   'signing-request-invalid': invalidArgument(
-    ({ reason }: { reason: string }) => `the request for a certificate is refused: ${reason}`,
+    ({ reason }: { reason: string }) => `invalid certificate signing request: ${reason}`,
   ),
 
-  // The root that a user brings, in the order in which it is checked.
-  'external-ca-refused': {
+  // Errors for a user-supplied root CA, in the order in which they are checked.
+  'external-ca-unsupported': {
     kind: 'notImplemented',
     message: () =>
-      'authorities outside of the swarm (--external-ca, or --ca-cert without --ca-key) do not sign its certificates: ' +
-      'give the certificate and the key of one with --ca-cert and --ca-key, and the managers sign with it',
+      'external CAs (--external-ca, or --ca-cert without --ca-key) are not supported: ' +
+      'provide both the CA certificate and its key with --ca-cert and --ca-key, so that the managers can sign with it',
   },
-  'root-certificates-several': invalidArgument(() => 'the desired CA certificate cannot contain multiple certificates'),
+  'root-certificates-multiple': invalidArgument(
+    () => 'the desired CA certificate cannot contain multiple certificates',
+  ),
   'root-certificate-invalid': invalidArgument(
     ({ reason }: { reason: string }) => `error while validating Root CA Certificate: ${reason}`,
   ),
@@ -63,8 +65,8 @@ export const caError = defineErrors({
   'root-key-identical': invalidArgument(() => 'Cannot update to a cert with an identical key'),
   'root-same-name': invalidArgument(
     () =>
-      'the new CA certificate has the subject of the current one, and no key identifier by which nodes could tell them apart: ' +
-      'make it with the extension subjectKeyIdentifier, or with another subject',
+      'the new CA certificate has the same subject as the current one and no key identifier, so nodes cannot distinguish them: ' +
+      'create it with the subjectKeyIdentifier extension or with a different subject',
   ),
 });
 

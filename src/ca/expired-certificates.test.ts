@@ -1,76 +1,78 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
-import { clusterWithRoot, DAY, type Member, meet, member } from '../../test/support/ca/fixtures.ts';
+import { clusterWithRoot, DAY, type Member, member, runHandshake } from '../../test/support/ca/fixtures.ts';
 import type { Node, NodeId } from '../model/index.ts';
-import { certificateSeen, certify } from './issue.ts';
+import { certify, recordCertificateUse } from './issue.ts';
 import { createJoinToken, isRootOfToken } from './join-token.ts';
 import { newSigningRequest } from './signing-request.ts';
-import { judgeManager, judgePeer, type Occasion } from './verify-peer.ts';
+import { type VerifyOptions, verifyManager, verifyPeer } from './verify-peer.ts';
 
-/** Handshakes go by the machine's clock. */
+/** TLS handshakes use the system clock. */
 const now = Date.now();
 
-test('a cluster that was off for 100 days comes back: managers by their old certificates, then workers by new ones of theirs', async () => {
-  const then = now - 100 * DAY;
-  const cluster = await clusterWithRoot(then);
+test('recovers after 100 days offline: managers connect with expired certificates and renew, then workers renew', async () => {
+  const issuedAt = now - 100 * DAY;
+  const cluster = await clusterWithRoot(issuedAt);
   const nodes = new Map<NodeId, Node>();
-  const begin = async (letter: string, role: 'manager' | 'worker') => {
-    const made = await member(cluster, letter, role, then);
-    nodes.set(made.node.ID, made.node);
-    return made;
+  const addMember = async (letter: string, role: 'manager' | 'worker') => {
+    const created = await member(cluster, letter, role, issuedAt);
+    nodes.set(created.node.ID, created.node);
+    return created;
   };
   const store = { cluster: () => cluster, get: (_table: 'node', id: NodeId) => nodes.get(id) };
   const [first, second, worker] = [
-    await begin('a', 'manager'),
-    await begin('b', 'manager'),
-    await begin('w', 'worker'),
+    await addMember('a', 'manager'),
+    await addMember('b', 'manager'),
+    await addMember('w', 'worker'),
   ];
 
-  /** What the manager at `server` says of who calls. */
-  const call = async (server: Member, caller: Member, occasion: Partial<Occasion> = {}) => {
-    const met = await meet(server, caller);
-    return { ...met, judged: judgePeer(met.client, store, { now, ...occasion }) };
+  /** Performs a handshake and returns how the manager `server` verifies the caller. */
+  const call = async (server: Member, caller: Member, context: Partial<VerifyOptions> = {}) => {
+    const handshake = await runHandshake(server, caller);
+    return { ...handshake, verdict: verifyPeer(handshake.client, store, { now, ...context }) };
   };
-  /** The caller gets a certificate from the manager that it has called, and shows it. */
-  const renew = async (caller: Member, { client: shown }: Awaited<ReturnType<typeof call>>): Promise<Member> => {
+  /** Issues a new certificate to the caller and returns the caller with that certificate installed. */
+  const renew = async (caller: Member, { client: presented }: Awaited<ReturnType<typeof call>>): Promise<Member> => {
     const { request, privateKey } = await newSigningRequest();
     const node = nodes.get(caller.node.ID) ?? caller.node;
-    const issued = await certify({ cluster, node, request, now, ...(shown && { shown }) });
+    const issued = await certify({ cluster, node, request, now, ...(presented && { presented }) });
     nodes.set(node.ID, issued.node);
-    return { ...caller, own: { certificate: issued.certificate, privateKey } };
+    return { ...caller, credentials: { certificate: issued.certificate, privateKey } };
   };
 
-  // No leader yet: nobody could renew anything.
+  // There is no leader yet, so no certificate can be renewed.
   const isExpiryTolerated = true;
-  const hello = await call(first, second, { needs: 'manager' });
-  expect(hello.judged).toMatchObject({ why: 'expired' });
-  const again = await call(first, second, { needs: 'manager', isExpiryTolerated });
-  expect(again.judged).toMatchObject({ isAccepted: true, mustRenew: true });
-  expect(judgeManager((await call(first, worker)).server, cluster.ID, now)).toMatchObject({ why: 'expired' });
+  const firstAttempt = await call(first, second, { requiredRole: 'manager' });
+  expect(firstAttempt.verdict).toMatchObject({ reason: 'expired' });
+  const retry = await call(first, second, { requiredRole: 'manager', isExpiryTolerated });
+  expect(retry.verdict).toMatchObject({ isAccepted: true, mustRenew: true });
+  expect(verifyManager((await call(first, worker)).server, cluster.ID, now)).toMatchObject({ reason: 'expired' });
 
-  // With one, managers sign for themselves.
-  const manager = await renew(second, again);
+  // Once there is a leader, managers renew their own certificates.
+  const manager = await renew(second, retry);
   const late = await call(manager, worker, { isExpiryTolerated });
-  expect(judgeManager(late.server, cluster.ID, now)).toMatchObject({ isAccepted: true });
-  expect(late.judged).toMatchObject({ isAccepted: true, mustRenew: true });
+  expect(verifyManager(late.server, cluster.ID, now)).toMatchObject({ isAccepted: true });
+  expect(late.verdict).toMatchObject({ isAccepted: true, mustRenew: true });
 
-  const back = await call(manager, await renew(worker, late));
-  expect(back.judged).toMatchObject({ isAccepted: true, mustRenew: false });
-  const listed = nodes.get(worker.node.ID);
-  if (listed === undefined || back.client === undefined) throw new Error('the worker is gone');
-  nodes.set(listed.ID, certificateSeen(listed, back.client));
-  expect((await call(manager, worker, { isExpiryTolerated })).judged).toMatchObject({ why: 'unlisted-certificate' });
+  const renewed = await call(manager, await renew(worker, late));
+  expect(renewed.verdict).toMatchObject({ isAccepted: true, mustRenew: false });
+  const stored = nodes.get(worker.node.ID);
+  if (stored === undefined || renewed.client === undefined) throw new Error('the worker or its certificate is missing');
+  nodes.set(stored.ID, recordCertificateUse(stored, renewed.client));
+  expect((await call(manager, worker, { isExpiryTolerated })).verdict).toMatchObject({
+    reason: 'unlisted-certificate',
+  });
 });
 
-test('a joiner tells its token to no one who only passes the root on', async () => {
+test('does not trust a server that only relays the root certificate to a joining node', async () => {
   const cluster = await clusterWithRoot(now);
   const root = cluster.Internal.RootCACert;
   const token = createJoinToken(root, new SeededRandom(1));
   const manager = await member(cluster, 'm', 'manager', now);
-  const between = await member(await clusterWithRoot(now), 'm', 'manager', now);
+  const impostor = await member(await clusterWithRoot(now), 'm', 'manager', now);
   expect(isRootOfToken(token, root)).toBe(true);
   const isManager = async (server: Member) =>
-    judgeManager((await meet(server, { roots: [root] })).server, undefined, now).isAccepted;
-  expect(await isManager(between)).toBe(false);
+    verifyManager((await runHandshake(server, { roots: [root] })).server, undefined, now).isAccepted;
+  expect(await isManager(impostor)).toBe(false);
   expect(await isManager(manager)).toBe(true);
 });

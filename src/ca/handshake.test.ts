@@ -1,70 +1,76 @@
 import { describe, expect, test } from 'vitest';
-import { clusterWithRoot, DAY, HOUR, type Member, meet, member } from '../../test/support/ca/fixtures.ts';
-import { judgeManager, judgePeer } from './verify-peer.ts';
+import { clusterWithRoot, DAY, HOUR, type Member, member, runHandshake } from '../../test/support/ca/fixtures.ts';
+import { verifyManager, verifyPeer } from './verify-peer.ts';
 
-/** Handshakes go by the machine's clock. */
+/** TLS handshakes use the system clock. */
 const now = Date.now();
 
-describe('a handshake', () => {
-  test('tells both ends who the other is', async () => {
+describe('TLS handshake', () => {
+  test('identifies both ends', async () => {
     const cluster = await clusterWithRoot(now);
     const manager = await member(cluster, 'm', 'manager', now);
     const worker = await member(cluster, 'w', 'worker', now);
-    const { server, client } = await meet(manager, worker);
-    expect(judgeManager(server, cluster.ID, now)).toEqual({ isAccepted: true, nodeId: manager.node.ID });
+    const { server, client } = await runHandshake(manager, worker);
+    expect(verifyManager(server, cluster.ID, now)).toEqual({ isAccepted: true, nodeId: manager.node.ID });
     const store = { cluster: () => cluster, get: () => worker.node };
-    expect(judgePeer(client, store, { now })).toMatchObject({ isAccepted: true, nodeId: worker.node.ID });
+    expect(verifyPeer(client, store, { now })).toMatchObject({ isAccepted: true, nodeId: worker.node.ID });
   });
 
-  test('lets a machine without a certificate ask to join, and does not let a worker pass for a manager', async () => {
+  test('admits a joining node without a certificate, and does not let a worker impersonate a manager', async () => {
     const cluster = await clusterWithRoot(now);
     const manager = await member(cluster, 'm', 'manager', now);
     const worker = await member(cluster, 'w', 'worker', now);
-    const joining = await meet(manager, { roots: worker.roots });
+    const joining = await runHandshake(manager, { roots: worker.roots });
     expect(joining.client).toBeUndefined();
-    expect(judgeManager(joining.server, undefined, now)).toMatchObject({ isAccepted: true });
-    const posing = await meet(worker, manager);
-    expect(judgeManager(posing.server, cluster.ID, now)).toMatchObject({ why: 'untrusted' });
+    expect(verifyManager(joining.server, undefined, now)).toMatchObject({ isAccepted: true });
+    const posing = await runHandshake(worker, manager);
+    expect(verifyManager(posing.server, cluster.ID, now)).toMatchObject({ reason: 'untrusted' });
   });
 
-  test('with a manager of another root is worth nothing, though that has the same name', async () => {
+  test('does not trust a manager of another root with the same name', async () => {
     const [cluster, other] = [await clusterWithRoot(now), await clusterWithRoot(now)];
-    const stranger = await member(other, 'm', 'manager', now);
+    const foreignManager = await member(other, 'm', 'manager', now);
     const worker = await member(cluster, 'w', 'worker', now);
-    const { server, client } = await meet(stranger, worker);
-    expect(judgeManager(server, cluster.ID, now)).toMatchObject({ why: 'untrusted' });
+    const { server, client } = await runHandshake(foreignManager, worker);
+    expect(verifyManager(server, cluster.ID, now)).toMatchObject({ reason: 'untrusted' });
     expect(client?.nodeId).toBe(worker.node.ID);
   });
 
-  test('comes about with certificates that ended 10 days ago: managers find each other, workers renew', async () => {
-    const then = now - 100 * DAY;
-    const cluster = await clusterWithRoot(then);
-    const [one, two] = [await member(cluster, 'a', 'manager', then), await member(cluster, 'b', 'manager', then)];
+  test('completes with certificates that expired 10 days ago, so that nodes can renew them', async () => {
+    const issuedAt = now - 100 * DAY;
+    const cluster = await clusterWithRoot(issuedAt);
+    const [one, two] = [
+      await member(cluster, 'a', 'manager', issuedAt),
+      await member(cluster, 'b', 'manager', issuedAt),
+    ];
     const store = { cluster: () => cluster, get: () => two.node };
-    const { server, client } = await meet(one, two);
-    expect(judgePeer(client, store, { now })).toMatchObject({ why: 'expired' });
-    expect(judgePeer(client, store, { now, isExpiryTolerated: true })).toMatchObject({
+    const { server, client } = await runHandshake(one, two);
+    expect(verifyPeer(client, store, { now })).toMatchObject({ reason: 'expired' });
+    expect(verifyPeer(client, store, { now, isExpiryTolerated: true })).toMatchObject({
       isAccepted: true,
       mustRenew: true,
     });
-    expect(judgeManager(server, cluster.ID, now)).toMatchObject({ why: 'expired' });
+    expect(verifyManager(server, cluster.ID, now)).toMatchObject({ reason: 'expired' });
   });
 
-  test('with a manager whose clock is 2 hours ahead is refused with both times', async () => {
+  test('rejects a manager whose clock is 2 hours ahead, and accepts one that is 2 hours behind', async () => {
     const cluster = await clusterWithRoot(now);
     const ahead = await member(cluster, 'm', 'manager', now + 2 * HOUR);
-    const { server } = await meet(ahead, await member(cluster, 'w', 'worker', now));
-    expect(judgeManager(server, cluster.ID, now)).toMatchObject({ why: 'not-yet-valid' });
+    const { server } = await runHandshake(ahead, await member(cluster, 'w', 'worker', now));
+    expect(verifyManager(server, cluster.ID, now)).toMatchObject({ reason: 'not-yet-valid' });
     const behind = await member(cluster, 'm', 'manager', now - 2 * HOUR);
-    const late = await meet(behind, await member(cluster, 'w', 'worker', now));
-    expect(judgeManager(late.server, cluster.ID, now)).toMatchObject({ isAccepted: true });
+    const late = await runHandshake(behind, await member(cluster, 'w', 'worker', now));
+    expect(verifyManager(late.server, cluster.ID, now)).toMatchObject({ isAccepted: true });
   });
 
-  test('fails for who has a certificate without its key', async () => {
+  test('fails when a certificate is used without its key', async () => {
     const cluster = await clusterWithRoot(now);
     const manager = await member(cluster, 'm', 'manager', now);
     const [worker, thief] = [await member(cluster, 'w', 'worker', now), await member(cluster, 't', 'worker', now)];
-    const stolen: Member = { ...worker, own: { ...thief.own, certificate: worker.own.certificate } };
-    await expect(meet(manager, stolen)).rejects.toThrow(/key values mismatch/);
+    const stolen: Member = {
+      ...worker,
+      credentials: { ...thief.credentials, certificate: worker.credentials.certificate },
+    };
+    await expect(runHandshake(manager, stolen)).rejects.toThrow(/key values mismatch/);
   });
 });

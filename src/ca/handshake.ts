@@ -1,74 +1,83 @@
 import { X509Certificate } from 'node:crypto';
 import type { ConnectionOptions, TLSSocket, TlsOptions } from 'node:tls';
 import type { KeyedCertificate } from './authority.ts';
-import { type CertificateFacts, certificateFacts } from './certificate-info.ts';
+import { type CertificateInfo, parseNodeCertificate } from './certificate-info.ts';
 import { MANAGER_NAME } from './node-certificate.ts';
 
-/** Both ends are ours. In 1.3 certificates are sealed, and the proof of their keys covers the whole handshake: it can't be replayed. */
-const ONLY_VERSION = 'TLSv1.3' as const;
+/**
+ * Both ends run Ruche, so only TLS 1.3 is needed. It encrypts certificates, and its proof of key possession covers the
+ * whole handshake and cannot be replayed.
+ */
+const TLS_VERSION = 'TLSv1.3' as const;
 
 /**
- * For the server of a manager. It lets everybody finish the handshake, joiners without a certificate too: `judgePeer` says then who it is,
- * by what `shownByPeer` gives.
+ * TLS options for a manager's server. Any client can complete the handshake, including a joining node without a
+ * certificate. The caller must then pass the result of `peerCertificate` to `verifyPeer`.
  */
-export function serverOptions(own: KeyedCertificate, roots: readonly string[]): TlsOptions {
-  return { ...common(own, roots), requestCert: true, rejectUnauthorized: false };
+export function serverOptions(credentials: KeyedCertificate, roots: readonly string[]): TlsOptions {
+  return { ...commonOptions(credentials, roots), requestCert: true, rejectUnauthorized: false };
 }
 
 /**
- * For connections to a manager; a node that joins has no certificate of its own. Nothing may be sent before the server was judged: by
- * `judgeManager`, on a manager by `judgePeer`.
+ * TLS options for connecting to a manager. A joining node has no certificate of its own. The caller must not send
+ * anything before it has verified the server with `verifyManager`, or with `verifyPeer` on a manager.
  */
-export function clientOptions(own: KeyedCertificate | undefined, roots: readonly string[]): ConnectionOptions {
-  return { ...common(own, roots), servername: MANAGER_NAME, rejectUnauthorized: false };
+export function clientOptions(credentials: KeyedCertificate | undefined, roots: readonly string[]): ConnectionOptions {
+  return { ...commonOptions(credentials, roots), servername: MANAGER_NAME, rejectUnauthorized: false };
 }
 
-function common(own: KeyedCertificate | undefined, roots: readonly string[]) {
+function commonOptions(credentials: KeyedCertificate | undefined, roots: readonly string[]) {
   return {
-    minVersion: ONLY_VERSION,
-    maxVersion: ONLY_VERSION,
+    minVersion: TLS_VERSION,
+    maxVersion: TLS_VERSION,
     ca: [...roots],
-    ...(own !== undefined && { cert: own.certificate, key: own.privateKey }),
+    ...(credentials !== undefined && { cert: credentials.certificate, key: credentials.privateKey }),
   };
 }
 
-/** The certificate of a node, whose key the peer has shown to hold. */
-export interface ShownCertificate extends CertificateFacts {
-  /** A root that is trusted here signed it itself, whatever its time. */
+/** A node certificate for which the peer has proven possession of the key. */
+export interface PeerCertificate extends CertificateInfo {
+  /** Whether a trusted root signed the certificate directly, regardless of its validity period. */
   readonly isSigned: boolean;
 }
 
-/** What the other end of a secure connection has shown, for `judgePeer`; `undefined` without the certificate of a node. */
-export function shownByPeer(
+/**
+ * Returns the certificate that the peer presented, for `verifyPeer`. Returns `undefined` if it presented no node
+ * certificate.
+ */
+export function peerCertificate(
   socket: Pick<TLSSocket, 'getPeerX509Certificate'>,
   roots: readonly string[],
-): ShownCertificate | undefined {
+): PeerCertificate | undefined {
   const certificate = socket.getPeerX509Certificate();
-  const facts = certificate && certificateFacts(certificate);
-  return facts && { ...facts, isSigned: roots.some((root) => isSignedBy(certificate, new X509Certificate(root))) };
+  const info = certificate && parseNodeCertificate(certificate);
+  return info && { ...info, isSigned: roots.some((root) => isSignedBy(certificate, new X509Certificate(root))) };
 }
 
 function isSignedBy(certificate: X509Certificate, root: X509Certificate): boolean {
   return certificate.checkIssued(root) && certificate.verify(root.publicKey);
 }
 
-/** What a server has shown, for `judgeManager`. */
-export interface ShownByServer {
-  /** It leads to a trusted root, is in its time and has the name of managers. */
+/** The certificate that a server presented and OpenSSL's verification result, for `verifyManager`. */
+export interface ServerCertificate {
+  /** Whether the certificate chains to a trusted root, is currently valid, and has the manager name. */
   readonly isTrusted: boolean;
-  /** OpenSSL's word for what is wrong with it. */
+  /** OpenSSL's verification error code. */
   readonly problem?: string;
-  readonly facts: CertificateFacts | undefined;
+  readonly info: CertificateInfo | undefined;
 }
 
-/** What a server has shown on a connection made with `clientOptions`; to be called once it is secure. */
-export function shownByServer(
+/**
+ * Returns the server's certificate on a connection made with `clientOptions`. Call it after the handshake has
+ * completed.
+ */
+export function serverCertificate(
   socket: Pick<TLSSocket, 'authorized' | 'authorizationError' | 'getPeerX509Certificate'>,
-): ShownByServer {
+): ServerCertificate {
   const certificate = socket.getPeerX509Certificate();
   return {
     isTrusted: socket.authorized,
     ...(socket.authorized ? {} : { problem: String(socket.authorizationError) }),
-    facts: certificate && certificateFacts(certificate),
+    info: certificate && parseNodeCertificate(certificate),
   };
 }

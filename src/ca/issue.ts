@@ -1,84 +1,106 @@
 import { assert, type Instant } from '../base/index.ts';
 import { type Cluster, certificateExpiryMs, type Node, type NodeCertificate } from '../model/index.ts';
 import { CLOCK_TOLERANCE_MS } from './authority.ts';
-import { type CertificateFacts, certificateFacts } from './certificate-info.ts';
+import { type CertificateInfo, parseNodeCertificate } from './certificate-info.ts';
 import { signNodeCertificate } from './node-certificate.ts';
-import { issuerOf } from './trust.ts';
+import { currentIssuer } from './trust.ts';
 
-/** Certificates that stay good beside a new one until one of them is seen: as many requests as can be late at other managers. */
+/**
+ * Maximum number of issued but unused certificates that stay valid alongside a new one. It covers requests that other
+ * managers serve late.
+ */
 const MAX_UNSEEN = 3;
 
-export interface CertificateWish {
+export interface CertifyOptions {
   readonly cluster: Cluster;
-  /** As the store has it, or is to have it: one that joins. */
+  /** The stored node, or the node to be created for a join. */
   readonly node: Node;
-  /** From `newSigningRequest`. */
+  /** A PEM signing request from `newSigningRequest`. */
   readonly request: string;
-  /** The certificate that the node asks with, which `judgePeer` accepted; none when it joins. */
-  readonly shown?: CertificateFacts;
-  /** Wall time. */
+  /** The certificate that the node presented and `verifyPeer` accepted. Absent for a joining node. */
+  readonly presented?: CertificateInfo;
+  /** Wall-clock time. */
   readonly now: Instant;
 }
 
 /**
- * A new certificate for a node, in the role that the store gives it now. `node` lists it: that must be written, with the revision of the
- * node as its precondition, before the certificate is told. The one that the node asked with stays good until the new one is seen, for
- * the answer may be lost. Throws `signing-request-invalid`.
+ * Issues a certificate for a node's current role in the store.
+ *
+ * The returned `node` lists the new certificate. The caller must commit it, with the node's revision as a precondition,
+ * before sending the certificate. The presented certificate stays valid until the node uses the new one, because the
+ * response may be lost.
+ *
+ * @throws `signing-request-invalid` if the request is malformed.
  */
-export async function certify(wish: CertificateWish): Promise<{ readonly certificate: string; readonly node: Node }> {
-  const { cluster, node, request, shown, now } = wish;
+export async function certify(options: CertifyOptions): Promise<{ readonly certificate: string; readonly node: Node }> {
+  const { cluster, node, request, presented, now } = options;
   const identity = { nodeId: node.ID, clusterId: cluster.ID, role: node.Internal.Role };
-  const validity = { now, expiryMs: certificateExpiryMs(cluster.Spec), validFrom: beginAfter(node, now) };
-  const certificate = await signNodeCertificate(issuerOf(cluster), request, identity, validity);
-  const inUse = shown === undefined ? [] : [entryOf(shown), ...unseenAfter(node, shown)];
-  const changed = withCertificates(noteRole(node, validity.expiryMs + now), [...inUse, listed(certificate)]);
-  if (node.Internal.WantedIssuer === undefined) return { certificate, node: changed };
-  // It has one of this root now, whichever it was asked for.
-  const { CertIssuerPublicKey: WantedIssuer } = cluster.TLSInfo;
-  return { certificate, node: { ...changed, Internal: { ...changed.Internal, WantedIssuer } } };
-}
-
-/** Those that were given for the same one: a request that the node gave up on may be served after the one whose answer it kept. */
-function unseenAfter({ Internal: { Certificates = [] } }: Node, shown: CertificateFacts): readonly NodeCertificate[] {
-  return Certificates[0]?.Fingerprint === shown.fingerprint ? Certificates.slice(1).slice(-MAX_UNSEEN) : [];
+  const validity = { now, expiryMs: certificateExpiryMs(cluster.Spec), validFrom: nextValidFrom(node, now) };
+  const certificate = await signNodeCertificate(currentIssuer(cluster), request, identity, validity);
+  const inUse = presented === undefined ? [] : [toEntry(presented), ...unseenAfter(node, presented)];
+  const changed = withCertificates(recordManagerExpiry(node, validity.expiryMs + now), [
+    ...inUse,
+    certificateEntry(certificate),
+  ]);
+  if (node.Internal.DesiredIssuer === undefined) return { certificate, node: changed };
+  // The node now has a certificate from the current issuer, which satisfies any pending rotation request.
+  const { CertIssuerPublicKey: DesiredIssuer } = cluster.TLSInfo;
+  return { certificate, node: { ...changed, Internal: { ...changed.Internal, DesiredIssuer } } };
 }
 
 /**
- * Later than the beginnings of all that the node has, for by that managers who are behind tell which one is newer: certificates count in seconds,
- * and the clock of whoever signed the last one may be ahead.
+ * Returns the unused certificates that were issued to renew `presented`. A request that the node abandoned may be
+ * served after the one whose response it kept.
  */
-function beginAfter({ Internal: { Certificates = [] } }: Node, now: Instant): Instant {
+function unseenAfter(
+  { Internal: { Certificates = [] } }: Node,
+  presented: CertificateInfo,
+): readonly NodeCertificate[] {
+  return Certificates[0]?.Fingerprint === presented.fingerprint ? Certificates.slice(1).slice(-MAX_UNSEEN) : [];
+}
+
+/**
+ * Returns a start time later than that of the node's other certificates, because lagging managers use it to decide
+ * which one is newer. Certificate times have one-second resolution, and the previous signer's clock may be ahead.
+ */
+function nextValidFrom({ Internal: { Certificates = [] } }: Node, now: Instant): Instant {
   const usual = now - CLOCK_TOLERANCE_MS;
   const next = Math.max(0, ...Certificates.map(({ ValidFrom }) => ValidFrom)) + 1_000;
-  // One that begins in the future would be good nowhere.
+  // A certificate that starts in the future would be rejected everywhere.
   return next > now ? usual : Math.max(usual, next);
 }
 
 /**
- * The node once it has shown a certificate that `judgePeer` accepted: the others are good no more, unless it is the one that they were given for. The same node when there is nothing
- * to change.
+ * Records that a node has used a certificate that `verifyPeer` accepted, which revokes its other certificates. Returns
+ * the node unchanged if this is its current certificate, so pending renewals stay valid.
  */
-export function certificateSeen(node: Node, shown: CertificateFacts): Node {
+export function recordCertificateUse(node: Node, presented: CertificateInfo): Node {
   const { Certificates = [] } = node.Internal;
-  return Certificates[0]?.Fingerprint === shown.fingerprint ? node : withCertificates(node, [entryOf(shown)]);
+  return Certificates[0]?.Fingerprint === presented.fingerprint ? node : withCertificates(node, [toEntry(presented)]);
 }
 
-/** How a node lists a certificate that was made for it; PEM. */
-export function listed(certificate: string): NodeCertificate {
-  const facts = certificateFacts(certificate);
-  assert(facts !== undefined, 'what is listed is a certificate of a node');
-  return entryOf(facts);
+/** Returns the store entry for a node's PEM certificate. */
+export function certificateEntry(certificate: string): NodeCertificate {
+  const info = parseNodeCertificate(certificate);
+  assert(info !== undefined, 'expected a node certificate');
+  return toEntry(info);
 }
 
-function entryOf({ fingerprint, validFrom, validUntil }: CertificateFacts): NodeCertificate {
+function toEntry({ fingerprint, validFrom, validUntil }: CertificateInfo): NodeCertificate {
   return { Fingerprint: fingerprint, ValidFrom: validFrom, ValidUntil: validUntil };
 }
 
-/** Remembered until it ends, for managers that have no leader to ask whether its owner is still one of them. */
-function noteRole(node: Node, until: Instant): Node {
-  const { Role, ManagerUntil = 0 } = node.Internal;
+/**
+ * Records when the node's last manager certificate expires. Managers without a leader use it to decide whether the node
+ * may still be a manager.
+ */
+function recordManagerExpiry(node: Node, until: Instant): Node {
+  const { Role, ManagerCertExpiry = 0 } = node.Internal;
   if (Role !== 'manager') return node;
-  return { ...node, Internal: { ...node.Internal, ManagerUntil: Math.max(ManagerUntil, until + CLOCK_TOLERANCE_MS) } };
+  return {
+    ...node,
+    Internal: { ...node.Internal, ManagerCertExpiry: Math.max(ManagerCertExpiry, until + CLOCK_TOLERANCE_MS) },
+  };
 }
 
 function withCertificates(node: Node, Certificates: readonly NodeCertificate[]): Node {

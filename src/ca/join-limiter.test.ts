@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { GuessLimiter } from './join-limiter.ts';
+import { JoinLimiter } from './join-limiter.ts';
 
-const fail = (limiter: GuessLimiter, address: string, times: number, now = 0) => {
-  for (let i = 0; i < times; i++) limiter.noteFailure(address, now);
+const fail = (limiter: JoinLimiter, address: string, times: number, now = 0) => {
+  for (let i = 0; i < times; i++) limiter.recordFailure(address, now);
 };
 
-test('ten wrong tokens cost nothing, then each doubles the pause, up to a minute', () => {
-  const limiter = new GuessLimiter();
+test('allows ten failures, then doubles the delay up to one minute', () => {
+  const limiter = new JoinLimiter();
   fail(limiter, '192.0.2.1', 10);
   expect(limiter.waitMs('192.0.2.1', 0)).toBe(0);
   const pauses = Array.from({ length: 8 }, () => {
@@ -18,16 +18,16 @@ test('ten wrong tokens cost nothing, then each doubles the pause, up to a minute
   expect(limiter.waitMs('192.0.2.2', 0)).toBe(0);
 });
 
-test('ten quiet minutes are forgiven', () => {
-  const limiter = new GuessLimiter();
+test('resets after ten minutes without a failure', () => {
+  const limiter = new JoinLimiter();
   fail(limiter, 'a', 30);
   fail(limiter, 'a', 1, 600_000);
   expect(limiter.waitMs('a', 600_000)).toBe(0);
 });
 
-test('the addresses that one host has count together', () => {
-  const limiter = new GuessLimiter();
-  for (let i = 0; i < 11; i++) limiter.noteFailure(`2001:db8::${i}:1`, 0);
+test('groups an IPv6 /64, and an IPv4 address with its mapped form', () => {
+  const limiter = new JoinLimiter();
+  for (let i = 0; i < 11; i++) limiter.recordFailure(`2001:db8::${i}:1`, 0);
   expect(limiter.waitMs('2001:db8:0:0:ffff::9%eth0', 0)).toBe(1_000);
   expect(limiter.waitMs('2001:db8:0:1::1', 0)).toBe(0);
   fail(limiter, '192.0.2.1', 11);
@@ -35,12 +35,12 @@ test('the addresses that one host has count together', () => {
   expect(limiter.waitMs('::ffff:192.0.2.2', 0)).toBe(0);
 });
 
-test('only ten thousand peers are remembered', () => {
-  const limiter = new GuessLimiter();
+test('tracks at most 10,000 peers', () => {
+  const limiter = new JoinLimiter();
   fail(limiter, 'first', 11);
   fail(limiter, 'second', 11);
   fail(limiter, 'first', 1);
-  for (let i = 0; i < 9_999; i++) limiter.noteFailure(`10.0.${i >> 8}.${i & 255}`, 0);
+  for (let i = 0; i < 9_999; i++) limiter.recordFailure(`10.0.${i >> 8}.${i & 255}`, 0);
   expect(limiter.waitMs('first', 0)).toBe(2_000);
   expect(limiter.waitMs('second', 0)).toBe(0);
 });

@@ -1,13 +1,16 @@
 import { backoffDelay, type Instant } from '../base/index.ts';
-import { peerOf } from '../model/index.ts';
+import { rateLimitKey } from '../model/index.ts';
 
-/** Wrong tokens that a peer may tell before it has to wait: scripts with a token of yesterday, started on a few machines at once. */
+/**
+ * Failures that a peer is allowed before backoff starts. This covers scripts that run on a few hosts at once with an
+ * outdated token.
+ */
 const FREE_FAILURES = 10;
 /** The backoff for each failure beyond `FREE_FAILURES`. */
 const FAILURE_BACKOFF = { initialMs: 1_000, maxMs: 60_000 };
-/** After this long without a failure a peer begins anew, ms. */
-const MEMORY_MS = 10 * 60_000;
-/** Peers that are remembered, 100 bytes each; beyond it the one that failed longest ago is forgotten. */
+/** A peer's failures are forgotten after this many milliseconds without another one. */
+const FAILURE_TTL_MS = 10 * 60_000;
+/** Maximum number of tracked peers, at about 100 bytes each. Beyond it, the peer with the oldest failure is evicted. */
 const MAX_PEERS = 10_000;
 
 interface Failures {
@@ -16,28 +19,31 @@ interface Failures {
 }
 
 /**
- * Slows down those who try join tokens or unlock keys, each by its address. Nobody guesses 128 bits; this keeps what a stranger costs in
- * signatures, log lines and time small. Who knows the token is never slowed down, but by a neighbour behind the same address.
+ * Rate-limits failed join token and unlock key attempts by peer address.
+ *
+ * A 128-bit secret cannot be guessed, so the purpose is to bound the signatures, log lines and time that an
+ * unauthenticated peer can cost. A client with the right token is delayed only if it shares an address with a failing
+ * one.
  */
-export class GuessLimiter {
+export class JoinLimiter {
   readonly #failures = new Map<string, Failures>();
 
-  /** How long this peer has to wait before it may try again, ms; 0 when it may try now. */
+  /** Returns how many milliseconds the peer must wait before its next attempt, or 0 if it may try now. */
   waitMs(address: string, now: Instant): number {
-    const failures = this.#failures.get(peerOf(address));
-    if (failures === undefined || now - failures.last >= MEMORY_MS) return 0;
-    const beyond = failures.count - FREE_FAILURES;
-    if (beyond <= 0) return 0;
-    const pause = backoffDelay(FAILURE_BACKOFF, beyond - 1);
+    const failures = this.#failures.get(rateLimitKey(address));
+    if (failures === undefined || now - failures.last >= FAILURE_TTL_MS) return 0;
+    const excess = failures.count - FREE_FAILURES;
+    if (excess <= 0) return 0;
+    const pause = backoffDelay(FAILURE_BACKOFF, excess - 1);
     return Math.max(0, failures.last + pause - now);
   }
 
-  /** Notes that a try was wrong. */
-  noteFailure(address: string, now: Instant): void {
-    const peer = peerOf(address);
+  /** Records a failed attempt. */
+  recordFailure(address: string, now: Instant): void {
+    const peer = rateLimitKey(address);
     const before = this.#failures.get(peer);
-    const count = before === undefined || now - before.last >= MEMORY_MS ? 0 : before.count;
-    // Taken out first: the map is then in order of the last failure.
+    const count = before === undefined || now - before.last >= FAILURE_TTL_MS ? 0 : before.count;
+    // Delete before setting, so that the map stays ordered by last failure.
     this.#failures.delete(peer);
     this.#failures.set(peer, { count: count + 1, last: now });
     if (this.#failures.size <= MAX_PEERS) return;

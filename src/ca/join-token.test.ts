@@ -14,7 +14,7 @@ import {
 const NOW = Date.UTC(2026, 0, 2);
 
 describe('join tokens', () => {
-  test('carry the root’s digest and a secret', async () => {
+  test('contain the root digest and a secret', async () => {
     const { certificate } = await createRoot(NOW);
     const token = createJoinToken(certificate, new SeededRandom(1));
     expect(token).toMatch(/^SWMTKN-1-[0-9a-z]{50}-[0-9a-z]{25}$/);
@@ -23,24 +23,29 @@ describe('join tokens', () => {
     expect(sameToken(token, createJoinToken(certificate, new SeededRandom(2)))).toBe(false);
   });
 
-  test('are told only to who presents that root', async () => {
+  test('match only the root that they were created for', async () => {
     const { certificate } = await createRoot(NOW);
     const token = createJoinToken(certificate, new SeededRandom(1));
     expect(isRootOfToken(token, certificate)).toBe(true);
     expect(isRootOfToken(token, (await createRoot(NOW)).certificate)).toBe(false);
-    // A second root beside the right one would be trusted, too.
+    // An appended root must not match, because it would become trusted too.
     expect(isRootOfToken(token, certificate + (await createRoot(NOW)).certificate)).toBe(false);
   });
 
-  test.each(['', 'x', 'SWMTKN-1-abc-def', `SWMTKN-2-${'0'.repeat(50)}-${'0'.repeat(25)}`])('%j is refused', (token) => {
+  test.each([
+    '',
+    'x',
+    'SWMTKN-1-abc-def',
+    `SWMTKN-2-${'0'.repeat(50)}-${'0'.repeat(25)}`,
+  ])('reject the malformed token %j', (token) => {
     expect(() => parseJoinToken(token)).toThrow('invalid join token');
   });
 
-  test('whose digest is longer than one is refused', () => {
+  test('reject a digest that exceeds 32 bytes', () => {
     expect(() => parseJoinToken(`SWMTKN-1-${'z'.repeat(50)}-${'0'.repeat(25)}`)).toThrow('invalid join token');
   });
 
-  test('make workers and managers, and are replaced one by one', async () => {
+  test('grant the worker or manager role, and rotate independently', async () => {
     const random = new SeededRandom(1);
     const before = rotateJoinTokens(await clusterWithRoot(NOW), ['worker', 'manager'], random);
     const after = rotateJoinTokens(before, ['worker'], random);

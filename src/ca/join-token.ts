@@ -10,13 +10,20 @@ const DIGEST_BYTES = 32;
 const SECRET_DIGITS = 25;
 const SECRET_BYTES = 16;
 
-/** A join token as Swarm makes it: the fingerprint of the cluster's root, so that a joiner knows it, and a secret, so that it is let in. */
+/**
+ * Creates a join token in Swarm's format. The root digest lets the joining node authenticate the cluster, and the
+ * secret authenticates the node.
+ */
 export function createJoinToken(rootCertificate: string, random: Random): string {
   const digest = base36(rootDigest(rootCertificate), DIGEST_DIGITS);
   return `SWMTKN-1-${digest}-${base36(random.bytes(SECRET_BYTES), SECRET_DIGITS)}`;
 }
 
-/** The parts of a token; throws `join-token-malformed`. */
+/**
+ * Splits a token into its digest and secret.
+ *
+ * @throws `join-token-malformed`
+ */
 export function parseJoinToken(token: string): { readonly digest: Uint8Array; readonly secret: string } {
   const match = /^SWMTKN-1-([0-9a-z]{50})-([0-9a-z]{25})$/.exec(token);
   const digest = fromBase36(match?.[1] ?? '', DIGEST_BYTES);
@@ -25,14 +32,21 @@ export function parseJoinToken(token: string): { readonly digest: Uint8Array; re
 }
 
 /**
- * Whether this root, which a server has presented, is the one whose digest the token carries. Anybody may present it: the token is told on a
- * second connection, made with this root alone, whose server is a manager by `judgeManager`. Throws `join-token-malformed`.
+ * Reports whether the root that a server presented matches the token's digest.
+ *
+ * The root is public, so a match does not authenticate the server. Send the token only on a second connection that
+ * trusts this root alone and whose server passes `verifyManager`.
+ *
+ * @throws `join-token-malformed`
  */
 export function isRootOfToken(token: string, rootCertificate: string): boolean {
   return timingSafeEqual(parseJoinToken(token).digest, rootDigest(rootCertificate));
 }
 
-/** What a machine with this token becomes; `undefined` when it is none of the cluster's. Both are always compared: the time tells nothing. */
+/**
+ * Returns the role that a token grants, or `undefined` if the token is invalid. Both tokens are always compared, to
+ * avoid a timing leak.
+ */
 export function roleOfToken(token: string, { Internal }: Pick<Cluster, 'Internal'>): NodeRole | undefined {
   const isWorker = sameToken(token, Internal.WorkerJoinToken);
   const isManager = sameToken(token, Internal.ManagerJoinToken);
@@ -41,17 +55,20 @@ export function roleOfToken(token: string, { Internal }: Pick<Cluster, 'Internal
   return isWorker ? 'worker' : undefined;
 }
 
-/** The cluster with new tokens for the roles that are named (`docker swarm join-token --rotate`); the nodes that there are stay. */
+/**
+ * Returns the cluster with new tokens for the given roles (`docker swarm join-token --rotate`). Existing nodes are not
+ * affected.
+ */
 export function rotateJoinTokens(cluster: Cluster, roles: readonly NodeRole[], random: Random): Cluster {
-  const fresh = () => createJoinToken(cluster.Internal.RootCACert, random);
+  const newToken = () => createJoinToken(cluster.Internal.RootCACert, random);
   const tokens = {
-    ...(roles.includes('worker') && { WorkerJoinToken: fresh() }),
-    ...(roles.includes('manager') && { ManagerJoinToken: fresh() }),
+    ...(roles.includes('worker') && { WorkerJoinToken: newToken() }),
+    ...(roles.includes('manager') && { ManagerJoinToken: newToken() }),
   };
   return { ...cluster, Internal: { ...cluster.Internal, ...tokens } };
 }
 
-/** Compares whole tokens in time that does not depend on where they differ. */
+/** Compares two tokens in constant time. */
 export function sameToken(a: string, b: string): boolean {
   const left = Buffer.from(a);
   const right = Buffer.from(b);
@@ -64,7 +81,7 @@ function base36(bytes: Uint8Array, digits: number): string {
     .padStart(digits, '0');
 }
 
-/** `undefined` for a number that these bytes have no room for. */
+/** Returns `undefined` if the number does not fit in `length` bytes. */
 function fromBase36(digits: string, length: number): Uint8Array | undefined {
   let value = 0n;
   for (const digit of digits) value = value * 36n + BigInt(Number.parseInt(digit, 36));

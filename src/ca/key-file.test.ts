@@ -20,18 +20,18 @@ const keys: NodeKeys = {
 };
 const unlockKey = createUnlockKey(new SeededRandom(1));
 
-describe('the key file', () => {
-  test('is read as it was written, for its owner only', async () => {
+describe('key file', () => {
+  test('round-trips and is readable only by its owner', async () => {
     expect(await readKeyFile(path)).toBeUndefined();
     await writeKeyFile(path, keys);
     expect((await stat(path)).mode & 0o777).toBe(0o600);
     expect(await readKeyFile(path)).toEqual(keys);
-    const more: NodeKeys = { dataKey: Buffer.alloc(32, 2), olderDataKeys: [keys.dataKey], lock: { version: 7 } };
-    await writeKeyFile(path, more);
-    expect(await readKeyFile(path)).toEqual(more);
+    const rotated: NodeKeys = { dataKey: Buffer.alloc(32, 2), olderDataKeys: [keys.dataKey], lock: { version: 7 } };
+    await writeKeyFile(path, rotated);
+    expect(await readKeyFile(path)).toEqual(rotated);
   });
 
-  test('of the version before is read, and written as it is now', async () => {
+  test('reads version 1 and writes the current version', async () => {
     const old = { version: 1, dataKey: Buffer.from(keys.dataKey).toString('base64'), identity: keys.identity };
     await writeFile(path, `${JSON.stringify(old)}\n`, { mode: 0o600 });
     expect(await readKeyFile(path)).toEqual(keys);
@@ -39,7 +39,7 @@ describe('the key file', () => {
     expect(JSON.parse(await readFile(path, 'utf8'))).toMatchObject({ version: 2 });
   });
 
-  test('is refused when others may read it, is cut or newer: says which file and why, and nothing of what is in it', async () => {
+  test('rejects unsafe permissions, truncation and newer formats without revealing the contents', async () => {
     await writeKeyFile(path, keys);
     await chmod(path, 0o644);
     await expect(readKeyFile(path)).rejects.toThrow(/node\.key.*chmod 600/);
@@ -50,16 +50,18 @@ describe('the key file', () => {
     expect(String(error)).not.toContain('c2Vj');
     expect(error).not.toHaveProperty('cause');
     await writeFile(path, '{"version":3}');
-    await expect(readKeyFile(path)).rejects.toThrow('it has format 3; this version of Ruche reads up to 2');
+    await expect(readKeyFile(path)).rejects.toThrow(
+      'it has format version 3, but this version of Ruche supports only up to 2',
+    );
     await writeFile(path, '{"version":2,"keys":{}}');
     await expect(readKeyFile(path)).rejects.toThrow('its data key is not 32 bytes');
   });
 });
 
-describe('a locked key file', () => {
+describe('locked key file', () => {
   const locked: NodeKeys = { ...keys, lock: { version: 7, unlockKey } };
 
-  test('opens with the unlock key only', async () => {
+  test('opens only with the correct unlock key', async () => {
     await writeKeyFile(path, locked);
     expect(await readKeyFile(path, unlockKey)).toEqual(locked);
     await expect(readKeyFile(path)).rejects.toMatchObject({ code: 'swarm-locked' });
@@ -68,7 +70,7 @@ describe('a locked key file', () => {
     await expect(readKeyFile(path, 'SWMKEY-2-abc')).rejects.toThrow('invalid key string');
   });
 
-  test('shows who the node is, and no key', async () => {
+  test('exposes the node identity but no keys', async () => {
     await writeKeyFile(path, locked);
     const text = await readFile(path, 'utf8');
     expect(JSON.parse(text)).toMatchObject({ lockVersion: 7, node: { nodeId: 'n', certificate: 'certificate' } });
@@ -76,12 +78,12 @@ describe('a locked key file', () => {
       expect(text).not.toContain(secret);
   });
 
-  test('does not open when what it shows was changed', async () => {
+  test('fails to open if the unencrypted fields or the ciphertext were modified', async () => {
     await writeKeyFile(path, locked);
     const text = await readFile(path, 'utf8');
     await writeFile(path, text.replace('"lockVersion":7', '"lockVersion":9'));
     await expect(readKeyFile(path, unlockKey)).rejects.toMatchObject({ code: 'unlock-key-wrong' });
-    await writeFile(path, text.replace(/"sealed":"[^"]+"/, '"sealed":"AAAA"'));
+    await writeFile(path, text.replace(/"encrypted":"[^"]+"/, '"encrypted":"AAAA"'));
     await expect(readKeyFile(path, unlockKey)).rejects.toMatchObject({ code: 'unlock-key-wrong' });
   });
 });

@@ -7,39 +7,47 @@ import { replaceFile } from '../os/index.ts';
 import { caError } from './errors.ts';
 import { parseUnlockKey } from './unlock-key.ts';
 
-/** What only this node may know. `identity` is absent outside a cluster. */
+/** A node's secret keys. `identity` is absent when the node is not in a cluster. */
 export interface NodeKeys {
-  /** 32 bytes: seals what the node's log writes from now on. */
+  /** The 32-byte key that encrypts new Raft log data. */
   readonly dataKey: Uint8Array;
-  /** Those before it, newest first, as long as files of the log need them. */
+  /** Previous data keys, newest first. They are retained while any log file still needs them. */
   readonly olderDataKeys?: readonly Uint8Array[];
   readonly identity?: StoredIdentity;
-  /** How the file is locked; absent until the cluster has said. */
+  /** The autolock state of the file. Absent until the cluster has set one. */
   readonly lock?: Lock;
 }
 
 export interface StoredIdentity {
   readonly nodeId: string;
-  /** With its intermediates. */
+  /** The node certificate, followed by its intermediates. */
   readonly certificate: string;
   readonly privateKey: string;
-  /** Those that it trusts, PEM. A manager of an earlier version has them in its log alone. */
+  /** The trusted roots, as PEM. Managers of earlier versions stored them only in the Raft log. */
   readonly rootCertificates?: readonly string[];
-  /** The key stood on the disk in clear, which is not good enough any more: the node gets a new certificate at once. */
+  /**
+   * Set when autolock is enabled after the private key was stored unencrypted. The node then renews its certificate
+   * immediately.
+   */
   readonly isExposed?: true;
 }
 
-/** What a cluster wants of its managers' key files. */
+/** The cluster's autolock setting for manager key files. */
 export interface Lock {
-  /** Version of the cluster that said so: an older one does not count any more. */
+  /** The cluster version that this setting comes from. Settings from older versions are ignored. */
   readonly version: number;
-  /** `SWMKEY-1-…`; without it anybody who reads the file can start the manager. */
+  /** The `SWMKEY-1-...` key. Without one, anyone who can read the file can start the manager. */
   readonly unlockKey?: string;
 }
 
-// {"version":2,"lockVersion":7,"node":{"nodeId","certificate","rootCertificates":[…]},"keys":{"dataKeys":["<base64>",…],"privateKey","isExposed"}}, mode 0600.
-// Locked, `sealed` stands for `keys`: base64 of | 12 nonce | AES-256-GCM of `keys` as JSON | 16 tag |; `lockVersion` and `node` are
-// authenticated with it. Version 1 was {"version":1,"dataKey","identity":{"nodeId","certificate","privateKey"}}; it is read, not written.
+// Key file format (mode 0600):
+// {"version":2,"lockVersion":7,"node":{"nodeId","certificate","rootCertificates":[...]},"keys":{"dataKeys":["<base64>",...],"privateKey","isExposed"}}
+//
+// In a locked file, `encrypted` replaces `keys`. It is the base64 of | 12-byte nonce | AES-256-GCM of the `keys` JSON |
+// 16-byte tag |, with `lockVersion` and `node` as associated data.
+//
+// Version 1 was {"version":1,"dataKey","identity":{"nodeId","certificate","privateKey"}}. It is still read, but never
+// written.
 const VERSION = 2;
 const DATA_KEY_BYTES = 32;
 const NONCE_BYTES = 12;
@@ -48,30 +56,36 @@ const TAG_BYTES = 16;
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * Reads the key file; `undefined` when there is none. A locked one needs the unlock key: `swarm-locked` without it, `unlock-key-wrong` or
- * `unlock-key-malformed` with another. Throws `key-file-unreadable` when the file can't be trusted.
+ * Reads the key file. Returns `undefined` if it does not exist.
+ *
+ * @throws `swarm-locked` if the file is locked and no unlock key is given.
+ * @throws `unlock-key-wrong` or `unlock-key-malformed` if the unlock key is invalid.
+ * @throws `key-file-unreadable` if the file is corrupt or has unsafe permissions.
  */
 export async function readKeyFile(path: string, unlockKey?: string): Promise<NodeKeys | undefined> {
   const text = await readPrivateFile(path);
   if (text === undefined) return undefined;
   const fields = parse(path, text);
-  if (fields.version === 1) return keysOfVersion1(path, fields);
+  if (fields.version === 1) return decodeVersion1Keys(path, fields);
   if (fields.version !== VERSION) {
-    throw unreadable(path, `it has format ${String(fields.version)}; this version of Ruche reads up to ${VERSION}`);
+    throw unreadableError(
+      path,
+      `it has format version ${String(fields.version)}, but this version of Ruche supports only up to ${VERSION}`,
+    );
   }
   const version = typeof fields.lockVersion === 'number' ? fields.lockVersion : undefined;
-  const { sealed } = fields;
-  if (typeof sealed !== 'string')
-    return keysOf(path, fields, fields.keys, version === undefined ? undefined : { version });
+  const { encrypted } = fields;
+  if (typeof encrypted !== 'string')
+    return decodeKeys(path, fields, fields.keys, version === undefined ? undefined : { version });
   if (unlockKey === undefined) throw modelError('swarm-locked');
-  const plain = unseal(sealed, parseUnlockKey(unlockKey), clearPart(fields));
-  return keysOf(path, fields, parse(path, plain), { version: version ?? 0, unlockKey });
+  const plaintext = decrypt(encrypted, parseUnlockKey(unlockKey), associatedData(fields));
+  return decodeKeys(path, fields, parse(path, plaintext), { version: version ?? 0, unlockKey });
 }
 
-/** Replaces the key file durably, locked as `keys.lock` says: after a crash the old or the new one is there, whole. */
+/** Replaces the key file atomically and durably. The keys are encrypted if `keys.lock` has an unlock key. */
 export async function writeKeyFile(path: string, keys: NodeKeys): Promise<void> {
   const { dataKey, olderDataKeys = [], identity, lock } = keys;
-  const clear = {
+  const publicFields = {
     version: VERSION,
     lockVersion: lock?.version,
     node: identity && {
@@ -87,8 +101,11 @@ export async function writeKeyFile(path: string, keys: NodeKeys): Promise<void> 
   };
   const body =
     lock?.unlockKey === undefined
-      ? { ...clear, keys: secret }
-      : { ...clear, sealed: seal(JSON.stringify(secret), parseUnlockKey(lock.unlockKey), clearPart(clear)) };
+      ? { ...publicFields, keys: secret }
+      : {
+          ...publicFields,
+          encrypted: encrypt(JSON.stringify(secret), parseUnlockKey(lock.unlockKey), associatedData(publicFields)),
+        };
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
   await replaceFile(path, `${JSON.stringify(body)}\n`);
 }
@@ -106,81 +123,82 @@ async function readPrivateFile(path: string): Promise<string | undefined> {
     }
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-    throw unreadable(path, messageOf(error), error);
+    throw unreadableError(path, messageOf(error), error);
   }
-  if ((mode & 0o077) !== 0) throw unreadable(path, `others may read it (mode ${mode.toString(8)}): chmod 600 it`);
+  if ((mode & 0o077) !== 0)
+    throw unreadableError(path, `it is accessible to other users (mode ${mode.toString(8)}); run chmod 600 on it`);
   return text;
 }
 
-/** What went wrong is told without the text: JavaScript's message quotes it. */
+/** Parses JSON. The parser's error is dropped because it quotes the input, which contains keys. */
 function parse(file: string, text: string): Fields {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch {
-    throw unreadable(file, 'it is cut or was changed');
+    throw unreadableError(file, 'it is truncated or corrupt');
   }
-  return recordOf(value);
+  return asRecord(value);
 }
 
-function keysOfVersion1(file: string, { dataKey, identity }: Fields): NodeKeys {
-  const node = identity === undefined ? undefined : recordOf(identity);
-  return keysOf(file, { node }, { dataKeys: [dataKey], privateKey: node?.privateKey }, undefined);
+function decodeVersion1Keys(file: string, { dataKey, identity }: Fields): NodeKeys {
+  const node = identity === undefined ? undefined : asRecord(identity);
+  return decodeKeys(file, { node }, { dataKeys: [dataKey], privateKey: node?.privateKey }, undefined);
 }
 
-function keysOf(file: string, { node }: Fields, secret: unknown, lock: Lock | undefined): NodeKeys {
-  const { dataKeys, privateKey, isExposed } = recordOf(secret);
+function decodeKeys(file: string, { node }: Fields, secret: unknown, lock: Lock | undefined): NodeKeys {
+  const { dataKeys, privateKey, isExposed } = asRecord(secret);
   const [dataKey, ...olderDataKeys] = (Array.isArray(dataKeys) ? dataKeys : []).map((key) =>
     Buffer.from(String(key), 'base64'),
   );
   if (dataKey === undefined || [dataKey, ...olderDataKeys].some(({ length }) => length !== DATA_KEY_BYTES)) {
-    throw unreadable(file, `its data key is not ${DATA_KEY_BYTES} bytes`);
+    throw unreadableError(file, `its data key is not ${DATA_KEY_BYTES} bytes`);
   }
   const keys = { dataKey, ...(olderDataKeys.length > 0 && { olderDataKeys }), ...(lock && { lock }) };
   if (node === undefined) return keys;
-  const { nodeId, certificate, rootCertificates } = recordOf(node);
+  const { nodeId, certificate, rootCertificates } = asRecord(node);
   if (typeof nodeId !== 'string' || typeof certificate !== 'string' || typeof privateKey !== 'string') {
-    throw unreadable(file, 'its node identity is not complete');
+    throw unreadableError(file, 'its node identity is incomplete');
   }
-  const roots = isTexts(rootCertificates) && { rootCertificates };
+  const roots = isStringArray(rootCertificates) && { rootCertificates };
   return { ...keys, identity: { nodeId, certificate, privateKey, ...roots, ...(isExposed === true && { isExposed }) } };
 }
 
-/** What of a locked file stands in clear, and must not be changed. */
-function clearPart({ version, lockVersion, node }: Fields): Uint8Array {
-  const { nodeId, certificate, rootCertificates } = recordOf(node);
+/** Returns the unencrypted fields of a locked file, which are authenticated as associated data. */
+function associatedData({ version, lockVersion, node }: Fields): Uint8Array {
+  const { nodeId, certificate, rootCertificates } = asRecord(node);
   const roots = rootCertificates === undefined ? [] : [rootCertificates];
   return Buffer.from(JSON.stringify([version, lockVersion, nodeId, certificate, ...roots]));
 }
 
-function seal(plain: string, key: Uint8Array, clear: Uint8Array): string {
+function encrypt(plaintext: string, key: Uint8Array, aad: Uint8Array): string {
   const nonce = randomBytes(NONCE_BYTES);
   const cipher = createCipheriv('aes-256-gcm', key, nonce);
-  cipher.setAAD(clear);
-  return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]).toString('base64');
+  cipher.setAAD(aad);
+  return Buffer.concat([nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]).toString('base64');
 }
 
-function unseal(sealed: string, key: Uint8Array, clear: Uint8Array): string {
-  const bytes = Buffer.from(sealed, 'base64');
+function decrypt(encrypted: string, key: Uint8Array, aad: Uint8Array): string {
+  const bytes = Buffer.from(encrypted, 'base64');
   try {
     const decipher = createDecipheriv('aes-256-gcm', key, bytes.subarray(0, NONCE_BYTES));
-    decipher.setAAD(clear);
+    decipher.setAAD(aad);
     decipher.setAuthTag(bytes.subarray(-TAG_BYTES));
     return decipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES), undefined, 'utf8') + decipher.final('utf8');
   } catch {
-    // GCM does not tell a wrong key from a changed file.
+    // GCM cannot distinguish a wrong key from a modified file.
     throw caError('unlock-key-wrong');
   }
 }
 
-function isTexts(value: unknown): value is readonly string[] {
+function isStringArray(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((text) => typeof text === 'string');
 }
 
-function recordOf(value: unknown): Fields {
-  return typeof value === 'object' && value !== null ? (value as Fields) : {}; // an array has none of the fields
+function asRecord(value: unknown): Fields {
+  return typeof value === 'object' && value !== null ? (value as Fields) : {}; // An array is harmless here, because it has none of the expected fields.
 }
 
-function unreadable(file: string, reason: string, cause?: unknown): RucheError {
+function unreadableError(file: string, reason: string, cause?: unknown): RucheError {
   return caError('key-file-unreadable', { file, reason, ...(cause !== undefined && { cause }) });
 }

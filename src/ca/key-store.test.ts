@@ -5,10 +5,10 @@ import { SimulatedDisk, type SimulatedFaults } from '../../test/support/wal/simu
 import type { Cluster } from '../model/index.ts';
 import { openLog } from '../wal/index.ts';
 import type { NodeKeys } from './key-file.ts';
-import { KeyKeeper, lockOf, relock, withoutOlderKeys } from './key-store.ts';
+import { desiredLock, KeyStore, relock, withoutOlderKeys } from './key-store.ts';
 import { changeUnlockKey, createUnlockKey, parseUnlockKey } from './unlock-key.ts';
 
-/** What the key file holds, as `writeKeyFile` replaces it: whole, or not at all. */
+/** An in-memory key file. Like the real one, it is replaced atomically. */
 interface File {
   keys: NodeKeys;
 }
@@ -16,7 +16,7 @@ interface File {
 const identity = { nodeId: 'n', certificate: 'first', privateKey: 'first key' };
 const unlockKey = createUnlockKey(new SeededRandom(9));
 
-/** A manager's log and keys, as a start finds them. */
+/** Opens a manager's Raft log and key store, as at startup. */
 async function start(disk: SimulatedDisk, file: File, random: SeededRandom) {
   const { keys } = file;
   const { log, recovered } = await openLog({
@@ -30,27 +30,30 @@ async function start(disk: SimulatedDisk, file: File, random: SeededRandom) {
     await Promise.resolve();
     if (!hasHalted(disk)) file.keys = changed;
   };
-  return { log, recovered, keeper: new KeyKeeper({ keys, save, log, random }) };
+  return { log, recovered, keyStore: new KeyStore({ keys, save, log, random }) };
 }
 
 async function* state(): AsyncGenerator<Uint8Array> {
   yield Buffer.from('state');
 }
 
-/** A manager writes, is locked on the way, and gets a new certificate at the same time. Ends early on a disk that halts. */
-async function locking(disk: SimulatedDisk, file: File, random: SeededRandom): Promise<number> {
+/**
+ * Appends to the log while the manager is locked and its certificate is renewed. Stops early if the disk halts. Returns
+ * the last acknowledged index.
+ */
+async function lockWhileWriting(disk: SimulatedDisk, file: File, random: SeededRandom): Promise<number> {
   let acknowledged = 0;
   const work = async () => {
-    const { log, keeper } = await start(disk, file, random);
+    const { log, keyStore } = await start(disk, file, random);
     const append = async (index: number) => {
       await log.append([{ index, term: 1, bytes: Buffer.alloc(300, index) }]);
       acknowledged = index;
     };
     for (let index = 1; index <= 8; index++) await append(index);
-    const renewed = keeper.renewIdentity({ ...identity, certificate: 'second' });
-    await Promise.all([keeper.follow({ version: 3, unlockKey }), renewed, append(9)]);
+    const renewed = keyStore.renewIdentity({ ...identity, certificate: 'second' });
+    await Promise.all([keyStore.applyLock({ version: 3, unlockKey }), renewed, append(9)]);
     await log.writeSnapshot({ index: 9, term: 1 }, state(), 9);
-    await keeper.noteSnapshot();
+    await keyStore.onSnapshot();
     await append(10);
     await log.close();
   };
@@ -66,7 +69,7 @@ async function lockAndCrash(faults: SimulatedFaults): Promise<{ readonly disk: S
   const file: File = { keys: { dataKey: Buffer.alloc(32, 1), identity } };
   const random = new SeededRandom(1 + (faults.haltAt ?? 0));
   const disk = new SimulatedDisk(faults);
-  const acknowledged = await locking(disk, file, random);
+  const acknowledged = await lockWhileWriting(disk, file, random);
   const { log, recovered } = await start(disk.crash(random), file, random);
   const last = recovered.records.at(-1)?.index ?? recovered.snapshot?.index ?? 0;
   expect(last).toBeGreaterThanOrEqual(acknowledged);
@@ -74,7 +77,7 @@ async function lockAndCrash(faults: SimulatedFaults): Promise<{ readonly disk: S
   return { disk, file };
 }
 
-test('a manager that is locked has another data key, and is to get another certificate', async () => {
+test('rotates the data key and marks the identity as exposed when a manager is locked', async () => {
   const { keys } = (await lockAndCrash({})).file;
   expect(keys).toEqual({
     dataKey: expect.any(Uint8Array),
@@ -84,38 +87,38 @@ test('a manager that is locked has another data key, and is to get another certi
   expect(Buffer.from(keys.dataKey)).not.toEqual(Buffer.alloc(32, 1));
 });
 
-test('whenever it stops on the way, its key file opens its log', async () => {
+test('can open the Raft log after a crash at any point during locking', async () => {
   const { operations } = (await lockAndCrash({})).disk;
   expect(operations).toBeGreaterThan(30);
   for (let haltAt = 1; haltAt < operations; haltAt++) await lockAndCrash({ haltAt });
 });
 
-test('a manager that becomes a worker is unlocked, keeps no key of its log, and is locked anew when it is a manager again', async () => {
+test('unlocks and discards the data keys on demotion, and locks again on promotion', async () => {
   const lock = { version: 3, unlockKey };
   const file: File = { keys: { dataKey: Buffer.alloc(32, 1), olderDataKeys: [Buffer.alloc(32, 2)], identity, lock } };
   const save = async (keys: NodeKeys) => {
     file.keys = keys;
   };
-  const keeper = new KeyKeeper({ keys: file.keys, save, random: new SeededRandom(1) });
-  await keeper.unlock();
+  const keyStore = new KeyStore({ keys: file.keys, save, random: new SeededRandom(1) });
+  await keyStore.unlock();
   const dataKey = new SeededRandom(1).bytes(32);
   expect(file.keys).toEqual({ dataKey, identity });
-  await keeper.follow(lock);
+  await keyStore.applyLock(lock);
   expect(file.keys).toMatchObject({ lock, identity: { isExposed: true }, olderDataKeys: [dataKey] });
 });
 
-test('a write that failed changes nothing, and keeps nobody else from writing', async () => {
+test('leaves the keys unchanged after a failed write and allows later writes', async () => {
   const keys = { dataKey: Buffer.alloc(32, 1) };
   const saved: NodeKeys[] = [];
   const save = async (changed: NodeKeys) => {
-    if (changed.lock !== undefined) throw new Error('no room');
+    if (changed.lock !== undefined) throw new Error('disk full');
     saved.push(changed);
   };
-  const keeper = new KeyKeeper({ keys, save, random: new SeededRandom(1) });
-  await expect(keeper.follow({ version: 1, unlockKey })).rejects.toThrow('no room');
-  await keeper.renewIdentity(identity);
+  const keyStore = new KeyStore({ keys, save, random: new SeededRandom(1) });
+  await expect(keyStore.applyLock({ version: 1, unlockKey })).rejects.toThrow('disk full');
+  await keyStore.renewIdentity(identity);
   expect(saved).toEqual([{ ...keys, identity }]);
-  expect(keeper.keys).toBe(saved[0]);
+  expect(keyStore.keys).toBe(saved[0]);
 });
 
 const random = new SeededRandom(1);
@@ -129,11 +132,11 @@ const withLock = (cluster: Cluster, AutoLockManagers: boolean): Cluster => ({
   Spec: { ...cluster.Spec, EncryptionConfig: { AutoLockManagers } },
 });
 
-describe('the unlock key of a cluster', () => {
-  test('is made when managers are to lock, replaced when that is asked for, and dropped with the lock', async () => {
-    const open = await clusterWithRoot(0);
-    expect(changeUnlockKey(open, true, random)).toBe(open);
-    const locked = changeUnlockKey(withLock(open, true), false, random);
+describe('cluster unlock key', () => {
+  test('is created with autolock, replaced on rotation, and removed when autolock is disabled', async () => {
+    const unlocked = await clusterWithRoot(0);
+    expect(changeUnlockKey(unlocked, true, random)).toBe(unlocked);
+    const locked = changeUnlockKey(withLock(unlocked, true), false, random);
     expect(locked.Internal.UnlockKey).toMatch(/^SWMKEY-1-[A-Za-z0-9+/]{43}$/);
     expect(changeUnlockKey(locked, false, random)).toBe(locked);
     const rotated = changeUnlockKey(locked, true, random);
@@ -147,31 +150,31 @@ describe('the unlock key of a cluster', () => {
     ['SWMKEY-1-a=b=', 'unlock-key-malformed'],
     ['SWMKEY-1-', 'unlock-key-wrong'],
     ['SWMKEY-1-YWJj', 'unlock-key-wrong'],
-  ])('%j is none', (text, code) => {
+  ])('rejects %j', (text, code) => {
     expect(() => parseUnlockKey(text)).toThrow(expect.objectContaining({ code }));
   });
 });
 
-describe('a manager’s keys', () => {
-  test('get a new data key when they are locked for the first time: the one before was readable', () => {
+describe('relock', () => {
+  test('rotates the data key on the first lock, because the old key was stored unencrypted', () => {
     const lock = { version: 5, unlockKey: 'a' };
     expect(relock(keys, lock, next)).toEqual({ dataKey: second, olderDataKeys: [first], lock });
-    const open: NodeKeys = { ...keys, lock: { version: 3 } };
-    expect(relock(open, lock, next)).toMatchObject({ dataKey: second });
-    expect(withoutOlderKeys(relock(open, lock, next))).toEqual({ dataKey: second, lock });
+    const unlocked: NodeKeys = { ...keys, lock: { version: 3 } };
+    expect(relock(unlocked, lock, next)).toMatchObject({ dataKey: second });
+    expect(withoutOlderKeys(relock(unlocked, lock, next))).toEqual({ dataKey: second, lock });
   });
 
-  test('are locked with another unlock key, or none, as they are', () => {
+  test('keeps the data key when the unlock key is rotated or removed', () => {
     const locked: NodeKeys = { ...keys, lock: { version: 5, unlockKey: 'a' } };
     const rotated = { version: 6, unlockKey: 'b' };
     expect(relock(locked, rotated, next)).toEqual({ ...keys, lock: rotated });
     expect(relock(locked, { version: 6 }, next)).toEqual({ ...keys, lock: { version: 6 } });
   });
 
-  test('stay as they are when nothing changes, and for what the cluster said before', async () => {
+  test('ignores an unchanged or outdated setting', async () => {
     const locked: NodeKeys = { ...keys, lock: { version: 5, unlockKey: 'b' } };
     for (const lock of [{ version: 4, unlockKey: 'a' }, { version: 4 }, { version: 9, unlockKey: 'b' }])
       expect(relock(locked, lock, next)).toBe(locked);
-    expect(relock(keys, lockOf(await clusterWithRoot(0)), next)).toBe(keys);
+    expect(relock(keys, desiredLock(await clusterWithRoot(0)), next)).toBe(keys);
   });
 });

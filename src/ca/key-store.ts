@@ -2,72 +2,76 @@ import { type Random, Semaphore } from '../base/index.ts';
 import type { Cluster } from '../model/index.ts';
 import type { Lock, NodeKeys, StoredIdentity } from './key-file.ts';
 
-/** What is asked of a manager's log: `SealedLog` of `wal/` has it. */
-export interface Resealable {
-  changeKey(dataKey: Uint8Array): Promise<void>;
+/** The key rotation methods that the key store needs from a manager's encrypted Raft log. */
+export interface RekeyableLog {
+  rotateKey(dataKey: Uint8Array): Promise<void>;
   needsOlderKeys(): Promise<boolean>;
 }
 
-export interface KeyKeeperOptions {
-  /** As `readKeyFile` gave them, and as the log was opened with. */
+export interface KeyStoreOptions {
+  /** The keys from `readKeyFile`, which the log was opened with. */
   readonly keys: NodeKeys;
-  /** `writeKeyFile`: replaces the file whole and durably. */
+  /** Replaces the key file atomically and durably, as `writeKeyFile` does. */
   readonly save: (keys: NodeKeys) => Promise<void>;
-  /** Absent on a worker; see `useLog`. */
-  readonly log?: Resealable;
+  /** Absent on a worker. See `useLog`. */
+  readonly log?: RekeyableLog;
   readonly random: Random;
 }
 
 /**
- * The one writer of a node's key file while it runs: certificates, locks and data keys change at the same time, and none may undo the
- * other. The file is written before the log uses a new key, and an old key leaves it after no file of the log needs it: whenever the node
- * stops, its keys open its log.
+ * The only writer of a running node's key file. It serializes changes to the certificate, the lock and the data keys,
+ * so that none overwrites another.
+ *
+ * A new key is saved before the Raft log uses it, and an old key is removed only when no log file needs it. The key
+ * file can therefore always open the log after a crash.
  */
-export class KeyKeeper {
-  readonly #options: KeyKeeperOptions;
+export class KeyStore {
+  readonly #options: KeyStoreOptions;
   #keys: NodeKeys;
-  #log: Resealable | undefined;
+  #log: RekeyableLog | undefined;
   readonly #mutex = new Semaphore(1);
 
-  constructor(options: KeyKeeperOptions) {
+  constructor(options: KeyStoreOptions) {
     this.#options = options;
     this.#keys = options.keys;
     this.#log = options.log;
   }
 
-  /** As they stand in the file. */
+  /** The keys that are currently saved in the file. */
   get keys(): NodeKeys {
     return this.#keys;
   }
 
-  /** The log of a node that manages from now on, opened with the keys that are in the file. */
-  useLog(log: Resealable): void {
+  /** Sets the Raft log when the node becomes a manager. The log must have been opened with the saved keys. */
+  useLog(log: RekeyableLog): void {
     this.#log = log;
   }
 
-  /** Keeps a new certificate with its key; it may be used when this resolves. */
+  /** Saves a new certificate and its key. The certificate may be used once this resolves. */
   renewIdentity(identity: StoredIdentity): Promise<void> {
     return this.#mutex.run(() => this.#write({ ...this.#keys, identity }));
   }
 
   /**
-   * Locks or unlocks the file as the cluster wants (`lockOf`). To be called at the start, once the log is read to its end, and whenever the
-   * cluster changes. If `keys.olderDataKeys` is there afterwards, a snapshot is to be written soon, and `noteSnapshot` called.
+   * Locks or unlocks the file to match the cluster's setting (see `desiredLock`). Call it at startup, after replaying
+   * the Raft log, and whenever the cluster object changes.
+   *
+   * If `keys.olderDataKeys` is set afterward, the caller should write a snapshot soon and then call `onSnapshot`.
    */
-  follow(lock: Lock): Promise<void> {
+  applyLock(lock: Lock): Promise<void> {
     return this.#mutex.run(async () => {
       const { random } = this.#options;
       const { dataKey } = this.#keys;
-      const wanted = relock(this.#keys, lock, () => random.bytes(dataKey.length));
-      if (wanted === this.#keys) return;
-      await this.#write(wanted);
-      if (wanted.dataKey !== dataKey) await this.#log?.changeKey(wanted.dataKey);
+      const desired = relock(this.#keys, lock, () => random.bytes(dataKey.length));
+      if (desired === this.#keys) return;
+      await this.#write(desired);
+      if (desired.dataKey !== dataKey) await this.#log?.rotateKey(desired.dataKey);
     });
   }
 
   /**
-   * For a manager that is a worker from now on, and has no log any more: a worker starts without an unlock key. The keys of the log go
-   * with the lock, for they would open a copy of it, or one that was moved away.
+   * Removes the lock after a demotion, because workers start without an unlock key. The data keys are discarded too,
+   * since they could decrypt a leftover copy of the Raft log.
    */
   unlock(): Promise<void> {
     return this.#mutex.run(async () => {
@@ -76,8 +80,8 @@ export class KeyKeeper {
     });
   }
 
-  /** After each snapshot: forgets the data keys that the log needs no more. */
-  noteSnapshot(): Promise<void> {
+  /** Discards the older data keys if the Raft log no longer needs them. Call it after each snapshot. */
+  onSnapshot(): Promise<void> {
     return this.#mutex.run(async () => {
       if (this.#keys.olderDataKeys === undefined || (await this.#log?.needsOlderKeys())) return;
       await this.#write(withoutOlderKeys(this.#keys));
@@ -90,31 +94,33 @@ export class KeyKeeper {
   }
 }
 
-/** How this cluster wants its managers' key files locked. */
-export function lockOf({ Version, Internal: { UnlockKey } }: Pick<Cluster, 'Version' | 'Internal'>): Lock {
+/** Returns the lock that the cluster requires on manager key files. */
+export function desiredLock({ Version, Internal: { UnlockKey } }: Pick<Cluster, 'Version' | 'Internal'>): Lock {
   return { version: Version.Index, ...(UnlockKey !== undefined && { unlockKey: UnlockKey }) };
 }
 
 /**
- * The keys of a manager as it has to write them when it has applied `wanted`; the same object when its file is right. A file that was
- * readable until now gets a new data key, with which the log is to be sealed anew, and its node needs a new certificate.
+ * Returns a manager's keys with the lock `desired` applied, or the same object if nothing changes.
+ *
+ * If the file was unencrypted until now, its keys count as exposed. It gets a new data key to re-encrypt the Raft log
+ * with, and the node needs a new certificate.
  */
-export function relock(keys: NodeKeys, wanted: Lock, newDataKey: () => Uint8Array): NodeKeys {
+export function relock(keys: NodeKeys, desired: Lock, newDataKey: () => Uint8Array): NodeKeys {
   const { lock, identity } = keys;
-  // While it reads its log a manager sees keys of long ago.
-  if (lock !== undefined && wanted.version <= lock.version) return keys;
-  if (lock?.unlockKey === wanted.unlockKey) return keys;
-  if (lock?.unlockKey !== undefined || wanted.unlockKey === undefined) return { ...keys, lock: wanted };
+  // A manager sees outdated settings while it replays its Raft log.
+  if (lock !== undefined && desired.version <= lock.version) return keys;
+  if (lock?.unlockKey === desired.unlockKey) return keys;
+  if (lock?.unlockKey !== undefined || desired.unlockKey === undefined) return { ...keys, lock: desired };
   return {
     ...keys,
-    lock: wanted,
+    lock: desired,
     dataKey: newDataKey(),
     olderDataKeys: [keys.dataKey, ...(keys.olderDataKeys ?? [])],
     ...(identity && { identity: { ...identity, isExposed: true } }),
   };
 }
 
-/** The keys once the log needs none but the current one. */
+/** Returns the keys without the older data keys. */
 export function withoutOlderKeys({ olderDataKeys: _older, ...keys }: NodeKeys): NodeKeys {
   return keys;
 }

@@ -6,19 +6,19 @@ import { CLOCK_TOLERANCE_MS, type KeyedCertificate } from './authority.ts';
 import { newSigningRequest, readSigningRequest } from './signing-request.ts';
 import { loadX509, newSerialNumber, signingKey, toPem } from './x509.ts';
 
-/** The name that a certificate gives the servers of managers; agents look for it. */
+/** The DNS name in every manager's certificate, which agents verify. */
 export const MANAGER_NAME = 'swarm-manager';
 const WORKER_NAME = 'swarm-worker';
 const AUTHORITY_NAME = 'swarm-ca';
 
-/** Who a node's certificate says it is; see the behaviour reference, 9.1. */
+/** The identity in a node certificate. As in SwarmKit, the subject is O=cluster ID, OU=role, CN=node ID. */
 export interface NodeIdentity {
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
   readonly role: NodeRole;
 }
 
-/** What signs: a root, and the certificates that lead from it to the roots that nodes may still trust instead. */
+/** A signing root, with the cross-signed intermediates that chain it to older roots that nodes may still trust. */
 export interface Issuer extends KeyedCertificate {
   readonly intermediates?: readonly string[];
 }
@@ -26,13 +26,15 @@ export interface Issuer extends KeyedCertificate {
 export interface Validity {
   readonly now: Instant;
   readonly expiryMs: number;
-  /** An hour before now where it is absent, for clocks that disagree. */
+  /** Defaults to one hour before `now`, to allow for clock skew. */
   readonly validFrom?: Instant;
 }
 
 /**
- * Signs what a node asks for: a certificate for the key of `request`, good for `expiryMs` and an hour on both sides, with the issuer's
- * intermediates behind it. Of the request only the key counts; who the node is says `identity`. Throws `signing-request-invalid`.
+ * Signs a certificate for the public key in `request` and appends the issuer's intermediates. It is valid for
+ * `expiryMs`, plus an hour at each end. Only the key is taken from the request; the subject comes from `identity`.
+ *
+ * @throws `signing-request-invalid`
  */
 export async function signNodeCertificate(
   issuer: Issuer,
@@ -44,7 +46,7 @@ export async function signNodeCertificate(
   return [leaf, ...(issuer.intermediates ?? [])].join('');
 }
 
-/** A new key and its certificate for a node that holds the issuer's key itself, as a manager does. */
+/** Generates a key and signs its certificate locally. This is for managers, which have the issuer's key. */
 export async function issueNodeCertificate(
   issuer: Issuer,
   identity: NodeIdentity,
@@ -60,7 +62,7 @@ async function sign(issuer: Issuer, publicKey: PublicKey, identity: NodeIdentity
   const signing = signingKey(issuer.privateKey);
   const unit = identity.role === 'manager' ? MANAGER_NAME : WORKER_NAME;
   const names = [unit, identity.nodeId, ...(identity.role === 'manager' ? [AUTHORITY_NAME] : [])];
-  // Old and new root of a cluster have the same subject: only this tells which of them signed.
+  // A cluster's old and new roots have the same subject, so only the key identifier distinguishes them.
   const rootKey = root.getExtension(x509.SubjectKeyIdentifierExtension);
   const certificate = await x509.X509CertificateGenerator.create(
     {

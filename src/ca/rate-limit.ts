@@ -1,35 +1,35 @@
 import type { Instant } from '../base/index.ts';
 
-/** Keys that are remembered, 100 bytes each; beyond it the one that was used longest ago is forgotten. */
+/** Maximum number of tracked keys, at about 100 bytes each. Beyond it, the least recently used key is evicted. */
 const MAX_KEYS = 10_000;
 
 export interface Rate {
-  /** So often at once. */
+  /** Number of operations allowed in a burst. */
   readonly burst: number;
-  /** Then once in so long, ms. */
-  readonly pauseMs: number;
+  /** After the burst, one operation is allowed per this many milliseconds. */
+  readonly intervalMs: number;
 }
 
-/** Keeps what is allowed from being done without end, for each key on its own: a node, or an address. */
+/** A token bucket rate limiter with one bucket per key, such as a node ID or an address. */
 export class RateLimit {
   readonly #rate: Rate;
-  /** When the key has its whole burst again; in order of the last use. */
-  readonly #restedAt = new Map<string, Instant>();
+  /** The time at which each key's bucket is full again, ordered by last use. */
+  readonly #refilledAt = new Map<string, Instant>();
 
   constructor(rate: Rate) {
     this.#rate = rate;
   }
 
-  /** Counts one and gives 0; or gives how long to wait, ms, and counts nothing. */
+  /** Consumes a token and returns 0. If none is available, returns the time to wait in milliseconds. */
   take(key: string, now: Instant): number {
-    const { burst, pauseMs } = this.#rate;
-    const restedAt = Math.max(now, this.#restedAt.get(key) ?? now) + pauseMs;
-    const waitMs = restedAt - burst * pauseMs - now;
+    const { burst, intervalMs } = this.#rate;
+    const refilledAt = Math.max(now, this.#refilledAt.get(key) ?? now) + intervalMs;
+    const waitMs = refilledAt - burst * intervalMs - now;
     if (waitMs > 0) return waitMs;
-    this.#restedAt.delete(key);
-    this.#restedAt.set(key, restedAt);
-    const [oldest] = this.#restedAt.keys();
-    if (this.#restedAt.size > MAX_KEYS && oldest !== undefined) this.#restedAt.delete(oldest);
+    this.#refilledAt.delete(key);
+    this.#refilledAt.set(key, refilledAt);
+    const [oldest] = this.#refilledAt.keys();
+    if (this.#refilledAt.size > MAX_KEYS && oldest !== undefined) this.#refilledAt.delete(oldest);
     return 0;
   }
 }

@@ -1,54 +1,67 @@
 import { backoffDelay, type Instant, type Random } from '../base/index.ts';
 import type { NodeRole } from '../model/index.ts';
-import type { CertificateFacts } from './certificate-info.ts';
+import type { CertificateInfo } from './certificate-info.ts';
 
-/** Part of a certificate's life after which it is renewed: a random one between the two, as in Swarm, so that nodes do not come all at once. */
-const EARLIEST = 0.5;
-const LATEST = 0.8;
-const STEPS = 2 ** 32;
+/**
+ * A certificate is renewed at a random fraction of its lifetime between these bounds, as in Swarm, so that nodes do not
+ * all renew at once.
+ */
+const MIN_RENEWAL_FRACTION = 0.5;
+const MAX_RENEWAL_FRACTION = 0.8;
+const RANDOM_RANGE = 2 ** 32;
 
 /** The backoff after a failed renewal. Swarm's grows to one hour. */
 const RENEWAL_BACKOFF = { initialMs: 5_000, maxMs: 5 * 60_000 };
 
 /**
- * Wall time at which a node asks for its next certificate: `now` when that is over. Drawn once for each certificate. Whoever waits for it
- * looks at the clock again and again, for clocks are set and machines sleep.
+ * Picks the wall-clock time at which to renew a certificate, or `now` if that time has passed. Call it once per
+ * certificate.
+ *
+ * The caller must poll the clock instead of setting one long timer, because clocks get adjusted and hosts get
+ * suspended.
  */
 export function renewalTime(
-  { validFrom, validUntil }: Pick<CertificateFacts, 'validFrom' | 'validUntil'>,
+  { validFrom, validUntil }: Pick<CertificateInfo, 'validFrom' | 'validUntil'>,
   now: Instant,
   random: Random,
 ): Instant {
-  const part = EARLIEST + (LATEST - EARLIEST) * (random.below(STEPS) / STEPS);
-  return Math.max(now, Math.round(validFrom + part * (validUntil - validFrom)));
+  const fraction =
+    MIN_RENEWAL_FRACTION + (MAX_RENEWAL_FRACTION - MIN_RENEWAL_FRACTION) * (random.below(RANDOM_RANGE) / RANDOM_RANGE);
+  return Math.max(now, Math.round(validFrom + fraction * (validUntil - validFrom)));
 }
 
-/** What a node knows when it looks whether it needs another certificate. */
-export interface RenewalFacts {
+/** The inputs for deciding whether a node needs a new certificate. */
+export interface RenewalState {
   readonly now: Instant;
-  /** From `renewalTime`. */
+  /** The result of `renewalTime`. */
   readonly renewAt: Instant;
-  /** Of its certificate: one that was signed by a clock that ran ahead is good nowhere until then. */
+  /**
+   * The start of the certificate's validity. It is in the future if the signer's clock was ahead, and the certificate
+   * is unusable until then.
+   */
   readonly validFrom: Instant;
-  /** What its certificate says, and what a manager said last. */
-  readonly role: { readonly certified: NodeRole; readonly told: NodeRole };
-  /** `CertIssuerPublicKey` of its certificate, and `WantedIssuer` of its node. */
-  readonly issuer: { readonly shown: string; readonly wanted: string | undefined };
-  /** From its key file. */
+  /** The role in the certificate, and the role that a manager last assigned. */
+  readonly role: { readonly certified: NodeRole; readonly assigned: NodeRole };
+  /** The certificate's `CertIssuerPublicKey`, and the issuer that the cluster requests for this node. */
+  readonly issuer: { readonly current: string; readonly desired: string | undefined };
+  /** Whether the key file marks the private key as exposed. */
   readonly isExposed: boolean;
 }
 
-/** Why a node needs another certificate now; `undefined` when it does not. */
-export function renewalReason(facts: RenewalFacts): 'role' | 'root' | 'exposed-key' | 'time' | undefined {
-  const { now, renewAt, validFrom, role, issuer, isExposed } = facts;
-  if (role.certified !== role.told) return 'role';
-  if (issuer.wanted !== undefined && issuer.wanted !== issuer.shown) return 'root';
+/** Returns the reason to renew the certificate now, or `undefined` if there is none. */
+export function renewalReason(state: RenewalState): 'role' | 'root' | 'exposed-key' | 'time' | undefined {
+  const { now, renewAt, validFrom, role, issuer, isExposed } = state;
+  if (role.certified !== role.assigned) return 'role';
+  if (issuer.desired !== undefined && issuer.desired !== issuer.current) return 'root';
   if (isExposed) return 'exposed-key';
   return now >= renewAt || now < validFrom ? 'time' : undefined;
 }
 
-/** How long to wait after `failures` tries in a row that failed, ms: somewhere in the upper half of the pause. */
-export function renewalPauseMs(failures: number, random: Random): number {
-  const pause = backoffDelay(RENEWAL_BACKOFF, Math.max(0, failures - 1));
-  return pause / 2 + random.below(pause / 2);
+/**
+ * Returns the retry delay in milliseconds after `failures` consecutive failures, with jitter between 50% and 100% of
+ * the backoff.
+ */
+export function renewalRetryDelayMs(failures: number, random: Random): number {
+  const delay = backoffDelay(RENEWAL_BACKOFF, Math.max(0, failures - 1));
+  return delay / 2 + random.below(delay / 2);
 }

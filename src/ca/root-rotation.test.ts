@@ -1,40 +1,47 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
-import { clusterWithRoot, DAY, foreignRoot, type Member, meet, member } from '../../test/support/ca/fixtures.ts';
+import {
+  clusterWithRoot,
+  DAY,
+  foreignRoot,
+  type Member,
+  member,
+  runHandshake,
+} from '../../test/support/ca/fixtures.ts';
 import { rootRotationLoop } from '../control/root-rotation/index.ts';
 import type { Cluster, Node, NodeId, NodeRole } from '../model/index.ts';
 import { type Change, Store } from '../store/index.ts';
 import { trustInfo } from './authority.ts';
-import { certificateFacts } from './certificate-info.ts';
+import { parseNodeCertificate } from './certificate-info.ts';
 import { certify } from './issue.ts';
 import { roleOfToken } from './join-token.ts';
 import { changeRoot } from './root-rotation.ts';
 import { newSigningRequest } from './signing-request.ts';
-import { shownTrust, trustedRoots } from './trust.ts';
-import { judgeManager, judgePeer } from './verify-peer.ts';
+import { nodeTlsInfo, trustedRoots } from './trust.ts';
+import { verifyManager, verifyPeer } from './verify-peer.ts';
 
-/** Handshakes go by the machine's clock. */
+/** TLS handshakes use the system clock. */
 const now = Date.now();
 
-/** A cluster in a store, the leader's loop, and nodes that do as they are asked unless they are away. */
-class Scene {
+/** A cluster with a store, the leader's rotation loop, and nodes that renew on request unless they are offline. */
+class TestCluster {
   readonly store = new Store();
   readonly members = new Map<string, Member>();
-  readonly away = new Set<string>();
+  readonly offline = new Set<string>();
   readonly #loop = rootRotationLoop();
   readonly #random = new SeededRandom(1);
 
-  static async begin(): Promise<Scene> {
-    const scene = new Scene();
+  static async create(): Promise<TestCluster> {
+    const env = new TestCluster();
     const cluster = await clusterWithRoot(now);
-    scene.write([{ kind: 'put', table: 'cluster', object: cluster }]);
+    env.write([{ kind: 'put', table: 'cluster', object: cluster }]);
     for (const [letter, role] of [
       ['m', 'manager'],
       ['n', 'manager'],
       ['w', 'worker'],
     ] as const)
-      await scene.add(letter, role);
-    return scene;
+      await env.add(letter, role);
+    return env;
   }
 
   get cluster(): Cluster {
@@ -50,9 +57,11 @@ class Scene {
   }
 
   async add(letter: string, role: NodeRole): Promise<void> {
-    const made = await member(this.cluster, letter, role, now);
-    this.members.set(letter, made);
-    this.write([{ kind: 'put', table: 'node', object: this.#described(made.node, made.own.certificate) }]);
+    const created = await member(this.cluster, letter, role, now);
+    this.members.set(letter, created);
+    this.write([
+      { kind: 'put', table: 'node', object: this.#withTlsInfo(created.node, created.credentials.certificate) },
+    ]);
   }
 
   async change(config: Parameters<typeof changeRoot>[1]): Promise<void> {
@@ -65,143 +74,153 @@ class Scene {
     this.#loop.mark(this.store.apply(this.store.index + 1, entry).commit);
   }
 
-  /** One act of the leader; nodes that it asked get a new certificate, and trust what the cluster does. */
+  /**
+   * Runs one reconcile pass. Online nodes then update their trusted roots and renew their certificates if requested.
+   */
   async step(): Promise<void> {
-    for (const { changes } of this.#loop.act(this.store, { now, random: this.#random })) this.write(changes);
-    for (const [letter, known] of this.members) if (!this.away.has(letter)) await this.#follow(letter, known);
+    for (const { changes } of this.#loop.reconcile(this.store, { now, random: this.#random })) this.write(changes);
+    for (const [letter, existing] of this.members)
+      if (!this.offline.has(letter)) await this.#syncMember(letter, existing);
   }
 
   async settle(): Promise<void> {
     for (let steps = 0; steps < 4; steps++) await this.step();
   }
 
-  async #follow(letter: string, known: Member): Promise<void> {
+  async #syncMember(letter: string, existing: Member): Promise<void> {
     const { node } = this.member(letter);
     const roots = trustedRoots(this.cluster);
-    this.members.set(letter, { ...known, roots });
-    const { WantedIssuer } = node.Internal;
-    if (WantedIssuer === undefined || WantedIssuer === node.Description?.TLSInfo?.CertIssuerPublicKey) return;
-    const shown = certificateFacts(known.own.certificate);
+    this.members.set(letter, { ...existing, roots });
+    const { DesiredIssuer } = node.Internal;
+    if (DesiredIssuer === undefined || DesiredIssuer === node.Description?.TLSInfo?.CertIssuerPublicKey) return;
+    const presented = parseNodeCertificate(existing.credentials.certificate);
     const { request, privateKey } = await newSigningRequest();
-    const issued = await certify({ cluster: this.cluster, node, request, now, ...(shown && { shown }) });
-    this.members.set(letter, { node: issued.node, own: { certificate: issued.certificate, privateKey }, roots });
-    const object = this.#described(issued.node, issued.certificate);
+    const issued = await certify({ cluster: this.cluster, node, request, now, ...(presented && { presented }) });
+    this.members.set(letter, {
+      node: issued.node,
+      credentials: { certificate: issued.certificate, privateKey },
+      roots,
+    });
+    const object = this.#withTlsInfo(issued.node, issued.certificate);
     this.write([{ kind: 'put', table: 'node', object }]);
   }
 
-  #described(node: Node, certificate: string): Node {
-    return { ...node, Description: { TLSInfo: shownTrust(certificate, trustedRoots(this.cluster)) } };
+  #withTlsInfo(node: Node, certificate: string): Node {
+    return { ...node, Description: { TLSInfo: nodeTlsInfo(certificate, trustedRoots(this.cluster)) } };
   }
 
-  /** Whether the two accept each other, the client as a node that has no store. */
-  async understand(server: string, client: string): Promise<void> {
-    const met = await meet(this.member(server), this.member(client));
-    expect(judgeManager(met.server, this.cluster.ID, now), `${client} of ${server}`).toMatchObject({
+  /** Asserts that the two nodes accept each other's certificates. The client verifies without a store. */
+  async expectMutualTrust(server: string, client: string): Promise<void> {
+    const handshake = await runHandshake(this.member(server), this.member(client));
+    expect(verifyManager(handshake.server, this.cluster.ID, now), `${client} verifying ${server}`).toMatchObject({
       isAccepted: true,
     });
-    expect(judgePeer(met.client, this.store, { now }), `${server} of ${client}`).toMatchObject({ isAccepted: true });
+    expect(verifyPeer(handshake.client, this.store, { now }), `${server} verifying ${client}`).toMatchObject({
+      isAccepted: true,
+    });
   }
 }
 
-const issuersOf = (scene: Scene) =>
-  [...scene.store.list('node')].map(({ Description }) => Description?.TLSInfo?.CertIssuerPublicKey);
+const issuersOf = (env: TestCluster) =>
+  [...env.store.list('node')].map(({ Description }) => Description?.TLSInfo?.CertIssuerPublicKey);
 
 describe('docker swarm ca --rotate', () => {
-  test('leaves nobody outside at any moment, and ends with another root and other tokens', async () => {
-    const scene = await Scene.begin();
-    const before = scene.cluster;
-    await scene.change({ ForceRotate: 1 });
-    expect(scene.cluster).toMatchObject({
+  test('keeps all nodes connected throughout, and finishes with a new root and new join tokens', async () => {
+    const env = await TestCluster.create();
+    const before = env.cluster;
+    await env.change({ ForceRotate: 1 });
+    expect(env.cluster).toMatchObject({
       RootRotationInProgress: true,
       TLSInfo: { TrustRoot: before.TLSInfo.TrustRoot },
     });
-    expect(scene.cluster.TLSInfo.CertIssuerPublicKey).not.toBe(before.TLSInfo.CertIssuerPublicKey);
-    expect(roleOfToken('worker', scene.cluster)).toBe('worker');
-    scene.away.add('n');
+    expect(env.cluster.TLSInfo.CertIssuerPublicKey).not.toBe(before.TLSInfo.CertIssuerPublicKey);
+    expect(roleOfToken('worker', env.cluster)).toBe('worker');
+    env.offline.add('n');
     for (let steps = 0; steps < 3; steps++) {
-      for (const server of ['m', 'n']) for (const client of ['m', 'n', 'w']) await scene.understand(server, client);
-      await scene.step();
+      for (const server of ['m', 'n'])
+        for (const client of ['m', 'n', 'w']) await env.expectMutualTrust(server, client);
+      await env.step();
     }
-    expect(scene.cluster.RootRotationInProgress).toBe(true);
-    scene.away.clear();
-    await scene.settle();
-    for (const server of ['m', 'n']) for (const client of ['m', 'n', 'w']) await scene.understand(server, client);
-    const { TLSInfo, Internal, RootRotationInProgress } = scene.cluster;
+    expect(env.cluster.RootRotationInProgress).toBe(true);
+    env.offline.clear();
+    await env.settle();
+    for (const server of ['m', 'n']) for (const client of ['m', 'n', 'w']) await env.expectMutualTrust(server, client);
+    const { TLSInfo, Internal, RootRotationInProgress } = env.cluster;
     expect(RootRotationInProgress).toBe(false);
     expect(TLSInfo).toEqual(trustInfo(Internal.RootCACert));
-    expect(new Set(issuersOf(scene))).toEqual(new Set([TLSInfo.CertIssuerPublicKey]));
-    expect(trustedRoots(scene.cluster)).not.toContain(before.Internal.RootCACert);
-    expect(roleOfToken('worker', scene.cluster)).toBeUndefined();
-    expect(roleOfToken(Internal.WorkerJoinToken, scene.cluster)).toBe('worker');
-    await scene.change({ ForceRotate: 1 });
-    expect(scene.cluster.RootRotationInProgress).toBe(false);
+    expect(new Set(issuersOf(env))).toEqual(new Set([TLSInfo.CertIssuerPublicKey]));
+    expect(trustedRoots(env.cluster)).not.toContain(before.Internal.RootCACert);
+    expect(roleOfToken('worker', env.cluster)).toBeUndefined();
+    expect(roleOfToken(Internal.WorkerJoinToken, env.cluster)).toBe('worker');
+    await env.change({ ForceRotate: 1 });
+    expect(env.cluster.RootRotationInProgress).toBe(false);
   });
 
-  test('takes a node back that was away while the root changed twice', async () => {
-    const scene = await Scene.begin();
-    const { node } = scene.member('w');
-    scene.away.add('w');
+  test('accepts a node that was offline during two rotations', async () => {
+    const env = await TestCluster.create();
+    const { node } = env.member('w');
+    env.offline.add('w');
     const DownSince = now - 2 * DAY;
     const object: Node = { ...node, Status: { State: 'down' }, Internal: { ...node.Internal, DownSince } };
-    scene.write([{ kind: 'put', table: 'node', object }]);
+    env.write([{ kind: 'put', table: 'node', object }]);
     for (const ForceRotate of [1, 2]) {
-      await scene.change({ ForceRotate });
-      await scene.settle();
-      expect(scene.cluster.RootRotationInProgress).toBe(false);
+      await env.change({ ForceRotate });
+      await env.settle();
+      expect(env.cluster.RootRotationInProgress).toBe(false);
     }
-    await scene.understand('m', 'w');
-    scene.away.clear();
-    scene.write([{ kind: 'put', table: 'node', object: { ...object, Status: { State: 'ready' } } }]);
-    await scene.settle();
-    await scene.understand('m', 'w');
-    expect(new Set(issuersOf(scene)).size).toBe(1);
+    await env.expectMutualTrust('m', 'w');
+    env.offline.clear();
+    env.write([{ kind: 'put', table: 'node', object: { ...object, Status: { State: 'ready' } } }]);
+    await env.settle();
+    await env.expectMutualTrust('m', 'w');
+    expect(new Set(issuersOf(env)).size).toBe(1);
   });
 
-  test('to a root of one’s own, in the middle of another rotation', async () => {
-    const scene = await Scene.begin();
-    scene.away.add('w');
-    await scene.change({ ForceRotate: 1 });
-    await scene.settle();
+  test('switches to a custom root in the middle of another rotation', async () => {
+    const env = await TestCluster.create();
+    env.offline.add('w');
+    await env.change({ ForceRotate: 1 });
+    await env.settle();
     const own = await foreignRoot(now, { key: 'RSA 2048', subject: 'O=Company, CN=ca' });
-    await scene.change({ ForceRotate: 2, SigningCACert: own.certificate, SigningCAKey: own.privateKey });
-    await scene.step();
-    await scene.understand('m', 'w');
-    await scene.understand('n', 'm');
-    scene.away.clear();
-    await scene.settle();
-    await scene.understand('m', 'w');
-    expect(scene.cluster.Internal).toMatchObject({ RootCACert: own.certificate, RootCAKey: own.privateKey });
-    expect(scene.cluster.RootRotationInProgress).toBe(false);
+    await env.change({ ForceRotate: 2, SigningCACert: own.certificate, SigningCAKey: own.privateKey });
+    await env.step();
+    await env.expectMutualTrust('m', 'w');
+    await env.expectMutualTrust('n', 'm');
+    env.offline.clear();
+    await env.settle();
+    await env.expectMutualTrust('m', 'w');
+    expect(env.cluster.Internal).toMatchObject({ RootCACert: own.certificate, RootCAKey: own.privateKey });
+    expect(env.cluster.RootRotationInProgress).toBe(false);
   });
 });
 
-describe('a root that is given', () => {
+describe('a user-supplied root', () => {
   const rotating = async () => {
-    const scene = await Scene.begin();
-    await scene.change({ ForceRotate: 1 });
-    return scene;
+    const env = await TestCluster.create();
+    await env.change({ ForceRotate: 1 });
+    return env;
   };
 
-  test('gives the rotation up when it is the one in force; nodes that had a new certificate get one of it again', async () => {
-    const scene = await rotating();
-    await scene.step();
-    const { RootCACert: SigningCACert, RootCAKey: SigningCAKey } = scene.cluster.Internal;
-    await scene.change({ ForceRotate: 2, SigningCACert, SigningCAKey });
-    expect(scene.cluster).toMatchObject({ RootRotationInProgress: false, TLSInfo: trustInfo(SigningCACert) });
-    await scene.understand('m', 'w');
-    await scene.settle();
-    expect(new Set(issuersOf(scene))).toEqual(new Set([scene.cluster.TLSInfo.CertIssuerPublicKey]));
+  test('cancels the rotation if it is the current root, and reissues the certificates that were already rotated', async () => {
+    const env = await rotating();
+    await env.step();
+    const { RootCACert: SigningCACert, RootCAKey: SigningCAKey } = env.cluster.Internal;
+    await env.change({ ForceRotate: 2, SigningCACert, SigningCAKey });
+    expect(env.cluster).toMatchObject({ RootRotationInProgress: false, TLSInfo: trustInfo(SigningCACert) });
+    await env.expectMutualTrust('m', 'w');
+    await env.settle();
+    expect(new Set(issuersOf(env))).toEqual(new Set([env.cluster.TLSInfo.CertIssuerPublicKey]));
   });
 
-  test('leaves the rotation as it is when that leads to it', async () => {
-    const scene = await rotating();
-    const { RootRotation } = scene.cluster.Internal;
+  test('leaves the rotation unchanged if it is the target root', async () => {
+    const env = await rotating();
+    const { RootRotation } = env.cluster.Internal;
     const { CACert: SigningCACert = '', CAKey: SigningCAKey = '' } = RootRotation ?? {};
-    await scene.change({ ForceRotate: 2, SigningCACert, SigningCAKey });
-    expect(scene.cluster.Internal.RootRotation).toEqual(RootRotation);
+    await env.change({ ForceRotate: 2, SigningCACert, SigningCAKey });
+    expect(env.cluster.Internal.RootRotation).toEqual(RootRotation);
   });
 
-  test('is refused with the key of the current one, and when nodes could not tell the two apart', async () => {
+  test('is rejected if it has the current key or cannot be distinguished from the current root', async () => {
     const plain = { hasKeyIdentifier: false, subject: 'CN=company-ca' };
     const current = await foreignRoot(now, plain);
     const cluster = await clusterWithRoot(now, current);

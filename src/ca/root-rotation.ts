@@ -2,51 +2,53 @@ import { X509Certificate } from 'node:crypto';
 import type { Instant, Random } from '../base/index.ts';
 import type { Cluster, SwarmSpec } from '../model/index.ts';
 import { createRoot, crossSign, type KeyedCertificate, trustInfo } from './authority.ts';
-import { ownRoot } from './custom-root.ts';
+import { parseCustomRoot } from './custom-root.ts';
 import { caError } from './errors.ts';
 import { createJoinToken } from './join-token.ts';
 import { loadX509 } from './x509.ts';
 
 export interface ChangeContext {
-  /** Wall time. */
+  /** Wall-clock time. */
   readonly now: Instant;
   readonly random: Random;
 }
 
 /**
- * The cluster after an update of its settings as far as its root is concerned (`docker swarm ca --rotate`); the same object when that
- * stays. `config` is what the client sent: the key in it is kept here and must not stand in the spec that is stored.
- * - A number in `ForceRotate` that is not the last one begins a rotation, to a root that is made here or to the one that is given.
- * - A second rotation takes the place of one that is under way; the root in force gives it up.
- * Refuses as `ownRoot` does. The leader's loop `root-rotation` does the rest.
+ * Applies the CA part of a swarm update (`docker swarm ca --rotate`). Returns the same object if the root does not
+ * change. `config` is the client's input; its signing key is stored here and must not be stored in the spec.
+ *
+ * - A changed `ForceRotate` starts a rotation to a generated root, and a supplied root starts a rotation to that root.
+ * - A new rotation replaces one in progress. Supplying the current root cancels it.
+ *
+ * Throws the errors of `parseCustomRoot`. The leader's `root-rotation` loop completes the rotation.
  */
 export async function changeRoot(
   cluster: Cluster,
   config: SwarmSpec['CAConfig'],
   { now, random }: ChangeContext,
 ): Promise<Cluster> {
-  const own = await ownRoot(config, now);
+  const customRoot = await parseCustomRoot(config, now);
   const { Internal } = cluster;
   const LastForcedRotation = Number(config?.ForceRotate ?? 0);
-  if (own === undefined) {
+  if (customRoot === undefined) {
     if (LastForcedRotation === (Internal.LastForcedRotation ?? 0)) return cluster;
-    return await begin(cluster, await createRoot(now), { LastForcedRotation, random });
+    return await startRotation(cluster, await createRoot(now), { LastForcedRotation, random });
   }
-  if (own.certificate === Internal.RootCACert) return giveUp(cluster, LastForcedRotation);
-  if (own.certificate === Internal.RootRotation?.CACert) {
+  if (customRoot.certificate === Internal.RootCACert) return cancelRotation(cluster, LastForcedRotation);
+  if (customRoot.certificate === Internal.RootRotation?.CACert) {
     return { ...cluster, Internal: { ...Internal, LastForcedRotation } };
   }
-  await requireDistinct(own, Internal.RootCACert);
-  return await begin(cluster, own, { LastForcedRotation, random });
+  await requireDistinct(customRoot, Internal.RootCACert);
+  return await startRotation(cluster, customRoot, { LastForcedRotation, random });
 }
 
-async function begin(
+async function startRotation(
   cluster: Cluster,
   next: KeyedCertificate,
   { LastForcedRotation, random }: { readonly LastForcedRotation: number; readonly random: Random },
 ): Promise<Cluster> {
   const { Internal } = cluster;
-  // Signed by the root in force, which all nodes trust, and not by that of a rotation under way.
+  // Cross-sign with the current root, which all nodes trust, and not with the root of a rotation in progress.
   const signer = { certificate: Internal.RootCACert, privateKey: Internal.RootCAKey };
   const RootRotation = {
     CACert: next.certificate,
@@ -57,16 +59,19 @@ async function begin(
   };
   return {
     ...cluster,
-    // As Swarm shows it: the root that counts, and the issuer that certificates are to have.
+    // As in Swarm, this reports the current trust root together with the new issuer.
     TLSInfo: { ...trustInfo(next.certificate), TrustRoot: Internal.RootCACert },
     RootRotationInProgress: true,
     Internal: { ...Internal, RootRotation, LastForcedRotation },
   };
 }
 
-/** Nodes that have a certificate of the other root already keep it until they renew: it leads to this one. */
-function giveUp(cluster: Cluster, LastForcedRotation: number): Cluster {
-  const { RootRotation: _given, ...Internal } = cluster.Internal;
+/**
+ * Cancels a rotation. Certificates from the abandoned root stay valid until they are renewed, because they chain to the
+ * current root.
+ */
+function cancelRotation(cluster: Cluster, LastForcedRotation: number): Cluster {
+  const { RootRotation: _canceled, ...Internal } = cluster.Internal;
   return {
     ...cluster,
     TLSInfo: trustInfo(Internal.RootCACert),
@@ -75,13 +80,16 @@ function giveUp(cluster: Cluster, LastForcedRotation: number): Cluster {
   };
 }
 
-/** OpenSSL finds an issuer by subject and key identifier: two roots that differ in neither would break each other's certificates. */
+/**
+ * OpenSSL finds an issuer by subject and key identifier. Two roots that differ in neither would break verification of
+ * each other's certificates.
+ */
 async function requireDistinct(next: KeyedCertificate, current: string): Promise<void> {
   const [newRoot, oldRoot] = [new X509Certificate(next.certificate), new X509Certificate(current)];
   if (newRoot.publicKey.equals(oldRoot.publicKey)) throw caError('root-key-identical');
   if (newRoot.subject !== oldRoot.subject) return;
   const x509 = await loadX509();
-  const isMarked = (root: string) =>
+  const hasKeyIdentifier = (root: string) =>
     new x509.X509Certificate(root).getExtension(x509.SubjectKeyIdentifierExtension) !== null;
-  if (!isMarked(next.certificate) || !isMarked(current)) throw caError('root-same-name');
+  if (!hasKeyIdentifier(next.certificate) || !hasKeyIdentifier(current)) throw caError('root-same-name');
 }

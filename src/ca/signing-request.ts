@@ -4,10 +4,10 @@ import type { RucheError } from '../base/index.ts';
 import { caError } from './errors.ts';
 import { CURVE, loadX509, SIGNATURE, toPem } from './x509.ts';
 
-/** A request for a P-256 key takes 400 bytes. */
+/** A request for a P-256 key is about 400 bytes. */
 const MAX_REQUEST_CHARACTERS = 4_096;
 
-/** A new key, which stays on this node, and what asks a manager to certify it (PKCS #10, PEM). */
+/** Generates a private key, which never leaves this node, and a PEM certificate signing request (PKCS #10) for it. */
 export async function newSigningRequest(): Promise<{ readonly request: string; readonly privateKey: string }> {
   const x509 = await loadX509();
   const keys = await webcrypto.subtle.generateKey(CURVE, true, ['sign', 'verify']);
@@ -19,25 +19,30 @@ export async function newSigningRequest(): Promise<{ readonly request: string; r
   };
 }
 
-/** The key of a request whose sender has shown to hold it. Throws `signing-request-invalid`. */
+/**
+ * Verifies a signing request's signature and returns its public key.
+ *
+ * @throws `signing-request-invalid`
+ */
 export async function readSigningRequest(request: string): Promise<PublicKey> {
-  if (request.length > MAX_REQUEST_CHARACTERS) throw invalid(`it has more than ${MAX_REQUEST_CHARACTERS} characters`);
+  if (request.length > MAX_REQUEST_CHARACTERS)
+    throw invalidRequestError(`it has more than ${MAX_REQUEST_CHARACTERS} characters`);
   const x509 = await loadX509();
   let publicKey: PublicKey;
-  let isHeld: boolean;
+  let isSignatureValid: boolean;
   try {
-    const read = new x509.Pkcs10CertificateRequest(request);
-    publicKey = read.publicKey;
-    isHeld = await read.verify(webcrypto);
+    const parsed = new x509.Pkcs10CertificateRequest(request);
+    publicKey = parsed.publicKey;
+    isSignatureValid = await parsed.verify(webcrypto);
   } catch (cause) {
-    throw invalid('it can not be read', cause);
+    throw invalidRequestError('it cannot be parsed', cause);
   }
-  if (!isHeld) throw invalid('it is not signed with its own key');
-  const { name, namedCurve } = publicKey.algorithm as Partial<webcrypto.EcKeyAlgorithm>; // other algorithms have no curve
-  if (name !== CURVE.name || namedCurve !== CURVE.namedCurve) throw invalid('its key is not ECDSA P-256');
+  if (!isSignatureValid) throw invalidRequestError('it is not signed with its own key');
+  const { name, namedCurve } = publicKey.algorithm as Partial<webcrypto.EcKeyAlgorithm>; // Other algorithms have no curve.
+  if (name !== CURVE.name || namedCurve !== CURVE.namedCurve) throw invalidRequestError('its key is not ECDSA P-256');
   return publicKey;
 }
 
-function invalid(reason: string, cause?: unknown): RucheError {
+function invalidRequestError(reason: string, cause?: unknown): RucheError {
   return caError('signing-request-invalid', { reason, ...(cause !== undefined && { cause }) });
 }

@@ -3,12 +3,15 @@ import { assert } from '../base/index.ts';
 import type { Cluster } from '../model/index.ts';
 import { trustInfo } from './authority.ts';
 import type { Issuer } from './node-certificate.ts';
-import { certificatesIn } from './x509.ts';
+import { splitCertificates } from './x509.ts';
 
 type Roots = Pick<Cluster, 'Internal'>;
 
-/** What signs node certificates now: the new root from the first moment of a rotation on, with what leads to the roots before it. */
-export function issuerOf({ Internal }: Roots): Issuer {
+/**
+ * Returns the issuer of new node certificates. From the start of a rotation this is the new root, with intermediates
+ * that chain it to earlier roots.
+ */
+export function currentIssuer({ Internal }: Roots): Issuer {
   const { RootCACert, RootCAKey, RootRotation: next, FormerRoots = [] } = Internal;
   const intermediates = [
     ...(next === undefined ? [] : [next.CrossSignedCACert]),
@@ -17,22 +20,22 @@ export function issuerOf({ Internal }: Roots): Issuer {
   return { certificate: next?.CACert ?? RootCACert, privateKey: next?.CAKey ?? RootCAKey, intermediates };
 }
 
-/** The roots that nodes trust, PEM: during a rotation the old and, behind it, the new one. */
+/** Returns the PEM roots that nodes trust. During a rotation, the new root follows the old one. */
 export function trustedRoots({ Internal: { RootCACert, RootRotation } }: Roots): readonly string[] {
   return RootRotation === undefined ? [RootCACert] : [RootCACert, RootRotation.CACert];
 }
 
 /**
- * What a node shows of itself (`docker node ls`, TLS STATUS): the first root that it trusts, and who signed its certificate, which is given
- * with its intermediates.
+ * Returns the `TLSInfo` that a node reports (TLS STATUS in `docker node ls`): its first trusted root and the issuer of
+ * its certificate. `certificate` must include its intermediates.
  */
-export function shownTrust(certificate: string, roots: readonly string[]): Cluster['TLSInfo'] {
-  const [leaf = '', ...intermediates] = certificatesIn(certificate);
-  const own = new X509Certificate(leaf);
+export function nodeTlsInfo(certificate: string, roots: readonly string[]): Cluster['TLSInfo'] {
+  const [leaf = '', ...intermediates] = splitCertificates(certificate);
+  const nodeCertificate = new X509Certificate(leaf);
   const issuer = [...roots, ...intermediates].find((candidate) => {
     const authority = new X509Certificate(candidate);
-    return own.checkIssued(authority) && own.verify(authority.publicKey);
+    return nodeCertificate.checkIssued(authority) && nodeCertificate.verify(authority.publicKey);
   });
-  assert(issuer !== undefined, 'a certificate comes with what leads to a root');
+  assert(issuer !== undefined, 'the issuer of the certificate is not among the roots or intermediates');
   return { ...trustInfo(issuer), TrustRoot: roots[0] ?? '' };
 }

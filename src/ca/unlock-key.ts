@@ -6,12 +6,16 @@ import { caError } from './errors.ts';
 const PREFIX = 'SWMKEY-1-';
 const KEY_BYTES = 32;
 
-/** A new key by which people unlock the managers of a cluster, as Swarm writes it. */
+/** Creates a manager unlock key in Swarm's format. */
 export function createUnlockKey(random: Random): string {
   return PREFIX + Buffer.from(random.bytes(KEY_BYTES)).toString('base64').replace(/=+$/, '');
 }
 
-/** The bytes of an unlock key. Throws `unlock-key-malformed` for what is none, and `unlock-key-wrong` for what can be nobody's. */
+/**
+ * Decodes an unlock key.
+ *
+ * @throws `unlock-key-malformed` if the format is invalid, or `unlock-key-wrong` if the key has the wrong length.
+ */
 export function parseUnlockKey(text: string): Uint8Array {
   const body = text.startsWith(PREFIX) ? text.slice(PREFIX.length) : undefined;
   if (body === undefined || body.length % 4 === 1 || !/^[A-Za-z0-9+/]*$/.test(body)) {
@@ -23,8 +27,9 @@ export function parseUnlockKey(text: string): Uint8Array {
 }
 
 /**
- * The cluster with the unlock key that its settings ask for: one when managers are to lock (`--autolock`), another one when it is to be
- * rotated, none otherwise. The same object when nothing changes. Each manager follows with `relock` when it has applied it.
+ * Returns the cluster with an unlock key that matches its spec: created for `--autolock`, replaced on rotation, and
+ * removed otherwise. Returns the same object if nothing changes. Each manager calls `relock` after it applies the
+ * change.
  */
 export function changeUnlockKey(cluster: Cluster, isRotated: boolean, random: Random): Cluster {
   const { UnlockKey, ...Internal } = cluster.Internal;

@@ -2,109 +2,123 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { clusterWithRoot, DAY, foreignRoot, HOUR, member } from '../../test/support/ca/fixtures.ts';
 import type { Cluster, ClusterId, Node, NodeId } from '../model/index.ts';
 import type { KeyedCertificate } from './authority.ts';
-import { certificateFacts } from './certificate-info.ts';
-import type { ShownCertificate } from './handshake.ts';
-import { judgeManager, judgePeer, type Occasion } from './verify-peer.ts';
+import { parseNodeCertificate } from './certificate-info.ts';
+import type { PeerCertificate } from './handshake.ts';
+import { type VerifyOptions, verifyManager, verifyPeer } from './verify-peer.ts';
 
 const NOW = Date.UTC(2026, 0, 2);
 
 let cluster: Cluster;
-let worker: { node: Node; own: KeyedCertificate };
-let shown: ShownCertificate;
+let worker: { node: Node; credentials: KeyedCertificate };
+let presented: PeerCertificate;
 beforeAll(async () => {
   cluster = await clusterWithRoot(NOW);
   worker = await member(cluster, 'w', 'worker', NOW);
-  const facts = certificateFacts(worker.own.certificate);
-  if (facts === undefined) throw new Error('no facts');
-  shown = { ...facts, isSigned: true };
+  const certificateInfo = parseNodeCertificate(worker.credentials.certificate);
+  if (certificateInfo === undefined) throw new Error('expected a node certificate');
+  presented = { ...certificateInfo, isSigned: true };
 });
 
 const storeWith = (...nodes: readonly Node[]) => ({
   cluster: () => cluster,
   get: (_table: 'node', id: NodeId) => nodes.find(({ ID }) => ID === id),
 });
-const judge = (facts: ShownCertificate | undefined, occasion: Partial<Occasion> = {}, node = worker.node) =>
-  judgePeer(facts, storeWith(node), { now: NOW, ...occasion });
+const verify = (
+  certificateInfo: PeerCertificate | undefined,
+  options: Partial<VerifyOptions> = {},
+  node = worker.node,
+) => verifyPeer(certificateInfo, storeWith(node), { now: NOW, ...options });
 
-describe('a peer', () => {
-  test('is the node that lists its certificate, in the role that the store says', () => {
-    expect(judge(shown)).toEqual({ isAccepted: true, nodeId: worker.node.ID, role: 'worker', mustRenew: false });
+describe('verifyPeer', () => {
+  test('accepts a listed certificate and takes the role from the store', () => {
+    expect(verify(presented)).toEqual({ isAccepted: true, nodeId: worker.node.ID, role: 'worker', mustRenew: false });
     const promoted: Node = { ...worker.node, Internal: { ...worker.node.Internal, Role: 'manager' } };
-    expect(judge(shown, { needs: 'manager' }, promoted)).toMatchObject({ role: 'manager', mustRenew: true });
+    expect(verify(presented, { requiredRole: 'manager' }, promoted)).toMatchObject({
+      role: 'manager',
+      mustRenew: true,
+    });
   });
 
-  test('is refused for what it needs and is not any more, whatever its certificate says', () => {
-    const facts = { ...shown, role: 'manager' } as const;
-    expect(judge(facts, { needs: 'manager' })).toEqual({
+  test('rejects a node that lacks the required role, regardless of its certificate', () => {
+    const certificateInfo = { ...presented, role: 'manager' } as const;
+    expect(verify(certificateInfo, { requiredRole: 'manager' })).toEqual({
       isAccepted: false,
-      why: 'wrong-role',
+      reason: 'wrong-role',
       nodeId: worker.node.ID,
-      text: 'it is a worker, not a manager',
+      text: 'the node is a worker, not a manager',
     });
   });
 
-  test('is refused without a certificate, from another cluster, when its node is gone or has another certificate', () => {
-    expect(judge(undefined)).toMatchObject({ why: 'no-node-certificate' });
-    expect(judge({ ...shown, clusterId: 'd'.repeat(25) as ClusterId })).toMatchObject({ why: 'other-cluster' });
-    expect(judge({ ...shown, nodeId: 'x'.repeat(25) as NodeId })).toMatchObject({ why: 'unknown-node' });
-    expect(judge({ ...shown, fingerprint: '00' })).toMatchObject({ why: 'unlisted-certificate' });
+  test('rejects a missing certificate, another cluster, an unknown node and an unlisted certificate', () => {
+    expect(verify(undefined)).toMatchObject({ reason: 'no-node-certificate' });
+    expect(verify({ ...presented, clusterId: 'd'.repeat(25) as ClusterId })).toMatchObject({ reason: 'other-cluster' });
+    expect(verify({ ...presented, nodeId: 'x'.repeat(25) as NodeId })).toMatchObject({ reason: 'unknown-node' });
+    expect(verify({ ...presented, fingerprint: '00' })).toMatchObject({ reason: 'unlisted-certificate' });
   });
 
-  test('with a newer certificate than a restored store lists is accepted if a root signed it', () => {
-    const newer = { ...shown, fingerprint: '00', validFrom: shown.validFrom + 1 };
-    const isStoreOld = true;
-    expect(judge(newer)).toMatchObject({ why: 'unlisted-certificate' });
-    expect(judge(newer, { isStoreOld })).toMatchObject({ isAccepted: true });
-    expect(judge({ ...newer, isSigned: false }, { isStoreOld })).toMatchObject({ why: 'unlisted-certificate' });
-    expect(judge({ ...shown, fingerprint: '00' }, { isStoreOld })).toMatchObject({ why: 'unlisted-certificate' });
+  test('accepts a newer, root-signed certificate when the store is stale', () => {
+    const newer = { ...presented, fingerprint: '00', validFrom: presented.validFrom + 1 };
+    const isStoreStale = true;
+    expect(verify(newer)).toMatchObject({ reason: 'unlisted-certificate' });
+    expect(verify(newer, { isStoreStale })).toMatchObject({ isAccepted: true });
+    expect(verify({ ...newer, isSigned: false }, { isStoreStale })).toMatchObject({ reason: 'unlisted-certificate' });
+    expect(verify({ ...presented, fingerprint: '00' }, { isStoreStale })).toMatchObject({
+      reason: 'unlisted-certificate',
+    });
   });
 
-  test('that was off for 100 days may only renew', () => {
+  test('accepts an expired certificate only for renewal', () => {
     const now = NOW + 100 * DAY;
-    expect(judge(shown, { now })).toMatchObject({
-      why: 'expired',
-      text: 'its certificate ended at 2026-04-02T01:00:00Z; the clock here says 2026-04-12T00:00:00Z',
+    expect(verify(presented, { now })).toMatchObject({
+      reason: 'expired',
+      text: 'the certificate expired at 2026-04-02T01:00:00Z; the local time is 2026-04-12T00:00:00Z',
     });
-    expect(judge(shown, { now, isExpiryTolerated: true })).toMatchObject({ isAccepted: true, mustRenew: true });
+    expect(verify(presented, { now, isExpiryTolerated: true })).toMatchObject({ isAccepted: true, mustRenew: true });
   });
 
-  test('with a new certificate is good for a clock that is an hour behind, and no more: both times are told', () => {
-    expect(judge(shown, { now: NOW - HOUR })).toMatchObject({ isAccepted: true });
-    expect(judge(shown, { now: NOW + 2 * HOUR })).toMatchObject({ isAccepted: true });
-    const behind = judge(shown, { now: NOW - 2 * HOUR, isExpiryTolerated: true });
-    expect(behind).toMatchObject({ why: 'not-yet-valid' });
+  test('tolerates one hour of clock skew, and reports both times beyond that', () => {
+    expect(verify(presented, { now: NOW - HOUR })).toMatchObject({ isAccepted: true });
+    expect(verify(presented, { now: NOW + 2 * HOUR })).toMatchObject({ isAccepted: true });
+    const behind = verify(presented, { now: NOW - 2 * HOUR, isExpiryTolerated: true });
+    expect(behind).toMatchObject({ reason: 'not-yet-valid' });
     expect(!behind.isAccepted && behind.text).toBe(
-      'its certificate was issued at 2026-01-02T00:00:00Z by the clock of a manager; ' +
-        'the clock here says 2026-01-01T22:00:00Z. Set the clock that is wrong',
+      "the certificate was issued at 2026-01-02T00:00:00Z according to a manager's clock; " +
+        'the local time is 2026-01-01T22:00:00Z. Correct the clock that is wrong',
     );
   });
 });
 
-describe('a server', () => {
-  test('is a manager of the cluster when a trusted root says so', async () => {
+describe('verifyManager', () => {
+  test('accepts only a manager of this cluster with a certificate from a trusted root', async () => {
     const manager = await member(cluster, 'm', 'manager', NOW);
-    const facts = certificateFacts(manager.own.certificate);
-    const trusted = { isTrusted: true, facts };
-    expect(judgeManager(trusted, cluster.ID, NOW)).toEqual({ isAccepted: true, nodeId: manager.node.ID });
-    expect(judgeManager(trusted, undefined, NOW)).toMatchObject({ isAccepted: true });
-    expect(judgeManager(trusted, 'd'.repeat(25) as ClusterId, NOW)).toMatchObject({ why: 'other-cluster' });
-    const unknown = { isTrusted: false, problem: 'SELF_SIGNED_CERT_IN_CHAIN', facts };
-    expect(judgeManager(unknown, cluster.ID, NOW)).toMatchObject({ why: 'untrusted' });
-    expect(judgeManager({ isTrusted: true, facts: shown }, cluster.ID, NOW)).toMatchObject({ why: 'untrusted' });
+    const info = parseNodeCertificate(manager.credentials.certificate);
+    const trusted = { isTrusted: true, info };
+    expect(verifyManager(trusted, cluster.ID, NOW)).toEqual({ isAccepted: true, nodeId: manager.node.ID });
+    expect(verifyManager(trusted, undefined, NOW)).toMatchObject({ isAccepted: true });
+    expect(verifyManager(trusted, 'd'.repeat(25) as ClusterId, NOW)).toMatchObject({ reason: 'other-cluster' });
+    const unknown = { isTrusted: false, problem: 'SELF_SIGNED_CERT_IN_CHAIN', info };
+    expect(verifyManager(unknown, cluster.ID, NOW)).toMatchObject({ reason: 'untrusted' });
+    expect(verifyManager({ isTrusted: true, info: presented }, cluster.ID, NOW)).toMatchObject({ reason: 'untrusted' });
   });
 
-  test('whose certificate comes from the future is refused with both times', async () => {
-    const { own } = await member(cluster, 'm', 'manager', NOW + 2 * HOUR);
-    const early = { isTrusted: false, problem: 'CERT_NOT_YET_VALID', facts: certificateFacts(own.certificate) };
-    const judged = judgeManager(early, cluster.ID, NOW);
-    expect(judged).toMatchObject({ why: 'not-yet-valid' });
-    expect(!judged.isAccepted && judged.text).toMatch(/issued at 2026-01-02T02:00:00Z .* says 2026-01-02T00:00:00Z/);
+  test('rejects a certificate that is not yet valid and reports both times', async () => {
+    const { credentials } = await member(cluster, 'm', 'manager', NOW + 2 * HOUR);
+    const early = {
+      isTrusted: false,
+      problem: 'CERT_NOT_YET_VALID',
+      info: parseNodeCertificate(credentials.certificate),
+    };
+    const verdict = verifyManager(early, cluster.ID, NOW);
+    expect(verdict).toMatchObject({ reason: 'not-yet-valid' });
+    expect(!verdict.isAccepted && verdict.text).toMatch(
+      /issued at 2026-01-02T02:00:00Z .* local time is 2026-01-02T00:00:00Z/,
+    );
   });
 });
 
-test('only certificates of nodes say who a node is', async () => {
+test('parses only node certificates', async () => {
   const { certificate } = await foreignRoot(NOW);
   const asNode = await foreignRoot(NOW, { subject: 'O=a, OU=swarm-manager, CN=b' });
-  for (const text of ['', 'x', certificate, asNode.certificate]) expect(certificateFacts(text)).toBeUndefined();
-  expect({ ...certificateFacts(worker.own.certificate + certificate), isSigned: true }).toEqual(shown);
+  for (const text of ['', 'x', certificate, asNode.certificate]) expect(parseNodeCertificate(text)).toBeUndefined();
+  expect({ ...parseNodeCertificate(worker.credentials.certificate + certificate), isSigned: true }).toEqual(presented);
 });

@@ -1,49 +1,52 @@
 import type { Instant } from '../base/index.ts';
 import type { Cluster, ClusterId, Node, NodeId, NodeRole } from '../model/index.ts';
 import { CLOCK_TOLERANCE_MS } from './authority.ts';
-import type { CertificateFacts } from './certificate-info.ts';
-import type { ShownByServer, ShownCertificate } from './handshake.ts';
+import type { CertificateInfo } from './certificate-info.ts';
+import type { PeerCertificate, ServerCertificate } from './handshake.ts';
 
-/** What is asked of the store: its view has it. */
-export interface Register {
+/** The part of a store view that peer verification needs. */
+export interface NodeRegistry {
   cluster(): Pick<Cluster, 'ID'> | undefined;
   get(table: 'node', id: NodeId): Node | undefined;
 }
 
-export interface Occasion {
-  /** Wall time here. */
+export interface VerifyOptions {
+  /** The local wall-clock time. */
   readonly now: Instant;
-  /** The role that is needed for what the peer wants; any when absent. */
-  readonly needs?: NodeRole;
+  /** The role that the request requires. If absent, any role is accepted. */
+  readonly requiredRole?: NodeRole;
   /**
-   * For renewal, and between managers that have no leader yet who could renew: what was off for longer than its certificates live comes
-   * back by them. So does a manager by one from the future, which it gave itself while its clock was wrong. The handshake has shown that
-   * the peer holds the key.
+   * Accepts an expired certificate, so that a node that was offline for longer than its certificate's lifetime can
+   * recover. It is set for renewal requests, and between managers that have no leader yet to renew with.
+   *
+   * It also accepts a manager's not-yet-valid certificate, which the manager may have issued to itself while its clock
+   * was wrong. In both cases the handshake has proven possession of the key.
    */
   readonly isExpiryTolerated?: boolean;
   /**
-   * The store was restored from a backup, or is that of the one survivor: nodes have newer certificates than it lists. Those count, too, if
-   * a root signed them. Who was a manager could forge one, so this is for the time in which such nodes come back, not for always.
+   * Set after a restore or force-new-cluster, when nodes may have newer certificates than the store lists. Those are
+   * accepted if a root signed them. A former manager could forge one, so set this only for the period in which nodes
+   * reconnect.
    */
-  readonly isStoreOld?: boolean;
+  readonly isStoreStale?: boolean;
 }
 
-export type PeerRefusalReason =
-  /** None was shown, or one that is not of a node. */
+export type PeerRejectionReason =
+  /** The peer presented no certificate, or one that is not a node certificate. */
   | 'no-node-certificate'
   | 'other-cluster'
-  /** It was removed, or never was. */
+  /** The node was removed or never existed. */
   | 'unknown-node'
-  /** The node has another certificate by now, or this one was never issued here. */
+  /** The certificate has been replaced, or this cluster never issued it. */
   | 'unlisted-certificate'
   | 'not-yet-valid'
   | 'expired'
   | 'wrong-role';
 
-/** Why a peer is refused: one structured log line. Times are wall time, ms. */
-export interface PeerRefusal {
+/** Describes why a peer was rejected, for a structured log line. */
+export interface PeerRejection {
   readonly isAccepted: false;
-  readonly why: PeerRefusalReason;
+  readonly reason: PeerRejectionReason;
   readonly nodeId?: NodeId;
   readonly text: string;
 }
@@ -51,54 +54,63 @@ export interface PeerRefusal {
 export interface AcceptedPeer {
   readonly isAccepted: true;
   readonly nodeId: NodeId;
-  /** What the store says now, whatever the certificate does. */
+  /** The node's current role in the store, which overrides the role in the certificate. */
   readonly role: NodeRole;
-  /** Its certificate names another role, or has ended: it should get a new one before anything else. */
+  /** The certificate has an outdated role or is outside its validity period, so the peer should renew it first. */
   readonly mustRenew: boolean;
 }
 
-export type PeerJudgement = AcceptedPeer | PeerRefusal;
+export type PeerVerdict = AcceptedPeer | PeerRejection;
 
 /**
- * Who a peer is that has shown a certificate, and its key, in a handshake: `shownByPeer`. The certificate is good because the store lists
- * it, whoever signed it. Judge again whenever the node changes, so that removal and demotion take effect at once. A manager that follows
- * may not know of a node or certificate yet: it reads the newest state before it refuses for `unknown-node` or `unlisted-certificate`.
+ * Authenticates and authorizes a peer by the certificate from `peerCertificate`. A certificate is accepted because the
+ * store lists it, regardless of who signed it.
+ *
+ * Verify again whenever the node changes, so that removal and demotion take effect immediately. A follower may not have
+ * the node or certificate yet, so it must catch up before it rejects with `unknown-node` or `unlisted-certificate`.
  */
-export function judgePeer(shown: ShownCertificate | undefined, store: Register, occasion: Occasion): PeerJudgement {
-  if (shown === undefined) return refused('no-node-certificate', undefined, 'it shows no certificate of a node');
-  const { nodeId, clusterId, fingerprint, validFrom } = shown;
-  const { now, needs, isExpiryTolerated = false, isStoreOld = false } = occasion;
+export function verifyPeer(
+  presented: PeerCertificate | undefined,
+  store: NodeRegistry,
+  options: VerifyOptions,
+): PeerVerdict {
+  if (presented === undefined)
+    return rejection('no-node-certificate', undefined, 'the peer presented no node certificate');
+  const { nodeId, clusterId, fingerprint, validFrom } = presented;
+  const { now, requiredRole, isExpiryTolerated = false, isStoreStale = false } = options;
   if (clusterId !== store.cluster()?.ID) {
-    return refused('other-cluster', nodeId, `its certificate is of the cluster ${clusterId}`);
+    return rejection('other-cluster', nodeId, `the certificate belongs to cluster ${clusterId}`);
   }
   const node = store.get('node', nodeId);
-  if (node === undefined) return refused('unknown-node', nodeId, 'there is no such node, or no more');
+  if (node === undefined) return rejection('unknown-node', nodeId, 'the node does not exist or was removed');
   const { Role: role, Certificates = [] } = node.Internal;
   const isListed = Certificates.some(({ Fingerprint }) => Fingerprint === fingerprint);
-  const isNewer = isStoreOld && shown.isSigned && isNewerThanListed(node, validFrom);
+  const isNewer = isStoreStale && presented.isSigned && isNewerThanListed(node, validFrom);
   if (!isListed && !isNewer) {
-    return refused(
+    return rejection(
       'unlisted-certificate',
       nodeId,
-      `the certificate ${fingerprint} is not, or no more, that of the node`,
+      `certificate ${fingerprint} was not issued to this node or has been replaced`,
     );
   }
-  const times = timeProblem(shown, now);
-  const isTolerated = isExpiryTolerated && (times?.why === 'expired' || role === 'manager');
-  if (times !== undefined && !isTolerated) {
-    return refused(times.why, nodeId, times.text);
+  const validityError = checkValidityPeriod(presented, now);
+  const isTolerated = isExpiryTolerated && (validityError?.reason === 'expired' || role === 'manager');
+  if (validityError !== undefined && !isTolerated) {
+    return rejection(validityError.reason, nodeId, validityError.text);
   }
-  if (needs !== undefined && needs !== role) return refused('wrong-role', nodeId, `it is a ${role}, not a ${needs}`);
-  return { isAccepted: true, nodeId, role, mustRenew: role !== shown.role || times !== undefined };
+  if (requiredRole !== undefined && requiredRole !== role)
+    return rejection('wrong-role', nodeId, `the node is a ${role}, not a ${requiredRole}`);
+  return { isAccepted: true, nodeId, role, mustRenew: role !== presented.role || validityError !== undefined };
 }
 
 /**
- * Whether a state that may be old can't know of this certificate yet: of a node that it never had, or newer than all that it lists for its
- * node. Whatever else it says of a node holds, whoever signed the certificate: that the node was removed, or is a worker now.
+ * Reports whether a lagging store might not have this certificate yet: the store has never had the node, or the
+ * certificate is newer than all that it lists. Otherwise the store is authoritative, for example that the node was
+ * removed or demoted, regardless of who signed the certificate.
  */
-export function mayBeNews(
-  { nodeId, validFrom }: CertificateFacts,
-  store: Pick<Register, 'get'> & { cluster(): Pick<Cluster, 'Internal'> | undefined },
+export function mayBeNewerThanStore(
+  { nodeId, validFrom }: CertificateInfo,
+  store: Pick<NodeRegistry, 'get'> & { cluster(): Pick<Cluster, 'Internal'> | undefined },
 ): boolean {
   const node = store.get('node', nodeId);
   if (node !== undefined) return isNewerThanListed(node, validFrom);
@@ -110,52 +122,67 @@ function isNewerThanListed({ Internal: { Certificates = [] } }: Node, validFrom:
   return Certificates.every((listed) => listed.ValidFrom < validFrom);
 }
 
-function refused(why: PeerRefusalReason, nodeId: NodeId | undefined, text: string): PeerRefusal {
-  return { isAccepted: false, why, ...(nodeId !== undefined && { nodeId }), text };
+function rejection(reason: PeerRejectionReason, nodeId: NodeId | undefined, text: string): PeerRejection {
+  return { isAccepted: false, reason, ...(nodeId !== undefined && { nodeId }), text };
 }
 
-/** Whether a certificate is out of its time, told with both clocks: mostly one of them is wrong. */
-export function timeProblem(
-  { validFrom, validUntil }: Pick<CertificateFacts, 'validFrom' | 'validUntil'>,
+/**
+ * Checks a certificate's validity period. The message includes the local time too, because the usual cause is a wrong
+ * clock.
+ */
+export function checkValidityPeriod(
+  { validFrom, validUntil }: Pick<CertificateInfo, 'validFrom' | 'validUntil'>,
   now: Instant,
-): { readonly why: 'expired' | 'not-yet-valid'; readonly text: string } | undefined {
-  const here = `the clock here says ${timeText(now)}`;
-  if (now > validUntil) return { why: 'expired', text: `its certificate ended at ${timeText(validUntil)}; ${here}` };
+): { readonly reason: 'expired' | 'not-yet-valid'; readonly text: string } | undefined {
+  const localTime = `the local time is ${formatTime(now)}`;
+  if (now > validUntil)
+    return { reason: 'expired', text: `the certificate expired at ${formatTime(validUntil)}; ${localTime}` };
   if (now >= validFrom) return undefined;
-  const issued = `its certificate was issued at ${timeText(validFrom + CLOCK_TOLERANCE_MS)}`;
-  return { why: 'not-yet-valid', text: `${issued} by the clock of a manager; ${here}. Set the clock that is wrong` };
+  const issued = `the certificate was issued at ${formatTime(validFrom + CLOCK_TOLERANCE_MS)}`;
+  return {
+    reason: 'not-yet-valid',
+    text: `${issued} according to a manager's clock; ${localTime}. Correct the clock that is wrong`,
+  };
 }
 
-/** To the second, in UTC. */
-function timeText(at: Instant): string {
+/** Formats a time in UTC with one-second precision. */
+function formatTime(at: Instant): string {
   return `${new Date(at).toISOString().slice(0, 19)}Z`;
 }
 
-export type ManagerJudgement =
+export type ManagerVerdict =
   | { readonly isAccepted: true; readonly nodeId: NodeId }
   | {
       readonly isAccepted: false;
-      readonly why: 'untrusted' | 'other-cluster' | 'expired' | 'not-yet-valid';
+      readonly reason: 'untrusted' | 'other-cluster' | 'expired' | 'not-yet-valid';
       readonly text: string;
     };
 
 /**
- * Whether a node without a store of its own may talk to this server as to a manager of its cluster; `clusterId` is unknown to one that
- * joins. Where the clocks disagree by too much it tells both times.
+ * Verifies that a server is a manager of the cluster, for nodes that have no store. A joining node passes no
+ * `clusterId`. If clock skew causes the rejection, the message includes both times.
  */
-export function judgeManager(shown: ShownByServer, clusterId: ClusterId | undefined, now: Instant): ManagerJudgement {
-  const { facts, isTrusted, problem } = shown;
-  if (!isTrusted || facts === undefined || facts.role !== 'manager') {
-    const time = facts && timeProblem(facts, now);
-    if (time !== undefined) return { isAccepted: false, ...time };
+export function verifyManager(
+  presented: ServerCertificate,
+  clusterId: ClusterId | undefined,
+  now: Instant,
+): ManagerVerdict {
+  const { info, isTrusted, problem } = presented;
+  if (!isTrusted || info === undefined || info.role !== 'manager') {
+    const validityError = info && checkValidityPeriod(info, now);
+    if (validityError !== undefined) return { isAccepted: false, ...validityError };
     return {
       isAccepted: false,
-      why: 'untrusted',
-      text: `no root that this node trusts certifies it as a manager (${problem ?? 'another role'})`,
+      reason: 'untrusted',
+      text: `the server has no manager certificate from a trusted root (${problem ?? 'wrong role'})`,
     };
   }
-  if (clusterId !== undefined && facts.clusterId !== clusterId) {
-    return { isAccepted: false, why: 'other-cluster', text: `it is a manager of the cluster ${facts.clusterId}` };
+  if (clusterId !== undefined && info.clusterId !== clusterId) {
+    return {
+      isAccepted: false,
+      reason: 'other-cluster',
+      text: `the server is a manager of another cluster (${info.clusterId})`,
+    };
   }
-  return { isAccepted: true, nodeId: facts.nodeId };
+  return { isAccepted: true, nodeId: info.nodeId };
 }

@@ -2,62 +2,78 @@ import { access, readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { downloadTo } from '../client/index.ts';
-import { readConfiguration, restoreHere } from '../daemon/index.ts';
-import { type BackupContent, readBackup } from '../node/index.ts';
-import { type SocketOptions, socketOf } from './socket.ts';
+import { readConfiguration, restoreOnHost } from '../daemon/index.ts';
+import { type BackupSummary, readBackup } from '../node/index.ts';
+import { resolveSocket, type SocketOptions } from './socket.ts';
 import { version } from './version.ts';
 
-interface KeyOption {
+interface PassphraseOption {
   readonly passphraseFile?: string;
 }
 
 const passphraseFile = '--passphrase-file <file>';
 
-/** `ruche backup` and `ruche restore`. Passphrases come from files or the standard input: arguments are for everybody to see. */
+/**
+ * Registers `ruche backup` and `ruche restore`. Passphrases are read from a file or stdin, because other users can see
+ * process arguments.
+ */
 export function registerBackup(program: Command): void {
-  const backup = program.command('backup').description('keep the state of the swarm in a file, and look at such files');
+  const backup = program.command('backup').description('Create and verify backups of the swarm state');
   backup
     .command('create <file>', { isDefault: true })
-    .description('write all that the managers know to a file, while they run')
-    .option('--config <file>', 'configuration file instead of /etc/ruche/ruche.json')
-    .option('--socket <path>', 'socket of the API; else that of DOCKER_HOST, or of the configuration')
-    .option(passphraseFile, "what to seal it with; - is the standard input; otherwise the swarm's unlock key")
-    .action(async (file: string, options: KeyOption & SocketOptions) => {
-      if (await isThere(file)) throw new Error(`${file} is there already`);
-      const socket = await socketOf(options, process.env.DOCKER_HOST);
-      const Passphrase = options.passphraseFile && (await passphraseOf(options));
+    .description('Write an encrypted backup of the swarm state while the managers keep running')
+    .option('--config <file>', 'Path to the configuration file (default: /etc/ruche/ruche.json)')
+    .option('--socket <path>', "Path to the daemon's API socket (default: from DOCKER_HOST or the configuration file)")
+    .option(
+      passphraseFile,
+      "File with the passphrase to encrypt the backup, or - for stdin (default: use the swarm's unlock key)",
+    )
+    .action(async (file: string, options: PassphraseOption & SocketOptions) => {
+      if (await exists(file)) throw new Error(`${file} already exists; choose another file name or remove it`);
+      const socket = await resolveSocket(options, process.env.DOCKER_HOST);
+      const Passphrase = options.passphraseFile && (await readPassphrase(options));
       await downloadTo(file, socket, '/ruche/backup', { Passphrase });
-      process.stdout.write(`${file} written. Try it: ruche backup verify ${file}\n`);
+      process.stdout.write(`Backup written to ${file}. To check it, run: ruche backup verify ${file}\n`);
     });
   backup
     .command('verify <file>')
-    .description('read all of a backup, and say what it holds')
-    .option(passphraseFile, 'what it was sealed with, or the unlock key; - is the standard input')
-    .action(async (file: string, options: KeyOption) => {
-      process.stdout.write(`${file} is whole: ${contentText(await readBackup(file, await passphraseOf(options)))}\n`);
+    .description('Check the integrity of a backup and summarize its contents')
+    .option(passphraseFile, "File with the backup's passphrase or unlock key, or - for stdin (required)")
+    .action(async (file: string, options: PassphraseOption) => {
+      process.stdout.write(
+        `${file} is valid: ${formatSummary(await readBackup(file, await readPassphrase(options)))}\n`,
+      );
     });
   program
     .command('restore <file>')
-    .description('make this machine the only manager of the swarm that a backup holds; the daemon must not run')
-    .option('--config <file>', 'configuration file instead of /etc/ruche/ruche.json')
-    .option('--state <directory>', 'state directory of the daemon')
+    .description('Restore a swarm from a backup, with this host as its only manager (stop the daemon first)')
+    .option('--config <file>', 'Path to the configuration file (default: /etc/ruche/ruche.json)')
+    .option('--state <directory>', 'State directory of the daemon')
     .option(
       '--advertise-addr <address>',
-      'where nodes reach this manager: an address or interface, with a port if need be',
+      'Address that other nodes use to reach this manager (format: <ip|interface>[:port])',
     )
-    .option('--listen-addr <address>', 'where it listens', '0.0.0.0:2377')
-    .option('--force', 'also where other managers of the swarm still run: they give up what they know', false)
-    .option(passphraseFile, 'what it was sealed with, or the unlock key; - is the standard input')
-    .action(async (file: string, options: KeyOption & RestoreFlags) => {
+    .option(
+      '--listen-addr <address>',
+      'Address to listen on for cluster traffic (format: <ip|interface>[:port])',
+      '0.0.0.0:2377',
+    )
+    .option(
+      '--force',
+      'Restore even if other managers of the swarm are still running; their state will be replaced',
+      false,
+    )
+    .option(passphraseFile, "File with the backup's passphrase or unlock key, or - for stdin (required)")
+    .action(async (file: string, options: PassphraseOption & RestoreFlags) => {
       const { config, state, advertiseAddr = '', listenAddr, force: isForced } = options;
       const configuration = await readConfiguration(
         config,
         state === undefined ? {} : { stateDirectory: { flag: '--state', value: state } },
       );
       const addresses = { ListenAddr: listenAddr, AdvertiseAddr: advertiseAddr };
-      const passphrase = await passphraseOf(options);
-      const content = await restoreHere({ file, passphrase, configuration, version, addresses, isForced });
-      process.stdout.write(`Restored: ${contentText(content)}. Start the daemon now.\n`);
+      const passphrase = await readPassphrase(options);
+      const content = await restoreOnHost({ file, passphrase, configuration, version, addresses, isForced });
+      process.stdout.write(`Restored: ${formatSummary(content)}. Start the daemon now.\n`);
     });
 }
 
@@ -69,20 +85,20 @@ interface RestoreFlags {
   readonly force: boolean;
 }
 
-async function passphraseOf({ passphraseFile: file }: KeyOption): Promise<string> {
+async function readPassphrase({ passphraseFile: file }: PassphraseOption): Promise<string> {
   if (file === undefined)
-    throw new Error('--passphrase-file says where the passphrase or the unlock key is; - is the standard input');
-  const given = file === '-' ? await text(process.stdin) : await readFile(file, 'utf8');
-  const passphrase = given.replace(/\r?\n$/, '');
-  if (passphrase === '') throw new Error(`there is no passphrase in ${file}`);
+    throw new Error('--passphrase-file is required: specify a file with the passphrase or unlock key, or - for stdin');
+  const contents = file === '-' ? await text(process.stdin) : await readFile(file, 'utf8');
+  const passphrase = contents.replace(/\r?\n$/, '');
+  if (passphrase === '') throw new Error(`the passphrase in ${file} is empty`);
   return passphrase;
 }
 
-function contentText({ clusterId, createdAt, nodes, services }: BackupContent): string {
-  return `swarm ${clusterId} of ${createdAt}, ${nodes} nodes, ${services} services`;
+function formatSummary({ clusterId, createdAt, nodes, services }: BackupSummary): string {
+  return `swarm ${clusterId}, backed up at ${createdAt}, ${nodes} nodes, ${services} services`;
 }
 
-function isThere(file: string): Promise<boolean> {
+function exists(file: string): Promise<boolean> {
   return access(file).then(
     () => true,
     () => false,

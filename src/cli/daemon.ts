@@ -1,86 +1,119 @@
 import type { Command } from 'commander';
 import { type FlagValues, type ReadyReport, readConfiguration, runDaemon } from '../daemon/index.ts';
-import { aliasOfRuche } from './executable.ts';
+import { shellAlias } from './executable.ts';
 import { version } from './version.ts';
 
-/** Flags that set a key of the configuration: their values are checked as those of the file are. */
+/** Flags that override a configuration key. Their values are validated like those in the configuration file. */
 const flags = {
-  socket: { flag: '--socket', takes: '<path>', about: 'socket of the API' },
-  stateDirectory: { flag: '--state', takes: '<directory>', about: 'directory of what is kept' },
-  runDirectory: { flag: '--run', takes: '<directory>', about: 'directory of what a reboot may remove' },
-  hostname: { flag: '--hostname', takes: '<name>', about: 'name of this node in the swarm' },
-  engine: { flag: '--engine', takes: '<name>', about: 'what runs the containers: embedded or docker' },
-  dockerSocket: { flag: '--docker-socket', takes: '<path>', about: 'socket of the Docker Engine' },
+  socket: { flag: '--socket', argument: '<path>', help: 'Path of the Unix socket on which to serve the API' },
+  stateDirectory: { flag: '--state', argument: '<directory>', help: 'Directory for persistent state' },
+  runDirectory: {
+    flag: '--run',
+    argument: '<directory>',
+    help: 'Directory for runtime files that need not survive a reboot',
+  },
+  hostname: { flag: '--hostname', argument: '<name>', help: 'Name of this node in the swarm' },
+  engine: { flag: '--engine', argument: '<name>', help: 'Container engine: embedded or docker' },
+  dockerSocket: {
+    flag: '--docker-socket',
+    argument: '<path>',
+    help: 'Path to the Docker Engine socket, for --engine docker',
+  },
   metricsAddress: {
     flag: '--metrics-addr',
-    takes: '<address>',
-    about: 'serve /metrics, /health and /ready there; a port alone is one of loopback',
+    argument: '<address>',
+    help: 'Address on which to serve /metrics, /health and /ready; a bare port binds to loopback',
   },
-  listen: { flag: '--listen', takes: '<address...>', about: 'serve the API there as well, as 10.0.0.1:2376' },
-  tlsVerify: { flag: '--tlsverify', takes: '', about: 'by TLS, to clients with a certificate' },
-  tlsCa: { flag: '--tlscacert', takes: '<file>', about: 'authority of these certificates' },
-  tlsCert: { flag: '--tlscert', takes: '<file>', about: 'certificate of this daemon' },
-  tlsKey: { flag: '--tlskey', takes: '<file>', about: 'its key' },
-  insecureLoopback: { flag: '--insecure-loopback', takes: '', about: 'without TLS, on addresses of loopback only' },
-  logLevel: { flag: '--log-level', takes: '<level>', about: 'what is logged: error, warn, info or debug' },
+  listen: {
+    flag: '--listen',
+    argument: '<address...>',
+    help: 'Additional TCP addresses on which to serve the API, such as 10.0.0.1:2376',
+  },
+  tlsVerify: {
+    flag: '--tlsverify',
+    argument: '',
+    help: 'Use TLS on the --listen addresses and require client certificates',
+  },
+  tlsCa: { flag: '--tlscacert', argument: '<file>', help: 'CA certificate used to verify client certificates' },
+  tlsCert: { flag: '--tlscert', argument: '<file>', help: 'TLS certificate of the daemon' },
+  tlsKey: { flag: '--tlskey', argument: '<file>', help: 'TLS private key of the daemon' },
+  insecureLoopback: {
+    flag: '--insecure-loopback',
+    argument: '',
+    help: 'Allow --listen without TLS, on loopback addresses only',
+  },
+  logLevel: { flag: '--log-level', argument: '<level>', help: 'Log level: error, warn, info or debug' },
 } as const;
 
-/** `ruche daemon`, and `ruche start`: the same for a terminal, with a word on how to reach it and a log of what is wrong only. */
+/**
+ * Registers `ruche daemon` and `ruche start`. `start` is for interactive use: it prints how to connect and logs only
+ * warnings and errors.
+ */
 export function registerDaemon(program: Command): void {
-  withFlags(program.command('daemon').description('run the daemon in the foreground')).action((_, command: Command) =>
+  withFlags(program.command('daemon').description('Run the daemon in the foreground')).action((_, command: Command) =>
     start(command, {}),
   );
-  withFlags(program.command('start').description('run the daemon and say how to reach it')).action(
-    (_, command: Command) =>
-      start(command, { logLevel: 'warn', onReady: (report) => process.stdout.write(greeting(report)) }),
+  withFlags(
+    program
+      .command('start')
+      .description('Run the daemon interactively: print how to connect, and log only warnings and errors'),
+  ).action((_, command: Command) =>
+    start(command, { logLevel: 'warn', onReady: (report) => process.stdout.write(formatStartupMessage(report)) }),
   );
 }
 
 function withFlags(command: Command): Command {
-  command.option('--config <file>', 'configuration file instead of /etc/ruche/ruche.json');
-  for (const { flag, takes, about } of Object.values(flags)) command.option(`${flag} ${takes}`.trim(), about);
+  command.option('--config <file>', 'Path to the configuration file (default: /etc/ruche/ruche.json)');
+  for (const { flag, argument, help } of Object.values(flags)) command.option(`${flag} ${argument}`.trim(), help);
   return command;
 }
 
-interface Manner {
-  /** Unless the flag says otherwise; absent: as the configuration says. */
+interface StartOptions {
+  /** Overrides the configured log level, unless `--log-level` is given. */
   readonly logLevel?: string;
   readonly onReady?: (report: ReadyReport) => void;
 }
 
-async function start(command: Command, { logLevel, onReady }: Manner): Promise<void> {
+async function start(command: Command, { logLevel, onReady }: StartOptions): Promise<void> {
   const file: string | undefined = command.getOptionValue('config');
-  const set: Record<string, unknown> = {};
-  if (logLevel !== undefined) set.logLevel = { flag: flags.logLevel.flag, value: logLevel };
+  const overrides: Record<string, unknown> = {};
+  if (logLevel !== undefined) overrides.logLevel = { flag: flags.logLevel.flag, value: logLevel };
   for (const [key, { flag }] of Object.entries(flags)) {
     const value: unknown = command.getOptionValue(optionName(flag));
-    if (value !== undefined) set[key] = { flag, value };
+    if (value !== undefined) overrides[key] = { flag, value };
   }
-  await runDaemon(await readConfiguration(file, set as FlagValues), { version, onReady });
+  await runDaemon(await readConfiguration(file, overrides as FlagValues), { version, onReady });
 }
 
-/** The name under which commander keeps a flag's value. */
+/** Returns the camel-case name under which commander stores a flag's value. */
 function optionName(flag: string): string {
   return flag.slice(2).replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
 }
 
-function greeting({ socket, membership }: ReadyReport): string {
-  const alias = aliasOfRuche();
+function formatStartupMessage({ socket, membership }: ReadyReport): string {
+  const alias = shellAlias();
   return [
     '',
-    'Ruche runs. Tell the docker CLI where:',
+    'Ruche is running. Point the docker CLI at it:',
     '',
     `  export DOCKER_HOST=unix://${socket}`,
     '',
-    'or, to keep it:',
+    'Or make the setting permanent:',
     '',
     `  docker context create ruche --docker host=unix://${socket}`,
     '  docker context use ruche',
     '',
     nextStep(membership),
     '',
-    ...(alias === undefined ? [] : ['For `ruche doctor`, `ruche image pack` and the like:', '', `  ${alias}`, '']),
-    'Ctrl-C ends the daemon. Containers run on, and the next start finds them; `docker swarm leave --force` before it ends them as well.',
+    ...(alias === undefined
+      ? []
+      : [
+          'To run other commands, such as `ruche doctor` and `ruche image pack`, define this alias:',
+          '',
+          `  ${alias}`,
+          '',
+        ]),
+    'Press Ctrl-C to stop the daemon. Containers keep running and are recovered on the next start. To stop them too, run `docker swarm leave --force` first.',
     '',
     '',
   ].join('\n');
@@ -89,14 +122,14 @@ function greeting({ socket, membership }: ReadyReport): string {
 function nextStep(membership: ReadyReport['membership']): string {
   switch (membership.kind) {
     case 'inactive':
-      return 'Then: docker swarm init';
+      return 'Next, run: docker swarm init';
     case 'active':
-      return 'This node is in its swarm again. Then: docker node ls';
+      return 'This node has rejoined its swarm. Next, run: docker node ls';
     case 'pending':
-      return 'This node is leaving its swarm. Then: docker info';
+      return 'This node is leaving its swarm. To check its status, run: docker info';
     case 'locked':
-      return 'This node is in a swarm that is locked. Then: docker swarm unlock';
+      return "This node's swarm is locked. To unlock it, run: docker swarm unlock";
     case 'error':
-      return `This node is in a swarm that it can't take part in now: ${membership.error}`;
+      return `This node cannot rejoin its swarm: ${membership.error}`;
   }
 }

@@ -4,42 +4,45 @@ import { createServer, type RequestListener } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { askPlacement, formatPlacement } from './explain.ts';
+import { fetchPlacement, formatPlacement } from './explain.ts';
 
-/** What is answered by a server of this kind. */
-async function asked(name: string, answer: RequestListener): Promise<unknown> {
+/** Calls `fetchPlacement` against a server with the given handler. */
+async function fetchFrom(name: string, handler: RequestListener): Promise<unknown> {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-explain-'));
   const socket = join(directory, 's');
-  const server = createServer(answer).listen(socket);
+  const server = createServer(handler).listen(socket);
   await once(server, 'listening');
   try {
-    return await askPlacement(socket, name);
+    return await fetchPlacement(socket, name);
   } finally {
     server.close();
     await rm(directory, { recursive: true });
   }
 }
 
-test('a name that no service has is asked for as a task, and everything in it is part of the name', async () => {
+test('falls back to a task lookup and escapes the name', async () => {
   const paths: (string | undefined)[] = [];
-  const answer = await asked('a/../b?c', ({ url }, response) => {
+  const result = await fetchFrom('a/../b?c', ({ url }, response) => {
     paths.push(url);
     response.writeHead(404).end(JSON.stringify({ message: `${paths.length}` }));
   });
-  expect(answer).toEqual({ ok: false, status: 404, message: '2' });
+  expect(result).toEqual({ ok: false, status: 404, message: '2' });
   expect(paths).toEqual(['services', 'tasks'].map((kind) => `/ruche/${kind}/a%2F..%2Fb%3Fc/placement`));
 });
 
-test.each(['', '.', '..'])('%j is refused: the path would mean something else', async (name) => {
-  await expect(askPlacement('/nowhere', name)).rejects.toThrow('is no name of a service');
+test.each(['', '.', '..'])('rejects the name %j, which would change the request path', async (name) => {
+  await expect(fetchPlacement('/nowhere', name)).rejects.toThrow('is not a valid service name');
 });
 
-test('a redirection and what is no API are no answers', async () => {
-  expect(await asked('a', (_, response) => response.writeHead(301).end())).toMatchObject({ ok: false, status: 301 });
-  await expect(asked('a', (_, response) => response.end('<html>'))).rejects.toThrow('no answer of a daemon at');
+test('treats redirects and non-API responses as failures', async () => {
+  expect(await fetchFrom('a', (_, response) => response.writeHead(301).end())).toMatchObject({
+    ok: false,
+    status: 301,
+  });
+  await expect(fetchFrom('a', (_, response) => response.end('<html>'))).rejects.toThrow('cannot reach the daemon at');
 });
 
-test('nodes that fit come first, the others with their reasons', () => {
+test('lists nodes that fit first, then the others with their reasons', () => {
   const node = (Hostname: string, ...Reasons: { Filter: string; Text: string }[]) => ({
     Hostname,
     Fits: Reasons.length === 0,
@@ -49,13 +52,13 @@ test('nodes that fit come first, the others with their reasons', () => {
     Failures: 0,
     Avoided: false,
   });
-  const full = { Filter: 'resource', Text: '2 CPUs are asked for, 1 free' };
+  const full = { Filter: 'resource', Text: '2 CPUs requested, 1 free' };
   expect(formatPlacement([node('a', full), node('host2')]).split('\n')).toEqual([
     'host2  fits  3 tasks, 1 of the service',
     'a      no    3 tasks, 1 of the service',
-    '             resource: 2 CPUs are asked for, 1 free',
+    '             resource: 2 CPUs requested, 1 free',
   ]);
   expect(formatPlacement([{ ...node('host2'), Failures: 6, Avoided: true }]).split('\n')[1]).toBe(
-    '             others come first: 6 such tasks failed here in the last 5 minutes',
+    '             deprioritized: 6 tasks with this spec failed here in the last 5 minutes',
   );
 });

@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import { type ApiAnswer, askApi } from '../client/index.ts';
-import { type SocketOptions, socketOf } from './socket.ts';
+import { type ApiResponse, callApi } from '../client/index.ts';
+import { resolveSocket, type SocketOptions } from './socket.ts';
 
-/** What `GET /ruche/services/{id}/placement` says of one node. */
-interface NodeAnswer {
+/** One node's entry in the response of `GET /ruche/services/{id}/placement`. */
+interface NodePlacement {
   readonly Hostname: string;
   readonly Fits: boolean;
   readonly Reasons: ReadonlyArray<{ readonly Filter: string; readonly Text: string }>;
@@ -13,41 +13,49 @@ interface NodeAnswer {
   readonly Avoided: boolean;
 }
 
-/** `ruche explain NAME`: which nodes would take one more task of a service, or of a task's spec, and why the others do not. */
+/**
+ * Registers `ruche explain`, which shows the nodes that could run another task of a service, or of a task's spec, and
+ * why the others cannot.
+ */
 export function registerExplain(program: Command): void {
   program
     .command('explain <service-or-task>')
-    .description('say for each node why it would take one more such task, or would not')
-    .option('--config <file>', 'configuration file instead of /etc/ruche/ruche.json')
-    .option('--socket <path>', 'socket of the API; else that of DOCKER_HOST, or of the configuration')
-    .option('--json', 'the answer of the API instead of lines')
+    .description("Show which nodes can run a service's tasks, and why the others cannot")
+    .option('--config <file>', 'Path to the configuration file (default: /etc/ruche/ruche.json)')
+    .option('--socket <path>', "Path to the daemon's API socket (default: from DOCKER_HOST or the configuration file)")
+    .option('--json', 'Print the API response as JSON')
     .action(async (name: string, options: SocketOptions & { json?: true }) => {
-      const answer = await askPlacement(await socketOf(options, process.env.DOCKER_HOST), name);
-      if (!answer.ok) throw new Error(answer.message);
-      // What the API documents.
-      const nodes = answer.body as readonly NodeAnswer[];
+      const response = await fetchPlacement(await resolveSocket(options, process.env.DOCKER_HOST), name);
+      if (!response.ok) throw new Error(response.message);
+      // The cast follows the documented response format.
+      const nodes = response.body as readonly NodePlacement[];
       process.stdout.write(`${options.json ? JSON.stringify(nodes, undefined, 2) : formatPlacement(nodes)}\n`);
     });
 }
 
-/** A name that no service has may be a task's. Rejects for what can be no name: as part of a path it would ask for something else. */
-export async function askPlacement(socket: string, name: string): Promise<ApiAnswer> {
-  if (/^\.{0,2}$/.test(name)) throw new Error(`${JSON.stringify(name)} is no name of a service and no id of a task`);
+/**
+ * Fetches the placement of a service, or of a task if no service matches. Rejects an empty name, `.` and `..`, which
+ * would change the request path.
+ */
+export async function fetchPlacement(socket: string, name: string): Promise<ApiResponse> {
+  if (/^\.{0,2}$/.test(name)) throw new Error(`${JSON.stringify(name)} is not a valid service name or task ID`);
   const id = encodeURIComponent(name);
-  const ofService = await askApi(socket, `/ruche/services/${id}/placement`);
-  if (ofService.ok || ofService.status !== 404) return ofService;
-  return askApi(socket, `/ruche/tasks/${id}/placement`);
+  const serviceResponse = await callApi(socket, `/ruche/services/${id}/placement`);
+  if (serviceResponse.ok || serviceResponse.status !== 404) return serviceResponse;
+  return callApi(socket, `/ruche/tasks/${id}/placement`);
 }
 
-/** One line a node, those that fit first, then a line for each reason. */
-export function formatPlacement(nodes: readonly NodeAnswer[]): string {
+/** Formats one line per node, followed by one line per reason. Nodes that fit come first. */
+export function formatPlacement(nodes: readonly NodePlacement[]): string {
   const width = nodes.reduce((widest, { Hostname }) => Math.max(widest, Hostname.length), 4);
   const sorted = nodes.toSorted((a, b) => Number(b.Fits) - Number(a.Fits));
   return sorted
     .flatMap(({ Hostname, Fits, Reasons, Tasks, TasksOfService, Failures, Avoided }) => [
       `${Hostname.padEnd(width)}  ${Fits ? 'fits' : 'no  '}  ${Tasks} tasks, ${TasksOfService} of the service`,
       ...(Avoided
-        ? [`${' '.repeat(width)}        others come first: ${Failures} such tasks failed here in the last 5 minutes`]
+        ? [
+            `${' '.repeat(width)}        deprioritized: ${Failures} tasks with this spec failed here in the last 5 minutes`,
+          ]
         : []),
       ...Reasons.map(({ Filter, Text }) => `${' '.repeat(width)}        ${Filter}: ${Text}`),
     ])

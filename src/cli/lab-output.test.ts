@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Lab } from '../lab/index.ts';
-import { DEFAULT_LAB, formatLab, labGreeting, Progress } from './lab-output.ts';
+import { DEFAULT_LAB, formatLab, formatLabInstructions, Progress } from './lab-output.ts';
 
 const lab: Lab = {
   name: 'demo',
@@ -15,30 +15,30 @@ const lab: Lab = {
   partition: 'node1 / b',
 };
 
-test('a lab is shown with what is special about it, and a line for each host', () => {
+test('formats a lab summary and one line per host', () => {
   const states = lab.hosts.map((host) => ({ host, isUp: host.name !== 'b' }));
   const demoted = states.map((state) => ({ ...state, role: 'worker' as const }));
   expect(formatLab(lab, demoted)).toContain('node1  worker');
-  expect(formatLab(lab, states)).toBe(`demo; each host offers 4.0 GiB; parted node1 / b
+  expect(formatLab(lab, states)).toBe(`demo; each host has 4.0 GiB; partitioned node1 / b
   node1  manager  198.18.1.11  up    unix:///var/lib/ruche-lab/1/node1/ruche.sock
   b      worker   198.18.1.12  down  unix:///var/lib/ruche-lab/1/b/ruche.sock
 `);
 });
 
-test('what to do with a lab names it where that is needed', () => {
-  expect(labGreeting(lab)).toContain('ruche lab exec --lab demo b docker ps');
-  expect(labGreeting({ ...lab, name: DEFAULT_LAB })).toContain('ruche lab exec b docker ps');
+test('includes --lab in the instructions only for a non-default lab', () => {
+  expect(formatLabInstructions(lab)).toContain('ruche lab exec --lab demo b docker ps');
+  expect(formatLabInstructions({ ...lab, name: DEFAULT_LAB })).toContain('ruche lab exec b docker ps');
 });
 
-test('progress is one line on a terminal, and a line for each step that is done elsewhere', () => {
-  const told = (isTTY: boolean) => {
+test('updates one progress line on a terminal, and otherwise prints each completed step', () => {
+  const render = (isTTY: boolean) => {
     const written: string[] = [];
     const progress = new Progress({ isTTY, write: (text: string) => written.push(text) > 0 }, performance.now());
-    progress.tell('daemons', 1, 2);
-    progress.tell('daemons', 2, 2);
-    progress.end();
+    progress.report('daemons', 1, 2);
+    progress.report('daemons', 2, 2);
+    progress.finish();
     return written.map((text) => text.replace(/\d+\.\d s/, 'T'));
   };
-  expect(told(true)).toEqual(['\rdaemons 1/2  T ', '\rdaemons 2/2  T ', '\n']);
-  expect(told(false)).toEqual(['daemons 2/2 after T\n']);
+  expect(render(true)).toEqual(['\rdaemons 1/2  T ', '\rdaemons 2/2  T ', '\n']);
+  expect(render(false)).toEqual(['daemons 2/2 after T\n']);
 });

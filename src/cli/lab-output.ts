@@ -1,75 +1,83 @@
-import { addressOf, type HostState, type Lab, pathsOf } from '../lab/index.ts';
+import { type HostState, hostPaths, type Lab, labHostAddress } from '../lab/index.ts';
 
 const GIB = 1024 ** 3;
 
-/** Says how far a lab is: on a terminal in one line that is written over, else one line for each step that is done. */
+/**
+ * Prints the progress of starting a lab. On a terminal it updates a single line; otherwise it prints one line per
+ * completed step.
+ */
 export class Progress {
   readonly #output: Pick<NodeJS.WriteStream, 'write' | 'isTTY'>;
-  readonly #beganAt: number;
-  readonly #done = new Map<string, string>();
+  readonly #startedAt: number;
+  readonly #steps = new Map<string, string>();
 
-  constructor(output: Pick<NodeJS.WriteStream, 'write' | 'isTTY'>, beganAt: number) {
+  constructor(output: Pick<NodeJS.WriteStream, 'write' | 'isTTY'>, startedAt: number) {
     this.#output = output;
-    this.#beganAt = beganAt;
+    this.#startedAt = startedAt;
   }
 
-  tell(step: string, count: number, total: number): void {
-    const seconds = ((performance.now() - this.#beganAt) / 1000).toFixed(1);
+  report(step: string, count: number, total: number): void {
+    const seconds = ((performance.now() - this.#startedAt) / 1000).toFixed(1);
     if (this.#output.isTTY) {
-      this.#done.set(step, `${step} ${count}/${total}`);
-      this.#output.write(`\r${[...this.#done.values()].join('  ')}  ${seconds} s `);
+      this.#steps.set(step, `${step} ${count}/${total}`);
+      this.#output.write(`\r${[...this.#steps.values()].join('  ')}  ${seconds} s `);
     } else if (count === total) this.#output.write(`${step} ${count}/${total} after ${seconds} s\n`);
   }
 
-  end(): void {
+  finish(): void {
     if (this.#output.isTTY) this.#output.write('\n');
   }
 }
 
-/** The name of a lab that was given none. */
+/** The default lab name. */
 export const DEFAULT_LAB = 'lab';
 
-/** What to do with a lab that is ready. `alias`: the line by which a shell knows `ruche`, where no such command is on the path. */
-export function labGreeting(lab: Lab, alias?: string): string {
+/**
+ * Formats the usage instructions for a lab that is ready. `alias` is a shell alias to suggest when `ruche` is not on
+ * the PATH.
+ */
+export function formatLabInstructions(lab: Lab, alias?: string): string {
   const [first] = lab.hosts;
   if (first === undefined) return '';
   const last = lab.hosts.at(-1) ?? first;
-  const named = lab.name === DEFAULT_LAB ? '' : ` --lab ${lab.name}`;
+  const labFlag = lab.name === DEFAULT_LAB ? '' : ` --lab ${lab.name}`;
   return [
     '',
-    lab.isSwarm ? `${lab.hosts.length} hosts are one swarm:` : `${lab.hosts.length} hosts are up, in no swarm:`,
+    lab.isSwarm
+      ? `A swarm of ${lab.hosts.length} hosts is ready:`
+      : `${lab.hosts.length} hosts are running without a swarm:`,
     '',
-    `  export DOCKER_HOST=unix://${pathsOf(lab, first).socket}`,
+    `  export DOCKER_HOST=unix://${hostPaths(lab, first).socket}`,
     lab.isSwarm ? '  docker node ls' : '  docker swarm init',
     '',
     ...(alias === undefined ? [] : [`  ${alias}`]),
-    `  ruche lab exec${named} ${last.name} docker ps`,
+    `  ruche lab exec${labFlag} ${last.name} docker ps`,
     '  ruche lab ls',
-    `  ruche lab down${named}`,
+    `  ruche lab down${labFlag}`,
     '',
     '',
   ].join('\n');
 }
 
-/** A lab and its hosts, one line each. */
+/** Formats a lab as a summary line followed by one line per host. */
 export function formatLab(lab: Lab, states: readonly HostState[]): string {
-  const offers = [
-    ...(lab.cpus > 0 ? [`${lab.cpus} processors`] : []),
+  const resources = [
+    ...(lab.cpus > 0 ? [`${lab.cpus} CPUs`] : []),
     ...(lab.memoryBytes > 0 ? [`${(lab.memoryBytes / GIB).toFixed(1)} GiB`] : []),
   ];
-  const about = [
-    ...(offers.length > 0 ? [`each host offers ${offers.join(' and ')}`] : []),
-    ...(lab.partition !== undefined ? [`parted ${lab.partition}`] : []),
-    ...(lab.builder !== undefined ? ['not finished'] : []),
+  const details = [
+    ...(resources.length > 0 ? [`each host has ${resources.join(' and ')}`] : []),
+    ...(lab.partition !== undefined ? [`partitioned ${lab.partition}`] : []),
+    ...(lab.builder !== undefined ? ['setup incomplete'] : []),
   ];
   const rows = states.map(({ host, isUp, role = host.role }) => [
     host.name,
     role,
-    addressOf(lab, host),
+    labHostAddress(lab, host),
     isUp ? 'up' : 'down',
-    `unix://${pathsOf(lab, host).socket}`,
+    `unix://${hostPaths(lab, host).socket}`,
   ]);
   const widths = [0, 1, 2, 3].map((at) => Math.max(...rows.map((row) => row[at]?.length ?? 0)));
   const lines = rows.map((row) => `  ${row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join('  ')}`);
-  return `${[[lab.name, ...about].join('; '), ...lines].join('\n')}\n`;
+  return `${[[lab.name, ...details].join('; '), ...lines].join('\n')}\n`;
 }

@@ -4,36 +4,36 @@ import type { Command } from 'commander';
 import { assert } from '../base/index.ts';
 import { daemonError, readConfiguration } from '../daemon/index.ts';
 import {
-  type DaemonSource,
+  checkPrerequisites,
+  type DaemonLaunchOptions,
+  ensureLab,
+  fetchRole,
+  findHost,
   findLab,
-  followLab,
+  getHostStates,
   type Host,
   hostCommand,
-  hostOf,
-  hostsOf,
-  KEPT_IMAGES,
+  hostPaths,
   killHosts,
   type Lab,
-  type LabWish,
+  type LabSpec,
   labError,
   listLabs,
   parseGroups,
   parseSize,
-  partLab,
-  pathsOf,
-  raiseLab,
+  partitionLab,
+  planHosts,
+  RETAINED_IMAGES_DIRECTORY,
   removeLab,
-  renewHosts,
-  requireMachine,
   requireName,
   requireNoBuilder,
   restartHosts,
-  roleOf,
-  statesOf,
+  upgradeHosts,
+  watchLab,
 } from '../lab/index.ts';
 import { spawn } from '../os/index.ts';
-import { aliasOfRuche, ownCommand } from './executable.ts';
-import { DEFAULT_LAB, formatLab, labGreeting, Progress } from './lab-output.ts';
+import { selfCommand, shellAlias } from './executable.ts';
+import { DEFAULT_LAB, formatLab, formatLabInstructions, Progress } from './lab-output.ts';
 
 interface UpFlags {
   readonly lab: string;
@@ -52,226 +52,244 @@ interface LabFlag {
   readonly lab?: string;
 }
 
-const which = ['--lab <name>', 'which lab, where there are several'] as const;
+const labOption = ['--lab <name>', 'Name of the lab (required if there is more than one)'] as const;
 
-/** `ruche lab`: a cluster of several hosts on this machine. */
+/** Registers `ruche lab`, which runs a multi-node cluster on one host. */
 export function registerLab(program: Command): void {
   const lab = program
     .command('lab')
-    .description('a cluster of several hosts on this machine')
+    .description('Run a multi-node test cluster on this machine')
     .enablePositionalOptions();
   lab
     .command('up')
-    .description('build a lab with its swarm, or start what is down of it')
-    .option('--lab <name>', 'its name', DEFAULT_LAB)
-    .option('--managers <number>', 'hosts that manage the swarm', '3')
-    .option('--workers <number>', 'other hosts', '5')
-    .option('--cpus <number>', 'processors that each host offers; 0: all', '0')
-    .option('--memory <size>', 'memory that each host offers, as 4g; 0: all', '0')
-    .option('--names <a,b,…>', 'names of the hosts, managers first, instead of node1, node2, …')
-    .option('--no-swarm', 'daemons only: make the swarm yourself')
-    .option('--keep-images', `keep its images for the next such lab, in ${KEPT_IMAGES}`)
-    .option('--run <command>', 'run a command once it is up, for which docker speaks to it; the lab goes if that fails')
-    .option('--attach', 'stay, and take it down at Ctrl-C')
+    .description('Create a lab and its swarm, or start the stopped hosts of an existing lab')
+    .option('--lab <name>', 'Name of the lab', DEFAULT_LAB)
+    .option('--managers <number>', 'Number of manager hosts', '3')
+    .option('--workers <number>', 'Number of worker hosts', '5')
+    .option('--cpus <number>', 'CPUs that each host advertises, or 0 for all', '0')
+    .option('--memory <size>', 'Memory that each host advertises, such as 4g, or 0 for all', '0')
+    .option('--names <a,b,…>', 'Comma-separated host names, managers first (default: node1, node2, ...)')
+    .option('--no-swarm', 'Start the daemons without creating a swarm')
+    .option('--keep-images', `Cache the lab's images in ${RETAINED_IMAGES_DIRECTORY} for reuse by later labs`)
+    .option(
+      '--run <command>',
+      'Run a shell command with DOCKER_HOST set once the lab is ready; a newly created lab is removed if it fails',
+    )
+    .option('--attach', 'Stay in the foreground and remove the lab on Ctrl-C')
     .action(up);
-  lab.command('ls').description('list labs and their hosts').action(list);
+  lab.command('ls').description('List labs and their hosts').action(list);
   lab
     .command('exec <host> [command...]')
-    .description('run a command on a host, where docker speaks to its daemon; a shell without one')
-    .option(...which)
+    .description('Run a command (default: a shell) on a lab host, with DOCKER_HOST set to its daemon')
+    .option(...labOption)
     .passThroughOptions()
     .action(execute);
   lab
     .command('partition <hosts...>')
-    .description('part hosts into groups that do not reach each other: node1 node2 / node3')
-    .option('--one-way', 'what a group sends to those after it is lost, the other direction arrives')
-    .option(...which)
+    .description('Partition the network into groups of hosts separated by /, for example: node1 node2 / node3')
+    .option('--one-way', 'Drop only the packets from earlier groups to later groups')
+    .option(...labOption)
     .action(async (words: string[], flags: LabFlag & { oneWay?: true }) => {
-      const found = await labOf(flags);
-      await partLab(found, parseGroups(found, words), flags.oneWay === true);
+      const selected = await selectLab(flags);
+      await partitionLab(selected, parseGroups(selected, words), flags.oneWay === true);
     });
   lab
     .command('heal')
-    .description('let all hosts reach each other again')
-    .option(...which)
-    .action(async (flags: LabFlag) => partLab(await labOf(flags), [], false));
+    .description('Remove the network partition')
+    .option(...labOption)
+    .action(async (flags: LabFlag) => partitionLab(await selectLab(flags), [], false));
   lab
     .command('kill <hosts...>')
-    .description('cut the power of hosts: daemon and containers end at once')
-    .option(...which)
+    .description('Simulate a power failure: kill the daemons and containers of the given hosts')
+    .option(...labOption)
     .action(async (names: string[], flags: LabFlag) => {
-      const found = await labOf(flags);
-      await killHosts(found, hostsNamed(found, names));
-      process.stderr.write(`without power: ${names.join(', ')}\n`);
+      const selected = await selectLab(flags);
+      await killHosts(selected, selectHosts(selected, names));
+      process.stderr.write(`killed: ${names.join(', ')}\n`);
     });
   lab
     .command('start [hosts...]')
-    .description('start hosts that are down, with what they had; all of them without a name')
-    .option(...which)
+    .description('Start stopped hosts with their existing state (default: all hosts)')
+    .option(...labOption)
     .action(start);
   lab
     .command('restart [hosts...]')
-    .description('restart daemons one after the other, with this version of Ruche, while containers run on')
-    .option(...which)
+    .description(
+      'Restart daemons one at a time with this version of Ruche while containers keep running (default: all hosts)',
+    )
+    .option(...labOption)
     .action(async (names: string[], flags: LabFlag) => {
-      const found = await labOf(flags);
-      await renewHosts(found, hostsNamed(found, names), await daemonSource());
+      const selected = await selectLab(flags);
+      await upgradeHosts(selected, selectHosts(selected, names), await daemonLaunchOptions());
     });
   lab
     .command('down')
-    .description('end a lab and remove all of it')
-    // Not the only one that there is: it may be somebody else's, and can't be had back.
-    .option('--lab <name>', 'which lab', DEFAULT_LAB)
-    .option('--all', 'all labs of this machine')
+    .description('Stop a lab and delete all of its data')
+    // Unlike other commands, this does not default to the only existing lab. That lab may belong to another user, and
+    // removal is irreversible.
+    .option('--lab <name>', 'Name of the lab', DEFAULT_LAB)
+    .option('--all', 'Remove all labs on this machine')
     .action(down);
 }
 
 async function up(flags: UpFlags): Promise<void> {
-  await requireMachine();
-  const wish: LabWish = {
+  await checkPrerequisites();
+  const spec: LabSpec = {
     name: requireName(flags.lab),
-    hosts: hostsOf(count('--managers', flags.managers), count('--workers', flags.workers), flags.names?.split(',')),
-    cpus: amount('--cpus', flags.cpus),
+    hosts: planHosts(
+      parseCount('--managers', flags.managers),
+      parseCount('--workers', flags.workers),
+      flags.names?.split(','),
+    ),
+    cpus: parseAmount('--cpus', flags.cpus),
     memoryBytes: parseSize(flags.memory),
     isSwarm: flags.swarm,
     keepsImages: flags.keepImages === true,
   };
   const stop = new AbortController();
-  // Again and again changes nothing: what is left half-way would have to be removed by hand.
+  // Repeated signals do not force an exit, because a half-built lab would need manual cleanup.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.on(signal, () => stop.abort(labError('lab-interrupted')));
-  const wasUp = await isUp(wish.name);
+  const wasUp = await isUp(spec.name);
   const progress = new Progress(process.stderr, performance.now());
-  const source = await daemonSource();
-  const raised = await raiseLab(wish, {
-    ...source,
+  const launchOptions = await daemonLaunchOptions();
+  const lab = await ensureLab(spec, {
+    ...launchOptions,
     signal: stop.signal,
-    onProgress: (...step) => progress.tell(...step),
+    onProgress: (...step) => progress.report(...step),
   });
-  progress.end();
-  const said = flags.run === undefined ? '' : await runFor(raised, flags.run, { signal: stop.signal, isMade: !wasUp });
-  process.stdout.write(labGreeting(raised, aliasOfRuche()) + said);
+  progress.finish();
+  const output =
+    flags.run === undefined ? '' : await runCommand(lab, flags.run, { signal: stop.signal, isNew: !wasUp });
+  process.stdout.write(formatLabInstructions(lab, shellAlias()) + output);
   if (flags.attach !== true) return;
   if (wasUp) {
-    process.stdout.write('It was up before, and stays. `ruche lab down` takes it down.\n');
+    process.stdout.write('The lab was already running and will stay up. To remove it, run `ruche lab down`.\n');
     return;
   }
-  const lastsUntil = await followLab(raised);
-  process.stdout.write('Ctrl-C takes it down.\n');
-  if (!(await lastsUntil(stop.signal))) {
-    process.stderr.write('\nit was taken down from elsewhere\n');
+  const waitForStop = await watchLab(lab);
+  process.stdout.write('Press Ctrl-C to remove the lab.\n');
+  if (!(await waitForStop(stop.signal))) {
+    process.stderr.write('\nthe lab was removed by another process\n');
     return;
   }
-  process.stderr.write('\ntaking it down\n');
-  await removeLab(raised);
+  process.stderr.write('\nremoving the lab\n');
+  await removeLab(lab);
 }
 
-/** Gives what a command prints. One that fails takes the lab along that was made for it. */
-async function runFor(
+/** Runs a command against the lab and returns its output. If the command fails, a newly created lab is removed. */
+async function runCommand(
   lab: Lab,
   command: string,
-  { signal, isMade }: { readonly signal: AbortSignal; readonly isMade: boolean },
+  { signal, isNew }: { readonly signal: AbortSignal; readonly isNew: boolean },
 ): Promise<string> {
   const [first] = lab.hosts;
-  assert(first !== undefined, 'a lab has a manager');
-  const child = spawn('sh', ['-c', command], { stdio: ['ignore', 'pipe', 'inherit'], env: environmentOf(lab, first) });
-  const end = () => void child.kill();
-  signal.addEventListener('abort', end);
-  if (signal.aborted) end();
-  const [said, [status]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
-  if (status === 0 && !signal.aborted) return said;
-  if (isMade) await removeLab(lab);
+  assert(first !== undefined, 'lab has no hosts');
+  const child = spawn('sh', ['-c', command], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+    env: dockerEnvironment(lab, first),
+  });
+  const kill = () => void child.kill();
+  signal.addEventListener('abort', kill);
+  if (signal.aborted) kill();
+  const [output, [status]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
+  if (status === 0 && !signal.aborted) return output;
+  if (isNew) await removeLab(lab);
   signal.throwIfAborted();
-  throw labError('lab-command-failed', { command, why: `it ended with ${status ?? 'a signal'}` });
+  throw labError('lab-command-failed', { command, reason: `it exited with ${status ?? 'a signal'}` });
 }
 
-/** Of commands for which docker speaks to a host's daemon. */
-function environmentOf(lab: Lab, host: Host): NodeJS.ProcessEnv {
+/** Returns an environment that points the docker CLI at a host's daemon. */
+function dockerEnvironment(lab: Lab, host: Host): NodeJS.ProcessEnv {
   const { DOCKER_CONTEXT: _, ...environment } = process.env;
-  return { ...environment, DOCKER_HOST: `unix://${pathsOf(lab, host).socket}` };
+  return { ...environment, DOCKER_HOST: `unix://${hostPaths(lab, host).socket}` };
 }
 
-/** Whether nothing is to be started: another terminal may have the lab, and takes it down. */
+/**
+ * Reports whether the lab is already fully running, in which case another terminal may own it and be responsible for
+ * removing it.
+ */
 async function isUp(name: string): Promise<boolean> {
-  const lab = (await listLabs()).find((each) => each.name === name);
-  return lab !== undefined && (await statesOf(lab)).every((host) => host.isUp);
+  const lab = (await listLabs()).find((candidate) => candidate.name === name);
+  return lab !== undefined && (await getHostStates(lab)).every((host) => host.isUp);
 }
 
 async function list(): Promise<void> {
-  await requireMachine();
+  await checkPrerequisites();
   const labs = await listLabs();
   const texts = await Promise.all(
     labs.map(async (lab) => {
-      const states = (await statesOf(lab)).map(async (state) => {
-        const role = await roleOf(lab, state.host);
+      const states = (await getHostStates(lab)).map(async (state) => {
+        const role = await fetchRole(lab, state.host);
         return { ...state, ...(role !== undefined && { role }) };
       });
       return formatLab(lab, await Promise.all(states));
     }),
   );
-  process.stdout.write(texts.length === 0 ? 'there is no lab: ruche lab up makes one\n' : texts.join('\n'));
+  process.stdout.write(texts.length === 0 ? 'No labs found. To create one, run: ruche lab up\n' : texts.join('\n'));
 }
 
 async function execute(name: string, command: string[], flags: LabFlag): Promise<void> {
-  const lab = await labOf(flags);
-  const host = hostOf(lab, name);
+  const lab = await selectLab(flags);
+  const host = findHost(lab, name);
   const [first, ...rest] = command.length > 0 ? command : [process.env.SHELL ?? 'sh'];
-  // Whoever runs it by npm has no `ruche` on the path.
-  const given = first === 'ruche' ? [...(await daemonSource()).program, ...rest] : [first ?? '', ...rest];
-  const [program = '', ...args] = hostCommand(lab, host, given);
-  // An interrupt from the terminal is the command's, which may go on.
+  // `ruche` is not on the PATH when it is run through npm.
+  const argv = first === 'ruche' ? [...(await daemonLaunchOptions()).program, ...rest] : [first ?? '', ...rest];
+  const [program = '', ...args] = hostCommand(lab, host, argv);
+  // Let the child handle Ctrl-C, since it may choose to keep running.
   process.on('SIGINT', () => undefined);
-  const child = spawn(program, args, { stdio: 'inherit', env: environmentOf(lab, host) });
+  const child = spawn(program, args, { stdio: 'inherit', env: dockerEnvironment(lab, host) });
   const [status]: unknown[] = await once(child, 'exit');
   process.exitCode = typeof status === 'number' ? status : 128;
 }
 
 async function start(names: string[], flags: LabFlag): Promise<void> {
-  const lab = await labOf(flags);
-  const started = await restartHosts(lab, hostsNamed(lab, names), await daemonSource());
-  process.stderr.write(`started: ${started.map(({ name }) => name).join(', ') || 'none, all were up'}\n`);
+  const lab = await selectLab(flags);
+  const started = await restartHosts(lab, selectHosts(lab, names), await daemonLaunchOptions());
+  process.stderr.write(
+    `started: ${started.map(({ name }) => name).join(', ') || 'none (all hosts were already running)'}\n`,
+  );
 }
 
-/** All of a lab when none is named. */
-function hostsNamed(lab: Lab, names: readonly string[]): readonly Host[] {
-  return names.length === 0 ? lab.hosts : names.map((name) => hostOf(lab, name));
+/** Returns the named hosts, or all hosts if `names` is empty. */
+function selectHosts(lab: Lab, names: readonly string[]): readonly Host[] {
+  return names.length === 0 ? lab.hosts : names.map((name) => findHost(lab, name));
 }
 
 async function down(flags: LabFlag & { readonly all?: true }): Promise<void> {
-  await requireMachine();
+  await checkPrerequisites();
   const labs = flags.all === true ? await listLabs() : [await findLab(flags.lab)];
   for (const lab of labs) {
     requireNoBuilder(lab);
     await removeLab(lab);
-    process.stderr.write(`lab "${lab.name}" is gone\n`);
+    process.stderr.write(`lab "${lab.name}" removed\n`);
   }
 }
 
-/** A lab that is to be changed. */
-async function labOf({ lab }: LabFlag): Promise<Lab> {
-  await requireMachine();
+/** Checks the prerequisites for modifying a lab, and returns the selected lab. */
+async function selectLab({ lab }: LabFlag): Promise<Lab> {
+  await checkPrerequisites();
   return findLab(lab);
 }
 
-/** Daemons of this very program, which ask the registries that the machine's own would. */
-async function daemonSource(): Promise<DaemonSource> {
+/** Returns launch options that run lab daemons from this executable, with this host's registry settings. */
+async function daemonLaunchOptions(): Promise<DaemonLaunchOptions> {
   const { group, insecureRegistries, registryMirrors, logLevel } = await readConfiguration(undefined);
   return {
-    program: ownCommand,
+    program: selfCommand,
     common: { group, insecureRegistries, registryMirrors, logLevel },
   };
 }
 
-function count(flag: string, text: string): number {
-  const value = amount(flag, text);
-  if (!Number.isInteger(value))
-    throw daemonError('flag-value-wrong', { flag, expected: 'a whole number', value: text });
+function parseCount(flag: string, text: string): number {
+  const value = parseAmount(flag, text);
+  if (!Number.isInteger(value)) throw daemonError('flag-value-invalid', { flag, expected: 'an integer', value: text });
   return value;
 }
 
-function amount(flag: string, text: string): number {
+function parseAmount(flag: string, text: string): number {
   const value = Number(text);
   if (text.trim() === '' || !(value >= 0))
-    throw daemonError('flag-value-wrong', { flag, expected: 'a number', value: text });
+    throw daemonError('flag-value-invalid', { flag, expected: 'a number', value: text });
   return value;
 }

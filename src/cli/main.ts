@@ -9,14 +9,14 @@ import { registerLab } from './lab.ts';
 import { version } from './version.ts';
 
 const program = new Command('ruche')
-  .description('Docker Swarm mode, taken further. Drive it with the docker CLI.')
-  .version(version, '-v, --version', 'print the version')
+  .description('A container orchestrator compatible with Docker Swarm mode. Manage it with the docker CLI.')
+  .version(version, '-v, --version', 'Print the version')
   .enablePositionalOptions()
-  .showHelpAfterError('(ruche --help tells more)');
+  .showHelpAfterError('(run with --help for usage)');
 
 program
   .command('version')
-  .description('print the version')
+  .description('Print the Ruche, API and Node.js versions')
   .action(() => {
     process.stdout.write(`ruche ${version} (API 1.51, minimum 1.24; Node.js ${process.versions.node})\n`);
   });
@@ -30,6 +30,6 @@ registerNetwork(program);
 
 program.parseAsync().catch((error: unknown) => {
   process.exitCode = 1;
-  // What a start that failed has opened must not keep a daemon alive that serves nobody.
+  // Exit explicitly, because handles left open by a failed start would keep the process alive.
   process.stderr.write(`ruche: ${messageOf(error)}\n`, () => process.exit());
 });

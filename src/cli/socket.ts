@@ -6,12 +6,15 @@ export interface SocketOptions {
 }
 
 /**
- * The socket of the daemon that a command speaks to. Unless an option says it, the one that the docker CLI speaks to (`dockerHost`, what
- * DOCKER_HOST holds), then that of this machine's configuration.
+ * Returns the path of the daemon's socket. In order of precedence, it comes from `--socket`, the `--config` file, a
+ * Unix socket in DOCKER_HOST (`dockerHost`), or the default configuration.
  */
-export async function socketOf({ config, socket }: SocketOptions, dockerHost: string | undefined): Promise<string> {
+export async function resolveSocket(
+  { config, socket }: SocketOptions,
+  dockerHost: string | undefined,
+): Promise<string> {
   if (socket !== undefined) return socket;
-  const ofDocker = /^unix:\/\/(\/.+)$/.exec(dockerHost ?? '')?.[1];
-  if (config === undefined && ofDocker !== undefined) return ofDocker;
+  const dockerHostSocket = /^unix:\/\/(\/.+)$/.exec(dockerHost ?? '')?.[1];
+  if (config === undefined && dockerHostSocket !== undefined) return dockerHostSocket;
   return (await readConfiguration(config)).socket;
 }

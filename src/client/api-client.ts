@@ -5,17 +5,17 @@ import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { messageOf } from '../base/index.ts';
 
-/** An answer takes no longer, ms; a manager that has no leader says so well before. */
+/** Request timeout in milliseconds. A manager without a leader returns an error well before this. */
 const TIMEOUT_MS = 30_000;
 
-/** What the API answered: an error has its words. */
-export type ApiAnswer =
+/** An API response: the parsed body, or the error status and message. */
+export type ApiResponse =
   | { readonly ok: true; readonly body: unknown }
   | { readonly ok: false; readonly status: number; readonly message: string };
 
-/** What is asked besides the path; `GET` unless there is a body. */
-export interface ApiQuestion {
-  /** Sent as JSON, with `POST`. */
+/** Request options. The method is `GET` unless there is a body. */
+export interface ApiRequestOptions {
+  /** Sent as JSON in a `POST` request. */
   readonly body?: unknown;
   readonly signal?: AbortSignal;
 }
@@ -23,11 +23,15 @@ export interface ApiQuestion {
 const postJson = { method: 'POST', headers: { 'content-type': 'application/json' } };
 
 /** Calls the API and parses the JSON response. Rejects if the daemon is unreachable or the response is not JSON. */
-export async function askApi(socketPath: string, path: string, { body, signal }: ApiQuestion = {}): Promise<ApiAnswer> {
+export async function callApi(
+  socketPath: string,
+  path: string,
+  { body, signal }: ApiRequestOptions = {},
+): Promise<ApiResponse> {
   const options = { path, timeout: TIMEOUT_MS, ...(signal && { signal }), ...(body !== undefined && postJson) };
-  const response = await send(socketPath, options, (sent) => {
-    sent.on('timeout', () => sent.destroy(new Error(`it took more than ${TIMEOUT_MS / 1000} s`)));
-    sent.end(body === undefined ? undefined : JSON.stringify(body));
+  const response = await send(socketPath, options, (req) => {
+    req.on('timeout', () => req.destroy(new Error(`timed out after ${TIMEOUT_MS / 1000} s`)));
+    req.end(body === undefined ? undefined : JSON.stringify(body));
   });
   const status = response.statusCode ?? 0;
   try {
@@ -41,7 +45,7 @@ export async function askApi(socketPath: string, path: string, { body, signal }:
 
 /** Posts `body` as JSON and writes the response to `file` with mode 0600. The file appears only after it is complete. */
 export async function downloadTo(file: string, socketPath: string, path: string, body: unknown): Promise<void> {
-  const response = await send(socketPath, { path, ...postJson }, (sent) => void sent.end(JSON.stringify(body)));
+  const response = await send(socketPath, { path, ...postJson }, (req) => void req.end(JSON.stringify(body)));
   if (response.statusCode !== 200) throw new Error(errorMessage(await text(response)));
   const partial = `${file}.part`;
   try {
@@ -64,7 +68,7 @@ interface ProgressLine {
 /** Posts a tar archive and returns the daemon's progress output. Also rejects if the progress stream reports an error. */
 export async function uploadTo(socketPath: string, path: string, archive: AsyncIterable<Buffer>): Promise<string> {
   const options = { path, method: 'POST', headers: { 'content-type': 'application/x-tar' } };
-  const response = await send(socketPath, options, (sent) => pipeline(archive, sent));
+  const response = await send(socketPath, options, (req) => pipeline(archive, req));
   const received = await text(response);
   if (response.statusCode !== 200) throw new Error(errorMessage(received));
   const lines = received
@@ -80,17 +84,20 @@ export async function uploadTo(socketPath: string, path: string, archive: AsyncI
 function send(
   socketPath: string,
   options: RequestOptions,
-  writeBody: (sent: ClientRequest) => Promise<void> | undefined,
+  writeBody: (req: ClientRequest) => Promise<void> | undefined,
 ): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    const sent = request({ socketPath, ...options }, resolve);
-    sent.on('error', (cause) => reject(unreachable(socketPath, cause)));
-    writeBody(sent)?.catch(reject);
+    const req = request({ socketPath, ...options }, resolve);
+    req.on('error', (cause) => reject(unreachable(socketPath, cause)));
+    writeBody(req)?.catch(reject);
   });
 }
 
 function unreachable(socketPath: string, cause: unknown): Error {
-  return new Error(`no answer of a daemon at ${socketPath} (${messageOf(cause)}); --socket names another`, { cause });
+  return new Error(
+    `cannot reach the daemon at ${socketPath} (${messageOf(cause)}); check that it is running, or use --socket to select another socket`,
+    { cause },
+  );
 }
 
 /** Extracts the message from an error response. */

@@ -1,45 +1,52 @@
 /**
- * The leader's decisions: view in, transactions out. Pure; each folder is one loop.
- * replicate, global, job (how many) · update (roll-outs) · restart (what ended) · enforce (what no longer fits) · allocate (with what)
- * · schedule (where) · reap (history) · members (who shares the log).
- * - No loop calls another; they meet in the store. A loop that dies is rebuilt from it.
- * - Work is proportional to what changed, never to the cluster; what walks more says so.
- * - `act` is called again only when the outcome of all it returned is known.
+ * The leader's control loops. Each loop lives in its own folder and is a pure function from a store view to
+ * transactions.
+ *
+ * - `replicated`, `global` and `jobs` decide how many tasks a service has.
+ * - `update` runs rolling updates, and `restart` replaces tasks that have stopped.
+ * - `enforcer` evicts tasks that no longer fit their node.
+ * - `allocator` assigns addresses and ports, and `scheduler` assigns nodes.
+ * - `reaper` prunes task history, and `members` plans Raft membership.
+ *
+ * All loops follow these rules:
+ * - Loops communicate only through the store. A failed loop is rebuilt from it.
+ * - Work is proportional to the change, not to the cluster size. Exceptions are documented.
+ * - `reconcile` is not called again until the outcome of every transaction it returned is known.
  */
 
 export {
-  attachedTo,
-  blockOver,
+  cooldownWrites,
+  describeOverlaps,
+  findBlockingTask,
+  findOverlappingBlock,
   type NodeBlock,
   networkRemoval,
   networkUsage,
   newOverlaps,
   nodeBlocks,
   type Overlap,
-  overlapsOf,
-  restOf,
   type SubnetUsage,
-  taskInTheWay,
+  standaloneAttachments,
   tasksInNetwork,
   WAITING_MESSAGE,
   type Writes,
 } from './allocator/index.ts';
 export { controlError } from './errors.ts';
-export { type Brake, staysUntil } from './eviction-pause/index.ts';
+export { type EvictionPauseState, evictionTime } from './eviction-pause/index.ts';
 export { createLoops, serviceLoops } from './loops.ts';
 export {
-  concernsMembers,
-  demotion,
-  demotionConditions,
-  type LogMembers,
+  affectsMembership,
+  demoteNode,
+  demotionPreconditions,
   type MemberChange,
   type MemberPlan,
+  type MembershipView,
   nodeRemoval,
   planMembers,
 } from './members/index.ts';
-export type { Loop, LoopContext, Quarantined } from './runtime/loop.ts';
-export { takenBack } from './runtime/reverted-changes.ts';
-export { type Steps, takeAll } from './runtime/steps.ts';
-export { explainNode, type NodeAnswer } from './scheduler/index.ts';
-export { type AttachmentRequest, attach, describe, detach, refuseUnattachable } from './tasks/index.ts';
+export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
+export { revertedChanges } from './runtime/reverted-changes.ts';
+export { runSteps, type Steps } from './runtime/steps.ts';
+export { explainNode, type NodeExplanation } from './scheduler/index.ts';
+export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './tasks/index.ts';
 export { isDirty } from './update/index.ts';

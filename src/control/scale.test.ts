@@ -6,8 +6,8 @@ import { MAX_CHANGES } from '../store/index.ts';
 const REPLICAS = 10_000;
 const NODES = 10;
 
-/** What the loops write until they rest, counted, not timed. */
-function work(world: World): { changes: number; entries: number; largest: number } {
+/** Runs the loops until they are idle and counts their writes. Counting is deterministic, unlike timing. */
+function countWrites(world: World): { changes: number; entries: number; largest: number } {
   const counted = { changes: 0, entries: 0, largest: 0 };
   for (let decided = world.decide(); decided.length > 0 || world.hasMore(); decided = world.decide()) {
     if (decided.length === 0) continue;
@@ -20,12 +20,12 @@ function work(world: World): { changes: number; entries: number; largest: number
   return counted;
 }
 
-test(`a service of ${REPLICAS} replicas takes one write for each task, in bounded transactions; a small change takes a small one`, () => {
+test(`creating ${REPLICAS} replicas takes one write per task in bounded transactions, and a small change takes few writes`, () => {
   const world = new World(1, { isBare: true });
   const nodes = world.addNodes(NODES, { cpus: 1e6, memoryMiB: 1e6 });
   const { ID } = world.createService(web(REPLICAS));
 
-  const created = work(world);
+  const created = countWrites(world);
   const tasks = world.tasks(ID);
   expect(tasks).toHaveLength(REPLICAS);
   expect(tasks.every(({ Status }) => Status.State === 'assigned')).toBe(true);
@@ -35,13 +35,13 @@ test(`a service of ${REPLICAS} replicas takes one write for each task, in bounde
   for (const { ID: node } of nodes) expect([...world.view.tasksOfNode(node)]).toHaveLength(REPLICAS / NODES);
 
   world.updateService(ID, toReplicas(REPLICAS + 1));
-  expect(work(world).changes).toBe(1);
-  const [gone] = world.tasks(ID);
-  if (gone !== undefined) world.agents.end(gone, 1);
-  // The task that ended, set to rest, and the one in its place.
-  expect(work(world).changes).toBeLessThanOrEqual(3);
+  expect(countWrites(world).changes).toBe(1);
+  const [failed] = world.tasks(ID);
+  if (failed !== undefined) world.agents.exit(failed, 1);
+  // Only the failed task and its replacement are written.
+  expect(countWrites(world).changes).toBeLessThanOrEqual(3);
   expect(world.live(ID)).toHaveLength(REPLICAS + 1);
   world.updateService(ID, toReplicas(1));
-  // Each of the others is told once to go.
-  expect(work(world).changes).toBeLessThanOrEqual(REPLICAS + 2);
+  // Each surplus task is marked for removal once.
+  expect(countWrites(world).changes).toBeLessThanOrEqual(REPLICAS + 2);
 });

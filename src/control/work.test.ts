@@ -5,33 +5,33 @@ import type { Service } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { globalLoop } from './global/index.ts';
 import { replicateLoop } from './replicated/index.ts';
-import { type Loop, MAX_OBJECTS_PER_ACT } from './runtime/loop.ts';
-import { takeAll } from './runtime/steps.ts';
+import { type Loop, MAX_OBJECTS_PER_PASS } from './runtime/loop.ts';
+import { runSteps } from './runtime/steps.ts';
 import { updateLoop } from './update/index.ts';
 
-/** How often all tasks of a service are asked for in what follows a change of the service. */
-function walksAfter(loop: Loop, mode: object, change: (service: Service) => Service): number {
+/** Counts the full scans of a service's tasks that a change to the service triggers. */
+function scansAfter(loop: Loop, mode: object, change: (service: Service) => Service): number {
   const store = cluster({
     nodes: 1,
     service: { mode },
     tasks: [{ state: 'running', node: 'node1', slot: 'Global' in mode ? 0 : 1 }],
   });
-  const { view, walks } = counting(store, 'tasksOfService', 'slotsOfService');
-  const act = () => expect(loop.act(view, { now: 0, random: new SeededRandom(1) })).toEqual([]);
-  takeAll(loop.start(view));
-  act();
+  const { view, scans } = countingView(store, 'tasksOfService', 'slotsOfService');
+  const reconcile = () => expect(loop.reconcile(view, { now: 0, random: new SeededRandom(1) })).toEqual([]);
+  runSteps(loop.start(view));
+  reconcile();
   const [service] = store.list('service');
-  const before = walks();
+  const before = scans();
   if (service !== undefined) loop.mark(write(store, [put('service', change(service))]));
-  act();
-  return walks() - before;
+  reconcile();
+  return scans() - before;
 }
 
-/** The view, and how often some members of it were called. */
-function counting(
+/** Wraps a view and counts the calls to the given methods. */
+function countingView(
   store: View,
   ...members: readonly (keyof View)[]
-): { readonly view: View; readonly walks: () => number } {
+): { readonly view: View; readonly scans: () => number } {
   let calls = 0;
   const view = new Proxy<View>(store, {
     get(target, name) {
@@ -40,10 +40,10 @@ function counting(
       return typeof found === 'function' ? found.bind(target) : found;
     },
   });
-  return { view, walks: () => calls };
+  return { view, scans: () => calls };
 }
 
-const noted = (service: Service): Service => ({
+const withLeaderFields = (service: Service): Service => ({
   ...service,
   Endpoint: { VirtualIPs: [] },
   Internal: { ...service.Internal, Rollout: { Version: 1, Slots: 1, Failed: [] } },
@@ -62,20 +62,20 @@ test.each([
   ['replicate', replicateLoop, { Replicated: { Replicas: 1 } }],
   ['global', globalLoop, { Global: {} }],
   ['update', updateLoop, { Replicated: { Replicas: 1 } }],
-] as const)('what the leader notes on a service has its tasks walked by no loop: %s', (_name, loop, mode) => {
-  expect(walksAfter(loop(), mode, noted)).toBe(0);
+] as const)('the %s loop does not scan tasks when only leader-managed service fields change', (_name, loop, mode) => {
+  expect(scansAfter(loop(), mode, withLeaderFields)).toBe(0);
 });
 
-test('a roll-back has them walked, since it fills slots again', () => {
-  expect(walksAfter(replicateLoop(), { Replicated: { Replicas: 1 } }, rolledBack)).toBe(1);
+test('a rollback scans the tasks, because it refills slots', () => {
+  expect(scansAfter(replicateLoop(), { Replicated: { Replicas: 1 } }, rolledBack)).toBe(1);
 });
 
 test.each([
-  ['replicate, at rest', replicateLoop, false, 1],
+  ['replicate, idle', replicateLoop, false, 1],
   ['replicate, changing', replicateLoop, true, 1],
-  ['update, at rest', updateLoop, false, 0],
+  ['update, idle', updateLoop, false, 0],
   ['update, changing', updateLoop, true, 0],
-] as const)('a new leader looks at a large service part by part if it changes, and nobody does for one more replica: %s', (_name, create, isChanging, decided) => {
+] as const)('a new leader scans a large service incrementally and only if it changes, and adding a replica needs no scan: %s', (_name, create, isChanging, decided) => {
   const replicas = 9_000;
   const modeOf = (Replicas: number) => ({ Replicated: { Replicas } });
   const tasks = Array.from({ length: replicas }, (_, at) => ({
@@ -84,29 +84,30 @@ test.each([
     slot: at + 1,
   }));
   const store = cluster({ nodes: 1, service: { mode: modeOf(replicas) }, tasks });
-  const { view, walks } = counting(store, 'tasksOfSlot', 'tasksOfService');
+  const { view, scans } = countingView(store, 'tasksOfSlot', 'tasksOfService');
   const loop = create();
-  const act = () => loop.act(view, { now: 0, random: new SeededRandom(1) });
+  const reconcile = () => loop.reconcile(view, { now: 0, random: new SeededRandom(1) });
   const steps = loop.start(view)?.[Symbol.iterator]();
   steps?.next();
   const [task] = store.list('task');
   if (isChanging && task !== undefined) loop.mark(write(store, [put('task', task)]));
   while (steps?.next().done === false);
-  for (let before = walks(); loop.nextDeadline() === Number.NEGATIVE_INFINITY; before = walks()) {
-    expect(act()).toEqual([]);
-    expect(walks() - before).toBeLessThan(MAX_OBJECTS_PER_ACT);
+  for (let before = scans(); loop.nextDeadline() === Number.NEGATIVE_INFINITY; before = scans()) {
+    expect(reconcile()).toEqual([]);
+    expect(scans() - before).toBeLessThan(MAX_OBJECTS_PER_PASS);
   }
-  if (isChanging) expect(walks()).toBeGreaterThanOrEqual(replicas);
-  else expect(walks()).toBe(0);
-  const before = walks();
+  if (isChanging) expect(scans()).toBeGreaterThanOrEqual(replicas);
+  else expect(scans()).toBe(0);
+  const before = scans();
   const [service] = store.list('service');
-  const more = service && { ...service, Spec: { ...service.Spec, Mode: modeOf(replicas + 1) } };
-  if (more !== undefined) loop.mark(write(store, [{ kind: 'put', table: 'service', object: more, newVersion: true }]));
-  expect(act()).toHaveLength(decided);
-  expect(walks() - before).toBe(0);
+  const scaledUp = service && { ...service, Spec: { ...service.Spec, Mode: modeOf(replicas + 1) } };
+  if (scaledUp !== undefined)
+    loop.mark(write(store, [{ kind: 'put', table: 'service', object: scaledUp, newVersion: true }]));
+  expect(reconcile()).toHaveLength(decided);
+  expect(scans() - before).toBe(0);
 });
 
-test('a node that changed has its tasks walked once, however many global services there are', () => {
+test('scans the tasks of a changed node once, regardless of the number of global services', () => {
   const count = 20;
   const store = cluster({
     nodes: 1,
@@ -118,14 +119,14 @@ test('a node that changed has its tasks walked once, however many global service
       state: 'running' as const,
     })),
   });
-  const { view, walks } = counting(store, 'tasksOfNode');
+  const { view, scans } = countingView(store, 'tasksOfNode');
   const loop = globalLoop();
-  const act = () => loop.act(view, { now: 0, random: new SeededRandom(1) });
-  takeAll(loop.start(view));
-  act();
+  const reconcile = () => loop.reconcile(view, { now: 0, random: new SeededRandom(1) });
+  runSteps(loop.start(view));
+  reconcile();
   loop.mark(write(store, [put('node', nodeObject({ labels: { zone: 'a' } }))]));
-  expect(act()).toEqual([]);
-  expect(walks()).toBe(1);
+  expect(reconcile()).toEqual([]);
+  expect(scans()).toBe(1);
   loop.mark(write(store, [put('node', nodeObject({ availability: 'drain' }))]));
-  expect(act()).toHaveLength(count);
+  expect(reconcile()).toHaveLength(count);
 });

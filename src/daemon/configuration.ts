@@ -5,37 +5,43 @@ import { nearestName, parseAddress, parseGenericResources, parsePrefix } from '.
 import { isAddress, isAddressOrPort, type NodeConfig, splitAddress } from '../node/index.ts';
 import { daemonError } from './errors.ts';
 
-/** Where the daemon looks when it is not told otherwise. */
+/** The default path of the configuration file. */
 export const CONFIGURATION_FILE = '/etc/ruche/ruche.json';
 
-/** All that an operator can set. Every key of the file has one line in `fields`. */
+/** The daemon's settings. Each key of the configuration file has an entry in `fields`. */
 export interface Configuration extends NodeConfig {
-  /** Members of this group may use the socket, which makes them root on every node. */
+  /** The group that may use the API socket. Its members effectively have root access to every node. */
   readonly group: string;
-  /** Addresses `host:port` to listen on besides the socket; need `tlsVerify`, or `insecureLoopback` on loopback. */
+  /**
+   * TCP addresses (`host:port`) on which to serve the API in addition to the socket. They require `tlsVerify`, or
+   * `insecureLoopback` for a loopback address.
+   */
   readonly listen: readonly string[];
   readonly tlsVerify: boolean;
   readonly tlsCa: string;
   readonly tlsCert: string;
   readonly tlsKey: string;
   readonly insecureLoopback: boolean;
-  /** Where `/metrics`, `/health` and `/ready` are served, `host:port` or a port of loopback; empty: nowhere. */
+  /**
+   * The address that serves `/metrics`, `/health` and `/ready`: `host:port`, or a port on the loopback interface. An
+   * empty string disables the server.
+   */
   readonly metricsAddress: string;
 }
 
-/** Characters of a wrong value that are shown. */
-const SHOWN_LENGTH = 80;
+/** The maximum number of characters of an invalid value to include in an error message. */
+const MAX_VALUE_LENGTH = 80;
 
 interface Field {
   readonly default: Configuration[keyof Configuration];
-  /** For people, after "must be". */
+  /** Describes a valid value. Error messages put it after "must be". */
   readonly expected: string;
   readonly accepts: (value: unknown) => boolean;
 }
 
-const isText = (value: unknown): boolean => typeof value === 'string' && value !== '';
-const isTexts = (value: unknown): boolean => Array.isArray(value) && value.every(isText);
-/** RFC 1123, with the underscore that some machines have. */
+const isNonEmptyString = (value: unknown): boolean => typeof value === 'string' && value !== '';
+const isStringList = (value: unknown): boolean => Array.isArray(value) && value.every(isNonEmptyString);
+/** Accepts RFC 1123 hostnames, and also underscores, which some hosts use. */
 const isHostname = (value: unknown): boolean =>
   typeof value === 'string' &&
   (value === '' || /^(?=.{1,253}$)[\w]([\w-]{0,61}[\w])?(\.[\w]([\w-]{0,61}[\w])?)*$/.test(value));
@@ -48,15 +54,19 @@ const optionalPath = (): Field => ({
   expected: 'an absolute path',
   accepts: (value) => value === '' || isPath(value),
 });
-const texts = (what: string): Field => ({ default: [], expected: `a list of ${what}`, accepts: isTexts });
+const stringList = (description: string): Field => ({
+  default: [],
+  expected: `a list of ${description}`,
+  accepts: isStringList,
+});
 const flag = (): Field => ({
   default: false,
   expected: 'true or false',
   accepts: (value) => typeof value === 'boolean',
 });
-const amount = (what: string, accepts: (value: number) => boolean): Field => ({
+const amount = (description: string, accepts: (value: number) => boolean): Field => ({
   default: 0,
-  expected: `${what}, or 0 for all of the machine's`,
+  expected: `${description}, or 0 for all that the host has`,
   accepts: (value) => typeof value === 'number' && value >= 0 && accepts(value),
 });
 const oneOf = (fallback: string, ...values: string[]): Field => ({
@@ -67,16 +77,16 @@ const oneOf = (fallback: string, ...values: string[]): Field => ({
 
 const fields: { readonly [K in keyof Configuration]: Field } = {
   socket: path('/run/ruche/ruche.sock'),
-  group: { default: 'ruche', expected: 'the name of a group', accepts: isText },
+  group: { default: 'ruche', expected: 'the name of a group', accepts: isNonEmptyString },
   stateDirectory: path('/var/lib/ruche'),
   runDirectory: path('/run/ruche'),
-  hostname: { default: '', expected: 'a host name', accepts: isHostname },
-  offerCpus: amount('a number of processors', Number.isFinite),
+  hostname: { default: '', expected: 'a hostname', accepts: isHostname },
+  offerCpus: amount('a number of CPUs', Number.isFinite),
   offerMemoryBytes: amount('a whole number of bytes', Number.isSafeInteger),
   nodeGenericResources: {
     default: [],
-    expected: 'a list such as "gpu=UUID1", "gpu=UUID2" or "ssd=4"; a kind has names or one number',
-    accepts: (value) => isTexts(value) && parseGenericResources(value as readonly string[]) !== undefined,
+    expected: 'a list such as "gpu=UUID1", "gpu=UUID2" or "ssd=4", with either names or a single count for each kind',
+    accepts: (value) => isStringList(value) && parseGenericResources(value as readonly string[]) !== undefined,
   },
   engine: oneOf('embedded', 'embedded', 'docker'),
   dockerSocket: path('/var/run/docker.sock'),
@@ -92,26 +102,27 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
   insecureLoopback: flag(),
   metricsAddress: {
     default: '',
-    expected: 'an address such as "127.0.0.1:9323", or a port of loopback such as "9323"',
+    expected: 'an address such as "127.0.0.1:9323", or a loopback port such as "9323"',
     accepts: (value) => value === '' || isAddressOrPort(value),
   },
-  insecureRegistries: texts('registries such as "registry.example:5000"'),
-  registryMirrors: texts('addresses such as "https://mirror.example"'),
+  insecureRegistries: stringList('registries such as "registry.example:5000"'),
+  registryMirrors: stringList('URLs such as "https://mirror.example"'),
   preferLocalImages: flag(),
   sharedImages: optionalPath(),
   bootIdFile: optionalPath(),
-  labels: texts('labels such as "zone=a"'),
+  labels: stringList('labels such as "zone=a"'),
   publishAddresses: {
     default: [],
     expected: 'a list of addresses or subnets such as "192.0.2.1", "10.0.0.0/8" or "2001:db8::1"',
-    accepts: (value) => Array.isArray(value) && value.every((one) => typeof one === 'string' && isAddressOrSubnet(one)),
+    accepts: (value) =>
+      Array.isArray(value) && value.every((entry) => typeof entry === 'string' && isAddressOrSubnet(entry)),
   },
   logLevel: oneOf('info', 'error', 'warn', 'info', 'debug'),
 };
 
-/** A value that a flag of the command line gives to a key. */
+/** A configuration value that was set by a command-line flag. */
 export interface FlagValue {
-  /** With its dashes. */
+  /** The flag's name, including its leading dashes. */
   readonly flag: string;
   readonly value: unknown;
 }
@@ -119,8 +130,8 @@ export interface FlagValue {
 export type FlagValues = { readonly [K in keyof Configuration]?: FlagValue };
 
 /**
- * Reads the file and lays flags over it. A file that was not asked for by name may be absent. All that is wrong in both is told at
- * once.
+ * Reads the configuration file and applies the flags on top of it. The default file may be missing, but an explicitly
+ * named one must exist. All problems in the file and the flags are reported together.
  */
 export async function readConfiguration(file: string | undefined, flags: FlagValues = {}): Promise<Configuration> {
   return parseConfiguration(await readText(file), file ?? CONFIGURATION_FILE, flags);
@@ -130,8 +141,8 @@ async function readText(file: string | undefined): Promise<string> {
   try {
     return await readFile(file ?? CONFIGURATION_FILE, 'utf8');
   } catch (error) {
-    const isAbsent = error instanceof Error && 'code' in error && error.code === 'ENOENT';
-    if (isAbsent && file === undefined) return '{}';
+    const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
+    if (isMissing && file === undefined) return '{}';
     throw daemonError('configuration-unreadable', {
       file: file ?? CONFIGURATION_FILE,
       reason: messageOf(error),
@@ -141,23 +152,28 @@ async function readText(file: string | undefined): Promise<string> {
 }
 
 /**
- * Checks every key and flag; an unknown key is refused with the nearest known, a wrong value with what is expected. One problem is
- * thrown as it is, several as `configuration-problems`, which lists them.
+ * Validates every key and flag. An error for an unknown key suggests the closest known key, and an error for an invalid
+ * value describes what is expected.
+ *
+ * @throws {RucheError} The error itself if there is only one, or `configuration-problems` with a list of all errors.
  */
 export function parseConfiguration(text: string, file: string, flags: FlagValues = {}): Configuration {
-  const given = new Map<string, unknown>(Object.entries(readObject(text, file)));
-  const problems = [...given].flatMap(([key, value]) => problemOf(file, key, value));
-  for (const [key, one] of Object.entries(flags)) {
-    problems.push(...flagProblem(key as keyof Configuration, one));
-    given.set(key, one.value);
+  const values = new Map<string, unknown>(Object.entries(readObject(text, file)));
+  const problems = [...values].flatMap(([key, value]) => validateKey(file, key, value));
+  for (const [key, entry] of Object.entries(flags)) {
+    problems.push(...validateFlag(key as keyof Configuration, entry));
+    values.set(key, entry.value);
   }
-  problems.push(...missingTls(file, given), ...unsafeListeners(given));
+  problems.push(...validateTlsPaths(file, values), ...validateListeners(values));
   const [first] = problems;
   if (problems.length === 1 && first !== undefined) throw first;
   if (first !== undefined)
     throw daemonError('configuration-problems', { problems: problems.map(({ message }) => message).join('\n') });
-  const all = Object.entries(fields).map(([key, field]) => [key, given.has(key) ? given.get(key) : field.default]);
-  return Object.fromEntries(all) as Configuration; // every key was checked by its own field above
+  const entries = Object.entries(fields).map(([key, field]) => [
+    key,
+    values.has(key) ? values.get(key) : field.default,
+  ]);
+  return Object.fromEntries(entries) as Configuration; // Every value was validated above.
 }
 
 function readObject(text: string, file: string): object {
@@ -168,53 +184,69 @@ function readObject(text: string, file: string): object {
     throw daemonError('configuration-unreadable', { file, reason: messageOf(error), cause: error });
   }
   if (typeof raw !== 'object' || raw === null || Array.isArray(raw)) {
-    throw daemonError('configuration-unreadable', { file, reason: 'it must hold one JSON object' });
+    throw daemonError('configuration-unreadable', { file, reason: 'it must contain a JSON object' });
   }
   return raw;
 }
 
-function problemOf(file: string, key: string, value: unknown): RucheError[] {
+function validateKey(file: string, key: string, value: unknown): RucheError[] {
   const field = Object.hasOwn(fields, key) ? fields[key as keyof Configuration] : undefined;
   if (field === undefined)
     return [daemonError('configuration-key-unknown', { file, key, nearest: nearestName(key, Object.keys(fields)) })];
   if (field.accepts(value)) return [];
-  return [daemonError('configuration-value-wrong', { file, key, expected: field.expected, value: shown(value) })];
+  return [
+    daemonError('configuration-value-invalid', { file, key, expected: field.expected, value: formatValue(value) }),
+  ];
 }
 
-function flagProblem(key: keyof Configuration, { flag, value }: FlagValue): RucheError[] {
+function validateFlag(key: keyof Configuration, { flag, value }: FlagValue): RucheError[] {
   const { accepts, expected } = fields[key];
-  return accepts(value) ? [] : [daemonError('flag-value-wrong', { flag, expected, value: shown(value) })];
+  return accepts(value) ? [] : [daemonError('flag-value-invalid', { flag, expected, value: formatValue(value) })];
 }
 
-/** With client certificates all three files are needed; which of them are there is seen when they are read. */
-function missingTls(file: string, given: ReadonlyMap<string, unknown>): RucheError[] {
-  if (given.get('tlsVerify') !== true) return [];
+/**
+ * Checks that all three TLS paths are set if `tlsVerify` is enabled. The files themselves are checked when they are
+ * read.
+ */
+function validateTlsPaths(file: string, values: ReadonlyMap<string, unknown>): RucheError[] {
+  if (values.get('tlsVerify') !== true) return [];
   return ['tlsCa', 'tlsCert', 'tlsKey']
-    .filter((key) => (given.get(key) ?? '') === '')
+    .filter((key) => (values.get(key) ?? '') === '')
     .map((key) =>
-      daemonError('configuration-value-wrong', { file, key, expected: 'the path of a PEM file with "tlsVerify"' }),
+      daemonError('configuration-value-invalid', {
+        file,
+        key,
+        expected: 'the path of a PEM file when "tlsVerify" is enabled',
+      }),
     );
 }
 
-/** Of values that are wrong themselves nothing follows. */
-function unsafeListeners(given: ReadonlyMap<string, unknown>): RucheError[] {
-  const usable = (key: 'listen' | 'tlsVerify' | 'insecureLoopback'): unknown => {
-    const value = given.has(key) ? given.get(key) : fields[key].default;
+/**
+ * Checks for TCP listeners without TLS. The check is skipped if a related value is invalid, because that is already
+ * reported.
+ */
+function validateListeners(values: ReadonlyMap<string, unknown>): RucheError[] {
+  const validValue = (key: 'listen' | 'tlsVerify' | 'insecureLoopback'): unknown => {
+    const value = values.has(key) ? values.get(key) : fields[key].default;
     return fields[key].accepts(value) ? value : undefined;
   };
-  const [listen, tlsVerify, insecureLoopback] = [usable('listen'), usable('tlsVerify'), usable('insecureLoopback')];
+  const [listen, tlsVerify, insecureLoopback] = [
+    validValue('listen'),
+    validValue('tlsVerify'),
+    validValue('insecureLoopback'),
+  ];
   if (!Array.isArray(listen) || tlsVerify !== false || typeof insecureLoopback !== 'boolean') return [];
-  return unsafeAddresses(listen, insecureLoopback);
+  return validatePlaintextAddresses(listen, insecureLoopback);
 }
 
-/** For people: long values are cut. */
-function shown(value: unknown): string {
+/** Formats a value for an error message, truncating it if it is long. */
+function formatValue(value: unknown): string {
   const text = JSON.stringify(value);
-  return text.length <= SHOWN_LENGTH ? text : `${text.slice(0, SHOWN_LENGTH)}…`;
+  return text.length <= MAX_VALUE_LENGTH ? text : `${text.slice(0, MAX_VALUE_LENGTH)}…`;
 }
 
-/** What is wrong with serving the API on each of these addresses without TLS. */
-function unsafeAddresses(addresses: readonly string[], insecureLoopback: boolean): RucheError[] {
+/** Returns an error for each address on which serving the API without TLS is unsafe. */
+function validatePlaintextAddresses(addresses: readonly string[], insecureLoopback: boolean): RucheError[] {
   return addresses.flatMap((address) => {
     try {
       secureListener({ kind: 'tcp', ...splitAddress(address), insecureLoopback });

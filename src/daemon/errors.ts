@@ -4,14 +4,14 @@ export const daemonError = defineErrors({
   'configuration-unreadable': {
     kind: 'invalid',
     message: ({ file, reason }: { file: string; reason: string }) =>
-      `the configuration ${file} can't be read: ${reason}`,
+      `failed to read configuration file ${file}: ${reason}`,
   },
   'configuration-key-unknown': {
     kind: 'invalid',
     message: ({ file, key, nearest }: { file: string; key: string; nearest?: string | undefined }) =>
-      `the configuration ${file} has a key "${key}" that Ruche does not know${nearest === undefined ? '' : `; did you mean "${nearest}"?`}`,
+      `unknown key "${key}" in configuration file ${file}${nearest === undefined ? '' : `; did you mean "${nearest}"?`}`,
   },
-  'configuration-value-wrong': {
+  'configuration-value-invalid': {
     kind: 'invalid',
     message: ({
       file,
@@ -23,9 +23,10 @@ export const daemonError = defineErrors({
       key: string;
       expected: string;
       value?: string | undefined;
-    }) => `the configuration ${file}: "${key}" must be ${expected}${value === undefined ? '' : `, not ${value}`}`,
+    }) =>
+      `invalid configuration file ${file}: "${key}" must be ${expected}${value === undefined ? '' : `, not ${value}`}`,
   },
-  'flag-value-wrong': {
+  'flag-value-invalid': {
     kind: 'invalid',
     message: ({ flag, expected, value }: { flag: string; expected: string; value: string }) =>
       `${flag} must be ${expected}, not ${value}`,
@@ -38,17 +39,17 @@ export const daemonError = defineErrors({
   'socket-directory-missing': {
     kind: 'invalid',
     message: ({ path, directory }: { path: string; directory: string }) =>
-      `the directory of the socket ${path} is not there: mkdir -p ${directory}, or choose another path with --socket ("socket" in the configuration)`,
+      `the directory for socket ${path} does not exist; run "mkdir -p ${directory}", or choose another path with --socket ("socket" in the configuration)`,
   },
   'configuration-problems': {
     kind: 'invalid',
     message: ({ problems }: { problems: string }) =>
-      `the daemon can't start with this configuration:\n${problems.replaceAll(/^/gm, '  - ')}`,
+      `the daemon cannot start with this configuration:\n${problems.replaceAll(/^/gm, '  - ')}`,
   },
   'not-root': {
     kind: 'forbidden',
     message: () =>
-      'the daemon runs containers and networks and needs root: start it with sudo, or with --engine docker as somebody who may use the Docker Engine',
+      'the daemon needs root to run containers and networks; start it with sudo, or use --engine docker as a user with access to the Docker Engine',
   },
 });
 

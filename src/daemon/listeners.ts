@@ -14,7 +14,7 @@ export async function apiListeners(configuration: Configuration, log: Log): Prom
   return [await socketListener(configuration, log), ...(await tcpListeners(configuration))];
 }
 
-/** The addresses that the configuration asks for, with their certificates read. Refuses what would not be safe to serve. */
+/** Returns the configured TCP listeners with their certificates loaded. Throws if a listener would be insecure. */
 async function tcpListeners(configuration: Configuration): Promise<ApiListener[]> {
   const { listen, tlsVerify, insecureLoopback } = configuration;
   if (listen.length === 0) return [];
@@ -37,20 +37,26 @@ async function readTls({ tlsCa, tlsCert, tlsKey }: Configuration): Promise<{ ca:
   return { ca: await read('tlsCa', tlsCa), cert: await read('tlsCert', tlsCert), key: await read('tlsKey', tlsKey) };
 }
 
-/** The default group may not be there yet; one that was asked for must be. */
+/** Returns the Unix socket listener. The default group may be missing, but any other group must exist. */
 async function socketListener({ socket, group, runDirectory }: Configuration, log: Log): Promise<ApiListener> {
-  requireDirectoryOf(socket, runDirectory);
+  requireSocketDirectory(socket, runDirectory);
   const groups = await readFile('/etc/group', 'utf8');
-  const isThere = groups.split('\n').some((line) => line.startsWith(`${group}:`));
-  // Only root may give a socket to a group that it is not in itself.
+  const groupExists = groups.split('\n').some((line) => line.startsWith(`${group}:`));
+  // Only root can assign a socket to a group that it is not a member of.
   if (!isRoot && group === 'ruche') return { kind: 'unix', path: socket };
-  if (isThere || group !== 'ruche') return { kind: 'unix', path: socket, group };
-  log.info({ group }, 'no such group: only root may use the socket; groupadd --system ruche, then restart');
+  if (groupExists || group !== 'ruche') return { kind: 'unix', path: socket, group };
+  log.info(
+    { group },
+    'socket group does not exist, so only root can use the socket; run "groupadd --system ruche" and restart the daemon',
+  );
   return { kind: 'unix', path: socket };
 }
 
-/** The run directory is made by the daemon, those above it too; any other must be there. */
-function requireDirectoryOf(socket: string, runDirectory: string): void {
+/**
+ * Checks that the socket's directory exists, unless it is the run directory or one of its parents, which the daemon
+ * creates.
+ */
+function requireSocketDirectory(socket: string, runDirectory: string): void {
   const directory = dirname(resolvePath(socket));
   if (existsSync(directory) || `${resolvePath(runDirectory)}/`.startsWith(`${directory}/`)) return;
   throw daemonError('socket-directory-missing', { path: socket, directory });

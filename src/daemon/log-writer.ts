@@ -1,120 +1,131 @@
 import { Backoff, type Cancel, type Clock } from '../base/index.ts';
 
-/** Bytes that may wait for a reader of the log: some thousand lines. Of what comes beyond, the last lines are kept and the others counted. */
-export const MAX_WAITING_BYTES = 1024 * 1024;
+/**
+ * The maximum number of bytes to queue for a slow reader, which is a few thousand lines. Beyond this limit, only the
+ * newest lines are kept and the others are counted.
+ */
+export const MAX_QUEUED_BYTES = 1024 * 1024;
 
-/** The newest lines are kept beyond that: those of a process that ends tell most. */
-export const LAST_LINES = 64;
+/**
+ * The number of newest lines to keep when the queue is full. The last lines of an exiting process are the most useful
+ * ones.
+ */
+export const TAIL_LINES = 64;
 
 /** The backoff while the pipe is full. The writer polls, because no event reports that the pipe has drained. */
 const WRITE_BACKOFF = { initialMs: 10, maxMs: 500 };
 
-/** Where lines go. */
+/** The destination of log lines. */
 export interface LineSink {
-  /** Writes what is taken at once and returns how many bytes that were, 0 when there is no room. Throws when there is no way. */
+  /**
+   * Writes without blocking and returns the number of bytes written, which is 0 if the sink is full. Throws if the sink
+   * is broken.
+   */
   write(bytes: Uint8Array): number;
-  /** Stops the thread for so long. For the end of the process, when nothing else is to be done. */
+  /** Blocks the thread for `ms` milliseconds. Used only while the process exits. */
   pause(ms: number): void;
 }
 
-interface Waiting {
+interface QueuedLine {
   readonly bytes: Uint8Array;
-  /** Lines that it stands for: one, or those that it counts. */
+  /** The number of log lines that this entry represents: one, or the count in a notice about dropped lines. */
   readonly lines: number;
 }
 
 /**
- * Writes lines in the turn in which they come, as long as somebody reads them; never waits for a reader. Lines that can't be
- * written wait up to a limit; those beyond are counted, and the count is told in their place once there is room.
+ * Writes log lines synchronously without ever blocking on the reader.
+ *
+ * Lines that cannot be written are queued up to a limit. Lines beyond the limit are dropped, and a notice with their
+ * count is written in their place once the reader catches up.
  */
 export class LogWriter {
   readonly #sink: LineSink;
   readonly #clock: Clock;
-  /** A line about lines that were dropped. */
-  readonly #tell: (lines: number) => string;
-  #waiting: Waiting[] = [];
-  #waitingBytes = 0;
-  /** The newest lines, when there was no room for them. */
-  #last: string[] = [];
-  /** Lines between those that wait and the newest. */
+  /** Formats the notice about dropped lines. */
+  readonly #formatDropped: (lines: number) => string;
+  #queue: QueuedLine[] = [];
+  #queuedBytes = 0;
+  /** The newest lines that did not fit in the queue. */
+  #tail: string[] = [];
+  /** The number of lines dropped between the queue and the tail. */
   #dropped = 0;
   readonly #backoff = new Backoff(WRITE_BACKOFF);
   #cancelRetry: Cancel | undefined;
 
-  constructor(sink: LineSink, clock: Clock, tell: (lines: number) => string) {
+  constructor(sink: LineSink, clock: Clock, formatDropped: (lines: number) => string) {
     this.#sink = sink;
     this.#clock = clock;
-    this.#tell = tell;
+    this.#formatDropped = formatDropped;
   }
 
   write(line: string): void {
-    if (this.#waiting.length === 0) this.#closeGap();
-    if (this.#last.length > 0 || this.#waitingBytes + line.length > MAX_WAITING_BYTES) this.#keepLast(line);
-    else this.#add(line, 1);
+    if (this.#queue.length === 0) this.#enqueueTail();
+    if (this.#tail.length > 0 || this.#queuedBytes + line.length > MAX_QUEUED_BYTES) this.#addToTail(line);
+    else this.#enqueue(line, 1);
     if (this.#cancelRetry === undefined) this.#drain();
   }
 
-  /** Writes out what waits, for at most so long: the last lines of a process that ends. */
-  flush(limitMs: number): void {
-    for (let leftMs = limitMs; ; leftMs -= WRITE_BACKOFF.initialMs) {
+  /** Blocks for up to `timeoutMs` to write the queued lines. Called when the process exits. */
+  flush(timeoutMs: number): void {
+    for (let remainingMs = timeoutMs; ; remainingMs -= WRITE_BACKOFF.initialMs) {
       this.#drain();
-      if (this.#waiting.length === 0 || leftMs <= 0) return;
+      if (this.#queue.length === 0 || remainingMs <= 0) return;
       this.#sink.pause(WRITE_BACKOFF.initialMs);
     }
   }
 
-  #add(line: string, lines: number): void {
+  #enqueue(line: string, lines: number): void {
     const bytes = Buffer.from(line);
-    this.#waiting.push({ bytes, lines });
-    this.#waitingBytes += bytes.length;
+    this.#queue.push({ bytes, lines });
+    this.#queuedBytes += bytes.length;
   }
 
-  #keepLast(line: string): void {
-    this.#last.push(line);
-    if (this.#last.length <= LAST_LINES) return;
-    this.#last.shift();
+  #addToTail(line: string): void {
+    this.#tail.push(line);
+    if (this.#tail.length <= TAIL_LINES) return;
+    this.#tail.shift();
     this.#dropped++;
   }
 
-  /** All that waited is written: the count of what is missing follows, then the newest. */
-  #closeGap(): void {
+  /** Queues the notice about dropped lines, followed by the tail. Called when the queue is empty. */
+  #enqueueTail(): void {
     const lines = this.#dropped;
-    const last = this.#last;
+    const tail = this.#tail;
     this.#dropped = 0;
-    this.#last = [];
-    if (lines > 0) this.#add(this.#tell(lines), lines);
-    for (const line of last) this.#add(line, 1);
+    this.#tail = [];
+    if (lines > 0) this.#enqueue(this.#formatDropped(lines), lines);
+    for (const line of tail) this.#enqueue(line, 1);
   }
 
   #drain(): void {
     this.#cancelRetry?.();
     this.#cancelRetry = undefined;
-    for (let first = this.#waiting[0]; first !== undefined; first = this.#waiting[0]) {
-      const taken = this.#take(first.bytes);
-      if (taken === undefined) return;
-      if (taken > 0) this.#backoff.reset();
-      this.#waitingBytes -= taken;
-      if (taken < first.bytes.length) {
-        this.#waiting[0] = { ...first, bytes: first.bytes.subarray(taken) };
+    for (let first = this.#queue[0]; first !== undefined; first = this.#queue[0]) {
+      const written = this.#tryWrite(first.bytes);
+      if (written === undefined) return;
+      if (written > 0) this.#backoff.reset();
+      this.#queuedBytes -= written;
+      if (written < first.bytes.length) {
+        this.#queue[0] = { ...first, bytes: first.bytes.subarray(written) };
         this.#retryLater();
         return;
       }
-      this.#waiting.shift();
-      if (this.#waiting.length === 0) this.#closeGap();
+      this.#queue.shift();
+      if (this.#queue.length === 0) this.#enqueueTail();
     }
   }
 
-  /** Bytes taken; `undefined` when there is no way for any line, and all that waited were dropped. */
-  #take(bytes: Uint8Array): number | undefined {
+  /** Returns the number of bytes written, or `undefined` if the sink is broken and all queued lines were dropped. */
+  #tryWrite(bytes: Uint8Array): number | undefined {
     try {
       return this.#sink.write(bytes);
     } catch {
-      // There is nowhere to tell it but in the count, should a later line find a way.
-      for (const { lines } of this.#waiting) this.#dropped += lines;
-      this.#dropped += this.#last.length;
-      this.#last = [];
-      this.#waiting = [];
-      this.#waitingBytes = 0;
+      // The error cannot be logged. Count the lost lines in case the sink recovers.
+      for (const { lines } of this.#queue) this.#dropped += lines;
+      this.#dropped += this.#tail.length;
+      this.#tail = [];
+      this.#queue = [];
+      this.#queuedBytes = 0;
       return undefined;
     }
   }

@@ -6,47 +6,47 @@ import { systemClock } from './system.ts';
 
 export type Log = Logger;
 
-/** How long an ending process waits for whoever reads its log, ms. */
-const LAST_LINES_MS = 1_000;
+/** How long an exiting process waits for its log to be read, in milliseconds. */
+const EXIT_FLUSH_TIMEOUT_MS = 1_000;
 
-/** One for the process: lines of several logs keep their order. */
+/** All loggers in the process share one writer, so that their lines stay in order. */
 let writer: LogWriter | undefined;
 
-function writerOfProcess(): LogWriter {
+function processWriter(): LogWriter {
   if (writer === undefined) {
     const clock = systemClock();
-    const tell = (lines: number): string =>
-      `${JSON.stringify({ level: 'warn', time: new Date(clock.now()).toISOString(), lines, msg: 'log lines dropped: nobody took them' })}\n`;
-    const made = new LogWriter(standardError(), clock, tell);
-    process.on('exit', () => made.flush(LAST_LINES_MS));
-    writer = made;
+    const formatDropped = (lines: number): string =>
+      `${JSON.stringify({ level: 'warn', time: new Date(clock.now()).toISOString(), lines, msg: 'dropped log lines because standard error was not being read' })}\n`;
+    const created = new LogWriter(standardError(), clock, formatDropped);
+    process.on('exit', () => created.flush(EXIT_FLUSH_TIMEOUT_MS));
+    writer = created;
   }
   return writer;
 }
 
 /**
- * Structured lines on standard error, one event each; the journal or a file keeps them. Never keys, tokens or credentials. A reader
- * that does not read holds nothing up: see `LogWriter`.
+ * Creates a logger that writes one JSON line per event to standard error. A stalled reader never blocks the daemon (see
+ * `LogWriter`). Never log keys, tokens or credentials.
  */
 export function createLog(level: string): Log {
   const options = {
     level,
     base: null,
-    // By name: people read it too.
+    // Use level names instead of numbers, because people read the log too.
     formatters: { level: (label: string) => ({ level: label }) },
     timestamp: pino.stdTimeFunctions.isoTime,
-    // As text with the stack: an error's own fields say nothing.
+    // Serialize the message and stack, which are not enumerable fields of an error.
     serializers: { error: pino.stdSerializers.err, cause: pino.stdSerializers.err },
     redact: ['*.privateKey', '*.dataKey', '*.RegistryAuth'],
   };
-  return pino(options, { write: (line) => writerOfProcess().write(line) });
+  return pino(options, { write: (line) => processWriter().write(line) });
 }
 
 const STANDARD_ERROR = 2;
 
-/** The process's standard error as one that never makes the writer wait, whatever is at its other end. */
+/** Returns a non-blocking sink for standard error. */
 function standardError(): LineSink {
-  const fd = withoutWaiting(STANDARD_ERROR);
+  const fd = openNonBlocking(STANDARD_ERROR);
   return {
     write: (bytes) => {
       try {
@@ -63,10 +63,13 @@ function standardError(): LineSink {
 }
 
 /**
- * A pipe or terminal is opened anew, for its mode belongs to all who share it: the shell, other programs of a pipeline. A socket,
- * which the journal gives, can't be and is this service's alone. Files do not make anybody wait for a reader.
+ * Returns a non-blocking file descriptor for the same destination as `fd`.
+ *
+ * A pipe or terminal is reopened, because its blocking mode is shared with the shell and the other processes of a
+ * pipeline. A socket from journald cannot be reopened, but only this service uses it. Regular files never block on a
+ * reader.
  */
-function withoutWaiting(fd: number): number {
+function openNonBlocking(fd: number): number {
   const stat = fstatSync(fd);
   if (stat.isSocket()) {
     new Socket({ fd, readable: false, writable: true }).unref();
@@ -75,11 +78,11 @@ function withoutWaiting(fd: number): number {
   if (!stat.isFIFO() && !stat.isCharacterDevice()) return fd;
   const { O_WRONLY, O_APPEND, O_NONBLOCK, O_NOCTTY } = constants;
   try {
-    const own = openSync(`/proc/self/fd/${fd}`, O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY);
-    if (fstatSync(own).ino === stat.ino) return own;
-    closeSync(own);
+    const reopened = openSync(`/proc/self/fd/${fd}`, O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY);
+    if (fstatSync(reopened).ino === stat.ino) return reopened;
+    closeSync(reopened);
   } catch {
-    // Not ours to open, or nobody reads it any more: used as it is.
+    // Permission was denied or the reader has gone away, so use the original descriptor.
   }
   return fd;
 }

@@ -24,12 +24,14 @@ export class Shutdown {
   async run(): Promise<void> {
     let stopping = '';
     const timer = setTimeout(() => {
-      this.#log.fatal({ what: stopping, timeoutMs: STOP_TIMEOUT_MS }, 'stopping takes too long: ended');
+      this.#log.fatal({ component: stopping, timeoutMs: STOP_TIMEOUT_MS }, 'shutdown timed out; exiting');
       process.exit(1);
     }, STOP_TIMEOUT_MS);
     for (const { name, stop } of this.#components.toReversed()) {
       stopping = name;
-      await stop().catch((error: unknown) => this.#log.error({ what: name, reason: messageOf(error) }, 'stop failed'));
+      await stop().catch((error: unknown) =>
+        this.#log.error({ component: name, reason: messageOf(error) }, 'failed to stop component'),
+      );
     }
     clearTimeout(timer);
   }
@@ -37,21 +39,21 @@ export class Shutdown {
 
 /** Logs an unrecoverable error and terminates the process. The next daemon recovers from disk. */
 export function exitOnFatal(log: Log, error: Error): never {
-  log.fatal({ reason: error.message, cause: messageOf(error.cause) }, 'daemon can not go on');
+  log.fatal({ reason: error.message, cause: messageOf(error.cause) }, 'unrecoverable error; exiting');
   process.exit(1);
 }
 
-/** Resolves at the first SIGTERM or SIGINT; the second one ends the process at once. */
-export function untilSignal(log: Log): Promise<void> {
+/** Resolves on the first SIGTERM or SIGINT. A second signal terminates the process immediately. */
+export function waitForSignal(log: Log): Promise<void> {
   process.on('uncaughtException', (error) => {
-    log.fatal({ reason: error.message, stack: error.stack }, 'broken assumption');
+    log.fatal({ reason: error.message, stack: error.stack }, 'uncaught exception');
     process.exit(1);
   });
   return new Promise((resolve) => {
-    let isAsked = false;
+    let isStopping = false;
     const onSignal = (signal: string): void => {
-      if (isAsked) process.exit(130);
-      isAsked = true;
+      if (isStopping) process.exit(130);
+      isStopping = true;
       log.info({ signal }, 'stopping');
       resolve();
     };
@@ -60,8 +62,8 @@ export function untilSignal(log: Log): Promise<void> {
   });
 }
 
-/** Tells an init system that asked for it; others are not there to be told. */
-export function tellReady(log: Log): void {
+/** Notifies systemd that the daemon is ready, if systemd asked for notifications. */
+export function notifyReady(log: Log): void {
   if (process.env.NOTIFY_SOCKET === undefined) return;
   execOutput('systemd-notify', ['--ready']).catch((error: unknown) =>
     log.warn({ reason: messageOf(error) }, 'systemd-notify failed'),

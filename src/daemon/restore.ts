@@ -1,5 +1,5 @@
 import { type AddressRequest, apiError, resolveAddresses } from '../api/index.ts';
-import { type BackupContent, machineInterfaces, restoreBackup } from '../node/index.ts';
+import { type BackupSummary, hostInterfaces, restoreBackup } from '../node/index.ts';
 import type { Configuration } from './configuration.ts';
 import { systemRandom, wallClock } from './system.ts';
 
@@ -7,23 +7,23 @@ export interface RestoreRequest {
   readonly file: string;
   readonly passphrase: string;
   readonly configuration: Configuration;
-  /** Also in the place of a manager whose fellows still run. */
+  /** Restore even if the other managers of the original cluster are still running. */
   readonly isForced: boolean;
-  /** That runs. */
+  /** The version of the running Ruche binary. */
   readonly version: string;
-  /** As `docker swarm init` takes them. */
+  /** The listen and advertise addresses, in the format that `docker swarm init` accepts. */
   readonly addresses: AddressRequest;
 }
 
-/** `restoreBackup` on this machine. */
-export function restoreHere({ addresses, ...request }: RestoreRequest): Promise<BackupContent> {
-  const { listen, advertise } = resolveAddresses(addresses, machineInterfaces(), true);
+/** Runs `restoreBackup` with this host's addresses, clock and randomness. */
+export function restoreOnHost({ addresses, ...request }: RestoreRequest): Promise<BackupSummary> {
+  const { listen, advertise } = resolveAddresses(addresses, hostInterfaces(), true);
   if (advertise === undefined) throw apiError('advertise-address-none');
-  const place = {
+  const resolved = {
     advertiseHost: advertise.host,
     advertisePort: advertise.port,
     listenHost: listen.host,
     listenPort: listen.port,
   };
-  return restoreBackup({ ...request, place, wall: wallClock, random: systemRandom });
+  return restoreBackup({ ...request, addresses: resolved, wall: wallClock, random: systemRandom });
 }

@@ -1,22 +1,16 @@
 import { existsSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { release } from 'node:os';
-import {
-  type ApiListener,
-  createApi,
-  type EngineInfoPort,
-  refuseUnusable,
-  type SwarmMembership,
-} from '../api/index.ts';
+import { type ApiListener, checkListener, createApi, type EngineInfoPort, type SwarmMembership } from '../api/index.ts';
 import {
   backupPort,
+  ensureDirectory,
   lockState,
-  makeDirectory,
   type NodeEngine,
   openDocker,
   openEmbedded,
-  requireKnownLevel,
   requireSameEngine,
+  requireSupportedLevel,
   SwarmNode,
   splitAddressOrPort,
 } from '../node/index.ts';
@@ -24,20 +18,20 @@ import type { Configuration } from './configuration.ts';
 import { daemonError } from './errors.ts';
 import { apiListeners } from './listeners.ts';
 import { createLog, type Log } from './log.ts';
-import { Measures } from './metrics/measures.ts';
-import { DaemonWatch } from './metrics/watch.ts';
-import { exitOnFatal, isRoot, Shutdown, tellReady, untilSignal } from './process.ts';
+import { Metrics } from './metrics/metrics.ts';
+import { MetricsServer } from './metrics/server.ts';
+import { exitOnFatal, isRoot, notifyReady, Shutdown, waitForSignal } from './process.ts';
 import { systemEnvironment } from './system.ts';
 
 export interface RunOptions {
   readonly version: string;
-  /** Called once everything answers. */
+  /** Called once the daemon is serving requests. */
   readonly onReady?: ((report: ReadyReport) => void) | undefined;
 }
 
-/** What a daemon that answers can say of itself. */
+/** Describes a daemon that has finished starting. */
 export interface ReadyReport {
-  /** Path of the API's socket. */
+  /** The path of the API socket. */
   readonly socket: string;
   readonly membership: SwarmMembership;
 }
@@ -47,7 +41,7 @@ export async function runDaemon(configuration: Configuration, options: RunOption
   if (!isRoot && configuration.engine !== 'docker') throw daemonError('not-root');
   const log = createLog(configuration.logLevel);
   const shutdown = new Shutdown(log);
-  const signaled = untilSignal(log);
+  const signaled = waitForSignal(log);
   try {
     await start(configuration, options, log, shutdown);
     await signaled;
@@ -70,18 +64,24 @@ async function start(
   const metricsListeners = metricsAddress === undefined ? [] : [{ kind: 'tcp', ...metricsAddress } as const];
   shutdown.add('lock', await claimHost(requested.stateDirectory, [...listeners, ...metricsListeners]));
   await requireSameEngine(requested);
-  await requireKnownLevel(requested.stateDirectory, version);
+  await requireSupportedLevel(requested.stateDirectory, version);
   const configuration = await prepareDirectories(requested);
 
-  const measures = new Measures();
-  const metrics = metricsAddress && (await DaemonWatch.start({ ...metricsAddress, version, measures, log }));
-  if (metrics !== undefined) shutdown.add('metrics', () => metrics.stop());
+  const collector = new Metrics();
+  const metricsServer =
+    metricsAddress && (await MetricsServer.start({ ...metricsAddress, version, metrics: collector, log }));
+  if (metricsServer !== undefined) shutdown.add('metrics', () => metricsServer.stop());
 
   const context = { ...systemEnvironment(), configuration, log, version };
   const node = configuration.engine === 'docker' ? await openDocker(context) : await openEmbedded(context);
   shutdown.add('engine', () => node.close());
 
-  const swarm = await SwarmNode.open({ ...context, node, measures, fatal: (error) => exitOnFatal(log, error) });
+  const swarm = await SwarmNode.open({
+    ...context,
+    node,
+    metrics: collector,
+    fatal: (error) => exitOnFatal(log, error),
+  });
   shutdown.add('swarm node', () => swarm.stop());
 
   const { clock, wall, random } = context;
@@ -94,15 +94,15 @@ async function start(
     backup: backupPort(swarm, wall, random),
     engineInfo: engineInfo(node, configuration.hostname, version),
     engine: node.apiBackend,
-    nodeEnds: node.network.status.nodeEndpoints,
-    timeRequest: measures.timeRequest,
+    nodeAttachments: node.network.status.nodeEndpoints,
+    timeRequest: collector.timeRequest,
   });
   shutdown.add('api', () => api.close());
   for (const listener of listeners) log.info({ address: await api.listen(listener) }, 'listening');
 
-  if (metrics !== undefined) shutdown.add('readiness', metrics.look({ swarm, engine: node.info }));
+  if (metricsServer !== undefined) shutdown.add('readiness', metricsServer.attach({ swarm, engine: node.info }));
   log.info({ socket: configuration.socket, engine: configuration.engine, version }, 'ready');
-  tellReady(log);
+  notifyReady(log);
   onReady?.({ socket: configuration.socket, membership: swarm.membership() });
 }
 
@@ -115,7 +115,7 @@ async function start(
 async function claimHost(stateDirectory: string, listeners: readonly ApiListener[]): Promise<() => Promise<void>> {
   const unlock = existsSync(stateDirectory) ? await lockState(stateDirectory) : undefined;
   try {
-    for (const listener of listeners) await refuseUnusable(listener);
+    for (const listener of listeners) await checkListener(listener);
   } catch (error) {
     await unlock?.();
     throw error;
@@ -126,7 +126,7 @@ async function claimHost(stateDirectory: string, listeners: readonly ApiListener
 /** Creates the run directory and resolves symbolic links, because the kernel reports mounts by their real paths and runc accepts no others. */
 async function prepareDirectories(configuration: Configuration): Promise<Configuration> {
   // Members of the socket's group need access to this directory. Its other contents are protected by their own modes.
-  await makeDirectory(configuration.runDirectory, { flag: '--run', mode: 0o755 });
+  await ensureDirectory(configuration.runDirectory, { flag: '--run', mode: 0o755 });
   const stateDirectory = await realpath(configuration.stateDirectory);
   const runDirectory = await realpath(configuration.runDirectory);
   return { ...configuration, stateDirectory, runDirectory };

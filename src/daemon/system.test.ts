@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import { type AgentMessage, memoryPair } from '../rpc/index.ts';
-import { inFairTurns, systemClock, systemRandom } from './system.ts';
+import { fairSchedule, systemClock, systemRandom } from './system.ts';
 
-test('no random byte is given out twice, and none is changed afterwards', () => {
+test('never returns the same random bytes twice or modifies them afterward', () => {
   const drawn = Array.from({ length: 1000 }, () => systemRandom.bytes(17));
   const copies = drawn.map((bytes) => Buffer.from(bytes).toString('hex'));
   expect(new Set(copies).size).toBe(1000);
@@ -11,11 +11,11 @@ test('no random byte is given out twice, and none is changed afterwards', () => 
   expect(drawn.map((bytes) => Buffer.from(bytes).toString('hex'))).toEqual(copies);
 });
 
-test('gives as many bytes as are asked for, whatever the stock holds', () => {
+test("returns the requested number of bytes regardless of the pool's state", () => {
   for (const length of [0, 1, 17, 127, 128, 129, 2048, 5000]) expect(systemRandom.bytes(length)).toHaveLength(length);
 });
 
-test('nobody is woken before the time that the clock itself shows', async () => {
+test('never fires a timer before the clock reaches its deadline', async () => {
   const clock = systemClock();
   let early = 0;
   const wakeAfter = (delayMs: number) =>
@@ -26,22 +26,22 @@ test('nobody is woken before the time that the clock itself shows', async () => 
         resolve();
       });
     });
-  // Node's own timers are early by a millisecond about once in eighty times.
-  for (let turn = 0; turn < 1_000; turn += 1) await wakeAfter(1 + (turn % 3));
+  // Node.js timers fire a millisecond early about once in 80 times.
+  for (let round = 0; round < 1_000; round += 1) await wakeAfter(1 + (round % 3));
   expect(early).toBe(0);
 });
 
-const beat: AgentMessage = { kind: 'heartbeat', sessionId: 's1' };
+const heartbeat: AgentMessage = { kind: 'heartbeat', sessionId: 's1' };
 
-test('two ends that never stop talking leave timers and files their turn', async () => {
-  const { agent, manager } = memoryPair(inFairTurns);
+test('a busy pair of peers does not starve timers or file I/O', async () => {
+  const { agent, manager } = memoryPair(fairSchedule);
   let exchanged = 0;
   manager.onMessage(() => manager.send({ kind: 'heartbeatAck', heartbeatPeriodMs: 1 }));
   agent.onMessage(() => {
     exchanged += 1;
-    agent.send(beat);
+    agent.send(heartbeat);
   });
-  agent.send(beat);
+  agent.send(heartbeat);
   await new Promise((resolve) => setTimeout(resolve, 1));
   await readFile(import.meta.filename);
   expect(exchanged).toBeGreaterThan(10);

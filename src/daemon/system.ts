@@ -3,10 +3,10 @@ import type { Clock, Random } from '../base/index.ts';
 import type { NodeEnvironment } from '../node/index.ts';
 import type { Schedule } from '../rpc/index.ts';
 
-/** Node's longest timer; longer delays would fire at once. */
+/** The longest delay that Node.js timers support. A longer delay would fire immediately. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** The machine's clock: milliseconds since the Unix epoch, never going back within this process. */
+/** Returns a clock that counts milliseconds since the Unix epoch and is monotonic within this process. */
 export function systemClock(): Clock {
   const offset = Date.now() - performance.now();
   const now = () => Math.round(offset + performance.now());
@@ -15,7 +15,8 @@ export function systemClock(): Clock {
     after: (delayMs, wake) => {
       const due = now() + delayMs;
       let timer: NodeJS.Timeout;
-      // Node's timers may be a millisecond early: who looks at this clock then would find that it is not time yet, and wait for ever.
+      // Node.js timers can fire a millisecond early. Re-arm in that case, or the callback would find that its deadline
+      // has not passed and never run again.
       const arm = (): void => {
         timer = setTimeout(() => (now() < due ? arm() : wake()), Math.min(Math.max(0, due - now()), MAX_TIMER_MS));
       };
@@ -25,46 +26,55 @@ export function systemClock(): Clock {
   };
 }
 
-/** What the machine says the time is, also when somebody sets it: certificates go by it, and nothing else. */
+/** The host's wall clock, which can jump when the time is set. It is used only for certificates. */
 export const wallClock: Pick<Clock, 'now'> = { now: () => Date.now() };
 
-/** Bytes drawn at once for many small requests: a call costs as much for 17 of them as for all. */
-const STOCK_BYTES = 2048;
-const stock = Buffer.alloc(STOCK_BYTES);
-let used = STOCK_BYTES;
+/**
+ * The size of the pool that serves small requests for random bytes. Filling it costs about as much as one request for
+ * 17 bytes.
+ */
+const POOL_BYTES = 2048;
+const pool = Buffer.alloc(POOL_BYTES);
+let used = POOL_BYTES;
 
-/** The system's random source, fit for keys. */
+/** The system's cryptographically secure random source. */
 export const systemRandom: Random = {
   below: (below) => randomInt(below),
-  bytes: (length) => (length > STOCK_BYTES / 16 ? randomBytes(length) : fromStock(length)),
+  bytes: (length) => (length > POOL_BYTES / 16 ? randomBytes(length) : bytesFromPool(length)),
 };
 
-/** Each byte is given out once, and is not kept here. */
-function fromStock(length: number): Uint8Array {
-  if (used + length > STOCK_BYTES) {
-    randomFillSync(stock);
+/** Takes bytes from the pool. Each byte is returned once and then erased from the pool. */
+function bytesFromPool(length: number): Uint8Array {
+  if (used + length > POOL_BYTES) {
+    randomFillSync(pool);
     used = 0;
   }
-  const taken = Uint8Array.prototype.slice.call(stock, used, used + length);
-  stock.fill(0, used, used + length);
+  const result = Uint8Array.prototype.slice.call(pool, used, used + length);
+  pool.fill(0, used, used + length);
   used += length;
-  return taken;
+  return result;
 }
 
-/** Deliveries take so long of a turn of the event loop at most, ms; then sockets, files and timers have their turn. */
-const TURN_MS = 5;
-let turnBegan: number | undefined;
+/**
+ * The time budget for message deliveries in one event loop iteration, in milliseconds. After that, I/O and timers run
+ * first.
+ */
+const DELIVERY_BUDGET_MS = 5;
+let budgetStartedAt: number | undefined;
 
-/** In this turn of the event loop while it is young, so that a message costs no wait; two ends that never stop talking starve nobody. */
-export const inFairTurns: Schedule = (deliver) => {
+/**
+ * Delivers messages as microtasks for low latency until the time budget is spent, and then yields to the event loop.
+ * This keeps a busy pair of peers from starving other work.
+ */
+export const fairSchedule: Schedule = (deliver) => {
   const now = performance.now();
-  if (turnBegan === undefined) {
-    turnBegan = now;
+  if (budgetStartedAt === undefined) {
+    budgetStartedAt = now;
     setImmediate(() => {
-      turnBegan = undefined;
+      budgetStartedAt = undefined;
     });
   }
-  if (now - turnBegan < TURN_MS) Promise.resolve().then(deliver);
+  if (now - budgetStartedAt < DELIVERY_BUDGET_MS) Promise.resolve().then(deliver);
   else setImmediate(deliver);
 };
 
@@ -74,6 +84,6 @@ export function systemEnvironment(): NodeEnvironment {
     clock: systemClock(),
     wall: wallClock,
     random: systemRandom,
-    schedule: inFairTurns,
+    schedule: fairSchedule,
   };
 }

@@ -1,22 +1,25 @@
-/** What one look at the machine gave. `mend` is a command or a step, present when something is to be done. */
+/**
+ * The result of one diagnostic check. `fix` is a command or instruction, and is present if the operator should take
+ * action.
+ */
 export interface Finding {
   readonly name: string;
   readonly state: 'ok' | 'note' | 'missing';
   readonly detail: string;
-  readonly mend?: string;
+  readonly fix?: string;
 }
 
-const signs = { ok: 'ok', note: 'note', missing: 'MISSING' } as const;
+const stateLabels = { ok: 'ok', note: 'note', missing: 'MISSING' } as const;
 
-/** The findings as lines for a terminal, what is missing last, with the command that mends it. */
+/** Formats findings for a terminal. Failed checks come last, each followed by its fix. */
 export function formatFindings(findings: readonly Finding[]): string {
   const order = ['ok', 'note', 'missing'];
   const width = Math.max(...findings.map((finding) => finding.name.length));
   return findings
     .toSorted((a, b) => order.indexOf(a.state) - order.indexOf(b.state))
     .map((finding) => {
-      const line = `${signs[finding.state].padEnd(8)}${finding.name.padEnd(width + 2)}${finding.detail}`;
-      return finding.mend === undefined ? line : `${line}\n${' '.repeat(8)}to mend it: ${finding.mend}`;
+      const line = `${stateLabels[finding.state].padEnd(8)}${finding.name.padEnd(width + 2)}${finding.detail}`;
+      return finding.fix === undefined ? line : `${line}\n${' '.repeat(8)}fix: ${finding.fix}`;
     })
     .join('\n');
 }

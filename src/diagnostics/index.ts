@@ -1,7 +1,7 @@
 /** Read-only checks behind `ruche doctor` (`host`) and `ruche network doctor` (`network`), and the probes that a running node reuses. */
 
 export { type Finding, formatFindings } from './findings.ts';
-export { engineRestart, examine } from './host/checks.ts';
-export { examineNetworks } from './network/examine.ts';
-export { warnOfNarrowWay } from './network/path-mtu.ts';
-export { examineRuleKinds, tproxyProbe } from './network/rule-kinds.ts';
+export { checkHost, engineRestartFinding } from './host/checks.ts';
+export { checkNetworks } from './network/checks.ts';
+export { checkNftFeatures, tproxyProbe } from './network/nft-features.ts';
+export { warnOnLowPathMtu } from './network/path-mtu.ts';

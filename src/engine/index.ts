@@ -1,14 +1,15 @@
 /**
- * Container engines. `port/` says what an engine must do; docker/, embedded/ and test/support/engine/simulated/ do it. One suite of tests
- * (`port/suite.ts`) runs on all.
+ * Container engines. `port/` defines the engine interface. `docker/`, `embedded/` and `test/support/engine/simulated/`
+ * implement it, and the contract suite in `test/support/engine/contract/` runs against all of them.
+ *
  * - Containers, their exit codes and their logs survive any stop, crash or upgrade of Ruche.
- * - Adapters know nothing of services, stores or each other.
+ * - Engine adapters do not depend on services, the store or each other.
  */
 
 export { embeddedError } from './embedded/errors.ts';
 export { imageError } from './embedded/images/errors.ts';
 export { engineError } from './errors.ts';
-export { type Fetched, type ImageArchives, imageIdOf } from './port/archives.ts';
+export { type ImageArchives, type PeerFetchResult, parseImageId } from './port/archives.ts';
 export type {
   ContainerCreate,
   ContainerEvent,

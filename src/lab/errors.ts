@@ -3,73 +3,76 @@ import { type CodeOf, defineErrors } from '../base/index.ts';
 export const labError = defineErrors({
   'lab-not-root': {
     kind: 'forbidden',
-    message: () => 'a lab is made of network namespaces and daemons, which need root: run it with sudo',
+    message: () => 'a lab requires root to create network namespaces and run daemons; run the command with sudo',
   },
   'lab-tools-missing': {
     kind: 'unavailable',
-    message: ({ tools, mend }: { tools: string; mend: string }) =>
-      `this machine lacks what a lab needs (${tools}): ${mend}`,
+    message: ({ tools, installCommand }: { tools: string; installCommand: string }) =>
+      `required tools are missing on this host (${tools}); install them with: ${installCommand}`,
   },
-  'lab-size-wrong': {
+  'lab-host-count-invalid': {
     kind: 'invalid',
-    message: ({ managers, workers, most }: { managers: number; workers: number; most: number }) =>
-      `a lab has at least one manager and at most ${most} hosts, not ${managers} managers and ${workers} workers`,
+    message: ({ managers, workers, max }: { managers: number; workers: number; max: number }) =>
+      `a lab must have at least one manager and at most ${max} hosts; got ${managers} managers and ${workers} workers`,
   },
-  'lab-size-text-wrong': {
+  'lab-size-invalid': {
     kind: 'invalid',
-    message: ({ text }: { text: string }) => `${JSON.stringify(text)} is no size such as 4g or 512m`,
+    message: ({ text }: { text: string }) => `invalid size ${JSON.stringify(text)}: use a value such as 4g or 512m`,
   },
-  'lab-names-wrong': { kind: 'invalid', message: ({ why }: { why: string }) => `these names can't be: ${why}` },
-  'lab-groups-wrong': {
+  'lab-name-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => `invalid name: ${reason}` },
+  'lab-groups-invalid': {
     kind: 'invalid',
-    message: () => 'name two groups of hosts or more, with a / between them: ruche lab partition node1 node2 / node3',
+    message: () =>
+      'specify at least two groups of hosts separated by /, for example: ruche lab partition node1 node2 / node3',
   },
   'lab-exists': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>
-      `there is a lab "${name}" already: ruche lab down --lab ${name}, or choose another name with --lab`,
+      `lab "${name}" already exists; remove it with "ruche lab down --lab ${name}" or choose another name with --lab`,
   },
   'lab-too-many': {
     kind: 'conflict',
-    message: ({ most }: { most: number }) => `this machine has ${most} labs already: ruche lab ls`,
+    message: ({ max }: { max: number }) =>
+      `this host already has the maximum of ${max} labs; list them with "ruche lab ls"`,
   },
   'lab-being-built': {
     kind: 'conflict',
     message: ({ name, pid }: { name: string; pid: number }) =>
-      `the lab "${name}" is being built by process ${pid}: end that first, it takes down what it began`,
+      `lab "${name}" is being built by process ${pid}; stop that process first, and it will remove the incomplete lab`,
   },
-  'lab-interrupted': { kind: 'unavailable', message: () => 'interrupted; "ruche lab ls" shows what there is' },
+  'lab-interrupted': { kind: 'unavailable', message: () => 'interrupted; run "ruche lab ls" to see the current state' },
   'lab-unknown': {
     kind: 'notFound',
     message: ({ name, labs }: { name: string; labs: string }) =>
-      `there is no lab "${name}"${labs === '' ? ': ruche lab up makes one' : `; there are: ${labs}`}`,
+      `lab "${name}" not found${labs === '' ? '; create it with "ruche lab up"' : `; existing labs: ${labs}`}`,
   },
-  'lab-none': { kind: 'notFound', message: () => 'there is no lab: ruche lab up makes one' },
-  'lab-which': {
+  'lab-none': { kind: 'notFound', message: () => 'no lab exists; create one with "ruche lab up"' },
+  'lab-ambiguous': {
     kind: 'invalid',
-    message: ({ labs }: { labs: string }) => `there are several labs: say which with --lab (${labs})`,
+    message: ({ labs }: { labs: string }) => `multiple labs exist; select one with --lab (${labs})`,
   },
   'lab-host-unknown': {
     kind: 'notFound',
     message: ({ name, lab, hosts }: { name: string; lab: string; hosts: string }) =>
-      `the lab "${lab}" has no host ${name}; it has ${hosts}`,
+      `lab "${lab}" has no host ${name}; its hosts are ${hosts}`,
   },
   'lab-command-failed': {
     kind: 'internal',
-    message: ({ command, why }: { command: string; why: string }) => `${command} failed: ${why}`,
+    message: ({ command, reason }: { command: string; reason: string }) => `${command} failed: ${reason}`,
   },
-  'lab-daemon-ended': {
+  'lab-daemon-exited': {
     kind: 'unavailable',
-    message: ({ name, why }: { name: string; why: string }) => `the daemon of ${name} ended before it answered: ${why}`,
+    message: ({ name, reason }: { name: string; reason: string }) =>
+      `the daemon on ${name} exited before it became ready: ${reason}`,
   },
-  'lab-daemon-silent': {
+  'lab-daemon-timeout': {
     kind: 'unavailable',
-    message: ({ name, timeoutMs, why }: { name: string; timeoutMs: number; why: string }) =>
-      `the daemon of ${name} did not answer within ${timeoutMs / 1000} s: ${why}`,
+    message: ({ name, timeoutMs, reason }: { name: string; timeoutMs: number; reason: string }) =>
+      `the daemon on ${name} did not respond within ${timeoutMs / 1000} s: ${reason}`,
   },
-  'lab-swarm-refused': {
+  'lab-swarm-join-failed': {
     kind: 'unavailable',
-    message: ({ name, why }: { name: string; why: string }) => `${name} did not come into the swarm: ${why}`,
+    message: ({ name, reason }: { name: string; reason: string }) => `${name} failed to join the swarm: ${reason}`,
   },
 });
 

@@ -1,55 +1,64 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { runBatch, runCommand } from './command.ts';
 import type { Lab } from './plan/lab.ts';
-import { keyOf, tableOf } from './plan/names.ts';
-import { codeOf } from './state.ts';
-
-/** The machine's own switch: whoever sets it (Docker does) forwards everywhere, and needs that when the lab is gone. */
-const EVERYWHERE = '/proc/sys/net/ipv4/ip_forward';
-const switchOf = (name: string): string => `/proc/sys/net/ipv4/conf/${name}/forwarding`;
-/** In the lab's table: names of interfaces. It is gone when the switches are back by themselves, after a reboot. */
-const SET = 'forwarding';
+import { labNamespace, labTable } from './plan/names.ts';
+import { errorCode } from './state.ts';
 
 /**
- * Lets packets pass between the lab's link and those by which the machine reaches others, on these interfaces alone. Notes in the lab's
- * table on which it was off before there were labs.
+ * The global forwarding sysctl. If other software such as Docker has enabled it, that software still needs forwarding
+ * after the lab is removed.
  */
-export async function forward(lab: Lab): Promise<void> {
+const GLOBAL_FORWARDING_SYSCTL = '/proc/sys/net/ipv4/ip_forward';
+const forwardingSysctl = (name: string): string => `/proc/sys/net/ipv4/conf/${name}/forwarding`;
+/**
+ * The nftables set, in the lab's table, that lists the interfaces on which labs enabled forwarding. A reboot clears
+ * both the set and the sysctls.
+ */
+const INTERFACE_SET = 'forwarding';
+
+/**
+ * Enables IP forwarding only on the lab's link and on the interfaces that have a default route. Records in the lab's
+ * nftables table which interfaces had forwarding disabled before any lab existed.
+ */
+export async function enableForwarding(lab: Lab): Promise<void> {
   const routes = (await readFile('/proc/net/route', 'utf8')).split('\n').map((line) => line.split('\t'));
-  const outside = new Set(routes.filter(([, destination]) => destination === '00000000').map(([name = '']) => name));
-  const changed = new Set([...(await noted()).values()].flat());
-  for (const name of [keyOf(lab), ...outside]) {
-    if ((await readFile(switchOf(name), 'utf8')).trim() === '1') continue;
-    await writeFile(switchOf(name), '1');
-    // The lab's link goes with it.
-    if (name !== keyOf(lab)) changed.add(name);
+  const uplinks = new Set(routes.filter(([, destination]) => destination === '00000000').map(([name = '']) => name));
+  const changed = new Set([...(await readChangedInterfaces()).values()].flat());
+  for (const name of [labNamespace(lab), ...uplinks]) {
+    if ((await readFile(forwardingSysctl(name), 'utf8')).trim() === '1') continue;
+    await writeFile(forwardingSysctl(name), '1');
+    // The lab's own link is deleted with the lab, so it does not need to be restored.
+    if (name !== labNamespace(lab)) changed.add(name);
   }
   const elements = [...changed].map((name) => `"${name}"`).join(', ');
-  const set = `set ip ${tableOf(lab)} ${SET} { type ifname; ${elements === '' ? '' : `elements = { ${elements} };`} }`;
+  const set = `set ip ${labTable(lab)} ${INTERFACE_SET} { type ifname; ${elements === '' ? '' : `elements = { ${elements} };`} }`;
   await runBatch({ program: 'nft', text: `add ${set}\n` });
 }
 
-/** Takes that back, unless another lab or somebody else relies on it by now. */
-export async function stopForwarding(lab: Lab): Promise<void> {
-  const all = await noted();
-  const ours = all.get(tableOf(lab)) ?? [];
-  const isAlone = all.size === 1;
-  if (ours.length === 0 || !isAlone || (await readFile(EVERYWHERE, 'utf8')).trim() === '1') return;
-  for (const name of ours)
-    await writeFile(switchOf(name), '0').catch((error: unknown) => {
-      // An interface that is gone forwards nothing.
-      if (codeOf(error) !== 'ENOENT') throw error;
+/** Reverts `enableForwarding`, unless another lab exists or global forwarding has been enabled since. */
+export async function restoreForwarding(lab: Lab): Promise<void> {
+  const all = await readChangedInterfaces();
+  const interfaces = all.get(labTable(lab)) ?? [];
+  const isLastLab = all.size === 1;
+  if (interfaces.length === 0 || !isLastLab || (await readFile(GLOBAL_FORWARDING_SYSCTL, 'utf8')).trim() === '1')
+    return;
+  for (const name of interfaces)
+    await writeFile(forwardingSysctl(name), '0').catch((error: unknown) => {
+      // The interface may have been removed.
+      if (errorCode(error) !== 'ENOENT') throw error;
     });
 }
 
-/** What the labs of this machine have noted, by their tables. */
-async function noted(): Promise<ReadonlyMap<string, readonly string[]>> {
-  // The shape is that of libnftables-json(5).
+/** Returns the interfaces on which labs enabled forwarding, keyed by each lab's nftables table. */
+async function readChangedInterfaces(): Promise<ReadonlyMap<string, readonly string[]>> {
+  // The output format is documented in libnftables-json(5).
   const { nftables } = JSON.parse(await runCommand(['nft', '-j', 'list', 'sets', 'ip'])) as {
     readonly nftables: readonly {
       readonly set?: { readonly table: string; readonly name: string; readonly elem?: string[] };
     }[];
   };
-  const sets = nftables.flatMap(({ set }) => (set?.name === SET && set.table.startsWith('ruche_lab') ? [set] : []));
+  const sets = nftables.flatMap(({ set }) =>
+    set?.name === INTERFACE_SET && set.table.startsWith('ruche_lab') ? [set] : [],
+  );
   return new Map(sets.map(({ table, elem = [] }) => [table, elem]));
 }

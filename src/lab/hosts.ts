@@ -1,36 +1,41 @@
 import { existsSync } from 'node:fs';
 import { mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { askApi } from '../client/index.ts';
+import { callApi } from '../client/index.ts';
 import { type ChildProcess, spawn } from '../os/index.ts';
 import { labError } from './errors.ts';
 import { hostCommand, hostConfiguration } from './plan/daemon.ts';
 import type { Host, Lab } from './plan/lab.ts';
-import { pathsOf } from './plan/names.ts';
+import { hostPaths } from './plan/names.ts';
 
-/** A daemon starts within half a second of processor time; many of them on a busy machine take longer. */
+/** A daemon needs about half a second of CPU time to start, but many daemons on a busy host take much longer. */
 const START_TIMEOUT_MS = 60_000;
-const LOOK_MS = 20;
+const POLL_INTERVAL_MS = 20;
 
-/** How daemons are started on this machine. */
-export interface DaemonSource {
-  /** Runs this very program again, without its arguments. */
+/** Describes how to launch lab daemons. */
+export interface DaemonLaunchOptions {
+  /** The command that runs the current Ruche binary, without arguments. */
   readonly program: readonly string[];
-  /** What the configurations of all daemons hold. */
+  /** Configuration settings shared by all daemons. */
   readonly common: Readonly<Record<string, unknown>>;
 }
 
-/** Starts the daemon of a host and resolves when it answers. It runs on when this process ends. */
-export async function startDaemon(lab: Lab, host: Host, source: DaemonSource, signal?: AbortSignal): Promise<void> {
-  const paths = pathsOf(lab, host);
+/** Starts a host's daemon and resolves when its API responds. The daemon is detached and outlives this process. */
+export async function startDaemon(
+  lab: Lab,
+  host: Host,
+  launch: DaemonLaunchOptions,
+  signal?: AbortSignal,
+): Promise<void> {
+  const paths = hostPaths(lab, host);
   await mkdir(paths.directory, { recursive: true, mode: 0o755 });
-  await writeFile(paths.configuration, hostConfiguration(lab, host, source.common));
-  // Of a daemon that was killed; nobody answers there.
+  await writeFile(paths.configuration, hostConfiguration(lab, host, launch.common));
+  // Remove the stale socket that a killed daemon may have left behind.
   await rm(paths.socket, { force: true });
   const log = await open(paths.log, 'a', 0o600);
   signal?.throwIfAborted();
   const [program = '', ...args] = hostCommand(lab, host, [
-    ...source.program,
+    ...launch.program,
     'daemon',
     '--config',
     paths.configuration,
@@ -38,41 +43,44 @@ export async function startDaemon(lab: Lab, host: Host, source: DaemonSource, si
   const child = spawn(program, args, { cwd: '/', detached: true, stdio: ['ignore', log.fd, log.fd] });
   child.unref();
   await log.close();
-  await untilAnswers(child, { name: host.name, ...paths, signal });
+  await waitForDaemon(child, { name: host.name, ...paths, signal });
 }
 
-interface Awaited {
+interface DaemonWaitOptions {
   readonly name: string;
   readonly socket: string;
   readonly log: string;
   readonly signal: AbortSignal | undefined;
 }
 
-async function untilAnswers(child: ChildProcess, { name, socket, log, signal }: Awaited): Promise<void> {
-  let ended: string | undefined;
+async function waitForDaemon(child: ChildProcess, { name, socket, log, signal }: DaemonWaitOptions): Promise<void> {
+  let spawnError: string | undefined;
   child.on('error', (error) => {
-    ended = error.message;
+    spawnError = error.message;
   });
   const deadline = performance.now() + START_TIMEOUT_MS;
   for (;;) {
     signal?.throwIfAborted();
     if (existsSync(socket) && (await isUp(socket))) return;
-    if (ended !== undefined || child.exitCode !== null || child.signalCode !== null)
-      throw labError('lab-daemon-ended', { name, why: ended ?? (await lastWords(log)) });
+    if (spawnError !== undefined || child.exitCode !== null || child.signalCode !== null)
+      throw labError('lab-daemon-exited', { name, reason: spawnError ?? (await lastLogLine(log)) });
     if (performance.now() > deadline)
-      throw labError('lab-daemon-silent', { name, timeoutMs: START_TIMEOUT_MS, why: await lastWords(log) });
-    await delay(LOOK_MS);
+      throw labError('lab-daemon-timeout', { name, timeoutMs: START_TIMEOUT_MS, reason: await lastLogLine(log) });
+    await delay(POLL_INTERVAL_MS);
   }
 }
 
-/** Whether a daemon answers at this socket. */
+/** Returns whether a daemon responds on this socket. */
 export async function isUp(socket: string): Promise<boolean> {
-  const answer = await askApi(socket, '/version').catch(() => undefined);
-  return answer?.ok === true;
+  const response = await callApi(socket, '/version').catch(() => undefined);
+  return response?.ok === true;
 }
 
-/** The end of a daemon's log, which goes with the lab. */
-async function lastWords(log: string): Promise<string> {
+/**
+ * Returns the most relevant final line of a daemon's log. Errors include it because the log is deleted when a failed
+ * lab is removed.
+ */
+async function lastLogLine(log: string): Promise<string> {
   const lines = (await readFile(log, 'utf8')).trim().split('\n');
-  return lines.findLast((line) => !line.startsWith('{')) ?? lines.at(-1) ?? 'it said nothing';
+  return lines.findLast((line) => !line.startsWith('{')) ?? lines.at(-1) ?? 'no log output';
 }

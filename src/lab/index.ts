@@ -1,30 +1,33 @@
 /**
- * A cluster of several hosts on one machine: real daemons, each in a network namespace with its own address, name and capacity.
- * - All that a lab makes follows from its record (`plan/`), which is written first and removed last: a lab that was cut short at any
- *   moment is found and removed whole.
- * - `plan/` is pure and says what is made; the files here carry it out, in few batches.
- * - Drives the daemons as people do, over their API. Holds nothing while it runs: no process of its own stays.
+ * Runs a multi-node cluster on one machine. Each lab host is a real daemon in a network namespace with its own address,
+ * hostname and capacity.
+ * - Every resource of a lab is derived from its record, which is written first and removed last. A lab that was
+ *   interrupted at any point can therefore be found and removed completely.
+ * - `plan/` contains pure functions that describe the resources. The files in this directory apply those plans in a few
+ *   batches.
+ * - The lab drives the daemons through their public API. No supervisor process stays running, only the daemons and a
+ *   port forwarder.
  */
 
 export { labError } from './errors.ts';
-export type { DaemonSource } from './hosts.ts';
+export type { DaemonLaunchOptions } from './hosts.ts';
 export {
   type BuildOptions,
+  ensureLab,
+  getHostStates,
   type HostState,
   killHosts,
-  partLab,
-  raiseLab,
+  partitionLab,
   removeLab,
-  renewHosts,
   requireNoBuilder,
   restartHosts,
-  statesOf,
+  upgradeHosts,
 } from './lab.ts';
 export { hostCommand } from './plan/daemon.ts';
-export { type Host, hostOf, hostsOf, type Lab, type LabWish, parseSize, requireName } from './plan/lab.ts';
-export { addressOf, fileOf, KEPT_IMAGES, pathsOf } from './plan/names.ts';
+export { findHost, type Host, type Lab, type LabSpec, parseSize, planHosts, requireName } from './plan/lab.ts';
+export { hostPaths, labHostAddress, labRecordFile, RETAINED_IMAGES_DIRECTORY } from './plan/names.ts';
 export { parseGroups } from './plan/partition.ts';
-export { requireMachine } from './prerequisites.ts';
-export { cutPower } from './processes.ts';
-export { findLab, followLab, listLabs } from './state.ts';
-export { roleOf } from './swarm.ts';
+export { checkPrerequisites } from './prerequisites.ts';
+export { powerOff } from './processes.ts';
+export { findLab, listLabs, watchLab } from './state.ts';
+export { fetchRole } from './swarm.ts';

@@ -4,56 +4,58 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { assert } from '../base/index.ts';
 import { runBatch } from './command.ts';
 import { labError } from './errors.ts';
-import { type DaemonSource, isUp, startDaemon } from './hosts.ts';
-import { hasNetwork, makeNetwork, removeNetwork, renewNetwork } from './network.ts';
-import { type Host, isWished, type Lab, type LabWish } from './plan/lab.ts';
-import { pathsOf } from './plan/names.ts';
-import { cableBatch, partitionBatch, passingBatches } from './plan/network.ts';
-import { partedPairs, partitionText } from './plan/partition.ts';
+import { type DaemonLaunchOptions, isUp, startDaemon } from './hosts.ts';
+import { createNetwork, hasNetwork, removeNetwork, resetHostNetwork } from './network.ts';
+import { type Host, type Lab, type LabSpec, matchesSpec } from './plan/lab.ts';
+import { hostPaths } from './plan/names.ts';
+import { linkStateBatch, partitionBatch, waitForLinkBatches } from './plan/network.ts';
+import { blockedPairs, describePartition } from './plan/partition.ts';
 import {
-  cutPower,
   isLabCommand,
-  ownersOf,
-  removeGroups,
+  ownerPrefixes,
+  powerOff,
+  removeCgroups,
   startPortForwarder,
   stopDaemon,
   stopPortForwarder,
 } from './processes.ts';
-import { claimLab, forgetLab, listLabs, unmountBelow, writeLab } from './state.ts';
-import { initSwarm, joinSwarm, untilBack } from './swarm.ts';
+import { claimLab, listLabs, removeLabFiles, unmountBelow, writeLab } from './state.ts';
+import { initSwarm, joinSwarm, waitForRejoin } from './swarm.ts';
 
-export interface BuildOptions extends DaemonSource {
-  /** Ends it: a lab that was begun is taken down, one that was there before stays. */
+export interface BuildOptions extends DaemonLaunchOptions {
+  /** Cancels the operation. A partially built lab is removed, but a lab that already existed is kept. */
   readonly signal: AbortSignal;
-  /** Told what is done: of `total` hosts `count` are so far. */
+  /** Called when `count` of `total` hosts have completed a step. */
   readonly onProgress: (step: 'network' | 'daemons' | 'swarm', count: number, total: number) => void;
 }
 
 /**
- * Gives the lab that is asked for, with all hosts up: makes it, or starts what is down where it is there already. Refuses when there is
- * another one of that name.
+ * Returns the requested lab with all hosts running. Creates the lab, or restarts its stopped hosts if it already
+ * exists.
+ *
+ * @throws {RucheError} `lab-exists` if a lab with the same name has a different spec.
  */
-export async function raiseLab(wish: LabWish, options: BuildOptions): Promise<Lab> {
-  const there = (await listLabs()).find(({ name }) => name === wish.name);
-  if (there === undefined) return buildLab(wish, options);
-  requireNoBuilder(there);
-  if (there.builder !== undefined) {
-    await removeLab(there);
-    return buildLab(wish, options);
+export async function ensureLab(spec: LabSpec, options: BuildOptions): Promise<Lab> {
+  const existing = (await listLabs()).find(({ name }) => name === spec.name);
+  if (existing === undefined) return buildLab(spec, options);
+  requireNoBuilder(existing);
+  if (existing.builder !== undefined) {
+    await removeLab(existing);
+    return buildLab(spec, options);
   }
-  if (!isWished(there, wish)) throw labError('lab-exists', { name: wish.name });
-  await restartHosts(there, there.hosts, options, options.signal);
-  await Promise.all(there.hosts.map((host) => untilBack(there, host, options.signal)));
-  return there;
+  if (!matchesSpec(existing, spec)) throw labError('lab-exists', { name: spec.name });
+  await restartHosts(existing, existing.hosts, options, options.signal);
+  await Promise.all(existing.hosts.map((host) => waitForRejoin(existing, host, options.signal)));
+  return existing;
 }
 
-/** Makes a lab whose hosts answer, or leaves nothing of it. */
-async function buildLab(wish: LabWish, options: BuildOptions): Promise<Lab> {
-  const lab = await claimLab(wish);
+/** Creates a lab and waits for its hosts to respond. On failure, it removes everything that it created. */
+async function buildLab(spec: LabSpec, options: BuildOptions): Promise<Lab> {
+  const lab = await claimLab(spec);
   try {
-    // Whoever removed a lab's files by hand has left the rest.
-    await clear(lab);
-    await makeNetwork(lab);
+    // If the files of an earlier lab with this number were deleted manually, its processes and network may still exist.
+    await removeRuntimeState(lab);
+    await createNetwork(lab);
     options.onProgress('network', lab.hosts.length, lab.hosts.length);
     await startHosts(lab, options);
     const { builder: _, ...built } = lab;
@@ -66,33 +68,36 @@ async function buildLab(wish: LabWish, options: BuildOptions): Promise<Lab> {
   }
 }
 
-/** Starts all daemons at once; the swarm begins with the first that is to manage it. When one fails none goes on. */
+/**
+ * Starts all daemons concurrently, initializes the swarm on the first manager, and joins the other hosts. One failure
+ * aborts all hosts.
+ */
 async function startHosts(lab: Lab, options: BuildOptions): Promise<void> {
   const failed = new AbortController();
   const signal = AbortSignal.any([options.signal, failed.signal]);
   const counts = { daemons: 0, swarm: 0 };
-  const count = (step: keyof typeof counts) => options.onProgress(step, ++counts[step], lab.hosts.length);
+  const reportProgress = (step: keyof typeof counts) => options.onProgress(step, ++counts[step], lab.hosts.length);
   const [first, ...others] = lab.hosts;
-  assert(first !== undefined, 'a lab has a manager');
-  const begin = async (): Promise<void> => {
+  assert(first !== undefined, 'a lab must have at least one manager');
+  const startFirstHost = async (): Promise<void> => {
     await startDaemon(lab, first, options, signal);
-    count('daemons');
+    reportProgress('daemons');
     if (!lab.isSwarm) return;
     await initSwarm(lab, first, signal);
-    count('swarm');
+    reportProgress('swarm');
   };
-  const begun = begin();
-  const follow = async (host: Host): Promise<void> => {
+  const firstHostReady = startFirstHost();
+  const startAndJoin = async (host: Host): Promise<void> => {
     await startDaemon(lab, host, options, signal);
-    count('daemons');
+    reportProgress('daemons');
     if (!lab.isSwarm) return;
-    await begun;
+    await firstHostReady;
     await joinSwarm(lab, host, first, signal);
-    count('swarm');
+    reportProgress('swarm');
   };
-  const all = [begun, ...others.map(follow)].map((work) =>
+  const all = [firstHostReady, ...others.map(startAndJoin)].map((work) =>
     work.catch((error: unknown) => {
-      // The others fail for this reason.
+      // The other hosts abort with the same error.
       failed.abort(error);
       throw error;
     }),
@@ -101,101 +106,121 @@ async function startHosts(lab: Lab, options: BuildOptions): Promise<void> {
   signal.throwIfAborted();
 }
 
-/** Ends all that runs in a lab and removes all that it made, however much there is of it. */
+/** Kills all processes of a lab and removes its resources. Also works on a partially built lab. */
 export async function removeLab(lab: Lab): Promise<void> {
-  await clear(lab);
-  await forgetLab(lab);
+  await removeRuntimeState(lab);
+  await removeLabFiles(lab);
 }
 
-async function clear(lab: Lab): Promise<void> {
+async function removeRuntimeState(lab: Lab): Promise<void> {
   await stopPortForwarder(lab);
-  const owners = await ownersOf(lab, lab.hosts);
-  await cutPower(lab, lab.hosts);
-  await Promise.all([removeNetwork(lab), removeGroups(owners)]);
+  const owners = await ownerPrefixes(lab, lab.hosts);
+  await powerOff(lab, lab.hosts);
+  await Promise.all([removeNetwork(lab), removeCgroups(owners)]);
 }
 
-/** Hosts end in one moment, and nobody hears from them that they do. */
+/** Simulates a power failure. The links go down first, so peers see no connection close. */
 export async function killHosts(lab: Lab, hosts: readonly Host[]): Promise<void> {
   const running = hosts.filter((host) => !isOff(lab, host));
-  if (hasNetwork(lab)) await Promise.all(running.map((host) => runBatch(cableBatch(lab, host, 'down'))));
-  await cutPower(lab, hosts);
+  if (hasNetwork(lab)) await Promise.all(running.map((host) => runBatch(linkStateBatch(lab, host, 'down'))));
+  await powerOff(lab, hosts);
   await Promise.all(hosts.map((host) => markOff(lab, host)));
 }
 
-/** Starts hosts with what they had before; those that run are left alone. After a reboot it makes the lab's network first. */
+/**
+ * Starts the given hosts with their existing state, skipping those that are running. After a reboot of the machine, it
+ * first recreates the lab's network.
+ *
+ * @returns The hosts that were started.
+ */
 export async function restartHosts(
   lab: Lab,
   hosts: readonly Host[],
-  source: DaemonSource,
+  launch: DaemonLaunchOptions,
   signal?: AbortSignal,
 ): Promise<readonly Host[]> {
   if (!hasNetwork(lab)) {
     await removeNetwork(lab);
-    await makeNetwork(lab);
+    await createNetwork(lab);
   }
-  const down = (await statesOf(lab)).filter(({ host, isUp }) => !isUp && hosts.includes(host)).map(({ host }) => host);
+  const down = (await getHostStates(lab))
+    .filter(({ host, isUp }) => !isUp && hosts.includes(host))
+    .map(({ host }) => host);
   await Promise.all(
     down.map(async (host) => {
-      if (isOff(lab, host)) await boot(lab, host);
-      await runBatch(cableBatch(lab, host, 'up'));
-      await Promise.all(passingBatches(lab, host).map(runBatch));
-      await startDaemon(lab, host, source, signal);
+      if (isOff(lab, host)) await resetVolatileState(lab, host);
+      await runBatch(linkStateBatch(lab, host, 'up'));
+      await Promise.all(waitForLinkBatches(lab, host).map(runBatch));
+      await startDaemon(lab, host, launch, signal);
     }),
   );
   await startPortForwarder(lab);
   return down;
 }
 
-/** Starts the daemons of hosts anew, with this version of Ruche, each when the one before is back; what they run runs on. */
-export async function renewHosts(lab: Lab, hosts: readonly Host[], source: DaemonSource): Promise<void> {
+/**
+ * Restarts the daemons one at a time with the current Ruche binary, waiting for each to rejoin the swarm. Containers
+ * keep running.
+ */
+export async function upgradeHosts(lab: Lab, hosts: readonly Host[], launch: DaemonLaunchOptions): Promise<void> {
   for (const host of hosts) {
     await stopDaemon(lab, host);
-    await restartHosts(lab, [host], source);
-    await untilBack(lab, host);
+    await restartHosts(lab, [host], launch);
+    await waitForRejoin(lab, host);
   }
 }
 
-/** Parts hosts into groups that do not reach each other, in place of how they were parted before; one group or none: all reach all. */
-export async function partLab(lab: Lab, groups: readonly (readonly Host[])[], isOneWay: boolean): Promise<void> {
-  await runBatch(partitionBatch(lab, partedPairs(groups, isOneWay)));
-  const { partition: _, ...whole } = lab;
-  await writeLab(groups.length < 2 ? whole : { ...whole, partition: partitionText(groups, isOneWay) });
+/**
+ * Partitions the hosts into groups that cannot reach each other, replacing any previous partition. Passing fewer than
+ * two groups heals the partition.
+ */
+export async function partitionLab(lab: Lab, groups: readonly (readonly Host[])[], isOneWay: boolean): Promise<void> {
+  await runBatch(partitionBatch(lab, blockedPairs(groups, isOneWay)));
+  const { partition: _, ...unpartitioned } = lab;
+  await writeLab(
+    groups.length < 2 ? unpartitioned : { ...unpartitioned, partition: describePartition(groups, isOneWay) },
+  );
 }
 
 export interface HostState {
   readonly host: Host;
   readonly isUp: boolean;
-  /** In its swarm; absent where it tells none. */
+  /** The host's current swarm role, if it reports one. */
   readonly role?: Host['role'];
 }
 
-export function statesOf(lab: Lab): Promise<HostState[]> {
-  return Promise.all(lab.hosts.map(async (host) => ({ host, isUp: await isUp(pathsOf(lab, host).socket) })));
+/** Checks which of the lab's daemons are responding. */
+export function getHostStates(lab: Lab): Promise<HostState[]> {
+  return Promise.all(lab.hosts.map(async (host) => ({ host, isUp: await isUp(hostPaths(lab, host).socket) })));
 }
 
-/** Refuses to change a lab that another process is building: it would go on with it. */
+/** Throws if another process is still building the lab, because that process would continue to modify it. */
 export function requireNoBuilder({ name, builder }: Lab): void {
   if (builder !== undefined && isLabCommand(builder)) throw labError('lab-being-built', { name, pid: builder });
 }
 
-/** Notes that the power of a host was cut: its next daemon finds a machine that was restarted. */
+/** Marks a host as powered off and changes its boot ID, so that its next daemon detects a reboot. */
 async function markOff(lab: Lab, host: Host): Promise<void> {
-  const { directory, bootIdFile, off } = pathsOf(lab, host);
+  const { directory, bootIdFile, off } = hostPaths(lab, host);
   await mkdir(directory, { recursive: true, mode: 0o755 });
   await writeFile(off, '');
   await writeFile(bootIdFile, `${randomUUID()}\n`);
 }
 
 function isOff(lab: Lab, host: Host): boolean {
-  return existsSync(pathsOf(lab, host).off);
+  return existsSync(hostPaths(lab, host).off);
 }
 
-/** Takes from a host that is off what a machine has in its memory: secrets, links and rules. It is off until all of that is done. */
-export async function boot(lab: Lab, host: Host): Promise<void> {
-  const { run, off } = pathsOf(lab, host);
-  // What `lab exec` began there meanwhile would stay in a network that nobody finds any more.
-  await cutPower(lab, [host]);
-  await renewNetwork(lab, host);
+/**
+ * Clears the state that a real host loses in a reboot: mounted secrets, links and firewall rules. The host stays marked
+ * as off until this completes.
+ */
+export async function resetVolatileState(lab: Lab, host: Host): Promise<void> {
+  const { run, off } = hostPaths(lab, host);
+  // Kill anything that `lab exec` started while the host was off. It would otherwise be orphaned in the deleted network
+  // namespace.
+  await powerOff(lab, [host]);
+  await resetHostNetwork(lab, host);
   await unmountBelow(run);
   await rm(run, { recursive: true, force: true });
   await rm(off);

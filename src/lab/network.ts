@@ -1,93 +1,97 @@
 import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { runBatch, runCommand } from './command.ts';
-import { forward, stopForwarding } from './forwarding.ts';
-import { type Resolver, resolverBatches, resolverOf } from './plan/dns.ts';
+import { enableForwarding, restoreForwarding } from './forwarding.ts';
+import { findStubResolver, type Resolver, resolverBatches } from './plan/dns.ts';
 import type { Host, Lab } from './plan/lab.ts';
-import { isNamespaceOf, keyOf } from './plan/names.ts';
-import { namespaceRemoval, networkPlan, removalPlan, renewalPlan } from './plan/network.ts';
-import { isHere } from './prerequisites.ts';
-import { ownersOf } from './processes.ts';
-import { codeOf, noneIfAbsent } from './state.ts';
+import { isLabNamespace, labNamespace } from './plan/names.ts';
+import { hostResetPlan, namespaceRemoval, networkPlan, removalPlan } from './plan/network.ts';
+import { isOnPath } from './prerequisites.ts';
+import { ownerPrefixes } from './processes.ts';
+import { emptyIfMissing, errorCode } from './state.ts';
 
-export async function makeNetwork(lab: Lab): Promise<void> {
+/** Creates the lab's namespaces, links and NAT rules, and gives its hosts DNS and outbound connectivity. */
+export async function createNetwork(lab: Lab): Promise<void> {
   for (const stage of networkPlan(lab)) await Promise.all(stage.map(runBatch));
-  await leadToResolver(lab, lab.hosts);
-  await forward(lab);
-  await passFirewall(keyOf(lab));
+  await redirectDns(lab, lab.hosts);
+  await enableForwarding(lab);
+  await addFirewallRules(labNamespace(lab));
 }
 
-async function leadToResolver(lab: Lab, hosts: readonly Host[]): Promise<void> {
-  const resolver = await machineResolver();
+async function redirectDns(lab: Lab, hosts: readonly Host[]): Promise<void> {
+  const resolver = await detectStubResolver();
   if (resolver !== undefined)
     await Promise.all(hosts.flatMap((host) => resolverBatches(lab, host, resolver).map(runBatch)));
 }
 
-/** Where resolvers write whom they ask. */
-const UPSTREAM = ['/run/systemd/resolve/resolv.conf', '/run/NetworkManager/no-stub-resolv.conf'];
+/** Files in which local stub resolvers list their upstream DNS servers. */
+const UPSTREAM_RESOLV_CONFS = ['/run/systemd/resolve/resolv.conf', '/run/NetworkManager/no-stub-resolv.conf'];
 
-async function machineResolver(): Promise<Resolver | undefined> {
+async function detectStubResolver(): Promise<Resolver | undefined> {
   const read = async (path: string): Promise<string> =>
     await readFile(path, 'utf8').catch((error: unknown) => {
-      if (codeOf(error) === 'ENOENT') return '';
+      if (errorCode(error) === 'ENOENT') return '';
       throw error;
     });
-  return resolverOf(await read('/etc/resolv.conf'), await Promise.all(UPSTREAM.map(read)));
+  return findStubResolver(await read('/etc/resolv.conf'), await Promise.all(UPSTREAM_RESOLV_CONFS.map(read)));
 }
 
-/** Removes what there is of the lab's network, and the networks of tasks that its hosts ran. */
+/** Removes whatever exists of the lab's network, including the network namespaces of its tasks. */
 export async function removeNetwork(lab: Lab): Promise<void> {
-  const isOfTasks = await taskNetworksOf(lab, lab.hosts);
-  const namespaces = (await allNamespaces()).filter((name) => isNamespaceOf(lab, name) || isOfTasks(name));
-  const found = { namespaces, hasLink: existsSync(`/sys/class/net/${keyOf(lab)}`) };
-  await stopForwarding(lab);
-  await Promise.all([leaveFirewall(keyOf(lab)), ...removalPlan(lab, found).map(runBatch)]);
+  const isTaskNamespace = await taskNamespaceMatcher(lab, lab.hosts);
+  const namespaces = (await allNamespaces()).filter((name) => isLabNamespace(lab, name) || isTaskNamespace(name));
+  const found = { namespaces, hasLink: existsSync(`/sys/class/net/${labNamespace(lab)}`) };
+  await restoreForwarding(lab);
+  await Promise.all([removeFirewallRules(labNamespace(lab)), ...removalPlan(lab, found).map(runBatch)]);
 }
 
-/** Gives a host, of which nothing runs any more, a network without the links, rules and tasks' namespaces that it had. Its cable is pulled. */
-export async function renewNetwork(lab: Lab, host: Host): Promise<void> {
-  const namespaces = (await allNamespaces()).filter(await taskNetworksOf(lab, [host]));
+/**
+ * Recreates the network namespace of a powered-off host, discarding its links, firewall rules and task namespaces. The
+ * host's link is left down.
+ */
+export async function resetHostNetwork(lab: Lab, host: Host): Promise<void> {
+  const namespaces = (await allNamespaces()).filter(await taskNamespaceMatcher(lab, [host]));
   if (namespaces.length > 0) await runBatch(namespaceRemoval(namespaces));
-  for (const batch of renewalPlan(lab, host)) await runBatch(batch);
-  await leadToResolver(lab, [host]);
+  for (const batch of hostResetPlan(lab, host)) await runBatch(batch);
+  await redirectDns(lab, [host]);
 }
 
-/** Tells the namespaces that the daemons of these hosts made. */
-async function taskNetworksOf(lab: Lab, hosts: readonly Host[]): Promise<(namespace: string) => boolean> {
-  const owners = await ownersOf(lab, hosts);
+/** Returns a predicate that matches the network namespaces created by the daemons of these hosts. */
+async function taskNamespaceMatcher(lab: Lab, hosts: readonly Host[]): Promise<(namespace: string) => boolean> {
+  const owners = await ownerPrefixes(lab, hosts);
   return (namespace) => owners.some((owner) => namespace.startsWith(`${owner}-`));
 }
 
 function allNamespaces(): Promise<string[]> {
-  return readdir('/run/netns').catch(noneIfAbsent);
+  return readdir('/run/netns').catch(emptyIfMissing);
 }
 
-/** Whether it is there; a reboot takes it. */
+/** Returns whether the lab's network exists. A reboot of the machine removes it. */
 export function hasNetwork(lab: Lab): boolean {
-  return existsSync(`/run/netns/${keyOf(lab)}`);
+  return existsSync(`/run/netns/${labNamespace(lab)}`);
 }
 
-/** What the lab's hosts send, and what comes back. */
-const rulesOf = (link: string): readonly (readonly string[])[] => [
+/** Rules that accept traffic from the lab's hosts and the replies to it. */
+const acceptRules = (link: string): readonly (readonly string[])[] => [
   ['-i', link, '-j', 'ACCEPT'],
   ['-o', link, '-m', 'conntrack', '--ctstate', 'RELATED,ESTABLISHED', '-j', 'ACCEPT'],
 ];
 
 /**
- * Lets a lab through a firewall that drops what the machine forwards unless a rule takes it, as Docker and ufw set it up. Leaves others
- * alone, also those that are not made with iptables.
+ * Allows lab traffic through an iptables FORWARD chain whose policy is DROP, as Docker and ufw configure it. Other
+ * firewall setups, including those that do not use iptables, are not changed.
  */
-async function passFirewall(link: string): Promise<void> {
-  if (!(await isHere('iptables'))) return;
+async function addFirewallRules(link: string): Promise<void> {
+  if (!(await isOnPath('iptables'))) return;
   if (!(await forwardRules()).includes('-P FORWARD DROP')) return;
-  for (const rule of rulesOf(link)) await runCommand(['iptables', '-w', '-I', 'FORWARD', ...rule]);
+  for (const rule of acceptRules(link)) await runCommand(['iptables', '-w', '-I', 'FORWARD', ...rule]);
 }
 
-/** Takes back what names the lab's link. */
-async function leaveFirewall(link: string): Promise<void> {
-  if (!(await isHere('iptables'))) return;
-  const ours = (await forwardRules()).filter((rule) => rule.split(' ').includes(link));
-  for (const rule of ours) await runCommand(['iptables', '-w', ...rule.replace('-A', '-D').split(' ')]);
+/** Removes the FORWARD rules that refer to the lab's link. */
+async function removeFirewallRules(link: string): Promise<void> {
+  if (!(await isOnPath('iptables'))) return;
+  const labRules = (await forwardRules()).filter((rule) => rule.split(' ').includes(link));
+  for (const rule of labRules) await runCommand(['iptables', '-w', ...rule.replace('-A', '-D').split(' ')]);
 }
 
 async function forwardRules(): Promise<string[]> {

@@ -1,70 +1,81 @@
-// Entry module of the process that forwards the published ports of a lab from the loopback address. Its argument is the lab's file.
+// The entry point of the process that forwards a lab's published ports from the loopback address. Its argument is the
+// path of the lab's record.
 
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { askApi } from '../client/index.ts';
+import { callApi } from '../client/index.ts';
 import { helperArguments, notifyReady } from '../os/index.ts';
 import { runBatch } from './command.ts';
 import type { Host, Lab } from './plan/lab.ts';
-import { addressOf, fileOf, pathsOf } from './plan/names.ts';
-import { type PublishedPort, publishedBatch, publishedPorts, type ShownService } from './plan/published-ports.ts';
-import { codeOf, listLabs } from './state.ts';
+import { hostPaths, labHostAddress, labRecordFile } from './plan/names.ts';
+import { type ApiServicePorts, type PublishedPort, publishedBatch, publishedPorts } from './plan/published-ports.ts';
+import { errorCode, listLabs } from './state.ts';
 
-/** A service's port is there this much later than on its nodes, ms. */
-const LOOK_MS = 1_000;
+/**
+ * The interval for polling services. A port becomes available on loopback up to this long after it is published on the
+ * nodes.
+ */
+const POLL_INTERVAL_MS = 1_000;
 const LOOPBACK = '127.0.0.1';
 
 /**
- * Leads the ports that the lab's swarm publishes from the machine's own 127.0.0.1 to a manager, for as long as there is a lab. Each is held by
- * a bound socket: one that a process of the machine has stays that process's, and a later one is told that it is in use.
+ * Forwards the swarm's published ports from the machine's 127.0.0.1 to a manager until the lab is removed. Each port is
+ * reserved with a bound socket, so a port that another process already uses is skipped, and a later bind fails with
+ * EADDRINUSE.
  */
-async function holdPublishedPorts(lab: Lab): Promise<void> {
-  const held = new Map<string, () => void>();
-  let last = '';
-  while (existsSync(fileOf(lab))) {
-    const found = await askManagers(lab);
-    // While no manager answers nobody knows better than before.
+async function forwardPublishedPorts(lab: Lab): Promise<void> {
+  const reservations = new Map<string, () => void>();
+  let appliedRules = '';
+  while (existsSync(labRecordFile(lab))) {
+    const found = await fetchPublishedPorts(lab);
+    // Keep the current rules while no manager responds.
     if (found !== undefined) {
-      const ports = await hold(held, found.ports);
-      const batch = publishedBatch(lab, addressOf(lab, found.host), ports);
-      if (batch.text !== last) await runBatch(batch);
-      last = batch.text;
+      const ports = await reservePorts(reservations, found.ports);
+      const batch = publishedBatch(lab, labHostAddress(lab, found.host), ports);
+      if (batch.text !== appliedRules) await runBatch(batch);
+      appliedRules = batch.text;
     }
-    await delay(LOOK_MS);
+    await delay(POLL_INTERVAL_MS);
   }
 }
 
-async function askManagers(lab: Lab): Promise<{ host: Host; ports: PublishedPort[] } | undefined> {
-  // Whatever they began as: nodes are promoted and demoted, and workers refuse.
+async function fetchPublishedPorts(lab: Lab): Promise<{ host: Host; ports: PublishedPort[] } | undefined> {
+  // Try every host, because nodes may have been promoted or demoted. Workers reject the request.
   for (const host of lab.hosts) {
-    const answer = await askApi(pathsOf(lab, host).socket, '/services').catch(() => undefined);
-    // What the API documents.
-    if (answer?.ok === true) return { host, ports: publishedPorts(answer.body as readonly ShownService[]) };
+    const response = await callApi(hostPaths(lab, host).socket, '/services').catch(() => undefined);
+    // The Engine API defines this response shape.
+    if (response?.ok === true) return { host, ports: publishedPorts(response.body as readonly ApiServicePorts[]) };
   }
   return undefined;
 }
 
-/** Binds what is wanted and lets go of the rest; gives what could be had. */
-async function hold(held: Map<string, () => void>, wanted: readonly PublishedPort[]): Promise<PublishedPort[]> {
-  const keyOf = ({ protocol, port }: PublishedPort): string => `${protocol} ${port}`;
-  const keys = new Set(wanted.map(keyOf));
-  for (const [key, letGo] of held) {
+/** Binds the desired ports and releases all others. Returns the ports that are now reserved. */
+async function reservePorts(
+  reservations: Map<string, () => void>,
+  desired: readonly PublishedPort[],
+): Promise<PublishedPort[]> {
+  const portKey = ({ protocol, port }: PublishedPort): string => `${protocol} ${port}`;
+  const keys = new Set(desired.map(portKey));
+  for (const [key, release] of reservations) {
     if (keys.has(key)) continue;
-    letGo();
-    held.delete(key);
+    release();
+    reservations.delete(key);
   }
-  for (const port of wanted) {
-    if (held.has(keyOf(port))) continue;
-    const letGo = await bind(port);
-    if (letGo !== undefined) held.set(keyOf(port), letGo);
+  for (const port of desired) {
+    if (reservations.has(portKey(port))) continue;
+    const release = await bind(port);
+    if (release !== undefined) reservations.set(portKey(port), release);
   }
-  return wanted.filter((port) => held.has(keyOf(port)));
+  return desired.filter((port) => reservations.has(portKey(port)));
 }
 
-/** Nothing arrives at these sockets: the kernel leads it to the lab before. */
+/**
+ * Reserves a port and returns a function that releases it, or `undefined` if the port is in use. The socket receives no
+ * traffic, because DNAT redirects it to the lab first.
+ */
 async function bind({ protocol, port }: PublishedPort): Promise<(() => void) | undefined> {
   const socket =
     protocol === 'udp'
@@ -74,7 +85,7 @@ async function bind({ protocol, port }: PublishedPort): Promise<(() => void) | u
     await once(socket, 'listening');
     return () => void socket.close();
   } catch (error) {
-    if (codeOf(error) === 'EADDRINUSE') return undefined;
+    if (errorCode(error) === 'EADDRINUSE') return undefined;
     throw error;
   }
 }
@@ -82,8 +93,8 @@ async function bind({ protocol, port }: PublishedPort): Promise<(() => void) | u
 async function main(): Promise<void> {
   const [file] = helperArguments();
   notifyReady();
-  const lab = (await listLabs()).find((each) => fileOf(each) === file);
-  if (lab !== undefined) await holdPublishedPorts(lab);
+  const lab = (await listLabs()).find((each) => labRecordFile(each) === file);
+  if (lab !== undefined) await forwardPublishedPorts(lab);
 }
 
 void main();

@@ -2,7 +2,7 @@ import { type Dirent, readdirSync, readFileSync, readlinkSync, rmdirSync } from 
 import { open, readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { ownerOf } from '../node/index.ts';
+import { ownerName } from '../node/index.ts';
 import {
   findHelperProcesses,
   helperProgram,
@@ -13,66 +13,74 @@ import {
 } from '../os/index.ts';
 import { labError } from './errors.ts';
 import type { Host, Lab } from './plan/lab.ts';
-import { directoryOf, fileOf, namespaceOf, pathsOf } from './plan/names.ts';
-import { codeOf } from './state.ts';
+import { hostNamespace, hostPaths, labDirectory, labRecordFile } from './plan/names.ts';
+import { errorCode } from './state.ts';
 
 const CGROUPS = '/sys/fs/cgroup';
-/** The kernel tells nobody when a killed process has gone: it is asked. */
+/** Killed processes are not children of this process, so their exit is detected by polling. */
 const POLL_MS = 10;
-const TRIES = 1_000;
-/** A daemon gives itself 30 s to stop. */
-const STOP_TRIES = 3_500;
+const MAX_ATTEMPTS = 1_000;
+/** Allows 35 s, because a daemon may take up to 30 s to shut down. */
+const MAX_STOP_ATTEMPTS = 3_500;
 
-/** What the daemon of a host names its tasks' control groups and network namespaces by. */
-export async function ownersOf(lab: Lab, hosts: readonly Host[]): Promise<string[]> {
+/** Returns the prefix that each host's daemon uses to name its tasks' cgroups and network namespaces. */
+export async function ownerPrefixes(lab: Lab, hosts: readonly Host[]): Promise<string[]> {
   return Promise.all(
     hosts.map(async (host) => {
-      const { state } = pathsOf(lab, host);
-      // The daemon goes by the real path; one that never started has made nothing.
-      return ownerOf(await realpath(state).catch(() => state));
+      const { state } = hostPaths(lab, host);
+      // The daemon derives its prefix from the real path. If the directory is missing, the daemon never started and
+      // created nothing.
+      return ownerName(await realpath(state).catch(() => state));
     }),
   );
 }
 
 /**
- * Ends all that runs on these hosts at once, as a power cut would: the daemon, containers, what `lab exec` began. Monitors go before
- * their containers, so that nobody notes an exit.
+ * Kills everything on these hosts, as a power failure would: the daemon, containers, and processes started by `lab
+ * exec`. Monitors are killed before their containers, so that no exit status is recorded.
  */
-export async function cutPower(lab: Lab, hosts: readonly Host[]): Promise<void> {
-  const owners = await ownersOf(lab, hosts);
-  const namespaces = hosts.map((host) => namespaceOf(lab, host));
-  for (let tries = 0; tries < TRIES; tries++) {
-    const found = [...(await inNamespaces(namespaces)), ...inGroups(owners, '-monitors'), ...inGroups(owners, '')];
+export async function powerOff(lab: Lab, hosts: readonly Host[]): Promise<void> {
+  const owners = await ownerPrefixes(lab, hosts);
+  const namespaces = hosts.map((host) => hostNamespace(lab, host));
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    const found = [
+      ...(await pidsInNamespaces(namespaces)),
+      ...pidsInCgroups(owners, '-monitors'),
+      ...pidsInCgroups(owners, ''),
+    ];
     for (const pid of found) killNow(pid);
     if (found.length === 0) return;
     await delay(POLL_MS);
   }
-  throw labError('lab-command-failed', { command: 'kill', why: 'processes of the lab do not end' });
+  throw labError('lab-command-failed', { command: 'kill', reason: 'lab processes are still running after SIGKILL' });
 }
 
-/** Ends the daemon of a host as an init system would. */
+/** Stops a host's daemon with SIGTERM, as an init system would, and waits for it to exit. */
 export async function stopDaemon(lab: Lab, host: Host): Promise<void> {
-  const { configuration } = pathsOf(lab, host);
-  const all = await inNamespaces([namespaceOf(lab, host)]);
-  const daemons = all.filter((pid) => argumentsOf(pid).includes(configuration));
-  for (const pid of daemons) ifThere(() => process.kill(pid, 'SIGTERM'));
-  for (let tries = 0; daemons.some((pid) => argumentsOf(pid).includes(configuration)); tries++) {
-    if (tries === STOP_TRIES)
-      throw labError('lab-command-failed', { command: 'kill', why: `the daemon of ${host.name} does not stop` });
+  const { configuration } = hostPaths(lab, host);
+  const all = await pidsInNamespaces([hostNamespace(lab, host)]);
+  const daemons = all.filter((pid) => readCmdline(pid).includes(configuration));
+  for (const pid of daemons) ignoreMissing(() => process.kill(pid, 'SIGTERM'));
+  for (let attempt = 0; daemons.some((pid) => readCmdline(pid).includes(configuration)); attempt++) {
+    if (attempt === MAX_STOP_ATTEMPTS)
+      throw labError('lab-command-failed', {
+        command: 'kill',
+        reason: `timed out waiting for the daemon on ${host.name} to stop`,
+      });
     await delay(POLL_MS);
   }
 }
 
-function argumentsOf(pid: number): readonly string[] {
-  return (ifThere(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '').split('\0');
+function readCmdline(pid: number): readonly string[] {
+  return (ignoreMissing(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '').split('\0');
 }
 
 /** Starts the process that forwards the lab's published ports, unless it is already running. It exits when the lab is removed. */
 export async function startPortForwarder(lab: Lab): Promise<void> {
-  if ((await findHelperProcesses('lab-ports', fileOf(lab))).length > 0) return;
-  const log = await open(`${directoryOf(lab)}/ports.log`, 'a', 0o600);
+  if ((await findHelperProcesses('lab-ports', labRecordFile(lab))).length > 0) return;
+  const log = await open(`${labDirectory(lab)}/ports.log`, 'a', 0o600);
   try {
-    const options = { args: [fileOf(lab)], env: process.env, detached: true, stderr: log.fd } as const;
+    const options = { args: [labRecordFile(lab)], env: process.env, detached: true, stderr: log.fd } as const;
     const child = startHelperProcess(helperProgram('lab-ports'), options);
     await waitUntilReady('lab-ports', child);
     releaseHelper(child);
@@ -82,17 +90,17 @@ export async function startPortForwarder(lab: Lab): Promise<void> {
 }
 
 export async function stopPortForwarder(lab: Lab): Promise<void> {
-  for (const pid of await findHelperProcesses('lab-ports', fileOf(lab))) killNow(pid);
+  for (const pid of await findHelperProcesses('lab-ports', labRecordFile(lab))) killNow(pid);
 }
 
-/** Whether a process that began a lab is still at it: its number may be another's by now. */
+/** Returns whether the PID belongs to a running `lab` command. The PID of a lab's builder may have been reused. */
 export function isLabCommand(pid: number): boolean {
-  return argumentsOf(pid).includes('lab');
+  return readCmdline(pid).includes('lab');
 }
 
-/** Processes whose network is that of one of these hosts. */
-async function inNamespaces(names: readonly string[]): Promise<number[]> {
-  const lines = ifThere(() => readFileSync('/proc/self/mountinfo', 'utf8')) ?? '';
+/** Returns the PIDs of the processes in any of these network namespaces. */
+async function pidsInNamespaces(names: readonly string[]): Promise<number[]> {
+  const lines = ignoreMissing(() => readFileSync('/proc/self/mountinfo', 'utf8')) ?? '';
   const networks = new Set(
     lines.split('\n').flatMap((line) => {
       const [, , , root, path = ''] = line.split(' ');
@@ -101,61 +109,63 @@ async function inNamespaces(names: readonly string[]): Promise<number[]> {
   );
   if (networks.size === 0) return [];
   const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name));
-  // The networks of some strangers may be closed to us, whoever we are.
-  const networkOf = (pid: string) => ifThere(() => readlinkSync(`/proc/${pid}/ns/net`), ['EACCES']);
+  // Even root may be denied access to the namespace links of some unrelated processes.
+  const networkOf = (pid: string) => ignoreMissing(() => readlinkSync(`/proc/${pid}/ns/net`), ['EACCES']);
   return pids.filter((pid) => networks.has(networkOf(pid))).map(Number);
 }
 
-/** Processes in the control groups that daemons with these names made. */
-function inGroups(owners: readonly string[], ending: string): number[] {
-  return groupsOf(owners, [ending]).flatMap(processesBelow);
+/** Returns the PIDs of the processes in the cgroups of the daemons with these prefixes. */
+function pidsInCgroups(owners: readonly string[], suffix: string): number[] {
+  return findCgroups(owners, [suffix]).flatMap(pidsInCgroupTree);
 }
 
-function processesBelow(directory: string): number[] {
-  const text = ifThere(() => readFileSync(join(directory, 'cgroup.procs'), 'utf8')) ?? '';
+function pidsInCgroupTree(directory: string): number[] {
+  const text = ignoreMissing(() => readFileSync(join(directory, 'cgroup.procs'), 'utf8')) ?? '';
   const own = text
     .split('\n')
     .map(Number)
     .filter((pid) => pid > 0);
-  return [...own, ...below(directory).flatMap(processesBelow)];
+  return [...own, ...subdirectories(directory).flatMap(pidsInCgroupTree)];
 }
 
-/** Removes the control groups of daemons whose processes have ended. */
-export async function removeGroups(owners: readonly string[]): Promise<void> {
-  for (let tries = 0; tries < TRIES; tries++) {
-    const left = groupsOf(owners, ['', '-monitors']);
-    if (left.length === 0) return;
-    if (tries > 0) await delay(POLL_MS);
-    for (const directory of left) removeGroup(directory);
+/** Removes the cgroups of daemons whose processes have exited. */
+export async function removeCgroups(owners: readonly string[]): Promise<void> {
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    const remaining = findCgroups(owners, ['', '-monitors']);
+    if (remaining.length === 0) return;
+    if (attempt > 0) await delay(POLL_MS);
+    for (const directory of remaining) removeCgroup(directory);
   }
-  throw labError('lab-command-failed', { command: 'rmdir', why: 'control groups of the lab are still in use' });
+  throw labError('lab-command-failed', { command: 'rmdir', reason: "the lab's cgroups are still in use" });
 }
 
-/** A process that was killed may be in its group for a moment more. */
-function removeGroup(directory: string): void {
-  for (const child of below(directory)) removeGroup(child);
-  ifThere(() => rmdirSync(directory), ['EBUSY']);
+/** Ignores EBUSY, because a killed process may remain in its cgroup briefly. */
+function removeCgroup(directory: string): void {
+  for (const child of subdirectories(directory)) removeCgroup(child);
+  ignoreMissing(() => rmdirSync(directory), ['EBUSY']);
 }
 
-/** In every hierarchy: version 1 of control groups has several, version 2 one. */
-function groupsOf(owners: readonly string[], endings: readonly string[]): string[] {
-  const wanted = new Set(owners.flatMap((owner) => endings.map((ending) => `${owner}${ending}`)));
-  return [CGROUPS, ...below(CGROUPS)].flatMap((hierarchy) =>
-    below(hierarchy).filter((directory) => wanted.has(directory.slice(hierarchy.length + 1))),
+/** Searches every hierarchy. cgroup v1 has several, and cgroup v2 has one. */
+function findCgroups(owners: readonly string[], suffixes: readonly string[]): string[] {
+  const names = new Set(owners.flatMap((owner) => suffixes.map((suffix) => `${owner}${suffix}`)));
+  return [CGROUPS, ...subdirectories(CGROUPS)].flatMap((hierarchy) =>
+    subdirectories(hierarchy).filter((directory) => names.has(directory.slice(hierarchy.length + 1))),
   );
 }
 
-function below(directory: string): string[] {
-  const entries: Dirent[] = ifThere(() => readdirSync(directory, { withFileTypes: true })) ?? [];
+function subdirectories(directory: string): string[] {
+  const entries: Dirent[] = ignoreMissing(() => readdirSync(directory, { withFileTypes: true })) ?? [];
   return entries.filter((entry) => entry.isDirectory()).map(({ name }) => join(directory, name));
 }
 
-/** What is asked of processes and groups that may go at any moment; nothing when they have. */
-function ifThere<T>(ask: () => T, alsoPassedOver: readonly string[] = []): T | undefined {
+/**
+ * Runs an operation on a process or cgroup that may disappear at any time. Returns `undefined` if it no longer exists.
+ */
+function ignoreMissing<T>(operation: () => T, extraIgnoredCodes: readonly string[] = []): T | undefined {
   try {
-    return ask();
+    return operation();
   } catch (error) {
-    if (['ENOENT', 'ESRCH', 'ENODEV', ...alsoPassedOver].includes(String(codeOf(error)))) return undefined;
+    if (['ENOENT', 'ESRCH', 'ENODEV', ...extraIgnoredCodes].includes(String(errorCode(error)))) return undefined;
     throw error;
   }
 }

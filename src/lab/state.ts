@@ -4,143 +4,149 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { replaceFile } from '../os/index.ts';
 import { runCommand } from './command.ts';
 import { labError } from './errors.ts';
-import { decodeLab, encodeLab, type Host, type Lab, type LabWish, MOST_LABS } from './plan/lab.ts';
-import { directoryOf, fileOf, LABS_DIRECTORY } from './plan/names.ts';
+import { decodeLab, encodeLab, type Host, type Lab, type LabSpec, MAX_LABS } from './plan/lab.ts';
+import { LABS_DIRECTORY, labDirectory, labRecordFile } from './plan/names.ts';
 
-/** All labs of this machine, also those that were begun only, or whose daemons are gone. */
+/** Lists all labs on this machine, including partially built labs and labs whose daemons are not running. */
 export async function listLabs(): Promise<Lab[]> {
-  const names = await readdir(LABS_DIRECTORY).catch(noneIfAbsent);
+  const names = await readdir(LABS_DIRECTORY).catch(emptyIfMissing);
   const numbers = names.filter((name) => /^[0-9]+$/.test(name)).map(Number);
   const labs = await Promise.all(numbers.sort((a, b) => a - b).map(readLab));
   return labs.filter((lab) => lab !== undefined);
 }
 
 async function readLab(number: number): Promise<Lab | undefined> {
-  const file = fileOf({ number });
+  const file = labRecordFile({ number });
   try {
     return decodeLab(await readFile(file, 'utf8'));
   } catch (error) {
-    // Removed in this moment.
-    if (codeOf(error) === 'ENOENT') return undefined;
-    if (codeOf(error) !== undefined) throw error;
-    return remainsOf(number);
+    // The lab was removed concurrently.
+    if (errorCode(error) === 'ENOENT') return undefined;
+    if (errorCode(error) !== undefined) throw error;
+    return reconstructDamagedLab(number);
   }
 }
 
-/** What can be said of a lab without a record that can be read: enough to remove it. */
-async function remainsOf(number: number): Promise<Lab> {
-  const entries = await readdir(directoryOf({ number }), { withFileTypes: true });
+/** Reconstructs enough of a lab with a corrupt record to allow removing it. */
+async function reconstructDamagedLab(number: number): Promise<Lab> {
+  const entries = await readdir(labDirectory({ number }), { withFileTypes: true });
   const names = entries.filter((entry) => entry.isDirectory() && !entry.name.startsWith('_')).map(({ name }) => name);
   const hosts = names.map((name): Host => ({ name, role: 'worker' }));
   return { name: `damaged${number}`, number, hosts, cpus: 0, memoryBytes: 0, isSwarm: false, builder: 0 };
 }
 
-/** The lab of this name; without a name the only one there is. */
+/** Returns the lab with this name. If no name is given, exactly one lab must exist. */
 export async function findLab(name: string | undefined): Promise<Lab> {
   const labs = await listLabs();
   const names = labs.map((lab) => lab.name).join(', ');
   const [first, ...others] = name === undefined ? labs : labs.filter((lab) => lab.name === name);
   if (first === undefined)
     throw name === undefined ? labError('lab-none') : labError('lab-unknown', { name, labs: names });
-  if (others.length > 0) throw labError('lab-which', { labs: names });
+  if (others.length > 0) throw labError('lab-ambiguous', { labs: names });
   return first;
 }
 
 /**
- * Gives a new lab its number, and writes it down before anything of it is made. Who comes at the same time gets another number, or is
- * refused with the name.
+ * Allocates a number for a new lab and writes its record before any resources are created. A concurrent caller gets a
+ * different number, or a `lab-exists` error if it uses the same name.
  */
-export async function claimLab(wish: LabWish): Promise<Lab> {
+export async function claimLab(spec: LabSpec): Promise<Lab> {
   const before = await listLabs();
-  if (before.some(({ name }) => name === wish.name)) throw labError('lab-exists', { name: wish.name });
+  if (before.some(({ name }) => name === spec.name)) throw labError('lab-exists', { name: spec.name });
   const draft = join(LABS_DIRECTORY, `.new-${process.pid}`);
   await mkdir(draft, { recursive: true, mode: 0o755 });
   try {
-    for (let number = 1; number <= MOST_LABS; number++) {
+    for (let number = 1; number <= MAX_LABS; number++) {
       if (before.some((lab) => lab.number === number)) continue;
-      const lab: Lab = { ...wish, number, builder: process.pid };
+      const lab: Lab = { ...spec, number, builder: process.pid };
       await replaceFile(join(draft, 'lab.json'), encodeLab(lab));
-      if (!(await takesPlace(draft, directoryOf(lab)))) continue;
-      const rival = (await listLabs()).find((other) => other.name === lab.name && other.number < number);
-      if (rival === undefined) return lab;
-      await forgetLab(lab);
-      throw labError('lab-exists', { name: wish.name });
+      if (!(await tryRename(draft, labDirectory(lab)))) continue;
+      const duplicate = (await listLabs()).find((other) => other.name === lab.name && other.number < number);
+      if (duplicate === undefined) return lab;
+      await removeLabFiles(lab);
+      throw labError('lab-exists', { name: spec.name });
     }
-    throw labError('lab-too-many', { most: MOST_LABS });
+    throw labError('lab-too-many', { max: MAX_LABS });
   } finally {
     await rm(draft, { recursive: true, force: true });
   }
 }
 
-/** A directory takes the place of an empty one or of none: of two that come at once one does. */
-async function takesPlace(draft: string, directory: string): Promise<boolean> {
+/**
+ * Renames the draft to `directory` if that is missing or empty. The rename is atomic, so only one concurrent caller
+ * succeeds.
+ */
+async function tryRename(draft: string, directory: string): Promise<boolean> {
   try {
     await rename(draft, directory);
     return true;
   } catch (error) {
-    if (codeOf(error) === 'ENOTEMPTY' || codeOf(error) === 'EEXIST') return false;
+    if (errorCode(error) === 'ENOTEMPTY' || errorCode(error) === 'EEXIST') return false;
     throw error;
   }
 }
 
-/** Between two looks whether a lab is there still, ms. */
-const LOOK_MS = 250;
+/** The interval for checking whether a lab still exists. */
+const POLL_INTERVAL_MS = 250;
 
 /**
- * Returns what waits until this lab is gone or the signal aborts, and tells whether it is there then, and not another one that has its number
- * by that time.
+ * Returns a function that waits until this lab is removed or the signal is aborted, and then reports whether the lab
+ * still exists. A newer lab that reuses the number does not count.
  */
-export async function followLab(lab: Lab): Promise<(signal: AbortSignal) => Promise<boolean>> {
-  // As long as it is open, no later directory can have its inode.
-  const held = await open(directoryOf(lab));
-  const { ino } = await held.stat();
-  const isThere = async () => {
-    const found = await stat(directoryOf(lab)).catch((error: unknown) => {
-      if (codeOf(error) === 'ENOENT') return undefined;
+export async function watchLab(lab: Lab): Promise<(signal: AbortSignal) => Promise<boolean>> {
+  // Keeping the directory open prevents a new directory from reusing its inode number.
+  const handle = await open(labDirectory(lab));
+  const { ino } = await handle.stat();
+  const exists = async () => {
+    const found = await stat(labDirectory(lab)).catch((error: unknown) => {
+      if (errorCode(error) === 'ENOENT') return undefined;
       throw error;
     });
     return found?.ino === ino;
   };
   return async (signal) => {
     try {
-      while (!signal.aborted && (await isThere())) await delay(LOOK_MS);
-      return await isThere();
+      while (!signal.aborted && (await exists())) await delay(POLL_INTERVAL_MS);
+      return await exists();
     } finally {
-      await held.close();
+      await handle.close();
     }
   };
 }
 
 export async function writeLab(lab: Lab): Promise<void> {
-  await replaceFile(fileOf(lab), encodeLab(lab));
+  await replaceFile(labRecordFile(lab), encodeLab(lab));
 }
 
-/** Removes all that a lab has on the disk; its file goes last, so that a removal that was cut short can be taken up again. */
-export async function forgetLab(lab: Lab): Promise<void> {
-  const directory = directoryOf(lab);
+/** Removes all of a lab's files. The record is removed last, so that an interrupted removal can be retried. */
+export async function removeLabFiles(lab: Lab): Promise<void> {
+  const directory = labDirectory(lab);
   await unmountBelow(directory);
-  const names = await readdir(directory).catch(noneIfAbsent);
-  const others = names.filter((name) => join(directory, name) !== fileOf(lab));
+  const names = await readdir(directory).catch(emptyIfMissing);
+  const others = names.filter((name) => join(directory, name) !== labRecordFile(lab));
   await Promise.all(others.map((name) => rm(join(directory, name), { recursive: true, force: true })));
   await rm(directory, { recursive: true, force: true });
-  // Others may have labs there.
+  // The directory may still contain other labs.
   await rmdir(LABS_DIRECTORY).catch((error: unknown) => {
-    if (codeOf(error) !== 'ENOTEMPTY' && codeOf(error) !== 'ENOENT') throw error;
+    if (errorCode(error) !== 'ENOTEMPTY' && errorCode(error) !== 'ENOENT') throw error;
   });
 }
 
-/** Secrets have a mount of their own, and what runc was doing when its host's power was cut has left others. */
+/**
+ * Unmounts everything under a directory. Secrets have their own mount, and runc may leave mounts behind when a host is
+ * powered off.
+ */
 export async function unmountBelow(directory: string): Promise<void> {
   const mounts = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n').map((line) => line.split(' ')[4] ?? '');
-  const left = mounts.filter((path) => path.startsWith(`${directory}/`));
-  if (left.length > 0) await runCommand(['umount', '-l', '--', ...left.reverse()]);
+  const remaining = mounts.filter((path) => path.startsWith(`${directory}/`));
+  if (remaining.length > 0) await runCommand(['umount', '-l', '--', ...remaining.reverse()]);
 }
 
-export function noneIfAbsent(error: unknown): string[] {
-  if (codeOf(error) === 'ENOENT') return [];
+export function emptyIfMissing(error: unknown): string[] {
+  if (errorCode(error) === 'ENOENT') return [];
   throw error;
 }
 
-export function codeOf(error: unknown): unknown {
+export function errorCode(error: unknown): unknown {
   return error instanceof Error && 'code' in error ? error.code : undefined;
 }

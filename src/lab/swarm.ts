@@ -1,39 +1,39 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { askApi } from '../client/index.ts';
+import { callApi } from '../client/index.ts';
 import { labError } from './errors.ts';
 import type { Host, Lab } from './plan/lab.ts';
-import { addressOf, pathsOf } from './plan/names.ts';
+import { hostPaths, labHostAddress } from './plan/names.ts';
 
-/** Where managers listen; what `docker swarm join` takes when no port is given. */
-const PORT = 2377;
+/** The manager listen port, which is also the default for `docker swarm join`. */
+const MANAGER_PORT = 2377;
 
-/** Begins a swarm on a host, as `docker swarm init` does. */
+/** Initializes a swarm on a host, as `docker swarm init` does. */
 export async function initSwarm(lab: Lab, host: Host, signal: AbortSignal): Promise<void> {
-  await ask(lab, host, '/swarm/init', signal, {
-    ListenAddr: `0.0.0.0:${PORT}`,
-    AdvertiseAddr: `${addressOf(lab, host)}:${PORT}`,
+  await swarmRequest(lab, host, '/swarm/init', signal, {
+    ListenAddr: `0.0.0.0:${MANAGER_PORT}`,
+    AdvertiseAddr: `${labHostAddress(lab, host)}:${MANAGER_PORT}`,
   });
 }
 
-/** Brings a host into the swarm of another, as `docker swarm join` does with the token of its role. */
+/** Joins a host to the swarm of `first` with the token for its role, as `docker swarm join` does. */
 export async function joinSwarm(lab: Lab, host: Host, first: Host, signal: AbortSignal): Promise<void> {
-  // What the API documents.
-  const { JoinTokens } = (await ask(lab, first, '/swarm', signal)) as {
+  // The Engine API defines this response shape.
+  const { JoinTokens } = (await swarmRequest(lab, first, '/swarm', signal)) as {
     readonly JoinTokens: { readonly Worker: string; readonly Manager: string };
   };
-  await ask(lab, host, '/swarm/join', signal, {
-    ListenAddr: `0.0.0.0:${PORT}`,
-    AdvertiseAddr: `${addressOf(lab, host)}:${PORT}`,
-    RemoteAddrs: [`${addressOf(lab, first)}:${PORT}`],
+  await swarmRequest(lab, host, '/swarm/join', signal, {
+    ListenAddr: `0.0.0.0:${MANAGER_PORT}`,
+    AdvertiseAddr: `${labHostAddress(lab, host)}:${MANAGER_PORT}`,
+    RemoteAddrs: [`${labHostAddress(lab, first)}:${MANAGER_PORT}`],
     JoinToken: host.role === 'manager' ? JoinTokens.Manager : JoinTokens.Worker,
   });
 }
 
-/** A cluster that has all its hosts is whole again well before, ms. */
-const BACK_TIMEOUT_MS = 60_000;
-const LOOK_MS = 50;
+/** A cluster with all of its hosts running recovers well within this time. */
+const REJOIN_TIMEOUT_MS = 60_000;
+const POLL_INTERVAL_MS = 50;
 
-/** What matters here of `GET /info`. */
+/** The fields of `GET /info` that the lab uses. */
 interface SwarmInfo {
   readonly LocalNodeState?: string;
   readonly ControlAvailable?: boolean;
@@ -41,41 +41,44 @@ interface SwarmInfo {
 }
 
 /**
- * Waits until a host that was started takes part in its swarm again: a worker has a manager, a manager knows all that the others do. One that
- * is in no swarm has nothing to wait for.
+ * Waits until a restarted host has rejoined its swarm. A worker must be connected to a manager, and a manager must have
+ * caught up with the others. Returns immediately if the host is not in a swarm.
  */
-export async function untilBack(lab: Lab, host: Host, signal?: AbortSignal): Promise<void> {
-  const { socket } = pathsOf(lab, host);
-  const deadline = performance.now() + BACK_TIMEOUT_MS;
-  let why = 'no manager answers';
+export async function waitForRejoin(lab: Lab, host: Host, signal?: AbortSignal): Promise<void> {
+  const { socket } = hostPaths(lab, host);
+  const deadline = performance.now() + REJOIN_TIMEOUT_MS;
+  let reason = 'no manager is responding';
   while (performance.now() < deadline) {
     signal?.throwIfAborted();
-    const info = await askApi(socket, '/info', { ...(signal && { signal }) });
-    // What the API documents.
+    const info = await callApi(socket, '/info', { ...(signal && { signal }) });
+    // The Engine API defines this response shape.
     const swarm = info.ok ? (info.body as { readonly Swarm: SwarmInfo }).Swarm : {};
     if (swarm.LocalNodeState === 'inactive') return;
     if (swarm.LocalNodeState === 'active') {
-      // Managers answer this of what was committed, not of what they remember.
-      const nodes = swarm.ControlAvailable ? await askApi(socket, '/nodes', { ...(signal && { signal }) }) : info;
+      // Managers serve this request from committed state, so it succeeds only once the manager has caught up.
+      const nodes = swarm.ControlAvailable ? await callApi(socket, '/nodes', { ...(signal && { signal }) }) : info;
       if (nodes.ok) return;
-      why = nodes.message;
-    } else if (swarm.Error) why = swarm.Error;
-    await delay(LOOK_MS);
+      reason = nodes.message;
+    } else if (swarm.Error) reason = swarm.Error;
+    await delay(POLL_INTERVAL_MS);
   }
-  throw labError('lab-swarm-refused', { name: host.name, why });
+  throw labError('lab-swarm-join-failed', { name: host.name, reason });
 }
 
-/** What a host is in its swarm now: it may have been promoted or demoted since the lab began. Nothing where it is down, or in none. */
-export async function roleOf(lab: Lab, host: Host): Promise<Host['role'] | undefined> {
-  const info = await askApi(pathsOf(lab, host).socket, '/info').catch(() => undefined);
-  // What the API documents.
+/**
+ * Returns a host's current swarm role, which may have changed since the lab was created. Returns `undefined` if the
+ * host is down or not in a swarm.
+ */
+export async function fetchRole(lab: Lab, host: Host): Promise<Host['role'] | undefined> {
+  const info = await callApi(hostPaths(lab, host).socket, '/info').catch(() => undefined);
+  // The Engine API defines this response shape.
   const swarm = info?.ok ? (info.body as { readonly Swarm: SwarmInfo }).Swarm : undefined;
   if (swarm?.LocalNodeState !== 'active') return undefined;
   return swarm.ControlAvailable === true ? 'manager' : 'worker';
 }
 
-async function ask(lab: Lab, host: Host, path: string, signal: AbortSignal, body?: object): Promise<unknown> {
-  const answer = await askApi(pathsOf(lab, host).socket, path, { signal, ...(body && { body }) });
-  if (!answer.ok) throw labError('lab-swarm-refused', { name: host.name, why: answer.message });
-  return answer.body;
+async function swarmRequest(lab: Lab, host: Host, path: string, signal: AbortSignal, body?: object): Promise<unknown> {
+  const response = await callApi(hostPaths(lab, host).socket, path, { signal, ...(body && { body }) });
+  if (!response.ok) throw labError('lab-swarm-join-failed', { name: host.name, reason: response.message });
+  return response.body;
 }

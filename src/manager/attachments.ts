@@ -1,18 +1,18 @@
 import type { Clock, Instant, Random } from '../base/index.ts';
-import { type AttachmentRequest, attach, describe, detach, refuseUnattachable } from '../control/index.ts';
+import { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from '../control/index.ts';
 import type { Network, NodeId, Task, TaskId } from '../model/index.ts';
-import type { AttachableNetwork, ContainerOfAttachment } from '../rpc/index.ts';
+import type { AttachableNetwork, AttachedContainer } from '../rpc/index.ts';
 import { storeError, type Transaction, type View } from '../store/index.ts';
 import { managerError } from './errors.ts';
 import type { Manager } from './manager.ts';
 
-/** How long it takes at most to say whether a container has an address, ms; a little less than whoever asks waits. */
+/** The maximum wait for a container's addresses to be allocated. It is slightly shorter than the caller's timeout. */
 const ATTACH_TIMEOUT_MS = 18_000;
 
-/** Of one change that others get in the way of. */
+/** The maximum number of attempts for a write that conflicts with concurrent changes. */
 const MAX_ATTEMPTS = 10;
 
-const nothing: Transaction = { preconditions: [], changes: [] };
+const EMPTY_TRANSACTION: Transaction = { preconditions: [], changes: [] };
 
 export interface AttachmentsOptions {
   readonly manager: Pick<Manager, 'view' | 'update' | 'watch' | 'readBarrier'>;
@@ -20,7 +20,7 @@ export interface AttachmentsOptions {
   readonly random: Random;
 }
 
-/** What a manager does for containers that people start by hand on the cluster's networks. */
+/** Manages the attachments of standalone containers to the cluster's networks. */
 export class Attachments {
   readonly #options: AttachmentsOptions;
 
@@ -28,23 +28,26 @@ export class Attachments {
     this.#options = options;
   }
 
-  /** The network of this name or id, if there is one; refuses one that is not attachable. */
+  /** Looks up a network by name or ID and returns zero or one results. Throws if the network is not attachable. */
   async find(name: string): Promise<readonly AttachableNetwork[]> {
     const { manager } = this.#options;
     await manager.readBarrier();
     const view = manager.view();
     const network = view.get('network', name) ?? view.byName('network', name).find(({ Spec }) => Spec.Name === name);
     if (network === undefined) return [];
-    refuseUnattachable(network);
-    return [shown(network)];
+    requireAttachable(network);
+    return [toAttachableNetwork(network)];
   }
 
-  /** Resolves with the container's addresses once it has them. Leaves nothing behind when it rejects. */
+  /**
+   * Creates an attachment and resolves with the container's addresses once they are allocated. If allocation fails, the
+   * attachment is removed.
+   */
   async attach(
     request: AttachmentRequest,
   ): Promise<{ readonly taskId: TaskId; readonly addresses: readonly string[] }> {
     const { clock, manager, random } = this.#options;
-    const until = clock.now() + ATTACH_TIMEOUT_MS;
+    const deadline = clock.now() + ATTACH_TIMEOUT_MS;
     await manager.readBarrier();
     let id = '' as TaskId;
     await this.#write((view, now) => {
@@ -52,51 +55,51 @@ export class Attachments {
       id = taskId;
       return transaction;
     });
-    const task = await this.#decided(id, until);
+    const task = await this.#waitForAllocation(id, deadline);
     const addresses = task?.NetworksAttachments?.[0]?.Addresses;
     if (addresses !== undefined) return { taskId: id, addresses };
     await this.detach(request.nodeId, id);
-    throw managerError('network-attach-failed', { why: task?.Status.Err ?? 'context deadline exceeded' });
+    throw managerError('network-attach-failed', { reason: task?.Status.Err ?? 'context deadline exceeded' });
   }
 
-  /** Nothing happens to one that is gone. */
-  async describe(nodeId: NodeId, container: ContainerOfAttachment): Promise<void> {
+  /** Records the container's details on its attachment. Does nothing if the attachment no longer exists. */
+  async describe(nodeId: NodeId, container: AttachedContainer): Promise<void> {
     await this.#options.manager.readBarrier();
-    await this.#write((view) => describe(view, container, nodeId) ?? nothing);
+    await this.#write((view) => describeAttachment(view, container, nodeId) ?? EMPTY_TRANSACTION);
   }
 
-  /** Also of one that is gone. */
+  /** Removes an attachment. Succeeds if it no longer exists. */
   async detach(nodeId: NodeId, taskId: TaskId): Promise<void> {
     await this.#options.manager.readBarrier();
-    await this.#write((view, now) => detach(view, taskId, nodeId, now) ?? nothing);
+    await this.#write((view, now) => detach(view, taskId, nodeId, now) ?? EMPTY_TRANSACTION);
   }
 
   async #write(build: (view: View, now: Instant) => Transaction): Promise<void> {
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++)
       if ((await this.#options.manager.update(build)).applied) return;
-    throw storeError('changed-meanwhile', { object: 'the network' });
+    throw storeError('concurrent-update', { object: 'the network' });
   }
 
-  /** The task once it has addresses, or as it is after a while. */
-  #decided(id: TaskId, until: Instant): Promise<Task | undefined> {
+  /** Resolves with the task once it leaves the `new` state, or in its current state at the deadline. */
+  #waitForAllocation(id: TaskId, deadline: Instant): Promise<Task | undefined> {
     const { clock, manager } = this.#options;
-    const now = () => manager.view().get('task', id);
+    const currentTask = () => manager.view().get('task', id);
     return new Promise((resolve) => {
-      const end = () => {
+      const finish = () => {
         stopWatching();
-        stopWaiting();
-        resolve(now());
+        cancelTimer();
+        resolve(currentTask());
       };
-      const stopWaiting = clock.after(Math.max(0, until - clock.now()), end);
+      const cancelTimer = clock.after(Math.max(0, deadline - clock.now()), finish);
       const stopWatching = manager.watch(({ changes }) => {
-        if (changes.some((changed) => changed.id === id) && now()?.Status.State !== 'new') end();
+        if (changes.some((changed) => changed.id === id) && currentTask()?.Status.State !== 'new') finish();
       });
-      if (now()?.Status.State !== 'new') end();
+      if (currentTask()?.Status.State !== 'new') finish();
     });
   }
 }
 
-function shown({ ID: id, Spec, Allocated }: Network): AttachableNetwork {
+function toAttachableNetwork({ ID: id, Spec, Allocated }: Network): AttachableNetwork {
   const subnets = (Allocated?.IPAM.Config ?? []).flatMap(({ Subnet = '' }) => (Subnet === '' ? [] : [Subnet]));
   return { id, name: Spec.Name ?? '', subnets };
 }

@@ -18,14 +18,14 @@ const input = (request: SwarmInitRequest = {}): BootstrapInput => ({
   nodeAddress: '192.0.2.1',
 });
 
-function begun(request?: SwarmInitRequest) {
+function bootstrapped(request?: SwarmInitRequest) {
   const store = new Store();
   store.apply(1, { version: 1, epoch: 1, storeTime: 1_000, transactions: [bootstrap(input(request))] });
   return { cluster: store.cluster(), node: store.get('node', 'node') };
 }
 
-test('a swarm begins with the defaults of Swarm and this node as its manager', () => {
-  const { cluster, node } = begun();
+test("creates a cluster with Docker Swarm's defaults and this node as its manager", () => {
+  const { cluster, node } = bootstrapped();
   expect(cluster).toMatchObject({
     ID: 'cluster',
     Version: { Index: 1 },
@@ -49,8 +49,8 @@ test('a swarm begins with the defaults of Swarm and this node as its manager', (
   });
 });
 
-test('what init gives is laid over the defaults field by field; a zero gives nothing, but where it says how much history is kept', () => {
-  const { cluster, node } = begun({
+test('merges init options over the defaults and ignores zeros except for the task history limit', () => {
+  const { cluster, node } = bootstrapped({
     Availability: 'drain',
     DefaultAddrPool: ['10.9.0.0/16'],
     SubnetSize: 26,

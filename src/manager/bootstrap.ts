@@ -1,5 +1,5 @@
 import { assert, type Instant } from '../base/index.ts';
-import { concernsMembers } from '../control/index.ts';
+import { affectsMembership } from '../control/index.ts';
 import {
   type Cluster,
   type ClusterId,
@@ -17,74 +17,80 @@ import {
 } from '../model/index.ts';
 import type { Change, Transaction, View } from '../store/index.ts';
 
-/** Swarm's, shown where init names none. */
+/** Docker Swarm's default address pool, used if `swarm init` does not specify one. */
 const DEFAULT_ADDRESS_POOL = ['10.0.0.0/8'];
 const DEFAULT_SUBNET_SIZE = 24;
 
-/** The cluster's own authority as `ca/` makes it; all PEM but the tokens. */
+/** The cluster's certificate authority, as created by `ca/`. The root certificate and key are PEM-encoded. */
 export interface ClusterAuthority {
   readonly rootCertificate: string;
   readonly rootKey: string;
   readonly workerJoinToken: string;
   readonly managerJoinToken: string;
-  /** Where managers lock what they keep on disk. */
+  /** The key that protects the managers' on-disk state. Set only if autolock is enabled. */
   readonly unlockKey?: string;
   readonly tlsInfo: Cluster['TLSInfo'];
 }
 
 export interface BootstrapInput {
-  /** Checked already. */
+  /** The request must already be validated. */
   readonly request: SwarmInitRequest;
   readonly clusterId: ClusterId;
   readonly nodeId: NodeId;
-  /** That of the node; absent where nodes talk without certificates. */
+  /** The node's certificate. Absent if nodes communicate without TLS. */
   readonly certificate?: NodeCertificate;
-  /** Of the network of published ports; a cluster without one publishes none on all nodes. */
+  /** The ID of the ingress network. A cluster without one has no routing mesh. */
   readonly ingressId?: NetworkId;
   readonly authority: ClusterAuthority;
-  /** Host and port at which other managers and agents reach this one. */
+  /** The host and port at which other managers and agents reach this manager. */
   readonly managerAddress: string;
-  /** The same without port. */
+  /** The same address without the port. */
   readonly nodeAddress: string;
   readonly description?: NodeDescription;
 }
 
-/** What `swarm init` writes first: the cluster with its settings, this node as its only manager, and the ingress network. */
+/**
+ * Builds the first transaction of `swarm init`. It creates the cluster object, this node as the only manager, and the
+ * ingress network.
+ */
 export function bootstrap(input: BootstrapInput): Transaction {
   const { ingressId } = input;
   return {
     preconditions: [{ kind: 'absent', table: 'cluster', id: input.clusterId }],
     changes: [
-      { kind: 'put', table: 'cluster', object: clusterOf(input), newVersion: true },
+      { kind: 'put', table: 'cluster', object: initialCluster(input), newVersion: true },
       { kind: 'put', table: 'node', object: managerNode(input), newVersion: true },
       ...(ingressId === undefined ? [] : [ingressChange(ingressId)]),
     ],
   };
 }
 
-/** Stamped by the store as it applies. */
-const unborn = { Version: { Index: 0 }, CreatedAt: '', UpdatedAt: '' };
+/** Placeholder metadata. The store sets the real values when it applies the change. */
+const UNSET_METADATA = { Version: { Index: 0 }, CreatedAt: '', UpdatedAt: '' };
 
 function ingressChange(ID: NetworkId): Change {
   return { kind: 'put', table: 'network', object: ingressNetwork(ID), newVersion: true };
 }
 
-/** As Swarm makes it. Its subnet is the first of the cluster's pools that no node uses, since it is allocated first. */
+/**
+ * Returns the ingress network as Docker Swarm creates it. It is allocated first, so it gets the first subnet of the
+ * address pools that no node uses.
+ */
 export function ingressNetwork(ID: NetworkId): Network {
   return {
-    ...unborn,
+    ...UNSET_METADATA,
     ID,
     Spec: { Name: 'ingress', Driver: 'overlay', IPAM: {}, Ingress: true, Labels: {} },
     Internal: { Revision: 0 },
   };
 }
 
-function clusterOf({ request, clusterId, authority, description }: BootstrapInput): Cluster {
-  // Nobody is there yet who could do less.
+function initialCluster({ request, clusterId, authority, description }: BootstrapInput): Cluster {
+  // This is the only node, so the cluster can start at its newest feature level.
   const { Version, NewestLevel } = rucheVersionOf(description);
   const { DefaultAddrPool = [], SubnetSize = 0, DataPathPort = 0 } = request;
   return {
-    ...unborn,
+    ...UNSET_METADATA,
     ID: clusterId,
     Spec: initialSwarmSpec(request.Spec ?? {}, request.AutoLockManagers === true),
     TLSInfo: authority.tlsInfo,
@@ -106,13 +112,13 @@ function clusterOf({ request, clusterId, authority, description }: BootstrapInpu
   };
 }
 
-/** This node as a manager that has not been heard yet. */
+/** Returns this node as a manager whose agent has not connected yet. */
 export function managerNode(input: Omit<BootstrapInput, 'clusterId' | 'ingressId' | 'authority'>): Node {
   const { request, nodeId, certificate, managerAddress, nodeAddress, description } = input;
   return {
-    ...unborn,
+    ...UNSET_METADATA,
     ID: nodeId,
-    // A text of the request that init has checked.
+    // `swarm init` has already validated this string.
     Spec: {
       Role: 'manager',
       Availability: (request.Availability || 'active') as NonNullable<NodeSpec['Availability']>,
@@ -124,35 +130,38 @@ export function managerNode(input: Omit<BootstrapInput, 'clusterId' | 'ingressId
       Revision: 0,
       Role: 'manager',
       Membership: 'accepted',
-      ...(certificate && { Certificates: [certificate], ManagerUntil: certificate.ValidUntil }),
+      ...(certificate && { Certificates: [certificate], ManagerCertExpiry: certificate.ValidUntil }),
     },
   };
 }
 
-/** The epoch that a survivor begins. By the second of the wall clock: one state may be taken up again more than once, and the last one counts. */
-export function epochAfter(epoch: number, now: Instant): number {
+/**
+ * Returns the epoch for a force-new-cluster recovery. It is based on wall-clock seconds, because the same state may be
+ * recovered more than once and the latest recovery must win.
+ */
+export function nextEpoch(epoch: number, now: Instant): number {
   return Math.max(epoch + 1, Math.floor(now / 1_000));
 }
 
 /**
- * What the survivor of a lost majority writes before it decides anything else. With a new epoch no agent listens to a former manager any more,
- * and those that come back find that they are workers.
+ * Builds the first transaction of a force-new-cluster recovery. The new epoch makes agents ignore the former managers,
+ * and those managers become workers if they return.
  */
-export function takeOver(view: View, survivor: NodeId, Epoch: number): Transaction {
+export function forceNewCluster(view: View, managerId: NodeId, Epoch: number): Transaction {
   const cluster = view.cluster();
-  assert(cluster, 'a manager that survives has the state of its cluster');
+  assert(cluster, 'force-new-cluster requires existing cluster state');
   const { Internal } = cluster;
   const changes: Change[] = [
     { kind: 'put', table: 'cluster', object: { ...cluster, Internal: { ...Internal, Epoch } } },
   ];
   for (const node of view.list('node')) {
-    if (node.ID === survivor) changes.push(...givenRole(node, 'manager'));
-    else if (concernsMembers(node)) changes.push(...givenRole(node, 'worker'));
+    if (node.ID === managerId) changes.push(...roleChanges(node, 'manager'));
+    else if (affectsMembership(node)) changes.push(...roleChanges(node, 'worker'));
   }
   return { preconditions: [], changes };
 }
 
-function givenRole(node: Node, Role: 'manager' | 'worker'): Change[] {
+function roleChanges(node: Node, Role: 'manager' | 'worker'): Change[] {
   const { ManagerStatus, ...rest } = node;
   const object = {
     ...rest,

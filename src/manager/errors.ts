@@ -1,48 +1,49 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
 
 export const managerError = defineErrors({
-  'session-of-twin': {
+  'session-duplicate-node': {
     kind: 'unavailable',
     retryable: true,
     message: ({ nodeId }: { nodeId: string }) =>
-      `node ${nodeId} has a session with another manager. If this machine was just restarted that ends by itself; if it is a copy of another, run "docker swarm leave --force" on it and join it again`,
+      `node ${nodeId} already has a session with another manager. If the host just restarted, this resolves itself; if it is a clone of another node, run "docker swarm leave --force" on it and join it again`,
   },
-  'join-token-wrong': {
+  'join-token-invalid': {
     kind: 'invalid',
     rpc: 'InvalidArgument',
     message: () => 'A valid join token is necessary to join this cluster',
   },
-  'join-manager-deaf': {
+  'join-listen-failed': {
     kind: 'invalid',
     message: ({ reason }: { reason: string }) =>
-      `as a manager it has to serve other nodes, and can't: ${reason}. Give another address with --listen-addr`,
+      `cannot join as a manager because this node cannot accept connections from other nodes: ${reason}. Specify another address with --listen-addr`,
   },
-  'join-too-often': {
+  'join-attempts-too-many': {
     kind: 'unavailable',
     retryable: true,
     message: ({ seconds }: { seconds: number }) =>
-      `too many wrong join tokens came from this address: try again in ${seconds} s`,
+      `too many invalid join tokens from this address; try again in ${seconds} s`,
   },
   'joins-too-many': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ seconds }: { seconds: number }) => `too many nodes joined from this address: try again in ${seconds} s`,
+    message: ({ seconds }: { seconds: number }) =>
+      `too many nodes have joined from this address; try again in ${seconds} s`,
   },
   'join-failed': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'the manager failed at this: its log says why',
+    message: () => "the manager failed to process the join request; check the manager's logs",
   },
   'renewals-too-many': {
     kind: 'unavailable',
     retryable: true,
     message: ({ nodeId, seconds }: { nodeId: string; seconds: number }) =>
-      `node ${nodeId} has had many certificates lately: it gets the next one in ${seconds} s`,
+      `node ${nodeId} exceeded the rate limit for certificate renewals; try again in ${seconds} s`,
   },
   'cluster-state-empty': {
     kind: 'internal',
     message: () =>
-      'the state directory holds no swarm: it was being made when the daemon ended. Run "docker swarm init" again',
+      'the state directory contains no swarm because the daemon exited during initialization. Run "docker swarm init" again',
   },
   'node-logs-unavailable': {
     kind: 'unavailable',
@@ -58,25 +59,28 @@ export const managerError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ nodeId, limit }: { nodeId: string; limit: number }) =>
-      `node ${nodeId} sends the output of ${limit} tasks already: try again when some readers are done`,
+      `node ${nodeId} is already streaming the logs of ${limit} tasks; try again when other log readers have finished`,
   },
-  'session-of-other': {
+  'session-node-mismatch': {
     kind: 'forbidden',
     message: ({ nodeId, other }: { nodeId: string; other: string }) =>
-      `the certificate of this connection is of node ${nodeId}, not of ${other}`,
+      `the certificate of this connection belongs to node ${nodeId}, not to ${other}`,
   },
-  /** Swarm's words, and what it means most often: each of the two ends the session of the other. */
+  /**
+   * SwarmKit's message, followed by the most common cause: two daemons with the same identity keep replacing each
+   * other's session.
+   */
   'sessions-too-many': {
     kind: 'unavailable',
     retryable: true,
     message: ({ nodeId }: { nodeId: string }) =>
-      `node ${nodeId} exceeded rate limit count of registrations: does another daemon run on a copy of its state directory?`,
+      `node ${nodeId} exceeded rate limit count of registrations: is another daemon running with a copy of its state directory?`,
   },
   'network-attach-failed': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ why }: { why: string }) =>
-      `attaching to network failed, make sure your network options are correct and check manager logs: ${why}`,
+    message: ({ reason }: { reason: string }) =>
+      `attaching to network failed, make sure your network options are correct and check manager logs: ${reason}`,
   },
 });
 

@@ -1,14 +1,16 @@
 /**
- * A manager: the store behind its log, the one way to change it, the leader's loops, the agents' sessions.
- * - I/O only through ports: the clock, chance, the write-ahead log, connections.
- * - A change is acknowledged when it is durable and applied. One whose outcome is not known says so and is never repeated here.
- * - No step takes more than 20 ms; every queue has a limit and refuses beyond it.
+ * The swarm manager: the Raft-backed store, the proposer that changes it, the leader's control loops, and agent
+ * sessions.
+ * - All I/O goes through injected interfaces: the clock, randomness, the write-ahead log and connections.
+ * - A change is acknowledged once it is durable and applied. A change with an unknown outcome is reported as such and
+ *   is never retried here.
+ * - No step blocks the event loop for more than 20 ms. Every queue is bounded and rejects work when it is full.
  */
 export { Attachments } from './attachments.ts';
-export { type BootstrapInput, bootstrap, type ClusterAuthority, epochAfter, managerNode } from './bootstrap.ts';
-export { type AskManager, factsOfNetwork, type Peer, toldNetworks } from './dispatcher/index.ts';
+export { type BootstrapInput, bootstrap, type ClusterAuthority, managerNode, nextEpoch } from './bootstrap.ts';
+export { type Peer, type QueryManager, recordsForNetwork, subscribedNetworks } from './dispatcher/index.ts';
 export { managerError } from './errors.ts';
-export type { ManagerFigures, ManagerOptions } from './manager.ts';
+export type { ManagerOptions, ManagerStats } from './manager.ts';
 export { Manager, startManager } from './manager.ts';
 export type { NewCertificate } from './membership/index.ts';
-export { Members } from './membership/raft-members.ts';
+export { RaftMembers } from './membership/raft-members.ts';

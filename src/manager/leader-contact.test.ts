@@ -3,63 +3,63 @@ import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { settle } from '../../test/support/replication/fixtures.ts';
 import { storeError } from '../store/index.ts';
 import { LeaderContact } from './leader-contact.ts';
-import { AwakeTime } from './uptime-clock.ts';
+import { UptimeClock } from './uptime-clock.ts';
 
-function contact() {
+function setup() {
   const clock = new ManualClock();
-  const awake = new AwakeTime(clock);
-  const heard: string[] = [];
-  let answer: () => Promise<void> = () => Promise.resolve();
-  const made = new LeaderContact({
-    log: { readBarrier: () => answer() },
+  const uptime = new UptimeClock(clock);
+  const events: string[] = [];
+  let respond: () => Promise<void> = () => Promise.resolve();
+  const contact = new LeaderContact({
+    log: { readBarrier: () => respond() },
     clock,
-    awakeNow: () => awake.now(),
-    onMade: () => heard.push('made'),
-    onLost: () => heard.push('lost'),
+    uptimeNow: () => uptime.now(),
+    onEstablished: () => events.push('established'),
+    onLost: () => events.push('lost'),
   });
-  const pass = async (ms: number) => {
-    for (let passed = 0; passed < ms; passed += 500) {
+  const advance = async (ms: number) => {
+    for (let elapsed = 0; elapsed < ms; elapsed += 500) {
       clock.advance(500);
       await settle(1);
     }
   };
-  return { made, heard, pass, answerWith: (next: () => Promise<void>) => (answer = next) };
+  return { contact, events, advance, respondWith: (next: () => Promise<void>) => (respond = next) };
 }
 
-test('a manager without an answer of a leader for 5 s has no contact, and has it again with the next answer', async () => {
-  const { made, heard, pass, answerWith } = contact();
-  await made.begin();
-  expect(heard).toEqual(['made']);
-  answerWith(() => Promise.reject(storeError('no-leader')));
-  await pass(4_500);
-  expect(made.isMade).toBe(true);
-  await pass(500);
-  expect(heard).toEqual(['made', 'lost']);
-  answerWith(() => Promise.resolve());
-  await pass(1_000);
-  expect(heard).toEqual(['made', 'lost', 'made']);
-  made.stop();
+test('loses contact after 5 s without a leader response and regains it with the next one', async () => {
+  const { contact, events, advance, respondWith } = setup();
+  await contact.start();
+  expect(events).toEqual(['established']);
+  respondWith(() => Promise.reject(storeError('no-leader')));
+  await advance(4_500);
+  expect(contact.isEstablished).toBe(true);
+  await advance(500);
+  expect(events).toEqual(['established', 'lost']);
+  respondWith(() => Promise.resolve());
+  await advance(1_000);
+  expect(events).toEqual(['established', 'lost', 'established']);
+  contact.stop();
 });
 
-test('an answer that took long says nothing of now', async () => {
-  const { made, heard, pass, answerWith } = contact();
+test('does not establish contact from a response that arrives too late', async () => {
+  const { contact, events, advance, respondWith } = setup();
   const slow = Promise.withResolvers<void>();
-  answerWith(() => slow.promise);
-  const begun = made.begin();
-  await pass(6_000);
-  answerWith(() => Promise.reject(storeError('no-leader')));
+  respondWith(() => slow.promise);
+  const started = contact.start();
+  await advance(6_000);
+  respondWith(() => Promise.reject(storeError('no-leader')));
   slow.resolve();
-  await begun;
-  await pass(2_000);
-  expect(heard).toEqual([]);
-  made.stop();
+  await started;
+  await advance(2_000);
+  expect(events).toEqual([]);
+  contact.stop();
 });
 
-test('time in which the process stood still counts for a moment', () => {
+test('counts a process suspension as only one second of uptime', () => {
   let now = 0;
-  const awake = new AwakeTime({ now: () => now, after: () => () => undefined });
+  const uptime = new UptimeClock({ now: () => now, after: () => () => undefined });
   now += 400;
-  expect(awake.now()).toBe(400);
+  expect(uptime.now()).toBe(400);
   now += 20_000;
-  expect(awake.now()).toBe(1_400);
+  expect(uptime.now()).toBe(1_400);
 });

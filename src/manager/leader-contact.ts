@@ -1,87 +1,89 @@
 import type { Cancel, Clock, Instant } from '../base/index.ts';
 import type { ReplicatedLog } from '../replication/index.ts';
 
-/** Between two questions, ms. */
-const ASK_MS = 1_000;
+/** The interval between probes. */
+const PROBE_INTERVAL_MS = 1_000;
 
 /**
- * How long a manager goes on without an answer, ms: longer than an election takes, and short enough for its agents to find another manager before
- * the leader gives them up.
+ * How long contact lasts without a successful probe. This is longer than an election, but short enough for this
+ * manager's agents to find another manager before the leader marks them down.
  */
 export const CONTACT_TIMEOUT_MS = 5_000;
 
 export interface LeaderContactOptions {
   readonly log: Pick<ReplicatedLog, 'readBarrier'>;
   readonly clock: Clock;
-  /** Time in which this process ran. */
-  readonly awakeNow: () => Instant;
-  readonly onMade: () => void;
+  /** Returns the process uptime, which excludes time during which the process was suspended. */
+  readonly uptimeNow: () => Instant;
+  readonly onEstablished: () => void;
   readonly onLost: () => void;
 }
 
 /**
- * Whether this manager and the cluster reach each other, in both directions: a read barrier says so, for its answer comes from a leader that
- * a majority follows, and everything up to it is applied here. Who leads has contact with itself as long as it does.
+ * Tracks whether this manager has two-way connectivity with the cluster.
+ *
+ * The probe is a read barrier. It succeeds only if a leader with a quorum responds and this manager has applied all
+ * entries up to that point. A leader is in contact for as long as it leads.
  */
 export class LeaderContact {
   readonly #options: LeaderContactOptions;
-  #isMade = false;
-  /** When the last question that was answered was asked. */
-  #askedAt: Instant = 0;
-  #isOver = false;
-  #stopAsking: Cancel = () => undefined;
-  #stopWaiting: Cancel = () => undefined;
+  #isEstablished = false;
+  /** When the last successful probe was sent. */
+  #lastProbeSentAt: Instant = 0;
+  #isStopped = false;
+  #cancelProbeTimer: Cancel = () => undefined;
+  #cancelExpiryTimer: Cancel = () => undefined;
 
   constructor(options: LeaderContactOptions) {
     this.#options = options;
   }
 
-  get isMade(): boolean {
-    return this.#isMade;
+  get isEstablished(): boolean {
+    return this.#isEstablished;
   }
 
-  /** Begins to ask; resolves with the first answer, or refusal. */
-  async begin(): Promise<void> {
-    await this.#ask();
+  /** Starts probing. Resolves when the first probe has succeeded or failed. */
+  async start(): Promise<void> {
+    await this.#probe();
   }
 
   stop(): void {
-    this.#isOver = true;
-    this.#stopAsking();
-    this.#stopWaiting();
+    this.#isStopped = true;
+    this.#cancelProbeTimer();
+    this.#cancelExpiryTimer();
   }
 
-  async #ask(): Promise<void> {
-    const { awakeNow, clock, log } = this.#options;
-    const askedAt = awakeNow();
-    // What it is refused with says no more than that there is no answer.
-    const [answer] = await Promise.allSettled([log.readBarrier()]);
-    if (this.#isOver) return;
-    if (answer.status === 'fulfilled') this.#answered(askedAt);
-    // One that waited for a leader says nothing of now: it is asked again at once.
-    const isLate = answer.status === 'fulfilled' && !this.#isMade;
-    this.#stopAsking = clock.after(isLate ? 0 : ASK_MS, () => void this.#ask());
+  async #probe(): Promise<void> {
+    const { uptimeNow, clock, log } = this.#options;
+    const sentAt = uptimeNow();
+    // The specific error is irrelevant, because any failure means that the leader did not respond.
+    const [result] = await Promise.allSettled([log.readBarrier()]);
+    if (this.#isStopped) return;
+    if (result.status === 'fulfilled') this.#onProbeSucceeded(sentAt);
+    // A probe that succeeded too late says nothing about the current state, so retry immediately.
+    const isLate = result.status === 'fulfilled' && !this.#isEstablished;
+    this.#cancelProbeTimer = clock.after(isLate ? 0 : PROBE_INTERVAL_MS, () => void this.#probe());
   }
 
-  #answered(askedAt: Instant): void {
-    this.#askedAt = askedAt;
-    if (this.#isMade || this.#leftMs() <= 0) return;
-    this.#isMade = true;
-    this.#wait();
-    this.#options.onMade();
+  #onProbeSucceeded(sentAt: Instant): void {
+    this.#lastProbeSentAt = sentAt;
+    if (this.#isEstablished || this.#remainingMs() <= 0) return;
+    this.#isEstablished = true;
+    this.#checkExpiry();
+    this.#options.onEstablished();
   }
 
-  #leftMs(): number {
-    return this.#askedAt + CONTACT_TIMEOUT_MS - this.#options.awakeNow();
+  #remainingMs(): number {
+    return this.#lastProbeSentAt + CONTACT_TIMEOUT_MS - this.#options.uptimeNow();
   }
 
-  #wait(): void {
-    const leftMs = this.#leftMs();
-    if (leftMs > 0) {
-      this.#stopWaiting = this.#options.clock.after(leftMs, () => this.#wait());
+  #checkExpiry(): void {
+    const remainingMs = this.#remainingMs();
+    if (remainingMs > 0) {
+      this.#cancelExpiryTimer = this.#options.clock.after(remainingMs, () => this.#checkExpiry());
       return;
     }
-    this.#isMade = false;
+    this.#isEstablished = false;
     this.#options.onLost();
   }
 }

@@ -9,26 +9,26 @@ import { nextTurn, replicationError } from '../replication/index.ts';
 import { type Commit, type Outcome, type Store, storeError, type Transaction, type View } from '../store/index.ts';
 import { LoopRunner } from './loop-runner.ts';
 
-/** A loop that notes what it is told and decides what the test says. */
+/** A loop that records the calls that it receives and returns the transactions that the test scripts. */
 class ScriptedLoop implements Loop {
   readonly name = 'scripted';
-  readonly told: string[] = [];
+  readonly calls: string[] = [];
   decide: (view: View, context: LoopContext) => readonly Transaction[] = () => [];
-  actInSteps?: NonNullable<Loop['actInSteps']>;
+  reconcileInSteps?: NonNullable<Loop['reconcileInSteps']>;
   deadline: Instant | undefined;
 
   start(): undefined {
-    this.told.push('start');
+    this.calls.push('start');
   }
 
   mark(commit: Commit): void {
-    this.told.push(
+    this.calls.push(
       `mark ${commit.changes.map(({ id, before, after }) => `${id}:${before ? 1 : 0}${after ? 1 : 0}`).join()}`,
     );
   }
 
-  act(view: View, context: LoopContext): readonly Transaction[] {
-    this.told.push('act');
+  reconcile(view: View, context: LoopContext): readonly Transaction[] {
+    this.calls.push('reconcile');
     return this.decide(view, context);
   }
 
@@ -39,8 +39,8 @@ class ScriptedLoop implements Loop {
 
 type Submit = (transactions: readonly Transaction[], store: Store) => Promise<PromiseSettledResult<Outcome>[]>;
 
-/** What a proposer does at its best: one entry, applied at once. */
-const applied: Submit = async (transactions, store) => {
+/** An ideal proposer that applies all transactions immediately in one entry. */
+const applyImmediately: Submit = async (transactions, store) => {
   const { outcomes } = store.apply(store.index + 1, { version: 1, epoch: 1, storeTime: store.storeTime, transactions });
   return outcomes.map((value) => ({ status: 'fulfilled', value }));
 };
@@ -50,8 +50,8 @@ function setUp() {
   const clock = new ManualClock();
   const loop = new ScriptedLoop();
   const log = new MemoryLog();
-  const proposer = { submit: applied };
-  const view = { holders: 0 };
+  const proposer = { submit: applyImmediately };
+  const view = { pins: 0 };
   const runner = new LoopRunner({
     loop,
     view: store,
@@ -60,15 +60,15 @@ function setUp() {
     random: new SeededRandom(1),
     storeNow: () => clock.now(),
     nextTurn,
-    hold: () => {
-      view.holders++;
+    pinView: () => {
+      view.pins++;
       return () => {
-        view.holders--;
+        view.pins--;
       };
     },
     log,
   });
-  store.onCommit((commit) => runner.noteCommit(commit));
+  store.onCommit((commit) => runner.onCommit(commit));
   return { store, clock, loop, log, runner, proposer, view };
 }
 
@@ -77,75 +77,75 @@ const create = (number: number): Transaction => ({
   changes: [put('node', nodeObject({}, number))],
 });
 
-test('a loop starts with a leadership, and acts once for all commits of a turn', async () => {
+test('starts the loop on leadership and reconciles once for all commits of a turn', async () => {
   const { store, loop, runner } = setUp();
   write(store, [put('node', nodeObject({}, 1))]);
   await settle();
-  expect(loop.told).toEqual([]);
+  expect(loop.calls).toEqual([]);
   runner.start();
   await settle();
-  expect(loop.told.splice(0)).toEqual(['start', 'act']);
+  expect(loop.calls.splice(0)).toEqual(['start', 'reconcile']);
   write(store, [put('node', nodeObject({}, 2))]);
   write(store, [put('node', nodeObject({}, 3))]);
   await settle();
-  expect(loop.told.splice(0)).toEqual(['mark node2:01', 'mark node3:01', 'act']);
+  expect(loop.calls.splice(0)).toEqual(['mark node2:01', 'mark node3:01', 'reconcile']);
   runner.stop();
   write(store, [put('node', nodeObject({}, 4))]);
   await settle();
-  expect(loop.told).toEqual([]);
+  expect(loop.calls).toEqual([]);
 });
 
-test('it acts again only when what it proposed has its outcome, and has seen the commit', async () => {
+test('reconciles again only after its proposals are committed and marked', async () => {
   const { store, loop, runner, proposer } = setUp();
   let finish = () => undefined as unknown;
   proposer.submit = async (transactions) => {
     await new Promise<void>((resolve) => {
       finish = resolve;
     });
-    return applied(transactions, store);
+    return applyImmediately(transactions, store);
   };
   loop.decide = (view) => (view.get('node', 'node1') === undefined ? [create(1)] : []);
   runner.start();
   await settle();
   write(store, [put('node', nodeObject({}, 9))]);
   await settle();
-  expect(loop.told).toEqual(['start', 'act', 'mark node9:01']);
+  expect(loop.calls).toEqual(['start', 'reconcile', 'mark node9:01']);
   finish();
   await settle();
-  expect(loop.told).toEqual(['start', 'act', 'mark node9:01', 'mark node1:01', 'act']);
+  expect(loop.calls).toEqual(['start', 'reconcile', 'mark node9:01', 'mark node1:01', 'reconcile']);
 });
 
-test('others have their turn between the steps of an act, and what it decides on stays until the last', async () => {
+test('yields between the steps of a pass and pins the view until the last step', async () => {
   const { loop, runner, view } = setUp();
   let turns = 0;
-  loop.actInSteps = function* () {
+  loop.reconcileInSteps = function* () {
     for (let step = 0; step < 3; step++) {
-      loop.told.push(`step ${step}, ${view.holders} holds`);
+      loop.calls.push(`step ${step}, ${view.pins} pins`);
       setImmediate(() => turns++);
       yield;
     }
-    loop.told.push(`${turns} turns`);
+    loop.calls.push(`${turns} turns`);
     return [];
   };
   runner.start();
   await settle();
-  expect(loop.told).toEqual(['start', 'step 0, 1 holds', 'step 1, 1 holds', 'step 2, 1 holds', '3 turns']);
-  expect(view.holders).toBe(0);
+  expect(loop.calls).toEqual(['start', 'step 0, 1 pins', 'step 1, 1 pins', 'step 2, 1 pins', '3 turns']);
+  expect(view.pins).toBe(0);
 });
 
-test('an act that a lost leadership interrupts decides nothing, and holds nothing', async () => {
+test('discards a pass and releases the view when leadership is lost', async () => {
   const { store, loop, runner, view } = setUp();
-  loop.actInSteps = function* () {
+  loop.reconcileInSteps = function* () {
     runner.stop();
     yield;
     return [create(1)];
   };
   runner.start();
   await settle();
-  expect([store.count('node'), view.holders]).toEqual([0, 0]);
+  expect([store.count('node'), view.pins]).toEqual([0, 0]);
 });
 
-test('what was dropped in a conflict is marked again, as it is', async () => {
+test('marks the objects of a conflicting transaction again with their current state', async () => {
   const { store, loop, runner, proposer } = setUp();
   let isFirst = true;
   loop.decide = () => {
@@ -155,56 +155,57 @@ test('what was dropped in a conflict is marked again, as it is', async () => {
   };
   proposer.submit = async (transactions) => {
     write(store, [put('node', nodeObject({}, 1))]);
-    return applied(transactions, store);
+    return applyImmediately(transactions, store);
   };
   runner.start();
   await settle();
-  expect(loop.told).toEqual(['start', 'act', 'mark node1:01', 'mark node2:01', 'mark node1:11', 'act']);
+  expect(loop.calls).toEqual(['start', 'reconcile', 'mark node1:01', 'mark node2:01', 'mark node1:11', 'reconcile']);
 });
 
-test('refused proposals are marked again after a rest', async () => {
+test('marks rejected proposals again and retries after a delay', async () => {
   const { loop, runner, proposer, clock, log, store } = setUp();
   loop.decide = (view) => (view.get('node', 'node1') === undefined ? [create(1)] : []);
   proposer.submit = async (transactions) => transactions.map(() => ({ status: 'rejected', reason: new Error('full') }));
   runner.start();
   await settle();
-  expect(loop.told).toEqual(['start', 'act', 'mark node1:10']);
-  expect(log.events).toEqual(['warn changes not written']);
+  expect(loop.calls).toEqual(['start', 'reconcile', 'mark node1:10']);
+  expect(log.events).toEqual(['warn failed to commit loop changes']);
   clock.advance(999);
   await settle();
-  expect(loop.told).toHaveLength(3);
-  proposer.submit = applied;
+  expect(loop.calls).toHaveLength(3);
+  proposer.submit = applyImmediately;
   clock.advance(1);
   await settle();
   expect(store.get('node', 'node1')).toBeDefined();
 });
 
-test('what no entry can hold is left to the loop to leave out, and nothing rests for it', async () => {
+test('reports an oversized transaction to the loop without backing off', async () => {
   const { loop, runner, proposer, log, store } = setUp();
-  const refused: Transaction[] = [];
+  const rejected: Transaction[] = [];
   const scripted: Loop = loop;
-  scripted.refuse = (transaction) => refused.push(transaction);
-  loop.decide = (view) => (view.get('node', 'node2') === undefined && refused.length < 2 ? [create(1), create(2)] : []);
+  scripted.onRejected = (transaction) => rejected.push(transaction);
+  loop.decide = (view) =>
+    view.get('node', 'node2') === undefined && rejected.length < 2 ? [create(1), create(2)] : [];
   proposer.submit = async ([, ...others], to) => [
     { status: 'rejected', reason: storeError('transaction-too-large', { size: '2 MB', limit: '1 MB' }) },
-    ...(await applied(others, to)),
+    ...(await applyImmediately(others, to)),
   ];
   runner.start();
   await settle();
-  expect(refused).toEqual([create(1)]);
-  expect(loop.told).toEqual(['start', 'act', 'mark node2:01', 'mark node1:10', 'act']);
+  expect(rejected).toEqual([create(1)]);
+  expect(loop.calls).toEqual(['start', 'reconcile', 'mark node2:01', 'mark node1:10', 'reconcile']);
   expect(store.get('node', 'node2')).toBeDefined();
   expect(log.events).toEqual([]);
 });
 
-test('while nobody knows what becomes of its proposals nothing is decided anew: it would be made twice', async () => {
+test('does not reconcile while the outcome of a proposal is unknown', async () => {
   const { loop, runner, proposer, clock, log, store } = setUp();
   loop.decide = (view) => (view.get('node', 'node1') === undefined ? [create(1)] : []);
   let hung: readonly Transaction[] = [];
-  const unanswered = { what: 'the change', timeoutMs: 20_000 };
+  const timeoutParams = { what: 'the change', timeoutMs: 20_000 };
   proposer.submit = async (transactions) => {
     if (hung.length > 0)
-      return transactions.map(() => ({ status: 'rejected', reason: baseError('deadline-passed', unanswered) }));
+      return transactions.map(() => ({ status: 'rejected', reason: baseError('deadline-exceeded', timeoutParams) }));
     hung = transactions;
     return transactions.map(() => ({ status: 'rejected', reason: replicationError('outcome-unknown') }));
   };
@@ -214,22 +215,22 @@ test('while nobody knows what becomes of its proposals nothing is decided anew: 
     clock.advance(1_000);
     await settle();
   }
-  expect(loop.told).toEqual(['start', 'act']);
-  expect(log.events.slice(0, 2)).toEqual(['warn changes not written', 'warn log does not answer']);
-  // The log answers again: what hung comes before what is asked now.
+  expect(loop.calls).toEqual(['start', 'reconcile']);
+  expect(log.events.slice(0, 2)).toEqual(['warn failed to commit loop changes', 'warn Raft log is not responding']);
+  // The Raft log recovers, and the stalled proposal is applied before the new one.
   proposer.submit = async (transactions) => {
-    await applied(hung, store);
-    proposer.submit = applied;
-    return applied(transactions, store);
+    await applyImmediately(hung, store);
+    proposer.submit = applyImmediately;
+    return applyImmediately(transactions, store);
   };
   clock.advance(1_000);
   await settle();
   clock.advance(1_000);
   await settle();
-  expect(loop.told.slice(2, 6)).toEqual(['mark node1:01', 'mark ', 'mark node1:11', 'act']);
+  expect(loop.calls.slice(2, 6)).toEqual(['mark node1:01', 'mark ', 'mark node1:11', 'reconcile']);
 });
 
-test('a deadline wakes it, also when store time is behind', async () => {
+test('wakes the loop at its deadline', async () => {
   const { loop, runner, clock } = setUp();
   loop.deadline = 5_000;
   loop.decide = (_view, { now }) => {
@@ -240,13 +241,13 @@ test('a deadline wakes it, also when store time is behind', async () => {
   await settle();
   clock.advance(4_999);
   await settle();
-  expect(loop.told).toEqual(['start', 'act']);
+  expect(loop.calls).toEqual(['start', 'reconcile']);
   clock.advance(1);
   await settle();
-  expect(loop.told).toEqual(['start', 'act', 'act']);
+  expect(loop.calls).toEqual(['start', 'reconcile', 'reconcile']);
 });
 
-test('a loop that throws rests longer each time, then begins anew; its log names the object', async () => {
+test('restarts a loop that throws with increasing backoff and logs the object', async () => {
   const { loop, runner, clock, log, store } = setUp();
   loop.decide = () => {
     throw new AssertionFailed('two tasks run in one slot', { id: 'service1' });
@@ -255,22 +256,22 @@ test('a loop that throws rests longer each time, then begins anew; its log names
   await settle();
   write(store, [put('node', nodeObject({}, 1))]);
   await settle();
-  expect(loop.told).toEqual(['start', 'act']);
-  expect(log.facts[0]).toMatchObject({ loop: 'scripted', id: 'service1', restMs: 1_000 });
+  expect(loop.calls).toEqual(['start', 'reconcile']);
+  expect(log.fields[0]).toMatchObject({ loop: 'scripted', id: 'service1', backoffMs: 1_000 });
   clock.advance(1_000);
   await settle();
-  expect(loop.told).toEqual(['start', 'act', 'start', 'act']);
+  expect(loop.calls).toEqual(['start', 'reconcile', 'start', 'reconcile']);
   clock.advance(1_000);
   await settle();
-  expect(loop.told).toHaveLength(4);
+  expect(loop.calls).toHaveLength(4);
   loop.decide = () => [];
   clock.advance(1_000);
   await settle();
-  expect(loop.told).toHaveLength(6);
+  expect(loop.calls).toHaveLength(6);
   expect(log.events).toEqual(['error loop failed', 'error loop failed']);
 });
 
-test('a loop that fails to name its next deadline rests and begins anew as well', async () => {
+test('restarts a loop whose nextDeadline throws', async () => {
   const { loop, runner, clock, log } = setUp();
   const fails = (): never => {
     throw new Error('no such task');
@@ -283,37 +284,37 @@ test('a loop that fails to name its next deadline rests and begins anew as well'
   loop.nextDeadline = nextDeadline;
   clock.advance(1_000);
   await settle();
-  expect(loop.told).toEqual(['start', 'act', 'start', 'act']);
+  expect(loop.calls).toEqual(['start', 'reconcile', 'start', 'reconcile']);
 });
 
-test('an object that the loop gives a rest is logged and told of', async () => {
+test('logs an object that the loop quarantines', async () => {
   const { loop, runner, log } = setUp();
   loop.decide = (_view, context) => {
-    context.quarantined?.({ loop: 'scripted', key: 'service1', error: new Error('bug'), until: 30_000 });
+    context.onQuarantined?.({ loop: 'scripted', key: 'service1', error: new Error('bug'), until: 30_000 });
     return [];
   };
   runner.start();
   await settle();
   expect(log.events).toEqual(['error object quarantined']);
-  expect(log.facts[0]).toMatchObject({ key: 'service1', error: 'bug', until: 30_000 });
+  expect(log.fields[0]).toMatchObject({ key: 'service1', error: 'bug', until: 30_000 });
 });
 
-test('a loop that asks again and again without deciding anything is stopped for a while', async () => {
+test('backs off a loop that spins without making progress', async () => {
   const { loop, runner, log, clock } = setUp();
   loop.deadline = Number.NEGATIVE_INFINITY;
   runner.start();
   await settle(1_100);
-  expect(log.events).toEqual(['error loop asks to act and decides nothing']);
-  const acts = loop.told.length;
+  expect(log.events).toEqual(['error loop is spinning without making progress']);
+  const callCount = loop.calls.length;
   await settle(20);
-  expect(loop.told).toHaveLength(acts);
+  expect(loop.calls).toHaveLength(callCount);
   loop.deadline = undefined;
   clock.advance(1_000);
   await settle();
-  expect(loop.told).toHaveLength(acts + 1);
+  expect(loop.calls).toHaveLength(callCount + 1);
 });
 
-test('a new leader of many tasks may take more acts to read them', async () => {
+test('allows more idle passes when the store has many tasks', async () => {
   const { loop, runner, log, store } = setUp();
   write(store, [put('service', serviceObject())]);
   const tasks = Array.from({ length: 25_000 }, (_, number) => put('task', taskObject(store, {}, number + 1)));
@@ -323,5 +324,5 @@ test('a new leader of many tasks may take more acts to read them', async () => {
   await settle(1_050);
   expect(log.events).toEqual([]);
   await settle(100);
-  expect(log.events).toEqual(['error loop asks to act and decides nothing']);
+  expect(log.events).toEqual(['error loop is spinning without making progress']);
 });

@@ -9,7 +9,7 @@ import {
   RucheError,
   sleep,
 } from '../base/index.ts';
-import { type Loop, type LoopContext, type Quarantined, takeAll, takenBack } from '../control/index.ts';
+import { type Loop, type LoopContext, type QuarantineReport, revertedChanges, runSteps } from '../control/index.ts';
 import type { ManagerLog, NextTurn } from '../replication/index.ts';
 import { type Commit, type Outcome, sizeOf, type Transaction, type View } from '../store/index.ts';
 import type { Proposer } from './proposer.ts';
@@ -17,21 +17,27 @@ import type { Proposer } from './proposer.ts';
 /** The backoff before a loop that threw is restarted. */
 const RESTART_BACKOFF = { initialMs: 1_000, maxMs: 60_000 };
 
-/** Rest, ms, after proposals could not be written (disk full, no leader): the disk is not asked again at once. */
-const REFUSED_REST_MS = 1_000;
+/**
+ * The delay before retrying after proposals were rejected, for example because the disk is full or there is no leader.
+ */
+const RETRY_DELAY_MS = 1_000;
 
 /**
- * Acts in a row that decide nothing and ask to be called at once; a loop that does so longer is taken for stuck, and rests. A new leader
- * reads the tasks part by part: a million in some 700 acts.
+ * The maximum number of consecutive reconcile passes that propose nothing but request an immediate rerun. A loop that
+ * exceeds it is considered stuck and backs off. The limit grows with the task count, because a new leader loads tasks
+ * in batches: a million tasks take about 700 passes.
  */
-const MAX_IDLE_ACTS = 1_000;
-const TASKS_AN_IDLE_ACT = 250;
+const MAX_IDLE_PASSES = 1_000;
+const TASKS_PER_IDLE_PASS = 250;
 
-/** Changes whose encoding is a step of its own, after the act that decided them: a hundred take 1 ms. */
+/**
+ * A pass with at least this many changes yields to the event loop before they are encoded. Encoding 100 changes takes 1
+ * ms.
+ */
 const LARGE_CHANGES = 100;
 
-/** Longest sleep, ms: store time may run faster than the clock while it slews, so a deadline is looked at again. */
-const LONGEST_SLEEP_MS = 60_000;
+/** The maximum sleep before a deadline is checked again. Store time can run faster than the clock while it slews. */
+const MAX_SLEEP_MS = 60_000;
 
 export interface LoopRunnerOptions {
   readonly loop: Loop;
@@ -41,42 +47,45 @@ export interface LoopRunnerOptions {
   readonly random: Random;
   readonly storeNow: () => Instant;
   readonly nextTurn: NextTurn;
-  /** Has `view` stay as it is until the returned function is called. */
-  readonly hold: () => Cancel;
+  /** Prevents `view` from changing until the returned function is called. */
+  readonly pinView: () => Cancel;
   readonly log: ManagerLog;
-  /** Told of each object that gets a rest, for metrics. */
-  readonly onQuarantined?: (report: Quarantined) => void;
+  /** Called for each quarantined object, for metrics. */
+  readonly onQuarantined?: (report: QuarantineReport) => void;
 }
 
 /**
- * Runs one control loop while this manager leads. Commits mark; the loop acts once for all commits of a turn, and again only when
- * everything that it proposed has an outcome. A loop that throws rests, then begins anew from the store; the others go on.
+ * Runs one control loop while this manager is the leader.
+ *
+ * Commits mark the loop dirty. The loop runs one reconcile pass for all commits of an event loop turn, and it runs the
+ * next pass only after all of its proposals have an outcome. A loop that throws is restarted from the store after a
+ * backoff, without affecting other loops.
  */
 export class LoopRunner {
   readonly #options: LoopRunnerOptions;
   readonly #context: Omit<LoopContext, 'now'>;
   #isRunning = false;
-  /** Raised by every start and stop: what was begun under an older one ends without effect. */
+  /** Incremented by every start and stop. Work from an older generation exits without effect. */
   #generation = 0;
-  #isActing = false;
-  #isMarked = false;
-  #restUntil: Instant = 0;
+  #isReconciling = false;
+  #isDirty = false;
+  #backoffUntil: Instant = 0;
   readonly #backoff = new Backoff(RESTART_BACKOFF);
   #needsStart = true;
-  #idleActs = 0;
-  #alarm: Cancel | undefined;
+  #idlePasses = 0;
+  #cancelTimer: Cancel | undefined;
 
   constructor(options: LoopRunnerOptions) {
     this.#options = options;
-    this.#context = { random: options.random, quarantined: (report) => this.#noteQuarantined(report) };
+    this.#context = { random: options.random, onQuarantined: (report) => this.#onQuarantined(report) };
   }
 
-  /** A leadership begins. */
+  /** Starts the loop when this manager becomes the leader. */
   start(): void {
     this.stop();
     this.#isRunning = true;
     this.#needsStart = true;
-    this.#restUntil = 0;
+    this.#backoffUntil = 0;
     this.#backoff.reset();
     this.#wake();
   }
@@ -84,12 +93,12 @@ export class LoopRunner {
   stop(): void {
     this.#isRunning = false;
     this.#generation++;
-    this.#isActing = false;
+    this.#isReconciling = false;
     this.#sleep(undefined);
   }
 
-  /** Every commit, in the turn that applied it. */
-  noteCommit(commit: Commit): void {
+  /** Must be called for every commit, in the event loop turn that applied it. */
+  onCommit(commit: Commit): void {
     if (!this.#isRunning || this.#needsStart) return;
     this.#guard(() => this.#options.loop.mark(commit));
     this.#wake();
@@ -97,45 +106,46 @@ export class LoopRunner {
 
   #wake(): void {
     if (!this.#isRunning) return;
-    this.#isMarked = true;
-    if (this.#isActing) return;
-    this.#isActing = true;
+    this.#isDirty = true;
+    if (this.#isReconciling) return;
+    this.#isReconciling = true;
     const generation = this.#generation;
-    // In a later turn: what is applied in this one is all marked before it acts, and applying and acting are two steps.
-    this.#options.nextTurn().then(() => this.#actWhileMarked(generation));
+    // Defer to a later turn, so that one pass covers all commits of this turn, and so that applying and reconciling do
+    // not form one long step.
+    this.#options.nextTurn().then(() => this.#reconcileWhileDirty(generation));
   }
 
-  async #actWhileMarked(generation: number): Promise<void> {
-    while (generation === this.#generation && this.#isMarked && !this.#isResting()) {
-      this.#isMarked = false;
-      const transactions = await this.#act(generation);
+  async #reconcileWhileDirty(generation: number): Promise<void> {
+    while (generation === this.#generation && this.#isDirty && !this.#isBackingOff()) {
+      this.#isDirty = false;
+      const transactions = await this.#reconcile(generation);
       if (generation !== this.#generation) return;
       if (transactions.length === 0 || isLarge(transactions)) await this.#options.nextTurn();
       if (generation !== this.#generation) return;
       if (transactions.length > 0) await this.#propose(transactions, generation);
       if (generation !== this.#generation) return;
-      if (!this.#isMarked) this.#followDeadline(transactions.length > 0);
+      if (!this.#isDirty) this.#scheduleDeadline(transactions.length > 0);
     }
     if (generation !== this.#generation) return;
-    this.#isActing = false;
-    if (this.#isResting()) this.#sleep(this.#restUntil - this.#options.clock.now());
+    this.#isReconciling = false;
+    if (this.#isBackingOff()) this.#sleep(this.#backoffUntil - this.#options.clock.now());
   }
 
-  async #act(generation: number): Promise<readonly Transaction[]> {
-    const { loop, view, storeNow, nextTurn, hold } = this.#options;
+  async #reconcile(generation: number): Promise<readonly Transaction[]> {
+    const { loop, view, storeNow, nextTurn, pinView } = this.#options;
     if (this.#needsStart) {
       this.#guard(() => {
-        // A pipeline leaves what it reads to its acts.
-        takeAll(loop.start(view));
+        // A pipeline defers its initial reads to its reconcile passes.
+        runSteps(loop.start(view));
         this.#needsStart = false;
       });
-      // To read all there is is a step of its own.
-      this.#isMarked = true;
+      // Loading the initial state counts as a separate step.
+      this.#isDirty = true;
       return [];
     }
     const context = { ...this.#context, now: storeNow() };
-    const steps = loop.actInSteps?.(view, context) ?? inOneStep(() => loop.act(view, context));
-    const release = hold();
+    const steps = loop.reconcileInSteps?.(view, context) ?? inOneStep(() => loop.reconcile(view, context));
+    const release = pinView();
     try {
       for (;;) {
         const step = this.#step(steps);
@@ -148,7 +158,7 @@ export class LoopRunner {
     }
   }
 
-  /** One that throws is the last, and decided nothing. */
+  /** Runs one step of a pass. If the step throws, the pass ends without transactions. */
   #step(steps: Iterator<undefined, readonly Transaction[]>): IteratorResult<undefined, readonly Transaction[]> {
     let step: IteratorResult<undefined, readonly Transaction[]> = { done: true, value: [] };
     this.#guard(() => {
@@ -162,50 +172,59 @@ export class LoopRunner {
     const { proposer, log, loop } = this.#options;
     const results = await proposer.submitAll(transactions, 'control');
     if (generation !== this.#generation) return;
-    const refused = transactions.flatMap((transaction, at) => {
+    const errors = transactions.flatMap((transaction, at) => {
       const result = results[at];
-      return result?.status === 'rejected' && !this.#leaveOut(transaction, result.reason) ? [result.reason] : [];
+      return result?.status === 'rejected' && !this.#handlePermanentRejection(transaction, result.reason)
+        ? [result.reason]
+        : [];
     });
-    if (refused.length > 0) log.warn({ loop: loop.name, error: messageOf(refused[0]) }, 'changes not written');
-    if (results.some(isUnknown)) await this.#outwait(generation);
+    if (errors.length > 0) log.warn({ loop: loop.name, error: messageOf(errors[0]) }, 'failed to commit loop changes');
+    if (results.some(isOutcomeUnknown)) await this.#flushUnknownOutcomes(generation);
     if (generation !== this.#generation) return;
     const dropped = transactions.filter((_, at) => !isApplied(results[at]));
     if (dropped.length > 0) this.#markAgain(dropped);
-    if (refused.length > 0) this.#rest(REFUSED_REST_MS);
+    if (errors.length > 0) this.#backOff(RETRY_DELAY_MS);
   }
 
-  /** What the log would refuse again and again is the loop's to leave out, if it can. */
-  #leaveOut(transaction: Transaction, reason: unknown): boolean {
+  /**
+   * Reports a permanently rejected transaction to the loop, so that it can stop proposing it. Returns false if the
+   * error is transient or the loop has no `onRejected` handler.
+   */
+  #handlePermanentRejection(transaction: Transaction, reason: unknown): boolean {
     const { loop, storeNow } = this.#options;
-    if (loop.refuse === undefined || !isForGood(reason)) return false;
-    this.#guard(() => loop.refuse?.(transaction, reason, { ...this.#context, now: storeNow() }));
+    if (loop.onRejected === undefined || !isPermanentError(reason)) return false;
+    this.#guard(() => loop.onRejected?.(transaction, reason, { ...this.#context, now: storeNow() }));
     return true;
   }
 
   /**
-   * Resolves when what may still be applied is, or never will be: it stands in the log before what is proposed now. Decided on the
-   * view before that, what creates objects would create them twice.
+   * Waits until proposals with an unknown outcome have either been applied or can no longer be applied. It commits an
+   * empty transaction, which is ordered after them in the Raft log. Reconciling before that could create the same
+   * objects twice.
    */
-  async #outwait(generation: number): Promise<void> {
+  async #flushUnknownOutcomes(generation: number): Promise<void> {
     const { proposer, log, loop, clock } = this.#options;
     while (generation === this.#generation) {
-      const [result] = await proposer.submitAll([nothing], 'control');
+      const [result] = await proposer.submitAll([EMPTY_TRANSACTION], 'control');
       if (result?.status !== 'rejected' || generation !== this.#generation) return;
-      log.warn({ loop: loop.name, error: messageOf(result.reason) }, 'log does not answer');
-      await sleep(clock, REFUSED_REST_MS);
+      log.warn({ loop: loop.name, error: messageOf(result.reason) }, 'Raft log is not responding');
+      await sleep(clock, RETRY_DELAY_MS);
     }
   }
 
-  /** Tells the loop that what it expected did not come: the objects are as the store has them. */
+  /**
+   * Tells the loop that these transactions were not applied, by marking their objects again with the state in the
+   * store.
+   */
   #markAgain(dropped: readonly Transaction[]): void {
     const { loop, view } = this.#options;
-    const changes = dropped.flatMap((transaction) => takenBack(transaction, view));
+    const changes = dropped.flatMap((transaction) => revertedChanges(transaction, view));
     this.#guard(() => loop.mark({ index: view.index, storeTime: view.storeTime, changes }));
-    this.#isMarked = true;
+    this.#isDirty = true;
   }
 
-  /** Looks when the loop wants to act without a commit. */
-  #followDeadline(decided: boolean): void {
+  /** Schedules the next pass for the loop's deadline, at which it must run even without a commit. */
+  #scheduleDeadline(hasProposed: boolean): void {
     if (this.#needsStart) return;
     let deadline: Instant | undefined;
     this.#guard(() => {
@@ -213,58 +232,61 @@ export class LoopRunner {
     });
     if (this.#needsStart) return;
     if (deadline === undefined) {
-      this.#idleActs = 0;
+      this.#idlePasses = 0;
       this.#sleep(undefined);
       return;
     }
-    const inMs = deadline - this.#options.storeNow();
-    if (inMs > 0) {
-      this.#idleActs = 0;
-      this.#sleep(inMs);
+    const delayMs = deadline - this.#options.storeNow();
+    if (delayMs > 0) {
+      this.#idlePasses = 0;
+      this.#sleep(delayMs);
       return;
     }
-    this.#isMarked = true;
-    this.#idleActs = decided ? 0 : this.#idleActs + 1;
-    if (this.#idleActs < MAX_IDLE_ACTS + this.#options.view.count('task') / TASKS_AN_IDLE_ACT) return;
-    this.#idleActs = 0;
-    this.#options.log.error({ loop: this.#options.loop.name }, 'loop asks to act and decides nothing');
-    this.#rest(RESTART_BACKOFF.initialMs);
+    this.#isDirty = true;
+    this.#idlePasses = hasProposed ? 0 : this.#idlePasses + 1;
+    if (this.#idlePasses < MAX_IDLE_PASSES + this.#options.view.count('task') / TASKS_PER_IDLE_PASS) return;
+    this.#idlePasses = 0;
+    this.#options.log.error({ loop: this.#options.loop.name }, 'loop is spinning without making progress');
+    this.#backOff(RESTART_BACKOFF.initialMs);
   }
 
   #sleep(ms: number | undefined): void {
-    this.#alarm?.();
-    this.#alarm = undefined;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
     if (ms === undefined || !this.#isRunning) return;
-    this.#alarm = this.#options.clock.after(Math.min(Math.max(0, ms), LONGEST_SLEEP_MS), () => this.#wake());
+    this.#cancelTimer = this.#options.clock.after(Math.min(Math.max(0, ms), MAX_SLEEP_MS), () => this.#wake());
   }
 
-  #isResting(): boolean {
-    return this.#options.clock.now() < this.#restUntil;
+  #isBackingOff(): boolean {
+    return this.#options.clock.now() < this.#backoffUntil;
   }
 
-  #rest(ms: number): void {
-    this.#isMarked = true;
-    this.#restUntil = this.#options.clock.now() + ms;
+  #backOff(ms: number): void {
+    this.#isDirty = true;
+    this.#backoffUntil = this.#options.clock.now() + ms;
   }
 
-  /** A loop keeps a bug to its object by itself; one that throws all the same lost its state, and is begun anew after a rest. */
+  /**
+   * Loops quarantine errors that are specific to one object. If a loop still throws, its state cannot be trusted, so it
+   * is restarted after a backoff.
+   */
   #guard(run: () => void): void {
     try {
       run();
     } catch (error) {
-      const facts = error instanceof AssertionFailed ? error.params : {};
+      const fields = error instanceof AssertionFailed ? error.params : {};
       const { loop, log } = this.#options;
-      const restMs = this.#backoff.next();
-      log.error({ ...facts, loop: loop.name, error: messageOf(error), restMs }, 'loop failed');
+      const backoffMs = this.#backoff.next();
+      log.error({ ...fields, loop: loop.name, error: messageOf(error), backoffMs }, 'loop failed');
       this.#needsStart = true;
-      this.#rest(restMs);
+      this.#backOff(backoffMs);
     }
   }
 
-  #noteQuarantined(report: Quarantined): void {
+  #onQuarantined(report: QuarantineReport): void {
     const { loop, key, error, until } = report;
-    const facts = error instanceof AssertionFailed ? error.params : {};
-    this.#options.log.error({ ...facts, loop, key, until, error: messageOf(error) }, 'object quarantined');
+    const fields = error instanceof AssertionFailed ? error.params : {};
+    this.#options.log.error({ ...fields, loop, key, until, error: messageOf(error) }, 'object quarantined');
     this.#options.onQuarantined?.(report);
   }
 }
@@ -273,16 +295,16 @@ function inOneStep<Result>(work: () => Result): Iterator<undefined, Result> {
   return { next: () => ({ done: true, value: work() }) };
 }
 
-const nothing: Transaction = { preconditions: [], changes: [] };
+const EMPTY_TRANSACTION: Transaction = { preconditions: [], changes: [] };
 
-function isUnknown(result: PromiseSettledResult<Outcome>): boolean {
+function isOutcomeUnknown(result: PromiseSettledResult<Outcome>): boolean {
   return (
     result.status === 'rejected' && result.reason instanceof RucheError && result.reason.code === 'outcome-unknown'
   );
 }
 
 /** Whether the transaction itself is at fault, not the log or the moment. */
-function isForGood(reason: unknown): boolean {
+function isPermanentError(reason: unknown): boolean {
   return (
     reason instanceof RucheError && (reason.code === 'transaction-too-large' || reason.code === 'entry-inapplicable')
   );

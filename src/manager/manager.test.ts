@@ -3,11 +3,11 @@ import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { bootstrapInput } from '../../test/support/manager/fixtures.ts';
 import {
-  lineToLog,
   MemoryLog,
   MemoryWal,
   testNodeId as nodeId,
   settle,
+  startLocalRaft,
 } from '../../test/support/replication/fixtures.ts';
 import { put, serviceObject } from '../../test/support/store/fixtures.ts';
 import type { TaskId } from '../model/index.ts';
@@ -25,7 +25,7 @@ async function start(wal = new MemoryWal(), extra: Partial<ManagerOptions> = {})
   const random = new SeededRandom(3);
   const manager = await startManager({
     nodeId,
-    line: lineToLog({ wal, recovered: wal.recovered(), clock, random }),
+    channel: startLocalRaft({ wal, recovered: wal.recovered(), clock, random }),
     bootstrap: firstEntry,
     clock,
     random,
@@ -41,14 +41,14 @@ const createWeb = (view: View) => ({
   changes: [put('service', serviceObject({ id: `web${view.index}`, name: 'web', replicas: 2 }))],
 });
 
-/** An agent that runs whatever it is told to, at once. */
-function runEverything(manager: Manager): { connection: AgentConnection; heard: ManagerMessage[] } {
-  const { agent, manager: end } = memoryPair();
-  const heard: ManagerMessage[] = [];
+/** Connects a fake agent that immediately reports every assigned task as running. */
+function connectFakeAgent(manager: Manager): { connection: AgentConnection; received: ManagerMessage[] } {
+  const { agent, manager: managerSide } = memoryPair();
+  const received: ManagerMessage[] = [];
   let sessionId = '';
   let batch = 0;
   agent.onMessage((message) => {
-    heard.push(message);
+    received.push(message);
     if (message.kind === 'session') sessionId = message.sessionId;
     if (message.kind !== 'assignments' || message.assignments.tasks.length === 0) return;
     const statuses = message.assignments.tasks.map(({ ID }) => ({
@@ -58,20 +58,20 @@ function runEverything(manager: Manager): { connection: AgentConnection; heard: 
     agent.send({ kind: 'statuses', sessionId, batch: ++batch, statuses });
     agent.send({ kind: 'applied', sessionId, fence: message.assignments.fence });
   });
-  manager.acceptAgent(end);
+  manager.acceptAgent(managerSide);
   const description = {
     Hostname: 'alpha',
     Platform: { OS: 'linux', Architecture: 'x86_64' },
     Resources: { NanoCPUs: 4e9, MemoryBytes: 8e9 },
   };
   agent.send({ kind: 'openSession', version: 1, nodeId, description, bootId: 'boot' });
-  return { connection: agent, heard };
+  return { connection: agent, received };
 }
 
-test('a new swarm begins with its first entry, stamped with the clock, and leads', async () => {
+test("bootstraps a new swarm with the clock's timestamp and becomes the leader", async () => {
   const { manager, wal } = await start();
   expect(manager.view().cluster()).toMatchObject({ ID: 'cluster', CreatedAt: '2023-11-14T22:13:20Z' });
-  // Version 1 is nobody's: it is what clients try as a stale one.
+  // No object has version 1, because clients use it as a known stale version.
   expect(manager.view().cluster()?.Version).toEqual({ Index: 3 });
   expect(manager.leadership()).toMatchObject({ role: 'leader', leader: nodeId });
   expect(manager.leader()).toBe(nodeId);
@@ -82,32 +82,32 @@ test('a new swarm begins with its first entry, stamped with the clock, and leads
   await expect(manager.update(createWeb)).rejects.toMatchObject({ code: 'manager-stopping' });
 });
 
-test('a version that does not know the feature level of its log refuses it, and leaves it to one that does', async () => {
+test('refuses to start on an unsupported feature level and leaves the Raft log intact', async () => {
   const later = { Version: '0.2.0', OldestLevel: 1, NewestLevel: 2 };
   const input = { ...bootstrapInput(), description: { Internal: { Ruche: later } } };
   const { manager, wal } = await start(undefined, { runs: later, bootstrap: bootstrap(input) });
   await manager.stop();
   const commands = () => wal.recovered().records.filter(({ kind = 0 }) => kind === 0);
   const before = commands();
-  await expect(start(wal)).rejects.toThrow('this swarm works with feature level 2, and Ruche');
+  await expect(start(wal)).rejects.toThrow('this swarm uses feature level 2, but Ruche');
   expect(commands()).toEqual(before);
-  const again = await start(wal, { runs: later });
-  expect(again.manager.view().cluster()?.Internal).toMatchObject({ FeatureLevel: 2, FeatureVersion: '0.2.0' });
-  await again.manager.stop();
+  const restarted = await start(wal, { runs: later });
+  expect(restarted.manager.view().cluster()?.Internal).toMatchObject({ FeatureLevel: 2, FeatureVersion: '0.2.0' });
+  await restarted.manager.stop();
 });
 
-test('a service becomes running tasks on the agent, through loops, dispatcher and log', async () => {
+test('turns a service into running tasks through the loops, the dispatcher and the Raft log', async () => {
   let measured = 0;
   const timeCommit = () => () => {
     measured += 1;
   };
   const { manager } = await start(undefined, { timeCommit });
-  // Raft's own entries, which nobody proposed.
-  const others = manager.view().index - measured;
-  const { heard } = runEverything(manager);
+  // Raft's internal entries are not proposed, so they are not measured.
+  const internalEntries = manager.view().index - measured;
+  const { received } = connectFakeAgent(manager);
   await settle();
   const commits: Commit[] = [];
-  const leave = manager.watch((commit) => commits.push(commit));
+  const unwatch = manager.watch((commit) => commits.push(commit));
   expect((await manager.update(createWeb)).applied).toBe(true);
   await settle(20);
   const tasks = [...manager.view().list('task')];
@@ -115,64 +115,64 @@ test('a service becomes running tasks on the agent, through loops, dispatcher an
     [nodeId, 'running'],
     [nodeId, 'running'],
   ]);
-  expect(heard.some(({ kind }) => kind === 'statusesAck')).toBe(true);
+  expect(received.some(({ kind }) => kind === 'statusesAck')).toBe(true);
   expect(manager.dispatcher.applied(nodeId)?.term).toBe(manager.leadership().term);
-  // The service; its tasks, placed; what the agent says of them.
+  // The commits create the service, create and schedule its tasks, and record the agent's status updates.
   expect(commits.map(({ changes }) => changes.map(({ table }) => table).join())).toEqual([
     'template,service',
     'task,task',
     'task,task',
   ]);
-  const { tasks: totals, nodes, objects, sessions } = manager.figures();
+  const { tasks: totals, nodes, objects, sessions } = manager.stats();
   expect([totals.get('running'), nodes.get('ready'), objects.get('service'), sessions]).toEqual([2, 1, 1, 1]);
-  expect(measured).toBe(manager.view().index - others);
-  leave();
+  expect(measured).toBe(manager.view().index - internalEntries);
+  unwatch();
   await manager.stop();
 });
 
-test('a restart goes on with what was acknowledged, under a higher term', async () => {
+test('keeps acknowledged changes across a restart and uses a higher term', async () => {
   const { manager, wal } = await start();
   await manager.update(createWeb);
   const { term } = manager.leadership();
   const before = JSON.stringify([...manager.view().list('service')]);
   await manager.stop();
-  const again = await start(wal);
-  expect(JSON.stringify([...again.manager.view().list('service')])).toBe(before);
-  expect(again.manager.leadership().term).toBeGreaterThan(term);
-  await again.manager.stop();
+  const restarted = await start(wal);
+  expect(JSON.stringify([...restarted.manager.view().list('service')])).toBe(before);
+  expect(restarted.manager.leadership().term).toBeGreaterThan(term);
+  await restarted.manager.stop();
 });
 
-test('once it serves after a crash, no node seems ready of which it has not heard since', async () => {
+test('does not report a node as ready after a crash until it reconnects', async () => {
   const { manager, wal } = await start();
-  runEverything(manager);
+  connectFakeAgent(manager);
   await settle();
   expect(manager.view().get('node', nodeId)?.Status.State).toBe('ready');
-  const again = await start(wal);
-  expect(again.manager.view().get('node', nodeId)?.Status.State).toBe('unknown');
-  await again.manager.stop();
+  const restarted = await start(wal);
+  expect(restarted.manager.view().get('node', nodeId)?.Status.State).toBe('unknown');
+  await restarted.manager.stop();
 });
 
-test('a manager whose disk hangs while it starts waits for it, and says so', async () => {
+test('waits and logs a warning if the disk hangs during startup', async () => {
   const { manager, wal } = await start();
   await manager.update(createWeb);
   await manager.stop();
-  wal.mood = 'slow';
+  wal.mode = 'slow';
   const clock = new ManualClock(1_700_000_000_000);
   const random = new SeededRandom(4);
   const log = new MemoryLog();
-  const line = lineToLog({ wal, recovered: wal.recovered(), clock, random });
+  const channel = startLocalRaft({ wal, recovered: wal.recovered(), clock, random });
   const fatal: Error[] = [];
-  const starting = startManager({ nodeId, line, clock, random, log, onFatal: (error) => fatal.push(error) });
+  const starting = startManager({ nodeId, channel, clock, random, log, onFatal: (error) => fatal.push(error) });
   await settle();
-  // The log is open: what hangs from now on is the member's own vote.
+  // Let the Raft log open. The next write that hangs is the member's own vote.
   wal.release();
   for (let second = 0; second < 25; second++) {
     clock.advance(1_000);
     await settle();
   }
-  const waits = 'warn this manager waits for its disk to take what it writes';
-  expect(log.events.filter((event) => event === waits)).toHaveLength(2);
-  wal.mood = 'good';
+  const warning = 'warn waiting for the disk to persist the Raft vote';
+  expect(log.events.filter((event) => event === warning)).toHaveLength(2);
+  wal.mode = 'good';
   wal.release();
   const started = await starting;
   expect(started.leadership().role).toBe('leader');
@@ -181,14 +181,14 @@ test('a manager whose disk hangs while it starts waits for it, and says so', asy
   await started.stop();
 });
 
-test('two that take one name: the second learns what failed', async () => {
+test('applies only the first of two concurrent creates with the same name', async () => {
   const { manager } = await start(new MemoryWal(), { loops: [] });
   const outcomes = await Promise.all([manager.update(createWeb), manager.update(createWeb)]);
   expect(outcomes.map(({ applied }) => applied)).toEqual([true, false]);
   await manager.stop();
 });
 
-test('a watcher that throws is logged, and the state goes on', async () => {
+test('logs a watcher that throws and still applies the change', async () => {
   const { manager, log } = await start(new MemoryWal(), { loops: [] });
   manager.watch(() => {
     throw new Error('bug');
@@ -198,9 +198,9 @@ test('a watcher that throws is logged, and the state goes on', async () => {
   await manager.stop();
 });
 
-test('a disk that breaks ends leadership and the daemon', async () => {
+test('gives up leadership and reports a fatal error when the disk fails', async () => {
   const { manager, wal, fatal } = await start(new MemoryWal(), { loops: [] });
-  wal.mood = 'broken';
+  wal.mode = 'broken';
   await expect(manager.update(createWeb)).rejects.toMatchObject({ code: 'outcome-unknown' });
   await settle();
   expect(fatal).toHaveLength(1);

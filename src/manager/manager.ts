@@ -8,7 +8,7 @@ import {
   RucheError,
   type Stopwatch,
 } from '../base/index.ts';
-import { createLoops, demotion, type Loop, type Quarantined } from '../control/index.ts';
+import { createLoops, demoteNode, type Loop, type QuarantineReport } from '../control/index.ts';
 import {
   entriesForSlowFollowers,
   type KindName,
@@ -23,16 +23,16 @@ import {
 } from '../model/index.ts';
 import type { Status } from '../raft/index.ts';
 import {
+  type ClientChannel,
   type Leadership,
   type ManagerLog,
   type NextTurn,
   nextTurn,
-  openLinkedLog,
+  openRaftClient,
   type ReplicatedLog,
   replicationError,
-  type SnapshotWishes,
-  type StoreLine,
-  StoreMachine,
+  type SnapshotHooks,
+  StoreStateMachine,
 } from '../replication/index.ts';
 import type { ManagerConnection } from '../rpc/index.ts';
 import {
@@ -44,93 +44,112 @@ import {
   type Watch,
   type WatchOptions,
 } from '../store/index.ts';
-import { takeOver } from './bootstrap.ts';
-import { type AskManager, Dispatcher, NO_CONTACT, type Peer, UnheldNodes } from './dispatcher/index.ts';
+import { forceNewCluster } from './bootstrap.ts';
+import { Dispatcher, NO_CONTACT, type Peer, type QueryManager, UnownedNodes } from './dispatcher/index.ts';
 import { managerError } from './errors.ts';
 import { LeaderContact } from './leader-contact.ts';
 import { LoopRunner } from './loop-runner.ts';
-import { Admission, Certificates, MemberKeeper, Members, RemoteManagers } from './membership/index.ts';
+import { Admission, CertificateIssuer, MemberReconciler, RaftMembers, RemoteManagers } from './membership/index.ts';
 import { Proposer } from './proposer.ts';
 import { StoreClock } from './store-clock.ts';
-import { AwakeTime } from './uptime-clock.ts';
-import { noteBrake, noteOverlaps } from './warnings.ts';
+import { UptimeClock } from './uptime-clock.ts';
+import { warnOnEvictionPause, warnOnSubnetOverlaps } from './warnings.ts';
 
-export interface ManagerOptions extends SnapshotWishes {
+export interface ManagerOptions extends SnapshotHooks {
   readonly nodeId: NodeId;
-  /** To its log, which runs elsewhere: `LogServer` at the other end. */
-  readonly line: StoreLine;
-  /** The first entry of a new swarm; of no effect where there is a cluster already. */
+  /** The IPC channel to the Raft driver, which runs in another thread. */
+  readonly channel: ClientChannel;
+  /** The first transaction of a new swarm. It is ignored if a cluster already exists. */
   readonly bootstrap?: Transaction;
-  /** Too many of the other managers are lost for good: this one goes on without them, from what it has, in this epoch (`epochAfter`). */
-  readonly survivorEpoch?: number;
-  /** What runs here; a test has others than this version. */
+  /**
+   * Forces a new cluster after quorum is permanently lost. This manager continues alone from its local state, in this
+   * epoch (see `nextEpoch`).
+   */
+  readonly forceNewClusterEpoch?: number;
+  /** The Ruche version of this manager. Tests override it. */
   readonly runs?: RucheVersion;
   readonly clock: Clock;
-  /** For certificates; `clock` where that is one and the same. */
+  /** The wall clock for certificate validity. Defaults to `clock`. */
   readonly wall?: Pick<Clock, 'now'>;
   readonly random: Random;
   readonly log: ManagerLog;
-  /** Called once, when the state can't be trusted any more: the process must end. */
+  /** Called once if the state can no longer be trusted. The process must then exit. */
   readonly onFatal: (error: Error) => void;
-  /** All of `control/` unless a test wants others. */
+  /** Defaults to all loops in `control/`. Tests override it. */
   readonly loops?: readonly Loop[];
-  /** Measures each entry from its proposal until it is applied here. */
+  /** Measures the time from proposing each entry until it is applied locally. */
   readonly timeCommit?: Stopwatch;
-  readonly onQuarantined?: (report: Quarantined) => void;
+  readonly onQuarantined?: (report: QuarantineReport) => void;
   /**
-   * Called once, when the cluster has taken this manager out of its log: it decides nothing any more, and its agent has no session. The daemon
-   * stops it, and goes on as what the cluster says that its node is now: a worker, most often. Only then may the log be deleted.
+   * Called once when this manager has been removed from the Raft cluster. It no longer runs control loops, and its
+   * agent has no session. The daemon then stops the manager and continues in the node's new role, usually as a worker.
+   * The Raft log may be deleted only after that.
    */
   readonly onRemoved?: () => void;
-  /** A snapshot took the place of `view`: whoever follows commits has missed some. */
+  /**
+   * Called when a snapshot has replaced the contents of `view`, which means that commit listeners have missed some
+   * commits.
+   */
   readonly onRestored?: () => void;
   readonly nextTurn?: NextTurn;
-  /** How this manager asks others whether their nodes know of a change; absent where there are none. */
-  readonly askManager?: AskManager;
-  /** Tasks of one message of assignments, where a test wants fewer than there fit. */
-  readonly partTasks?: number;
+  /** Queries another manager about whether its nodes have applied a change. Absent if there are no other managers. */
+  readonly queryManager?: QueryManager;
+  /** The maximum number of tasks per assignments message. Tests use it to force smaller chunks. */
+  readonly maxChunkTasks?: number;
 }
 
-/** What operators watch of a manager. Plain data. */
-export interface ManagerFigures {
+/** A plain-data snapshot of a manager's operational statistics. */
+export interface ManagerStats {
   readonly log: Status;
-  /** By observed state; those that no object is in may be missing. */
+  /** Counts by observed state. States with no objects may be missing. */
   readonly tasks: ReadonlyMap<TaskState, number>;
   readonly nodes: ReadonlyMap<NodeState, number>;
   /** The number of objects of each kind that sets `countInMetrics`. */
   readonly objects: ReadonlyMap<KindName, number>;
-  /** Agents whose session this manager holds. */
+  /** The number of agent sessions on this manager. */
   readonly sessions: number;
 }
 
 /**
- * Recovers the state and starts a manager on it; resolves when it leads and serves, or follows another one. Rejects with `cluster-state-empty` when there is
- * no cluster in the log and none to begin, or with what the log says; then nothing is left running.
+ * Recovers the state and starts a manager. Resolves once the manager is serving as the leader or following another
+ * manager. If startup fails, nothing is left running.
+ *
+ * @throws {RucheError} `cluster-state-empty` if the Raft log contains no cluster and `bootstrap` is not set. Errors
+ *   from the Raft log are passed through.
  */
 export async function startManager(options: ManagerOptions): Promise<Manager> {
-  const turn = options.nextTurn ?? nextTurn;
+  const yieldTurn = options.nextTurn ?? nextTurn;
   const store = new Store();
-  const machine = new StoreMachine(store, turn, options.runs);
+  const machine = new StoreStateMachine(store, yieldTurn, options.runs);
   const storeClock = new StoreClock(options.clock, () => store.storeTime);
   const { promise: removal, resolve: onRemoved } = Promise.withResolvers<void>();
-  const { line, clock, onFatal, isSnapshotWanted, onSnapshot = () => undefined } = options;
-  const pulse = () => {
+  const { channel, clock, onFatal, isSnapshotRequested, onSnapshot = () => undefined } = options;
+  const driverSettings = () => {
     const spec = store.cluster()?.Spec ?? {};
     return {
       storeTime: storeClock.now(),
       snapshotInterval: snapshotInterval(spec),
       entriesForSlowFollowers: entriesForSlowFollowers(spec),
       oldSnapshots: oldSnapshots(spec),
-      isSnapshotWanted: isSnapshotWanted?.() === true,
+      isSnapshotRequested: isSnapshotRequested?.() === true,
     };
   };
-  const log = await openLinkedLog({ line, machine, clock, nextTurn: turn, pulse, onFatal, onRemoved, onSnapshot });
-  const members = new Members(options.nodeId, log);
+  const log = await openRaftClient({
+    channel,
+    machine,
+    clock,
+    nextTurn: yieldTurn,
+    keepalive: driverSettings,
+    onFatal,
+    onRemoved,
+    onSnapshot,
+  });
+  const members = new RaftMembers(options.nodeId, log);
   if (options.onRemoved !== undefined) removal.then(options.onRemoved);
-  options.log.info({ index: store.index, ...log.found, term: log.leadership().term }, 'state recovered');
-  const manager = new Manager(options, { store, storeClock, machine, log, members, removal, turn });
+  options.log.info({ index: store.index, ...log.recovery, term: log.leadership().term }, 'state recovered');
+  const manager = new Manager(options, { store, storeClock, machine, log, members, removal, yieldTurn });
   try {
-    await manager.begin(options.bootstrap, options.survivorEpoch);
+    await manager.start(options.bootstrap, options.forceNewClusterEpoch);
   } catch (error) {
     await manager.stop();
     throw error;
@@ -138,144 +157,155 @@ export async function startManager(options: ManagerOptions): Promise<Manager> {
   return manager;
 }
 
-interface Parts {
+interface ManagerDependencies {
   readonly store: Store;
   readonly storeClock: StoreClock;
-  readonly machine: StoreMachine;
+  readonly machine: StoreStateMachine;
   readonly log: ReplicatedLog;
-  readonly members: Members;
-  /** Resolves when the cluster goes on without this manager. */
+  readonly members: RaftMembers;
+  /** Resolves when this manager has been removed from the Raft cluster. */
   readonly removal: Promise<void>;
-  readonly turn: NextTurn;
+  readonly yieldTurn: NextTurn;
 }
 
-/** One manager: the store and its log, the leader's loops, the agents' sessions. */
+/** A swarm manager. It connects the store, the Raft log, the leader's control loops and the agent sessions. */
 export class Manager {
-  readonly #members: Members;
+  readonly #members: RaftMembers;
   readonly #removal: Promise<void>;
-  readonly #keeper: MemberKeeper;
+  readonly #memberReconciler: MemberReconciler;
   readonly #nodeId: NodeId;
-  readonly #notes: ManagerLog;
+  readonly #logger: ManagerLog;
   readonly #store: Store;
-  readonly #log: ReplicatedLog;
-  readonly #machine: StoreMachine;
+  readonly #raftLog: ReplicatedLog;
+  readonly #machine: StoreStateMachine;
   readonly #storeClock: StoreClock;
   readonly #proposer: Proposer;
   readonly #runners: readonly LoopRunner[];
-  readonly #awake: AwakeTime;
+  readonly #uptime: UptimeClock;
   readonly #contact: LeaderContact;
   readonly #remoteManagers: RemoteManagers;
   readonly #dispatcher: Dispatcher;
-  readonly #unheld: UnheldNodes;
-  /** Of the nodes that there are. */
-  readonly certificates: Certificates;
-  readonly #leave: Cancel[] = [];
-  #isLeading = false;
-  #ledTerm = 0;
+  readonly #unownedNodes: UnownedNodes;
+  /** Renews the certificates of existing nodes. */
+  readonly certificates: CertificateIssuer;
+  readonly #cleanups: Cancel[] = [];
+  #isLeader = false;
+  #leaderTerm = 0;
   #stopping: Promise<void> | undefined;
 
-  constructor(options: ManagerOptions, { store, storeClock, machine, log, members, removal, turn }: Parts) {
+  constructor(
+    options: ManagerOptions,
+    { store, storeClock, machine, log, members, removal, yieldTurn }: ManagerDependencies,
+  ) {
     const { clock, nodeId } = options;
     this.#members = members;
     this.#nodeId = nodeId;
-    this.#notes = options.log;
+    this.#logger = options.log;
     this.#store = store;
-    this.#log = log;
+    this.#raftLog = log;
     this.#machine = machine;
     this.#storeClock = storeClock;
-    storeClock.noteApplied();
-    this.#awake = new AwakeTime(clock);
-    const awakeNow = () => this.#awake.now();
+    storeClock.onApplied();
+    this.#uptime = new UptimeClock(clock);
+    const uptimeNow = () => this.#uptime.now();
     const storeNow = () => this.storeNow();
     const { timeCommit } = options;
-    this.#proposer = new Proposer({ log, machine, view: store, clock, storeNow, nextTurn: turn, timeCommit });
+    this.#proposer = new Proposer({ log, machine, view: store, clock, storeNow, nextTurn: yieldTurn, timeCommit });
     this.#removal = removal;
-    const shared = { ...options, view: store, proposer: this.#proposer, storeNow, awakeNow, nextTurn: turn };
-    const hold = () => machine.hold();
-    this.#runners = (options.loops ?? createLoops()).map((loop) => new LoopRunner({ ...shared, hold, loop }));
+    const shared = { ...options, view: store, proposer: this.#proposer, storeNow, uptimeNow, nextTurn: yieldTurn };
+    const pinView = () => machine.pause();
+    this.#runners = (options.loops ?? createLoops()).map((loop) => new LoopRunner({ ...shared, pinView, loop }));
     this.#remoteManagers = new RemoteManagers(store, nodeId);
     const managers = () => this.#remoteManagers.all();
-    const certifying = { ...shared, wall: options.wall ?? clock };
-    const admission = new Admission({ ...certifying, managers });
-    this.#leave.push(() => admission.stop());
+    const certificateOptions = { ...shared, wall: options.wall ?? clock };
+    const admission = new Admission({ ...certificateOptions, managers });
+    this.#cleanups.push(() => admission.stop());
     const fence = () => ({ epoch: store.cluster()?.Internal.Epoch ?? 1, term: machine.term, index: store.index });
     const caughtUp = () => log.readBarrier();
-    this.certificates = new Certificates({ ...certifying, caughtUp });
+    this.certificates = new CertificateIssuer({ ...certificateOptions, caughtUp });
     this.#dispatcher = new Dispatcher({ ...shared, fence, caughtUp, admission, managers });
     const silentMs = (manager: NodeId) => members.silentMs(manager);
-    this.#unheld = new UnheldNodes({ ...shared, managers: () => members.heard(), silentMs });
-    this.#keeper = new MemberKeeper({ ...shared, members });
+    this.#unownedNodes = new UnownedNodes({ ...shared, managers: () => members.activeMembers(), silentMs });
+    this.#memberReconciler = new MemberReconciler({ ...shared, members });
     machine.onRestored(() => {
-      this.#remoteManagers.noteRestored();
-      this.#dispatcher.noteRestored();
+      this.#remoteManagers.onRestored();
+      this.#dispatcher.onRestored();
       options.onRestored?.();
     });
     this.#contact = new LeaderContact({
       log,
       clock,
-      awakeNow,
-      onMade: () => this.#dispatcher.start(),
+      uptimeNow,
+      onEstablished: () => this.#dispatcher.start(),
       onLost: () => this.#dispatcher.stop(NO_CONTACT),
     });
   }
 
-  /** Called by `startManager`: writes the first entry where there is none, and takes up leading. */
-  async begin(bootstrap: Transaction | undefined, survivorEpoch?: number): Promise<void> {
-    // With others there is nothing to begin, and they tell what there is. Alone it leads at once.
-    const isAlone = this.#members.isAlone();
-    if (isAlone) await this.#untilItLeads();
-    if (isAlone) this.#storeClock.start();
-    if (isAlone && this.#store.cluster() === undefined) {
+  /**
+   * Writes the bootstrap entry if the store is empty and starts following leadership changes. Called by `startManager`.
+   */
+  async start(bootstrap: Transaction | undefined, forceNewClusterEpoch?: number): Promise<void> {
+    // A sole voter becomes the leader immediately. With other voters, the state is replicated from them and no
+    // bootstrap is needed.
+    const isSoleVoter = this.#members.isSoleVoter();
+    if (isSoleVoter) await this.#waitForLeadership();
+    if (isSoleVoter) this.#storeClock.start();
+    if (isSoleVoter && this.#store.cluster() === undefined) {
       if (bootstrap === undefined) throw managerError('cluster-state-empty');
       const { applied } = await this.#proposer.submit(bootstrap, 'request');
-      assert(applied, 'nothing stands in the way of the first entry');
+      assert(applied, 'the bootstrap transaction must apply to an empty store');
     }
-    if (survivorEpoch !== undefined) await this.#proposer.update((view) => takeOver(view, this.#nodeId, survivorEpoch));
-    this.#leave.push(
+    if (forceNewClusterEpoch !== undefined)
+      await this.#proposer.update((view) => forceNewCluster(view, this.#nodeId, forceNewClusterEpoch));
+    this.#cleanups.push(
       this.#store.onCommit((commit) => {
-        this.#storeClock.noteApplied();
-        this.#remoteManagers.noteCommit(commit);
-        for (const runner of this.#runners) runner.noteCommit(commit);
-        this.#dispatcher.noteCommit(commit);
-        this.#unheld.noteCommit(commit);
-        this.#keeper.noteCommit(commit);
-        if (!this.#isLeading) return;
-        noteOverlaps(commit, this.#store, this.#notes);
-        noteBrake(commit, this.#notes);
+        this.#storeClock.onApplied();
+        this.#remoteManagers.onCommit(commit);
+        for (const runner of this.#runners) runner.onCommit(commit);
+        this.#dispatcher.onCommit(commit);
+        this.#unownedNodes.onCommit(commit);
+        this.#memberReconciler.onCommit(commit);
+        if (!this.#isLeader) return;
+        warnOnSubnetOverlaps(commit, this.#store, this.#logger);
+        warnOnEvictionPause(commit, this.#logger);
       }),
-      this.#log.onLeadership((leadership) => this.#follow(leadership)),
+      this.#raftLog.onLeadership((leadership) => this.#onLeadershipChange(leadership)),
     );
-    this.#follow(this.#log.leadership());
-    const contact = this.#contact.begin();
-    if (!isAlone) return;
+    this.#onLeadershipChange(this.#raftLog.leadership());
+    const contact = this.#contact.start();
+    if (!isSoleVoter) return;
     await contact;
-    // Who asks now is not to be told that a node is ready of which nobody has heard since, nor is a task to be put there.
-    await this.#dispatcher.nodesWritten();
+    // Wait until stale node statuses are reset, so that a node that has not reconnected is neither reported as ready
+    // nor given tasks.
+    await this.#dispatcher.flushNodeStatuses();
   }
 
-  /** Nobody else can hold it up but its own disk, which has to take its vote: one that hangs or is full is waited for. */
-  async #untilItLeads(): Promise<void> {
+  /**
+   * Waits until this sole voter is the leader. Only the disk can delay that, because the vote must be persisted, so
+   * this keeps waiting while the disk is hung or full.
+   */
+  async #waitForLeadership(): Promise<void> {
     for (;;) {
-      const [led] = await Promise.allSettled([this.#log.readBarrier()]);
-      if (led.status === 'fulfilled') return;
-      const error: unknown = led.reason;
+      const [barrier] = await Promise.allSettled([this.#raftLog.readBarrier()]);
+      if (barrier.status === 'fulfilled') return;
+      const error: unknown = barrier.reason;
       if (!(error instanceof RucheError && error.code === 'no-leader')) throw error;
-      this.#notes.warn({}, 'this manager waits for its disk to take what it writes');
+      this.#logger.warn({}, 'waiting for the disk to persist the Raft vote');
     }
   }
 
-  /** The local state; valid until the next `await`. */
+  /** Returns the local state. It is valid only until the next `await`. */
   view(): View {
     return this.#store;
   }
 
-  /** All state as of now, encoded while it is read; `Store.restore` takes it. */
+  /** Streams a snapshot of the current state, which is encoded as it is read. `Store.restore` accepts this format. */
   state(): AsyncIterable<Uint8Array> {
     return this.#machine.snapshot().chunks;
   }
 
-  /** For people and metrics: costs no look at the objects. */
-  figures(): ManagerFigures {
+  /** Returns statistics for status output and metrics. This is cheap, because it does not iterate over objects. */
+  stats(): ManagerStats {
     const store = this.#store;
     const { task: tasks, node: nodes } = store.states;
     return {
@@ -287,81 +317,86 @@ export class Manager {
     };
   }
 
-  /** Store time now, ms. */
+  /** Returns the current store time in milliseconds. */
   storeNow(): Instant {
     return this.#storeClock.now();
   }
 
-  /** Resolves when everything that was committed before this call is in `view()`. Rejects with `no-leader` as soon as none is to be expected. */
+  /**
+   * Resolves when `view()` includes everything that was committed before this call. Rejects with `no-leader` as soon as
+   * no leader can be expected.
+   */
   async readBarrier(signal?: AbortSignal): Promise<void> {
     signal?.throwIfAborted();
     if (this.#stopping !== undefined) throw replicationError('manager-stopping');
-    await this.#log.readBarrier(true);
+    await this.#raftLog.readBarrier(true);
   }
 
   /**
-   * Proposes what `build` makes of the current view and resolves with what became of it; see `Proposer`. What `build` throws comes
-   * out unchanged.
+   * Proposes the transaction that `build` creates from the current view and resolves with its outcome (see `Proposer`).
+   * Errors thrown by `build` propagate unchanged.
    */
   update(build: (view: View, now: Instant) => Transaction, signal?: AbortSignal): Promise<Outcome> {
     return this.#proposer.update(build, signal);
   }
 
   /**
-   * Every commit from now on, in log order, within the turn that applied it. The listener must not block, and must not throw: what it
-   * throws is logged, since an error in apply would end the daemon.
+   * Calls the listener for every future commit, in log order, in the event loop turn that applied it. The listener must
+   * not block or throw. Its exceptions are caught and logged, because an error during apply would terminate the daemon.
    */
   watch(listener: (commit: Commit) => void): Cancel {
     return this.#store.onCommit((commit) => {
       try {
         listener(commit);
       } catch (error) {
-        this.#notes.error({ index: commit.index, error: messageOf(error) }, 'watcher failed');
+        this.#logger.error({ index: commit.index, error: messageOf(error) }, 'watcher failed');
       }
     });
   }
 
-  /** Every commit from this turn on, for a reader at its own pace. */
+  /** Returns a watch of all future commits, which the reader can consume at its own rate. */
   watchBatches(options?: WatchOptions): Watch {
     return this.#store.watch(options);
   }
 
   leadership(): Leadership {
-    return this.#log.leadership();
+    return this.#raftLog.leadership();
   }
 
-  /** Calls back after each change of who leads, until cancelled. */
+  /** Calls the listener after each leadership change, until canceled. */
   onLeadership(listener: (leadership: Leadership) => void): Cancel {
-    return this.#log.onLeadership(listener);
+    return this.#raftLog.onLeadership(listener);
   }
 
-  /** The node that leads, as this one knows it. */
+  /** Returns the ID of the node that this manager believes to be the leader. */
   leader(): NodeId | undefined {
-    const { role, leader } = this.#log.leadership();
-    // Members of the log have the ids of their nodes.
+    const { role, leader } = this.#raftLog.leadership();
+    // Raft member IDs are node IDs.
     return role === 'leader' ? this.#nodeId : (leader as NodeId | undefined);
   }
 
   /**
-   * An agent's connection, from the network or from this process. Every manager takes them, whether it leads or not, as long as it has contact
-   * with a leader; else it refuses, and the agent tries the next of those that `session` messages name.
+   * Accepts an agent connection from the network or from this process. Any manager accepts agents while it is in
+   * contact with a leader. Otherwise it rejects the connection, and the agent tries the next manager listed in its
+   * `session` messages.
    */
   acceptAgent(connection: ManagerConnection, peer?: Peer): void {
     this.#dispatcher.accept(connection, peer);
   }
 
-  /** The manager that holds the session of a node, and reaches its agent. */
-  holderOf(nodeId: NodeId): NodeId | undefined {
-    return this.#store.get('node', nodeId)?.Internal.Holder;
+  /** Returns the manager that owns a node's session and can therefore reach its agent. */
+  sessionOwnerOf(nodeId: NodeId): NodeId | undefined {
+    return this.#store.get('node', nodeId)?.Internal.SessionOwner;
   }
 
-  get dispatcher(): Pick<Dispatcher, 'applied' | 'sessionOf' | 'sessionCount' | 'taskLogs' | 'withdrawals'> {
+  get dispatcher(): Pick<Dispatcher, 'applied' | 'sessionOf' | 'sessionCount' | 'taskLogs' | 'drainer'> {
     return this.#dispatcher;
   }
 
   /**
-   * Has the cluster go on without this manager, for a daemon that leaves it: its node becomes a worker, and this resolves when the log does
-   * without it. `stop` comes after it. Rejects where the others can't go on alone, with the reasons of a demotion.
+   * Demotes this manager so that its daemon can leave the swarm. Resolves when it has been removed from the Raft
+   * cluster, after which the caller must call `stop`. Rejects with the same errors as a demotion if the other managers
+   * cannot continue without it.
    */
   async resign(signal: AbortSignal): Promise<void> {
     await this.demote(this.#nodeId, signal);
@@ -376,15 +411,21 @@ export class Manager {
     }
   }
 
-  /** Asks for a manager to become a worker, as `docker node demote` does. Nothing where it is one, or is gone. */
+  /**
+   * Requests the demotion of a manager, as `docker node demote` does. Does nothing if the node is already a worker or
+   * does not exist.
+   */
   async demote(nodeId: NodeId, signal: AbortSignal): Promise<void> {
     while (this.#store.get('node', nodeId)?.Spec.Role === 'manager') {
       await this.readBarrier(signal);
-      await this.update((view) => demotion(view, nodeId), signal);
+      await this.update((view) => demoteNode(view, nodeId), signal);
     }
   }
 
-  /** Ends sessions and loops, writes out what is on its way and closes the log. Agents go on running what they run. */
+  /**
+   * Closes sessions, stops the loops, flushes in-flight writes and closes the Raft log. Agents keep running their
+   * tasks.
+   */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
@@ -393,37 +434,37 @@ export class Manager {
   async #stop(): Promise<void> {
     const reason = 'this manager is stopping';
     for (const runner of this.#runners) runner.stop();
-    const hasContact = this.#contact.isMade;
+    const hasContact = this.#contact.isEstablished;
     this.#contact.stop();
     if (hasContact) await this.#dispatcher.disconnect(reason);
-    for (const leave of this.#leave.splice(0)) leave();
-    this.#endLeading();
+    for (const cleanup of this.#cleanups.splice(0)) cleanup();
+    this.#stopLeading();
     this.#dispatcher.stop(reason);
     this.#proposer.close();
-    this.#awake.stop();
-    await this.#log.close();
+    this.#uptime.stop();
+    await this.#raftLog.close();
   }
 
-  #follow({ role, term }: Leadership): void {
-    // It lost the lead and has it again: others may have decided in between.
-    if (this.#isLeading && term !== this.#ledTerm) this.#endLeading();
-    if (role === 'leader' && !this.#isLeading) {
-      this.#isLeading = true;
-      this.#ledTerm = term;
+  #onLeadershipChange({ role, term }: Leadership): void {
+    // Leadership was lost and regained. Another leader may have made changes in between, so restart the loops.
+    if (this.#isLeader && term !== this.#leaderTerm) this.#stopLeading();
+    if (role === 'leader' && !this.#isLeader) {
+      this.#isLeader = true;
+      this.#leaderTerm = term;
       this.#storeClock.start();
-      this.#unheld.start();
-      this.#keeper.start();
+      this.#unownedNodes.start();
+      this.#memberReconciler.start();
       for (const runner of this.#runners) runner.start();
-    } else if (role !== 'leader') this.#endLeading();
+    } else if (role !== 'leader') this.#stopLeading();
   }
 
-  #endLeading(): void {
+  #stopLeading(): void {
     this.#storeClock.stop();
-    if (!this.#isLeading) return;
-    this.#isLeading = false;
-    this.#unheld.stop();
-    this.#keeper.stop();
+    if (!this.#isLeader) return;
+    this.#isLeader = false;
+    this.#unownedNodes.stop();
+    this.#memberReconciler.stop();
     for (const runner of this.#runners) runner.stop();
-    this.#proposer.dropControl();
+    this.#proposer.dropControlProposals();
   }
 }

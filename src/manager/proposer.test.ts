@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
-import { lineToLog, MemoryWal, settle } from '../../test/support/replication/fixtures.ts';
+import { MemoryWal, settle, startLocalRaft } from '../../test/support/replication/fixtures.ts';
 import { nodeObject, put } from '../../test/support/store/fixtures.ts';
 import { raftError } from '../raft/index.ts';
-import { nextTurn, openLinkedLog, StoreMachine } from '../replication/index.ts';
+import { nextTurn, openRaftClient, StoreStateMachine } from '../replication/index.ts';
 import { decodeEntry, Store, type Transaction } from '../store/index.ts';
 import {
   MAX_ENTRY_CHANGES,
-  MAX_LANE_TRANSACTIONS,
+  MAX_QUEUE_TRANSACTIONS,
   MAX_REQUEST_BYTES,
   PROPOSE_TIMEOUT_MS,
   Proposer,
@@ -19,13 +19,13 @@ async function setUp() {
   const wal = new MemoryWal();
   const store = new Store();
   const clock = new ManualClock(1_000);
-  const machine = new StoreMachine(store, nextTurn);
-  const line = lineToLog({ wal, recovered: wal.recovered(), clock, random: new SeededRandom(1) });
-  const pulse = { snapshotInterval: 10_000, entriesForSlowFollowers: 0, isSnapshotWanted: false };
-  const nothing = () => undefined;
-  const log = await openLinkedLog({
-    ...{ line, machine, clock, nextTurn, onFatal: nothing, onRemoved: nothing, onSnapshot: nothing },
-    pulse: () => ({ ...pulse, storeTime: store.storeTime }),
+  const machine = new StoreStateMachine(store, nextTurn);
+  const channel = startLocalRaft({ wal, recovered: wal.recovered(), clock, random: new SeededRandom(1) });
+  const settings = { snapshotInterval: 10_000, entriesForSlowFollowers: 0, isSnapshotRequested: false };
+  const noop = () => undefined;
+  const log = await openRaftClient({
+    ...{ channel, machine, clock, nextTurn, onFatal: noop, onRemoved: noop, onSnapshot: noop },
+    keepalive: () => ({ ...settings, storeTime: store.storeTime }),
   });
   const storeClock = new StoreClock(clock, () => store.storeTime);
   storeClock.start();
@@ -40,22 +40,22 @@ const create = (number: number): Transaction => ({
   changes: [put('node', nodeObject({}, number))],
 });
 
-test('transactions of one turn share an entry, and so do those that arrive while one is under way', async () => {
+test('batches transactions from one turn, and those that arrive while an entry is in flight', async () => {
   const { wal, proposer, entries, store } = await setUp();
   await Promise.all([proposer.submit(create(1), 'request'), proposer.submit(create(2), 'status')]);
   expect(entries()).toEqual([2]);
-  wal.mood = 'slow';
+  wal.mode = 'slow';
   const first = proposer.submit(create(3), 'request');
   await settle();
   const others = [4, 5, 6].map((number) => proposer.submit(create(number), 'request'));
-  wal.mood = 'good';
+  wal.mode = 'good';
   wal.release();
   await Promise.all([first, ...others]);
   expect(entries()).toEqual([2, 1, 3]);
   expect(store.storeTime).toBe(1_000);
 });
 
-test('each learns what became of its own transaction', async () => {
+test('returns a separate outcome for each transaction', async () => {
   const { proposer, store } = await setUp();
   const outcomes = await proposer.submitAll([create(1), create(1), create(2)], 'control');
   expect(outcomes.map((one) => one.status === 'fulfilled' && one.value.applied)).toEqual([true, false, true]);
@@ -63,7 +63,7 @@ test('each learns what became of its own transaction', async () => {
   expect(store.count('node')).toBe(2);
 });
 
-test('more than an entry holds is encoded in several turns, and comes out in order', async () => {
+test('encodes a batch larger than one entry over several turns and preserves its order', async () => {
   const { proposer, entries, store } = await setUp();
   let turns = 0;
   let isDone = false;
@@ -82,7 +82,7 @@ test('more than an entry holds is encoded in several turns, and comes out in ord
   expect([...store.list('node')].map(({ ID }) => ID)).toEqual(many.map((_, number) => `node${number}`));
 });
 
-test('a transaction that no store could apply is refused alone; those that shared its entry are applied', async () => {
+test('rejects only the inapplicable transaction of a shared entry', async () => {
   const { proposer, store } = await setUp();
   const broken = { preconditions: [], changes: [{ kind: 'put', table: 'task', object: { ID: 't' } } as never] };
   const [before, at, after] = await proposer.submitAll([create(1), broken, create(2)], 'control');
@@ -91,13 +91,13 @@ test('a transaction that no store could apply is refused alone; those that share
   expect(store.count('node')).toBe(2);
 });
 
-test('what build throws comes out unchanged, and update sees view and store time', async () => {
+test('passes the view and store time to build and propagates its errors unchanged', async () => {
   const { proposer, store } = await setUp();
-  const problem = new Error('no such service');
+  const error = new Error('no such service');
   const failing = () => {
-    throw problem;
+    throw error;
   };
-  await expect(proposer.update(failing)).rejects.toBe(problem);
+  await expect(proposer.update(failing)).rejects.toBe(error);
   const outcome = await proposer.update((view, now) => {
     expect([view.count('node'), now]).toEqual([0, 1_000]);
     return create(1);
@@ -105,9 +105,9 @@ test('what build throws comes out unchanged, and update sees view and store time
   expect(outcome).toEqual({ applied: true, index: store.index });
 });
 
-test('no lane keeps another out: a request shares the next entry with a flood of others', async () => {
+test('includes a request in the next entry despite a flood of status updates', async () => {
   const { wal, proposer, entries } = await setUp();
-  wal.mood = 'slow';
+  wal.mode = 'slow';
   const first = proposer.submit(create(1), 'status');
   await settle();
   const flood = proposer.submitAll(
@@ -119,7 +119,7 @@ test('no lane keeps another out: a request shares the next entry with a flood of
   await settle();
   wal.release();
   expect(await request).toEqual({ applied: true, index: (await first).index + 1 });
-  wal.mood = 'good';
+  wal.mode = 'good';
   wal.release();
   await Promise.all([first, flood]);
   const sizes = entries();
@@ -127,7 +127,7 @@ test('no lane keeps another out: a request shares the next entry with a flood of
   expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(5_002);
 });
 
-test('an entry keeps its limit of bytes', async () => {
+test('enforces the byte limit of an entry', async () => {
   const { proposer, entries } = await setUp();
   const large = (number: number): Transaction => ({
     preconditions: [],
@@ -142,89 +142,89 @@ test('an entry keeps its limit of bytes', async () => {
   await expect(proposer.submit(tooLarge, 'request')).rejects.toThrow('too large');
 });
 
-test('a request leaves room in its entry for what the leader adds to its object', async () => {
+test('reserves headroom in a request for the fields that the leader adds', async () => {
   const { proposer } = await setUp();
-  const nearly: Transaction = {
+  const nearLimit: Transaction = {
     preconditions: [],
     changes: [put('node', nodeObject({ labels: { large: 'x'.repeat(MAX_REQUEST_BYTES) } }))],
   };
-  await expect(proposer.submit(nearly, 'request')).rejects.toMatchObject({ code: 'transaction-too-large' });
-  expect(await proposer.submit(nearly, 'control')).toMatchObject({ applied: true });
+  await expect(proposer.submit(nearLimit, 'request')).rejects.toMatchObject({ code: 'transaction-too-large' });
+  expect(await proposer.submit(nearLimit, 'control')).toMatchObject({ applied: true });
 });
 
-test('a full lane refuses, the others do not', async () => {
+test('rejects proposals for a full queue without affecting the other queues', async () => {
   const { wal, proposer } = await setUp();
-  wal.mood = 'slow';
-  const flood = Array.from({ length: MAX_LANE_TRANSACTIONS }, () => proposer.submit(create(2), 'status'));
+  wal.mode = 'slow';
+  const flood = Array.from({ length: MAX_QUEUE_TRANSACTIONS }, () => proposer.submit(create(2), 'status'));
   await expect(proposer.submit(create(3), 'status')).rejects.toMatchObject({ code: 'queue-full' });
   const request = proposer.submit(create(3), 'request');
-  wal.mood = 'good';
+  wal.mode = 'good';
   await settle();
   wal.release();
   expect((await request).applied).toBe(true);
   await Promise.all(flood);
 });
 
-test('a caller that gives up is let go: before the log nothing happens, after it nobody knows', async () => {
+test('cancels a queued proposal on abort and reports an unknown outcome for an in-flight one', async () => {
   const { wal, proposer, store } = await setUp();
-  wal.mood = 'slow';
+  wal.mode = 'slow';
   const [early, late] = [new AbortController(), new AbortController()];
   const sent = expect(proposer.submit(create(1), 'request', late.signal)).rejects.toMatchObject({
     code: 'outcome-unknown',
   });
   await settle();
-  const waiting = expect(proposer.submit(create(2), 'request', early.signal)).rejects.toMatchObject({
-    code: 'request-cancelled',
+  const queued = expect(proposer.submit(create(2), 'request', early.signal)).rejects.toMatchObject({
+    code: 'request-canceled',
   });
   late.abort();
   early.abort();
-  await Promise.all([sent, waiting]);
-  wal.mood = 'good';
+  await Promise.all([sent, queued]);
+  wal.mode = 'good';
   wal.release();
   await settle();
   expect([...store.list('node')].map(({ ID }) => ID)).toEqual(['node1']);
 });
 
-test('a disk that does not answer holds nobody', async () => {
+test('times out proposals while the disk hangs', async () => {
   const { wal, proposer, clock } = await setUp();
-  wal.mood = 'slow';
+  wal.mode = 'slow';
   const sent = expect(proposer.submit(create(1), 'request')).rejects.toMatchObject({ code: 'outcome-unknown' });
   await settle();
-  const waiting = expect(proposer.submit(create(2), 'request')).rejects.toMatchObject({ code: 'deadline-passed' });
+  const queued = expect(proposer.submit(create(2), 'request')).rejects.toMatchObject({ code: 'deadline-exceeded' });
   clock.advance(PROPOSE_TIMEOUT_MS);
-  await Promise.all([sent, waiting]);
-  // Who comes while it still hangs is not held longer.
-  const later = expect(proposer.submit(create(3), 'request')).rejects.toMatchObject({ code: 'deadline-passed' });
+  await Promise.all([sent, queued]);
+  // A proposal that is submitted while the disk still hangs also times out.
+  const later = expect(proposer.submit(create(3), 'request')).rejects.toMatchObject({ code: 'deadline-exceeded' });
   clock.advance(PROPOSE_TIMEOUT_MS);
   await later;
-  wal.mood = 'good';
+  wal.mode = 'good';
   wal.release();
   await settle();
   expect((await proposer.submit(create(3), 'request')).applied).toBe(true);
 });
 
-test('a full disk refuses clearly, and the next transaction goes through', async () => {
+test('rejects with log-disk-full and recovers when space is available', async () => {
   const { wal, proposer } = await setUp();
-  wal.mood = 'full';
+  wal.mode = 'full';
   await expect(proposer.submit(create(1), 'request')).rejects.toMatchObject({ code: 'log-disk-full' });
-  wal.mood = 'good';
+  wal.mode = 'good';
   expect((await proposer.submit(create(1), 'request')).applied).toBe(true);
 });
 
-test('a closed proposer refuses what waits and what comes', async () => {
+test('rejects queued and new proposals after close', async () => {
   const { wal, proposer } = await setUp();
-  wal.mood = 'slow';
+  wal.mode = 'slow';
   const sent = proposer.submit(create(1), 'request');
   await settle();
-  const waiting = expect(proposer.submit(create(2), 'request')).rejects.toMatchObject({ code: 'manager-stopping' });
+  const queued = expect(proposer.submit(create(2), 'request')).rejects.toMatchObject({ code: 'manager-stopping' });
   proposer.close();
-  await waiting;
+  await queued;
   await expect(proposer.submit(create(3), 'request')).rejects.toMatchObject({ code: 'manager-stopping' });
   wal.release();
   expect((await sent).applied).toBe(true);
 });
 
-test('store time runs with the clock, never back, and slews after a step of the clock', () => {
+test('store time follows the clock, never goes backward, and slews after a clock step', () => {
   let applied = 5_000;
   let now = 10_000;
   const clock = { now: () => now, after: () => () => undefined };
@@ -243,7 +243,7 @@ test('store time runs with the clock, never back, and slews after a step of the 
   expect(storeClock.now()).toBe(50_000);
 });
 
-test('a new leader closes a gap at once, unless it is too long to be true', () => {
+test('store time jumps forward on a new leader unless the gap is implausibly long', () => {
   const clock = new ManualClock(1_000_000);
   const storeClock = new StoreClock(clock, () => 500);
   storeClock.start();
@@ -258,30 +258,30 @@ test('a new leader closes a gap at once, unless it is too long to be true', () =
   expect(wrong.now()).toBe(500);
 });
 
-test('what a leader decided does not reach the log of another; the rest of its entry does', async () => {
+test('rejects control proposals after losing leadership but commits the rest of the entry', async () => {
   const { log, proposer, store, entries } = await setUp();
   const propose = log.propose.bind(log);
   Object.assign(log, {
     propose: (bytes: Uint8Array, asLeader: boolean) =>
       asLeader ? Promise.reject(raftError('not-leader', { leader: 'another' })) : propose(bytes),
   });
-  const decided = expect(proposer.submit(create(1), 'control')).rejects.toMatchObject({ code: 'not-leader' });
+  const controlProposal = expect(proposer.submit(create(1), 'control')).rejects.toMatchObject({ code: 'not-leader' });
   expect((await proposer.submit(create(2), 'request')).applied).toBe(true);
-  await decided;
+  await controlProposal;
   expect([...store.list('node')].map(({ ID }) => ID)).toEqual(['node2']);
   expect(entries()).toEqual([1]);
 });
 
-test('decisions that wait when a leadership ends are dropped', async () => {
+test('drops queued control proposals when leadership ends', async () => {
   const { wal, proposer, store } = await setUp();
-  wal.mood = 'slow';
+  wal.mode = 'slow';
   const first = proposer.submit(create(1), 'request');
   await settle();
-  const decided = expect(proposer.submit(create(2), 'control')).rejects.toMatchObject({ code: 'not-leader' });
-  const asked = proposer.submit(create(3), 'request');
-  proposer.dropControl();
-  wal.mood = 'good';
+  const controlProposal = expect(proposer.submit(create(2), 'control')).rejects.toMatchObject({ code: 'not-leader' });
+  const request = proposer.submit(create(3), 'request');
+  proposer.dropControlProposals();
+  wal.mode = 'good';
   wal.release();
-  await Promise.all([first, decided, asked]);
+  await Promise.all([first, controlProposal, request]);
   expect([...store.list('node')].map(({ ID }) => ID)).toEqual(['node1', 'node3']);
 });

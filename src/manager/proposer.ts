@@ -1,6 +1,6 @@
 import { assert, baseError, type Cancel, type Clock, type Instant, RucheError, type Stopwatch } from '../base/index.ts';
 import { raftError } from '../raft/index.ts';
-import { type NextTurn, type ReplicatedLog, replicationError, type StoreMachine } from '../replication/index.ts';
+import { type NextTurn, type ReplicatedLog, replicationError, type StoreStateMachine } from '../replication/index.ts';
 import {
   encodeTransaction,
   joinEntry,
@@ -13,66 +13,78 @@ import {
   type View,
 } from '../store/index.ts';
 
-/** Who proposes. Each kind waits in a lane of its own and gets its turn in every entry, so that none can keep the others out. */
-export type Lane = 'request' | 'control' | 'status';
+/**
+ * The origin of a proposal. Each kind has its own queue, and the queues are served round-robin within every entry, so
+ * that none can starve the others.
+ */
+export type ProposalKind = 'request' | 'control' | 'status';
 
-const lanes: readonly Lane[] = ['request', 'control', 'status'];
+const PROPOSAL_KINDS: readonly ProposalKind[] = ['request', 'control', 'status'];
 
-/** Transactions that may wait in one lane: about a second's worth. More are refused with `queue-full`. */
-export const MAX_LANE_TRANSACTIONS = 10_000;
+/** The maximum number of transactions in one queue, about one second's worth. More are rejected with `queue-full`. */
+export const MAX_QUEUE_TRANSACTIONS = 10_000;
 
-/** Bytes that may wait in one lane: 20 of the largest entries. */
-export const MAX_LANE_BYTES = 32_000_000;
+/** The maximum number of bytes in one queue, which equals 20 entries of the maximum size. */
+export const MAX_QUEUE_BYTES = 32_000_000;
 
 /**
- * Bytes of a transaction that a client asks for: what the leader notes on a service later, its endpoint and how its roll-out fares, must fit
- * an entry with it. The largest config does.
+ * The maximum size of a client's transaction. It leaves headroom for the fields that the leader later adds to a
+ * service, such as its endpoint and update status. The largest allowed config still fits.
  */
 export const MAX_REQUEST_BYTES = MAX_TRANSACTION_BYTES - 100_000;
 
-/** Changes of one entry: to apply as many and tell loops and sessions takes 5 ms (bench `agents`), and nothing else runs meanwhile. */
+/**
+ * The maximum number of changes per entry. Applying this many and notifying loops and sessions blocks the event loop
+ * for 5 ms (see the `agents` benchmark).
+ */
 export const MAX_ENTRY_CHANGES = 256;
 
-/** How long an entry may take to commit, ms, before its proposers are told that its outcome is unknown. Swarm's limit of an action. */
+/**
+ * How long an entry may take to commit before its proposals fail with `outcome-unknown`. This matches Docker Swarm's
+ * request timeout.
+ */
 export const PROPOSE_TIMEOUT_MS = 20_000;
 
 export interface ProposerOptions {
   readonly log: ReplicatedLog;
-  readonly machine: StoreMachine;
+  readonly machine: StoreStateMachine;
   readonly view: View;
   readonly clock: Clock;
-  /** Store time for the next entry. */
+  /** Returns the store time for the next entry. */
   readonly storeNow: () => Instant;
   readonly nextTurn: NextTurn;
-  /** Measures each entry from its proposal until it is applied here. */
+  /** Measures the time from proposing each entry until it is applied locally. */
   readonly timeCommit?: Stopwatch | undefined;
 }
 
-interface Item {
-  readonly lane: Lane;
+interface Proposal {
+  readonly kind: ProposalKind;
   readonly bytes: Uint8Array;
   readonly changes: number;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: unknown) => void;
-  /** Settled already: by the caller's signal or a timeout. */
-  isDone: boolean;
-  /** Leaves the caller's signal. */
+  /** Whether the promise has already been settled, for example by the caller's signal or a timeout. */
+  isSettled: boolean;
+  /** Removes the listener from the caller's signal. */
   detach: Cancel | undefined;
 }
 
 interface Queue {
-  readonly items: Item[];
+  readonly items: Proposal[];
   bytes: number;
 }
 
 /**
- * The one way to change the store. Transactions that arrive while an entry is on its way share the next one. A promise resolves with
- * what became of the transaction, applied or the precondition that failed; it rejects with a retryable `RucheError` when it is not in the log
- * (`queue-full`, `log-disk-full`, `manager-stopping`, …), or with `outcome-unknown` when it may be: then it must not be repeated.
+ * Proposes transactions to the Raft log. This is the only way to change the store. Transactions that arrive while an
+ * entry is in flight are batched into the next entry.
+ *
+ * A proposal resolves with its outcome: either it was applied, or a precondition failed. It rejects with a retryable
+ * `RucheError` (such as `queue-full`, `log-disk-full` or `manager-stopping`) if it is certainly not in the Raft log. It
+ * rejects with `outcome-unknown` if it may be, and then it must not be retried.
  */
 export class Proposer {
   readonly #options: ProposerOptions;
-  readonly #queues: Readonly<Record<Lane, Queue>> = {
+  readonly #queues: Readonly<Record<ProposalKind, Queue>> = {
     request: { items: [], bytes: 0 },
     control: { items: [], bytes: 0 },
     status: { items: [], bytes: 0 },
@@ -84,42 +96,48 @@ export class Proposer {
     this.#options = options;
   }
 
-  /** Builds a transaction on the current view and submits it. What `build` throws comes out unchanged. */
+  /** Builds a transaction from the current view and submits it. Errors thrown by `build` propagate unchanged. */
   async update(build: (view: View, now: Instant) => Transaction, signal?: AbortSignal): Promise<Outcome> {
     signal?.throwIfAborted();
     return this.submit(build(this.#options.view, this.#options.storeNow()), 'request', signal);
   }
 
-  /** Rejects with `transaction-too-large` where no entry can hold it, or what may come of it. */
-  async submit(transaction: Transaction, lane: Lane, signal?: AbortSignal): Promise<Outcome> {
-    const queue = this.#queues[lane];
+  /**
+   * Submits a transaction. Rejects with `transaction-too-large` if it does not fit in an entry, or if a client request
+   * exceeds `MAX_REQUEST_BYTES`.
+   */
+  async submit(transaction: Transaction, kind: ProposalKind, signal?: AbortSignal): Promise<Outcome> {
+    const queue = this.#queues[kind];
     const bytes = encodeTransaction(transaction);
-    if (lane === 'request' && bytes.length > MAX_REQUEST_BYTES)
+    if (kind === 'request' && bytes.length > MAX_REQUEST_BYTES)
       throw storeError('transaction-too-large', {
         size: `${bytes.length} bytes`,
         limit: `${MAX_REQUEST_BYTES} bytes`,
       });
-    const refusal = this.#refusal(queue, bytes.length);
-    if (refusal !== undefined) throw refusal;
+    const error = this.#admissionError(queue, bytes.length);
+    if (error !== undefined) throw error;
     return new Promise((resolve, reject) => {
-      const item: Item = {
-        lane,
+      const item: Proposal = {
+        kind,
         bytes,
         changes: sizeOf(transaction),
         resolve,
         reject,
-        isDone: false,
+        isSettled: false,
         detach: undefined,
       };
       queue.items.push(item);
       queue.bytes += bytes.length;
-      if (signal !== undefined) giveUpOn(signal, item, () => queue.items.includes(item));
+      if (signal !== undefined) rejectOnAbort(signal, item, () => queue.items.includes(item));
       this.#wake();
     });
   }
 
-  /** Several in order, in one entry when they fit; each has its own outcome. More than an entry holds are encoded in several turns. */
-  async submitAll(transactions: readonly Transaction[], lane: Lane): Promise<PromiseSettledResult<Outcome>[]> {
+  /**
+   * Submits transactions in order, in one entry if they fit. Each has its own outcome. If they need several entries,
+   * encoding is spread over several event loop turns.
+   */
+  async submitAll(transactions: readonly Transaction[], kind: ProposalKind): Promise<PromiseSettledResult<Outcome>[]> {
     const submitted: Promise<PromiseSettledResult<Outcome>>[] = [];
     let changes = 0;
     for (const transaction of transactions) {
@@ -129,48 +147,51 @@ export class Proposer {
         await this.#options.nextTurn();
       }
       changes += size;
-      // Settled here, for it may be rejected before all are submitted.
-      submitted.push(settled(this.submit(transaction, lane)));
+      // Attach a handler now, because the proposal may be rejected before all others have been submitted.
+      submitted.push(settled(this.submit(transaction, kind)));
     }
     return Promise.all(submitted);
   }
 
-  /** A leadership is over: what its loops decided must not reach the log of the next one, which decides anew. */
-  dropControl(): void {
-    this.#rejectWaiting(raftError('not-leader'), ['control']);
+  /**
+   * Rejects queued control loop proposals when leadership ends. They must not be committed under the next leader, which
+   * makes its own decisions.
+   */
+  dropControlProposals(): void {
+    this.#rejectQueued(raftError('not-leader'), ['control']);
   }
 
-  /** Refuses what comes from now on and what waits; what is on its way gets its outcome. */
+  /** Rejects all queued and future proposals. In-flight proposals still get their outcome. */
   close(): void {
     this.#isClosed = true;
-    this.#rejectWaiting(replicationError('manager-stopping'));
+    this.#rejectQueued(replicationError('manager-stopping'));
   }
 
-  #refusal(queue: Queue, bytes: number): Error | undefined {
+  #admissionError(queue: Queue, bytes: number): Error | undefined {
     if (this.#isClosed) return replicationError('manager-stopping');
     const { role, leader } = this.#options.log.leadership();
     if (role !== 'leader' && leader === undefined) return storeError('no-leader');
-    if (queue.items.length < MAX_LANE_TRANSACTIONS && queue.bytes + bytes <= MAX_LANE_BYTES) return undefined;
+    if (queue.items.length < MAX_QUEUE_TRANSACTIONS && queue.bytes + bytes <= MAX_QUEUE_BYTES) return undefined;
     return baseError('queue-full', { what: 'the cluster state', limit: queue.items.length });
   }
 
   #wake(): void {
     if (this.#isSending) return;
     this.#isSending = true;
-    // In a later microtask: what is submitted in the same turn shares the entry.
+    // Defer to a microtask, so that transactions submitted in the same turn share an entry.
     Promise.resolve().then(() => this.#sendAll());
   }
 
   async #sendAll(): Promise<void> {
     for (let batch = this.#takeBatch(); batch.length > 0; batch = this.#takeBatch()) await this.#send(batch);
-    // In the same step as the look that found nothing, so that what is submitted next wakes it again.
+    // Clear the flag synchronously after finding the queues empty, so that the next submission restarts sending.
     this.#isSending = false;
   }
 
-  async #send(batch: readonly Item[]): Promise<void> {
+  async #send(batch: readonly Proposal[]): Promise<void> {
     const { log, machine, view, storeNow, timeCommit } = this.#options;
     const stopTimer = this.#startTimer(batch);
-    const asLeader = batch.some(({ lane }) => lane === 'control');
+    const asLeader = batch.some(({ kind }) => kind === 'control');
     try {
       const epoch = view.cluster()?.Internal.Epoch ?? 1;
       const header = { epoch, storeTime: storeNow() };
@@ -179,22 +200,22 @@ export class Proposer {
       const { index } = await log.propose(joinEntry(header, transactions), asLeader);
       committed?.();
       const outcomes = machine.takeOutcomes(index);
-      for (const [at, item] of batch.entries()) {
-        const outcome = outcomes?.[at];
+      for (const [position, item] of batch.entries()) {
+        const outcome = outcomes?.[position];
         if (outcome === undefined) settle(item, () => item.reject(replicationError('outcome-unknown')));
         else settle(item, () => item.resolve(outcome));
       }
     } catch (error) {
       if (batch.length > 1 && error instanceof RucheError && error.code === 'entry-inapplicable') {
-        // Only the transaction at fault is to be refused, not those that happened to share its entry.
+        // Retry each transaction separately, so that only the invalid one is rejected.
         for (const item of batch) await this.#send([item]);
         return;
       }
-      const isLate = asLeader && error instanceof RucheError && error.code === 'not-leader';
-      const refused = isLate ? batch.filter(({ lane }) => lane === 'control') : batch;
-      for (const item of refused) settle(item, () => item.reject(error));
-      // Only the leader's own decisions are too late: the rest is for any leader.
-      const others = batch.filter((item) => !refused.includes(item));
+      const lostLeadership = asLeader && error instanceof RucheError && error.code === 'not-leader';
+      const rejected = lostLeadership ? batch.filter(({ kind }) => kind === 'control') : batch;
+      for (const item of rejected) settle(item, () => item.reject(error));
+      // Only control loop proposals require this manager to be the leader. Any leader can commit the rest.
+      const others = batch.filter((item) => !rejected.includes(item));
       if (others.length > 0) await this.#send(others);
     } finally {
       stopTimer();
@@ -202,60 +223,64 @@ export class Proposer {
   }
 
   /**
-   * A log that does not answer must not hold its callers: what is on its way may still come, what waits never went. Looks again as
-   * long as the log hangs, for those who come meanwhile.
+   * Keeps callers from blocking on an unresponsive Raft log. On timeout, in-flight proposals fail with
+   * `outcome-unknown`, and queued ones, which were never sent, fail with `deadline-passed`. The timer repeats while the
+   * log hangs, to release later callers.
    */
-  #startTimer(batch: readonly Item[]): Cancel {
+  #startTimer(batch: readonly Proposal[]): Cancel {
     const wait = (): Cancel =>
       this.#options.clock.after(PROPOSE_TIMEOUT_MS, () => {
         for (const item of batch) settle(item, () => item.reject(replicationError('outcome-unknown')));
-        this.#rejectWaiting(baseError('deadline-passed', { what: 'the change', timeoutMs: PROPOSE_TIMEOUT_MS }));
+        this.#rejectQueued(baseError('deadline-exceeded', { what: 'the change', timeoutMs: PROPOSE_TIMEOUT_MS }));
         cancel = wait();
       });
     let cancel = wait();
     return () => cancel();
   }
 
-  #rejectWaiting(error: Error, of = lanes): void {
-    for (const lane of of) {
-      const queue = this.#queues[lane];
+  #rejectQueued(error: Error, kinds = PROPOSAL_KINDS): void {
+    for (const kind of kinds) {
+      const queue = this.#queues[kind];
       queue.bytes = 0;
       for (const item of queue.items.splice(0)) settle(item, () => item.reject(error));
     }
   }
 
-  /** The next entry: one transaction of each lane in turn, in the order of each lane, until a limit is reached. */
-  #takeBatch(): readonly Item[] {
-    const batch: Item[] = [];
-    const taken: Record<Lane, number> = { request: 0, control: 0, status: 0 };
+  /**
+   * Builds the next entry by taking transactions from the queues round-robin, in FIFO order within each queue, until a
+   * limit is reached.
+   */
+  #takeBatch(): readonly Proposal[] {
+    const batch: Proposal[] = [];
+    const taken: Record<ProposalKind, number> = { request: 0, control: 0, status: 0 };
     let changes = 0;
     let bytes = 0;
     for (let isFull = false, found = true; found && !isFull; ) {
       found = false;
-      for (const lane of lanes) {
-        const item = this.#queues[lane].items[taken[lane]];
+      for (const kind of PROPOSAL_KINDS) {
+        const item = this.#queues[kind].items[taken[kind]];
         if (item === undefined) continue;
         const size = sizeInEntry(item.bytes);
         isFull =
           batch.length > 0 && (bytes + size > MAX_TRANSACTION_BYTES || changes + item.changes > MAX_ENTRY_CHANGES);
         if (isFull) break;
         found = true;
-        taken[lane]++;
-        if (item.isDone) continue;
+        taken[kind]++;
+        if (item.isSettled) continue;
         batch.push(item);
         bytes += size;
         changes += item.changes;
       }
     }
-    for (const lane of lanes) this.#drop(lane, taken[lane]);
+    for (const kind of PROPOSAL_KINDS) this.#drop(kind, taken[kind]);
     return batch;
   }
 
-  #drop(lane: Lane, count: number): void {
+  #drop(kind: ProposalKind, count: number): void {
     if (count === 0) return;
-    const queue = this.#queues[lane];
+    const queue = this.#queues[kind];
     for (const { bytes } of queue.items.splice(0, count)) queue.bytes -= bytes.length;
-    assert(queue.bytes >= 0, 'the bytes of a lane are those of its transactions', { lane });
+    assert(queue.bytes >= 0, 'the byte count of a proposal queue must not be negative', { kind });
   }
 }
 
@@ -264,17 +289,20 @@ async function settled<T>(promise: Promise<T>): Promise<PromiseSettledResult<T>>
   return result;
 }
 
-function settle(item: Item, how: () => void): void {
-  if (item.isDone) return;
-  item.isDone = true;
+function settle(item: Proposal, complete: () => void): void {
+  if (item.isSettled) return;
+  item.isSettled = true;
   item.detach?.();
-  how();
+  complete();
 }
 
-/** Lets the caller go when its signal fires: nothing was changed while the transaction waits; afterwards nobody can say. */
-function giveUpOn(signal: AbortSignal, item: Item, isWaiting: () => boolean): void {
+/**
+ * Rejects the proposal when the signal is aborted. A queued proposal is canceled, but the outcome of an in-flight
+ * proposal is unknown.
+ */
+function rejectOnAbort(signal: AbortSignal, item: Proposal, isQueued: () => boolean): void {
   const onAbort = () => {
-    settle(item, () => item.reject(replicationError(isWaiting() ? 'request-cancelled' : 'outcome-unknown')));
+    settle(item, () => item.reject(replicationError(isQueued() ? 'request-canceled' : 'outcome-unknown')));
   };
   if (signal.aborted) {
     onAbort();

@@ -1,25 +1,40 @@
 import type { Cancel, Clock, Instant } from '../base/index.ts';
 
-/** How often a leader reads its clock, ms. What passes between two readings beyond `MAX_STEP_MS` is caught up slowly. */
+/**
+ * The interval at which the leader samples its clock. Time beyond `MAX_STEP_MS` between two samples is caught up
+ * gradually.
+ */
 const SAMPLE_MS = 1_000;
 
-/** Longest time, ms, that one reading moves store time: more means that the machine slept or its clock was set. */
+/**
+ * The most that one sample can advance store time. A larger step means that the host was suspended or its clock was
+ * set.
+ */
 const MAX_STEP_MS = 5_000;
 
-/** Store time runs at most this much faster or slower than the clock while it slews: heartbeats have three periods to arrive in. */
+/**
+ * The maximum fraction by which store time runs faster or slower than the clock while slewing. Heartbeats tolerate
+ * this, because their timeout is three periods.
+ */
 const SLEW = 0.5;
 
-/** Largest gap, ms, that a new leader closes at once: a year. Machines are off for months; a longer one is more likely a wrong clock, and is slewed. */
+/**
+ * The largest gap that a new leader closes immediately: one year. Hosts can be off for months, but a longer gap more
+ * likely means a wrong clock, so it is slewed.
+ */
 const MAX_START_JUMP_MS = 365 * 24 * 3_600_000;
 
 /**
- * Store time as the leader proposes it. It never goes back, goes on under a new leader, and slews towards the leader's clock. A
- * leadership begins by catching up with the clock, since nobody counted while there was no leader; from then on no step of the clock
- * makes deadlines pass early. Elsewhere it is that of the last entry and what went by since: other clocks don't move it.
+ * Provides store time, the timestamp that the leader puts in its proposals. Store time never goes backward, continues
+ * across leaders, and slews toward the leader's clock.
+ *
+ * A new leader first jumps forward to its own clock, because store time did not advance while there was no leader.
+ * After that, no clock step can make deadlines expire early. On followers, store time is that of the last applied entry
+ * plus the time elapsed since, so their clock offsets have no effect.
  */
 export class StoreClock {
   readonly #clock: Clock;
-  /** Store time of the last applied entry. */
+  /** Returns the store time of the last applied entry. */
   readonly #applied: () => Instant;
   #time: Instant = 0;
   #readAt: Instant = 0;
@@ -34,8 +49,8 @@ export class StoreClock {
     this.stop();
     const applied = this.#applied();
     const clock = this.#clock.now();
-    const jumps = applied === 0 || clock - applied <= MAX_START_JUMP_MS;
-    this.#time = jumps ? Math.max(applied, clock) : applied;
+    const canJump = applied === 0 || clock - applied <= MAX_START_JUMP_MS;
+    this.#time = canJump ? Math.max(applied, clock) : applied;
     this.#readAt = clock;
     this.#sample();
   }
@@ -45,21 +60,21 @@ export class StoreClock {
     this.#cancel = undefined;
   }
 
-  /** Another manager leads, and an entry of its was applied. */
-  noteApplied(): void {
+  /** Resynchronizes a follower's store time with the entry that was just applied. Does nothing on the leader. */
+  onApplied(): void {
     if (this.#cancel !== undefined) return;
     this.#time = this.#applied();
     this.#readAt = this.#clock.now();
   }
 
-  /** Store time now, ms; at least that of the last applied entry. */
+  /** Returns the current store time in milliseconds. It is never less than that of the last applied entry. */
   now(): Instant {
     const clock = this.#clock.now();
     if (this.#cancel === undefined) return Math.max(this.#time + Math.max(0, clock - this.#readAt), this.#applied());
     const elapsed = Math.min(Math.max(0, clock - this.#readAt), MAX_STEP_MS);
     this.#readAt = clock;
-    const behind = clock - (this.#time + elapsed);
-    const slew = Math.max(-elapsed * SLEW, Math.min(elapsed * SLEW, behind));
+    const lagMs = clock - (this.#time + elapsed);
+    const slew = Math.max(-elapsed * SLEW, Math.min(elapsed * SLEW, lagMs));
     this.#time = Math.max(this.#time + elapsed + slew, this.#applied());
     return this.#time;
   }

@@ -1,16 +1,16 @@
 import type { Cancel, Clock, Instant } from '../base/index.ts';
 
-/** How often the clock is read, ms. */
+/** The interval at which the clock is sampled. */
 const SAMPLE_MS = 500;
 
-/** Most that counts between two readings, ms: the process stood still for the rest. */
+/** The most time that counts between two samples. Any excess is attributed to the process being suspended. */
 const MAX_STEP_MS = 1_000;
 
 /**
- * Time in which this process ran. While it is stopped, or its machine is, it hears of nobody: what others say meanwhile is read after it goes
- * on, and until then they must not be taken for silent.
+ * Measures the time during which this process was actually running. While the process or its host is suspended, it
+ * cannot read heartbeats, so that time must not count toward timeouts for other nodes.
  */
-export class AwakeTime {
+export class UptimeClock {
   readonly #clock: Clock;
   #time: Instant = 0;
   #readAt: Instant;

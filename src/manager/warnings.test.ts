@@ -3,12 +3,12 @@ import { MemoryLog } from '../../test/support/replication/fixtures.ts';
 import { nodeObject, put, write } from '../../test/support/store/fixtures.ts';
 import type { Network, NodeRange } from '../model/index.ts';
 import { Store } from '../store/index.ts';
-import { noteOverlaps } from './warnings.ts';
+import { warnOnSubnetOverlaps } from './warnings.ts';
 
-test('the log names node, route and network when a machine gets a route over one, and not again', () => {
+test('logs the node, route and network once when a host route overlaps a network', () => {
   const store = new Store();
   const log = new MemoryLog();
-  store.onCommit((commit) => noteOverlaps(commit, store, log));
+  store.onCommit((commit) => warnOnSubnetOverlaps(commit, store, log));
   const network = (count: number): Network => ({
     ID: `network${count}` as Network['ID'],
     Version: { Index: 0 },
@@ -29,7 +29,7 @@ test('the log names node, route and network when a machine gets a route over one
   write(store, [put('node', node(route))]);
   write(store, [put('node', node({ ...route }))]);
   expect(log.events).toEqual(['warn node overlaps networks']);
-  expect(log.facts).toMatchObject([{ nodeId: nodeObject().ID, node: 'host1', count: 7 }]);
-  expect(log.facts[0]?.overlaps).toHaveLength(5);
-  expect(log.facts[0]?.overlaps).toContain('route 10.0.0.0/16 of tun0 over web1 (10.0.1.0/24)');
+  expect(log.fields).toMatchObject([{ nodeId: nodeObject().ID, node: 'host1', count: 7 }]);
+  expect(log.fields[0]?.overlaps).toHaveLength(5);
+  expect(log.fields[0]?.overlaps).toContain('route 10.0.0.0/16 of tun0 overlaps web1 (10.0.1.0/24)');
 });

@@ -5,17 +5,20 @@ const SECOND = 1_000_000_000n;
 const MINUTE = 60n * SECOND;
 const HOUR = 60n * MINUTE;
 
-/** Milliseconds, with a fraction, of a duration in nanoseconds. */
-export function msOf(nanoseconds: Integer): number {
+/** Converts nanoseconds to fractional milliseconds. */
+export function nanosToMs(nanoseconds: Integer): number {
   return Number(nanoseconds) / NANOSECONDS_PER_MS;
 }
 
-/** Nanoseconds of a duration in milliseconds. */
-export function nanosecondsOf(ms: number): number {
+/** Converts milliseconds to whole nanoseconds. */
+export function msToNanos(ms: number): number {
   return Math.round(ms * NANOSECONDS_PER_MS);
 }
 
-/** Go's sign for micro is not ASCII; escaped, for one such character in a pattern would double what the bundle takes in memory. */
+/**
+ * Go uses the non-ASCII micro sign. It is escaped here because a single such character in a regular expression would
+ * double the memory that the bundle's source uses.
+ */
 const MICROSECONDS = '\u00b5s';
 const UNIT_NANOSECONDS: Readonly<Record<string, number>> = {
   ns: 1,
@@ -27,7 +30,7 @@ const UNIT_NANOSECONDS: Readonly<Record<string, number>> = {
   h: 3600e9,
 };
 
-/** A duration as Go writes it, `1m30s` or `1.5h`, in nanoseconds; undefined when the text is none. */
+/** Parses a Go duration such as `1m30s` or `1.5h` into nanoseconds. Returns `undefined` if it is invalid. */
 export function parseDuration(text: string): number | undefined {
   if (text === '0') return 0;
   if (!/^(?:\d+(?:\.\d*)?(?:ns|us|\u00b5s|ms|s|m|h))+$/.test(text)) return undefined;
@@ -38,7 +41,7 @@ export function parseDuration(text: string): number | undefined {
   return Number.isSafeInteger(Math.round(nanoseconds)) ? Math.round(nanoseconds) : undefined;
 }
 
-/** A duration as Go prints it: `1h0m0s`, `1.5s`, `2ms`, `0s`. */
+/** Formats nanoseconds as Go does: `1h0m0s`, `1.5s`, `2ms`, `0s`. */
 export function formatDuration(duration: Integer): string {
   const value = BigInt(duration);
   if (value === 0n) return '0s';
@@ -57,7 +60,7 @@ function subsecond(size: bigint): string {
   return size < 1_000_000n ? `${decimal(size, 1_000n)}${MICROSECONDS}` : `${decimal(size, 1_000_000n)}ms`;
 }
 
-/** `value / unit` without rounding and without trailing zeros. */
+/** Formats `value / unit` as a decimal without rounding or trailing zeros. */
 function decimal(value: bigint, unit: bigint): string {
   const fraction = (value % unit)
     .toString()

@@ -15,7 +15,7 @@ export const modelError = defineErrors({
       version: string;
       newest: number;
     }) =>
-      `this swarm works with feature level ${level}, and Ruche ${version} knows levels up to ${newest} only: install ${since === undefined ? 'a later version' : `Ruche ${since} or a later one`}`,
+      `this swarm uses feature level ${level}, but Ruche ${version} only supports levels up to ${newest}: install ${since === undefined ? 'a later version' : `Ruche ${since} or later`}`,
   },
   'version-too-new': {
     kind: 'unavailable',
@@ -30,12 +30,12 @@ export const modelError = defineErrors({
       version: string;
       oldest: number;
     }) =>
-      `this swarm works with feature level ${level}, and Ruche ${version} knows levels from ${oldest} on only: bring all nodes to a version between ${since ?? 'the one that ran'} and ${version} first`,
+      `this swarm uses feature level ${level}, but Ruche ${version} only supports levels ${oldest} and above: upgrade all nodes to a version between ${since ?? 'the previous version'} and ${version} first`,
   },
-  // Reading JSON: texts of Go's encoding/json and of Docker's reader around it.
+  // JSON decoding. The messages are those of Go's encoding/json and of Docker's request reader.
   'json-empty': { kind: 'invalid', message: () => 'got EOF while reading request body' },
-  'json-cut': { kind: 'invalid', message: () => 'unexpected EOF' },
-  'json-ended': { kind: 'invalid', message: () => 'unexpected end of JSON input' },
+  'json-truncated': { kind: 'invalid', message: () => 'unexpected EOF' },
+  'json-unexpected-end': { kind: 'invalid', message: () => 'unexpected end of JSON input' },
   'json-syntax': {
     kind: 'invalid',
     message: ({ character, where }: { character: string; where: string }) => `invalid character ${character} ${where}`,
@@ -60,7 +60,7 @@ export const modelError = defineErrors({
   'json-too-deep': { kind: 'invalid', message: () => 'exceeded max depth' },
   'json-too-large': {
     kind: 'invalid',
-    message: ({ limit }: { limit: number }) => `the document has more than ${limit} characters`,
+    message: ({ limit }: { limit: number }) => `the JSON document exceeds the limit of ${limit} characters`,
   },
 
   // Names.
@@ -75,14 +75,14 @@ export const modelError = defineErrors({
   'network-name-invalid': { kind: 'internal', message: ({ name }: { name: string }) => `invalid name: ${name}` },
   'swarm-name-invalid': { kind: 'invalid', message: () => 'swarm spec must be named "default"' },
 
-  // Services, in the order in which Swarm checks.
+  // Services, in the order in which Swarm validates them.
   'runtime-mismatch': { kind: 'invalid', message: () => 'mismatched Runtime and *Spec fields' },
   'runtime-unsupported': { kind: 'invalid', message: () => 'unsupported runtime' },
   'plugin-mode': { kind: 'invalid', message: () => 'plugins must not use replicated mode' },
   'plugin-experimental': { kind: 'internal', message: () => 'runtime type "plugin" only supported in experimental' },
   'credential-spec-invalid': {
     kind: 'invalid',
-    message: ({ why }: { why: string }) => `invalid CredentialSpec: ${why}`,
+    message: ({ reason }: { reason: string }) => `invalid CredentialSpec: ${reason}`,
   },
   'seccomp-mode-invalid': {
     kind: 'invalid',
@@ -92,7 +92,10 @@ export const modelError = defineErrors({
     kind: 'invalid',
     message: ({ value }: { value: string }) => `invalid AppArmor mode: ${JSON.stringify(value)}`,
   },
-  'config-reference-invalid': { kind: 'invalid', message: ({ why }: { why: string }) => `invalid Config: ${why}` },
+  'config-reference-invalid': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) => `invalid Config: ${reason}`,
+  },
   'mount-type-invalid': {
     kind: 'invalid',
     message: ({ value }: { value: string }) => `invalid MountType: ${JSON.stringify(value)}`,
@@ -158,10 +161,10 @@ export const modelError = defineErrors({
       `CredentialSpec references config '${id}', but that config isn't in config references with RuntimeTarget`,
   ),
   'references-not-found': invalidArgument(
-    ({ object, names, isMany }: { object: string; names: string; isMany: boolean }) =>
-      `${object}${isMany ? 's' : ''} not found: ${names}`,
+    ({ object, names, isPlural }: { object: string; names: string; isPlural: boolean }) =>
+      `${object}${isPlural ? 's' : ''} not found: ${names}`,
   ),
-  'template-invalid': invalidArgument(({ why }: { why: string }) => why),
+  'template-invalid': invalidArgument(({ reason }: { reason: string }) => reason),
   'image-missing': invalidArgument(() => 'ContainerSpec: image reference must be provided'),
   'image-invalid': invalidArgument(
     ({ image }: { image: string }) => `ContainerSpec: ${JSON.stringify(image)} is not a valid repository/tag`,
@@ -180,19 +183,19 @@ export const modelError = defineErrors({
   'ports-dnsrr': invalidArgument(() => "EndpointSpec: port published with ingress mode can't be used with dnsrr mode"),
   'ports-duplicate': invalidArgument(() => 'EndpointSpec: duplicate published ports provided'),
   'port-in-use': invalidArgument(
-    ({ port, service, id, how }: { port: number; service: string; id: string; how: string }) =>
-      `port '${port}' is already in use by service '${service}' (${id}) as ${how} port`,
+    ({ port, service, id, publishMode }: { port: number; service: string; id: string; publishMode: string }) =>
+      `port '${port}' is already in use by service '${service}' (${id}) as ${publishMode} port`,
   ),
   'network-is-ingress': invalidArgument(
     ({ name }: { name: string }) =>
       `Service cannot be explicitly attached to the ingress network ${JSON.stringify(name)}`,
   ),
-  /** What Swarm accepts though it can never run; refused here, on purpose (behaviour reference 16). */
-  'never-works': invalidArgument(({ what }: { what: string }) => what),
+  /** A spec that Swarm accepts although it can never run. Ruche deliberately rejects it up front. */
+  'spec-unusable': invalidArgument(({ reason }: { reason: string }) => reason),
   'label-unknown': invalidArgument(
     ({ label, nearest }: { label: string; nearest?: string | undefined }) =>
-      `unknown label ${JSON.stringify(label)}: Ruche knows all labels that begin with "ruche."` +
-      (nearest === undefined ? ', and there is none like it' : `; did you mean ${JSON.stringify(nearest)}?`),
+      `unknown label ${JSON.stringify(label)}: the "ruche." prefix is reserved` +
+      (nearest === undefined ? ' for labels that Ruche defines' : `; did you mean ${JSON.stringify(nearest)}?`),
   ),
   'label-value-invalid': invalidArgument(
     ({ label, value, expected }: { label: string; value: string; expected: string }) =>
@@ -218,8 +221,8 @@ export const modelError = defineErrors({
   'config-data-size': invalidArgument(() => 'config data must be larger than 0 and less than 1024000 bytes'),
   'only-labels': invalidArgument(() => 'only updates to Labels are allowed'),
   'object-in-use': invalidArgument(
-    ({ object, name, services, isMany }: { object: string; name: string; services: string; isMany: boolean }) =>
-      `${object} '${name}' is in use by the following service${isMany ? 's' : ''}: ${services}`,
+    ({ object, name, services, isPlural }: { object: string; name: string; services: string; isPlural: boolean }) =>
+      `${object} '${name}' is in use by the following service${isPlural ? 's' : ''}: ${services}`,
   ),
 
   // Networks.
@@ -263,12 +266,12 @@ export const modelError = defineErrors({
   },
   'vxlan-id-invalid': invalidArgument(
     ({ value, last }: { value: string; last: number }) =>
-      `network: ${JSON.stringify(value)} is no VXLAN id: give numbers from 1 to ${last}, separated by commas`,
+      `network: invalid VXLAN ID ${JSON.stringify(value)}: use a comma-separated list of numbers from 1 to ${last}`,
   ),
   'ingress-attachable': invalidArgument(() => 'ingress network cannot be attachable'),
   'ingress-not-global': { kind: 'forbidden', message: () => 'Ingress network can only be global scope network' },
 
-  // The swarm's settings.
+  // Swarm settings.
   'certificate-expiry-too-short': invalidArgument(() => 'minimum certificate expiry time is: 1h0m0s'),
   'heartbeat-negative': invalidArgument(() => 'heartbeat time period cannot be a negative duration'),
   'signing-certificate-missing': invalidArgument(
@@ -278,9 +281,9 @@ export const modelError = defineErrors({
     kind: 'invalid',
     message: ({ value }: { value: string }) => `invalid protocol: ${JSON.stringify(value)}`,
   },
-  'init-settings-refused': {
+  'init-settings-invalid': {
     kind: 'internal',
-    message: ({ why }: { why: string }) => `error updating cluster settings: ${why}`,
+    message: ({ reason }: { reason: string }) => `error updating cluster settings: ${reason}`,
   },
   'init-availability': {
     kind: 'internal',

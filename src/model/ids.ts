@@ -1,6 +1,9 @@
 import type { Random } from '../base/index.ts';
 
-/** Ids are branded, so that a node's never lands where a service's belongs. All are 25 characters of `[0-9a-z]`. */
+/**
+ * ID types are branded so that the compiler rejects a node ID where a service ID is expected. All IDs are 25 characters
+ * of `[0-9a-z]`.
+ */
 export type NodeId = string & { readonly brand: 'NodeId' };
 export type ServiceId = string & { readonly brand: 'ServiceId' };
 export type TaskId = string & { readonly brand: 'TaskId' };
@@ -9,22 +12,25 @@ export type SecretId = string & { readonly brand: 'SecretId' };
 export type ConfigId = string & { readonly brand: 'ConfigId' };
 export type ClusterId = string & { readonly brand: 'ClusterId' };
 export type VolumeId = string & { readonly brand: 'VolumeId' };
-/** Containers belong to the engine: 64 hex digits on ours and Docker's. */
+/** The engine assigns container IDs. Both the embedded engine and Docker use 64 hex digits. */
 export type ContainerId = string & { readonly brand: 'ContainerId' };
 
-/** Entropy of an id; with the top bit set, 17 bytes always have 27 digits in base 36. */
+/** The entropy of an ID. With the top bit set, 17 bytes always have 27 digits in base 36. */
 const ID_BYTES = 17;
 const ID_LENGTH = 25;
 
-/** A new id as Swarm makes them: 17 random bytes with the top bit set, in base 36, without the first digit, cut to 25. */
+/**
+ * Generates an ID as SwarmKit does: 17 random bytes with the top bit set are encoded in base 36, and the 25 digits
+ * after the first are used.
+ */
 export function newId(random: Random): string {
   let value = 0n;
-  for (const [at, byte] of random.bytes(ID_BYTES).entries())
-    value = (value << 8n) | BigInt(at === 0 ? byte | 0x80 : byte);
+  for (const [index, byte] of random.bytes(ID_BYTES).entries())
+    value = (value << 8n) | BigInt(index === 0 ? byte | 0x80 : byte);
   return value.toString(36).slice(1, ID_LENGTH + 1);
 }
 
-/** Whether a text has the form of an id. */
+/** Whether a string has the format of an ID. */
 export function isId(text: string): boolean {
   return /^[0-9a-z]{25}$/.test(text);
 }

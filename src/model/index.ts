@@ -1,9 +1,9 @@
 /**
- * The domain language: every object of Swarm mode in the shape in which the Docker Engine API shows it.
- * - One schema per object (`*Schema`) is its only definition; types derive from it.
- * - Stored objects carry what only the server may know under `Internal`; `present` is the only way out to a client.
- * - A missing field and a zero differ; defaults are read through accessors only.
- * - Pure: no clock, no randomness, no I/O.
+ * The data model: every Swarm mode object, in the shape that the Docker Engine API uses.
+ * - Each object is defined by one schema (`*Schema`), from which its type is derived.
+ * - Stored objects keep server-only fields under `Internal`. Objects reach clients only through `present`.
+ * - A missing field differs from a zero value. Defaults are only read through accessors.
+ * - The package is pure: it uses no clock, randomness or I/O.
  */
 export {
   backupRequestSchema,
@@ -12,7 +12,6 @@ export {
   DEFAULT_DATA_PATH_PORT,
   type FormerManager,
   type FormerRoot,
-  type RestingVxlanIds,
   type RootRotation,
   type SwarmInitRequest,
   type SwarmJoinRequest,
@@ -22,16 +21,17 @@ export {
   swarmJoinRequestSchema,
   swarmSpecSchema,
   swarmUnlockRequestSchema,
+  type VxlanIdCooldown,
 } from './cluster/cluster.ts';
-export { featureLevels, levelRefusal, rucheVersionOf } from './cluster/feature-level.ts';
+export { featureLevelError, featureLevels, rucheVersionOf } from './cluster/feature-level.ts';
 export { presentSwarm } from './cluster/kind.ts';
 export {
-  brakeHoldMs,
   certificateExpiryMs,
   checkClusterLabels,
   clusterLabels,
   defaultSwarmSpec,
   entriesForSlowFollowers,
+  evictionPauseMs,
   heartbeatPeriodMs,
   oldSnapshots,
   snapshotInterval,
@@ -46,7 +46,7 @@ export {
   configSpecSchema,
 } from './config/config.ts';
 export { containerCreateSchema, execCreateSchema } from './container/create.ts';
-export { formatDuration, msOf, nanosecondsOf, parseDuration } from './duration.ts';
+export { formatDuration, msToNanos, nanosToMs, parseDuration } from './duration.ts';
 export { modelError } from './errors.ts';
 export { TemplateBudget } from './go-template/budget.ts';
 export { type ExtraFunctions, expandTemplate, type TemplateContext } from './go-template/expand.ts';
@@ -63,9 +63,9 @@ export {
   type TaskId,
   type VolumeId,
 } from './ids.ts';
-export type { Shown } from './json/api-form.ts';
+export type { ApiObject } from './json/api-form.ts';
 export { equalCanonical } from './json/canonical.ts';
-export { type Nonconformity, nonconformity } from './json/conform.ts';
+export { findTypeMismatch, type SchemaViolation } from './json/conform.ts';
 export { decodeJson } from './json/decode.ts';
 export type { Integer } from './json/schema.ts';
 export { encodeJson, type Json, type JsonSource, parseJson } from './json/syntax.ts';
@@ -75,12 +75,11 @@ export { type IndexName, type KindName, type KindObjects, kindNames, kinds, name
 export type { InternalMeta, Meta, ObjectVersion, Timestamp } from './meta.ts';
 export { checkDnsName, checkSecretName, nameKey, nearestName, randomName, taskDisplayName } from './names.ts';
 export {
-  askedByNode,
   type Family,
   formatAddress,
   formatIpv4,
   formatPrefix,
-  hasOwnNameServer,
+  hasNameServerInSubnets,
   type IpAddress,
   isCidr,
   isLoopbackAddress,
@@ -88,12 +87,14 @@ export {
   type Prefix,
   parseAddress,
   parsePrefix,
-  peerOf,
   prefixContains,
-  sizeOf,
+  prefixSize,
+  rateLimitKey,
+  upstreamNameServers,
 } from './network/address.ts';
-export { macOf } from './network/mac.ts';
+export { deriveMac } from './network/mac.ts';
 export {
+  type AddressCooldown,
   isTunnelPublicKey,
   type Network,
   type NetworkAttachment,
@@ -101,43 +102,42 @@ export {
   type NetworkSettings,
   type NetworkSpec,
   networkCreateSchema,
-  type RestingAddress,
   type TunnelKey,
 } from './network/network.ts';
 export {
-  type NetworkFact,
-  type NetworkFacts,
+  DEFAULT_DATA_PATH_MTU,
+  type EndpointRecord,
+  endpointRecordKey,
+  type NetworkRecord,
   type NodeDriver,
-  type NodeEnd,
   type NodeInNetwork,
-  networkFactKey,
-  type PublishedPortFact,
+  type NodeNetworkAttachment,
+  type PublishedPortRecord,
   type ServiceInNetwork,
   type TaskInNetwork,
-  USUAL_DATA_PATH_MTU,
 } from './network/network-record.ts';
 export {
-  ADDRESS_REST_MS,
-  chosenVxlanIds,
+  ADDRESS_COOLDOWN_MS,
+  cooldownEnd,
   FIRST_VXLAN_ID,
   isClusterWide,
   isEncrypted,
   isPredefinedNetwork,
   LAST_VXLAN_ID,
   LOCAL_BRIDGE_ID,
+  MTU_LIMITS,
   MTU_OPTION,
-  MTUS,
   predefinedNetworks,
-  restsUntil,
+  requestedVxlanIds,
   usesIngress,
   VXLAN_OPTION,
 } from './network/rules.ts';
 export {
   acceptNetworkSpec,
   canonicalNetworkSpec,
-  checkPossible,
-  chosenSubnets,
-  segmentsOf,
+  checkAllocatable,
+  requestedSubnets,
+  segmentCount,
 } from './network/validate.ts';
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';
 export { genericResourceEnv, parseGenericResources } from './node/generic-resources.ts';
@@ -175,10 +175,10 @@ export type {
   ResourceRequirements,
   RestartPolicy,
 } from './service/container-spec.ts';
-export { mayTaskStay, type TemplateDifference, templateDifference } from './service/dirty.ts';
+export { canKeepTask, type TemplateDifference, templateDifference } from './service/dirty.ts';
 export {
-  type Balance,
-  balances,
+  type BalancingAlgorithm,
+  balancingAlgorithms,
   type LabelRule,
   type LabelType,
   type MeshMode,
@@ -188,7 +188,7 @@ export {
 } from './service/labels.ts';
 export { cleanPath, type PayloadFile, payloadFiles } from './service/payload-files.ts';
 export {
-  balanceOf,
+  balancingAlgorithmOf,
   type DrainRules,
   desiredReplicas,
   drainPolicy,
@@ -213,7 +213,7 @@ export {
   updatePolicy,
   withDefaults,
 } from './service/policies.ts';
-export { checkPortConflicts, type PortHolder, portKey } from './service/ports.ts';
+export { checkPortConflicts, type PortOwner, portKey } from './service/ports.ts';
 export {
   checkReferencesExist,
   checkUnused,
@@ -230,7 +230,7 @@ export type {
   UpdateState,
   UpdateStatus,
 } from './service/service.ts';
-export { isJob, withNextRun } from './service/service.ts';
+export { isJob, withNextJobIteration } from './service/service.ts';
 export {
   type EndpointSpec,
   type NetworkAttachmentConfig,
@@ -244,7 +244,7 @@ export {
   type UpdateConfig,
 } from './service/service-spec.ts';
 export { expandContainer } from './service/template-check.ts';
-export { unbuiltField } from './service/unsupported.ts';
+export { findUnsupportedField } from './service/unsupported.ts';
 export { acceptServiceSpec, checkServiceSpec, isImageName } from './service/validate.ts';
 export { compareStates, type DesiredState, isTerminal, type TaskState, taskStateOrder } from './task/states.ts';
 export {
@@ -268,12 +268,12 @@ export type { TaskTemplate } from './task-template/task-template.ts';
 export { INGRESS } from './task-template/task-template.ts';
 export {
   compareTimestamps,
-  instantOf,
+  parseInstant,
   parseTimestamp,
   parseUnixNanos,
   parseUntilFilter,
   timestamp,
-  timestampOfNanoseconds,
+  timestampFromNanos,
   zeroTimestamp,
 } from './timestamp.ts';
 export {

@@ -1,6 +1,6 @@
 import type { TSchema } from 'typebox';
 import type { NetworkId } from './ids.ts';
-import type { Shown } from './json/api-form.ts';
+import type { ApiObject } from './json/api-form.ts';
 import type { Network } from './network/network.ts';
 import type { TaskTemplate } from './task-template/task-template.ts';
 
@@ -18,7 +18,7 @@ export interface Kind<T, IndexName extends string = never> {
    */
   readonly requiredFields?: TSchema;
   /** Builds the representation for a client of API version 1.`apiMinor`. Kinds without it never leave the server. */
-  readonly present?: (object: T, apiMinor: number, related: RelatedObjects) => Shown;
+  readonly present?: (object: T, apiMinor: number, related: RelatedObjects) => ApiObject;
   /** If set, changes are published on `GET /events`. */
   readonly events?: EventRules<T>;
   /** Whether the `ruche_objects` metric counts this kind. */

@@ -28,12 +28,12 @@ import {
 } from './index.ts';
 
 const file = new URL('../../test/conformance/recorded/api-answers.jsonl', import.meta.url);
-const answers = new Map<string, { readonly response: unknown }>();
+const responses = new Map<string, { readonly response: unknown }>();
 for (const line of readFileSync(file, 'utf8').trim().split('\n')) {
   const call = JSON.parse(line);
-  if (call.method === 'GET' && !answers.has(call.path) && call.response !== undefined) answers.set(call.path, call);
+  if (call.method === 'GET' && !responses.has(call.path) && call.response !== undefined) responses.set(call.path, call);
 }
-const recorded = (path: string): unknown => answers.get(`/v1.41${path}`)?.response;
+const recorded = (path: string): unknown => responses.get(`/v1.41${path}`)?.response;
 
 const text = (value: unknown) => JSON.stringify(value);
 const meta = { Version: { Index: '<n>' as unknown as number }, CreatedAt: '<time>', UpdatedAt: '<time>' };
@@ -43,7 +43,7 @@ const tls = { TrustRoot: '<pem>', CertIssuerSubject: '<base64>', CertIssuerPubli
 const cluster: Cluster = {
   ...meta,
   ID: id<ClusterId>(),
-  // As recorded: the default period of Swarm is not ours.
+  // Use the recorded value, because Ruche's default heartbeat period differs from Swarm's.
   Spec: initialSwarmSpec({ Dispatcher: { HeartbeatPeriod: 5_000_000_000 } }),
   TLSInfo: tls,
   RootRotationInProgress: false,
@@ -70,13 +70,13 @@ const template: TaskTemplate = {
   Internal: { Revision: 1 },
 };
 
-describe('what Docker showed is what we show', () => {
-  test('of a swarm', () => {
+describe("the API representation matches Docker's recorded response", () => {
+  test('for a swarm', () => {
     expect(text(presentSwarm(cluster, 41))).toBe(text(recorded('/swarm')));
     expect(text(present('cluster', cluster, 41))).not.toMatch(/token|private/);
   });
 
-  test('of a swarm whose settings were replaced by nothing', () => {
+  test('for a swarm whose spec was replaced with an empty one', () => {
     const { Spec } = presentSwarm({ ...cluster, Spec: canonicalSwarmSpec({}) }, 41);
     expect(text(Spec)).toBe(
       '{"Name":"default","Labels":{},"Orchestration":{"TaskHistoryRetentionLimit":0},"Raft":{"KeepOldSnapshots":0,' +
@@ -84,7 +84,7 @@ describe('what Docker showed is what we show', () => {
     );
   });
 
-  test('of a node', () => {
+  test('for a node', () => {
     const node: Node = {
       ...meta,
       ID: id<NodeId>(),
@@ -102,14 +102,14 @@ describe('what Docker showed is what we show', () => {
       Internal: { Revision: 1, Role: 'manager', Membership: 'accepted', SessionID: 'private' },
     };
     const expected = text(recorded('/nodes')).slice(1, -1);
-    const shown = text(present('node', node, 41))
+    const actual = text(present('node', node, 41))
       .replace('"NanoCPUs":1,"MemoryBytes":2', '"NanoCPUs":"<num>","MemoryBytes":"<num>"')
       .replace('[{"Type":"Network","Name":"overlay"}]', '"<plugins>"');
-    expect(shown).toBe(expected);
+    expect(actual).toBe(expected);
     expect(text(present('node', node, 51))).not.toContain('private');
   });
 
-  test('of a failed task', () => {
+  test('for a failed task', () => {
     const task: Task = {
       ...meta,
       ID: id<TaskId>(),
@@ -136,7 +136,7 @@ describe('what Docker showed is what we show', () => {
     expect(text(present('task', task, 42, { template }))).not.toContain('private');
   });
 
-  test('of a secret, whose data stays here', () => {
+  test('for a secret, without its data', () => {
     const secret: Secret = {
       ...meta,
       ID: id<SecretId>(),
@@ -146,7 +146,7 @@ describe('what Docker showed is what we show', () => {
     expect(text(present('secret', secret, 41))).toBe(text(recorded('/secrets/one')));
   });
 
-  test('of a config', () => {
+  test('for a config', () => {
     const config: Config = {
       ...meta,
       ID: id<ConfigId>(),
@@ -156,7 +156,7 @@ describe('what Docker showed is what we show', () => {
     expect(text(present('config', config, 41))).toBe(text(recorded('/configs/one')));
   });
 
-  test('of a network, before and after it is allocated', () => {
+  test('for a network before and after allocation', () => {
     const network: Network = {
       ...meta,
       ID: id<NetworkId>(),
@@ -169,17 +169,17 @@ describe('what Docker showed is what we show', () => {
     };
     const expected = { ...(recorded('/networks/ova') as object), Containers: {} };
     expect(text(present('network', { ...network, Allocated }, 41))).toBe(text(expected));
-    const early = { ...(recorded('/networks/ovc') as object), Name: 'ova', Labels: { a: 'b' }, Containers: {} };
-    expect(text(present('network', network, 41))).toBe(text(early));
+    const unallocated = { ...(recorded('/networks/ovc') as object), Name: 'ova', Labels: { a: 'b' }, Containers: {} };
+    expect(text(present('network', network, 41))).toBe(text(unallocated));
     expect(present('network', network, 48)).toHaveProperty('EnableIPv4', true);
   });
 
-  test('of the networks that a task is in, by name where they are there still', () => {
+  test("for a task's networks, with names if the networks still exist", () => {
     const network: Network = {
       ...meta,
       ID: id<NetworkId>(),
       Spec: { Name: 'ova', Driver: 'overlay' },
-      Internal: { Revision: 1, Waiting: 'private' },
+      Internal: { Revision: 1, PendingReason: 'private' },
     };
     const task: Task = {
       ...meta,
@@ -201,7 +201,7 @@ describe('what Docker showed is what we show', () => {
   });
 });
 
-test('a service shows how it is rolled out, and jobs their run', () => {
+test('a service includes its update status and job status', () => {
   const service: Service = {
     ...meta,
     ID: id<ServiceId>(),
@@ -220,7 +220,7 @@ test('a service shows how it is rolled out, and jobs their run', () => {
   });
 });
 
-test('a job shows its mode to clients that are older than jobs, as Docker does, and comes from none of them', () => {
+test('API versions that predate jobs can read a job mode but cannot set one, as in Docker', () => {
   const Mode = { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 2 } };
   const service: Service = {
     ...meta,
@@ -233,7 +233,7 @@ test('a job shows its mode to clients that are older than jobs, as Docker does, 
   expect(canonicalServiceSpec({ Name: 'a', Mode }, 41).Mode).toEqual(Mode);
 });
 
-test('a cluster volume is shown as a volume', () => {
+test('a cluster volume is presented as a volume', () => {
   const volume: Volume = {
     ...meta,
     ID: id<VolumeId>(),

@@ -1,7 +1,7 @@
 import { assert } from '../base/index.ts';
 import { clusterKind } from './cluster/kind.ts';
 import { configKind } from './config/config.ts';
-import type { Shown } from './json/api-form.ts';
+import type { ApiObject } from './json/api-form.ts';
 import type { Kind, RelatedObjects } from './kind.ts';
 import { networkKind } from './network/kind.ts';
 import { nodeKind } from './node/kind.ts';
@@ -57,7 +57,7 @@ export function present<K extends KindName>(
   object: KindObjects[K],
   apiMinor: number,
   related: RelatedObjects = {},
-): Shown {
+): ApiObject {
   const presenter = kinds[kind].present;
   assert(presenter !== undefined, 'the kind has an API representation', { kind });
   return presenter(object, apiMinor, related);

@@ -1,15 +1,18 @@
 import type { Instant } from '../base/index.ts';
 import { always, string, struct, time, uint64 } from './json/schema.ts';
 
-/** RFC 3339 in UTC with nanosecond digits as Go prints it, e.g. `2026-01-02T03:04:05.678Z`. */
+/** An RFC 3339 time in UTC with up to nine fractional digits, as Go formats it, e.g. `2026-01-02T03:04:05.678Z`. */
 export type Timestamp = string;
 
-/** As clients see it: moves only when a spec is accepted, so that a read-modify-write does not race with the cluster's own writes. */
+/**
+ * The version that clients see. It only changes when a spec is accepted, so a client's read-modify-write does not
+ * conflict with the cluster's own writes.
+ */
 export interface ObjectVersion {
   readonly Index: number;
 }
 
-/** What every stored object has and every client sees. */
+/** The client-visible metadata of every stored object. */
 export interface Meta {
   readonly Version: ObjectVersion;
   readonly CreatedAt: Timestamp;
@@ -17,8 +20,9 @@ export interface Meta {
 }
 
 /**
- * What only the server may know of an object; `present` never shows it. `Revision` is the log index of the object's last write of
- * any kind: preconditions compare it. The store sets `Revision` (and, when `Version` is to move, `Version.Index`) as it applies.
+ * Server-only metadata, which `present` never exposes. `Revision` is the Raft index of the object's last write of any
+ * kind, and is what preconditions compare. The store sets `Revision` when it applies a write, and also `Version.Index`
+ * if the write requests a new version.
  */
 export interface InternalMeta {
   readonly Revision: number;

@@ -2,31 +2,31 @@ import type { Random } from '../base/index.ts';
 import { modelError } from './errors.ts';
 import type { NodeId, TaskId } from './ids.ts';
 
-/** The longest name of a service or network: one DNS label. */
-const MAX_DNS_NAME = 63;
-const MAX_SECRET_NAME = 64;
+/** The maximum length of a service or network name, which must fit in one DNS label. */
+const MAX_DNS_NAME_LENGTH = 63;
+const MAX_SECRET_NAME_LENGTH = 64;
 
-/** Refuses a service's or network's name that no DNS label can be (Swarm's `validateAnnotations`). */
+/** Throws if a service or network name is not a valid DNS label, like SwarmKit's `validateAnnotations`. */
 export function checkDnsName(name: string | undefined): void {
   if (name === undefined || name === '') throw modelError('meta-name-missing');
   if (!/^[a-zA-Z0-9](?:[a-zA-Z0-9_-]*[a-zA-Z0-9])?$/.test(name)) throw modelError('name-not-dns');
-  if (name.length > MAX_DNS_NAME) throw modelError('name-too-long');
+  if (name.length > MAX_DNS_NAME_LENGTH) throw modelError('name-too-long');
 }
 
-/** Refuses the name of a secret or config that Swarm refuses. */
+/** Throws if a secret or config name is invalid under Swarm's rules. */
 export function checkSecretName(name: string | undefined): void {
   if (name === undefined || name === '') throw modelError('name-missing');
-  if (name.length > MAX_SECRET_NAME || !/^[a-zA-Z0-9](?:[a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/.test(name)) {
+  if (name.length > MAX_SECRET_NAME_LENGTH || !/^[a-zA-Z0-9](?:[a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/.test(name)) {
     throw modelError('secret-name-invalid');
   }
 }
 
-/** Names are unique without regard to case; this is the form in which they are compared. */
+/** Normalizes a name for comparison. Uniqueness checks ignore case. */
 export function nameKey(name: string): string {
   return name.toLowerCase();
 }
 
-const qualities = (
+const adjectives = (
   'able agile amber apt azure bold brave brisk calm clear clever cosy crisp eager early earnest easy fair fleet fond frank free ' +
   'fresh gentle glad golden grand hardy honest humble keen kind late lively loyal lucid mellow merry mild modest neat nimble noble ' +
   'patient plain polite prompt proud quick quiet rapid ready robust rosy sage serene sharp silent silver sleek smart snug solid ' +
@@ -41,12 +41,12 @@ const surnames = (
   'planck poincare ramanujan raman ritchie roentgen shannon tesla turing viete volta watt weil wirth'
 ).split(' ');
 
-/** The name that a service gets whose creator gave none: `adjective_surname`. */
+/** Generates an `adjective_surname` name for a service that was created without one. */
 export function randomName(random: Random): string {
-  return `${qualities[random.below(qualities.length)]}_${surnames[random.below(surnames.length)]}`;
+  return `${adjectives[random.below(adjectives.length)]}_${surnames[random.below(surnames.length)]}`;
 }
 
-/** A task as Swarm's clients name it; also the name of its container, unique for ever. */
+/** Returns the name that Swarm clients display for a task. It is also the container's name, and is never reused. */
 export function taskDisplayName(task: {
   readonly ID: TaskId;
   readonly Name?: string;
@@ -58,15 +58,15 @@ export function taskDisplayName(task: {
   return `${task.ServiceName}.${task.Slot === 0 ? (task.NodeID ?? '') : task.Slot}.${task.ID}`;
 }
 
-/** The known name that differs least from what was written: for refusals that say what was probably meant. */
-export function nearestName(written: string, known: readonly string[]): string | undefined {
-  const ranked = known.map((name) => ({ name, distance: editDistance(written, name) }));
+/** Returns the candidate that is closest to `input`, for "did you mean" hints in errors. */
+export function nearestName(input: string, candidates: readonly string[]): string | undefined {
+  const ranked = candidates.map((name) => ({ name, distance: editDistance(input, name) }));
   return ranked.sort((a, b) => a.distance - b.distance)[0]?.name;
 }
 
-/** Levenshtein's distance: insertions, deletions and replacements that make one text the other. */
+/** Returns the Levenshtein distance between two strings. */
 function editDistance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, at) => at);
+  let row = Array.from({ length: b.length + 1 }, (_, index) => index);
   for (let i = 1; i <= a.length; i++) {
     const next = [i];
     for (let j = 1; j <= b.length; j++) {

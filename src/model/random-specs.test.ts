@@ -18,6 +18,7 @@ import {
   decodeJson,
   encodeJson,
   equalCanonical,
+  findUnsupportedField,
   initialSwarmSpec,
   networkCreateSchema,
   nodeSpecSchema,
@@ -28,9 +29,8 @@ import {
   secretSpecSchema,
   serviceSpecSchema,
   swarmSpecSchema,
-  unbuiltField,
 } from './index.ts';
-import { factsOf, type GoType } from './json/schema.ts';
+import { type GoType, goTypeInfo } from './json/schema.ts';
 
 const bounds = new Map<GoType, readonly [bigint, bigint]>([
   ['int', [-(2n ** 63n), 2n ** 63n - 1n]],
@@ -41,43 +41,43 @@ const bounds = new Map<GoType, readonly [bigint, bigint]>([
   ['fs.FileMode', [0n, 2n ** 32n - 1n]],
 ]);
 
-/** Any value of a schema, zeros and edges included. */
-function anyOf(schema: TSchema): fc.Arbitrary<unknown> {
-  const facts = factsOf(schema);
-  if (facts.properties !== undefined) {
-    const fields = Object.entries(facts.properties).map(([name, field]) => [name, anyOf(field)] as const);
+/** Generates arbitrary values for a schema, including zero and boundary values. */
+function arbitraryFor(schema: TSchema): fc.Arbitrary<unknown> {
+  const info = goTypeInfo(schema);
+  if (info.properties !== undefined) {
+    const fields = Object.entries(info.properties).map(([name, field]) => [name, arbitraryFor(field)] as const);
     return fc.record(Object.fromEntries(fields), { requiredKeys: [] });
   }
-  if (facts.items !== undefined) return fc.array(anyOf(facts.items), { maxLength: 2 });
-  if (facts.additionalProperties !== undefined) {
-    return fc.dictionary(fc.constantFrom('b', 'a', '', '1'), anyOf(facts.additionalProperties), { maxKeys: 3 });
+  if (info.items !== undefined) return fc.array(arbitraryFor(info.items), { maxLength: 2 });
+  if (info.additionalProperties !== undefined) {
+    return fc.dictionary(fc.constantFrom('b', 'a', '', '1'), arbitraryFor(info.additionalProperties), { maxKeys: 3 });
   }
-  if (facts.type === 'boolean') return fc.boolean();
-  if (facts.type === 'number') return fc.constantFrom(0, 0.25, 1, 0.1);
-  if (facts.type === 'integer') return anyInteger(facts.goType ?? 'int64');
-  if (facts.goType === '[]uint8') return fc.constantFrom('', 'aGVsbG8=');
+  if (info.type === 'boolean') return fc.boolean();
+  if (info.type === 'number') return fc.constantFrom(0, 0.25, 1, 0.1);
+  if (info.type === 'integer') return arbitraryInteger(info.goType ?? 'int64');
+  if (info.goType === '[]uint8') return fc.constantFrom('', 'aGVsbG8=');
   const { examples = [] } = schema as { readonly examples?: readonly string[] };
   return fc.constantFrom('', 'x', ...examples);
 }
 
-function anyInteger(goType: GoType): fc.Arbitrary<unknown> {
+function arbitraryInteger(goType: GoType): fc.Arbitrary<unknown> {
   const [min, max] = bounds.get(goType) ?? [0n, 0n];
   const asStored = (value: bigint) => {
-    const near = Number(value);
-    return Number.isSafeInteger(near) ? near : value;
+    const asNumber = Number(value);
+    return Number.isSafeInteger(asNumber) ? asNumber : value;
   };
   return fc.oneof(fc.constantFrom(0n, 1n, max), fc.bigInt({ min, max })).map(asStored);
 }
 
-/** A canonical form works on specs that were checked, so words that are none are left out of these. */
-const words = (value: unknown): unknown => {
+/** Replaces the invalid enum value `x` with an empty string, because canonicalization expects a validated spec. */
+const withValidEnums = (value: unknown): unknown => {
   if (value === 'x') return '';
-  if (Array.isArray(value)) return value.map(words);
+  if (Array.isArray(value)) return value.map(withValidEnums);
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, words(inner)]));
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, withValidEnums(inner)]));
 };
 
-const laws: ReadonlyArray<readonly [string, TSchema, (value: never) => unknown]> = [
+const specKinds: ReadonlyArray<readonly [string, TSchema, (value: never) => unknown]> = [
   ['service', serviceSpecSchema, canonicalServiceSpec],
   ['node', nodeSpecSchema, canonicalNodeSpec],
   ['secret', secretSpecSchema, canonicalSecretSpec],
@@ -87,22 +87,22 @@ const laws: ReadonlyArray<readonly [string, TSchema, (value: never) => unknown]>
   ['volume', clusterVolumeSpecSchema, canonicalVolumeSpec],
 ];
 
-describe.each(laws)('a %s spec', (_kind, schema, canonical) => {
-  const make = (value: unknown) => canonical(words(value) as never);
+describe.each(specKinds)('a %s spec', (_kind, schema, canonical) => {
+  const canonicalize = (value: unknown) => canonical(withValidEnums(value) as never);
 
-  test('has one canonical form, which is its own', () => {
+  test('has an idempotent canonical form', () => {
     fc.assert(
-      fc.property(anyOf(schema), (value) => {
-        const once = make(value);
+      fc.property(arbitraryFor(schema), (value) => {
+        const once = canonicalize(value);
         expect(encodeJson(canonical(once as never))).toBe(encodeJson(once));
         expect(equalCanonical(once as object, canonical(once as never) as object)).toBe(true);
       }),
     );
   });
 
-  test('is read as it was written, to the digit', () => {
+  test('round-trips through JSON without losing precision', () => {
     fc.assert(
-      fc.property(anyOf(schema), (value) => {
+      fc.property(arbitraryFor(schema), (value) => {
         const written = encodeJson(value);
         expect(decodeJson(schema, written)).toEqual(value);
         expect(encodeJson(decodeJson(schema, written))).toBe(written);
@@ -111,7 +111,7 @@ describe.each(laws)('a %s spec', (_kind, schema, canonical) => {
   });
 });
 
-const shown = (Spec: ServiceSpec, minor: number) => {
+const presentService = (Spec: ServiceSpec, minor: number) => {
   const at = '2026-01-01T00:00:00Z';
   const Internal = { Revision: 1, SpecVersion: 1, Credentials: { RegistryAuth: 'hidden' } };
   const service: Service = {
@@ -128,26 +128,26 @@ const shown = (Spec: ServiceSpec, minor: number) => {
 describe('a service', () => {
   const versions = fc.constantFrom(24, 40, 41, 43, 44, 46, 51);
 
-  test('that a client reads and writes back unchanged is unchanged', () => {
+  test('is unchanged after a client reads it and writes it back', () => {
     fc.assert(
-      fc.property(anyOf(serviceSpecSchema), versions, (value, minor) => {
-        const stored = canonicalServiceSpec(words(value) as ServiceSpec, minor);
-        const read = encodeJson(shown(stored, minor).Spec);
-        const again = canonicalServiceSpec(decodeJson(serviceSpecSchema, read), minor);
-        expect(encodeJson(again)).toBe(encodeJson(stored));
+      fc.property(arbitraryFor(serviceSpecSchema), versions, (value, minor) => {
+        const stored = canonicalServiceSpec(withValidEnums(value) as ServiceSpec, minor);
+        const read = encodeJson(presentService(stored, minor).Spec);
+        const rewritten = canonicalServiceSpec(decodeJson(serviceSpecSchema, read), minor);
+        expect(encodeJson(rewritten)).toBe(encodeJson(stored));
       }),
     );
   });
 
-  test('never shows what is internal', () => {
-    expect(encodeJson(shown({ Name: 'a' }, 51))).not.toMatch(/Internal|hidden|Revision/);
+  test('never exposes internal fields', () => {
+    expect(encodeJson(presentService({ Name: 'a' }, 51))).not.toMatch(/Internal|hidden|Revision/);
   });
 
-  test('of whatever kind is accepted or refused, never more', () => {
+  test('with an arbitrary spec is either accepted or rejected with a RucheError', () => {
     fc.assert(
-      fc.property(anyOf(serviceSpecSchema), versions, (value, minor) => {
+      fc.property(arbitraryFor(serviceSpecSchema), versions, (value, minor) => {
         try {
-          unbuiltField(acceptServiceSpec(value as ServiceSpec, minor));
+          findUnsupportedField(acceptServiceSpec(value as ServiceSpec, minor));
         } catch (error) {
           expect(error).toBeInstanceOf(RucheError);
         }
@@ -156,8 +156,8 @@ describe('a service', () => {
   });
 });
 
-describe('the settings of a swarm', () => {
-  test('of which nothing is given are the defaults at init and zeros at update', () => {
+describe('swarm settings', () => {
+  test('use the defaults for omitted fields on init, and zero values on update', () => {
     expect(initialSwarmSpec({})).toEqual({
       Name: 'default',
       Orchestration: { TaskHistoryRetentionLimit: 5 },
@@ -178,15 +178,15 @@ describe('the settings of a swarm', () => {
     });
   });
 
-  test('refuse a heartbeat that no node can keep', () => {
+  test('reject a heartbeat period that is too short', () => {
     const withPeriod = (HeartbeatPeriod: number) => ({ Dispatcher: { HeartbeatPeriod } });
     expect(acceptSwarmSpec(withPeriod(100_000_000)).Dispatcher).toEqual({ HeartbeatPeriod: 100_000_000 });
-    const text = 'a heartbeat period of 1ms is too short for nodes to keep: use 100ms or more';
+    const text = 'a heartbeat period of 1ms is too short: use 100ms or more';
     expect(() => acceptSwarmSpec(withPeriod(1_000_000))).toThrow(text);
     expect(() => checkInitRequest({ Spec: withPeriod(1_000_000) })).toThrow(text);
   });
 
-  test('take what init gives, and never keep a signing key', () => {
+  test('use the values passed to init but never store a signing key', () => {
     const spec = initialSwarmSpec(
       { CAConfig: { SigningCAKey: 'k', SigningCACert: 'c' }, Raft: { ElectionTick: 3 } },
       true,

@@ -49,11 +49,11 @@ const reader = <T extends TSchema>(schema: T, accept: (value: ReturnType<typeof 
   return (text: string) => accept(decodeJson(schema, text));
 };
 
-/** What the model makes of a request's body, by route. */
+/** The decoder and validator for the request body of each route. */
 const routes: ReadonlyArray<readonly [RegExp, (text: string) => unknown]> = [
   [
     /^\/services\/(create|[^/]+\/update)$/,
-    reader(serviceSpecSchema, (spec) => acceptServiceSpec(named(spec), API_MINOR)),
+    reader(serviceSpecSchema, (spec) => acceptServiceSpec(withName(spec), API_MINOR)),
   ],
   [/^\/secrets\/create$/, reader(secretSpecSchema, (spec) => acceptSecretSpec(spec, API_MINOR))],
   [/^\/configs\/create$/, reader(configSpecSchema, (spec) => acceptConfigSpec(spec, API_MINOR))],
@@ -64,11 +64,11 @@ const routes: ReadonlyArray<readonly [RegExp, (text: string) => unknown]> = [
   [/^\/swarm\/join$/, reader(swarmJoinRequestSchema, () => undefined)],
 ];
 
-/** A service without name gets one before its spec is checked. */
-const named = (spec: ServiceSpec): ServiceSpec => ({ ...spec, Name: spec.Name || 'made_up' });
+/** Gives a service a name if it has none, as the API does before it validates the spec. */
+const withName = (spec: ServiceSpec): ServiceSpec => ({ ...spec, Name: spec.Name || 'made_up' });
 
-/** Answers that depend on more than the body. */
-const fromElsewhere =
+/** Matches the errors that depend on more than the request body. */
+const stateDependentError =
   /attempting to demote|remote CA|multi-host network|needs ingress|already (exists|in use|present|part)|is already|not found|ambiguous|name conflicts|out of sequence|invalid \w+ version|invalid value for|is not a swarm manager|only swarm-scoped|[Ll]isten ?[Aa]ddr|listen |advertise |data path address|RemoteAddr|join token|connection|connect:|only updates|renaming|mode change|previous spec|demoting|registryAuthFrom|rollback option|cannot be used with services|predefined|ingress network "ingress"|not part of a swarm|could not choose|invalid Availability: "x"/;
 
 const statuses: Readonly<Record<ErrorKind, number>> = {
@@ -82,7 +82,7 @@ const statuses: Readonly<Record<ErrorKind, number>> = {
   internal: 500,
 };
 
-const textOf = ({ body, raw }: Recorded): string => {
+const requestBody = ({ body, raw }: Recorded): string => {
   if (raw !== undefined) return raw;
   if (body === undefined) return '';
   return JSON.stringify(body).replaceAll(
@@ -93,12 +93,12 @@ const textOf = ({ body, raw }: Recorded): string => {
 
 const routeOf = (call: Recorded) => {
   const path = call.path.replace(/^\/v[\d.]+/, '').replace(/\?.*$/, '');
-  return call.method === 'POST' ? routes.find(([form]) => form.test(path))?.[1] : undefined;
+  return call.method === 'POST' ? routes.find(([pattern]) => pattern.test(path))?.[1] : undefined;
 };
 
 const outcomeOf = (call: Recorded): { readonly status: number; readonly message?: string; readonly code?: string } => {
   try {
-    routeOf(call)?.(textOf(call));
+    routeOf(call)?.(requestBody(call));
     return { status: 200 };
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
@@ -107,10 +107,10 @@ const outcomeOf = (call: Recorded): { readonly status: number; readonly message?
   }
 };
 
-describe('bodies that Docker judged', () => {
+describe('request bodies recorded against Docker', () => {
   const calls = recorded.filter((call) => routeOf(call) !== undefined && call.group !== 'noswarm');
 
-  test('are many', () => {
+  test('include more than 400 requests', () => {
     expect(calls.length).toBeGreaterThan(400);
   });
 
@@ -119,45 +119,49 @@ describe('bodies that Docker judged', () => {
     if (call.status === 0) {
       // Docker's handler panicked.
       expect(outcome.status).toBe(400);
-    } else if (outcome.code === 'never-works' || outcome.code === 'json-trailing') {
-      // Refused on purpose where Docker accepts; what is refused is listed below.
+    } else if (outcome.code === 'spec-unusable' || outcome.code === 'json-trailing') {
+      // Ruche deliberately rejects these although Docker accepts them. The next test lists them.
       expect(call.status).toBeLessThan(300);
     } else if (outcome.status === 200) {
-      if (call.status >= 300) expect(call.message).toMatch(fromElsewhere);
-    } else if (call.message === undefined || !fromElsewhere.test(call.message) || outcome.message === call.message) {
+      if (call.status >= 300) expect(call.message).toMatch(stateDependentError);
+    } else if (
+      call.message === undefined ||
+      !stateDependentError.test(call.message) ||
+      outcome.message === call.message
+    ) {
       expect(outcome).toMatchObject({ status: call.status, message: call.message });
     }
   });
 
-  test('which we refuse although Docker accepts', () => {
-    const refused = calls.filter((call) => call.status > 0 && call.status < 300 && outcomeOf(call).status >= 300);
-    expect(refused.map((call) => outcomeOf(call).message).sort()).toMatchInlineSnapshot(`
+  test('are rejected despite Docker accepting them only in the listed cases', () => {
+    const rejected = calls.filter((call) => call.status > 0 && call.status < 300 && outcomeOf(call).status >= 300);
+    expect(rejected.map((call) => outcomeOf(call).message).sort()).toMatchInlineSnapshot(`
       [
         "rpc error: code = InvalidArgument desc = ContainerSpec: a mount can't have the target /",
         "rpc error: code = InvalidArgument desc = ContainerSpec: a mount needs a Target",
         "rpc error: code = InvalidArgument desc = ContainerSpec: invalid stop signal SIGFOO",
-        "rpc error: code = InvalidArgument desc = ContainerSpec: isolation hyperv exists on Windows only",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: isolation hyperv is only supported on Windows",
         "rpc error: code = InvalidArgument desc = ContainerSpec: mount target x must be an absolute path",
         "rpc error: code = InvalidArgument desc = ContainerSpec: name server x is not an IP address",
-        "rpc error: code = InvalidArgument desc = ContainerSpec: sysctl kernel.nope does not belong to a container's namespaces",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: sysctl kernel.nope is not namespaced and cannot be set in a container",
         "rpc error: code = InvalidArgument desc = ContainerSpec: ulimit nofile: the soft limit (10) is above the hard limit (5)",
         "rpc error: code = InvalidArgument desc = ContainerSpec: unknown capability FOO",
-        "rpc error: code = InvalidArgument desc = ContainerSpec: unknown kind of health check "FOO": use CMD, CMD-SHELL or NONE",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: unknown health check type "FOO": use CMD, CMD-SHELL or NONE",
         "rpc error: code = InvalidArgument desc = ContainerSpec: unknown ulimit foo",
         "rpc error: code = InvalidArgument desc = EndpointSpec: a port needs a TargetPort",
         "rpc error: code = InvalidArgument desc = EndpointSpec: a port needs a TargetPort",
         "rpc error: code = InvalidArgument desc = EndpointSpec: published port 70000 is above 65535",
         "rpc error: code = InvalidArgument desc = TaskSpec: a generic resource cannot be negative",
-        "rpc error: code = InvalidArgument desc = TaskSpec: generic resources are reserved by number, not by name",
-        "rpc error: code = InvalidArgument desc = TaskSpec: invalid pids limit -5: use 0 or -1 for none",
+        "rpc error: code = InvalidArgument desc = TaskSpec: generic resources must be reserved by count, not by name",
+        "rpc error: code = InvalidArgument desc = TaskSpec: invalid pids limit -5: use 0 or -1 for no limit",
         "rpc error: code = InvalidArgument desc = TaskSpec: rollback-delay cannot be negative",
         "rpc error: code = InvalidArgument desc = TaskSpec: rollback-maxfailureratio cannot be less than 0 or bigger than 1",
         "rpc error: code = InvalidArgument desc = TaskSpec: rollback-maxfailureratio cannot be less than 0 or bigger than 1",
         "rpc error: code = InvalidArgument desc = TaskSpec: rollback-monitor cannot be negative",
-        "rpc error: code = InvalidArgument desc = network: an overlay network is the same on all nodes: leave out --config-from",
+        "rpc error: code = InvalidArgument desc = network: --config-from is not supported for overlay networks",
         "rpc error: code = InvalidArgument desc = network: subnets 10.51.0.0/24 and 10.51.0.0/24 overlap",
-        "rpc error: code = InvalidArgument desc = unknown templating driver "jinja": the only one is golang",
-        "rpc error: code = InvalidArgument desc = unknown templating driver "jinja": the only one is golang",
+        "rpc error: code = InvalidArgument desc = unknown templating driver "jinja": only golang is supported",
+        "rpc error: code = InvalidArgument desc = unknown templating driver "jinja": only golang is supported",
         "unexpected content after JSON",
         "unexpected content after JSON",
         "unexpected content after JSON",
@@ -167,45 +171,47 @@ describe('bodies that Docker judged', () => {
   });
 });
 
-const at = '2026-01-01T00:00:00Z';
+const createdAt = '2026-01-01T00:00:00Z';
 const withoutPlaceholders = (value: unknown) => JSON.parse(JSON.stringify(value));
 
-/** What a GET shows of a service that a POST made, without what the server adds. */
-const shownSpec = (spec: ServiceSpec) => {
+/** Returns the API representation of a service with the given spec and placeholder metadata. */
+const presentService = (spec: ServiceSpec) => {
   const service: Service = {
     ID: 'a'.repeat(25) as ServiceId,
     Version: { Index: 1 },
-    CreatedAt: at,
-    UpdatedAt: at,
+    CreatedAt: createdAt,
+    UpdatedAt: createdAt,
     Spec: spec,
     Internal: { Revision: 1, SpecVersion: 1 },
   };
   return withoutPlaceholders(present('service', service, API_MINOR));
 };
 
-describe('a service shown after it was made', () => {
-  const made = new Map<string, Recorded>();
+describe('a service that is inspected after creation', () => {
+  const createCalls = new Map<string, Recorded>();
   const pairs: (readonly [string, Recorded, Recorded])[] = [];
   for (const call of recorded) {
     const { Name } = (call.body ?? {}) as { readonly Name?: string };
-    if (call.path.endsWith('/services/create') && call.status === 201 && Name !== undefined) made.set(Name, call);
-    const shown = /^\/v1\.41\/services\/([a-z0-9]+)(\?insertDefaults=.*)?$/.exec(call.path);
-    const maker = shown === null || call.group !== 'service-create' ? undefined : made.get(shown[1] ?? '');
-    if (call.method === 'GET' && maker !== undefined && call.response?.Spec !== undefined)
-      pairs.push([call.name, maker, call]);
+    if (call.path.endsWith('/services/create') && call.status === 201 && Name !== undefined)
+      createCalls.set(Name, call);
+    const inspect = /^\/v1\.41\/services\/([a-z0-9]+)(\?insertDefaults=.*)?$/.exec(call.path);
+    const createCall =
+      inspect === null || call.group !== 'service-create' ? undefined : createCalls.get(inspect[1] ?? '');
+    if (call.method === 'GET' && createCall !== undefined && call.response?.Spec !== undefined)
+      pairs.push([call.name, createCall, call]);
   }
 
-  test('is compared often enough', () => {
+  test('has enough recorded examples', () => {
     expect(pairs.length).toBeGreaterThan(12);
   });
 
-  test.each(pairs)('%s', (_name, maker, shown) => {
-    const outcome = outcomeOf(maker);
-    if (outcome.code === 'never-works') return expect(outcome.status).toBe(400);
-    const spec = acceptServiceSpec(decodeJson(serviceSpecSchema, textOf(maker)), API_MINOR);
-    const { Spec } = shownSpec(shown.path.includes('insertDefaults') ? withDefaults(spec) : spec);
-    // A network's name became its id before the spec was stored.
+  test.each(pairs)('%s', (_name, createCall, inspect) => {
+    const outcome = outcomeOf(createCall);
+    if (outcome.code === 'spec-unusable') return expect(outcome.status).toBe(400);
+    const spec = acceptServiceSpec(decodeJson(serviceSpecSchema, requestBody(createCall)), API_MINOR);
+    const { Spec } = presentService(inspect.path.includes('insertDefaults') ? withDefaults(spec) : spec);
+    // Docker replaces a network's name with its ID before it stores the spec.
     const text = JSON.stringify(Spec).replaceAll('"Target":"svn"', '"Target":"<id>"');
-    expect(text).toBe(JSON.stringify(shown.response?.Spec));
+    expect(text).toBe(JSON.stringify(inspect.response?.Spec));
   });
 });

@@ -1,79 +1,82 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
 
 export const networkError = defineErrors({
-  'agent-state-unwritten': {
+  'agent-state-write-failed': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ reason }: { reason: string }) => `the node can't write down what it shall run: ${reason}`,
+    message: ({ reason }: { reason: string }) => `failed to save the agent's state: ${reason}`,
   },
   'network-namespace-failed': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ name, why }: { name: string; why: string }) => `the network namespace ${name} can't be made: ${why}`,
+    message: ({ name, reason }: { name: string; reason: string }) =>
+      `failed to create or remove network namespace ${name}: ${reason}`,
   },
-  'networks-of-another-daemon': {
+  'host-network-locked': {
     kind: 'unavailable',
     retryable: true,
     message: ({ namespace }: { namespace?: string | undefined }) =>
-      `another daemon of this machine has networks: two need a network namespace each, as in \`ruche lab\`, or that one leaves its swarm${
+      `another daemon already manages networks on this host: run each daemon in its own network namespace, as \`ruche lab\` does, or make the other daemon leave its swarm${
         namespace === undefined
           ? ''
-          : `; if it is gone for good, end its containers and run \`ip netns delete ${namespace}\``
+          : `; if that daemon no longer exists, stop its containers and run \`ip netns delete ${namespace}\``
       }`,
   },
-  'network-not-as-planned': {
+  'network-setup-failed': {
     kind: 'unavailable',
     retryable: true,
     message: ({ cause }: { cause?: unknown }) =>
-      `the networks of this node could not be set up${cause instanceof Error ? `: ${cause.message}` : ': something keeps changing them'}`,
+      `failed to set up this node's networks${cause instanceof Error ? `: ${cause.message}` : ': another process keeps changing them'}`,
   },
   'wireguard-missing': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'this node has no WireGuard, which encrypted networks need: `ruche doctor` says how to get it',
+    message: () =>
+      'encrypted networks require WireGuard, which is not available on this node: run `ruche doctor` for installation instructions',
   },
-  'nft-gone': {
+  'nft-missing': {
     kind: 'unavailable',
     retryable: true,
     message: () =>
-      'this node has networks that were made with nft, which is gone: install nftables again and restart ruche, or reboot to go on without',
+      "this node's networks were set up with nft, which is no longer available: reinstall nftables and restart ruche, or reboot to continue without it",
   },
-  'network-keeper-failed': {
+  'netd-failed': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ why }: { why: string }) => `the process that answers for names of services does not: ${why}`,
+    message: ({ reason }: { reason: string }) =>
+      `netd, which serves DNS and published ports, is not responding: ${reason}`,
   },
-  'network-keeper-stays': {
+  'netd-stop-failed': {
     kind: 'unavailable',
     retryable: true,
     message: ({ pid }: { pid: number }) =>
-      `process ${pid}, which an earlier daemon started to answer for names of services, does not end: see what holds it up`,
+      `failed to stop netd process ${pid}, which an earlier daemon started: check what is blocking the process`,
   },
-  'host-port-taken': {
+  'host-port-in-use': {
     kind: 'conflict',
     message: ({ port, protocol }: { port: number; protocol: string }) =>
       port === 0
-        ? `this node has no ${protocol} port left to publish`
-        : `port ${port}/${protocol} of this node is taken: a program listens there, or another service publishes it (ss -lnp shows which program)`,
+        ? `no free ${protocol} port is available to publish on this node`
+        : `port ${port}/${protocol} is already in use on this node by another process or service: run \`ss -lnp\` to find the process`,
   },
-  'node-addresses-taken': {
+  'node-addresses-exhausted': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'this node has no address left for a task that is in no network',
+    message: () => 'no free IP address is available on this node for a task without networks',
   },
   'network-settings-unusable': {
     kind: 'invalid',
-    message: ({ why }: { why: string }) => `the settings of the network can't be used on this node: ${why}`,
+    message: ({ reason }: { reason: string }) => `the network's configuration is not usable on this node: ${reason}`,
   },
   'task-address-unknown': {
     kind: 'unavailable',
     retryable: true,
     message: ({ address }: { address: string }) =>
-      `this node knows of no task that has the address ${address}: it may have been removed meanwhile`,
+      `no task on this node has the address ${address}: the task may have been removed`,
   },
   'network-namespace-name-invalid': {
     kind: 'invalid',
-    message: ({ name }: { name: string }) => `${JSON.stringify(name)} is no name of a network namespace`,
+    message: ({ name }: { name: string }) => `invalid network namespace name ${JSON.stringify(name)}`,
   },
 });
 

@@ -7,38 +7,38 @@
  */
 
 export { DeviceLinks } from './device-links.ts';
-export { machineNameServers } from './dns/resolv-conf.ts';
+export { hostNameServers } from './dns/resolv-conf.ts';
 export { networkError } from './errors.ts';
 export { Firewall } from './firewall/firewall.ts';
-export { followProgram } from './kernel/follow.ts';
-export { MachineHold } from './kernel/host-lock.ts';
-export { machineRanges, mtuAt } from './kernel/host-network.ts';
-export { type KernelOptions, NetworkKernel, type RunOnText } from './kernel/kernel.ts';
-export { NetworkNamespaces, type RunProgram } from './kernel/namespaces.ts';
-export { listed } from './kernel/read-state.ts';
-export { kernelSwitches } from './kernel/sysctls.ts';
+export { followProcess } from './kernel/follow.ts';
+export { HostLock } from './kernel/host-lock.ts';
+export { hostRanges, mtuAt } from './kernel/host-network.ts';
+export { type KernelOptions, NetworkKernel, type RunWithInput } from './kernel/kernel.ts';
+export { NetworkNamespaces, type RunCommand } from './kernel/namespaces.ts';
+export { parseJsonList } from './kernel/read-state.ts';
+export { kernelSysctls } from './kernel/sysctls.ts';
 export { type Follow, KernelWatch } from './kernel/watch.ts';
-export { NodeKeeper } from './netd/supervisor.ts';
+export { NetdSupervisor } from './netd/supervisor.ts';
 export { NodeBridges } from './node-bridges.ts';
 export type { NodeNetworksOptions } from './node-networks.ts';
 export { NodeNetworks } from './node-networks.ts';
-export type { ContainerPlace } from './plan/build-desired-state.ts';
-export { endedConnections } from './plan/conntrack.ts';
-export { aloneTasks } from './plan/default-bridge.ts';
+export type { ContainerInterface } from './plan/build-desired-state.ts';
+export { flushStaleConnections } from './plan/conntrack.ts';
+export { recoverDefaultBridgeAddresses } from './plan/default-bridge.ts';
 export type {
-  KnownNetwork,
-  KnownNetworks,
-  KnownService,
+  DesiredNetwork,
+  DesiredNetworks,
+  DesiredService,
+  LocalAllocations,
   LocalTask,
-  OwnTasks,
   PublishedPort,
   RemoteEndpoint,
 } from './plan/desired-state.ts';
-export { LINK_PREFIX, sandboxOf } from './plan/names.ts';
+export { LINK_PREFIX, sandboxName } from './plan/names.ts';
 export { type NodePlan, planNode } from './plan/plan.ts';
-export { DOCTOR_TABLE, tableOf } from './plan/rules.ts';
+export { DOCTOR_TABLE, tableName } from './plan/rules.ts';
 export { NAME_SERVER } from './plan/uplink.ts';
-export { TUNNEL_OVERHEAD, tunnelAddress, tunnelsOf } from './plan/wireguard.ts';
+export { TUNNEL_OVERHEAD, tunnelAddress, tunnelNamespace } from './plan/wireguard.ts';
 export { RelayedPorts } from './ports/relayed-ports.ts';
-export type { LeftTasks } from './task-allocations.ts';
+export type { RecoveredAllocations } from './task-allocations.ts';
 export { canEncrypt, TunnelKeys } from './wireguard/keys.ts';

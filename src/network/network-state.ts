@@ -1,42 +1,42 @@
-import type { NetworkFact, NetworkId, NodeId, TaskInNetwork } from '../model/index.ts';
-import { type ContainerPlace, knownNetworks, ownTasks } from './plan/build-desired-state.ts';
-import type { KnownNetworks, OwnTunnel } from './plan/desired-state.ts';
-import { bare } from './plan/names.ts';
-import { knownWithoutNft } from './plan/without-nft.ts';
-import type { PortClaims } from './ports/reservations.ts';
-import { type LeftTasks, TasksOfNode } from './task-allocations.ts';
+import type { EndpointRecord, NetworkId, NodeId, TaskInNetwork } from '../model/index.ts';
+import { buildDesiredState, type ContainerInterface, localTaskEndpoints } from './plan/build-desired-state.ts';
+import type { DesiredNetworks, LocalTunnel } from './plan/desired-state.ts';
+import { stripPrefixLength } from './plan/names.ts';
+import { desiredStateWithoutNft } from './plan/without-nft.ts';
+import type { PortReservations } from './ports/reservations.ts';
+import { type RecoveredAllocations, TaskAllocator } from './task-allocations.ts';
 
 export interface NetworkStateOptions {
-  /** Prefix of the names of everything that this node creates; see `KnownNetworks`. */
+  /** Prefix of the names of everything that this node creates. See `DesiredNetworks`. */
   readonly owner: string;
   readonly publishAddresses: readonly string[];
   /** Without nftables, each task has only a link to the host, and netd proxies its ports. */
   readonly lacksNft?: boolean;
   /** Reads the addresses and ports that an earlier daemon allocated to tasks that still exist. */
-  readonly left: () => Promise<LeftTasks>;
+  readonly loadAllocations: () => Promise<RecoveredAllocations>;
 }
 
 /** The inputs of a node's desired network state: records from the managers, container locations and node-local allocations. */
 export class NetworkState {
   readonly #options: NetworkStateOptions;
   /** A live map of the managers' records. */
-  records: ReadonlyMap<string, NetworkFact> = new Map();
+  records: ReadonlyMap<string, EndpointRecord> = new Map();
   nodeId = '' as NodeId;
-  readonly ports: PortClaims;
-  readonly allocations: TasksOfNode;
+  readonly ports: PortReservations;
+  readonly allocations: TaskAllocator;
   /** The namespaces that a Docker Engine created for containers, by task address. */
-  #containers: ReadonlyMap<string, ContainerPlace> = new Map();
+  #containers: ReadonlyMap<string, ContainerInterface> = new Map();
   #restored: Promise<void> | undefined;
 
-  constructor(options: NetworkStateOptions, ports: PortClaims) {
+  constructor(options: NetworkStateOptions, ports: PortReservations) {
     this.#options = options;
     this.ports = ports;
-    this.allocations = new TasksOfNode(ports);
+    this.allocations = new TaskAllocator(ports);
   }
 
   /** Loads the allocations of an earlier daemon, once. After a failure, the next call tries again. */
   restore(): Promise<void> {
-    this.#restored ??= this.#options.left().then((left) => this.allocations.restore(left));
+    this.#restored ??= this.#options.loadAllocations().then((allocations) => this.allocations.restore(allocations));
     this.#restored.catch(() => {
       this.#restored = undefined;
     });
@@ -45,7 +45,7 @@ export class NetworkState {
 
   /** The endpoints of this node's tasks, one per task and network. */
   localTasks(): readonly TaskInNetwork[] {
-    return ownTasks(this.records, this.nodeId);
+    return localTaskEndpoints(this.records, this.nodeId);
   }
 
   hasContainer(address: string): boolean {
@@ -53,14 +53,16 @@ export class NetworkState {
   }
 
   /** Replaces the container locations. Returns the namespaces of new or moved containers, and the networks that they are attached to. */
-  setContainers(containers: ReadonlyMap<string, ContainerPlace>): { namespaces: string[]; networks: NetworkId[] } {
+  setContainers(containers: ReadonlyMap<string, ContainerInterface>): { namespaces: string[]; networks: NetworkId[] } {
     const moved = new Map(
       [...containers].filter(([address, { namespace }]) => this.#containers.get(address)?.namespace !== namespace),
     );
     this.#containers = containers;
     if (moved.size === 0) return { namespaces: [], networks: [] };
     const networks = [...this.records.values()].flatMap((record) =>
-      record.Kind === 'task' && record.Addresses.some((address) => moved.has(bare(address))) ? record.Network : [],
+      record.Kind === 'task' && record.Addresses.some((address) => moved.has(stripPrefixLength(address)))
+        ? record.Network
+        : [],
     );
     return { namespaces: [...moved.values()].map(({ namespace }) => namespace), networks };
   }
@@ -68,13 +70,13 @@ export class NetworkState {
   /** Reclaims the host ports of containers that an earlier daemon started and that are now running. */
   reclaimPortsOfRunningTasks(): void {
     for (const { ID, Addresses } of this.localTasks())
-      if (Addresses.some((address) => this.hasContainer(bare(address)))) this.allocations.noteRunning(ID);
+      if (Addresses.some((address) => this.hasContainer(stripPrefixLength(address)))) this.allocations.markRunning(ID);
   }
 
   /** Builds the desired state from the current inputs. */
-  desired(tunnels?: readonly OwnTunnel[]): KnownNetworks {
+  desired(tunnels?: readonly LocalTunnel[]): DesiredNetworks {
     const { lacksNft, owner, publishAddresses } = this.#options;
-    const self = { owner, nodeId: this.nodeId, tunnels, places: this.#containers, publishAddresses };
-    return (lacksNft ? knownWithoutNft : knownNetworks)(this.records.values(), self, this.allocations);
+    const self = { owner, nodeId: this.nodeId, tunnels, containers: this.#containers, publishAddresses };
+    return (lacksNft ? desiredStateWithoutNft : buildDesiredState)(this.records.values(), self, this.allocations);
   }
 }

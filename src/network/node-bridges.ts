@@ -1,83 +1,89 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { messageOf, type RucheError, Semaphore } from '../base/index.ts';
-import type { NetworkFact, NodeId, TaskId } from '../model/index.ts';
+import type { EndpointRecord, NodeId, TaskId } from '../model/index.ts';
 import { osError, replaceFile } from '../os/index.ts';
 import { networkError } from './errors.ts';
 import type { NodeNetworksOptions } from './node-networks.ts';
-import { type BridgeLeases, type BridgeSurroundings, displacedTasks, withBridges } from './plan/bridges.ts';
+import { type BridgeContext, type BridgeLeases, displacedTasks, withBridges } from './plan/bridges.ts';
 
-// {"version":1,"leases":{NETWORK:{"pools":…,"tasks":…}}}
+// File format: {"version":1,"leases":{NETWORK:{"pools":…,"tasks":…}}}
 const VERSION = 1;
 
-type Surroundings = Omit<BridgeSurroundings, 'nodeId'> & Pick<NodeNetworksOptions, 'log'>;
+type NodeBridgesOptions = Omit<BridgeContext, 'nodeId'> & Pick<NodeNetworksOptions, 'log'>;
 
-/** The bridges of this node. What it gave out there stands in a file: containers are made with their addresses, and keep them over a reboot. */
+/**
+ * Allocates subnets and addresses for this node's bridge networks. The leases are persisted, because containers are
+ * created with their addresses and keep them across a reboot.
+ */
 export class NodeBridges {
   readonly #path: string;
-  readonly #surroundings: Surroundings;
+  readonly #options: NodeBridgesOptions;
   #leases: BridgeLeases;
-  #refusals: ReadonlyMap<TaskId, RucheError> = new Map();
-  #written: string;
+  #errors: ReadonlyMap<TaskId, RucheError> = new Map();
+  #lastWritten: string;
   readonly #mutex = new Semaphore(1);
 
-  private constructor(path: string, surroundings: Surroundings, leases: BridgeLeases) {
+  private constructor(path: string, options: NodeBridgesOptions, leases: BridgeLeases) {
     this.#path = path;
-    this.#surroundings = surroundings;
+    this.#options = options;
     this.#leases = leases;
-    this.#written = this.#text();
+    this.#lastWritten = this.#serialize();
   }
 
-  /** Rejects with `state-unreadable`. */
-  static async open(path: string, surroundings: Surroundings): Promise<NodeBridges> {
-    if (!existsSync(path)) return new NodeBridges(path, surroundings, {});
+  /** Loads the leases from `path`, if it exists. Rejects with `state-unreadable`. */
+  static async open(path: string, options: NodeBridgesOptions): Promise<NodeBridges> {
+    if (!existsSync(path)) return new NodeBridges(path, options, {});
     try {
       const { version, leases } = JSON.parse(await readFile(path, 'utf8'));
-      if (version !== VERSION) throw new Error(`it has format ${version}, not ${VERSION}`);
-      return new NodeBridges(path, surroundings, leases);
+      if (version !== VERSION) throw new Error(`unsupported format version ${version}, expected ${VERSION}`);
+      return new NodeBridges(path, options, leases);
     } catch (cause) {
       throw osError('state-unreadable', { file: path, reason: messageOf(cause), cause });
     }
   }
 
-  /** What the managers told, as this node is to plan it: see `withBridges`. */
-  complete(told: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): ReadonlyMap<string, NetworkFact> {
-    const { facts, leases, refusals } = withBridges(told, this.#leases, { ...this.#surroundings, nodeId });
-    const tasks = displacedTasks(this.#leases, { leases, refusals });
+  /** Returns the managers' records with this node's bridge networks added. See `withBridges`. */
+  addBridgeRecords(
+    managerRecords: ReadonlyMap<string, EndpointRecord>,
+    nodeId: NodeId,
+  ): ReadonlyMap<string, EndpointRecord> {
+    const { records, leases, errors } = withBridges(managerRecords, this.#leases, { ...this.#options, nodeId });
+    const tasks = displacedTasks(this.#leases, { leases, errors });
     if (tasks.length > 0)
-      this.#surroundings.log.warn(
+      this.#options.log.warn(
         { tasks, advice: 'docker service update --force' },
-        'a bridge gave way to a network of the swarm: its tasks lost their addresses',
+        "bridge subnet conflicts with a swarm network; the bridge's tasks lost their addresses",
       );
     this.#leases = leases;
-    this.#refusals = refusals;
-    return facts;
+    this.#errors = errors;
+    return records;
   }
 
-  /** Resolves when what the task was given is durable. Rejects where it can't be in one of its bridges. */
+  /** Resolves when the task's addresses are persisted. Rejects if the task cannot be attached to one of its bridges. */
   async confirm(taskId: TaskId): Promise<void> {
-    const refusal = this.#refusals.get(taskId);
-    if (refusal !== undefined) throw refusal;
+    const error = this.#errors.get(taskId);
+    if (error !== undefined) throw error;
     if (!Object.values(this.#leases).some(({ tasks }) => taskId in tasks)) return;
-    await this.durable();
+    await this.flush();
   }
 
-  /** Resolves when all that was given out, or taken back, is. */
-  async durable(): Promise<void> {
+  /** Resolves when all allocations and releases are persisted. */
+  async flush(): Promise<void> {
     await this.#mutex.run(() => this.#write());
   }
 
   async #write(): Promise<void> {
-    const text = this.#text();
+    const text = this.#serialize();
     try {
-      if (text !== this.#written) await replaceFile(this.#path, text);
+      if (text !== this.#lastWritten) await replaceFile(this.#path, text);
     } catch (cause) {
-      throw networkError('agent-state-unwritten', { reason: messageOf(cause), cause });
+      throw networkError('agent-state-write-failed', { reason: messageOf(cause), cause });
     }
-    this.#written = text;
+    this.#lastWritten = text;
   }
 
-  #text(): string {
+  #serialize(): string {
     return JSON.stringify({ version: VERSION, leases: this.#leases });
   }
 }

@@ -2,23 +2,23 @@ import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import {
-  type NetworkFact,
+  type EndpointRecord,
+  endpointRecordKey,
   type NetworkId,
   type NodeId,
-  networkFactKey,
   type PortConfig,
   type ServiceId,
   type TaskId,
 } from '../model/index.ts';
 import { NodeNetworks } from './node-networks.ts';
-import type { OwnTunnel } from './plan/desired-state.ts';
+import type { LocalTunnel } from './plan/desired-state.ts';
 import type { NodePlan } from './plan/plan.ts';
 
 const Network = 'demo' as NetworkId;
 const nodeId = 'node1' as NodeId;
 const web = 'web1' as TaskId;
 
-const network: NetworkFact = {
+const network: EndpointRecord = {
   Kind: 'network',
   Name: 'demo',
   Network,
@@ -28,8 +28,14 @@ const network: NetworkFact = {
   Internal: false,
   Ingress: false,
 };
-const node: NetworkFact = { Kind: 'node', Network, ID: nodeId, Addresses: ['10.0.1.2/24'], DataPathAddr: '192.0.2.1' };
-const task: NetworkFact = {
+const node: EndpointRecord = {
+  Kind: 'node',
+  Network,
+  ID: nodeId,
+  Addresses: ['10.0.1.2/24'],
+  DataPathAddr: '192.0.2.1',
+};
+const task: EndpointRecord = {
   Kind: 'task',
   Network,
   ID: web,
@@ -41,71 +47,71 @@ const task: NetworkFact = {
   IsServing: false,
 };
 
-/** A node whose kernel notes the namespaces of each plan, and fails as long as `problem` says why. */
-function setUp(tunnels: readonly OwnTunnel[] = [], lacksNft = false) {
+/** Creates a node with a fake kernel that records the namespaces of each plan and fails while `failure` is set. */
+function setUp(tunnels: readonly LocalTunnel[] = [], lacksNft = false) {
   const clock = new ManualClock();
-  const made: string[][] = [];
+  const applied: string[][] = [];
   const warnings: string[] = [];
   const kernel = {
-    problem: '',
-    /** That of the tunnels. */
-    isPortTaken: false,
-    hasLeft: false,
-    leftOut: new Set<string>(),
-    whyLeftOut: new Error('Unknown device type'),
-    /** Unless another daemon has networks on the machine. */
-    isOurs: true,
-    /** What each change waits for. */
+    failure: '',
+    /** Whether another process is using the WireGuard port. */
+    isPortInUse: false,
+    hasLeftovers: false,
+    excluded: new Set<string>(),
+    exclusionCause: new Error('Unknown device type'),
+    /** False if another daemon manages the host's networks. */
+    ownsHost: true,
+    /** Every change waits for this promise. */
     busy: Promise.resolve(),
-    /** The last plan of the machine's own namespace. */
-    machine: '',
-    linksUp: async () => undefined,
+    /** The last plan for the host namespace. */
+    hostPlan: '',
+    waitForLinksUp: async () => undefined,
     runAll: async () => undefined,
-    hasSandboxes: async () => kernel.hasLeft,
-    noteNew: () => undefined,
+    hasSandboxes: async () => kernel.hasLeftovers,
+    markCreated: () => undefined,
     apply: async () => undefined,
-    doubt: () => void made.push(['look']),
-    async make(plan: NodePlan) {
-      made.push([...plan.keys()].filter((name) => name !== ''));
-      kernel.machine = inspect(plan.get(''), { depth: null });
+    invalidate: () => void applied.push(['resync']),
+    async reconcile(plan: NodePlan) {
+      applied.push([...plan.keys()].filter((name) => name !== ''));
+      kernel.hostPlan = inspect(plan.get(''), { depth: null });
       await kernel.busy;
       const links = [...plan.values()].flat().filter((item) => item.kind === 'link');
-      if (kernel.isPortTaken && links.some(({ type }) => type === 'wireguard')) throw new Error('the port is taken');
-      if (kernel.problem !== '') throw new Error(kernel.problem);
+      if (kernel.isPortInUse && links.some(({ type }) => type === 'wireguard')) throw new Error('port is in use');
+      if (kernel.failure !== '') throw new Error(kernel.failure);
     },
   };
-  const namespaces = { make: async (name: string) => `/run/netns/${name}`, remove: async () => undefined };
+  const namespaces = { create: async (name: string) => `/run/netns/${name}`, remove: async () => undefined };
   const log = { warn: ({ error }: Readonly<Record<string, unknown>>) => void warnings.push(String(error)) };
-  const done = async () => undefined;
-  const keeper = { isThere: false, keep: done, keepPorts: async () => [], end: done, close: () => undefined };
-  const hold = {
-    take: done,
-    isOurs: async () => kernel.isOurs,
+  const noop = async () => undefined;
+  const netd = { mayBeRunning: false, configure: noop, bindPorts: async () => [], stop: noop, close: () => undefined };
+  const hostLock = {
+    acquire: noop,
+    tryAcquire: async () => kernel.ownsHost,
     release: () => undefined,
-    giveBack: done,
-    closedLinks: [],
-    forwardsForUs: false,
+    restoreForwarding: noop,
+    isolatedLinks: [],
+    ownsForwarding: false,
   };
-  const watch = { namespaces: [], expect: () => undefined, attend: async () => undefined, close: () => undefined };
-  const firewall = { isThere: false, open: done, remove: done, close: () => undefined };
-  const promisedPorts = new Map<TaskId, readonly PortConfig[]>();
-  const left = async () => ({ alone: new Map(), hostPorts: new Map(), promisedPorts });
-  const tunnelKeys = { turn: async () => tunnels, tell: () => undefined };
-  const shells = { namespaces, kernel, hold, watch, firewall, keeper, reached: () => [] };
-  const own = { owner: 'r', publishAddresses: [], hasTproxy: async () => true, lacksNft };
-  const networks = new NodeNetworks({ ...own, ...shells, left, tunnelKeys, clock, log });
-  const know = (...facts: readonly NetworkFact[]) =>
-    networks.know(new Map(facts.map((fact) => [networkFactKey(fact), fact])), nodeId);
-  return { clock, made, warnings, kernel, networks, know, promisedPorts };
+  const watch = { namespaces: [], expect: () => undefined, resume: async () => undefined, close: () => undefined };
+  const firewall = { isPresent: false, open: noop, remove: noop, close: () => undefined };
+  const recoveredPorts = new Map<TaskId, readonly PortConfig[]>();
+  const loadAllocations = async () => ({ defaultBridgeAddresses: new Map(), hostPorts: new Map(), recoveredPorts });
+  const tunnelKeys = { rotate: async () => tunnels, advertise: () => undefined };
+  const fakes = { namespaces, kernel, hostLock, watch, firewall, netd, hostRoutes: () => [] };
+  const options = { owner: 'r', publishAddresses: [], hasTproxy: async () => true, lacksNft };
+  const networks = new NodeNetworks({ ...options, ...fakes, loadAllocations, tunnelKeys, clock, log });
+  const setRecords = (...records: readonly EndpointRecord[]) =>
+    networks.setRecords(new Map(records.map((record) => [endpointRecordKey(record), record])), nodeId);
+  return { clock, applied, warnings, kernel, networks, know: setRecords, promisedPorts: recoveredPorts };
 }
 
 const { signal } = new AbortController();
 const settle = () => new Promise<void>((resolve) => setImmediate(resolve));
 
-test('before there is a task the kernel is left alone, and where another daemon has networks a task begins without a way out', async () => {
-  const { kernel, know, made, networks, warnings } = setUp();
-  know();
-  kernel.isOurs = false;
+test('leaves the kernel alone until there is a task, and starts a task without connectivity if another daemon manages the host', async () => {
+  const { kernel, know: setRecords, applied, networks, warnings } = setUp();
+  setRecords();
+  kernel.ownsHost = false;
   expect(await networks.prepare(web, [], [], signal)).toEqual({
     path: '/run/netns/r-web1',
     ports: [],
@@ -113,239 +119,241 @@ test('before there is a task the kernel is left alone, and where another daemon 
     networks: [],
   });
   await networks.release(web);
-  expect(made).toEqual([]);
+  expect(applied).toEqual([]);
   expect(warnings).toHaveLength(1);
 });
 
-test('tasks that name no network are linked to their machine together, which stays ready for more until it leaves', async () => {
-  const { clock, know, made, networks } = setUp();
+test('links tasks without networks in one pass and keeps the host configured after they are released', async () => {
+  const { clock, know: setRecords, applied, networks } = setUp();
   const ids = ['web1', 'web2', 'web3'].map((id) => id as TaskId);
-  know();
+  setRecords();
   await settle();
   clock.advance(50);
-  const places = await Promise.all(ids.map((id) => networks.prepare(id, [], [], signal)));
-  await Promise.all(places.map(({ linked }) => linked));
-  expect(made).toEqual([ids.map((id) => `r-${id}`)]);
+  const sandboxes = await Promise.all(ids.map((id) => networks.prepare(id, [], [], signal)));
+  await Promise.all(sandboxes.map(({ linked }) => linked));
+  expect(applied).toEqual([ids.map((id) => `r-${id}`)]);
   await Promise.all(ids.map((id) => networks.release(id)));
   clock.advance(50);
   await settle();
-  expect(made.slice(1)).toEqual([[]]);
+  expect(applied.slice(1)).toEqual([[]]);
 });
 
-test('a node that has lost nft leaves the sandboxes of its tasks alone and says what to do, until it leaves', async () => {
-  const { clock, kernel, know, made, networks, warnings } = setUp([], true);
-  kernel.hasLeft = true;
-  know(network, node, task);
-  await expect(networks.joined(web, [], signal)).rejects.toMatchObject({ code: 'nft-gone' });
+test('keeps existing sandboxes and logs a fix when nft is missing, until the node leaves', async () => {
+  const { clock, kernel, know: setRecords, applied, networks, warnings } = setUp([], true);
+  kernel.hasLeftovers = true;
+  setRecords(network, node, task);
+  await expect(networks.waitForJoin(web, [], signal)).rejects.toMatchObject({ code: 'nft-missing' });
   clock.advance(1_000);
   await settle();
-  expect(made).toEqual([]);
-  expect(warnings).toEqual([expect.stringContaining('install nftables again')]);
-  const left = networks.leave();
+  expect(applied).toEqual([]);
+  expect(warnings).toEqual([expect.stringContaining('reinstall nftables')]);
+  const leaving = networks.leave();
   clock.advance(1_000);
-  await left;
-  expect(made).toEqual([[]]);
+  await leaving;
+  expect(applied).toEqual([[]]);
 });
 
-test('a task that is left out hears so, and no other; it is tried again after half a minute', async () => {
-  const { clock, kernel, know, made, networks, warnings } = setUp();
-  know(network, node, task, { ...task, ID: 'web2' as TaskId, Addresses: ['10.0.1.4/24'] });
-  kernel.leftOut.add('r-web1');
-  const joined = networks.joined('web2' as TaskId, [Network], signal);
-  await expect(networks.joined(web, [Network], signal)).rejects.toThrow('could not be set up: Unknown device type');
+test('rejects only the excluded task and resyncs after 30 seconds', async () => {
+  const { clock, kernel, know: setRecords, applied, networks, warnings } = setUp();
+  setRecords(network, node, task, { ...task, ID: 'web2' as TaskId, Addresses: ['10.0.1.4/24'] });
+  kernel.excluded.add('r-web1');
+  const joined = networks.waitForJoin('web2' as TaskId, [Network], signal);
+  await expect(networks.waitForJoin(web, [Network], signal)).rejects.toThrow(
+    "failed to set up this node's networks: Unknown device type",
+  );
   await joined;
   expect(warnings).toHaveLength(1);
   clock.advance(30_050);
   await settle();
-  expect(made.slice(1, 2)).toEqual([['look']]);
+  expect(applied.slice(1, 2)).toEqual([['resync']]);
 });
 
-test('everything is looked at in time however often there is something to make', async () => {
-  const { clock, kernel, know, made } = setUp();
-  /** How often, within so many changes with 5 s between them. */
-  const looksIn = async (changes: number) => {
-    made.splice(0);
+test('resyncs on schedule even when changes are frequent', async () => {
+  const { clock, kernel, know: setRecords, applied } = setUp();
+  /** Counts the resyncs during this many changes, which are 5 seconds apart. */
+  const countResyncs = async (changes: number) => {
+    applied.splice(0);
     for (let change = 0; change < changes; change++) {
-      know(network, node, task);
+      setRecords(network, node, task);
       await settle();
       clock.advance(5_000);
       await settle();
     }
-    return made.filter(([first]) => first === 'look').length;
+    return applied.filter(([first]) => first === 'resync').length;
   };
-  expect(await looksIn(23)).toBe(0);
-  expect(await looksIn(2)).toBe(1);
-  kernel.leftOut.add('r-web1');
-  expect(await looksIn(13)).toBe(2);
+  expect(await countResyncs(23)).toBe(0);
+  expect(await countResyncs(2)).toBe(1);
+  kernel.excluded.add('r-web1');
+  expect(await countResyncs(13)).toBe(2);
 });
 
-test('a task with a port of its node has a link to the machine without any network, as long as it is there', async () => {
-  const { clock, know, made, networks } = setUp();
-  know();
+test('links a task that has a host port but no network to the host until it is released', async () => {
+  const { clock, know: setRecords, applied, networks } = setUp();
+  setRecords();
   await settle();
   clock.advance(50);
-  const place = networks.prepare(web, [], [{ Protocol: 'tcp', TargetPort: 80 }], signal);
-  // The machine chooses the port.
-  await expect.poll(() => made).toHaveLength(1);
-  const { ports, addresses } = await place;
+  const sandbox = networks.prepare(web, [], [{ Protocol: 'tcp', TargetPort: 80 }], signal);
+  // The host chooses the port, which takes real I/O.
+  await expect.poll(() => applied).toHaveLength(1);
+  const { ports, addresses } = await sandbox;
   expect(addresses).toEqual(['169.254.0.2']);
   expect(ports).toEqual([{ Protocol: 'tcp', TargetPort: 80, PublishedPort: expect.any(Number) }]);
   await networks.release(web);
   clock.advance(50);
   await settle();
-  expect(made).toEqual([['r-web1'], []]);
+  expect(applied).toEqual([['r-web1'], []]);
 });
 
-test('a task waits until its node is in its networks; what changes meanwhile is made together', async () => {
-  const { clock, know, made, networks } = setUp();
+test("waits until the node has joined the task's networks, and batches changes", async () => {
+  const { clock, know: setRecords, applied, networks } = setUp();
   let path: string | undefined;
-  void networks.prepare(web, [Network], [], signal).then((place) => {
-    path = place.path;
+  void networks.prepare(web, [Network], [], signal).then((sandbox) => {
+    path = sandbox.path;
   });
-  know(network, task);
+  setRecords(network, task);
   await settle();
   expect(path).toBeUndefined();
-  know(network, task, node);
-  know(network, task, node);
+  setRecords(network, task, node);
+  setRecords(network, task, node);
   clock.advance(49);
   await settle();
-  expect(made).toHaveLength(1);
+  expect(applied).toHaveLength(1);
   clock.advance(1);
   await settle();
-  expect(made.at(-1)).toEqual(['r-net-demo', 'r-web1']);
+  expect(applied.at(-1)).toEqual(['r-net-demo', 'r-web1']);
   expect(path).toBe('/run/netns/r-web1');
   clock.advance(119_949);
   await settle();
-  expect(made).toHaveLength(2);
+  expect(applied).toHaveLength(2);
   clock.advance(1);
   await settle();
-  expect(made.slice(2)).toEqual([['look'], ['r-net-demo', 'r-web1']]);
+  expect(applied.slice(2)).toEqual([['resync'], ['r-net-demo', 'r-web1']]);
 });
 
-test('who is given up while its networks are not there waits no longer: the node may never be told of them again', async () => {
-  const { know, networks } = setUp();
-  const giveUp = new AbortController();
-  const place = networks.prepare(web, [Network], [], giveUp.signal);
-  know(network, task);
+test('stops waiting for networks when the signal aborts', async () => {
+  const { know: setRecords, networks } = setUp();
+  const controller = new AbortController();
+  const sandbox = networks.prepare(web, [Network], [], controller.signal);
+  setRecords(network, task);
   await settle();
-  giveUp.abort(new Error('not wanted any more'));
-  await expect(place).rejects.toThrow('not wanted any more');
-  await expect(networks.prepare(web, [Network], [], giveUp.signal)).rejects.toThrow('not wanted any more');
+  controller.abort(new Error('canceled'));
+  await expect(sandbox).rejects.toThrow('canceled');
+  await expect(networks.prepare(web, [Network], [], controller.signal)).rejects.toThrow('canceled');
 });
 
-test('where the kernel refuses, the task hears why, and it is tried again', async () => {
-  const { clock, kernel, know, made, networks, warnings } = setUp();
-  kernel.problem = 'nft is not there';
-  know(network, task, node);
+test('reports a kernel error to the task and retries', async () => {
+  const { clock, kernel, know: setRecords, applied, networks, warnings } = setUp();
+  kernel.failure = 'nft not found';
+  setRecords(network, task, node);
   await settle();
-  expect(warnings).toEqual(['nft is not there']);
-  const refused = networks.prepare(web, [Network], [], signal);
+  expect(warnings).toEqual(['nft not found']);
+  const rejected = networks.prepare(web, [Network], [], signal);
   await settle();
   clock.advance(1_000);
-  await expect(refused).rejects.toThrow('nft is not there');
-  kernel.problem = '';
+  await expect(rejected).rejects.toThrow('nft not found');
+  kernel.failure = '';
   const joined = networks.prepare(web, [Network], [], signal);
   await settle();
   clock.advance(1_000);
   await joined;
-  expect(made).toHaveLength(3);
+  expect(applied).toHaveLength(3);
 });
 
-test('what an earlier process left of networks goes, though there are none any more', async () => {
-  const { kernel, know, made } = setUp();
-  kernel.hasLeft = true;
-  know();
+test('removes networks left by an earlier daemon even if the node has none now', async () => {
+  const { kernel, know: setRecords, applied } = setUp();
+  kernel.hasLeftovers = true;
+  setRecords();
   await settle();
-  expect(made).toEqual([[]]);
+  expect(applied).toEqual([[]]);
 });
 
-test('what an earlier process made stays as it is until this one is told of its networks', async () => {
-  const { kernel, know, made, networks } = setUp();
-  kernel.hasLeft = true;
-  const plans = () => made.filter(([first]) => first !== 'look');
-  networks.place(new Map([['10.0.1.3', { namespace: 'r-c-1', interface: 0 }]]));
-  const joined = networks.joined(web, [Network], signal);
+test('changes nothing that an earlier daemon set up until the first records arrive', async () => {
+  const { kernel, know: setRecords, applied, networks } = setUp();
+  kernel.hasLeftovers = true;
+  const plans = () => applied.filter(([first]) => first !== 'resync');
+  networks.setContainers(new Map([['10.0.1.3', { namespace: 'r-c-1', interface: 0 }]]));
+  const joined = networks.waitForJoin(web, [Network], signal);
   await settle();
   expect(plans()).toEqual([]);
-  know(network, node, task);
+  setRecords(network, node, task);
   await joined;
   expect(plans()).toEqual([['r-net-demo', 'r-c-1']]);
 });
 
-test('a container whose start an earlier process asked for is led to by its ports as soon as it runs', async () => {
-  const { clock, kernel, know, networks, promisedPorts } = setUp();
+test('forwards the host ports of a container that an earlier daemon started once it runs', async () => {
+  const { clock, kernel, know: setRecords, networks, promisedPorts } = setUp();
   promisedPorts.set(web, [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 40_123 }]);
-  know(network, node, task);
+  setRecords(network, node, task);
   await settle();
-  expect(kernel.machine).not.toContain('40123');
-  networks.place(new Map([['10.0.1.3', { namespace: 'r-c-1', interface: 0 }]]));
+  expect(kernel.hostPlan).not.toContain('40123');
+  networks.setContainers(new Map([['10.0.1.3', { namespace: 'r-c-1', interface: 0 }]]));
   clock.advance(50);
   await settle();
-  expect(kernel.machine).toContain('40123');
+  expect(kernel.hostPlan).toContain('40123');
 });
 
-test('who leaves without having been told of networks takes away what an earlier process made', async () => {
-  const { kernel, made, networks } = setUp();
-  kernel.hasLeft = true;
+test("removes an earlier daemon's networks when leaving before any records arrive", async () => {
+  const { kernel, applied, networks } = setUp();
+  kernel.hasLeftovers = true;
   await networks.leave();
-  expect(made).toEqual([[]]);
+  expect(applied).toEqual([[]]);
 });
 
-test('who leaves the cluster has none of its networks any more', async () => {
-  const { clock, know, made, networks } = setUp();
-  know(network, node);
+test('removes all networks when leaving the cluster', async () => {
+  const { clock, know: setRecords, applied, networks } = setUp();
+  setRecords(network, node);
   await settle();
-  const left = networks.leave();
+  const leaving = networks.leave();
   clock.advance(50);
-  await left;
-  expect(made).toEqual([['r-net-demo'], []]);
+  await leaving;
+  expect(applied).toEqual([['r-net-demo'], []]);
   networks.close();
   clock.advance(30_000);
-  // The machine is a node of another cluster now.
-  know(network, node);
+  // The node has joined another cluster.
+  setRecords(network, node);
   await settle();
-  expect(made.at(-1)).toEqual(['r-net-demo']);
+  expect(applied.at(-1)).toEqual(['r-net-demo']);
   networks.close();
   clock.advance(30_000);
   await settle();
-  expect(made).toHaveLength(3);
+  expect(applied).toHaveLength(3);
 });
 
-test('who leaves during a change waits for the next one, which takes all away', async () => {
-  const { clock, kernel, know, made, networks } = setUp();
+test('waits for the next pass to remove all networks when leaving during a pass', async () => {
+  const { clock, kernel, know: setRecords, applied, networks } = setUp();
   const { promise, resolve: finish } = Promise.withResolvers<void>();
   kernel.busy = promise;
-  know(network, node);
+  setRecords(network, node);
   await settle();
-  const left = networks.leave().then(() => networks.close());
+  const leaving = networks.leave().then(() => networks.close());
   finish();
   await settle();
   clock.advance(50);
-  await left;
-  expect(made).toEqual([['r-net-demo'], []]);
+  await leaving;
+  expect(applied).toEqual([['r-net-demo'], []]);
 });
 
-test('who asks hears when the kernel holds what was told before, however often that is tried', async () => {
-  const { clock, kernel, know, networks } = setUp();
-  kernel.problem = 'nft is not there';
-  know(network, node);
-  let isKnown = false;
-  void networks.known().then(() => {
-    isKnown = true;
+test('resolves applied() only after a pass succeeds', async () => {
+  const { clock, kernel, know: setRecords, networks } = setUp();
+  kernel.failure = 'nft not found';
+  setRecords(network, node);
+  let isApplied = false;
+  void networks.applied().then(() => {
+    isApplied = true;
   });
   await settle();
-  expect(isKnown).toBe(false);
-  kernel.problem = '';
+  expect(isApplied).toBe(false);
+  kernel.failure = '';
   clock.advance(1_000);
   await settle();
-  expect(isKnown).toBe(true);
-  await networks.known();
+  expect(isApplied).toBe(true);
+  await networks.applied();
 });
 
-describe('without a tunnel only what needs one is refused', () => {
+describe('rejects only tasks on encrypted networks when there is no tunnel', () => {
   const secret = 'secret' as NetworkId;
   const other = 'other1' as TaskId;
-  const facts: readonly NetworkFact[] = [
+  const records: readonly EndpointRecord[] = [
     network,
     node,
     task,
@@ -353,35 +361,35 @@ describe('without a tunnel only what needs one is refused', () => {
     { ...node, Network: secret },
     { ...task, Network: secret, ID: other },
   ];
-  const tunnel: OwnTunnel = { slot: 0, publicKey: `${'a'.repeat(42)}A=`, keyFile: '/key', isSending: true };
-  /** What the task hears that needs a tunnel; the other one begins. */
-  const refusal = async ({ networks, clock }: ReturnType<typeof setUp>) => {
+  const tunnel: LocalTunnel = { slot: 0, publicKey: `${'a'.repeat(42)}A=`, keyFile: '/key', isSending: true };
+  /** Returns the error of the task that needs a tunnel, after the other task has started. */
+  const encryptedTaskError = async ({ networks, clock }: ReturnType<typeof setUp>) => {
     const [plain, encrypted] = [
       networks.prepare(web, [Network], [], signal),
       networks.prepare(other, [secret], [], signal),
     ];
-    const said = encrypted.then(
+    const outcome = encrypted.then(
       () => 'there',
       (error: unknown) => String(error),
     );
     await settle();
     clock.advance(50);
     await plain;
-    return await said;
+    return await outcome;
   };
 
-  test('where the machine has no WireGuard', async () => {
+  test('when the host has no WireGuard', async () => {
     const world = setUp();
-    world.know(...facts);
-    expect(await refusal(world)).toContain('this node has no WireGuard');
+    world.know(...records);
+    expect(await encryptedTaskError(world)).toContain('encrypted networks require WireGuard');
   });
 
-  test('where another program has its port, and as long as it has', async () => {
+  test('while another process is using the WireGuard port', async () => {
     const world = setUp([tunnel]);
-    world.kernel.isPortTaken = true;
-    world.know(...facts);
-    expect(await refusal(world)).toContain('the port is taken');
-    world.kernel.isPortTaken = false;
+    world.kernel.isPortInUse = true;
+    world.know(...records);
+    expect(await encryptedTaskError(world)).toContain('port is in use');
+    world.kernel.isPortInUse = false;
     const joined = world.networks.prepare(other, [secret], [], signal);
     await settle();
     world.clock.advance(5_000);

@@ -1,9 +1,9 @@
 import {
-  type NetworkFact,
+  type EndpointRecord,
   type NetworkId,
   NO_SERVICE,
-  type NodeEnd,
   type NodeId,
+  type NodeNetworkAttachment,
   type PortConfig,
   type TaskId,
   type TaskInNetwork,
@@ -12,19 +12,19 @@ import { networkError } from './errors.ts';
 import type { NetworkKernel } from './kernel/kernel.ts';
 import type { NetworkNamespaces } from './kernel/namespaces.ts';
 import { NetworkState, type NetworkStateOptions } from './network-state.ts';
-import { type ContainerPlace, namespaceOf, ownEnds } from './plan/build-desired-state.ts';
-import { type HandedLink, handedLink, rulesFor } from './plan/engine-link.ts';
-import { bare, sandboxOf } from './plan/names.ts';
-import { PortClaims } from './ports/reservations.ts';
+import { type ContainerInterface, localNodeEndpoints, taskNamespace } from './plan/build-desired-state.ts';
+import { type EngineLink, engineLink, rulesFor } from './plan/engine-link.ts';
+import { sandboxName, stripPrefixLength } from './plan/names.ts';
+import { PortReservations } from './ports/reservations.ts';
 import { NetworkReconciler, type ReconcilerOptions } from './reconciler.ts';
-import { onBridge, ownNetworks, type TaskPlace } from './task-sandbox.ts';
+import { attachedNetworks, defaultBridgeAttachment, type TaskSandbox } from './task-sandbox.ts';
 
-/** Making or removing a namespace takes milliseconds; what takes longer hangs. */
+/** Creating or removing a namespace takes milliseconds, so a command that reaches this timeout is stuck. */
 const NAMESPACE_TIMEOUT_MS = 10_000;
 
 export interface NodeNetworksOptions extends NetworkStateOptions, ReconcilerOptions {
-  readonly namespaces: Pick<NetworkNamespaces, 'make' | 'remove'>;
-  readonly kernel: ReconcilerOptions['kernel'] & Pick<NetworkKernel, 'apply' | 'noteNew'>;
+  readonly namespaces: Pick<NetworkNamespaces, 'create' | 'remove'>;
+  readonly kernel: ReconcilerOptions['kernel'] & Pick<NetworkKernel, 'apply' | 'markCreated'>;
 }
 
 /**
@@ -35,83 +35,96 @@ export class NodeNetworks {
   readonly #options: NodeNetworksOptions;
   readonly #state: NetworkState;
   readonly #reconciler: NetworkReconciler;
-  #onKeptPorts: () => void = () => undefined;
+  #onPortConflicts: () => void = () => undefined;
 
   constructor(options: NodeNetworksOptions) {
     this.#options = options;
-    this.#state = new NetworkState(options, new PortClaims(() => this.#reconciler.bindPorts()));
-    this.#reconciler = new NetworkReconciler(options, this.#state, () => this.#onKeptPorts());
+    this.#state = new NetworkState(options, new PortReservations(() => this.#reconciler.bindPorts()));
+    this.#reconciler = new NetworkReconciler(options, this.#state, () => this.#onPortConflicts());
   }
 
-  /** The map is live. Until the first call nothing is made or taken away: tasks go on in what an earlier process left. */
-  know(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): void {
-    this.#state.records = facts;
+  /**
+   * Sets the live map of the managers' records. Nothing is created or removed before the first call, so tasks keep the
+   * networks that an earlier daemon set up.
+   */
+  setRecords(records: ReadonlyMap<string, EndpointRecord>, nodeId: NodeId): void {
+    this.#state.records = records;
     this.#state.nodeId = nodeId;
     this.#reconciler.update();
   }
 
-  /** Ports such as `tcp/22` that all nodes publish but this one: programs of its machine have them. */
-  get keptPorts(): readonly string[] {
+  /**
+   * Ingress ports, such as `tcp/22`, that this node cannot publish because another process on the host is using them.
+   */
+  get portConflicts(): readonly string[] {
     return this.#reconciler.portConflicts;
   }
 
-  /** From now on this one alone hears when they have changed. */
-  onKeptPorts(listener: () => void): void {
-    this.#onKeptPorts = listener;
+  /** Sets the listener for changes of `portConflicts`. Replaces any earlier listener. */
+  onPortConflicts(listener: () => void): void {
+    this.#onPortConflicts = listener;
   }
 
-  /** Resolves when the kernel holds all that was told before this call, however often that has to be tried. */
-  known(): Promise<void> {
+  /**
+   * Resolves when all records that were set before this call are applied to the kernel, however many attempts that
+   * takes.
+   */
+  applied(): Promise<void> {
     return this.#reconciler.applied();
   }
 
-  /** Ends this process's part until it is told of networks again, by the next cluster; what is in the kernel goes on. */
+  /** Stops reconciling until the next `setRecords` call. The kernel state stays in place. */
   close(): void {
     this.#reconciler.close();
   }
 
-  /** Puts back what somebody else changed in these namespaces; in any, if none are named. */
-  mend(namespaces?: readonly string[]): void {
+  /** Repairs changes that other processes made in these namespaces (by default, all). */
+  resync(namespaces?: readonly string[]): void {
     this.#reconciler.resync(namespaces);
   }
 
   /**
-   * Makes a task's namespace; resolves when the task is in its networks and the node's ports lead to it, and rejects when that can't be done
-   * now, or at all: another has the port; also when `signal` aborts, for whoever waits for networks that the node is no longer told of waits for
-   * ever. What was made until then is there until `release`.
+   * Creates a task's namespace. Resolves when the task is attached to its networks and its host ports are forwarded to
+   * it.
+   *
+   * Rejects if the setup fails or a host port is in use. Also rejects when `signal` aborts, because the node may never
+   * receive the records that it is waiting for. Anything already created remains until `release`.
    */
   async prepare(
     taskId: TaskId,
     networks: readonly NetworkId[],
-    wanted: readonly PortConfig[],
+    requestedPorts: readonly PortConfig[],
     signal: AbortSignal,
-  ): Promise<TaskPlace> {
-    const { hold, kernel, lacksNft, log, namespaces, owner } = this.#options;
+  ): Promise<TaskSandbox> {
+    const { hostLock, kernel, lacksNft, log, namespaces, owner } = this.#options;
     await this.#state.restore();
-    const ports = await this.#state.allocations.givePorts(taskId, wanted);
-    const name = namespaceOf(owner, taskId);
-    const path = await namespaces.make(name, AbortSignal.timeout(NAMESPACE_TIMEOUT_MS));
-    kernel.noteNew(name);
+    const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts);
+    const name = taskNamespace(owner, taskId);
+    const path = await namespaces.create(name, AbortSignal.timeout(NAMESPACE_TIMEOUT_MS));
+    kernel.markCreated(name);
     if (networks.length === 0 || lacksNft) {
-      // Who asked for nothing begins also where another daemon has the machine's part in networks.
-      if (networks.length + ports.length === 0 && !(await hold.isOurs())) {
-        log.warn({ taskId }, 'task reaches nothing outside: another daemon of this machine has networks');
+      // A task without networks or ports can start even if another daemon manages the host's networks.
+      if (networks.length + ports.length === 0 && !(await hostLock.tryAcquire())) {
+        log.warn({ taskId }, 'task has no external connectivity because another daemon manages networks on this host');
         return { path, ports, addresses: [], networks: [] };
       }
-      const address = this.#state.allocations.giveAddress(taskId);
-      const linked = this.joined(taskId, [], signal);
-      // Whoever waits for it hears of it.
+      const address = this.#state.allocations.allocateAddress(taskId);
+      const linked = this.waitForJoin(taskId, [], signal);
+      // The caller receives the error when it awaits `linked`.
       linked.catch(() => undefined);
-      return { path, ports, ...onBridge(address), linked };
+      return { path, ports, ...defaultBridgeAttachment(address), linked };
     }
-    await this.joined(taskId, networks, signal);
-    return { path, ports, ...ownNetworks(this.#state.records, taskId, networks) };
+    await this.waitForJoin(taskId, networks, signal);
+    return { path, ports, ...attachedNetworks(this.#state.records, taskId, networks) };
   }
 
-  /** Gives a task ports of this machine, with their numbers; they lead to it once it is in a network. Rejects where another has one of them. */
-  async publish(taskId: TaskId, wanted: readonly PortConfig[]): Promise<readonly PortConfig[]> {
+  /**
+   * Reserves host ports for a task and returns them with their numbers assigned. They are forwarded once the task is
+   * attached to a network. Rejects if a port is in use.
+   */
+  async publish(taskId: TaskId, requestedPorts: readonly PortConfig[]): Promise<readonly PortConfig[]> {
     await this.#state.restore();
-    const ports = await this.#state.allocations.givePorts(taskId, wanted);
+    const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts);
     if (ports.length > 0) this.#reconciler.trigger();
     return ports;
   }
@@ -122,62 +135,73 @@ export class NodeNetworks {
   }
 
   /**
-   * Resolves when this node has its part in the networks and knows that the task is in them; rejects when that can't be made now, and when
+   * Resolves when the networks are set up on this node and the task is attached to them. Rejects if the setup fails or
    * `signal` aborts.
    */
-  joined(taskId: TaskId, networks: readonly NetworkId[], signal: AbortSignal): Promise<void> {
+  waitForJoin(taskId: TaskId, networks: readonly NetworkId[], signal: AbortSignal): Promise<void> {
     return this.#reconciler.join(taskId, networks, signal);
   }
 
-  /** The task of this node that has the address. */
-  taskAt(address: string): TaskInNetwork | undefined {
-    return this.#state.localTasks().find(({ Addresses }) => Addresses.some((one) => bare(one) === address));
+  /** Returns the endpoint of the local task that has this address. */
+  taskByAddress(address: string): TaskInNetwork | undefined {
+    return this.#state
+      .localTasks()
+      .find(({ Addresses }) => Addresses.some((candidate) => stripPrefixLength(candidate) === address));
   }
 
-  /** In which networks containers of this node are that somebody started by hand. */
-  handRun(): readonly TaskInNetwork[] {
+  /** Returns the endpoints of this node's standalone containers. */
+  standaloneEndpoints(): readonly TaskInNetwork[] {
     return this.#state.localTasks().filter(({ ServiceID }) => ServiceID === NO_SERVICE);
   }
 
-  /** The networks in which this node has addresses of its own. */
-  ends(): readonly NodeEnd[] {
-    return ownEnds(this.#state.records, this.#state.nodeId);
+  /** Returns this node's own endpoints, one for each network in which it has addresses. */
+  nodeEndpoints(): readonly NodeNetworkAttachment[] {
+    return localNodeEndpoints(this.#state.records, this.#state.nodeId);
   }
 
-  /** Whether an engine has told of a container with the address. */
-  isPlaced(address: string): boolean {
+  /** Whether the engine has reported a container with this address. */
+  hasContainer(address: string): boolean {
     return this.#state.hasContainer(address);
   }
 
-  /** Makes the link of the task with this address for an engine that puts it into a namespace of its own making; `device` is the task's end. */
-  async handLink(address: string, device: string): Promise<Pick<HandedLink, 'gateway' | 'routes'>> {
-    const link = handedLink(this.#state.desired(), address, device);
+  /**
+   * Creates the veth pair for the task with this address, for an engine that creates container namespaces itself.
+   * `device` names the task's end.
+   */
+  async createEngineLink(address: string, device: string): Promise<Pick<EngineLink, 'gateway' | 'routes'>> {
+    const link = engineLink(this.#state.desired(), address, device);
     if (link === undefined) throw networkError('task-address-unknown', { address });
     await this.#options.kernel.apply(link.stages);
     return link;
   }
 
-  /** What nft reads in the namespace of a container with these addresses, before the engine has said where it is. */
+  /**
+   * Returns the nft script for the namespace of a container with these addresses. It is used before the engine has
+   * reported the container.
+   */
   rulesFor(addresses: readonly string[]): string {
     return rulesFor(this.#state.desired(), addresses);
   }
 
-  /** Where an engine has put the tasks that have these addresses: from now on their links are kept as planned. */
-  place(places: ReadonlyMap<string, ContainerPlace>): void {
+  /**
+   * Records which namespace the engine has created for each task address. From then on, those links are reconciled too.
+   */
+  setContainers(containers: ReadonlyMap<string, ContainerInterface>): void {
     const { owner } = this.#options;
-    const { namespaces, networks } = this.#state.setContainers(places);
-    if (namespaces.length > 0) this.#reconciler.resync([...namespaces, ...networks.map((id) => sandboxOf(owner, id))]);
+    const { namespaces, networks } = this.#state.setContainers(containers);
+    if (namespaces.length > 0)
+      this.#reconciler.resync([...namespaces, ...networks.map((id) => sandboxName(owner, id))]);
   }
 
-  /** Takes everything away; resolves when nothing is left. */
+  /** Removes all networks from this node. Resolves when the cleanup is complete. */
   leave(): Promise<void> {
     return this.#reconciler.leave();
   }
 
   async release(taskId: TaskId): Promise<void> {
     const { namespaces, owner } = this.#options;
-    // First, for with it go all links that lead there, of many at once.
-    await namespaces.remove(namespaceOf(owner, taskId), AbortSignal.timeout(NAMESPACE_TIMEOUT_MS));
+    // The namespace is removed first, because that deletes all of its links in one step.
+    await namespaces.remove(taskNamespace(owner, taskId), AbortSignal.timeout(NAMESPACE_TIMEOUT_MS));
     await this.unpublish(taskId);
   }
 }

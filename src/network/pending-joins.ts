@@ -1,73 +1,76 @@
 import type { NetworkId, TaskId } from '../model/index.ts';
-import type { KnownNetwork, KnownNetworks } from './plan/desired-state.ts';
+import type { DesiredNetwork, DesiredNetworks } from './plan/desired-state.ts';
 import { isEncrypted } from './plan/wireguard.ts';
 
-/** A task that can't begin before it is in its networks. */
-export interface JoiningTask {
+/** A task that cannot start until it is attached to its networks. */
+export interface PendingJoin {
   readonly taskId: TaskId;
   readonly networks: readonly NetworkId[];
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** Those who wait until the kernel has them in their networks. */
-export class JoiningTasks {
-  #waiting: readonly JoiningTask[] = [];
+/** Tracks the tasks that are waiting to be attached to their networks. */
+export class PendingJoins {
+  #waiting: readonly PendingJoin[] = [];
 
-  /** As of now; it does not change. */
-  get all(): readonly JoiningTask[] {
+  /** A snapshot of the pending joins. Later changes do not affect it. */
+  get all(): readonly PendingJoin[] {
     return this.#waiting;
   }
 
-  /** Resolves when the task is in the networks, in all if none are named; rejects when that can't be made, and when `signal` aborts. */
+  /**
+   * Resolves when the task is attached to the networks, or after the next pass if `networks` is empty. Rejects if the
+   * setup fails or `signal` aborts.
+   */
   async add(taskId: TaskId, networks: readonly NetworkId[], signal?: AbortSignal): Promise<void> {
     signal?.throwIfAborted();
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const task = { taskId, networks, resolve, reject };
-    const giveUp = () => this.reject([task], signal?.reason);
-    signal?.addEventListener('abort', giveUp, { once: true });
+    const onAbort = () => this.reject([task], signal?.reason);
+    signal?.addEventListener('abort', onAbort, { once: true });
     this.#waiting = [...this.#waiting, task];
     try {
       await promise;
     } finally {
-      signal?.removeEventListener('abort', giveUp);
+      signal?.removeEventListener('abort', onAbort);
     }
   }
 
-  /** Takes those of `tasks` out who are in their networks by what the kernel holds; whoever takes them resolves them. */
-  takeJoined(tasks: readonly JoiningTask[], held: KnownNetworks): readonly JoiningTask[] {
-    const joined = tasks.filter((task) => isJoined(task, held));
+  /** Removes and returns the joins among `tasks` that the applied state satisfies. The caller must resolve them. */
+  takeJoined(tasks: readonly PendingJoin[], applied: DesiredNetworks): readonly PendingJoin[] {
+    const joined = tasks.filter((task) => isJoined(task, applied));
     this.#remove(joined);
     return joined;
   }
 
-  reject(tasks: readonly JoiningTask[], why: unknown): void {
+  reject(tasks: readonly PendingJoin[], reason: unknown): void {
     this.#remove(tasks);
-    for (const { reject } of tasks) reject(why);
+    for (const { reject } of tasks) reject(reason);
   }
 
-  /** Rejects those of whom it is known that they can't be in their networks now. */
-  refuse(isRefused: (task: JoiningTask) => boolean, why: unknown): void {
-    this.reject(this.#waiting.filter(isRefused), why);
+  /** Rejects the pending joins that match the predicate. */
+  rejectWhere(predicate: (task: PendingJoin) => boolean, reason: unknown): void {
+    this.reject(this.#waiting.filter(predicate), reason);
   }
 
-  #remove(tasks: readonly JoiningTask[]): void {
-    const gone = new Set(tasks);
-    this.#waiting = this.#waiting.filter((task) => !gone.has(task));
+  #remove(tasks: readonly PendingJoin[]): void {
+    const removed = new Set(tasks);
+    this.#waiting = this.#waiting.filter((task) => !removed.has(task));
   }
 }
 
 /**
- * Whether the node knew of the task in all its networks, had an address of its own there, and tunnels where they are encrypted. Of those that it has
- * for itself it needs to know no more than that.
+ * Whether the state includes the task in all its networks, a node address in each of them, and a tunnel for those that
+ * are encrypted. A node-local network only has to be listed.
  */
-function isJoined({ taskId, networks }: JoiningTask, known: KnownNetworks): boolean {
-  const isReady = (network: KnownNetwork) =>
-    network.own.length > 0 && (!isEncrypted(network) || (known.tunnels ?? []).length > 0);
+function isJoined({ taskId, networks }: PendingJoin, applied: DesiredNetworks): boolean {
+  const isReady = (network: DesiredNetwork) =>
+    network.nodeAddresses.length > 0 && (!isEncrypted(network) || (applied.tunnels ?? []).length > 0);
   return networks.every(
     (id) =>
-      known.ofNode?.includes(id) === true ||
-      known.networks.some(
+      applied.nodeLocalNetworks?.includes(id) === true ||
+      applied.networks.some(
         (network) => network.id === id && isReady(network) && network.tasks.some((task) => task.id === taskId),
       ),
   );

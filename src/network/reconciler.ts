@@ -2,19 +2,19 @@ import { type Clock, messageOf } from '../base/index.ts';
 import type { NetworkId, TaskId } from '../model/index.ts';
 import { networkError } from './errors.ts';
 import type { Firewall } from './firewall/firewall.ts';
-import type { MachineHold } from './kernel/host-lock.ts';
+import type { HostLock } from './kernel/host-lock.ts';
 import type { NetworkKernel } from './kernel/kernel.ts';
 import type { KernelWatch } from './kernel/watch.ts';
-import type { NodeKeeper, Wanted } from './netd/supervisor.ts';
+import type { NetdConfig, NetdSupervisor } from './netd/supervisor.ts';
 import type { NetworkState, NetworkStateOptions } from './network-state.ts';
-import { JoiningTasks } from './pending-joins.ts';
-import { namespaceOf, ownKeysIn } from './plan/build-desired-state.ts';
-import { endedConnections } from './plan/conntrack.ts';
-import { hasLinks, hasNetworks, type KnownNetworks } from './plan/desired-state.ts';
-import { planNode, sharedPart } from './plan/plan.ts';
+import { PendingJoins } from './pending-joins.ts';
+import { localTunnelKeys, taskNamespace } from './plan/build-desired-state.ts';
+import { flushStaleConnections } from './plan/conntrack.ts';
+import { type DesiredNetworks, hasLinks, hasNetworks } from './plan/desired-state.ts';
+import { planNode, watchedPlan } from './plan/plan.ts';
 import { isEncrypted } from './plan/wireguard.ts';
-import { planWithoutNft, wholeRelay } from './plan/without-nft.ts';
-import { ClusterPorts } from './ports/ingress-ports.ts';
+import { planWithoutNft, relayWithHostPorts } from './plan/without-nft.ts';
+import { IngressPorts } from './ports/ingress-ports.ts';
 import { ReconcileLoop } from './reconcile-loop.ts';
 import type { TunnelKeys } from './wireguard/keys.ts';
 
@@ -27,24 +27,27 @@ const RESYNC_MS = 120_000;
 /** Resync interval while a task is excluded because its own changes to its namespace break the plan. */
 const EXCLUDED_RESYNC_MS = 30_000;
 
-export interface ReconcilerOptions extends Omit<NetworkStateOptions, 'left'> {
+export interface ReconcilerOptions extends Omit<NetworkStateOptions, 'loadAllocations'> {
   /** Whether the kernel supports tproxy. Called for each change. */
   readonly hasTproxy: () => Promise<boolean>;
   readonly kernel: Pick<
     NetworkKernel,
-    'make' | 'runAll' | 'linksUp' | 'doubt' | 'hasSandboxes' | 'leftOut' | 'whyLeftOut'
+    'reconcile' | 'runAll' | 'waitForLinksUp' | 'invalidate' | 'hasSandboxes' | 'excluded' | 'exclusionCause'
   >;
   /** Keeps other daemons out of the host's namespace, and restores its settings when this node leaves. */
-  readonly hold: Pick<MachineHold, 'take' | 'isOurs' | 'release' | 'giveBack' | 'closedLinks' | 'forwardsForUs'>;
+  readonly hostLock: Pick<
+    HostLock,
+    'acquire' | 'tryAcquire' | 'release' | 'restoreForwarding' | 'isolatedLinks' | 'ownsForwarding'
+  >;
   /** The CIDR ranges that the host currently has routes to. */
-  readonly reached: () => readonly string[];
+  readonly hostRoutes: () => readonly string[];
   /** Detects changes that other processes make. */
-  readonly watch: Pick<KernelWatch, 'expect' | 'attend' | 'close' | 'namespaces'>;
-  readonly keeper: Pick<NodeKeeper, 'isThere' | 'keep' | 'keepPorts' | 'end' | 'close'>;
+  readonly watch: Pick<KernelWatch, 'expect' | 'resume' | 'close' | 'namespaces'>;
+  readonly netd: Pick<NetdSupervisor, 'mayBeRunning' | 'configure' | 'bindPorts' | 'stop' | 'close'>;
   /** The host's firewall, which other software also manages. */
-  readonly firewall: Pick<Firewall, 'isThere' | 'open' | 'close' | 'remove'>;
+  readonly firewall: Pick<Firewall, 'isPresent' | 'open' | 'close' | 'remove'>;
   /** Undefined if the host has no WireGuard. The scheduler then places no task here that needs encryption. */
-  readonly tunnelKeys?: Pick<TunnelKeys, 'turn' | 'tell'> | undefined;
+  readonly tunnelKeys?: Pick<TunnelKeys, 'rotate' | 'advertise'> | undefined;
   readonly clock: Clock;
   readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
 }
@@ -54,9 +57,9 @@ export class NetworkReconciler {
   readonly #options: ReconcilerOptions;
   readonly #state: NetworkState;
   readonly #loop: ReconcileLoop;
-  readonly #joins = new JoiningTasks();
-  readonly #ingressPorts: ClusterPorts;
-  #applied: KnownNetworks | undefined;
+  readonly #joins = new PendingJoins();
+  readonly #ingressPorts: IngressPorts;
+  #applied: DesiredNetworks | undefined;
   /** The kernel is left alone until this daemon or an earlier one has had a network. */
   #hasHadNetworks = false;
   #isLeaving = false;
@@ -73,17 +76,17 @@ export class NetworkReconciler {
       clock,
       reconcile: () => this.#runPass(),
       // Unwatched namespaces have only a link to the host, so they are normally not worth reading.
-      onResync: () => this.resync(kernel.leftOut.size > 0 ? undefined : watch.namespaces),
+      onResync: () => this.resync(kernel.excluded.size > 0 ? undefined : watch.namespaces),
     });
-    this.#ingressPorts = new ClusterPorts(state.ports, (ports) => {
-      if (ports.length > 0) log.warn({ ports }, 'published ports stay with programs of this machine');
+    this.#ingressPorts = new IngressPorts(state.ports, (ports) => {
+      if (ports.length > 0) log.warn({ ports }, 'cannot publish ports that other processes on this host are using');
       onPortConflicts();
     });
   }
 
   /** Ingress ports, such as `tcp/22`, that this node cannot publish because another process is using them. */
   get portConflicts(): readonly string[] {
-    return this.#ingressPorts.kept;
+    return this.#ingressPorts.conflicts;
   }
 
   /** Reports that the managers' records have changed. Nothing is applied before the first call. */
@@ -103,7 +106,7 @@ export class NetworkReconciler {
 
   /** Reads these namespaces (by default, all) from the kernel again and repairs any drift. */
   resync(namespaces?: readonly string[]): void {
-    this.#options.kernel.doubt(namespaces);
+    this.#options.kernel.invalidate(namespaces);
     this.#loop.trigger();
   }
 
@@ -114,21 +117,21 @@ export class NetworkReconciler {
     return joined;
   }
 
-  /** Has netd bind the reserved ports. Returns those that other processes are using. */
+  /** Requests that netd bind the reserved ports. Returns those that other processes are using. */
   bindPorts(): Promise<readonly string[]> {
-    return this.#options.keeper.keepPorts(this.#netdConfig());
+    return this.#options.netd.bindPorts(this.#netdConfig());
   }
 
   /** Removes all networks and restores the host's settings. */
   async leave(): Promise<void> {
-    this.#state.allocations.endReadiness();
+    this.#state.allocations.releaseHost();
     this.#state.records = new Map();
     this.#isLeaving = true;
     try {
       this.#loop.update();
       // A join without networks settles with the next pass.
       await this.#joins.add('' as TaskId, []);
-      await this.#options.hold.giveBack();
+      await this.#options.hostLock.restoreForwarding();
     } finally {
       this.#isLeaving = false;
     }
@@ -136,12 +139,12 @@ export class NetworkReconciler {
 
   /** Stops reconciling until the next `update`. The kernel state and netd stay in place. */
   close(): void {
-    const { firewall, hold, keeper, watch } = this.#options;
+    const { firewall, hostLock, netd, watch } = this.#options;
     this.#loop.close();
-    keeper.close();
+    netd.close();
     watch.close();
     firewall.close();
-    hold.release();
+    hostLock.release();
   }
 
   /** Reconciles once and settles the joins that were pending at the start. Returns whether the pass succeeded. */
@@ -152,14 +155,14 @@ export class NetworkReconciler {
       const applied = await this.#reconcile();
       this.#rejectExcludedTasks();
       const joined = this.#joins.takeJoined(pending, applied);
-      void kernel.linksUp().then(() => {
+      void kernel.waitForLinksUp().then(() => {
         for (const { resolve } of joined) resolve();
       });
       this.#loggedError = undefined;
       return true;
     } catch (cause) {
       const error = messageOf(cause);
-      if (error !== this.#loggedError) log.warn({ error }, 'networks not as planned');
+      if (error !== this.#loggedError) log.warn({ error }, 'failed to reconcile networks');
       this.#loggedError = error;
       this.#joins.reject(pending, cause);
       return false;
@@ -169,49 +172,49 @@ export class NetworkReconciler {
   /** Fails the joins of tasks whose namespaces the kernel had to skip. */
   #rejectExcludedTasks(): void {
     const { kernel, log, owner } = this.#options;
-    const { leftOut: excluded, whyLeftOut: cause } = kernel;
-    const error = networkError('network-not-as-planned', { cause });
+    const { excluded, exclusionCause: cause } = kernel;
+    const error = networkError('network-setup-failed', { cause });
     if (excluded.size > 0 && excluded !== this.#loggedExclusions)
-      log.warn({ namespaces: [...excluded], error: error.message }, 'tasks are left out of their networks');
+      log.warn({ namespaces: [...excluded], error: error.message }, 'failed to attach tasks to their networks');
     this.#loggedExclusions = excluded;
-    this.#joins.refuse(({ taskId }) => excluded.has(namespaceOf(owner, taskId)), error);
+    this.#joins.rejectWhere(({ taskId }) => excluded.has(taskNamespace(owner, taskId)), error);
   }
 
   /** Returns the state that was applied. */
-  async #reconcile(): Promise<KnownNetworks> {
-    const { firewall, hold, keeper, kernel, lacksNft, watch } = this.#options;
+  async #reconcile(): Promise<DesiredNetworks> {
+    const { firewall, hostLock, netd, kernel, lacksNft, watch } = this.#options;
     // A plan without nftables has no sandboxes, so applying it would disconnect the tasks that still use them.
-    if (lacksNft && !this.#isLeaving && (await kernel.hasSandboxes())) throw networkError('nft-gone');
+    if (lacksNft && !this.#isLeaving && (await kernel.hasSandboxes())) throw networkError('nft-missing');
     const desired = await this.#desiredState();
     this.#hasHadNetworks ||=
-      hasNetworks(desired) || keeper.isThere || hold.forwardsForUs || (await kernel.hasSandboxes());
+      hasNetworks(desired) || netd.mayBeRunning || hostLock.ownsForwarding || (await kernel.hasSandboxes());
     if (!this.#hasHadNetworks) return desired;
-    if (!hasNetworks(desired) && !(await hold.isOurs())) {
+    if (!hasNetworks(desired) && !(await hostLock.tryAcquire())) {
       // Another daemon took over the host while this one was down and had no networks.
-      await keeper.end();
+      await netd.stop();
       return desired;
     }
-    await hold.take();
+    await hostLock.acquire();
     // netd and the firewall rules go before the sandboxes, because after a crash the sandboxes tell the next daemon to clean up.
-    if (!hasNetworks(desired)) await Promise.all([keeper.end(), firewall.remove()]);
+    if (!hasNetworks(desired)) await Promise.all([netd.stop(), firewall.remove()]);
     const applied = await this.#applyWithTunnelFallback(desired);
     if (!this.#needsRules(desired) || this.#loop.isClosed) {
       this.#loop.cancelResync();
       return applied;
     }
-    this.#loop.scheduleResync(kernel.leftOut.size > 0 ? EXCLUDED_RESYNC_MS : RESYNC_MS);
-    void watch.attend();
+    this.#loop.scheduleResync(kernel.excluded.size > 0 ? EXCLUDED_RESYNC_MS : RESYNC_MS);
+    void watch.resume();
     if (hasNetworks(desired)) await Promise.all([this.#updateNetd(), firewall.open()]);
     return applied;
   }
 
   /** Rotates the WireGuard keys if due, reserves the ingress ports, and returns the desired state without conflicting ports. */
-  async #desiredState(): Promise<KnownNetworks> {
+  async #desiredState(): Promise<DesiredNetworks> {
     const state = this.#state;
     await state.restore();
-    const tunnels = await this.#options.tunnelKeys?.turn(ownKeysIn(state.records.values(), state.nodeId));
+    const tunnels = await this.#options.tunnelKeys?.rotate(localTunnelKeys(state.records.values(), state.nodeId));
     state.reclaimPortsOfRunningTasks();
-    const desired = await this.#ingressPorts.claim(state.desired(tunnels));
+    const desired = await this.#ingressPorts.reserve(state.desired(tunnels));
     if (this.portConflicts.length > 0) this.#loop.requeueAfter(PORT_CONFLICT_RETRY_MS);
     else this.#loop.cancelRequeue();
     return desired;
@@ -221,19 +224,19 @@ export class NetworkReconciler {
    * If a new tunnel cannot be created, usually because another process has its port, applies the state without it. Only encrypted
    * networks are then affected. Returns the state that was applied.
    */
-  async #applyWithTunnelFallback(desired: KnownNetworks): Promise<KnownNetworks> {
+  async #applyWithTunnelFallback(desired: DesiredNetworks): Promise<DesiredNetworks> {
     const { log, tunnelKeys } = this.#options;
     const { tunnels = [] } = desired;
     try {
       await this.#apply(desired);
-      tunnelKeys?.tell();
+      tunnelKeys?.advertise();
       if (tunnels.length === 0) this.#rejectEncryptedJoins(desired, networkError('wireguard-missing'));
       return desired;
     } catch (error) {
       const appliedKeys = new Set(this.#applied?.tunnels?.map(({ publicKey }) => publicKey));
       const existing = tunnels.filter(({ publicKey }) => appliedKeys.has(publicKey));
       if (existing.length === tunnels.length || !desired.networks.some(isEncrypted)) throw error;
-      log.warn({ error: messageOf(error) }, 'tunnel of encrypted networks not made');
+      log.warn({ error: messageOf(error) }, 'failed to create the WireGuard tunnel for encrypted networks');
       const fallback = { ...desired, tunnels: existing };
       await this.#apply(fallback);
       if (existing.length === 0) this.#rejectEncryptedJoins(desired, error);
@@ -242,49 +245,49 @@ export class NetworkReconciler {
     }
   }
 
-  async #apply(desired: KnownNetworks): Promise<void> {
-    const { firewall, hasTproxy, kernel, lacksNft, reached, watch } = this.#options;
+  async #apply(desired: DesiredNetworks): Promise<void> {
+    const { firewall, hasTproxy, kernel, lacksNft, hostRoutes, watch } = this.#options;
     const servesIngress = desired.networks.some(({ published, tasks }) => published !== undefined && tasks.length > 0);
     const lacksTproxy = servesIngress && !(await hasTproxy());
-    const host = { closedLinks: this.#closedLinks, hasFirewall: firewall.isThere, lacksTproxy };
-    const plan = lacksNft ? planWithoutNft(desired) : planNode({ ...desired, ...host, reached: reached() });
-    if (this.#needsRules(desired)) watch.expect(sharedPart(plan, desired));
+    const host = { isolatedLinks: this.#closedLinks, hasFirewall: firewall.isPresent, lacksTproxy };
+    const plan = lacksNft ? planWithoutNft(desired) : planNode({ ...desired, ...host, hostRoutes: hostRoutes() });
+    if (this.#needsRules(desired)) watch.expect(watchedPlan(plan, desired));
     else watch.close();
-    await kernel.make(plan);
-    await kernel.runAll(endedConnections(this.#applied, desired));
+    await kernel.reconcile(plan);
+    await kernel.runAll(flushStaleConnections(this.#applied, desired));
     this.#applied = desired;
   }
 
   /** Rules are needed even without networks for as long as IP forwarding is enabled on Ruche's behalf. */
-  #needsRules(desired: KnownNetworks): boolean {
+  #needsRules(desired: DesiredNetworks): boolean {
     return hasNetworks(desired) || this.#closedLinks.length > 0;
   }
 
   get #closedLinks(): readonly string[] {
-    return this.#isLeaving ? [] : this.#options.hold.closedLinks;
+    return this.#isLeaving ? [] : this.#options.hostLock.isolatedLinks;
   }
 
-  #rejectEncryptedJoins({ networks }: KnownNetworks, reason: unknown): void {
+  #rejectEncryptedJoins({ networks }: DesiredNetworks, reason: unknown): void {
     const encrypted = new Set(networks.filter(isEncrypted).map(({ id }) => id));
-    this.#joins.refuse((task) => task.networks.some((id) => encrypted.has(id)), reason);
+    this.#joins.rejectWhere((task) => task.networks.some((id) => encrypted.has(id)), reason);
   }
 
-  #netdConfig(): Wanted {
+  #netdConfig(): NetdConfig {
     const { lacksNft, publishAddresses: addresses } = this.#options;
-    const { records: facts, nodeId, ports } = this.#state;
+    const { records, nodeId, ports } = this.#state;
     const isLinked = this.#applied !== undefined && hasLinks(this.#applied);
     // The relay follows the desired state, because the netd of an earlier daemon is configured before anything is applied.
-    const relay = lacksNft ? wholeRelay(this.#state.desired()) : undefined;
-    return { facts, nodeId, ports: ports.owners, addresses, isLinked, relay };
+    const relay = lacksNft ? relayWithHostPorts(this.#state.desired()) : undefined;
+    return { records, nodeId, ports: ports.owners, addresses, isLinked, relay };
   }
 
   /** Tasks can run without DNS, so a failure does not fail the pass. The supervisor of netd retries on its own. */
   async #updateNetd(): Promise<void> {
-    const { keeper, log } = this.#options;
+    const { netd, log } = this.#options;
     try {
-      await keeper.keep(this.#netdConfig());
+      await netd.configure(this.#netdConfig());
     } catch (error) {
-      log.warn({ error: messageOf(error) }, 'names of services are not answered');
+      log.warn({ error: messageOf(error) }, 'failed to configure netd; service discovery is unavailable');
     }
   }
 }

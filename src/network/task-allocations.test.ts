@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { PortConfig, TaskId } from '../model/index.ts';
-import { PortClaims } from './ports/reservations.ts';
-import { TasksOfNode } from './task-allocations.ts';
+import { PortReservations } from './ports/reservations.ts';
+import { TaskAllocator } from './task-allocations.ts';
 
 const [web, db] = ['web' as TaskId, 'db' as TaskId];
 const port = (PublishedPort?: number): PortConfig => ({
@@ -11,60 +11,70 @@ const port = (PublishedPort?: number): PortConfig => ({
   ...(PublishedPort !== undefined && { PublishedPort }),
 });
 
-/** A node on which programs listen at ports 22 and 40000, and who looks for a free one finds 40000 first. */
+/** Creates a node on which other processes use ports 22 and 40000. The search for a free port starts at 40000. */
 function setUp() {
-  const programs = ['tcp/22', 'tcp/40000'];
-  const claims = new PortClaims(async (wanted) => programs.filter((port) => wanted.has(port)));
+  const portsInUse = ['tcp/22', 'tcp/40000'];
+  const claims = new PortReservations(async (requested) => portsInUse.filter((port) => requested.has(port)));
   let next = 40_000;
-  const tasks = new TasksOfNode(claims, async () => next++);
-  return { held: claims.owners, tasks };
+  const tasks = new TaskAllocator(claims, async () => next++);
+  return { reserved: claims.owners, tasks };
 }
 
-test('a task has its ports until it is released, and the same when it asks again', async () => {
-  const { held, tasks } = setUp();
-  const given = await tasks.givePorts(web, [port(8080), port()]);
-  expect(given.map(({ PublishedPort }) => PublishedPort)).toEqual([8080, 40_001]);
-  expect(await tasks.givePorts(web, [port(8080), port()])).toBe(given);
+test('returns the same ports to a task until it is released', async () => {
+  const { reserved, tasks } = setUp();
+  const allocated = await tasks.allocatePorts(web, [port(8080), port()]);
+  expect(allocated.map(({ PublishedPort }) => PublishedPort)).toEqual([8080, 40_001]);
+  expect(await tasks.allocatePorts(web, [port(8080), port()])).toBe(allocated);
   expect(tasks.release(web)).toBe(true);
   expect(tasks.release(web)).toBe(false);
-  expect(held.size).toBe(0);
+  expect(reserved.size).toBe(0);
 });
 
-test('a port that somebody has fails the task by name, and takes none of the others', async () => {
-  const { held, tasks } = setUp();
-  await expect(tasks.givePorts(web, [port(8080), port(22)])).rejects.toThrow('port 22/tcp of this node is taken');
-  expect(held.size).toBe(0);
-  await tasks.givePorts(web, [port(8080)]);
-  await expect(tasks.givePorts(db, [port(8080)])).rejects.toThrow('port 8080/tcp of this node is taken');
+test("names the port that is in use and reserves none of the task's other ports", async () => {
+  const { reserved, tasks } = setUp();
+  await expect(tasks.allocatePorts(web, [port(8080), port(22)])).rejects.toThrow(
+    'port 22/tcp is already in use on this node',
+  );
+  expect(reserved.size).toBe(0);
+  await tasks.allocatePorts(web, [port(8080)]);
+  await expect(tasks.allocatePorts(db, [port(8080)])).rejects.toThrow('port 8080/tcp is already in use on this node');
 });
 
-test('an address goes to the next task only after all others, also those that an earlier process gave', async () => {
+test('reuses a released address last and skips restored allocations', async () => {
   const { tasks } = setUp();
-  tasks.restore({ alone: new Map([[web, '169.254.0.2']]), hostPorts: new Map([[web, [port(8080)]]]) });
-  tasks.giveAddress(db);
-  expect([...tasks.alone.values()]).toEqual(['169.254.0.2', '169.254.0.3']);
+  tasks.restore({ defaultBridgeAddresses: new Map([[web, '169.254.0.2']]), hostPorts: new Map([[web, [port(8080)]]]) });
+  tasks.allocateAddress(db);
+  expect([...tasks.defaultBridgeAddresses.values()]).toEqual(['169.254.0.2', '169.254.0.3']);
   tasks.release(db);
-  tasks.giveAddress(db);
-  expect(tasks.alone.get(db)).toBe('169.254.0.4');
-  await expect(tasks.givePorts(db, [port(8080)])).rejects.toThrow('is taken');
+  tasks.allocateAddress(db);
+  expect(tasks.defaultBridgeAddresses.get(db)).toBe('169.254.0.4');
+  await expect(tasks.allocatePorts(db, [port(8080)])).rejects.toThrow('is already in use');
 });
 
-test('after a reboot a task has the address that its container was made with, whoever asks first', () => {
-  const newProcess = () => new TasksOfNode(new PortClaims(async () => []));
-  const address = newProcess().giveAddress(web);
+test('sets aside the address that a container was created with after a reboot', () => {
+  const newProcess = () => new TaskAllocator(new PortReservations(async () => []));
+  const address = newProcess().allocateAddress(web);
   const tasks = newProcess();
-  tasks.restore({ alone: new Map(), hostPorts: new Map(), promised: new Map([[web, address]]) });
-  expect(tasks.alone.size).toBe(0);
-  expect(tasks.giveAddress(db)).not.toBe(address);
-  expect(tasks.giveAddress(web)).toBe(address);
+  tasks.restore({
+    defaultBridgeAddresses: new Map(),
+    hostPorts: new Map(),
+    recoveredAddresses: new Map([[web, address]]),
+  });
+  expect(tasks.defaultBridgeAddresses.size).toBe(0);
+  expect(tasks.allocateAddress(db)).not.toBe(address);
+  expect(tasks.allocateAddress(web)).toBe(address);
 });
 
-test('a container that an earlier process made has the port that it was made with, once its task asks for it', async () => {
-  const { held, tasks } = setUp();
-  tasks.restore({ alone: new Map(), hostPorts: new Map(), promisedPorts: new Map([[web, [port(40_123)]]]) });
-  expect(held.size).toBe(0);
-  expect(await tasks.givePorts(web, [port()])).toEqual([port(40_123)]);
+test("reserves the port of an earlier daemon's container only when its task requests it", async () => {
+  const { reserved, tasks } = setUp();
+  tasks.restore({
+    defaultBridgeAddresses: new Map(),
+    hostPorts: new Map(),
+    recoveredPorts: new Map([[web, [port(40_123)]]]),
+  });
+  expect(reserved.size).toBe(0);
+  expect(await tasks.allocatePorts(web, [port()])).toEqual([port(40_123)]);
   tasks.release(web);
-  tasks.noteRunning(web);
-  expect(held.size).toBe(0);
+  tasks.markRunning(web);
+  expect(reserved.size).toBe(0);
 });

@@ -1,126 +1,145 @@
 import type { PortConfig, TaskId } from '../model/index.ts';
 import { networkError } from './errors.ts';
-import { ALONE_ADDRESSES, aloneAddress } from './plan/default-bridge.ts';
-import type { OwnTasks } from './plan/desired-state.ts';
+import { DEFAULT_BRIDGE_SIZE, defaultBridgeAddress } from './plan/default-bridge.ts';
+import type { LocalAllocations } from './plan/desired-state.ts';
 import { freePort } from './ports/port-binder.ts';
-import type { PortClaims } from './ports/reservations.ts';
+import type { PortReservations } from './ports/reservations.ts';
 
-const MOST_TRIES = 10;
+const MAX_ATTEMPTS = 10;
 
-/** What an earlier process gave to tasks. */
-export interface LeftTasks extends OwnTasks {
-  /** Addresses that containers were made with, and that their hostnames lead to; also of those that have no link now, as after a reboot. */
-  readonly promised?: ReadonlyMap<TaskId, string>;
-  /** Ports that containers were made with which do not run. They are not held meanwhile: most of these tasks have ended. */
-  readonly promisedPorts?: ReadonlyMap<TaskId, readonly PortConfig[]>;
+/** The allocations of an earlier daemon. */
+export interface RecoveredAllocations extends LocalAllocations {
+  /**
+   * Addresses that existing containers were created with and that their hostnames resolve to. Includes containers that
+   * currently have no link, for example after a reboot.
+   */
+  readonly recoveredAddresses?: ReadonlyMap<TaskId, string>;
+  /**
+   * Host ports of containers that exist but are not running. These ports are not reserved, because most such tasks have
+   * stopped for good.
+   */
+  readonly recoveredPorts?: ReadonlyMap<TaskId, readonly PortConfig[]>;
 }
 
 /**
- * What a node gives to its tasks by itself: ports of the machine, and an address to who is in no network. It lasts until the task is released; the kernel and the engine remember it for the next process.
+ * Node-local allocations: host ports, and addresses for tasks without networks. An allocation lasts until the task is
+ * released. After a restart, the daemon recovers the allocations from the kernel and the engine.
  */
-export class TasksOfNode implements OwnTasks {
-  readonly alone = new Map<TaskId, string>();
+export class TaskAllocator implements LocalAllocations {
+  readonly defaultBridgeAddresses = new Map<TaskId, string>();
   readonly hostPorts = new Map<TaskId, readonly PortConfig[]>();
-  readonly #claims: Pick<PortClaims, 'claim' | 'restore' | 'release'>;
-  readonly #choose: (protocol: string) => Promise<number>;
-  readonly #taken = new Set<string>();
-  /** Kept for tasks that may start again; they count as taken. */
-  readonly #promised = new Map<TaskId, string>();
-  #promisedPorts = new Map<TaskId, readonly PortConfig[]>();
-  /** From the first task that is in no network until `endReadiness`. */
-  isReady = false;
+  readonly #claims: Pick<PortReservations, 'reserve' | 'restore' | 'release'>;
+  readonly #findFreePort: (protocol: string) => Promise<number>;
+  readonly #usedAddresses = new Set<string>();
+  /** Addresses set aside for tasks that may start again. They count as in use. */
+  readonly #recoveredAddresses = new Map<TaskId, string>();
+  #recoveredPorts = new Map<TaskId, readonly PortConfig[]>();
+  /** True from the first task without networks until `releaseHost` is called. */
+  keepHostConfigured = false;
   #lastAddress = 0;
 
-  /** `choose` finds a port that is free. */
-  constructor(claims: Pick<PortClaims, 'claim' | 'restore' | 'release'>, choose = freePort) {
+  /** @param findFreePort Finds a free port. */
+  constructor(claims: Pick<PortReservations, 'reserve' | 'restore' | 'release'>, findFreePort = freePort) {
     this.#claims = claims;
-    this.#choose = choose;
+    this.#findFreePort = findFreePort;
   }
 
-  /** What an earlier process gave to tasks that are still there. A port that a program took in between leads to its task all the same. */
-  restore({ alone, hostPorts, promised, promisedPorts }: LeftTasks): void {
-    for (const [id, address] of alone) this.#keep(id, address);
-    for (const [id, address] of promised ?? []) {
-      if (this.#taken.has(address) || alone.has(id)) continue;
-      this.#promised.set(id, address);
-      this.#taken.add(address);
+  /**
+   * Restores an earlier daemon's allocations. A port is forwarded to its task even if another process has bound it in
+   * the meantime.
+   */
+  restore({ defaultBridgeAddresses, hostPorts, recoveredAddresses, recoveredPorts }: RecoveredAllocations): void {
+    for (const [id, address] of defaultBridgeAddresses) this.#assignAddress(id, address);
+    for (const [id, address] of recoveredAddresses ?? []) {
+      if (this.#usedAddresses.has(address) || defaultBridgeAddresses.has(id)) continue;
+      this.#recoveredAddresses.set(id, address);
+      this.#usedAddresses.add(address);
     }
     for (const [id, ports] of hostPorts) this.#restorePorts(id, ports);
-    this.#promisedPorts = new Map(promisedPorts);
+    this.#recoveredPorts = new Map(recoveredPorts);
   }
 
-  /** Its container runs, maybe by a start that an earlier process asked for: then nobody asks for its ports any more. */
-  noteRunning(id: TaskId): void {
-    const ports = this.#promisedPorts.get(id);
+  /**
+   * Reserves the ports of a running container. If an earlier daemon started the container, `allocatePorts` is never
+   * called for it.
+   */
+  markRunning(id: TaskId): void {
+    const ports = this.#recoveredPorts.get(id);
     if (ports !== undefined) this.#restorePorts(id, ports);
   }
 
-  /** Its address, the same each time. One that was given back is the last to be given again: there may be answers on their way to its old owner. */
-  giveAddress(id: TaskId): string {
-    const address = this.alone.get(id) ?? this.#promised.get(id) ?? this.#freeAddress();
-    this.#keep(id, address);
+  /**
+   * Returns the task's address and allocates it on the first call. A released address is reused last, because replies
+   * to its previous owner may still be in flight.
+   */
+  allocateAddress(id: TaskId): string {
+    const address = this.defaultBridgeAddresses.get(id) ?? this.#recoveredAddresses.get(id) ?? this.#freeAddress();
+    this.#assignAddress(id, address);
     return address;
   }
 
-  /** The ports with their numbers; those without one get that of the task's container, else one that is free. All or none: rejects with `host-port-taken`. */
-  async givePorts(id: TaskId, wanted: readonly PortConfig[]): Promise<readonly PortConfig[]> {
-    const had = this.hostPorts.get(id);
-    if (had !== undefined || wanted.length === 0) return had ?? [];
-    const given: PortConfig[] = [];
+  /**
+   * Reserves all the ports or none. A port without a number gets the one that the task's container was created with, or
+   * else a free one. Rejects with `host-port-in-use`.
+   */
+  async allocatePorts(id: TaskId, requested: readonly PortConfig[]): Promise<readonly PortConfig[]> {
+    const existing = this.hostPorts.get(id);
+    if (existing !== undefined || requested.length === 0) return existing ?? [];
+    const allocated: PortConfig[] = [];
     try {
-      for (const port of this.#promisedPorts.get(id) ?? wanted) given.push(await this.#give(id, port));
+      for (const port of this.#recoveredPorts.get(id) ?? requested) allocated.push(await this.#allocatePort(id, port));
     } catch (error) {
-      this.#claims.release(given.map(nameOf));
+      this.#claims.release(allocated.map(portKey));
       throw error;
     }
-    this.hostPorts.set(id, given);
-    return given;
+    this.hostPorts.set(id, allocated);
+    return allocated;
   }
 
-  /** Whether there was something to take back. */
+  /** Releases the task's allocations and returns whether it had any. */
   release(id: TaskId): boolean {
-    this.#claims.release((this.hostPorts.get(id) ?? []).map(nameOf));
-    this.#taken.delete(this.alone.get(id) ?? this.#promised.get(id) ?? '');
-    this.#promised.delete(id);
-    this.#promisedPorts.delete(id);
-    const [hadPorts, hadAddress] = [this.hostPorts.delete(id), this.alone.delete(id)];
+    this.#claims.release((this.hostPorts.get(id) ?? []).map(portKey));
+    this.#usedAddresses.delete(this.defaultBridgeAddresses.get(id) ?? this.#recoveredAddresses.get(id) ?? '');
+    this.#recoveredAddresses.delete(id);
+    this.#recoveredPorts.delete(id);
+    const [hadPorts, hadAddress] = [this.hostPorts.delete(id), this.defaultBridgeAddresses.delete(id)];
     return hadPorts || hadAddress;
   }
 
-  /** No more tasks are to come. */
-  endReadiness(): void {
-    this.isReady = false;
+  /** Allows the host configuration to be removed, because no more tasks are expected. */
+  releaseHost(): void {
+    this.keepHostConfigured = false;
   }
 
   #restorePorts(id: TaskId, ports: readonly PortConfig[]): void {
     this.hostPorts.set(id, ports);
-    for (const port of ports) this.#claims.restore(id, nameOf(port));
+    for (const port of ports) this.#claims.restore(id, portKey(port));
   }
 
   #freeAddress(): string {
-    if (this.#taken.size >= ALONE_ADDRESSES) throw networkError('node-addresses-taken');
-    do this.#lastAddress = (this.#lastAddress + 1) % ALONE_ADDRESSES;
-    while (this.#taken.has(aloneAddress(this.#lastAddress)));
-    return aloneAddress(this.#lastAddress);
+    if (this.#usedAddresses.size >= DEFAULT_BRIDGE_SIZE) throw networkError('node-addresses-exhausted');
+    do this.#lastAddress = (this.#lastAddress + 1) % DEFAULT_BRIDGE_SIZE;
+    while (this.#usedAddresses.has(defaultBridgeAddress(this.#lastAddress)));
+    return defaultBridgeAddress(this.#lastAddress);
   }
 
-  #keep(id: TaskId, address: string): void {
-    this.isReady = true;
-    this.alone.set(id, address);
-    this.#taken.add(address);
+  #assignAddress(id: TaskId, address: string): void {
+    this.keepHostConfigured = true;
+    this.defaultBridgeAddresses.set(id, address);
+    this.#usedAddresses.add(address);
   }
 
-  async #give(id: TaskId, port: PortConfig): Promise<PortConfig> {
+  async #allocatePort(id: TaskId, port: PortConfig): Promise<PortConfig> {
     const { Protocol = 'tcp', PublishedPort = 0 } = port;
-    // Who else looks for a free port may find the same.
-    for (let left = PublishedPort === 0 ? MOST_TRIES : 1; left > 0; left--) {
-      const given = { ...port, Protocol, PublishedPort: PublishedPort || (await this.#choose(Protocol)) };
-      if ((await this.#claims.claim(id, [nameOf(given)])).size === 0) return given;
+    // Retry, because another process may bind the chosen port first.
+    for (let attemptsLeft = PublishedPort === 0 ? MAX_ATTEMPTS : 1; attemptsLeft > 0; attemptsLeft--) {
+      const allocated = { ...port, Protocol, PublishedPort: PublishedPort || (await this.#findFreePort(Protocol)) };
+      if ((await this.#claims.reserve(id, [portKey(allocated)])).size === 0) return allocated;
     }
-    throw networkError('host-port-taken', { port: PublishedPort, protocol: Protocol });
+    throw networkError('host-port-in-use', { port: PublishedPort, protocol: Protocol });
   }
 }
 
-function nameOf({ Protocol = 'tcp', PublishedPort = 0 }: PortConfig): string {
+function portKey({ Protocol = 'tcp', PublishedPort = 0 }: PortConfig): string {
   return `${Protocol}/${PublishedPort}`;
 }

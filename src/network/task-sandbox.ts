@@ -1,61 +1,63 @@
 import {
+  type EndpointRecord,
+  endpointRecordKey,
   LOCAL_BRIDGE_ID,
-  type NetworkFact,
   type NetworkId,
-  networkFactKey,
   type PortConfig,
   type TaskId,
 } from '../model/index.ts';
-import { bare } from './plan/names.ts';
+import { stripPrefixLength } from './plan/names.ts';
 
-/** A network of a task, as people see it. */
-export interface OwnNetwork {
+/** A task's attachment to a network, as shown to users. */
+export interface AttachedNetwork {
   readonly id: NetworkId;
-  /** Its name. */
+  /** The network's name. */
   readonly network: string;
-  /** Of the task there, with the prefix length of their subnets. */
+  /** The task's addresses on the network, in CIDR notation. */
   readonly addresses: readonly string[];
 }
 
-export interface OwnNetworks {
-  /** Those that the node was told of, in the order in which they were asked for. */
-  readonly networks: readonly OwnNetwork[];
+export interface AttachedNetworks {
+  /** The networks for which the node has records, in the requested order. */
+  readonly networks: readonly AttachedNetwork[];
   /**
-   * Where the task's own hostname leads: to its address in each network. That of published ports counts only for who is in no other, since tasks
-   * don't reach each other there.
+   * The addresses that the task's hostname resolves to, one set per network. The ingress address is included only if
+   * the task has no other network, because tasks cannot reach each other on the ingress network.
    */
   readonly addresses: readonly string[];
 }
 
-/** Where a task runs, and the ports of the machine that lead to it. */
-export interface TaskPlace extends OwnNetworks {
+/** A task's network namespace, its attachments and its host ports. */
+export interface TaskSandbox extends AttachedNetworks {
   readonly path: string;
   readonly ports: readonly PortConfig[];
-  /** Where the task is in no network: resolves when its machine is linked to it. */
+  /** Set for a task without networks. Resolves when the task is linked to the host. */
   readonly linked?: Promise<void>;
 }
 
-/** What people are to see of a task's networks, by what the node was told. */
-export function ownNetworks(
-  facts: ReadonlyMap<string, NetworkFact>,
+/** Describes a task's network attachments from the managers' records. */
+export function attachedNetworks(
+  records: ReadonlyMap<string, EndpointRecord>,
   taskId: TaskId,
   ids: readonly NetworkId[],
-): OwnNetworks {
-  const networks: OwnNetwork[] = [];
-  const named: OwnNetwork[] = [];
+): AttachedNetworks {
+  const networks: AttachedNetwork[] = [];
+  const nonIngress: AttachedNetwork[] = [];
   for (const id of ids) {
-    const network = facts.get(networkFactKey({ Kind: 'network', Network: id }));
-    const task = facts.get(networkFactKey({ Kind: 'task', Network: id, ID: taskId }));
+    const network = records.get(endpointRecordKey({ Kind: 'network', Network: id }));
+    const task = records.get(endpointRecordKey({ Kind: 'task', Network: id, ID: taskId }));
     if (network?.Kind !== 'network' || task?.Kind !== 'task') continue;
-    const own = { id, network: network.Name, addresses: task.Addresses };
-    networks.push(own);
-    if (!network.Ingress) named.push(own);
+    const attachment = { id, network: network.Name, addresses: task.Addresses };
+    networks.push(attachment);
+    if (!network.Ingress) nonIngress.push(attachment);
   }
-  const addresses = (named.length > 0 ? named : networks).flatMap((own) => own.addresses.map(bare));
+  const addresses = (nonIngress.length > 0 ? nonIngress : networks).flatMap((attachment) =>
+    attachment.addresses.map(stripPrefixLength),
+  );
   return { networks, addresses };
 }
 
-/** What people are to see of a task that names no network: as on a Docker Engine it is on its machine's `bridge`. */
-export function onBridge(address: string): OwnNetworks {
+/** Describes a task without networks. As with Docker Engine, it is shown as attached to the host's `bridge` network. */
+export function defaultBridgeAttachment(address: string): AttachedNetworks {
   return { addresses: [address], networks: [{ id: LOCAL_BRIDGE_ID, network: 'bridge', addresses: [`${address}/32`] }] };
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { remoteAddress } from './address.ts';
+import { parseRemoteAddress } from './address.ts';
 
 test.each([
   ['192.0.2.1', '192.0.2.1:2377'],
@@ -8,8 +8,8 @@ test.each([
   ['2001:db8::1', '[2001:db8::1]:2377'],
   ['[2001:db8::1]', '[2001:db8::1]:2377'],
   ['[2001:db8::1]:4000', '[2001:db8::1]:4000'],
-])('%s is the manager at %s', (remote, address) => {
-  expect(remoteAddress(remote)).toBe(address);
+])('parses %s as the manager address %s', (remote, address) => {
+  expect(parseRemoteAddress(remote)).toBe(address);
 });
 
 test.each([
@@ -20,6 +20,6 @@ test.each([
   '192.0.2.1:99999',
   'a b',
   'h:x',
-])('%j is no address of a manager', (remote) => {
-  expect(() => remoteAddress(remote)).toThrow('invalid remote address');
+])('rejects %j as a manager address', (remote) => {
+  expect(() => parseRemoteAddress(remote)).toThrow('invalid remote address');
 });

@@ -4,14 +4,18 @@ import type { HostPort } from '../api/index.ts';
 import { assert, messageOf } from '../base/index.ts';
 import { nodeError } from './errors.ts';
 
-/** Where Swarm's managers listen; what a person who names no port means. */
+/** The Swarm manager port, used when an address has no port. */
 const DEFAULT_PORT = 2377;
 
-/** Host and port of the manager that `docker swarm join` names. Refuses with `remote-address-bad` what is no host, with or without port. */
-export function remoteAddress(remote: string): string {
+/**
+ * Normalizes the manager address given to `docker swarm join` to `host:port`.
+ *
+ * @throws {RucheError} `remote-address-invalid` if it is not a host with an optional port.
+ */
+export function parseRemoteAddress(remote: string): string {
   const address = withDefaultPort(remote);
   if (!isAddress(address) || /[/\s\0[\]]/.test(splitAddress(address).host))
-    throw nodeError('remote-address-bad', { address: JSON.stringify(remote) });
+    throw nodeError('remote-address-invalid', { address: JSON.stringify(remote) });
   return address;
 }
 
@@ -21,40 +25,43 @@ function withDefaultPort(remote: string): string {
   return /:[0-9]+$/.test(remote) ? remote : `${remote}:${DEFAULT_PORT}`;
 }
 
-/** `host:port`, with brackets around an IPv6 address. */
-const addressForm = /^(?:\[([^\]]+)\]|([^:]+)):([0-9]{1,5})$/;
+/** Matches `host:port`, with brackets around an IPv6 address. */
+const ADDRESS_PATTERN = /^(?:\[([^\]]+)\]|([^:]+)):([0-9]{1,5})$/;
 
-/** Whether a value is an address to listen on. */
+/** Reports whether a value is a valid `host:port` address. */
 export function isAddress(value: unknown): value is string {
-  const match = typeof value === 'string' ? addressForm.exec(value) : null;
+  const match = typeof value === 'string' ? ADDRESS_PATTERN.exec(value) : null;
   return match !== null && Number(match[3]) <= 65_535;
 }
 
-/** Whether a value is that, or a port alone. */
+/** Reports whether a value is a `host:port` address or a bare port. */
 export function isAddressOrPort(value: unknown): value is string {
   return isAddress(value) || isAddress(`127.0.0.1:${String(value)}`);
 }
 
-/** The parts of what `isAddressOrPort` takes; without a host it is loopback. */
+/** Splits a value that `isAddressOrPort` accepts. The host defaults to loopback. */
 export function splitAddressOrPort(text: string): { readonly host: string; readonly port: number } {
   return splitAddress(text.includes(':') ? text : `127.0.0.1:${text}`);
 }
 
-/** The parts of what `isAddress` takes. */
+/** Splits a value that `isAddress` accepts. */
 export function splitAddress(address: string): { readonly host: string; readonly port: number } {
-  const match = addressForm.exec(address);
+  const match = ADDRESS_PATTERN.exec(address);
   const host = match?.[1] ?? match?.[2];
-  assert(host !== undefined, 'listen holds addresses', { address });
+  assert(host !== undefined, 'the address must have the form host:port', { address });
   return { host, port: Number(match?.[3]) };
 }
 
-/** Host and port as one text, with brackets around an IPv6 address. */
+/** Formats `host:port`, with brackets around an IPv6 address. */
 export function withPort(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Addresses of this machine's interfaces, those of loopback and of link scope marked or left out. */
-export function machineInterfaces(): ReadonlyArray<{
+/**
+ * Lists the addresses of this host's interfaces. Loopback addresses are flagged, and IPv6 link-local addresses are
+ * omitted.
+ */
+export function hostInterfaces(): ReadonlyArray<{
   readonly name: string;
   readonly address: string;
   readonly isLoopback: boolean;
@@ -66,8 +73,8 @@ export function machineInterfaces(): ReadonlyArray<{
   );
 }
 
-/** Why nobody can listen there now; nothing where it is free. */
-export function listenProblem({ host, port }: HostPort): Promise<string | undefined> {
+/** Tries to listen on an address. Returns the error message, or `undefined` if the address is available. */
+export function probeListen({ host, port }: HostPort): Promise<string | undefined> {
   return new Promise((resolve) => {
     const server = createServer();
     server.once('error', (error) => resolve(messageOf(error)));

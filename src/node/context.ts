@@ -5,28 +5,40 @@ import type { NodeEngine } from './runtime/node-engine.ts';
 /** The settings that a node reads. The daemon's configuration extends them. */
 export interface NodeConfig {
   readonly socket: string;
-  /** Kept across restarts: the cluster state, images, volumes. Mode 0700. */
+  /** Holds persistent data: the cluster state, images and volumes. Its mode is 0700. */
   readonly stateDirectory: string;
-  /** Gone after a reboot: sockets, runtime state of containers. */
+  /** Holds data that does not survive a reboot: sockets and container runtime state. */
   readonly runDirectory: string;
-  /** Of this node, for the swarm; empty: the machine's. */
+  /** This node's name in the swarm. If empty, the host's name is used. */
   readonly hostname: string;
-  /** What tasks may reserve on this node; 0: all that the machine has. */
+  /** The resources that tasks may reserve on this node. 0 means everything that the host has. */
   readonly offerCpus: number;
   readonly offerMemoryBytes: number;
-  /** What else tasks may reserve here, as Docker's `node-generic-resources`: `gpu=UUID1`, `ssd=4`. Empty: what the engine says. */
+  /**
+   * Other resources that tasks may reserve, in the format of Docker's `node-generic-resources` (`gpu=UUID1`, `ssd=4`).
+   * If empty, the engine's values are used.
+   */
   readonly nodeGenericResources: readonly string[];
   readonly engine: 'embedded' | 'docker';
   readonly dockerSocket: string;
   readonly insecureRegistries: readonly string[];
   readonly registryMirrors: readonly string[];
   readonly preferLocalImages: boolean;
-  /** Directory of images that daemons of this machine share; empty: this one has its own, below the state directory. */
+  /**
+   * An image directory shared by the daemons on this host. If empty, this daemon uses its own under the state
+   * directory.
+   */
   readonly sharedImages: string;
-  /** File whose new content says that this host, which shares its kernel with others, has started anew; empty: only the kernel says so. */
+  /**
+   * A file whose content changes when this host restarts, for hosts that share a kernel with others. If empty, only the
+   * kernel's boot ID is used.
+   */
   readonly bootIdFile: string;
   readonly labels: readonly string[];
-  /** Addresses or subnets of this machine at which services publish ports, besides loopback; none: all. */
+  /**
+   * The host addresses or subnets at which services publish ports, in addition to loopback. If empty, all addresses are
+   * used.
+   */
   readonly publishAddresses: readonly string[];
   readonly logLevel: 'error' | 'warn' | 'info' | 'debug';
 }
@@ -57,7 +69,7 @@ export interface EngineContext extends Pick<NodeEnvironment, 'clock' | 'random'>
 /** What the node lifecycle needs to run. */
 export interface MemberContext extends EngineContext, NodeEnvironment {
   readonly node: NodeEngine;
-  readonly measures: {
+  readonly metrics: {
     readonly timeCommit: Stopwatch;
     /** Shared memory in which the Raft thread records its fsync latency. */
     readonly syncs: { readonly memory: SharedArrayBuffer };

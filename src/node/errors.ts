@@ -3,33 +3,33 @@ import { type CodeOf, defineErrors } from '../base/index.ts';
 export const nodeError = defineErrors({
   'image-not-assigned': {
     kind: 'forbidden',
-    message: ({ image }: { image: string }) => `no task of this node runs image ${image}`,
+    message: ({ image }: { image: string }) => `no task on this node uses image ${image}`,
   },
   'image-from-registry': {
     kind: 'notFound',
-    message: ({ image }: { image: string }) => `image ${image} came from a registry: pull it there`,
+    message: ({ image }: { image: string }) => `image ${image} came from a registry; pull it from there`,
   },
-  'image-not-brought': {
+  'image-transfer-failed': {
     kind: 'unavailable',
     retryable: true,
     message: ({ from, to, reason }: { from: string; to: string; reason: string }) =>
       `from node ${from} to ${to}: ${reason}`,
   },
-  /** Swarm answers 500 here. */
-  'join-other-cluster': {
+  /** Swarm returns HTTP 500 for this error. */
+  'join-ca-mismatch': {
     kind: 'internal',
     message: ({ digest }: { digest: string }) => `remote CA does not match fingerprint. Expected: ${digest}`,
   },
-  'remote-address-bad': {
+  'remote-address-invalid': {
     kind: 'invalid',
     message: ({ address }: { address: string }) =>
-      `invalid remote address ${address}: name the manager by host and port, such as 192.0.2.1:2377`,
+      `invalid remote address ${address}: specify the manager's host and port, such as 192.0.2.1:2377`,
   },
   'join-unreachable': {
     kind: 'unavailable',
     retryable: true,
     message: ({ address, reason }: { address: string; reason: string }) =>
-      `no manager of a swarm can be joined at ${address}: ${reason}`,
+      `failed to reach a swarm manager at ${address}: ${reason}`,
   },
   'join-timeout': {
     kind: 'unavailable',
@@ -37,83 +37,84 @@ export const nodeError = defineErrors({
     message: () =>
       'Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.',
   },
-  'payloads-no-memory': {
+  'payloads-require-tmpfs': {
     kind: 'internal',
     message: ({ directory, reason }: { directory: string; reason: string }) =>
-      `secrets and configs are not written to a disk, and ${directory} is on one: give the daemon a runDirectory on a tmpfs, or the right to mount one (${reason})`,
+      `cannot store secrets and configs in ${directory} because it is on a disk: set runDirectory to a tmpfs, or allow the daemon to mount one (${reason})`,
   },
-  'payloads-not-written': {
+  'payloads-write-failed': {
     kind: 'internal',
-    message: ({ reason }: { reason: string }) => `the node can't write the task's secrets and configs: ${reason}`,
+    message: ({ reason }: { reason: string }) => `failed to write the task's secrets and configs: ${reason}`,
   },
   'engine-needs-ipv4': {
     kind: 'invalid',
     message: ({ name }: { name: string }) =>
-      `network ${name} has IPv6 alone, which the Docker Engine of this node can't have: make it with an IPv4 subnet as well`,
+      `network ${name} is IPv6-only, which this node's Docker Engine does not support: create it with an IPv4 subnet as well`,
   },
-  'network-program-failed': {
+  'network-command-failed': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ command, why }: { command: string; why: string }) => `${command}: ${why}`,
+    message: ({ command, reason }: { command: string; reason: string }) => `${command}: ${reason}`,
   },
-  'overlay-missing': {
+  'overlay-unsupported': {
     kind: 'conflict',
-    message: ({ why }: { why: string }) => `this node can have no networks of the swarm: ${why}`,
+    message: ({ reason }: { reason: string }) => `this node does not support overlay networks: ${reason}`,
   },
   'network-config-missing': {
     kind: 'notFound',
     message: ({ name }: { name: string }) =>
-      `configuration network "${name}" does not exist on this node: docker network create --config-only makes it there`,
+      `configuration network "${name}" does not exist on this node: create it on this node with docker network create --config-only`,
   },
   'address-in-use': { kind: 'conflict', message: () => 'Address already in use' },
-  'network-not-told': {
+  'network-not-received': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ id }: { id: string }) => `this node was not told of network ${id} yet, or it is gone`,
+    message: ({ id }: { id: string }) => `network ${id} has not reached this node yet or has been removed`,
   },
   'directory-unusable': {
     kind: 'invalid',
     message: ({ path, flag, reason }: { path: string; flag: string; reason: string }) =>
-      `the directory ${path} can't be made: ${reason}. Choose another one with ${flag}`,
+      `failed to create directory ${path}: ${reason}. Choose another directory with ${flag}`,
   },
   'already-running': {
     kind: 'conflict',
     message: ({ pid, directory }: { pid?: number | undefined; directory: string }) =>
-      `another daemon (${pid === undefined ? 'of another container or PID namespace' : `process ${pid}`}) uses the state directory ${directory} already; ` +
-      'stop it, or choose another with --state',
+      `another daemon (${pid === undefined ? 'in another container or PID namespace' : `process ${pid}`}) is already using the state directory ${directory}; ` +
+      'stop it, or choose another directory with --state',
   },
   'state-lock-unavailable': {
     kind: 'internal',
     message: ({ directory, reason }: { directory: string; reason: string }) =>
-      `the state directory ${directory} can't be locked: ${reason}. The program flock of the package util-linux is needed, and a file system that knows locks`,
+      `failed to lock the state directory ${directory}: ${reason}. Locking requires flock (from util-linux) and a file system that supports locks`,
   },
   'engine-changed': {
     kind: 'conflict',
-    message: ({ before, engine }: { before: string; engine: string }) =>
-      `this node is in a swarm whose containers run on the ${before} engine, which the ${engine} engine does not see: start with --engine ${before} ` +
-      `("engine": "${before}" in the configuration) as before, and to change it run "docker swarm leave --force" there first`,
+    message: ({ previous, engine }: { previous: string; engine: string }) =>
+      `this node's swarm containers run on the ${previous} engine and are not visible to the ${engine} engine: start with --engine ${previous} ` +
+      `("engine": "${previous}" in the configuration). To switch engines, first run "docker swarm leave --force" with the previous engine`,
   },
   'node-removed': {
     kind: 'unavailable',
     message: () =>
-      'this node was removed from the swarm and its tasks were stopped. Run "docker swarm leave" on it, then it can join again',
+      'this node was removed from the swarm and its tasks were stopped. Run "docker swarm leave" on it before joining again',
   },
   'swarm-disk-full': {
     kind: 'unavailable',
     retryable: true,
     message: ({ directory }: { directory: string }) =>
-      `no space left on device: free some on the disk that holds ${directory}. Nothing was changed`,
+      `no space left on device: free up space on the disk that contains ${directory}. Nothing was changed`,
   },
   'leave-timeout': {
     kind: 'unavailable',
     retryable: true,
     message: () =>
-      'leaving the swarm takes long: the container engine may not answer. It goes on in the background; "docker info" says when this node is out',
+      'timed out leaving the swarm; the container engine may not be responding. The operation continues in the background. Use "docker info" to see when this node has left',
   },
   'membership-changing': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ what }: { what: string }) => `this node is busy with "swarm ${what}": try again when that has ended`,
+    message: ({ operation }: { operation: string }) =>
+      `this node is busy with "swarm ${operation}": try again when that operation has finished`,
   },
 });
 

@@ -3,14 +3,14 @@
  * container runtime (`runtime`). The daemon passes in the configuration, logger, clocks and randomness; see `context.ts`.
  */
 
-export { isAddress, isAddressOrPort, machineInterfaces, splitAddress, splitAddressOrPort } from './address.ts';
-export { type BackupContent, backupPort, readBackup, restoreBackup } from './backup/backup.ts';
+export { hostInterfaces, isAddress, isAddressOrPort, splitAddress, splitAddressOrPort } from './address.ts';
+export { type BackupSummary, backupPort, readBackup, restoreBackup } from './backup/backup.ts';
 export type { NodeConfig, NodeEnvironment } from './context.ts';
 export { nodeError } from './errors.ts';
 export type { MemberReport } from './lifecycle/active-member.ts';
-export { requireKnownLevel, requireSameEngine } from './lifecycle/preflight.ts';
+export { requireSameEngine, requireSupportedLevel } from './lifecycle/preflight.ts';
 export { SwarmNode } from './lifecycle/swarm-node.ts';
 export { openDocker } from './runtime/docker/docker.ts';
-export { openEmbedded, ownerOf } from './runtime/embedded/embedded.ts';
+export { openEmbedded, ownerName } from './runtime/embedded/embedded.ts';
 export type { NodeEngine } from './runtime/node-engine.ts';
-export { lockState, makeDirectory } from './state-lock.ts';
+export { ensureDirectory, lockState } from './state-lock.ts';

@@ -18,8 +18,8 @@ afterEach(async () => {
   await rm(parent, { recursive: true });
 });
 
-/** Another process that has the lock and does nothing else. */
-async function holder(): Promise<ChildProcess> {
+/** Spawns a process that takes the lock and then idles. */
+async function spawnLockOwner(): Promise<ChildProcess> {
   const module = JSON.stringify(join(import.meta.dirname, 'state-lock.ts'));
   const code = `const { lockState } = await import(${module}); await lockState(process.argv[1]); console.log('locked'); setInterval(() => 0, 1e6);`;
   const child = spawn(process.execPath, ['--input-type=module', '-e', code, directory], {
@@ -30,12 +30,14 @@ async function holder(): Promise<ChildProcess> {
   return child;
 }
 
-test('a state directory whose place a file has is refused with what to do', async () => {
+test("explains what to do when a file exists at the state directory's path", async () => {
   await writeFile(directory, '');
-  await expect(lockState(directory)).rejects.toThrow('a file is in its place. Choose another one with --state');
+  await expect(lockState(directory)).rejects.toThrow(
+    'a file exists at that path. Choose another directory with --state',
+  );
 });
 
-test('a second daemon on the same state is refused with the process that holds it', async () => {
+test("rejects a second daemon on the same state directory and names the lock's owner", async () => {
   const release = await lockState(directory);
   await expect(lockState(directory)).rejects.toThrow(`process ${process.pid}`);
   await release();
@@ -43,25 +45,25 @@ test('a second daemon on the same state is refused with the process that holds i
   expect(await readdir(directory)).toEqual([]);
 });
 
-test('of several that start at once one gets the lock', async () => {
-  const tries = await Promise.allSettled(Array.from({ length: 3 }, () => lockState(directory)));
-  const got = tries.filter((one) => one.status === 'fulfilled');
-  expect(got).toHaveLength(1);
-  await got[0]?.value();
+test('grants the lock to exactly one of several concurrent callers', async () => {
+  const attempts = await Promise.allSettled(Array.from({ length: 3 }, () => lockState(directory)));
+  const acquired = attempts.filter((result) => result.status === 'fulfilled');
+  expect(acquired).toHaveLength(1);
+  await acquired[0]?.value();
 });
 
-test('a daemon that was killed leaves no lock, and one that stands still keeps it', async () => {
-  const child = await holder();
+test('keeps the lock while a daemon is stopped, and releases it when the daemon is killed', async () => {
+  const child = await spawnLockOwner();
   await expect(lockState(directory)).rejects.toThrow(`process ${child.pid}`);
   child.kill('SIGSTOP');
   await expect(lockState(directory)).rejects.toMatchObject({ code: 'already-running' });
-  const ended = once(child, 'exit');
+  const exited = once(child, 'exit');
   child.kill('SIGKILL');
-  await ended;
+  await exited;
   await (await lockState(directory))();
 });
 
-test('a copy of the directory is another one', async () => {
+test('locks a copy of the directory independently', async () => {
   const release = await lockState(directory);
   const copy = join(parent, 'copy');
   await cp(directory, copy, { recursive: true });

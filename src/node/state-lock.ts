@@ -5,26 +5,30 @@ import { tryLock } from '../os/index.ts';
 import { nodeError } from './errors.ts';
 
 /**
- * Makes this process the only daemon on a state directory, and the directory where there is none. The kernel keeps the lock with
- * the open directory itself: whatever ends this process gives it up, nothing on the disk can be stale, and a copy of the directory
- * is another one. Returns what releases it; rejects with `already-running`, which names the holder.
+ * Takes an exclusive lock on the state directory, creating the directory if necessary.
+ *
+ * The lock is a flock on the open directory itself. The kernel releases it however the process exits, so there is no
+ * lock file to go stale, and a copy of the directory is not locked.
+ *
+ * @returns A function that releases the lock.
+ * @throws {RucheError} `already-running`, with the PID of the lock's owner.
  */
 export async function lockState(directory: string): Promise<() => Promise<void>> {
-  await makeDirectory(directory, { flag: '--state', mode: 0o700 });
+  await ensureDirectory(directory, { flag: '--state', mode: 0o700 });
   const handle = await open(directory, 'r');
   try {
-    if (await locks(handle, directory)) return () => handle.close();
-    const holder = await holderOf(handle);
-    // None that can be seen: it ended in this moment, or is out of sight.
-    if (holder === undefined && (await locks(handle, directory))) return () => handle.close();
-    throw nodeError('already-running', { pid: holder, directory });
+    if (await tryLockDirectory(handle, directory)) return () => handle.close();
+    const ownerPid = await findLockOwner(handle);
+    // No owner is visible. Either it has just exited or it is in another PID namespace, so try once more.
+    if (ownerPid === undefined && (await tryLockDirectory(handle, directory))) return () => handle.close();
+    throw nodeError('already-running', { pid: ownerPid, directory });
   } catch (error) {
     await handle.close();
     throw error;
   }
 }
 
-async function locks(handle: FileHandle, directory: string): Promise<boolean> {
+async function tryLockDirectory(handle: FileHandle, directory: string): Promise<boolean> {
   try {
     return await tryLock(handle.fd);
   } catch (cause) {
@@ -32,14 +36,17 @@ async function locks(handle: FileHandle, directory: string): Promise<boolean> {
   }
 }
 
-/** The process that has the directory open with a lock on it; one in another PID namespace is not seen. Walks all open files. */
-async function holderOf(handle: FileHandle): Promise<number | undefined> {
+/**
+ * Finds the process that has locked the directory by scanning all open files in /proc. Processes in other PID
+ * namespaces are not visible.
+ */
+async function findLockOwner(handle: FileHandle): Promise<number | undefined> {
   const { ino } = await handle.stat({ bigint: true });
   const locked = new RegExp(`^lock:.* FLOCK .*:${ino} `, 'm');
   for (const name of await readdir('/proc')) {
     if (!/^[0-9]+$/.test(name)) continue;
     for (const fd of await readdir(join('/proc', name, 'fdinfo')).catch(() => [])) {
-      // Processes and files come and go while this looks.
+      // A process can exit or close the file during the scan.
       const text = await readFile(join('/proc', name, 'fdinfo', fd), 'utf8').catch(() => '');
       if (locked.test(text)) return Number(name);
     }
@@ -47,13 +54,16 @@ async function holderOf(handle: FileHandle): Promise<number | undefined> {
   return undefined;
 }
 
-/** Makes a directory of the daemon's own where it is not there; `flag` chooses another one. */
-export async function makeDirectory(path: string, { flag, mode }: { flag: string; mode: number }): Promise<void> {
+/**
+ * Creates one of the daemon's directories if it does not exist. The error suggests `flag` as the way to choose another
+ * path.
+ */
+export async function ensureDirectory(path: string, { flag, mode }: { flag: string; mode: number }): Promise<void> {
   try {
     await mkdir(path, { recursive: true, mode });
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException; // what `mkdir` fails with
-    const reason = code === 'EEXIST' || code === 'ENOTDIR' ? 'a file is in its place' : messageOf(cause);
+    const { code } = cause as NodeJS.ErrnoException; // `mkdir` rejects with a system error.
+    const reason = code === 'EEXIST' || code === 'ENOTDIR' ? 'a file exists at that path' : messageOf(cause);
     throw nodeError('directory-unusable', { path, flag, reason, cause });
   }
 }

@@ -5,29 +5,29 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { readBoot } from './boot.ts';
 
 let directory: string;
-let mark: string;
+let bootIdFile: string;
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-boot-'));
-  mark = join(directory, 'boot');
+  bootIdFile = join(directory, 'boot');
 });
 afterEach(() => rm(directory, { recursive: true }));
 
-test('a host that has no mark yet is in the run of its kernel', async () => {
-  expect((await readBoot(mark)).id).toBe((await readBoot()).id);
+test('uses the kernel boot ID while the boot ID file does not exist', async () => {
+  expect((await readBoot(bootIdFile)).id).toBe((await readBoot()).id);
 });
 
-test('each new mark begins another run, and so does a new start of the kernel', async () => {
+test('combines the boot ID file with the kernel boot ID, so that a change to either is a new boot', async () => {
   const kernel = await readBoot();
-  await writeFile(mark, 'one\n');
-  await utimes(mark, 4_000_000_000, 4_000_000_000);
-  expect(await readBoot(mark)).toEqual({ id: `${kernel.id}/one`, atMs: 4_000_000_000_000 });
-  await writeFile(mark, 'two\n');
-  await utimes(mark, 1, 1);
-  const second = await readBoot(mark);
+  await writeFile(bootIdFile, 'one\n');
+  await utimes(bootIdFile, 4_000_000_000, 4_000_000_000);
+  expect(await readBoot(bootIdFile)).toEqual({ id: `${kernel.id}/one`, atMs: 4_000_000_000_000 });
+  await writeFile(bootIdFile, 'two\n');
+  await utimes(bootIdFile, 1, 1);
+  const second = await readBoot(bootIdFile);
   expect(second.id).toBe(`${kernel.id}/two`);
   expect(second.atMs).toBeGreaterThan(1_000);
 });
 
-test('a mark that can not be read is not taken for none', async () => {
+test('fails if the boot ID file exists but cannot be read', async () => {
   await expect(readBoot(directory)).rejects.toThrow('EISDIR');
 });

@@ -1,28 +1,32 @@
 import { readFile, stat } from 'node:fs/promises';
 
-/** One run of a machine, from its start to its end. */
+/** Identifies one boot of the host. */
 export interface Boot {
-  /** Another one with every start of the machine. */
+  /** Changes on every boot. */
   readonly id: string;
-  /** When it began, since the Unix epoch. */
+  /** Boot time in milliseconds since the Unix epoch. */
   readonly atMs: number;
 }
 
 /**
- * The run that this process belongs to. A host that shares its kernel with others has a `mark`: a file that gets new content when the host has lost
- * all its processes, which counts as a start of the machine too. Until then there is none.
+ * Returns the current boot.
+ *
+ * @param bootIdFile For a host that shares its kernel with others: a file that gets new content whenever the host has
+ *   lost all its processes, which also counts as a boot. The file does not exist until that first happens.
  */
-export async function readBoot(mark = ''): Promise<Boot> {
-  const [id, figures, own] = await Promise.all([
+export async function readBoot(bootIdFile = ''): Promise<Boot> {
+  const [id, procStat, fromFile] = await Promise.all([
     readFile('/proc/sys/kernel/random/boot_id', 'utf8'),
     readFile('/proc/stat', 'utf8'),
-    mark === '' ? undefined : readMark(mark),
+    bootIdFile === '' ? undefined : readBootIdFile(bootIdFile),
   ]);
-  const kernel = { id: id.trim(), atMs: Number(/^btime (\d+)$/m.exec(figures)?.[1] ?? 0) * 1000 };
-  return own === undefined ? kernel : { id: `${kernel.id}/${own.id}`, atMs: Math.max(kernel.atMs, own.atMs) };
+  const kernel = { id: id.trim(), atMs: Number(/^btime (\d+)$/m.exec(procStat)?.[1] ?? 0) * 1000 };
+  return fromFile === undefined
+    ? kernel
+    : { id: `${kernel.id}/${fromFile.id}`, atMs: Math.max(kernel.atMs, fromFile.atMs) };
 }
 
-async function readMark(path: string): Promise<Boot | undefined> {
+async function readBootIdFile(path: string): Promise<Boot | undefined> {
   try {
     const [text, { mtimeMs }] = await Promise.all([readFile(path, 'utf8'), stat(path)]);
     return { id: text.trim(), atMs: Math.floor(mtimeMs) };

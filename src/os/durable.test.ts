@@ -10,7 +10,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(directory, { recursive: true, force: true }));
 
-test('a file is made and replaced whole, readable for its owner only, and leaves nothing beside it', async () => {
+test('creates and replaces a file with mode 0600 and leaves no temporary file', async () => {
   const path = join(directory, 'state');
   await replaceFile(path, 'a long first content');
   await replaceFile(path, Buffer.from('second'));
@@ -19,7 +19,7 @@ test('a file is made and replaced whole, readable for its owner only, and leaves
   expect(await readdir(directory)).toEqual(['state']);
 });
 
-test('the draft of a write that a crash cut short is of no effect on the next', async () => {
+test('ignores a temporary file left by a crash', async () => {
   const path = join(directory, 'state');
   await writeFile(join(directory, '.state.new'), 'half a dra');
   await replaceFile(path, 'whole');
@@ -27,10 +27,10 @@ test('the draft of a write that a crash cut short is of no effect on the next', 
   expect(await readdir(directory)).toEqual(['state']);
 });
 
-test('a write that fails leaves the content before', async () => {
+test('keeps the previous content when the write fails', async () => {
   const path = join(directory, 'state');
   await replaceFile(path, 'before');
-  // A directory in the draft's place can't be opened for writing.
+  // A directory at the temporary path cannot be opened for writing.
   await mkdir(join(directory, '.state.new'));
   await expect(replaceFile(path, 'after')).rejects.toMatchObject({ code: 'EISDIR' });
   expect(await readFile(path, 'utf8')).toBe('before');

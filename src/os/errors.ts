@@ -4,7 +4,7 @@ export const osError = defineErrors({
   'state-unreadable': {
     kind: 'internal',
     message: ({ file, reason }: { file: string; reason: string }) =>
-      `${file} can't be used: ${reason}. Nothing was changed. Restore it from a backup, or leave the swarm by force`,
+      `cannot use ${file}: ${reason}. Nothing was changed. Restore it from a backup, or force this node to leave the swarm`,
   },
 });
 

@@ -28,7 +28,7 @@ test('errors name the command and the reason', async () => {
 
 test('a timeout kills the whole process group', async () => {
   const running = exec('sh', ['-c', `sleep ${unique(71)} & wait`], { timeoutMs: 50, processGroup: true });
-  await expect(running).rejects.toThrow('did not end in time');
+  await expect(running).rejects.toThrow('timed out');
   await expect.poll(() => findByArgument(unique(71))).toEqual([]);
 });
 

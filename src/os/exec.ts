@@ -107,7 +107,7 @@ export async function exec(file: string, args: readonly string[], options: ExecO
     killed.reject(reason);
   };
   const onAbort = () => kill(signal?.reason);
-  const onTimeout = () => kill(new ExecError([file, ...args], 'it did not end in time'));
+  const onTimeout = () => kill(new ExecError([file, ...args], 'it timed out'));
   const timer = timeoutMs === undefined ? undefined : setTimeout(onTimeout, timeoutMs);
   signal?.addEventListener('abort', onAbort);
   try {

@@ -2,7 +2,7 @@ import { readlinkSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import { type ChildProcess, spawn } from './exec.ts';
-import { findByArguments, ifThere } from './processes.ts';
+import { findByArguments, ifExists } from './processes.ts';
 
 /**
  * The entry module of every helper process and worker thread. `tools/bundle.ts` compiles each one separately and embeds it in the
@@ -106,7 +106,7 @@ export async function findHelperProcesses(name: HelperName, instance: string): P
   const title = `ruche-${name}`;
   const pids = await findByArguments((args) => args.some((arg, at) => arg === title && args[at + 1] === instance));
   // A process in a container can choose any arguments, so only processes in this PID namespace count.
-  const namespaceOf = (pid: number | 'self') => ifThere(() => readlinkSync(`/proc/${pid}/ns/pid`));
+  const namespaceOf = (pid: number | 'self') => ifExists(() => readlinkSync(`/proc/${pid}/ns/pid`));
   return pids.filter((pid) => namespaceOf(pid) === namespaceOf('self'));
 }
 

@@ -35,14 +35,14 @@ export {
 export { HelperSupervisor, serveRequests } from './helper-supervisor.ts';
 export { tryLock, waitForLock } from './lock.ts';
 export {
-  argumentsOf,
   findByArgument,
   findByArguments,
   identify,
   isAlive,
   killNow,
-  nameOf,
   type ProcessIdentity,
-  readIfThere,
-  signalTo,
+  processArguments,
+  processName,
+  readIfExists,
+  sendSignal,
 } from './processes.ts';

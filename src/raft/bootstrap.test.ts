@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
-import { soleMember } from './bootstrap.ts';
+import { singleMemberBootstrap } from './bootstrap.ts';
 import { decodeConfiguration, encodeConfiguration } from './configuration.ts';
 import type { Persisted } from './entry.ts';
 import { Raft } from './raft.ts';
 
-/** Opens a log behind which `soleMember` wrote, and lets its disk finish everything. */
-function open(found: Persisted): Raft {
-  const { entry, hardState } = soleMember('n1', found);
-  const persisted = { ...found, entries: [...found.entries, entry], hardState };
+/** Bootstraps a single-member cluster on top of the recovered state and completes all disk writes. */
+function open(recovered: Persisted): Raft {
+  const { entry, hardState } = singleMemberBootstrap('n1', recovered);
+  const persisted = { ...recovered, entries: [...recovered.entries, entry], hardState };
   const raft = new Raft({ id: 'n1', random: new SeededRandom(1) }, persisted);
   for (let batch = raft.takeEffects().persist.at(-1); batch !== undefined; batch = raft.takeEffects().persist.at(-1)) {
     raft.persisted(batch.number);
@@ -16,12 +16,12 @@ function open(found: Persisted): Raft {
   return raft;
 }
 
-test('a cluster begins with one member, which leads at once', () => {
+test('a bootstrapped member becomes the leader immediately', () => {
   const { status } = open({ hardState: undefined, snapshot: undefined, entries: [] });
   expect(status).toMatchObject({ role: 'leader', term: 2, committed: 2, configuration: { voters: ['n1'] } });
 });
 
-test('the survivor of a lost majority keeps all it has and goes on alone', () => {
+test('force-new-cluster keeps all entries and makes the member the only voter', () => {
   const configuration = { voters: ['n1', 'n2', 'n3'], learners: ['n4'], outgoingVoters: [] };
   const { status } = open({
     hardState: { term: 7, vote: 'n2', commit: 10 },
@@ -36,7 +36,7 @@ test('the survivor of a lost majority keeps all it has and goes on alone', () =>
   });
 });
 
-test('a survivor obeys no member of the cluster that it left behind, whatever its term', () => {
+test('after force-new-cluster, ignores former members regardless of their term', () => {
   const configuration = { voters: ['n1', 'n2', 'n3'], learners: [], outgoingVoters: [] };
   const raft = open({
     hardState: { term: 7, vote: 'n2', commit: 10 },
@@ -44,17 +44,19 @@ test('a survivor obeys no member of the cluster that it left behind, whatever it
     entries: [],
   });
   const { term, committed } = raft.status;
-  for (const claimed of [term, term + 5]) {
-    const from = { from: 'n2', to: 'n1', term: claimed };
+  for (const senderTerm of [term, term + 5]) {
+    const from = { from: 'n2', to: 'n1', term: senderTerm };
     raft.step({ ...from, kind: 'heartbeat', commit: committed + 3, round: 1 });
-    raft.step({ ...from, kind: 'vote', lastIndex: 99, lastTerm: claimed, isTransfer: true });
+    raft.step({ ...from, kind: 'vote', lastIndex: 99, lastTerm: senderTerm, isTransfer: true });
   }
   expect(raft.takeEffects().messages).toEqual([]);
   expect(raft.status).toMatchObject({ role: 'leader', term, committed });
 });
 
-test('configurations come back as they were written', () => {
+test('configurations round-trip through encoding, and an unknown format is rejected', () => {
   const configuration = { voters: ['a'], learners: ['ü'], outgoingVoters: ['b'] };
   expect(decodeConfiguration(encodeConfiguration(configuration))).toEqual(configuration);
-  expect(() => decodeConfiguration(new TextEncoder().encode('{"version":2}'))).toThrow('knows the format');
+  expect(() => decodeConfiguration(new TextEncoder().encode('{"version":2}'))).toThrow(
+    'unsupported configuration format',
+  );
 });

@@ -2,16 +2,18 @@ import { encodeConfiguration } from './configuration.ts';
 import type { Entry, HardState, MemberId, Persisted } from './entry.ts';
 
 /**
- * What is to be written behind a log, durably and before it is opened, to make `id` its only member: how a cluster begins, and how one that
- * lost its majority goes on from a survivor. All entries are kept: some that only this member has may have been acknowledged. The others
- * know nothing of it, so the caller sees to it that none of them is ever heard again (the epoch).
+ * Returns the entry and hard state that make `id` the only member of a cluster. The caller must persist them before
+ * opening the log. This both bootstraps a new cluster and implements force-new-cluster after quorum loss.
+ *
+ * All existing entries are kept, because entries that only this member still has may have been acknowledged. The former
+ * members do not learn of the change, so the caller must fence them off with a new epoch.
  */
-export function soleMember(
+export function singleMemberBootstrap(
   id: MemberId,
   { entries, hardState, snapshot }: Persisted,
 ): { readonly entry: Entry; readonly hardState: HardState } {
   const last = entries.at(-1) ?? snapshot ?? { index: 0, term: 0 };
-  // A term of its own: an entry of this name must not exist anywhere else.
+  // Use a new term so that no other log has an entry with this index and term.
   const term = Math.max(last.term, hardState?.term ?? 0) + 1;
   const bytes = encodeConfiguration({ voters: [id], learners: [], outgoingVoters: [] });
   return {

@@ -2,26 +2,29 @@ import { assert } from '../base/index.ts';
 import type { MemberId } from './entry.ts';
 
 /**
- * Who the members are. In force from the moment that its entry is in a member's log, committed or not (thesis, 4.1), and out of force
- * again when that entry is replaced.
+ * The membership of the cluster. A configuration takes effect as soon as its entry is in a member's log, committed or
+ * not (thesis, 4.1). It is reverted if that entry is overwritten.
  */
 export interface Configuration {
-  /** Those whose majority elects leaders and commits entries. */
+  /** The members whose quorum elects leaders and commits entries. */
   readonly voters: readonly MemberId[];
-  /** Get the log and decide nothing. */
+  /** The members that receive the log but do not vote. */
   readonly learners: readonly MemberId[];
-  /** The voters before a joint change (thesis, 4.3): while there are any, a majority of these is needed too. */
+  /**
+   * The old voters of a joint configuration (thesis, 4.3). While this list is not empty, a quorum of it is also
+   * required.
+   */
   readonly outgoingVoters: readonly MemberId[];
 }
 
-/** Of a member that was started to join and has heard of nobody yet. */
-export const NO_MEMBERS: Configuration = { voters: [], learners: [], outgoingVoters: [] };
+/** The configuration of a joining member that has not received any entries yet. */
+export const EMPTY_CONFIGURATION: Configuration = { voters: [], learners: [], outgoingVoters: [] };
 
 export function isJoint(configuration: Configuration): boolean {
   return configuration.outgoingVoters.length > 0;
 }
 
-/** Whether a majority may need this member. */
+/** Returns whether the member is a voter in either half of the configuration. */
 export function isVoter(configuration: Configuration, id: MemberId): boolean {
   return configuration.voters.includes(id) || configuration.outgoingVoters.includes(id);
 }
@@ -30,23 +33,27 @@ export function isMember(configuration: Configuration, id: MemberId): boolean {
   return isVoter(configuration, id) || configuration.learners.includes(id);
 }
 
-/** Everybody once, in a fixed order. */
+/** Returns all members without duplicates, in a deterministic order. */
 export function membersOf({ voters, learners, outgoingVoters }: Configuration): readonly MemberId[] {
   return [...new Set([...voters, ...outgoingVoters, ...learners])];
 }
 
 const FORMAT_VERSION = 1;
 
-// configuration: JSON { version, voters, learners, outgoingVoters }, UTF-8. Rare and small: readable beats short.
+// Format: UTF-8 JSON { version, voters, learners, outgoingVoters }. These entries are rare and small, so readability
+// matters more than size.
 export function encodeConfiguration({ voters, learners, outgoingVoters }: Configuration): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ version: FORMAT_VERSION, voters, learners, outgoingVoters }));
 }
 
-/** The inverse. What a leader wrote and a log kept is whole: another shape is a bug and throws. */
+/**
+ * Decodes a configuration entry. The bytes come from a leader and an intact log, so any other shape is a bug and
+ * throws.
+ */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
-  const found: Partial<Configuration> & { readonly version?: unknown } = JSON.parse(new TextDecoder().decode(bytes));
-  const { version, voters, learners, outgoingVoters } = found;
-  assert(version === FORMAT_VERSION, 'this version of Ruche knows the format of a configuration', { version });
-  assert(voters && learners && outgoingVoters, 'a configuration names its members', { found });
+  const decoded: Partial<Configuration> & { readonly version?: unknown } = JSON.parse(new TextDecoder().decode(bytes));
+  const { version, voters, learners, outgoingVoters } = decoded;
+  assert(version === FORMAT_VERSION, 'unsupported configuration format version', { version });
+  assert(voters && learners && outgoingVoters, 'a configuration must list its members', { decoded });
   return { voters, learners, outgoingVoters };
 }

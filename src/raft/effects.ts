@@ -4,23 +4,31 @@ import type { PersistBatch } from './persistence.ts';
 import type { ReadyRead } from './reads.ts';
 import type { ChunkRequest } from './snapshots.ts';
 
-/** What the shell is to do after a turn. Nothing in it has to wait for anything else: what depends on the disk is in later effects. */
+/**
+ * The work that the driver must perform after a batch of inputs, like etcd's `Ready`. The items are independent of each
+ * other: anything that depends on a disk write appears in later effects.
+ */
 export interface Effects {
-  /** To be written in this order, without waiting for one before the next; then `persisted`. */
+  /** Batches to write in order. Writes may be pipelined. Call `persisted` when they are durable. */
   readonly persist: readonly PersistBatch[];
   readonly messages: readonly Message[];
-  /** A follower holds entries that are committed and was not told so, because `takeEffects` was to hold such news. */
-  readonly isNewsHeld: boolean;
-  /** To be applied in this order, after those of earlier effects; then `applied`. */
+  /**
+   * True if a follower has not been sent the latest commit index because the caller of `takeEffects` asked to delay it.
+   */
+  readonly isCommitNoticeDelayed: boolean;
+  /** Entries to apply in order, after those of earlier effects. Call `applied` afterward. */
   readonly committed: readonly Entry[];
-  /** Reads that may go on once their index is applied. */
+  /** Reads that can proceed once their index is applied. */
   readonly reads: readonly ReadyRead[];
-  /** Chunks of this member's snapshots to be read and sent. */
+  /** Chunks of this member's snapshots to read and send. */
   readonly chunksToSend: readonly ChunkRequest[];
   /**
-   * Chunks of a leader's snapshot to be stored in this order; then `chunkStored`. Number 0 begins a new one, whatever was there. With the
-   * last one, and when all earlier entries are written and applied, the snapshot takes the place of the whole log on the disk, in one step,
-   * and then of the state machine's state. Until `chunkStored` nothing more is to be applied.
+   * Chunks of the leader's snapshot to store in order. Call `chunkStored` after each. Chunk 0 starts a new snapshot and
+   * discards any partial one.
+   *
+   * After the last chunk, and once all earlier entries are written and applied, the snapshot atomically replaces the
+   * log on disk and then replaces the state machine's state. Nothing may be applied until `chunkStored` is called for
+   * that chunk.
    */
   readonly chunksToStore: readonly ChunkMessage[];
 }

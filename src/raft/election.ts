@@ -1,33 +1,44 @@
 import { isMember, isVoter, membersOf } from './configuration.ts';
 import type { MemberId } from './entry.ts';
-import { startLeading } from './leader.ts';
-import { canLead, follow, hasLiveLeader, losePatience, type Member, resetPatience, send } from './member.ts';
+import { becomeLeader } from './leader.ts';
+import {
+  becomeFollower,
+  hasLiveLeader,
+  isPromotable,
+  type Member,
+  resetElectionTimer,
+  send,
+  startRetryTimer,
+} from './member.ts';
 import type { PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from './messages.ts';
 import { voteResult } from './quorum.ts';
 
-/** Counts towards the next election. */
+/** Advances the election timer of a non-leader, and starts a pre-vote when it expires. */
 export function tickElection(member: Member): void {
-  member.quietTicks++;
-  member.cutOffTicks++;
-  if (member.lastLeader !== undefined) member.lastLeader.quietTicks++;
-  if (member.quietTicks < member.patienceTicks) return;
+  member.elapsedTicks++;
+  member.noQuorumTicks++;
+  if (member.lastLeader !== undefined) member.lastLeader.elapsedTicks++;
+  if (member.elapsedTicks < member.electionTimeoutTicks) return;
   member.leaderCommit = 0;
-  if (canLead(member)) askBeforehand(member);
-  else resetPatience(member);
+  if (isPromotable(member)) preCampaign(member);
+  else resetElectionTimer(member);
 }
 
-/** Asks who would vote. Terms rise only when a majority would: a member that was cut off comes back without disturbing anybody. */
-export function askBeforehand(member: Member): void {
+/**
+ * Starts a pre-vote. The term increases only if a quorum would vote for this member, so a partitioned member can rejoin
+ * without disrupting the cluster.
+ */
+export function preCampaign(member: Member): void {
   const { id, log } = member;
   member.role = 'pre-candidate';
   member.leader = undefined;
-  member.reads.forgetAsked();
+  member.reads.markUnsent();
   member.votes.clear();
-  member.heard.clear();
-  losePatience(member);
+  member.reachable.clear();
+  startRetryTimer(member);
   if (isVoter(log.configuration, id)) member.votes.set(id, true);
   if (voteResult(log.configuration, member.votes) === 'won') {
-    stand(member, false);
+    campaign(member, false);
     return;
   }
   const { lastIndex, lastTerm } = log;
@@ -37,16 +48,17 @@ export function askBeforehand(member: Member): void {
 }
 
 /**
- * Begins a term and asks for votes. Others are asked only when this member's own vote and log are durable: a vote that was given to a
- * log which a crash then shortened would elect a leader without entries that are committed.
+ * Starts a new term and requests votes. The requests are sent only after this member's own vote and log are durable.
+ * Otherwise a crash could shorten the log that the votes were granted for, and elect a leader that lacks committed
+ * entries.
  */
-export function stand(member: Member, isTransfer: boolean): void {
+export function campaign(member: Member, isTransfer: boolean): void {
   const { id, log, persistence } = member;
-  follow(member, member.term + 1, undefined);
+  becomeFollower(member, member.term + 1, undefined);
   member.role = 'candidate';
   member.vote = id;
-  member.cutOffTicks = 0;
-  resetPatience(member);
+  member.noQuorumTicks = 0;
+  resetElectionTimer(member);
   const { term } = member;
   if (isVoter(log.configuration, id)) {
     persistence.defer({ kind: 'vote-response', from: id, to: id, term, isGranted: true });
@@ -61,8 +73,11 @@ function otherVoters({ id, log }: Member): string[] {
   return membersOf(log.configuration).filter((other) => other !== id && isVoter(log.configuration, other));
 }
 
-/** Learners answer too: one that was made a voter may be needed before it knows of it. */
-export function answerPreVote(member: Member, request: PreVoteRequest): void {
+/**
+ * Responds to a pre-vote request. Learners respond too, because a promoted learner's vote may be needed before it
+ * learns of its promotion.
+ */
+export function handlePreVoteRequest(member: Member, request: PreVoteRequest): void {
   const { id, log, term } = member;
   const { from, lastIndex, lastTerm } = request;
   const isGranted = request.term > term && !hasLiveLeader(member) && !log.isNewerThan(lastIndex, lastTerm);
@@ -72,65 +87,67 @@ export function answerPreVote(member: Member, request: PreVoteRequest): void {
     to: from,
     term: isGranted ? request.term : term,
     isGranted,
-    removedAt: isGranted ? 0 : exclusionOf(member, from),
+    removedAt: isGranted ? 0 : removalIndex(member, from),
   });
-  if (isGranted) giveWay(member, from);
+  if (isGranted) yieldElection(member, from);
 }
 
 /**
- * Leaves the election to another member. Disks may take long, and whoever asked again meanwhile would end it by the next one. Waits once a
- * term only: the other one may see too few to be elected, and ask for ever.
+ * Delays this member's own election after granting a pre-vote, because a new election would cancel the other member's
+ * while it waits for slow disks. The timer is reset only once per term: the other member may be unable to reach a
+ * quorum and retry forever.
  */
-function giveWay(member: Member, other: MemberId): void {
-  // Two that ask at the same time would split the votes: one of them goes on.
-  const isAhead = member.role === 'candidate' || (member.role === 'pre-candidate' && member.id > other);
-  if (isAhead) return;
-  const { patienceTicks, quietTicks, term } = member;
-  follow(member, term, undefined);
-  if (member.gaveWayIn !== term) resetPatience(member);
-  else if (patienceTicks > quietTicks) member.patienceTicks = patienceTicks - quietTicks;
-  member.gaveWayIn = term;
+function yieldElection(member: Member, other: MemberId): void {
+  // Two simultaneous pre-candidates would split the vote, so only the one with the higher ID continues.
+  const hasPriority = member.role === 'candidate' || (member.role === 'pre-candidate' && member.id > other);
+  if (hasPriority) return;
+  const { electionTimeoutTicks, elapsedTicks, term } = member;
+  becomeFollower(member, term, undefined);
+  if (member.yieldedTerm !== term) resetElectionTimer(member);
+  else if (electionTimeoutTicks > elapsedTicks) member.electionTimeoutTicks = electionTimeoutTicks - elapsedTicks;
+  member.yieldedTerm = term;
 }
 
-/** Index as of which a committed configuration does not have `id`, 0 when it does. */
-function exclusionOf({ log }: Member, id: MemberId): number {
+/** Returns the index of the committed configuration if it excludes `id`, or 0 otherwise. */
+function removalIndex({ log }: Member, id: MemberId): number {
   const { index, configuration } = log.configurationAt(log.committed);
   return configuration.voters.length === 0 || isMember(configuration, id) ? 0 : index;
 }
 
-export function takePreVote(member: Member, response: PreVoteResponse): void {
+export function handlePreVoteResponse(member: Member, response: PreVoteResponse): void {
   if (member.role !== 'pre-candidate') return;
   if (response.removedAt > member.log.configurationIndex) {
     member.removedAt = response.removedAt;
-    follow(member, member.term, undefined);
+    becomeFollower(member, member.term, undefined);
     return;
   }
   if (response.isGranted && response.term !== member.term + 1) return;
   member.votes.set(response.from, response.isGranted);
-  if (voteResult(member.log.configuration, member.votes) === 'won') stand(member, false);
+  if (voteResult(member.log.configuration, member.votes) === 'won') campaign(member, false);
 }
 
-/** The request's term is this member's own by now. */
-export function answerVote(member: Member, { from, lastIndex, lastTerm }: VoteRequest): void {
+/** Responds to a vote request. The caller has already advanced this member to the request's term. */
+export function handleVoteRequest(member: Member, { from, lastIndex, lastTerm }: VoteRequest): void {
   const { id, log, term } = member;
-  // Whoever stands has found a majority that misses the leader.
-  member.cutOffTicks = 0;
-  const isFree = member.vote === from || (member.vote === '' && member.leader === undefined);
-  if (!isFree || log.isNewerThan(lastIndex, lastTerm)) {
+  // A candidate has won a pre-vote, which shows that a quorum is reachable.
+  member.noQuorumTicks = 0;
+  const canVote = member.vote === from || (member.vote === '' && member.leader === undefined);
+  if (!canVote || log.isNewerThan(lastIndex, lastTerm)) {
     send(member, { kind: 'vote-response', from: id, to: from, term, isGranted: false });
     return;
   }
   member.vote = from;
-  resetPatience(member);
+  resetElectionTimer(member);
   member.persistence.defer({ kind: 'vote-response', from: id, to: from, term, isGranted: true });
 }
 
-export function takeVote(member: Member, { from, isGranted }: VoteResponse): void {
+export function handleVoteResponse(member: Member, { from, isGranted }: VoteResponse): void {
   if (member.role !== 'candidate') return;
-  // The others are asked only now, and their disks may be slow as well: an election must not end before it is decided.
-  if (from === member.id) resetPatience(member);
+  // The vote requests are sent only now, and the voters' disks may be slow too. Restart the timer so that the election
+  // can finish.
+  if (from === member.id) resetElectionTimer(member);
   member.votes.set(from, isGranted);
   const result = voteResult(member.log.configuration, member.votes);
-  if (result === 'won') startLeading(member);
-  else if (result === 'lost') follow(member, member.term, undefined);
+  if (result === 'won') becomeLeader(member);
+  else if (result === 'lost') becomeFollower(member, member.term, undefined);
 }

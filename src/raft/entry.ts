@@ -1,50 +1,58 @@
 import type { Configuration } from './configuration.ts';
 
 /**
- * A member of the cluster. It is one for as long as it has its log: a machine that lost it forgot what it voted for and acknowledged, and must
- * be removed before it may join again.
+ * Identifies a member of the cluster. The identity is tied to the member's log: a host that lost its log has forgotten
+ * its votes and acknowledgments, and must be removed before it can join again.
  */
 export type MemberId = string;
 
 /**
- * `command`: what was proposed. `configuration`: who the members are from here on. `no-op`: begins a leadership, so that entries of
- * earlier terms commit with it. A state machine applies commands and passes over the rest.
+ * The kinds of log entries. The state machine applies commands and skips the others.
+ * - `command`: a proposal.
+ * - `configuration`: a membership change.
+ * - `no-op`: a new leader's first entry, which commits the entries of earlier terms.
  */
 export type EntryKind = 'command' | 'configuration' | 'no-op';
 
-/** One entry of the log. Index and term together name it for good: no two members hold different entries of one name. */
+/** An entry of the Raft log. Two entries with the same index and term are identical on all members. */
 export interface Entry {
   readonly index: number;
   readonly term: number;
   readonly kind: EntryKind;
-  /** Opaque for a `command`, written by raft for a `configuration`, empty for a `no-op`. */
+  /** Opaque for a `command`, an encoded configuration for a `configuration`, and empty for a `no-op`. */
   readonly bytes: Uint8Array;
 }
 
-/** The name of an entry, and of the state that holds everything up to it. */
+/** Identifies an entry, or the state after applying all entries up to it. */
 export interface Position {
   readonly index: number;
   readonly term: number;
 }
 
-/** What a member must not forget besides its entries (Raft, figure 2). */
+/** The state that a member must persist besides its entries (Raft paper, figure 2). */
 export interface HardState {
   readonly term: number;
-  /** Whom it voted for in this term; '' for nobody. */
+  /** The member that it voted for in this term, or '' if it has not voted. */
   readonly vote: MemberId;
-  /** Known to be committed when this was written; more may be by now. Saves a restarted member from waiting for a leader to tell. */
+  /**
+   * The commit index at the time of the write. It may be stale, but allows a restarted member to apply entries without
+   * waiting for a leader.
+   */
   readonly commit: number;
 }
 
-/** A state machine's state up to and including `index`, and who the members were then: written together, they replace the log before. */
+/**
+ * Metadata of a snapshot: the last entry that it includes and the configuration at that entry. A snapshot replaces the
+ * log up to `index`.
+ */
 export interface Snapshot extends Position {
   readonly configuration: Configuration;
 }
 
-/** What is found on the disk at start. */
+/** The state recovered from disk at startup. */
 export interface Persisted {
   readonly hardState: HardState | undefined;
   readonly snapshot: Snapshot | undefined;
-  /** Those after the snapshot, or from 1 on, without gap. */
+  /** The contiguous entries after the snapshot, or from index 1 if there is no snapshot. */
   readonly entries: readonly Entry[];
 }

@@ -6,46 +6,45 @@ export const raftError = defineErrors({
     retryable: true,
     message: ({ leader }: { leader?: string | undefined }) =>
       leader === undefined
-        ? 'this manager knows of no leader: more than half of the managers must be online'
-        : `this manager does not lead the cluster, ${leader} does`,
+        ? 'the cluster has no known leader: more than half of the managers must be online'
+        : `this manager is not the leader; the leader is ${leader}`,
   },
-  'leadership-moving': {
+  'leadership-transferring': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ to }: { to: string }) =>
-      `the lead of the cluster is going over to ${to}, nothing was changed: try again`,
+    message: ({ to }: { to: string }) => `leadership is being transferred to ${to}; nothing was changed, try again`,
   },
   'leadership-no-successor': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'no other manager can take the lead of the cluster now',
+    message: () => 'no other manager is available to take over leadership',
   },
   'leadership-not-a-voter': {
     kind: 'invalid',
-    message: ({ member }: { member: string }) => `${member} is not among the managers that can lead the cluster`,
+    message: ({ member }: { member: string }) => `${member} cannot become the leader because it is not a voter`,
   },
   'log-backlog': {
     kind: 'unavailable',
     retryable: true,
     message: ({ backlogBytes, limitBytes }: { backlogBytes: number; limitBytes: number }) =>
-      `${backlogBytes} bytes of changes wait for a majority of the managers to write them down (the limit is ${limitBytes}): nothing was changed, try again`,
+      `${backlogBytes} bytes of changes are waiting for a quorum of managers to persist them (the limit is ${limitBytes}); nothing was changed, try again`,
   },
   'voters-changing': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'another change of the managers is under way: try again when it is done',
+    message: () => 'another manager membership change is in progress; try again when it is complete',
   },
   'voters-behind': {
     kind: 'unavailable',
     retryable: true,
     message: ({ member, entries }: { member: string; entries: number }) =>
-      `${member} lacks ${entries} entries of the cluster's log: it can be a manager when it has caught up`,
+      `${member} is ${entries} entries behind in the Raft log; it can become a voter once it has caught up`,
   },
-  'voters-none': { kind: 'invalid', message: () => 'the last manager of a cluster can not be removed from it' },
+  'voters-none': { kind: 'invalid', message: () => 'cannot remove the last manager of the cluster' },
   'voters-loses-quorum': {
     kind: 'invalid',
-    message: ({ silent, voters }: { silent: string; voters: number }) =>
-      `of the ${voters} managers that would be left too many are silent (${silent}): the cluster could not change anything any more. Bring them back or remove them first`,
+    message: ({ unresponsive, voters }: { unresponsive: string; voters: number }) =>
+      `this change would lose quorum: too many of the remaining ${voters} managers are unresponsive (${unresponsive}). Restore or remove them first`,
   },
 });
 

@@ -1,45 +1,56 @@
 import { assert } from '../base/index.ts';
 import type { MemberId } from './entry.ts';
-import { follow, type Member, send } from './member.ts';
+import { becomeFollower, type Member, send } from './member.ts';
 import type { AppendRequest, Heartbeat } from './messages.ts';
 
-/** Something came from the leader of this term. */
-export function hearLeader(member: Member, from: MemberId): void {
-  assert(member.role !== 'leader' && (member.leader ?? from) === from, 'a term has one leader', {
+/** Records a message from the leader of the current term and resets the election timer. */
+export function recordLeaderContact(member: Member, from: MemberId): void {
+  assert(member.role !== 'leader' && (member.leader ?? from) === from, 'a term must have at most one leader', {
     term: member.term,
-    known: member.leader,
-    heard: from,
+    currentLeader: member.leader,
+    sender: from,
   });
-  if (member.role !== 'follower' || member.leader !== from) follow(member, member.term, from);
-  member.quietTicks = 0;
-  member.cutOffTicks = 0;
-  if (member.lastLeader?.id !== from) member.lastLeader = { id: from, quietTicks: 0 };
+  if (member.role !== 'follower' || member.leader !== from) becomeFollower(member, member.term, from);
+  member.elapsedTicks = 0;
+  member.noQuorumTicks = 0;
+  if (member.lastLeader?.id !== from) member.lastLeader = { id: from, elapsedTicks: 0 };
 }
 
-/** Takes entries that follow one that both logs hold, or says where they may agree. */
-export function takeAppend(member: Member, request: AppendRequest): void {
+/**
+ * Appends the leader's entries if the logs match at `previousIndex`. Otherwise rejects them with a hint of where the
+ * logs may match.
+ */
+export function handleAppend(member: Member, request: AppendRequest): void {
   const { id, log, persistence, term } = member;
   const { from, previousIndex, previousTerm, entries } = request;
   member.leaderCommit = request.commit;
   if (member.installation?.isRestoring) return;
-  // What is committed here is in every later leader's log.
+  // Committed entries are in the log of every later leader, so they need no term check.
   if (previousIndex > log.committed && log.termAt(previousIndex) !== previousTerm) {
-    const { index, term: hintTerm } = log.lastWithin(previousIndex, previousTerm);
+    const { index, term: hintTerm } = log.findConflictByTerm(previousIndex, previousTerm);
     send(member, { kind: 'append-rejection', from: id, to: from, term, previousIndex, hintIndex: index, hintTerm });
     return;
   }
   const firstNew = log.merge(entries);
   if (firstNew !== undefined) persistence.replacedFrom(firstNew);
-  // What follows the last entry of this message may be another leader's.
-  const known = previousIndex + entries.length;
-  log.commitTo(Math.min(request.commit, known));
-  if (!request.wantsAnswer) return;
-  persistence.defer({ kind: 'append-response', from: id, to: from, term, match: Math.max(known, log.committed) });
+  // Entries after the end of this message may come from another leader, so do not commit them.
+  const lastNewIndex = previousIndex + entries.length;
+  log.commitTo(Math.min(request.commit, lastNewIndex));
+  if (!request.needsResponse) return;
+  persistence.defer({
+    kind: 'append-response',
+    from: id,
+    to: from,
+    term,
+    match: Math.max(lastNewIndex, log.committed),
+  });
 }
 
-/** Answered at once: a slow disk is no reason to miss a leader, and none to give up leading. */
-export function takeHeartbeat(member: Member, { from, commit, round }: Heartbeat): void {
-  // A leader goes by what this member has held. One that lost its disk holds less until it has said so.
+/**
+ * Responds immediately, without waiting for the disk, so that a slow disk causes neither an election nor a step-down.
+ */
+export function handleHeartbeat(member: Member, { from, commit, round }: Heartbeat): void {
+  // The leader's commit index assumes that this member still has what it acknowledged. After a disk loss, it has less.
   if (!member.installation?.isRestoring) member.log.commitTo(Math.min(commit, member.log.lastIndex));
   send(member, { kind: 'heartbeat-response', from: member.id, to: from, term: member.term, round });
 }

@@ -1,18 +1,21 @@
 /**
- * The consensus core: Raft (Ongaro's thesis) as a state machine without clock, chance or I/O, over opaque bytes. Inputs change a `Raft`,
- * `takeEffects` says what to do; nothing in it waits for anything else, for what depends on the disk is kept back until `persisted`.
+ * The consensus core: Raft (Ongaro's thesis) as a pure state machine over opaque bytes, with no clock, global
+ * randomness or I/O.
  *
- *   turn(input) { input(raft); const effects = raft.takeEffects();
- *     for (const batch of effects.persist) wal.append(batch).then(() => turn(() => raft.persisted(batch.number)));   // in order, no await
- *     for (const message of effects.messages) control.send(message);                                       // lost ones are sent again
- *     apply(effects.committed).then((index) => turn(() => raft.applied(index)));         // in order; `reads` go on at their index
- *     chunksToSend, chunksToStore: snapshots, over the bulk connection; see effects.ts }
+ * The driver feeds inputs to a `Raft` (`step`, `tick`, `propose`, `read`, `disconnected` and others), many at a time
+ * under load. It then calls `takeEffects` and performs the results:
+ * - Append each batch in `persist` to the WAL in order, and call `persisted` when it is durable.
+ * - Send `messages`. The core resends lost ones.
+ * - Apply `committed` in order and call `applied`. Each of `reads` can proceed once its index is applied.
+ * - Transfer `chunksToSend` and `chunksToStore` over the bulk connection (see effects.ts).
  *
- * Inputs: `step` each message, `tick`, `propose`, `read`, `disconnected`, … many to a turn under load. Always: one leader a term; what is
- * committed stays; a read sees what was committed before it, whatever the clocks do. Any error but a `RucheError` ends the process.
+ * Effects never wait for each other, because the core holds back anything that depends on the disk until `persisted`.
+ *
+ * Guarantees: a term has at most one leader, committed entries are never lost, and reads are linearizable regardless of
+ * clocks. Any error other than a `RucheError` must terminate the process.
  */
 
-export { soleMember } from './bootstrap.ts';
+export { singleMemberBootstrap } from './bootstrap.ts';
 export { type Configuration, isMember } from './configuration.ts';
 export type { Effects } from './effects.ts';
 export type { Entry, EntryKind, HardState, MemberId, Persisted, Position, Snapshot } from './entry.ts';

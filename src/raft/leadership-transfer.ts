@@ -1,46 +1,48 @@
 import type { MemberId } from './entry.ts';
 import { raftError } from './errors.ts';
 import { isActive } from './leader.ts';
-import { type Leading, type Member, send } from './member.ts';
+import { type LeaderState, type Member, send } from './member.ts';
 
 /**
- * Begins to hand the leadership over, to the voter that is furthest if none is named (thesis, 3.10). Proposals are refused meanwhile. If
- * nobody has taken over after `electionTicks`, this member leads on.
+ * Starts a leadership transfer (thesis, 3.10). The default target is the most up-to-date voter. Proposals are rejected
+ * during the transfer. If no member takes over within `electionTicks`, this member remains the leader.
  */
-export function startTransfer(member: Member, leading: Leading, wanted: MemberId | undefined): void {
-  const to = wanted ?? chooseSuccessor(member, leading);
+export function startTransfer(member: Member, leaderState: LeaderState, target: MemberId | undefined): void {
+  const to = target ?? chooseSuccessor(member, leaderState);
   if (to === undefined) throw raftError('leadership-no-successor');
   if (to === member.id) return;
   if (!member.log.configuration.voters.includes(to)) throw raftError('leadership-not-a-voter', { member: to });
-  if (leading.transfer?.to === to) return;
-  leading.transfer = { to, ticksLeft: member.settings.electionTicks, isAsked: false };
-  askSuccessor(member, leading);
+  if (leaderState.transfer?.to === to) return;
+  leaderState.transfer = { to, ticksLeft: member.settings.electionTicks, isTimeoutNowSent: false };
+  maybeSendTimeoutNow(member, leaderState);
 }
 
-/** The voter that lacks least of the log, of those that were heard of lately. */
-export function chooseSuccessor(member: Member, leading: Leading): MemberId | undefined {
+/** Returns the most up-to-date of the other active voters. */
+export function chooseSuccessor(member: Member, leaderState: LeaderState): MemberId | undefined {
   let best: MemberId | undefined;
-  let furthest = -1;
+  let bestMatch = -1;
   for (const id of member.log.configuration.voters) {
-    const match = leading.progress.get(id)?.match ?? -1;
-    if (id === member.id || match <= furthest || !isActive(member, leading, id)) continue;
+    const match = leaderState.progress.get(id)?.match ?? -1;
+    if (id === member.id || match <= bestMatch || !isActive(member, leaderState, id)) continue;
     best = id;
-    furthest = match;
+    bestMatch = match;
   }
   return best;
 }
 
-/** Asks the successor to stand as soon as it holds the whole log: it would not be elected before. */
-export function askSuccessor(member: Member, { transfer, progress }: Leading): void {
-  if (transfer === undefined || transfer.isAsked) return;
+/**
+ * Sends `timeout-now` to the transfer target once it has the complete log. It could not win an election before that.
+ */
+export function maybeSendTimeoutNow(member: Member, { transfer, progress }: LeaderState): void {
+  if (transfer === undefined || transfer.isTimeoutNowSent) return;
   if (progress.get(transfer.to)?.match !== member.log.lastIndex) return;
-  transfer.isAsked = true;
-  send(member, { kind: 'elect', from: member.id, to: transfer.to, term: member.term });
+  transfer.isTimeoutNowSent = true;
+  send(member, { kind: 'timeout-now', from: member.id, to: transfer.to, term: member.term });
 }
 
-export function tickTransfer(member: Member, leading: Leading): void {
-  if (leading.transfer === undefined) return;
-  leading.transfer.ticksLeft--;
-  const isVoter = member.log.configuration.voters.includes(leading.transfer.to);
-  if (leading.transfer.ticksLeft <= 0 || !isVoter) leading.transfer = undefined;
+export function tickTransfer(member: Member, leaderState: LeaderState): void {
+  if (leaderState.transfer === undefined) return;
+  leaderState.transfer.ticksLeft--;
+  const isVoter = member.log.configuration.voters.includes(leaderState.transfer.to);
+  if (leaderState.transfer.ticksLeft <= 0 || !isVoter) leaderState.transfer = undefined;
 }

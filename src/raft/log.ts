@@ -1,5 +1,5 @@
 import { assert } from '../base/index.ts';
-import { type Configuration, decodeConfiguration, isMember, NO_MEMBERS } from './configuration.ts';
+import { type Configuration, decodeConfiguration, EMPTY_CONFIGURATION, isMember } from './configuration.ts';
 import type { Entry, MemberId, Persisted, Position, Snapshot } from './entry.ts';
 
 interface ConfigurationAt {
@@ -8,26 +8,26 @@ interface ConfigurationAt {
 }
 
 /**
- * The log of one member, in memory: what follows `base`, and the configurations that it holds. Terms never go down along it; what is
- * committed is never replaced.
+ * A member's in-memory Raft log: the entries after `base` and the configurations among them. Terms never decrease along
+ * the log, and committed entries are never overwritten.
  */
 export class RaftLog {
   #base: Position;
   /** `#entries[i]` has the index `#base.index + 1 + i`. */
   #entries: Entry[];
-  /** In log order. The first was in force at `#base`, the last is in force now. */
+  /** In log order. The first is the configuration at `#base`, and the last is the current one. */
   #configurations: ConfigurationAt[];
   #committed: number;
 
   constructor({ hardState, snapshot, entries }: Persisted) {
     this.#base = { index: snapshot?.index ?? 0, term: snapshot?.term ?? 0 };
     this.#entries = [];
-    this.#configurations = [{ index: this.#base.index, configuration: snapshot?.configuration ?? NO_MEMBERS }];
+    this.#configurations = [{ index: this.#base.index, configuration: snapshot?.configuration ?? EMPTY_CONFIGURATION }];
     for (const entry of entries) this.append(entry);
     this.#committed = Math.min(Math.max(hardState?.commit ?? 0, this.#base.index), this.lastIndex);
   }
 
-  /** Up to here entries were dropped: a follower that lacks one of these needs a snapshot. */
+  /** The last compacted index. A follower that needs an entry at or below it must receive a snapshot. */
   get baseIndex(): number {
     return this.#base.index;
   }
@@ -44,85 +44,92 @@ export class RaftLog {
     return this.#committed;
   }
 
-  /** The one in force: the newest in the log, committed or not. */
+  /** The current configuration, which is the latest in the log, committed or not. */
   get configuration(): Configuration {
     return this.#newestConfiguration.configuration;
   }
 
-  /** Where it stands in the log. */
+  /** The index of the current configuration. */
   get configurationIndex(): number {
     return this.#newestConfiguration.index;
   }
 
   get #newestConfiguration(): ConfigurationAt {
     const newest = this.#configurations.at(-1);
-    assert(newest, 'a log has a configuration');
+    assert(newest, 'the log must have a configuration');
     return newest;
   }
 
-  /** The configuration as of an entry that the log holds, or of its base. */
+  /** Returns the configuration in effect at `index`, which must not be below the base. */
   configurationAt(index: number): ConfigurationAt {
-    const found = this.#configurations.findLast((one) => one.index <= index);
-    assert(found, 'the configuration is known from the base on', { index, base: this.#base.index });
+    const found = this.#configurations.findLast((item) => item.index <= index);
+    assert(found, 'the index must not be below the base of the log', { index, base: this.#base.index });
     return found;
   }
 
   /**
-   * Index of the committed configuration that left a member out, 0 when there is none. One that joins and has not come to its own addition
-   * yet was not left out.
+   * Returns the index of the committed configuration that removed a member, or 0 if there is none. A joining member
+   * that has not yet reached the entry that adds it does not count as removed.
    */
-  removalOf(id: MemberId): number {
+  removalIndex(id: MemberId): number {
     let removedAt = 0;
     let wasMember = false;
     for (const { index, configuration } of this.#configurations) {
       if (index > this.#committed) break;
-      const isNow = isMember(configuration, id);
-      if (isNow) removedAt = 0;
+      const isCurrentMember = isMember(configuration, id);
+      if (isCurrentMember) removedAt = 0;
       else if (wasMember) removedAt = index;
-      wasMember = isNow;
+      wasMember = isCurrentMember;
     }
     return removedAt;
   }
 
-  /** Undefined for what was dropped and for what is not there yet. */
+  /** Returns undefined for an index that was compacted or is past the end of the log. */
   termAt(index: number): number | undefined {
     if (index === this.#base.index) return this.#base.term;
     return this.#entries[index - this.#base.index - 1]?.term;
   }
 
-  /** Whether this log is newer than one that ends like this: whoever has such a log gets no vote here (Raft, 5.4.1). */
+  /**
+   * Returns whether this log is more up-to-date than one with the given last entry. If so, that log's owner must not
+   * get this member's vote (Raft paper, 5.4.1).
+   */
   isNewerThan(lastIndex: number, lastTerm: number): boolean {
     return this.lastTerm > lastTerm || (this.lastTerm === lastTerm && this.lastIndex > lastIndex);
   }
 
-  /** Entries from `from` to `to`, as many as fit into `limitBytes`; one at least. */
+  /** Returns the entries from `from` to `to` that fit in `limitBytes`, but at least one. */
   slice(from: number, to: number, limitBytes: number): Entry[] {
     const start = from - this.#base.index - 1;
     const end = Math.min(to, this.lastIndex) - this.#base.index;
-    assert(start >= 0, 'the entries are there', { from, base: this.#base.index });
-    let until = start;
-    for (let bytes = 0; until < end; until++) {
-      bytes += this.#entries[until]?.bytes.length ?? 0;
-      if (bytes > limitBytes && until > start) break;
+    assert(start >= 0, 'the requested entries must not be compacted', { from, base: this.#base.index });
+    let stop = start;
+    for (let bytes = 0; stop < end; stop++) {
+      bytes += this.#entries[stop]?.bytes.length ?? 0;
+      if (bytes > limitBytes && stop > start) break;
     }
-    return this.#entries.slice(start, until);
+    return this.#entries.slice(start, stop);
   }
 
   append(entry: Entry): void {
-    assert(entry.index === this.lastIndex + 1 && entry.term >= this.lastTerm, 'an entry follows the last one', {
-      index: entry.index,
-      term: entry.term,
-      lastIndex: this.lastIndex,
-      lastTerm: this.lastTerm,
-    });
+    assert(
+      entry.index === this.lastIndex + 1 && entry.term >= this.lastTerm,
+      'an appended entry must follow the last entry',
+      {
+        index: entry.index,
+        term: entry.term,
+        lastIndex: this.lastIndex,
+        lastTerm: this.lastTerm,
+      },
+    );
     this.#entries.push(entry);
     if (entry.kind !== 'configuration') return;
     this.#configurations.push({ index: entry.index, configuration: decodeConfiguration(entry.bytes) });
   }
 
   /**
-   * Takes what a leader sent to follow an entry that this log holds. Only an entry of another term is replaced, with all after it: a
-   * message that is late or came twice must not shorten the log. Returns the index of the first entry that is new, if any is.
+   * Appends a leader's entries, which must follow an entry in this log. The log is truncated only at a term conflict,
+   * so that a delayed or duplicated message cannot shorten it. Returns the index of the first new entry, if any.
    */
   merge(entries: readonly Entry[]): number | undefined {
     const firstNew = entries.findIndex(({ index, term }) => index > this.#base.index && this.termAt(index) !== term);
@@ -134,24 +141,28 @@ export class RaftLog {
   }
 
   #truncate(from: number): void {
-    assert(from > this.#committed, 'a committed entry is never replaced', { from, committed: this.#committed });
+    assert(from > this.#committed, 'a committed entry must not be overwritten', { from, committed: this.#committed });
     this.#entries.length = from - this.#base.index - 1;
     while (this.configurationIndex >= from) this.#configurations.pop();
   }
 
-  /** Returns whether that is news. */
+  /** Returns whether the commit index advanced. */
   commitTo(index: number): boolean {
     if (index <= this.#committed) return false;
-    assert(index <= this.lastIndex, 'what is committed is in the log', { index, lastIndex: this.lastIndex });
+    assert(index <= this.lastIndex, 'the commit index must not exceed the last index', {
+      index,
+      lastIndex: this.lastIndex,
+    });
     this.#committed = index;
     return true;
   }
 
   /**
-   * The last place at or below `index` whose term does not exceed `term`. Both sides of a rejected append use it: what has a higher term
-   * than the other side's log can have there does not match, so that one question skips a whole term, however long (thesis, 3.5).
+   * Returns the last position at or below `index` whose term is at most `term`. Both sides of a rejected append use
+   * this. Entries with a higher term cannot match the other log, so one probe skips a whole term of any length (thesis,
+   * 3.5).
    */
-  lastWithin(index: number, term: number): Position {
+  findConflictByTerm(index: number, term: number): Position {
     let at = Math.min(index, this.lastIndex);
     while (at > this.#base.index && (this.termAt(at) ?? 0) > term) at--;
     return { index: at, term: this.termAt(at) ?? 0 };
@@ -165,20 +176,23 @@ export class RaftLog {
     return bytes;
   }
 
-  /** Drops the entries up to `index`. */
-  dropTo(index: number): void {
+  /** Discards the entries up to and including `index`. */
+  compactTo(index: number): void {
     if (index <= this.#base.index) return;
     const term = this.termAt(index);
-    assert(term !== undefined && index <= this.#committed, 'only what is committed is dropped', { index });
-    const inForce = this.configurationAt(index);
+    assert(term !== undefined && index <= this.#committed, 'only committed entries can be compacted', { index });
+    const baseConfiguration = this.configurationAt(index);
     this.#entries = this.#entries.slice(index - this.#base.index);
-    this.#configurations = [inForce, ...this.#configurations.filter((one) => one.index > index)];
+    this.#configurations = [baseConfiguration, ...this.#configurations.filter((item) => item.index > index)];
     this.#base = { index, term };
   }
 
-  /** Begins anew after a snapshot from a leader, which holds all that was committed here. */
+  /** Resets the log to a leader's snapshot, which includes everything that was committed here. */
   restore({ index, term, configuration }: Snapshot): void {
-    assert(index > this.#committed, 'a snapshot brings news', { index, committed: this.#committed });
+    assert(index > this.#committed, 'a restored snapshot must be ahead of the commit index', {
+      index,
+      committed: this.#committed,
+    });
     this.#base = { index, term };
     this.#entries = [];
     this.#configurations = [{ index, configuration }];

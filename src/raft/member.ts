@@ -12,21 +12,21 @@ import type { Installation } from './snapshot-install.ts';
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
-/** What only a leader knows; gone with its leadership. */
-export interface Leading {
-  /** The no-op that began this leadership. Once it is committed, so is everything that was committed before. */
+/** State that exists only while the member is the leader. */
+export interface LeaderState {
+  /** The index of this term's no-op entry. Once it is committed, so is everything that earlier leaders committed. */
   readonly startIndex: number;
-  /** Of everybody else, also of those whose removal they were not told yet. */
+  /** Progress of all other members, including removed ones that have not learned of their removal yet. */
   readonly progress: Map<MemberId, Progress>;
-  /** Members that a configuration left out, with its index, until they know. */
-  readonly leaving: Map<MemberId, number>;
+  /** Removed members that have not been notified yet, with the index of the configuration that removed them. */
+  readonly removing: Map<MemberId, number>;
   readonly rounds: ReadRounds;
   heartbeatInTicks: number;
   uncommittedBytes: number;
-  transfer: { readonly to: MemberId; ticksLeft: number; isAsked: boolean } | undefined;
+  transfer: { readonly to: MemberId; ticksLeft: number; isTimeoutNowSent: boolean } | undefined;
 }
 
-/** All that one member knows. The functions of this folder, one file a subject, are the only ones to change it. */
+/** The complete state of one member. Only the functions in this package modify it. */
 export interface Member {
   readonly id: MemberId;
   readonly settings: Settings;
@@ -34,105 +34,116 @@ export interface Member {
   readonly log: RaftLog;
   readonly persistence: Persistence;
   readonly reads: LocalReads;
-  /** To be sent with the next effects. */
+  /** Messages to send with the next effects. */
   outbox: Message[];
-  /** To be stored by the shell, likewise. */
+  /** Snapshot chunks to store with the next effects. */
   chunks: ChunkMessage[];
 
   term: number;
   vote: MemberId;
   role: Role;
   leader: MemberId | undefined;
-  /** Since the leader was heard, a vote was given, or an election was begun. */
-  quietTicks: number;
-  /** How many of these end in an election. */
-  patienceTicks: number;
-  /** Since there was a sign that a majority of the members can be reached, here or by another that asks for votes. */
-  cutOffTicks: number;
-  /** Who said anything while there was no leader, since this member asked the others last. */
-  readonly heard: Set<MemberId>;
-  /** Whom this member followed last, and for how long it has not heard of it since: what a leader must know of the one before. */
-  lastLeader: { readonly id: MemberId; quietTicks: number } | undefined;
-  /** The last term in which it waited for somebody else's election. */
-  gaveWayIn: number;
-  /** Answers in the election that this member holds. */
+  /** Ticks since the last message from the leader, the last granted vote, or the start of an election. */
+  elapsedTicks: number;
+  /** The randomized timeout. A pre-vote starts when `elapsedTicks` reaches it. */
+  electionTimeoutTicks: number;
+  /** Ticks since the last evidence that a quorum is reachable, either from this member or from a candidate. */
+  noQuorumTicks: number;
+  /** The members that have sent a message since the last pre-vote started, while there was no leader. */
+  readonly reachable: Set<MemberId>;
+  /**
+   * The last leader that this member followed, and the ticks since its last message. A new leader uses this to judge
+   * whether its predecessor is active.
+   */
+  lastLeader: { readonly id: MemberId; elapsedTicks: number } | undefined;
+  /** The last term in which this member delayed its own election for another member's. */
+  yieldedTerm: number;
+  /** The responses in this member's current pre-vote or election. */
   votes: Map<MemberId, boolean>;
-  leading: Leading | undefined;
+  leaderState: LeaderState | undefined;
 
-  /** The last committed entry that the state machine got, and the last that it applied. */
+  /** The last committed index that was handed to the state machine. `applied` is the last one that it has applied. */
   delivered: number;
   applied: number;
   unappliedBytes: number;
-  /** The newest one on this member's disk. */
+  /** The latest snapshot on this member's disk. */
   snapshot: Snapshot | undefined;
-  /** One that is arriving. */
+  /** The snapshot that is being received from the leader. */
   installation: Installation | undefined;
-  /** A committed configuration that others told of, and that leaves this member out; 0 when there is none. */
+  /** The index of a committed configuration that excludes this member, as reported by another member, or 0. */
   removedAt: number;
-  /** What the leader had committed when it sent entries last; 0 once it is missed. */
+  /** The commit index in the leader's last append. Reset to 0 when the election timer expires. */
   leaderCommit: number;
 }
 
-/** To the outbox: for what binds nobody after a crash. What does goes through `persistence.defer`. */
+/** Queues a message that does not depend on durable state. Messages that do must use `persistence.defer`. */
 export function send(member: Member, message: Message): void {
   member.outbox.push(message);
 }
 
-/** Follows `leader`, or nobody yet, in `term`. Whatever this member was before ends. */
-export function follow(member: Member, term: number, leader: MemberId | undefined): void {
+/** Becomes a follower in `term`, ending any candidacy or leadership. `leader` is undefined if it is not known yet. */
+export function becomeFollower(member: Member, term: number, leader: MemberId | undefined): void {
   if (term > member.term) {
     member.term = term;
     member.vote = '';
   }
-  if (leader !== member.leader || member.role === 'leader') member.reads.forgetAsked();
+  if (leader !== member.leader || member.role === 'leader') member.reads.markUnsent();
   member.role = 'follower';
   member.leader = leader;
-  member.leading = undefined;
+  member.leaderState = undefined;
   member.votes.clear();
-  if (leader !== undefined) member.heard.clear();
-  if (leader === undefined) losePatience(member);
-  else resetPatience(member);
+  if (leader !== undefined) member.reachable.clear();
+  if (leader === undefined) startRetryTimer(member);
+  else resetElectionTimer(member);
 }
 
-/** From now on a leader is missed after the usual time. */
-export function resetPatience(member: Member): void {
+/** Restarts the election timer with a new randomized timeout. */
+export function resetElectionTimer(member: Member): void {
   const { electionTicks, jitterTicks } = member.settings;
-  member.quietTicks = 0;
-  member.patienceTicks = electionTicks + member.random.below(jitterTicks + 1);
+  member.elapsedTicks = 0;
+  member.electionTimeoutTicks = electionTicks + member.random.below(jitterTicks + 1);
 }
 
-/** Another member said something while there is no leader. */
-export function hear(member: Member, from: MemberId): void {
-  const { id, heard, log } = member;
-  heard.add(from);
-  if (hasQuorum(log.configuration, (other) => other === id || heard.has(other))) member.cutOffTicks = 0;
+/** Records a message from another member while there is no leader. */
+export function recordReachable(member: Member, from: MemberId): void {
+  const { id, reachable, log } = member;
+  reachable.add(from);
+  if (hasQuorum(log.configuration, (other) => other === id || reachable.has(other))) member.noQuorumTicks = 0;
 }
 
 /**
- * Whether there is no leader to wait for: a majority has been out of reach for longer than it takes to miss a leader, and than one that is asked
- * may stall.
+ * Returns whether waiting for a leader is pointless. That is the case once a quorum has been unreachable for the
+ * longest election timeout plus the time for which a voter may stall.
  */
-export function isCutOff({ role, cutOffTicks, settings }: Member): boolean {
-  return role !== 'leader' && cutOffTicks > 2 * settings.electionTicks + settings.jitterTicks;
+export function isQuorumLost({ role, noQuorumTicks, settings }: Member): boolean {
+  return role !== 'leader' && noQuorumTicks > 2 * settings.electionTicks + settings.jitterTicks;
 }
 
-/** There is no leader to wait for. Asking too early harms nobody: who has one refuses. */
-export function losePatience(member: Member): void {
+/**
+ * Restarts the election timer with the short retry timeout, for when there is no leader. An early pre-vote is harmless,
+ * because members that have a leader reject it.
+ */
+export function startRetryTimer(member: Member): void {
   const { retryTicks } = member.settings;
-  member.quietTicks = 0;
-  member.patienceTicks = retryTicks + member.random.below(retryTicks + 1);
-}
-
-/** Whether a leader was heard of so recently that an election would only disturb (thesis, 4.2.3 and 6.4.1). */
-export function hasLiveLeader(member: Member): boolean {
-  return member.role === 'leader' || (member.leader !== undefined && member.quietTicks < member.settings.electionTicks);
+  member.elapsedTicks = 0;
+  member.electionTimeoutTicks = retryTicks + member.random.below(retryTicks + 1);
 }
 
 /**
- * Whether this member may lead: as a voter of the configuration in force, or of the one before while the newest is not committed. A member
- * that alone holds the entry which removes it must be able to bring it to the others: they would wait for it for ever.
+ * Returns whether the leader was in contact so recently that an election would be disruptive (thesis, 4.2.3 and 6.4.1).
  */
-export function canLead({ id, log, installation, removedAt }: Member): boolean {
+export function hasLiveLeader(member: Member): boolean {
+  return (
+    member.role === 'leader' || (member.leader !== undefined && member.elapsedTicks < member.settings.electionTicks)
+  );
+}
+
+/**
+ * Returns whether this member may become the leader. It must be a voter in the current configuration, or in the
+ * committed one while the current one is uncommitted. A member that has the only copy of its own removal entry must be
+ * able to replicate it, or the others would wait forever.
+ */
+export function isPromotable({ id, log, installation, removedAt }: Member): boolean {
   if (installation?.isRestoring || removedAt > log.configurationIndex) return false;
   if (isVoter(log.configuration, id)) return true;
   return log.configurationIndex > log.committed && isVoter(log.configurationAt(log.committed).configuration, id);

@@ -1,14 +1,20 @@
 import type { Entry, MemberId, Snapshot } from './entry.ts';
 
-/** What all messages have. The shell sees to it that `from` is who sent it; they may be lost, doubled, late and out of order. */
+/**
+ * Fields common to all messages. The driver authenticates `from`. Messages may be lost, duplicated, delayed or
+ * reordered.
+ */
 interface Envelope {
   readonly from: MemberId;
   readonly to: MemberId;
-  /** The sender's, but for pre-votes: see there. */
+  /** The sender's current term, except in pre-vote messages. */
   readonly term: number;
 }
 
-/** "Would you vote for me?" Changes nothing at either end (thesis, 9.6). `term` is the one that the election would begin. */
+/**
+ * Asks whether the receiver would grant a vote, without changing any term or vote (thesis, 9.6). `term` is the term
+ * that the election would start.
+ */
 export interface PreVoteRequest extends Envelope {
   readonly kind: 'pre-vote';
   readonly lastIndex: number;
@@ -17,9 +23,9 @@ export interface PreVoteRequest extends Envelope {
 
 export interface PreVoteResponse extends Envelope {
   readonly kind: 'pre-vote-response';
-  /** With it `term` is the one that was asked for, otherwise the sender's own. */
+  /** If true, `term` is the requested term. Otherwise it is the sender's current term. */
   readonly isGranted: boolean;
-  /** Index of a committed configuration that leaves the asker out; 0 when there is none. */
+  /** The index of a committed configuration that excludes the requester, or 0. */
   readonly removedAt: number;
 }
 
@@ -27,7 +33,7 @@ export interface VoteRequest extends Envelope {
   readonly kind: 'vote';
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** The leader asked for this election: its followers need not wait until they miss it. */
+  /** True if the leader requested this election, so that followers vote even though they have a live leader. */
   readonly isTransfer: boolean;
 }
 
@@ -36,38 +42,41 @@ export interface VoteResponse extends Envelope {
   readonly isGranted: boolean;
 }
 
-/** Entries to follow the one at `previousIndex`, which the receiver must hold with `previousTerm`. */
+/** AppendEntries. The receiver must have an entry at `previousIndex` with `previousTerm`. */
 export interface AppendRequest extends Envelope {
   readonly kind: 'append';
   readonly previousIndex: number;
   readonly previousTerm: number;
   readonly entries: readonly Entry[];
   readonly commit: number;
-  /** False when it only brings the commit index: that needs no answer. */
-  readonly wantsAnswer: boolean;
+  /** False if the message only updates the commit index. */
+  readonly needsResponse: boolean;
 }
 
-/** The sender's log is the leader's up to `match`, durably. */
+/** The sender has persisted the leader's log up to `match`. */
 export interface AppendResponse extends Envelope {
   readonly kind: 'append-response';
   readonly match: number;
 }
 
-/** The sender does not hold the entry at `previousIndex`. */
+/** The sender has no matching entry at `previousIndex`. */
 export interface AppendRejection extends Envelope {
   readonly kind: 'append-rejection';
   readonly previousIndex: number;
-  /** Where the logs may still agree: its last entry at or below `previousIndex` whose term does not exceed the one asked for. */
+  /**
+   * Where the logs may match: the sender's last entry at or below `previousIndex` whose term is at most the requested
+   * term.
+   */
   readonly hintIndex: number;
   readonly hintTerm: number;
 }
 
-/** "I lead." Answered at once, whatever the receiver's disk does. */
+/** Asserts leadership. The receiver responds immediately, without waiting for its disk. */
 export interface Heartbeat extends Envelope {
   readonly kind: 'heartbeat';
-  /** Never above what the receiver is known to hold. */
+  /** Never exceeds the receiver's match index. */
   readonly commit: number;
-  /** The newest round of confirmation for reads; counts up within a term. */
+  /** The latest read confirmation round. It increases within a term. */
   readonly round: number;
 }
 
@@ -76,25 +85,27 @@ export interface HeartbeatResponse extends Envelope {
   readonly round: number;
 }
 
-/** "Which index must I have applied to read?" */
+/** A ReadIndex request: asks the leader which index must be applied before a linearizable read. */
 export interface ReadRequest extends Envelope {
   readonly kind: 'read';
-  /** Never used twice by one member, not even after a restart. */
-  readonly ticket: number;
+  /** Unique per member, even across restarts. */
+  readonly requestId: number;
 }
 
 export interface ReadResponse extends Envelope {
   readonly kind: 'read-response';
-  readonly ticket: number;
+  readonly requestId: number;
   readonly index: number;
 }
 
-/** "Begin an election now": the leader's last word when it hands over (thesis, 3.10). */
-export interface ElectRequest extends Envelope {
-  readonly kind: 'elect';
+/** Tells the target of a leadership transfer to start an election immediately (thesis, 3.10). */
+export interface TimeoutNowRequest extends Envelope {
+  readonly kind: 'timeout-now';
 }
 
-/** A piece of a snapshot, from 0 on. For the bulk connection: heartbeats must not wait behind it. */
+/**
+ * One chunk of a snapshot, numbered from 0. It is sent over the bulk connection so that it does not delay heartbeats.
+ */
 export interface ChunkMessage extends Envelope {
   readonly kind: 'chunk';
   readonly snapshot: Snapshot;
@@ -105,11 +116,11 @@ export interface ChunkMessage extends Envelope {
 
 export interface ChunkResponse extends Envelope {
   readonly kind: 'chunk-response';
-  /** Of the snapshot. */
+  /** The index of the snapshot. */
   readonly index: number;
-  /** The number of the chunk that is needed next. */
+  /** The number of the next chunk that the sender needs. */
   readonly next: number;
-  /** What was sent after `next` did not fit and must be sent again. */
+  /** True if chunks after `next` arrived out of order and must be resent. */
   readonly isGap: boolean;
 }
 
@@ -125,6 +136,6 @@ export type Message =
   | HeartbeatResponse
   | ReadRequest
   | ReadResponse
-  | ElectRequest
+  | TimeoutNowRequest
   | ChunkMessage
   | ChunkResponse;

@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stop } from 'esbuild';
 import { afterAll, expect, test } from 'vitest';
-import { brokenCore, bugs } from '../../test/support/raft/bugs.ts';
+import { bugs, buildMutant } from '../../test/support/raft/bugs.ts';
 import { Chaos } from '../../test/support/raft/chaos.ts';
-import { play, SCENARIO_DIRECTORY, scenarioFiles } from '../../test/support/raft/script.ts';
-import type { RaftMaker } from '../../test/support/raft/simulated-member.ts';
+import { runScenario, SCENARIO_DIRECTORY, scenarioFiles } from '../../test/support/raft/script.ts';
+import type { RaftClass } from '../../test/support/raft/simulated-member.ts';
 
 const CHAOS_SEEDS = 100;
 
@@ -15,15 +15,15 @@ const scenarios = scenarioFiles()
 
 afterAll(stop);
 
-test.each(bugs)('when $name, a promise is broken', async (bug) => {
-  expect(brokenPromise(await brokenCore(bug))).toMatch(/AssertionFailed/);
+test.each(bugs)('detects the injected bug: $name', async (bug) => {
+  expect(firstViolation(await buildMutant(bug))).toMatch(/AssertionFailed/);
 });
 
-/** Plays the scenarios, then chaos, until one of Raft's promises does not hold. */
-function brokenPromise(maker: RaftMaker): string {
+/** Runs the scenarios and then the chaos test, and returns the first invariant violation. */
+function firstViolation(raftClass: RaftClass): string {
   try {
-    for (const scenario of scenarios) play(scenario, maker);
-    for (let seed = 1; seed <= CHAOS_SEEDS; seed++) new Chaos(seed, maker).play(15);
+    for (const scenario of scenarios) runScenario(scenario, raftClass);
+    for (let seed = 1; seed <= CHAOS_SEEDS; seed++) new Chaos(seed, raftClass).run(15);
   } catch (error) {
     return String(error);
   }

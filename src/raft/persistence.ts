@@ -3,126 +3,130 @@ import type { Entry, HardState, MemberId } from './entry.ts';
 import type { RaftLog } from './log.ts';
 import type { Message } from './messages.ts';
 
-/** Entries of one write, but for one that is larger alone: what the log on disk takes at once, and no more than a disk writes in a tick. */
+/**
+ * Limit on the entry bytes in one write, unless a single entry is larger. The WAL accepts this much at once, and a disk
+ * writes it within a tick.
+ */
 const MAX_BATCH_BYTES = 4 * 1024 * 1024;
 
-/** What is to be made durable together. */
+/** Entries and hard state to persist atomically. */
 export interface PersistBatch {
-  /** For `persisted`. Counts up. */
+  /** An increasing sequence number to pass to `persisted`. */
   readonly number: number;
-  /** To be appended; the first replaces what the disk holds at its index, and all after it. */
+  /** Entries to append. The first one overwrites the entry on disk at its index and all later ones. */
   readonly entries: readonly Entry[];
   readonly hardState: HardState;
 }
 
-interface InFlight {
+interface InFlightBatch {
   readonly number: number;
-  /** The last entry of this batch that the log still holds as it was written. */
+  /** The last entry of this batch that has not been overwritten in the log since. */
   lastIndex: number;
   readonly bytes: number;
-  readonly waiting: Message[];
+  readonly deferred: Message[];
 }
 
 /**
- * What this member's disk has, what is being written, and the messages that promise it. A vote, an acknowledged entry and a call for votes
- * bind this member after a crash too: they wait here until everything that was there before them is durable.
+ * Tracks which state is durable and which is being written, and holds back messages that depend on it. Votes, vote
+ * requests and append acknowledgments must remain true after a crash, so they are released only when all earlier
+ * changes are durable.
  */
 export class Persistence {
-  /** Entries up to here survive a crash: this member's own say in what a majority holds. */
+  /** The last entry that survives a crash. The leader uses it as its own match index. */
   #durableIndex: number;
-  #handedIndex: number;
-  #handedTerm: number;
-  #handedVote: MemberId;
+  #submittedIndex: number;
+  #submittedTerm: number;
+  #submittedVote: MemberId;
   #nextNumber = 1;
-  readonly #inFlight: InFlight[] = [];
-  #waiting: Message[] = [];
+  readonly #inFlight: InFlightBatch[] = [];
+  #deferred: Message[] = [];
   #writingBytes = 0;
 
   constructor(lastIndex: number, term: number, vote: MemberId) {
     this.#durableIndex = lastIndex;
-    this.#handedIndex = lastIndex;
-    this.#handedTerm = term;
-    this.#handedVote = vote;
+    this.#submittedIndex = lastIndex;
+    this.#submittedTerm = term;
+    this.#submittedVote = vote;
   }
 
   get durableIndex(): number {
     return this.#durableIndex;
   }
 
-  /** Entries that the disk was given and does not have yet. */
+  /** Bytes of entries that were handed to the disk and are not durable yet. */
   get writingBytes(): number {
     return this.#writingBytes;
   }
 
-  /** Keeps a message until all that was changed before it is durable. */
+  /** Holds back a message until all earlier changes are durable. */
   defer(message: Message): void {
-    addTo(this.#waiting, message);
+    addDeferred(this.#deferred, message);
   }
 
-  /** The entries from `from` on are not the ones any more that were written, or are being written. */
+  /** Records that the entries from index `from` were overwritten, so their earlier writes no longer count. */
   replacedFrom(from: number): void {
     this.#durableIndex = Math.min(this.#durableIndex, from - 1);
-    this.#handedIndex = Math.min(this.#handedIndex, from - 1);
+    this.#submittedIndex = Math.min(this.#submittedIndex, from - 1);
     for (const batch of this.#inFlight) batch.lastIndex = Math.min(batch.lastIndex, from - 1);
   }
 
-  /** A snapshot that is durable took the place of the log. */
+  /** Records that a durable snapshot replaced the log. */
   restored(index: number): void {
     for (const batch of this.#inFlight) batch.lastIndex = 0;
     this.#durableIndex = index;
-    this.#handedIndex = index;
+    this.#submittedIndex = index;
   }
 
-  /** What is to be written now, in order, and the messages that nothing keeps any more. */
-  take(log: RaftLog, term: number, vote: MemberId): { batches: PersistBatch[]; released: readonly Message[] } {
-    const waiting = this.#waiting;
-    this.#waiting = [];
+  /** Returns the batches to write, in order, and the deferred messages that no write holds back. */
+  takeBatches(log: RaftLog, term: number, vote: MemberId): { batches: PersistBatch[]; released: readonly Message[] } {
+    const deferred = this.#deferred;
+    this.#deferred = [];
     const batches: PersistBatch[] = [];
-    // What is committed is found out again after a crash: it alone is not worth a write.
-    let isTold = term === this.#handedTerm && vote === this.#handedVote;
-    while (!isTold || this.#handedIndex < log.lastIndex) {
+    // A change of only the commit index is not written, because it can be relearned after a crash.
+    let isHardStateSubmitted = term === this.#submittedTerm && vote === this.#submittedVote;
+    while (!isHardStateSubmitted || this.#submittedIndex < log.lastIndex) {
       const entries =
-        this.#handedIndex < log.lastIndex ? log.slice(this.#handedIndex + 1, log.lastIndex, MAX_BATCH_BYTES) : [];
+        this.#submittedIndex < log.lastIndex ? log.slice(this.#submittedIndex + 1, log.lastIndex, MAX_BATCH_BYTES) : [];
       const number = this.#nextNumber++;
-      const bytes = log.bytesBetween(this.#handedIndex, this.#handedIndex + entries.length);
-      this.#handedIndex += entries.length;
+      const bytes = log.bytesBetween(this.#submittedIndex, this.#submittedIndex + entries.length);
+      this.#submittedIndex += entries.length;
       this.#writingBytes += bytes;
-      this.#inFlight.push({ number, lastIndex: this.#handedIndex, bytes, waiting: [] });
+      this.#inFlight.push({ number, lastIndex: this.#submittedIndex, bytes, deferred: [] });
       batches.push({ number, entries, hardState: { term, vote, commit: log.committed } });
-      isTold = true;
+      isHardStateSubmitted = true;
     }
-    this.#handedTerm = term;
-    this.#handedVote = vote;
-    const writing = this.#inFlight.at(-1);
-    if (writing === undefined) return { batches, released: waiting };
-    for (const message of waiting) addTo(writing.waiting, message);
+    this.#submittedTerm = term;
+    this.#submittedVote = vote;
+    const lastInFlight = this.#inFlight.at(-1);
+    if (lastInFlight === undefined) return { batches, released: deferred };
+    for (const message of deferred) addDeferred(lastInFlight.deferred, message);
     return { batches, released: [] };
   }
 
-  /** Batches up to this one are durable. Returns the messages that waited for them. */
+  /** Marks all batches up to `number` as durable and returns the messages that waited for them. */
   persisted(number: number): readonly Message[] {
-    assert(number < this.#nextNumber, 'only what was handed out is durable', { number });
+    assert(number < this.#nextNumber, 'only a submitted batch can be reported as persisted', { number });
     const released: Message[] = [];
     while (this.#inFlight[0] !== undefined && this.#inFlight[0].number <= number) {
       const batch = this.#inFlight.shift();
       if (batch === undefined) break;
       this.#writingBytes -= batch.bytes;
       this.#durableIndex = Math.max(this.#durableIndex, batch.lastIndex);
-      released.push(...batch.waiting);
+      released.push(...batch.deferred);
     }
     return released;
   }
 }
 
 /**
- * Of several acknowledgements that wait for the same write the highest says it all: behind a disk that hangs there is one for each heartbeat. It is
- * not always the last, for a message may come twice.
+ * Adds a deferred message. Consecutive acknowledgments are merged into the highest, because a hung disk would otherwise
+ * accumulate one per heartbeat. The highest is not always the last, since messages can be duplicated.
  */
-function addTo(waiting: Message[], message: Message): void {
-  const last = waiting.at(-1);
+function addDeferred(deferred: Message[], message: Message): void {
+  const last = deferred.at(-1);
   if (message.kind === 'append-response' && last?.kind === 'append-response' && last.to === message.to) {
     if (last.term === message.term && last.match > message.match) return;
-    waiting.pop();
+    deferred.pop();
   }
-  waiting.push(message);
+  deferred.push(message);
 }

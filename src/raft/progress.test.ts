@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { InFlight, Progress } from './progress.ts';
+import { Inflights, Progress } from './progress.ts';
 import { DEFAULT_SETTINGS } from './settings.ts';
 
 const snapshot = { index: 50, term: 1, configuration: { voters: ['a'], learners: [], outgoingVoters: [] } };
 
 describe('progress', () => {
-  test('sends without waiting once the logs were seen to agree', () => {
+  test('enters replicate once the logs are known to match', () => {
     const progress = new Progress(10, DEFAULT_SETTINGS);
     progress.reject(9, 4);
     expect([progress.state, progress.next]).toEqual(['probe', 5]);
@@ -13,7 +13,7 @@ describe('progress', () => {
     expect([progress.state, progress.match, progress.next]).toEqual(['replicate', 4, 5]);
   });
 
-  test('passes over rejections of what was sent before', () => {
+  test('ignores stale rejections', () => {
     const progress = new Progress(10, DEFAULT_SETTINGS);
     progress.accept(9);
     progress.sentEntries(12, 1);
@@ -25,18 +25,18 @@ describe('progress', () => {
     expect(progress.next).toBe(10);
   });
 
-  test('doubts that something arrived when heartbeats are answered and it is not', () => {
+  test('suspects loss when heartbeats are answered but the match index does not advance', () => {
     const progress = new Progress(10, DEFAULT_SETTINGS);
     progress.accept(9);
-    progress.heartbeatAnswered(false);
-    expect(progress.isDoubted).toBe(false);
-    progress.heartbeatAnswered(false);
-    expect(progress.isDoubted).toBe(true);
+    progress.onHeartbeatResponse(false);
+    expect(progress.isLossSuspected).toBe(false);
+    progress.onHeartbeatResponse(false);
+    expect(progress.isLossSuspected).toBe(true);
     progress.accept(10);
-    expect(progress.isDoubted).toBe(false);
+    expect(progress.isLossSuspected).toBe(false);
   });
 
-  test('never goes back behind what the member has', () => {
+  test('never moves the next index below the match index', () => {
     const progress = new Progress(10, DEFAULT_SETTINGS);
     progress.accept(9);
     progress.sentEntries(20, 1);
@@ -50,9 +50,9 @@ describe('progress', () => {
   });
 });
 
-describe('the window', () => {
-  test('is full by messages or by bytes, and opens as they are answered', () => {
-    const window = new InFlight(3, 100);
+describe('the in-flight window', () => {
+  test('fills by count or by bytes, and frees up on acknowledgment', () => {
+    const window = new Inflights(3, 100);
     for (const last of [1, 2, 3]) window.add(last, 1);
     expect(window.isFull).toBe(true);
     window.acknowledge(2);

@@ -1,75 +1,82 @@
 import type { Snapshot } from './entry.ts';
 import type { Settings } from './settings.ts';
 
-/** A snapshot on its way to a follower. */
+/** The state of a snapshot that is being sent to a follower. */
 export interface SnapshotTransfer {
   readonly snapshot: Snapshot;
-  /** Chunks below this number are stored there. */
+  /** The follower has stored all chunks below this number. */
   stored: number;
-  /** Chunks below this number were asked of the shell. */
+  /** The driver was asked to send all chunks below this number. */
   sent: number;
-  /** Since the follower stored something. */
-  quietTicks: number;
-  /** After so long something may be lost. */
-  patienceTicks: number;
-  /** The first chunk that the follower lacks is to be sent again. */
-  isDoubted: boolean;
+  /** Ticks since the follower last acknowledged a chunk. */
+  elapsedTicks: number;
+  /** After this many ticks, a chunk is presumed lost. */
+  timeoutTicks: number;
+  /** Whether to resend the first unacknowledged chunk. */
+  shouldResend: boolean;
 }
 
 /**
- * What a leader knows of one member's log.
- *
- *            accepted                     rejected, or disconnected
- *   probe ──────────────► replicate ──────────────────────────────► probe
- *     └── the log does not reach back so far ──► snapshot ── stored, or failed ──► probe
- *
- * `probe`: one message at a time asks where the logs agree. `replicate`: entries are sent without waiting for answers, as many as the
- * window allows. `snapshot`: chunks are, and no entries.
+ * The leader's view of one member's log. The states are those of etcd:
+ * - `probe`: sends one append at a time to find where the logs match. Moves to `replicate` when one is accepted, or to
+ *   `snapshot` if the needed entries were compacted.
+ * - `replicate`: pipelines entries up to the in-flight limit. Moves to `probe` on a rejection or disconnect.
+ * - `snapshot`: sends snapshot chunks and no entries. Moves to `probe` when the transfer completes or fails.
  */
 export class Progress {
   state: 'probe' | 'replicate' | 'snapshot' = 'probe';
-  /** The member's log is this leader's up to here, durably. */
+  /** The member has persisted the leader's log up to this index. */
   match = 0;
-  /** The first entry that was not sent. */
+  /** The index of the next entry to send. */
   next: number;
   /** The highest commit index that was sent. */
   sentCommit = 0;
-  /** In `probe`: the question was asked. It is asked again, without entries, once the member showed itself and did not answer. */
-  isAsked = false;
-  /** What was sent may be lost: an empty append finds out. */
-  isDoubted = false;
-  /** Whether `match` moved since the last heartbeat was answered. */
-  hasMoved = true;
+  /**
+   * In `probe`, whether the probe was sent. It is repeated without entries if the member responds to heartbeats but not
+   * to the probe.
+   */
+  isProbeSent = false;
+  /** Whether sent entries may have been lost. An empty append checks this. */
+  isLossSuspected = false;
+  /** Whether `match` has advanced since the last heartbeat response. */
+  hasAdvanced = true;
   transfer: SnapshotTransfer | undefined;
-  /** Since anything came from this member. A new one begins as if it had spoken: it had no occasion to, but for the last leader. */
-  quietTicks = 0;
-  /** For how long it has lacked committed entries and stored none, as with a full disk: heartbeats are answered all the same. */
+  /**
+   * Ticks since the last message from this member. It starts at 0 because a new leader has had no chance to hear from
+   * anyone but its predecessor.
+   */
+  inactiveTicks = 0;
+  /**
+   * Ticks for which the member has lacked committed entries without persisting any. This detects a full disk, since
+   * such a member still responds to heartbeats.
+   */
   stalledTicks = 0;
-  readonly inFlight: InFlight;
+  readonly inFlight: Inflights;
 
   constructor(next: number, { inFlightMessages, inFlightBytes }: Settings) {
     this.next = next;
-    this.inFlight = new InFlight(inFlightMessages, inFlightBytes);
+    this.inFlight = new Inflights(inFlightMessages, inFlightBytes);
   }
 
-  /** The member holds everything up to `match`. Returns whether that is news. */
+  /** Records that the member has all entries up to `match`. Returns whether the match index advanced. */
   accept(match: number): boolean {
-    const isNews = match > this.match;
-    this.isDoubted = false;
-    if (isNews) {
+    const isAdvance = match > this.match;
+    this.isLossSuspected = false;
+    if (isAdvance) {
       this.match = match;
-      this.hasMoved = true;
+      this.hasAdvanced = true;
       this.stalledTicks = 0;
       this.next = Math.max(this.next, match + 1);
       this.inFlight.acknowledge(match);
     }
     if (this.state === 'probe' && match >= this.match) this.#enter('replicate', match + 1);
-    return isNews;
+    return isAdvance;
   }
 
   /**
-   * The member does not hold the entry at `previous`; the logs may agree at `hint`. Answers to what was sent before the last change of
-   * mind say nothing new and are passed over. One that lacks the last entry that it held for certain has lost its disk, and gets all anew.
+   * Records that the member lacks the entry at `previous` and that the logs may match at `hint`. Stale rejections of
+   * appends sent before the last state change are ignored. A member that rejects an entry it had acknowledged has lost
+   * its disk, so its match index is lowered.
    */
   reject(previous: number, hint: number): void {
     if (this.state === 'snapshot' || previous < this.match) return;
@@ -81,26 +88,28 @@ export class Progress {
     this.#enter('probe', Math.max(this.match + 1, Math.min(previous, hint + 1)));
   }
 
-  /** What is on the way may be lost. */
+  /** Handles a closed connection, on which in-flight appends may have been lost. */
   disconnected(): void {
     if (this.state === 'replicate') this.#enter('probe', this.match + 1);
   }
 
   /**
-   * Heartbeats get through: so would an answer to what was sent before the last one. A slow disk keeps answers back too, so this only asks
-   * again. A member that was away asks for that by being back.
+   * Suspects message loss if heartbeats are answered but the match index does not advance, or if the member was
+   * unreachable. A slow disk has the same symptom, so this only triggers another empty append.
    */
-  heartbeatAnswered(wasAway: boolean): void {
-    this.isDoubted = wasAway || !this.hasMoved;
-    this.hasMoved = false;
+  onHeartbeatResponse(wasUnreachable: boolean): void {
+    this.isLossSuspected = wasUnreachable || !this.hasAdvanced;
+    this.hasAdvanced = false;
   }
 
-  startSnapshot(snapshot: Snapshot, patienceTicks: number): void {
+  startSnapshot(snapshot: Snapshot, timeoutTicks: number): void {
     this.#enter('snapshot', snapshot.index + 1);
-    this.transfer = { snapshot, stored: 0, sent: 0, quietTicks: 0, patienceTicks, isDoubted: false };
+    this.transfer = { snapshot, stored: 0, sent: 0, elapsedTicks: 0, timeoutTicks, shouldResend: false };
   }
 
-  /** The snapshot is in place, or was given up: the next answer tells where to go on. */
+  /**
+   * Returns to `probe` after the snapshot was installed or abandoned. The next response determines where to continue.
+   */
   endSnapshot(): void {
     this.#enter('probe', this.match + 1);
   }
@@ -114,19 +123,25 @@ export class Progress {
     this.state = state;
     this.next = next;
     this.sentCommit = Math.min(this.sentCommit, next - 1);
-    this.isAsked = false;
-    this.isDoubted = false;
-    this.hasMoved = true;
+    this.isProbeSent = false;
+    this.isLossSuspected = false;
+    this.hasAdvanced = true;
     this.transfer = undefined;
     this.inFlight.clear();
   }
 }
 
-/** Messages with entries that a follower has not answered: how many, how large. A follower that is slow or gone gets no more than fits. */
-export class InFlight {
+/**
+ * The window of unacknowledged appends to one follower, limited by count and by bytes, so that a slow or dead follower
+ * is not flooded.
+ */
+export class Inflights {
   readonly #maxMessages: number;
   readonly #maxBytes: number;
-  /** Last index and bytes of each message, in the order in which they were sent; a ring, since every entry of the cluster passes here. */
+  /**
+   * The last index and size of each message, in send order. These are ring buffers because every entry passes through
+   * them.
+   */
   readonly #lastIndexes: number[] = [];
   readonly #bytes: number[] = [];
   #start = 0;
@@ -142,7 +157,7 @@ export class InFlight {
     return this.#count;
   }
 
-  /** One message may exceed the bytes: an entry that is larger than the limit still has to go. */
+  /** The last message may exceed the byte limit, so that an entry larger than the limit can still be sent. */
   get isFull(): boolean {
     return this.#count >= this.#maxMessages || this.#totalBytes >= this.#maxBytes;
   }
@@ -155,7 +170,7 @@ export class InFlight {
     this.#totalBytes += bytes;
   }
 
-  /** Forgets the messages whose entries the follower holds. */
+  /** Frees the messages whose entries the follower has acknowledged. */
   acknowledge(match: number): void {
     while (this.#count > 0 && (this.#lastIndexes[this.#start] ?? 0) <= match) {
       this.#totalBytes -= this.#bytes[this.#start] ?? 0;

@@ -7,41 +7,41 @@ const group = fc.subarray(ids, { minLength: 1 });
 const joint = fc.record({ voters: group, outgoingVoters: fc.subarray(ids), learners: fc.constant([]) });
 
 describe('a quorum', () => {
-  test('holds the highest index that more than half of each half have', () => {
+  test('has the highest index that a majority of each half has', () => {
     const matches = fc.array(fc.nat(9), { minLength: ids.length, maxLength: ids.length });
     const property = fc.property(joint, matches, (configuration, match) => {
       const matchOf = (id: string) => match[ids.indexOf(id)] ?? 0;
-      const isHeld = (index: number) =>
+      const isReplicated = (index: number) =>
         [configuration.voters, configuration.outgoingVoters]
           .filter((voters) => voters.length > 0)
           .every((voters) => 2 * voters.filter((id) => matchOf(id) >= index).length > voters.length);
       const index = quorumIndex(configuration, matchOf);
-      expect([isHeld(index), isHeld(index + 1)]).toEqual([true, false]);
+      expect([isReplicated(index), isReplicated(index + 1)]).toEqual([true, false]);
     });
     fc.assert(property, { numRuns: 200 });
   });
 
-  test('meets every other one of the same configuration', () => {
-    const property = fc.property(joint, fc.subarray(ids), (configuration, some) => {
-      const one = hasQuorum(configuration, (id) => some.includes(id));
-      const others = hasQuorum(configuration, (id) => !some.includes(id));
-      expect(one && others).toBe(false);
+  test('overlaps every other quorum of the same configuration', () => {
+    const property = fc.property(joint, fc.subarray(ids), (configuration, subset) => {
+      const subsetHasQuorum = hasQuorum(configuration, (id) => subset.includes(id));
+      const restHasQuorum = hasQuorum(configuration, (id) => !subset.includes(id));
+      expect(subsetHasQuorum && restHasQuorum).toBe(false);
     });
     fc.assert(property, { numRuns: 200 });
   });
 
-  test('is nobody where there are no voters', () => {
+  test('does not exist without voters', () => {
     expect(hasQuorum({ voters: [], learners: ['a'], outgoingVoters: [] }, () => true)).toBe(false);
   });
 });
 
-test('an election is open as long as those who did not answer can decide it', () => {
+test('an election is pending while the outstanding votes can still decide it', () => {
   const configuration = { voters: ['a', 'b', 'c'], learners: [], outgoingVoters: [] };
   const result = (votes: Readonly<Record<string, boolean>>) =>
     voteResult(configuration, new Map(Object.entries(votes)));
-  expect(result({ a: true })).toBe('open');
-  expect(result({ a: true, b: false })).toBe('open');
+  expect(result({ a: true })).toBe('pending');
+  expect(result({ a: true, b: false })).toBe('pending');
   expect(result({ a: true, b: true })).toBe('won');
   expect(result({ a: true, b: false, c: false })).toBe('lost');
-  expect(result({ a: true, x: true })).toBe('open');
+  expect(result({ a: true, x: true })).toBe('pending');
 });

@@ -1,7 +1,7 @@
 import type { Configuration } from './configuration.ts';
 import type { MemberId } from './entry.ts';
 
-/** The highest index that a majority holds; in a joint configuration, a majority of each half. */
+/** Returns the highest index that a quorum has. A joint configuration requires a majority of each half. */
 export function quorumIndex(configuration: Configuration, matchOf: (id: MemberId) => number): number {
   const { voters, outgoingVoters } = configuration;
   const incoming = majorityIndex(voters, matchOf);
@@ -14,15 +14,15 @@ function majorityIndex(voters: readonly MemberId[], matchOf: (id: MemberId) => n
   return matches[Math.floor(voters.length / 2)] ?? 0;
 }
 
-/** Whether those for whom `holds` is true can decide. Nobody decides for a configuration without voters. */
-export function hasQuorum(configuration: Configuration, holds: (id: MemberId) => boolean): boolean {
-  return quorumIndex(configuration, (id) => (holds(id) ? 1 : 0)) === 1;
+/** Returns whether the members that satisfy `predicate` form a quorum. A configuration without voters has no quorum. */
+export function hasQuorum(configuration: Configuration, predicate: (id: MemberId) => boolean): boolean {
+  return quorumIndex(configuration, (id) => (predicate(id) ? 1 : 0)) === 1;
 }
 
-export type VoteResult = 'won' | 'lost' | 'open';
+export type VoteResult = 'won' | 'lost' | 'pending';
 
-/** Where an election stands. `votes` has who answered, and how. */
+/** Tallies the votes received so far. */
 export function voteResult(configuration: Configuration, votes: ReadonlyMap<MemberId, boolean>): VoteResult {
   if (hasQuorum(configuration, (id) => votes.get(id) === true)) return 'won';
-  return hasQuorum(configuration, (id) => votes.get(id) !== false) ? 'open' : 'lost';
+  return hasQuorum(configuration, (id) => votes.get(id) !== false) ? 'pending' : 'lost';
 }

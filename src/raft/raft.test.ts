@@ -1,22 +1,22 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
-import { soleMember } from './bootstrap.ts';
+import { singleMemberBootstrap } from './bootstrap.ts';
 import { encodeConfiguration } from './configuration.ts';
 import type { Message } from './messages.ts';
 import { Raft } from './raft.ts';
 import type { Settings } from './settings.ts';
 
-const nothing = { hardState: undefined, snapshot: undefined, entries: [] };
+const emptyState = { hardState: undefined, snapshot: undefined, entries: [] };
 
-/** A leader of itself and two learners that have its log; its disk writes at once until then. */
-function leaderOf(settings: Partial<Settings> = {}): Raft {
-  const { entry, hardState } = soleMember('n1', nothing);
-  const persisted = { ...nothing, entries: [entry], hardState };
+/** Creates a single-voter leader with one caught-up learner. Disk writes complete immediately during setup. */
+function createLeader(settings: Partial<Settings> = {}): Raft {
+  const { entry, hardState } = singleMemberBootstrap('n1', emptyState);
+  const persisted = { ...emptyState, entries: [entry], hardState };
   const raft = new Raft({ id: 'n1', random: new SeededRandom(1), settings }, persisted);
   settle(raft);
-  raft.changeMembers([{ member: 'n2', part: 'learner' }]);
+  raft.changeMembers([{ member: 'n2', membership: 'learner' }]);
   settle(raft);
-  answer(raft);
+  acknowledgeAll(raft);
   return raft;
 }
 
@@ -33,8 +33,8 @@ function settle(raft: Raft): Message[] {
   }
 }
 
-/** n2 has everything. */
-function answer(raft: Raft): void {
+/** Acknowledges the complete log on behalf of n2. */
+function acknowledgeAll(raft: Raft): void {
   const { lastIndex, term } = raft.status;
   raft.step({ kind: 'append-response', from: 'n2', to: 'n1', term, match: lastIndex });
   settle(raft);
@@ -42,9 +42,9 @@ function answer(raft: Raft): void {
 
 const bytes = (...sizes: readonly number[]) => sizes.map((size) => new Uint8Array(size));
 
-describe('what comes in one turn', () => {
-  test('goes to the disk and to each follower in one piece', () => {
-    const raft = leaderOf();
+describe('proposals made before one takeEffects call', () => {
+  test('share one disk write and one message per follower', () => {
+    const raft = createLeader();
     raft.propose(bytes(1, 1));
     raft.propose(bytes(1));
     const { messages, persist } = raft.takeEffects();
@@ -52,8 +52,8 @@ describe('what comes in one turn', () => {
     expect(messages).toMatchObject([{ kind: 'append', to: 'n2', entries: [{}, {}, {}] }]);
   });
 
-  test('is committed when the disk has it, not before', () => {
-    const raft = leaderOf();
+  test('are committed only after they are persisted', () => {
+    const raft = createLeader();
     const { index } = raft.propose(bytes(1));
     const { committed, persist } = raft.takeEffects();
     expect(committed).toEqual([]);
@@ -62,24 +62,27 @@ describe('what comes in one turn', () => {
   });
 });
 
-test('what is committed can be held back from followers until more entries go to them, and is told to be', () => {
-  const raft = leaderOf();
-  const commits = (holdsNews: boolean) => {
-    const { messages, isNewsHeld, persist } = raft.takeEffects(holdsNews);
+test('a commit notice can be delayed until the next append, and the delay is reported', () => {
+  const raft = createLeader();
+  const commits = (delayCommitNotice: boolean) => {
+    const { messages, isCommitNoticeDelayed, persist } = raft.takeEffects(delayCommitNotice);
     raft.persisted(persist.at(-1)?.number ?? 0);
-    return { isNewsHeld, told: messages.flatMap((message) => (message.kind === 'append' ? message.commit : [])) };
+    return {
+      isCommitNoticeDelayed,
+      sentCommits: messages.flatMap((message) => (message.kind === 'append' ? message.commit : [])),
+    };
   };
   const { index } = raft.propose(bytes(1));
-  expect(commits(true)).toEqual({ isNewsHeld: false, told: [index - 1] });
-  expect(commits(true)).toEqual({ isNewsHeld: true, told: [] });
+  expect(commits(true)).toEqual({ isCommitNoticeDelayed: false, sentCommits: [index - 1] });
+  expect(commits(true)).toEqual({ isCommitNoticeDelayed: true, sentCommits: [] });
   raft.propose(bytes(1));
-  expect(commits(true)).toEqual({ isNewsHeld: false, told: [index] });
-  expect(commits(false)).toEqual({ isNewsHeld: false, told: [index + 1] });
+  expect(commits(true)).toEqual({ isCommitNoticeDelayed: false, sentCommits: [index] });
+  expect(commits(false)).toEqual({ isCommitNoticeDelayed: false, sentCommits: [index + 1] });
 });
 
 describe('limits', () => {
-  test('a state machine gets no more than it can hold until it has applied something', () => {
-    const raft = leaderOf({ unappliedBytes: 10 });
+  test('delivers at most unappliedBytes until the state machine reports progress', () => {
+    const raft = createLeader({ unappliedBytes: 10 });
     const { index } = raft.propose(bytes(6, 4, 6));
     const { persist } = raft.takeEffects();
     raft.persisted(persist.at(-1)?.number ?? 0);
@@ -89,8 +92,8 @@ describe('limits', () => {
     expect(raft.takeEffects().committed).toHaveLength(1);
   });
 
-  test('a proposal is taken whole or refused, and one that is larger than the limit is taken alone', () => {
-    const raft = leaderOf({ uncommittedBytes: 10 });
+  test('accepts or rejects a proposal as a whole, and accepts an oversized one only when there is no backlog', () => {
+    const raft = createLeader({ uncommittedBytes: 10 });
     raft.propose(bytes(20));
     const { lastIndex } = raft.status;
     expect(() => raft.propose(bytes(1, 1))).toThrow(expect.objectContaining({ code: 'log-backlog' }));
@@ -100,19 +103,19 @@ describe('limits', () => {
   });
 });
 
-test('settings that can not work are refused at the start', () => {
-  expect(() => leaderOf({ electionTicks: 2 })).toThrow('three lost heartbeats');
-  expect(() => leaderOf({ retryTicks: 0 })).toThrow('a whole number');
+test('rejects invalid settings at startup', () => {
+  expect(() => createLeader({ electionTicks: 2 })).toThrow('three heartbeat intervals');
+  expect(() => createLeader({ retryTicks: 0 })).toThrow('a positive integer');
 });
 
-test('a member that catches up is not removed by a removal on its way, unless no more comes', () => {
-  const raft = new Raft({ id: 'n2', random: new SeededRandom(1), settings: {} }, nothing);
+test('a member that is catching up ignores an old removal entry unless no further entries arrive', () => {
+  const raft = new Raft({ id: 'n2', random: new SeededRandom(1), settings: {} }, emptyState);
   const entries = [[], ['n2'], []].map((learners, at) => {
-    const written = encodeConfiguration({ voters: ['n1'], learners, outgoingVoters: [] });
-    return { index: at + 1, term: 1, kind: 'configuration', bytes: written } as const;
+    const encoded = encodeConfiguration({ voters: ['n1'], learners, outgoingVoters: [] });
+    return { index: at + 1, term: 1, kind: 'configuration', bytes: encoded } as const;
   });
   const first = { kind: 'append', from: 'n1', to: 'n2', term: 1, previousIndex: 0, previousTerm: 0 } as const;
-  raft.step({ ...first, entries, commit: 100, wantsAnswer: true });
+  raft.step({ ...first, entries, commit: 100, needsResponse: true });
   expect(raft.removedAt).toBe(0);
   for (let tick = 0; tick < 100; tick++) raft.tick();
   expect(raft.removedAt).toBe(3);

@@ -1,40 +1,44 @@
 import { assert, type Random } from '../base/index.ts';
-import { advanceCommit, applied, deliver } from './commit.ts';
+import { advanceCommit, appliedTo, nextCommittedEntries } from './commit.ts';
 import type { Effects } from './effects.ts';
-import { askBeforehand } from './election.ts';
+import { preCampaign } from './election.ts';
 import type { MemberId, Persisted, Position, Snapshot } from './entry.ts';
 import { raftError } from './errors.ts';
 import { appendEntry, sendHeartbeats } from './leader.ts';
 import { startTransfer } from './leadership-transfer.ts';
 import { RaftLog } from './log.ts';
-import { isCutOff, type Leading, losePatience, type Member, type Role, send } from './member.ts';
+import { isQuorumLost, type LeaderState, type Member, type Role, send, startRetryTimer } from './member.ts';
 import { changeMembers, type MemberChange } from './membership.ts';
 import type { ChunkMessage, Message } from './messages.ts';
 import { Persistence } from './persistence.ts';
 import { LocalReads } from './reads.ts';
 import { sendAppends } from './replication.ts';
-import { type Settings, settingsWith } from './settings.ts';
-import { storedChunk } from './snapshot-install.ts';
-import { dropEntries, requestChunks, snapshotAt } from './snapshots.ts';
+import { resolveSettings, type Settings } from './settings.ts';
+import { handleChunkStored } from './snapshot-install.ts';
+import { compactLog, requestChunks, snapshotAt } from './snapshots.ts';
 import { removedAt, type Status, statusOf } from './status.ts';
 import { step, tick } from './step.ts';
 
 export interface RaftOptions {
   readonly id: MemberId;
-  /** For the jitter of elections and the numbers of reads. */
+  /** Used for election jitter and read request IDs. */
   readonly random: Random;
   readonly settings?: Partial<Settings>;
 }
 
-/** One member of the cluster. Inputs change it; `takeEffects` says what is to be done after some of them. The loop stands in index.ts. */
+/**
+ * One member of a Raft cluster. Inputs change its state, and `takeEffects` returns the resulting work. See index.ts for
+ * the driver's loop.
+ */
 export class Raft {
   readonly #member: Member;
 
-  constructor({ id, random, settings: changed = {} }: RaftOptions, persisted: Persisted) {
+  constructor({ id, random, settings: overrides = {} }: RaftOptions, persisted: Persisted) {
     const { hardState, snapshot } = persisted;
-    const settings = settingsWith(changed);
+    const settings = resolveSettings(overrides);
     const log = new RaftLog(persisted);
-    // A term that only entries tell of was never voted in: a vote is durable before it is told.
+    // If only the entries show the latest term, this member has sent no vote in it, because a vote is persisted before
+    // it is sent.
     const term = Math.max(hardState?.term ?? 0, log.lastTerm);
     const vote = hardState?.term === term ? hardState.vote : '';
     this.#member = {
@@ -50,14 +54,14 @@ export class Raft {
       vote,
       role: 'follower',
       leader: undefined,
-      quietTicks: 0,
-      patienceTicks: 0,
-      cutOffTicks: 0,
-      heard: new Set(),
+      elapsedTicks: 0,
+      electionTimeoutTicks: 0,
+      noQuorumTicks: 0,
+      reachable: new Set(),
       lastLeader: undefined,
-      gaveWayIn: 0,
+      yieldedTerm: 0,
       votes: new Map(),
-      leading: undefined,
+      leaderState: undefined,
       delivered: log.baseIndex,
       applied: log.baseIndex,
       unappliedBytes: 0,
@@ -66,124 +70,138 @@ export class Raft {
       removedAt: 0,
       leaderCommit: 0,
     };
-    losePatience(this.#member);
+    startRetryTimer(this.#member);
     const { voters, outgoingVoters } = log.configuration;
-    // There is nobody to wait for.
-    if (voters.length === 1 && voters[0] === id && outgoingVoters.length === 0) askBeforehand(this.#member);
+    // A sole voter does not need to wait for an election timeout.
+    if (voters.length === 1 && voters[0] === id && outgoingVoters.length === 0) preCampaign(this.#member);
   }
 
-  /** One tick went by. After a pause of the process one call is enough, and it comes after the messages that arrived meanwhile. */
+  /**
+   * Advances the logical clock by one tick. After a process pause, call it only once, and after delivering the messages
+   * that arrived meanwhile.
+   */
   tick(): void {
     tick(this.#member);
   }
 
-  /** Takes a message of another member. */
+  /** Handles a message from another member. */
   step(message: Message): void {
-    assert(message.to === this.#member.id, 'a message reaches its member', { to: message.to, id: this.#member.id });
+    assert(message.to === this.#member.id, 'the message must be addressed to this member', {
+      to: message.to,
+      id: this.#member.id,
+    });
     step(this.#member, message);
   }
 
   /**
-   * Appends commands, all or none, and returns the place of the first. Each is committed when the entry at its index comes with that term;
-   * when one of another term comes it never will be. Throws a retryable `RucheError`, and appended nothing: `not-leader` names the leader,
-   * `leadership-moving`, `log-backlog`.
+   * Appends all of the commands or none, and returns the position of the first. A command is committed if the entry
+   * applied at its index has the returned term. If that entry has another term, the command was lost.
+   *
+   * @throws {RucheError} `not-leader`, `leadership-transferring` or `log-backlog`. All are retryable, and nothing was
+   *   appended.
    */
   propose(commands: readonly Uint8Array[]): Position {
-    assert(commands.length > 0, 'a proposal has a command');
+    assert(commands.length > 0, 'a proposal must have at least one command');
     const member = this.#member;
-    const leading = this.#leading();
-    if (leading.transfer !== undefined) throw raftError('leadership-moving', { to: leading.transfer.to });
-    const backlogBytes = Math.max(leading.uncommittedBytes, member.persistence.writingBytes);
+    const leaderState = this.#requireLeader();
+    if (leaderState.transfer !== undefined) throw raftError('leadership-transferring', { to: leaderState.transfer.to });
+    const backlogBytes = Math.max(leaderState.uncommittedBytes, member.persistence.writingBytes);
     const limitBytes = member.settings.uncommittedBytes;
     const sizeBytes = commands.reduce((sum, command) => sum + command.length, 0);
     if (backlogBytes > 0 && backlogBytes + sizeBytes > limitBytes) {
       throw raftError('log-backlog', { backlogBytes, limitBytes });
     }
     const index = member.log.lastIndex + 1;
-    for (const command of commands) appendEntry(member, leading, 'command', command);
+    for (const command of commands) appendEntry(member, leaderState, 'command', command);
     return { index, term: member.term };
   }
 
   /**
-   * Begins a read that sees everything committed before this call; it may go on when its ticket is among `reads`, and waits as long as there
-   * is no leader. Reads that begin before the next effects share a ticket.
+   * Starts a linearizable read and returns its request ID. The read can proceed once the ID appears in `Effects.reads`.
+   * It waits while there is no leader. Reads that start before the next effects share an ID.
    */
   read(): number {
-    return this.#member.reads.begin();
+    return this.#member.reads.start();
   }
 
   /** See `changeMembers` in membership.ts. Throws `not-leader` like `propose`. */
   changeMembers(changes: readonly MemberChange[]): number {
-    return changeMembers(this.#member, this.#leading(), changes);
+    return changeMembers(this.#member, this.#requireLeader(), changes);
   }
 
-  /** See `startTransfer` in transfer.ts. Throws `not-leader` like `propose`. */
+  /** See `startTransfer` in leadership-transfer.ts. Throws `not-leader` like `propose`. */
   transferLeadership(to?: MemberId): void {
-    startTransfer(this.#member, this.#leading(), to);
+    startTransfer(this.#member, this.#requireLeader(), to);
   }
 
-  #leading(): Leading {
-    const { leader, leading } = this.#member;
-    if (leading === undefined) throw raftError('not-leader', { leader });
-    return leading;
+  #requireLeader(): LeaderState {
+    const { leader, leaderState } = this.#member;
+    if (leaderState === undefined) throw raftError('not-leader', { leader });
+    return leaderState;
   }
 
-  /** Batches up to this number are durable. */
+  /** Reports that all batches up to this number are durable. */
   persisted(batch: number): void {
     const member = this.#member;
     for (const message of member.persistence.persisted(batch)) this.#release(message);
-    if (member.leading !== undefined) advanceCommit(member, member.leading);
+    if (member.leaderState !== undefined) advanceCommit(member, member.leaderState);
   }
 
   #release(message: Message): void {
     const member = this.#member;
-    // Whoever it was for has lost its election or its lead since.
+    // The message is obsolete, because its term has ended.
     if (message.term < member.term) return;
     if (message.to === member.id) step(member, message);
     else send(member, message);
   }
 
-  /** The state machine applied everything up to this index. */
+  /** Reports that the state machine has applied all entries up to this index. */
   applied(index: number): void {
-    applied(this.#member, index);
+    appliedTo(this.#member, index);
   }
 
   /**
-   * The connection to a member closed: what was on the way may be lost. A follower that lost its leader's looks for another one soon, which
-   * only leads to an election when a majority lost it too.
+   * Reports that the connection to a member closed, so in-flight messages may be lost. A follower that loses its
+   * leader's connection soon starts a pre-vote, which succeeds only if a quorum has lost the leader too.
    */
   disconnected(id: MemberId): void {
     const member = this.#member;
-    member.leading?.progress.get(id)?.disconnected();
+    member.leaderState?.progress.get(id)?.disconnected();
     if (member.leader !== id || member.role !== 'follower') return;
     member.leader = undefined;
-    member.reads.forgetAsked();
-    losePatience(member);
+    member.reads.markUnsent();
+    startRetryTimer(member);
   }
 
-  /** What a snapshot of the state as of this applied entry is to be stored with; undefined when it is too early for one. */
+  /** Returns the metadata for a snapshot at this applied index, or undefined if the entry is not durable yet. */
   snapshotAt(index: number): Snapshot | undefined {
     return snapshotAt(this.#member, index);
   }
 
-  /** A snapshot of this member's own is durable: see `dropEntries` in compaction.ts. */
+  /** Reports that a local snapshot is durable, and compacts the log. See `compactLog` in snapshots.ts. */
   snapshotStored(snapshot: Snapshot, keepEntries: number): void {
-    dropEntries(this.#member, snapshot, keepEntries);
+    compactLog(this.#member, snapshot, keepEntries);
   }
 
-  /** A chunk of `chunksToStore` is durable; after the last one the state machine holds the snapshot. */
+  /**
+   * Reports that a chunk from `chunksToStore` is durable. For the last chunk, the state machine must have restored the
+   * snapshot.
+   */
   chunkStored(chunk: ChunkMessage): void {
-    storedChunk(this.#member, chunk);
+    handleChunkStored(this.#member, chunk);
   }
 
-  /** A chunk could not be stored, or the snapshot was not whole. The leader begins again after a while. */
-  chunkRefused(): void {
+  /**
+   * Reports that a chunk could not be stored or the snapshot was incomplete. The leader restarts the transfer after a
+   * timeout.
+   */
+  snapshotInstallFailed(): void {
     this.#member.installation = undefined;
   }
 
-  /** The snapshot of a chunk request can't be read any more. The follower gets the newest one instead. */
-  snapshotGone(to: MemberId): void {
-    this.#member.leading?.progress.get(to)?.endSnapshot();
+  /** Reports that the requested snapshot can no longer be read. The follower is sent the latest snapshot instead. */
+  snapshotUnavailable(to: MemberId): void {
+    this.#member.leaderState?.progress.get(to)?.endSnapshot();
   }
 
   get role(): Role {
@@ -194,14 +212,14 @@ export class Raft {
     return this.#member.term;
   }
 
-  /** Whom this member follows, itself included. */
+  /** The current leader, which may be this member. */
   get leader(): MemberId | undefined {
     return this.#member.leader;
   }
 
-  /** See `isCutOff` in member.ts. */
-  get isCutOff(): boolean {
-    return isCutOff(this.#member);
+  /** See `isQuorumLost` in member.ts. */
+  get isQuorumLost(): boolean {
+    return isQuorumLost(this.#member);
   }
 
   /** See `Status.removedAt`. */
@@ -209,25 +227,28 @@ export class Raft {
     return removedAt(this.#member);
   }
 
-  /** For people and metrics: not for every turn. */
+  /** For diagnostics and metrics. It allocates, so avoid calling it for every input. */
   get status(): Status {
     return statusOf(this.#member);
   }
 
   /**
-   * What came of everything since the last call. To be called once for all inputs of a turn: what came together goes together. With `holdsNews`
-   * followers hear of what is committed with the next entries or the next heartbeat, and not by a message of its own.
+   * Returns the effects of all inputs since the last call. Call it once per batch of inputs so that they share writes
+   * and messages.
+   *
+   * @param delayCommitNotice If true, followers learn the commit index from the next append or heartbeat rather than
+   *   from a separate message.
    */
-  takeEffects(holdsNews = false): Effects {
+  takeEffects(delayCommitNotice = false): Effects {
     const member = this.#member;
-    this.#askForReads();
-    const { leading } = member;
-    let isNewsHeld = false;
-    if (leading !== undefined) {
-      this.#confirmReads(leading);
-      isNewsHeld = sendAppends(member, leading, holdsNews);
+    this.#requestReadIndex();
+    const { leaderState } = member;
+    let isCommitNoticeDelayed = false;
+    if (leaderState !== undefined) {
+      this.#confirmReads(leaderState);
+      isCommitNoticeDelayed = sendAppends(member, leaderState, delayCommitNotice);
     }
-    const { batches, released } = member.persistence.take(member.log, member.term, member.vote);
+    const { batches, released } = member.persistence.takeBatches(member.log, member.term, member.vote);
     for (const message of released) this.#release(message);
     const { chunks, outbox } = member;
     member.outbox = [];
@@ -235,35 +256,35 @@ export class Raft {
     return {
       persist: batches,
       messages: outbox,
-      isNewsHeld,
-      committed: deliver(member),
+      isCommitNoticeDelayed,
+      committed: nextCommittedEntries(member),
       reads: member.reads.takeReady(),
-      chunksToSend: leading === undefined ? [] : requestChunks(member, leading),
+      chunksToSend: leaderState === undefined ? [] : requestChunks(member, leaderState),
       chunksToStore: chunks,
     };
   }
 
-  #askForReads(): void {
-    const { id, leader, leading, reads, term } = this.#member;
+  #requestReadIndex(): void {
+    const { id, leader, leaderState, reads, term } = this.#member;
     if (leader === undefined) return;
-    const ticket = reads.take();
-    if (ticket === undefined) return;
-    if (leading !== undefined) leading.rounds.request(id, ticket);
-    else send(this.#member, { kind: 'read', from: id, to: leader, term, ticket });
+    const requestId = reads.nextToSend();
+    if (requestId === undefined) return;
+    if (leaderState !== undefined) leaderState.rounds.request(id, requestId);
+    else send(this.#member, { kind: 'read', from: id, to: leader, term, requestId });
   }
 
-  #confirmReads({ rounds, startIndex }: Leading): void {
+  #confirmReads({ rounds, startIndex }: LeaderState): void {
     const member = this.#member;
-    const { id, leading, log, term } = member;
-    if (leading === undefined) return;
-    // Until the first entry of its term is committed, a leader does not know how much of what came before is.
+    const { id, leaderState, log, term } = member;
+    if (leaderState === undefined) return;
+    // A leader does not know the true commit index until the first entry of its term is committed.
     if (log.committed < startIndex) return;
-    if (rounds.begin(log.committed)) sendHeartbeats(member, leading);
+    if (rounds.start(log.committed)) sendHeartbeats(member, leaderState);
     const round = rounds.finish(log.configuration, id);
-    for (const [to, ticket] of round?.requests ?? []) {
-      const answer = { ticket, index: round?.index ?? 0 };
-      if (to === id) member.reads.answer(answer);
-      else send(member, { kind: 'read-response', from: id, to, term, ...answer });
+    for (const [to, requestId] of round?.requests ?? []) {
+      const response = { requestId, index: round?.index ?? 0 };
+      if (to === id) member.reads.handleResponse(response);
+      else send(member, { kind: 'read-response', from: id, to, term, ...response });
     }
   }
 }

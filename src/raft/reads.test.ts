@@ -2,44 +2,44 @@ import { expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { LocalReads, ReadRounds } from './reads.ts';
 
-const three = { voters: ['a', 'b', 'c'], learners: [], outgoingVoters: [] };
+const threeVoters = { voters: ['a', 'b', 'c'], learners: [], outgoingVoters: [] };
 
-test('reads that begin while a question is on its way share the next', () => {
+test('reads that start while a request is in flight share the next request', () => {
   const reads = new LocalReads(new SeededRandom(1), 5);
-  const first = reads.begin();
-  expect(reads.begin()).toBe(first);
-  expect(reads.take()).toBe(first);
-  const second = reads.begin();
+  const first = reads.start();
+  expect(reads.start()).toBe(first);
+  expect(reads.nextToSend()).toBe(first);
+  const second = reads.start();
   expect(second).toBe(first + 1);
-  expect(reads.take()).toBeUndefined();
-  reads.answer({ ticket: first, index: 7 });
-  expect(reads.take()).toBe(second);
-  reads.answer({ ticket: first, index: 9 });
-  expect(reads.takeReady()).toEqual([{ ticket: first, index: 7 }]);
+  expect(reads.nextToSend()).toBeUndefined();
+  reads.handleResponse({ requestId: first, index: 7 });
+  expect(reads.nextToSend()).toBe(second);
+  reads.handleResponse({ requestId: first, index: 9 });
+  expect(reads.takeReady()).toEqual([{ requestId: first, index: 7 }]);
 });
 
-test('a question that is not answered is asked again, and another leader is asked at once', () => {
+test('resends an unanswered request after a timeout, and immediately to a new leader', () => {
   const reads = new LocalReads(new SeededRandom(1), 2);
-  const ticket = reads.begin();
-  reads.take();
+  const requestId = reads.start();
+  reads.nextToSend();
   reads.tick();
-  expect(reads.take()).toBeUndefined();
+  expect(reads.nextToSend()).toBeUndefined();
   reads.tick();
-  expect(reads.take()).toBe(ticket);
-  reads.forgetAsked();
-  expect(reads.take()).toBe(ticket);
+  expect(reads.nextToSend()).toBe(requestId);
+  reads.markUnsent();
+  expect(reads.nextToSend()).toBe(requestId);
 });
 
-test('a round is confirmed by answers to it or to a later one', () => {
+test('a round is confirmed by responses to it or to a later round', () => {
   const rounds = new ReadRounds();
-  expect(rounds.begin(5)).toBe(false);
+  expect(rounds.start(5)).toBe(false);
   rounds.request('a', 1);
-  expect(rounds.begin(5)).toBe(true);
+  expect(rounds.start(5)).toBe(true);
   rounds.request('b', 2);
-  expect(rounds.begin(6)).toBe(false);
-  expect(rounds.finish(three, 'a')).toBeUndefined();
+  expect(rounds.start(6)).toBe(false);
+  expect(rounds.finish(threeVoters, 'a')).toBeUndefined();
   rounds.confirm('c', rounds.number);
-  expect(rounds.finish(three, 'a')).toMatchObject({ index: 5, requests: new Map([['a', 1]]) });
-  expect(rounds.begin(6)).toBe(true);
-  expect(rounds.finish(three, 'a')).toBeUndefined();
+  expect(rounds.finish(threeVoters, 'a')).toMatchObject({ index: 5, requests: new Map([['a', 1]]) });
+  expect(rounds.start(6)).toBe(true);
+  expect(rounds.finish(threeVoters, 'a')).toBeUndefined();
 });

@@ -3,58 +3,60 @@ import type { Configuration } from './configuration.ts';
 import type { MemberId } from './entry.ts';
 import { hasQuorum } from './quorum.ts';
 
-/** A read may go on once everything up to `index` is applied here. */
+/** A read that can proceed once all entries up to `index` are applied locally. */
 export interface ReadyRead {
-  readonly ticket: number;
+  readonly requestId: number;
   readonly index: number;
 }
 
 const NONE_READY: readonly ReadyRead[] = [];
 
 /**
- * The reads that began on this member, whoever leads. All that begin while one question is on its way share the next: there are never more
- * than two tickets open, however many reads there are.
+ * Batches the ReadIndex requests of this member. All reads that start while a request is in flight share the next
+ * request, so at most two request IDs are outstanding.
  */
 export class LocalReads {
-  #nextTicket: number;
-  /** Given out, not asked about yet. */
-  #waiting: number | undefined;
-  /** Asked about, not answered. */
-  #asked: number | undefined;
+  #nextRequestId: number;
+  /** The request ID that was handed to readers but not sent yet. */
+  #queued: number | undefined;
+  /** The request ID that is waiting for the leader's response. */
+  #inFlight: number | undefined;
   #isSent = false;
-  #quietTicks = 0;
+  #elapsedTicks = 0;
   #ready: ReadyRead[] = [];
-  readonly #repeatTicks: number;
+  readonly #retryTicks: number;
 
-  /** Begins to count at a random place: an answer to the life before a restart, which may be late, must not pass for a new one. */
-  constructor(random: Random, repeatTicks: number) {
-    this.#nextTicket = random.below(2 ** 32) * 2 ** 20 + 1;
-    this.#repeatTicks = repeatTicks;
+  /**
+   * Request IDs start at a random value, so that a delayed response from before a restart cannot match a new request.
+   */
+  constructor(random: Random, retryTicks: number) {
+    this.#nextRequestId = random.below(2 ** 32) * 2 ** 20 + 1;
+    this.#retryTicks = retryTicks;
   }
 
-  begin(): number {
-    this.#waiting ??= this.#nextTicket++;
-    return this.#waiting;
+  start(): number {
+    this.#queued ??= this.#nextRequestId++;
+    return this.#queued;
   }
 
-  /** The ticket to ask the leader about now, if any. Not called without a leader. */
-  take(): number | undefined {
-    if (this.#asked === undefined) {
-      this.#asked = this.#waiting;
-      this.#waiting = undefined;
+  /** Returns the request ID to send to the leader now, if any. Call it only when there is a leader. */
+  nextToSend(): number | undefined {
+    if (this.#inFlight === undefined) {
+      this.#inFlight = this.#queued;
+      this.#queued = undefined;
       this.#isSent = false;
     }
     if (this.#isSent) return undefined;
     this.#isSent = true;
-    this.#quietTicks = 0;
-    return this.#asked;
+    this.#elapsedTicks = 0;
+    return this.#inFlight;
   }
 
-  /** Takes the answer to the open question; any other is to an old one. */
-  answer({ ticket, index }: ReadyRead): void {
-    if (ticket !== this.#asked) return;
-    this.#asked = undefined;
-    this.#ready.push({ ticket, index });
+  /** Handles the response to the in-flight request. Other responses are stale and ignored. */
+  handleResponse({ requestId, index }: ReadyRead): void {
+    if (requestId !== this.#inFlight) return;
+    this.#inFlight = undefined;
+    this.#ready.push({ requestId, index });
   }
 
   takeReady(): readonly ReadyRead[] {
@@ -64,15 +66,15 @@ export class LocalReads {
     return ready;
   }
 
-  /** Another leader does not know the question. */
-  forgetAsked(): void {
+  /** Causes the in-flight request to be sent again, for example to a new leader. */
+  markUnsent(): void {
     this.#isSent = false;
   }
 
-  /** A question or its answer may be lost: asks again after a while. */
+  /** Resends the request after a timeout, because it or its response may have been lost. */
   tick(): void {
-    this.#quietTicks++;
-    if (this.#quietTicks >= this.#repeatTicks) this.#isSent = false;
+    this.#elapsedTicks++;
+    if (this.#elapsedTicks >= this.#retryTicks) this.#isSent = false;
   }
 }
 
@@ -83,31 +85,32 @@ interface Round {
 }
 
 /**
- * How a leader makes sure that reads see everything that was committed before they began, without a clock (thesis, 6.4): it notes the index,
- * and a majority confirms afterwards that it still leads. One round serves all requests that came before it.
+ * The leader's side of ReadIndex (thesis, 6.4), which makes reads linearizable without clocks. The leader records its
+ * commit index, and a quorum then confirms that it is still the leader. One round serves all requests that arrived
+ * before it started.
  */
 export class ReadRounds {
-  /** One a member: a repeated question takes the place of the first. */
-  #waiting = new Map<MemberId, number>();
+  /** One request per member. A later request replaces the earlier one. */
+  #queued = new Map<MemberId, number>();
   #current: Round | undefined;
   #number = 0;
   readonly #confirmed = new Map<MemberId, number>();
 
-  /** What heartbeats carry: whoever answers confirms all rounds up to this one. */
+  /** The round number that heartbeats carry. A response confirms all rounds up to it. */
   get number(): number {
     return this.#number;
   }
 
-  request(from: MemberId, ticket: number): void {
-    this.#waiting.set(from, ticket);
+  request(from: MemberId, requestId: number): void {
+    this.#queued.set(from, requestId);
   }
 
-  /** Begins a round when one is needed and none is under way; returns whether followers have to be asked now. */
-  begin(index: number): boolean {
-    if (this.#current !== undefined || this.#waiting.size === 0) return false;
+  /** Starts a round if requests are waiting and none is in progress. Returns whether heartbeats must be sent now. */
+  start(index: number): boolean {
+    if (this.#current !== undefined || this.#queued.size === 0) return false;
     this.#number++;
-    this.#current = { number: this.#number, index, requests: this.#waiting };
-    this.#waiting = new Map();
+    this.#current = { number: this.#number, index, requests: this.#queued };
+    this.#queued = new Map();
     return true;
   }
 
@@ -115,7 +118,7 @@ export class ReadRounds {
     this.#confirmed.set(from, Math.max(this.#confirmed.get(from) ?? 0, round));
   }
 
-  /** The round that a majority confirmed, once. */
+  /** Ends and returns the current round if a quorum has confirmed it. */
   finish(configuration: Configuration, self: MemberId): Round | undefined {
     const round = this.#current;
     if (round === undefined) return undefined;

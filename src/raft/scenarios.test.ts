@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { play, SCENARIO_DIRECTORY, scenarioFiles } from '../../test/support/raft/script.ts';
+import { runScenario, SCENARIO_DIRECTORY, scenarioFiles } from '../../test/support/raft/script.ts';
 
-/** `npx vitest run src/raft/scenarios -u` writes down what happens now: read the difference. */
-test.each(scenarioFiles())('%s goes as it is written', async (file) => {
+/** To update the transcripts, run `npx vitest run src/raft/scenarios -u` and review the diff. */
+test.each(scenarioFiles())('%s matches its transcript', async (file) => {
   const path = join(SCENARIO_DIRECTORY, file);
-  await expect(play(readFileSync(path, 'utf8'))).toMatchFileSnapshot(path);
+  await expect(runScenario(readFileSync(path, 'utf8'))).toMatchFileSnapshot(path);
 });

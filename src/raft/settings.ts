@@ -1,43 +1,56 @@
 import { assert } from '../base/index.ts';
 
 /**
- * Times are in ticks; the defaults are for one of 100 ms. How long a cluster is without a leader:
- * - the leader's process ended: its connections close, the shells say `disconnected`, and an election follows within about 0.5 s;
- * - its machine or its link is gone: nobody says so, and it takes `electionTicks` and the jitter, about 2 s;
- * - it stalls for less than `electionTicks`: nothing happens.
+ * Raft tuning parameters. Times are in ticks, and the defaults assume a 100 ms tick. Failover times with the defaults:
+ * - If the leader's process exits, its connections close and an election follows within about 0.5 s.
+ * - If its host or link fails, followers wait for `electionTicks` plus jitter, about 2 s.
+ * - If it stalls for less than `electionTicks`, it remains the leader.
  */
 export interface Settings {
-  /** Between two heartbeats of a leader. */
+  /** The interval between heartbeats. */
   readonly heartbeatTicks: number;
   /**
-   * A leader that is not heard of for this long is missed, and one that does not hear of a majority gives up. Longer than a leader may
-   * stall: a busy machine keeps a process from running for a second and more.
+   * The election timeout. A follower starts a pre-vote after this long without a leader, and a leader steps down after
+   * this long without a quorum. It must exceed normal stalls: a busy host can pause a process for more than a second.
    */
   readonly electionTicks: number;
-  /** Up to this much is added at random, so that followers do not miss their leader at the same time. */
+  /** The maximum random addition to the election timeout, so that followers do not time out together. */
   readonly jitterTicks: number;
   /**
-   * Before others are asked whether they miss the leader too, when there is none to wait for: at start, after a lost connection, after a lost
-   * election. Up to this much is added at random. Too early harms nobody: who has a leader refuses, and no disk is asked.
+   * The delay before a pre-vote when there is no leader: at startup, after a lost connection, or after a lost election.
+   * Up to the same amount is added at random. An early pre-vote is harmless, because members with a leader reject it
+   * and nothing is written to disk.
    */
   readonly retryTicks: number;
 
-  /** Entries of one message, but for one that is larger alone. A heartbeat waits behind it: 20 ms on a 100 Mbit link. */
+  /**
+   * Limit on the entry bytes in one append, unless a single entry is larger. A heartbeat can queue behind it, for 20 ms
+   * on a 100 Mbit/s link.
+   */
   readonly appendBytes: number;
-  /** Messages with entries that one follower has not answered yet. */
+  /** Limit on unacknowledged appends per follower. */
   readonly inFlightMessages: number;
-  /** And their bytes: what may be on the way in one round trip. */
+  /** Limit on unacknowledged entry bytes per follower, which bounds the data sent in one round trip. */
   readonly inFlightBytes: number;
-  /** Entries that no majority has yet; more proposals are refused. One entry is always taken. */
+  /**
+   * Limit on uncommitted entry bytes. Further proposals are rejected, but one is always accepted when there is no
+   * backlog.
+   */
   readonly uncommittedBytes: number;
-  /** Committed entries that were handed to the state machine and that it has not applied yet. One entry is always handed out. */
+  /**
+   * Limit on bytes that were delivered to the state machine and not applied yet. At least one entry is always
+   * delivered.
+   */
   readonly unappliedBytes: number;
 
-  /** Chunks of a snapshot that one follower has not stored yet. */
+  /** Limit on unacknowledged snapshot chunks per follower. */
   readonly chunksInFlight: number;
-  /** Followers that get a snapshot at the same time; the others wait. */
+  /** Limit on concurrent snapshot transfers. Other followers wait. */
   readonly snapshotsInFlight: number;
-  /** Entries before the newest snapshot that are kept for followers which need them, so that these need no snapshot. */
+  /**
+   * Limit on the entry bytes retained before the latest snapshot, so that slow followers can catch up without a
+   * snapshot.
+   */
   readonly retainedBytes: number;
 }
 
@@ -56,18 +69,18 @@ export const DEFAULT_SETTINGS: Settings = {
   retainedBytes: 32 * 1024 * 1024,
 };
 
-/** The defaults with some replaced. Throws where they can't work together. */
-export function settingsWith(changed: Partial<Settings>): Settings {
-  const settings = { ...DEFAULT_SETTINGS, ...changed };
+/** Returns the default settings with overrides applied. Throws if the result is invalid. */
+export function resolveSettings(overrides: Partial<Settings>): Settings {
+  const settings = { ...DEFAULT_SETTINGS, ...overrides };
   const { heartbeatTicks, electionTicks } = settings;
   assert(
     Object.values(settings).every((value) => Number.isSafeInteger(value) && value >= 1),
-    'each setting is a whole number above 0',
+    'each setting must be a positive integer',
     settings,
   );
   assert(
     electionTicks >= 3 * heartbeatTicks,
-    'a leader is missed after three lost heartbeats at the earliest',
+    'the election timeout must be at least three heartbeat intervals',
     settings,
   );
   return settings;

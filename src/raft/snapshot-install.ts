@@ -2,36 +2,39 @@ import type { Snapshot } from './entry.ts';
 import { type Member, send } from './member.ts';
 import type { ChunkMessage } from './messages.ts';
 
-/** A snapshot that arrives from a leader. Another leader's chunks may be cut elsewhere, so each term begins anew. */
+/**
+ * A snapshot that is being received. Another leader may split chunks differently, so the transfer restarts in each
+ * term.
+ */
 export interface Installation {
   readonly snapshot: Snapshot;
   readonly term: number;
-  /** The number of the chunk that is wanted next. */
+  /** The number of the next expected chunk. */
   next: number;
-  /** Chunks below this number are durable. */
+  /** All chunks below this number are durable. */
   stored: number;
-  /** The last chunk is here: the state machine is being replaced, and nothing is applied until that is done. */
+  /** True once the last chunk has arrived. No entries are applied until the state machine has been restored. */
   isRestoring: boolean;
 }
 
-/** Takes a chunk that fits, for the shell to store. */
-export function takeChunk(member: Member, chunk: ChunkMessage): void {
+/** Queues a chunk for the driver to store if it is the next expected one. */
+export function handleChunk(member: Member, chunk: ChunkMessage): void {
   const { log, term } = member;
   const { snapshot, number } = chunk;
   if (member.installation?.isRestoring) return;
   if (snapshot.index <= log.committed || log.termAt(snapshot.index) === snapshot.term) {
-    // The log has it all by now.
+    // The log already contains everything in the snapshot.
     log.commitTo(snapshot.index);
     member.installation = undefined;
     const match = Math.max(snapshot.index, log.committed);
     member.persistence.defer({ kind: 'append-response', from: member.id, to: chunk.from, term, match });
     return;
   }
-  const known = member.installation;
-  const isSame = known !== undefined && known.snapshot.index === snapshot.index && known.term === term;
-  const installation = isSame ? known : { snapshot, term, next: 0, stored: 0, isRestoring: false };
+  const current = member.installation;
+  const isSame = current !== undefined && current.snapshot.index === snapshot.index && current.term === term;
+  const installation = isSame ? current : { snapshot, term, next: 0, stored: 0, isRestoring: false };
   if (number !== installation.next) {
-    // Something before it was lost, or the answer to it.
+    // An earlier chunk or its acknowledgment was lost.
     if (number > installation.next) respond(member, chunk, installation.next, true);
     else if (number < installation.stored) respond(member, chunk, installation.stored, false);
     return;
@@ -42,8 +45,10 @@ export function takeChunk(member: Member, chunk: ChunkMessage): void {
   member.chunks.push(chunk);
 }
 
-/** The shell stored a chunk. After the last one the snapshot is durable and the state machine holds it: the log begins anew behind it. */
-export function storedChunk(member: Member, chunk: ChunkMessage): void {
+/**
+ * Acknowledges a stored chunk. After the last one, the snapshot is durable and restored, and the log is reset to it.
+ */
+export function handleChunkStored(member: Member, chunk: ChunkMessage): void {
   const { installation, log, persistence } = member;
   const { snapshot, term } = chunk;
   if (installation === undefined || installation.term !== term || installation.snapshot.index !== snapshot.index)
@@ -67,7 +72,7 @@ export function storedChunk(member: Member, chunk: ChunkMessage): void {
 
 function respond(member: Member, chunk: ChunkMessage, next: number, isGap: boolean): void {
   const { id, term } = member;
-  // A leader of another term does not know the chunk.
+  // Do not respond to a chunk from an earlier term.
   if (chunk.term !== term) return;
   send(member, { kind: 'chunk-response', from: id, to: chunk.from, term, index: chunk.snapshot.index, next, isGap });
 }

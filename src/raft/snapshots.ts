@@ -1,12 +1,12 @@
 import { assert } from '../base/index.ts';
 import type { MemberId, Snapshot } from './entry.ts';
 import { isActive } from './leader.ts';
-import type { Leading, Member } from './member.ts';
+import type { LeaderState, Member } from './member.ts';
 import type { ChunkResponse } from './messages.ts';
 
 /**
- * Asks the shell to send a chunk: read it from the snapshot that it names, add `bytes` and `isLast`, and send it as a message over the bulk
- * connection. Numbers after the last chunk are to be passed over.
+ * Tells the driver to read a chunk from the given snapshot, add `bytes` and `isLast`, and send it over the bulk
+ * connection. The driver ignores numbers past the last chunk.
  */
 export interface ChunkRequest {
   readonly kind: 'chunk';
@@ -17,71 +17,72 @@ export interface ChunkRequest {
   readonly number: number;
 }
 
-/** The chunks that followers may get now. */
-export function requestChunks(member: Member, leading: Leading): ChunkRequest[] {
+/** Returns the chunks that fit in each follower's window. */
+export function requestChunks(member: Member, leaderState: LeaderState): ChunkRequest[] {
   const requests: ChunkRequest[] = [];
-  for (const [to, { transfer }] of leading.progress) {
+  for (const [to, { transfer }] of leaderState.progress) {
     if (transfer === undefined) continue;
     const { snapshot, stored } = transfer;
     const request = (number: number) =>
       requests.push({ kind: 'chunk', from: member.id, to, term: member.term, snapshot, number });
-    if (transfer.isDoubted) request(stored);
-    transfer.isDoubted = false;
+    if (transfer.shouldResend) request(stored);
+    transfer.shouldResend = false;
     for (; transfer.sent < stored + member.settings.chunksInFlight; transfer.sent++) request(transfer.sent);
   }
   return requests;
 }
 
-/** A follower stored a chunk, or got one that does not follow. */
-export function takeChunkResponse(member: Member, leading: Leading, response: ChunkResponse): void {
+/** Handles a follower's acknowledgment of a chunk, or its report of a gap. */
+export function handleChunkResponse(member: Member, leaderState: LeaderState, response: ChunkResponse): void {
   const { from, index, next, isGap } = response;
-  const transfer = leading.progress.get(from)?.transfer;
+  const transfer = leaderState.progress.get(from)?.transfer;
   if (transfer === undefined || transfer.snapshot.index !== index) return;
-  transfer.patienceTicks = Math.max(member.settings.electionTicks, 2 * transfer.quietTicks);
-  transfer.quietTicks = 0;
+  transfer.timeoutTicks = Math.max(member.settings.electionTicks, 2 * transfer.elapsedTicks);
+  transfer.elapsedTicks = 0;
   transfer.stored = isGap ? next : Math.max(transfer.stored, next);
   if (isGap) transfer.sent = next;
 }
 
 /**
- * Sends one chunk again when none was stored for long, and waits twice as long before it does so once more: the line may be slow, and more of
- * them would only fill it. Gives up on followers that are gone, so that others get theirs.
+ * Resends one chunk when a transfer has stalled, and doubles the timeout, because more retransmissions would only
+ * congest a slow link. Abandons transfers to unreachable followers so that others can start.
  */
-export function tickSnapshots(member: Member, leading: Leading): void {
-  for (const [id, progress] of leading.progress) {
+export function tickSnapshots(member: Member, leaderState: LeaderState): void {
+  for (const [id, progress] of leaderState.progress) {
     const { transfer } = progress;
     if (transfer === undefined) continue;
-    transfer.quietTicks++;
-    if (!isActive(member, leading, id)) progress.endSnapshot();
-    else if (transfer.quietTicks >= transfer.patienceTicks) {
-      transfer.patienceTicks *= 2;
-      transfer.isDoubted = true;
+    transfer.elapsedTicks++;
+    if (!isActive(member, leaderState, id)) progress.endSnapshot();
+    else if (transfer.elapsedTicks >= transfer.timeoutTicks) {
+      transfer.timeoutTicks *= 2;
+      transfer.shouldResend = true;
     }
   }
 }
 
 /**
- * What a snapshot of the state as of this applied entry is to be stored with. Undefined while this member's disk lacks the entry: a crash
- * could leave the snapshot beside entries that others have replaced. Whoever asks tries again after the next `persisted`.
+ * Returns the metadata for a snapshot at this applied index. Returns undefined while the entry is not durable locally,
+ * because a crash could leave the snapshot next to entries that have been overwritten elsewhere. The caller retries
+ * after the next `persisted`.
  */
 export function snapshotAt({ applied, log, persistence }: Member, index: number): Snapshot | undefined {
   const term = log.termAt(index);
-  assert(term !== undefined && index <= applied, 'a snapshot is of an applied state', { index, applied });
+  assert(term !== undefined && index <= applied, 'a snapshot must be taken at an applied index', { index, applied });
   if (index > persistence.durableIndex) return undefined;
   return { index, term, configuration: log.configurationAt(index).configuration };
 }
 
 /**
- * Drops entries that a durable snapshot holds. The last `keepEntries` of them stay for followers that are a little behind, and so do those
- * that followers need which are getting an older snapshot right now: they would need the next one as soon as they have this one, again and
- * again. Both only up to `retainedBytes`.
+ * Discards the entries that a durable snapshot covers. It retains the last `keepEntries` for slow followers, and the
+ * entries after any snapshot that is being sent, since that follower would otherwise need one snapshot after another.
+ * Both are limited by `retainedBytes`.
  */
-export function dropEntries(member: Member, snapshot: Snapshot, keepEntries: number): void {
-  const { leading, log, settings } = member;
+export function compactLog(member: Member, snapshot: Snapshot, keepEntries: number): void {
+  const { leaderState, log, settings } = member;
   if (snapshot.index <= (member.snapshot?.index ?? 0)) return;
   member.snapshot = snapshot;
   let needed = snapshot.index - keepEntries;
-  for (const { transfer } of leading?.progress.values() ?? []) {
+  for (const { transfer } of leaderState?.progress.values() ?? []) {
     if (transfer !== undefined) needed = Math.min(needed, transfer.snapshot.index);
   }
   let index = snapshot.index;
@@ -89,5 +90,5 @@ export function dropEntries(member: Member, snapshot: Snapshot, keepEntries: num
     bytes += log.bytesBetween(index - 1, index);
     if (bytes > settings.retainedBytes) break;
   }
-  log.dropTo(index);
+  log.compactTo(index);
 }

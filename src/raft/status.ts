@@ -3,16 +3,16 @@ import type { MemberId } from './entry.ts';
 import { isActive } from './leader.ts';
 import type { Member, Role } from './member.ts';
 
-/** Another member, as the leader sees it. */
+/** The leader's view of another member. */
 export interface MemberStatus {
   readonly id: MemberId;
-  /** Whether it was heard of within `electionTicks`. */
+  /** Whether the member has sent a message within `electionTicks`. */
   readonly isActive: boolean;
-  /** For how long it was not. */
-  readonly quietTicks: number;
-  /** For how long it has lacked committed entries and stored none. */
+  /** Ticks since its last message. */
+  readonly inactiveTicks: number;
+  /** Ticks for which it has lacked committed entries without persisting any. */
   readonly stalledTicks: number;
-  /** Its log is the leader's up to here. */
+  /** The member has persisted the leader's log up to this index. */
   readonly match: number;
   readonly state: 'probe' | 'replicate' | 'snapshot';
 }
@@ -24,24 +24,25 @@ export interface Status {
   readonly committed: number;
   readonly applied: number;
   readonly lastIndex: number;
-  /** The one in force, committed or not. */
+  /** The current configuration, committed or not. */
   readonly configuration: Configuration;
   /**
-   * Index of the committed configuration that leaves this member out, as its log or the others say; 0 while it belongs or has not joined yet.
-   * It may be a member again in a later one that did not reach it: whether to delete its state is to be asked of the cluster.
+   * The index of the committed configuration that removed this member, according to its log or another member. It is 0
+   * if the member belongs to the cluster or has not joined yet. A later configuration may have added it again, so ask
+   * the cluster before deleting its state.
    */
   readonly removedAt: number;
-  /** Only the leader knows them; empty elsewhere. */
+  /** The other members. Empty unless this member is the leader. */
   readonly others: readonly MemberStatus[];
 }
 
 export function statusOf(member: Member): Status {
-  const { applied, leader, leading, log, role, term } = member;
+  const { applied, leader, leaderState, log, role, term } = member;
   const others = membersOf(log.configuration).flatMap((other): readonly MemberStatus[] => {
-    const progress = leading?.progress.get(other);
-    if (leading === undefined || progress === undefined) return [];
-    const { match, quietTicks, stalledTicks, state } = progress;
-    return [{ id: other, isActive: isActive(member, leading, other), quietTicks, stalledTicks, match, state }];
+    const progress = leaderState?.progress.get(other);
+    if (leaderState === undefined || progress === undefined) return [];
+    const { match, inactiveTicks, stalledTicks, state } = progress;
+    return [{ id: other, isActive: isActive(member, leaderState, other), inactiveTicks, stalledTicks, match, state }];
   });
   return {
     role,
@@ -56,10 +57,10 @@ export function statusOf(member: Member): Status {
   };
 }
 
-export function removedAt({ id, leaderCommit, log, removedAt: toldAt }: Member): number {
-  if (toldAt > log.configurationIndex) return toldAt;
-  // One that was a member before comes past that removal while it catches up.
+export function removedAt({ id, leaderCommit, log, removedAt: reportedAt }: Member): number {
+  if (reportedAt > log.configurationIndex) return reportedAt;
+  // A member that rejoined replays its earlier removal while it catches up.
   if (log.committed < leaderCommit) return 0;
-  // It may be back by a configuration that it does not know to be committed, and others count on what it holds.
-  return isMember(log.configuration, id) ? 0 : log.removalOf(id);
+  // A configuration that is not yet known to be committed may have added it again, and other members rely on its log.
+  return isMember(log.configuration, id) ? 0 : log.removalIndex(id);
 }

@@ -1,10 +1,25 @@
 import { unreachable } from '../base/index.ts';
 import { advanceCommit } from './commit.ts';
-import { answerPreVote, answerVote, stand, takePreVote, takeVote, tickElection } from './election.ts';
-import { hearLeader, takeAppend, takeHeartbeat } from './follower.ts';
+import {
+  campaign,
+  handlePreVoteRequest,
+  handlePreVoteResponse,
+  handleVoteRequest,
+  handleVoteResponse,
+  tickElection,
+} from './election.ts';
+import { handleAppend, handleHeartbeat, recordLeaderContact } from './follower.ts';
 import { isActive, sendHeartbeats } from './leader.ts';
-import { askSuccessor, tickTransfer } from './leadership-transfer.ts';
-import { canLead, follow, hasLiveLeader, hear, type Leading, type Member, send } from './member.ts';
+import { maybeSendTimeoutNow, tickTransfer } from './leadership-transfer.ts';
+import {
+  becomeFollower,
+  hasLiveLeader,
+  isPromotable,
+  type LeaderState,
+  type Member,
+  recordReachable,
+  send,
+} from './member.ts';
 import type {
   AppendRejection,
   AppendResponse,
@@ -14,44 +29,45 @@ import type {
   ReadRequest,
 } from './messages.ts';
 import { hasQuorum } from './quorum.ts';
-import { takeAccepted, takeRejected } from './replication.ts';
-import { takeChunk } from './snapshot-install.ts';
-import { takeChunkResponse, tickSnapshots } from './snapshots.ts';
+import { handleAppendRejection, handleAppendResponse } from './replication.ts';
+import { handleChunk } from './snapshot-install.ts';
+import { handleChunkResponse, tickSnapshots } from './snapshots.ts';
 
-/** With these a member is led, or asked to have another one lead it. */
-const claims: readonly Message['kind'][] = ['append', 'heartbeat', 'chunk', 'vote', 'elect'];
+/** Messages with which the sender acts as a leader or tries to change the leader. */
+const LEADERSHIP_MESSAGES: readonly Message['kind'][] = ['append', 'heartbeat', 'chunk', 'vote', 'timeout-now'];
 
-/** Takes one message. Any may come late, twice, out of order or never. */
+/** Handles one message. Messages may be lost, duplicated, delayed or reordered. */
 export function step(member: Member, message: Message): void {
-  if (claims.includes(message.kind) && leadsAlone(member)) return;
-  if (member.lastLeader?.id === message.from) member.lastLeader.quietTicks = 0;
-  if (member.leader === undefined) hear(member, message.from);
-  // Questions beforehand leave all terms as they are.
-  if (message.kind === 'pre-vote') answerPreVote(member, message);
+  if (LEADERSHIP_MESSAGES.includes(message.kind) && isSoleActiveVoter(member)) return;
+  if (member.lastLeader?.id === message.from) member.lastLeader.elapsedTicks = 0;
+  if (member.leader === undefined) recordReachable(member, message.from);
+  // Pre-votes never change the term.
+  if (message.kind === 'pre-vote') handlePreVoteRequest(member, message);
   else if (message.kind === 'pre-vote-response' && (message.isGranted || message.removedAt > 0))
-    takePreVote(member, message);
-  else if (message.term < member.term) answerOldTerm(member, message);
+    handlePreVoteResponse(member, message);
+  else if (message.term < member.term) handleStaleTerm(member, message);
   else {
     if (message.term > member.term) {
-      // Whoever hears of its leader keeps it: an election can only be the mistake of one that does not.
+      // Ignore vote requests while the leader is alive (leader stickiness), unless the leader requested the election.
       if (message.kind === 'vote' && !message.isTransfer && hasLiveLeader(member)) return;
-      follow(member, message.term, undefined);
+      becomeFollower(member, message.term, undefined);
     }
     stepInTerm(member, message);
   }
 }
 
 /**
- * Whether this member alone has a say, and has taken it up: whoever else claims to lead belongs to the cluster that a survivor was made to
- * leave behind (`soleMember`), and terms say nothing between the two.
+ * Returns whether this member is the only voter and is leading or campaigning. Any other would-be leader then belongs
+ * to the cluster that was abandoned by force-new-cluster (`singleMemberBootstrap`), and terms are not comparable
+ * between the two clusters.
  */
-function leadsAlone({ id, role, log }: Member): boolean {
+function isSoleActiveVoter({ id, role, log }: Member): boolean {
   const { voters, outgoingVoters } = log.configuration;
   return role !== 'follower' && voters.length === 1 && voters[0] === id && outgoingVoters.length === 0;
 }
 
-/** Tells a leader or a candidate that its time is over; it would go on as long as nobody answers. Other old messages say nothing. */
-function answerOldTerm(member: Member, { kind, from }: Message): void {
+/** Sends the current term to a stale leader or candidate so that it steps down. Other stale messages are ignored. */
+function handleStaleTerm(member: Member, { kind, from }: Message): void {
   const { id, term } = member;
   if (kind === 'vote') send(member, { kind: 'vote-response', from: id, to: from, term, isGranted: false });
   if (kind !== 'append' && kind !== 'heartbeat' && kind !== 'chunk') return;
@@ -61,32 +77,32 @@ function answerOldTerm(member: Member, { kind, from }: Message): void {
 function stepInTerm(member: Member, message: Exclude<Message, { kind: 'pre-vote' }>): void {
   switch (message.kind) {
     case 'pre-vote-response':
-      takePreVote(member, message);
+      handlePreVoteResponse(member, message);
       break;
     case 'vote':
-      answerVote(member, message);
+      handleVoteRequest(member, message);
       break;
     case 'vote-response':
-      takeVote(member, message);
+      handleVoteResponse(member, message);
       break;
     case 'append':
-      hearLeader(member, message.from);
-      takeAppend(member, message);
+      recordLeaderContact(member, message.from);
+      handleAppend(member, message);
       break;
     case 'heartbeat':
-      hearLeader(member, message.from);
-      takeHeartbeat(member, message);
+      recordLeaderContact(member, message.from);
+      handleHeartbeat(member, message);
       break;
     case 'chunk':
-      hearLeader(member, message.from);
-      takeChunk(member, message);
+      recordLeaderContact(member, message.from);
+      handleChunk(member, message);
       break;
-    case 'elect':
-      // Its leader gave up the lead, so there is nobody to ask beforehand.
-      if (member.leader === message.from && canLead(member)) stand(member, true);
+    case 'timeout-now':
+      // The leader requested this election, so no pre-vote is needed.
+      if (member.leader === message.from && isPromotable(member)) campaign(member, true);
       break;
     case 'read-response':
-      member.reads.answer(message);
+      member.reads.handleResponse(message);
       break;
     default:
       stepLeader(member, message);
@@ -94,56 +110,57 @@ function stepInTerm(member: Member, message: Exclude<Message, { kind: 'pre-vote'
   }
 }
 
-type ToLeader = ReadRequest | AppendResponse | AppendRejection | HeartbeatResponse | ChunkResponse;
+type LeaderMessage = ReadRequest | AppendResponse | AppendRejection | HeartbeatResponse | ChunkResponse;
 
-function stepLeader(member: Member, message: ToLeader): void {
-  const { leading } = member;
-  const progress = leading?.progress.get(message.from);
-  if (leading === undefined || progress === undefined) return;
-  const wasAway = progress.quietTicks > 2 * member.settings.heartbeatTicks;
-  progress.quietTicks = 0;
+function stepLeader(member: Member, message: LeaderMessage): void {
+  const { leaderState } = member;
+  const progress = leaderState?.progress.get(message.from);
+  if (leaderState === undefined || progress === undefined) return;
+  const wasUnreachable = progress.inactiveTicks > 2 * member.settings.heartbeatTicks;
+  progress.inactiveTicks = 0;
   switch (message.kind) {
     case 'append-response':
-      if (takeAccepted(member, progress, message.match)) advanceCommit(member, leading);
-      askSuccessor(member, leading);
+      if (handleAppendResponse(member, progress, message.match)) advanceCommit(member, leaderState);
+      maybeSendTimeoutNow(member, leaderState);
       break;
     case 'append-rejection':
-      takeRejected(member, progress, message);
+      handleAppendRejection(member, progress, message);
       break;
     case 'heartbeat-response':
-      progress.heartbeatAnswered(wasAway);
-      leading.rounds.confirm(message.from, message.round);
+      progress.onHeartbeatResponse(wasUnreachable);
+      leaderState.rounds.confirm(message.from, message.round);
       break;
     case 'chunk-response':
-      takeChunkResponse(member, leading, message);
+      handleChunkResponse(member, leaderState, message);
       break;
     case 'read':
-      leading.rounds.request(message.from, message.ticket);
+      leaderState.rounds.request(message.from, message.requestId);
       break;
     default:
       unreachable(message);
   }
 }
 
-/** One tick went by. */
+/** Advances the member's timers by one tick. */
 export function tick(member: Member): void {
   member.reads.tick();
-  if (member.leading === undefined) tickElection(member);
-  else tickLeading(member, member.leading);
+  if (member.leaderState === undefined) tickElection(member);
+  else tickLeader(member, member.leaderState);
 }
 
-function tickLeading(member: Member, leading: Leading): void {
-  for (const progress of leading.progress.values()) {
-    progress.quietTicks++;
+function tickLeader(member: Member, leaderState: LeaderState): void {
+  for (const progress of leaderState.progress.values()) {
+    progress.inactiveTicks++;
     if (progress.match < member.log.committed) progress.stalledTicks++;
   }
-  if (!hasQuorum(member.log.configuration, (id) => isActive(member, leading, id))) {
-    // Some followers may still hear this leader, and as long as they do they elect no other, who could reach a majority.
-    follow(member, member.term, undefined);
-    member.cutOffTicks = member.settings.electionTicks;
+  if (!hasQuorum(member.log.configuration, (id) => isActive(member, leaderState, id))) {
+    // Step down without a quorum (CheckQuorum). Followers that still hear this leader would otherwise never elect one
+    // that can reach a quorum.
+    becomeFollower(member, member.term, undefined);
+    member.noQuorumTicks = member.settings.electionTicks;
     return;
   }
-  tickTransfer(member, leading);
-  tickSnapshots(member, leading);
-  if (--leading.heartbeatInTicks <= 0) sendHeartbeats(member, leading);
+  tickTransfer(member, leaderState);
+  tickSnapshots(member, leaderState);
+  if (--leaderState.heartbeatInTicks <= 0) sendHeartbeats(member, leaderState);
 }

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { Cluster } from '../../test/support/raft/cluster.ts';
 
-/** A cluster with the default times, and a leader. */
-function clusterOf(seed: number, size: number): Cluster {
+/** Starts a cluster with the default timing and waits for a leader. */
+function startCluster(seed: number, size: number): Cluster {
   const voters = Array.from({ length: size }, (_, at) => `n${at + 1}`);
   const cluster = new Cluster({ voters, random: new SeededRandom(seed) });
   cluster.start();
@@ -12,8 +12,8 @@ function clusterOf(seed: number, size: number): Cluster {
   return cluster;
 }
 
-/** Ticks until there is a leader other than `old`. */
-function ticksWithout(old: string, cluster: Cluster): number {
+/** Returns the number of ticks until a member other than `old` is the leader. */
+function ticksUntilReplaced(old: string, cluster: Cluster): number {
   let ticks = 0;
   while ((cluster.leader?.id ?? old) === old && ticks < 100) {
     cluster.tick(1);
@@ -24,56 +24,56 @@ function ticksWithout(old: string, cluster: Cluster): number {
 
 const seeds = Array.from({ length: 20 }, (_, at) => at + 1);
 
-describe.each([3, 5, 7])('of %i members, at 100 ms a tick', (size) => {
-  test('a leader that ended is replaced within half a second', () => {
+describe.each([3, 5, 7])('with %i members and a 100 ms tick', (size) => {
+  test('replaces a crashed leader within 0.5 s', () => {
     const ticks = seeds.map((seed) => {
-      const cluster = clusterOf(seed, size);
+      const cluster = startCluster(seed, size);
       const { id } = cluster.leader ?? { id: '' };
       cluster.crash(id);
-      return ticksWithout(id, cluster);
+      return ticksUntilReplaced(id, cluster);
     });
     expect(Math.max(...ticks)).toBeLessThanOrEqual(5);
   });
 
-  test('a leader that is cut off is replaced within 2.5 s', () => {
+  test('replaces a partitioned leader within 2.5 s', () => {
     const ticks = seeds.map((seed) => {
-      const cluster = clusterOf(seed, size);
+      const cluster = startCluster(seed, size);
       const { id } = cluster.leader ?? { id: '' };
-      for (const other of cluster.members.keys()) cluster.cuts.add(`${id}→${other}`).add(`${other}→${id}`);
-      return ticksWithout(id, cluster);
+      for (const other of cluster.members.keys()) cluster.blockedLinks.add(`${id}→${other}`).add(`${other}→${id}`);
+      return ticksUntilReplaced(id, cluster);
     });
     expect(Math.max(...ticks)).toBeLessThanOrEqual(25);
   });
 });
 
-test.each(['ended', 'cut off'])('a new leader knows how long the one before has been silent, which %s', (how) => {
+test.each(['crashed', 'partitioned'])('a new leader knows how long its %s predecessor has been inactive', (failure) => {
   for (const seed of seeds) {
-    const cluster = clusterOf(seed, 3);
+    const cluster = startCluster(seed, 3);
     const { id } = cluster.leader ?? { id: '' };
-    if (how === 'ended') cluster.crash(id);
-    else for (const other of cluster.members.keys()) cluster.cuts.add(`${id}→${other}`).add(`${other}→${id}`);
-    const ticks = ticksWithout(id, cluster) + 5;
+    if (failure === 'crashed') cluster.crash(id);
+    else for (const other of cluster.members.keys()) cluster.blockedLinks.add(`${id}→${other}`).add(`${other}→${id}`);
+    const ticks = ticksUntilReplaced(id, cluster) + 5;
     cluster.tick(5);
-    const silent = cluster.leader?.running.status.others.find((other) => other.id === id)?.quietTicks ?? 0;
-    expect(Math.abs(silent - ticks)).toBeLessThanOrEqual(1);
+    const inactiveTicks = cluster.leader?.running.status.others.find((other) => other.id === id)?.inactiveTicks ?? 0;
+    expect(Math.abs(inactiveTicks - ticks)).toBeLessThanOrEqual(1);
   }
 });
 
-test('a leader that stalls for a second every five keeps its lead', () => {
-  const cluster = clusterOf(1, 3);
+test('a leader that stalls for 1 s every 5 s remains the leader', () => {
+  const cluster = startCluster(1, 3);
   const { id, running } = cluster.leader ?? {};
   const term = running?.term;
   for (let round = 0; round < 60; round++) {
     cluster.tick(40);
     for (const member of cluster.members.values()) {
-      for (let tick = 0; tick < 10 && member.id !== id; tick++) member.turn((raft) => raft.tick());
+      for (let tick = 0; tick < 10 && member.id !== id; tick++) member.drive((raft) => raft.tick());
     }
     cluster.settle();
   }
   expect([cluster.leader?.id, cluster.leader?.running.term]).toEqual([id, term]);
 });
 
-test('disks that take a second for each write do not keep a cluster from its leader', () => {
+test('elects a leader even if every disk write takes 1 s', () => {
   const cluster = new Cluster({ voters: ['n1', 'n2', 'n3'] });
   for (const id of cluster.members.keys()) cluster.slowDisks.add(id);
   cluster.start();

@@ -4,35 +4,34 @@ export const replicationError = defineErrors({
   'manager-starting': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'this manager is starting: it does not know the nodes yet',
+    message: () => 'this manager is starting and has not loaded the node list yet',
   },
   'outcome-unknown': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'it is not known whether the change was made: look at the current state before you try again',
+    message: () => 'the outcome of the change is unknown; check the current state before you try again',
   },
   'manager-stopping': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'this manager is stopping, nothing was changed',
+    message: () => 'this manager is stopping; nothing was changed',
   },
-  'log-not-shared': {
+  'not-raft-member': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ member }: { member: string }) =>
-      `${member} does not share the log of the managers, or not any more: nothing was changed`,
+    message: ({ member }: { member: string }) => `${member} is not a member of the Raft cluster; nothing was changed`,
   },
   'entry-not-applied': {
     kind: 'internal',
     message: ({ index, term, reason }: { index: number; term: number; reason: string }) =>
-      `entry ${index} of the cluster's log (term ${term}) can't be applied: ${reason}. Nothing was changed, and the containers run on. ` +
-      'Start the version of Ruche that wrote the entry or a newer one, or restore the state directory from a backup; ' +
-      '"docker swarm leave --force" gives this swarm up',
+      `failed to apply Raft log entry ${index} (term ${term}): ${reason}. Nothing was changed, and containers keep running. ` +
+      'Start the version of Ruche that wrote the entry or a newer one, or restore the state directory from a backup. ' +
+      'To abandon this swarm, run "docker swarm leave --force"',
   },
-  'request-cancelled': {
+  'request-canceled': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'the request was cancelled before anything was changed',
+    message: () => 'the request was canceled before anything was changed',
   },
 });
 

@@ -1,43 +1,46 @@
 import type { Cancel } from '../base/index.ts';
 import type { MemberChange, Status } from '../raft/index.ts';
 
-/** A committed entry: its place in the log, the term that wrote it, and the bytes that were proposed. */
+/** A committed entry: its index, its term and the proposed bytes. */
 export interface CommittedEntry {
   readonly index: number;
   readonly term: number;
   readonly bytes: Uint8Array;
 }
 
-/** A state to start from: everything up to and including `index`. */
-export interface SnapshotMark {
+/** The index and term of the last entry that a snapshot includes. */
+export interface SnapshotMetadata {
   readonly index: number;
   readonly term: number;
 }
 
-/** What the replicated log tells its state machine. Calls come in log order, none before the one before it returned. */
+/** The state machine that the replicated log drives. Calls arrive in log order and never overlap. */
 export interface StateMachine {
-  /** Replace all state by this snapshot. */
-  restore(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>): Promise<void>;
-  /** Throws a `RucheError` for bytes that could not be applied. Asked before they are proposed: once in the log they can't be taken back. */
+  /** Replaces all state with the snapshot. */
+  restore(metadata: SnapshotMetadata, chunks: AsyncIterable<Uint8Array>): Promise<void>;
+  /**
+   * Throws a `RucheError` if the bytes could not be applied. It is called before proposing, because an appended entry
+   * cannot be withdrawn.
+   */
   check(bytes: Uint8Array): void;
-  /** Apply these, in order. Synchronous: a throw stops the daemon. */
+  /** Applies the entries in order, synchronously. An exception stops the daemon. */
   apply(entries: readonly CommittedEntry[]): void;
-  /** The state as of the last applied entry, in slices; taken from references held at this call, encoded as they are read. */
-  snapshot(): TakenSnapshot | Promise<TakenSnapshot>;
-  /** Resolves when it takes more entries; absent, or nothing, where it does so now. */
-  room?(): Promise<void> | undefined;
+  /** Captures the state as of the last applied entry. The chunks are encoded lazily as they are read. */
+  snapshot(): StateSnapshot | Promise<StateSnapshot>;
+  /** Returns a promise that resolves when more entries can be applied, or undefined if they can be applied now. */
+  backpressure?(): Promise<void> | undefined;
 }
 
-export interface TakenSnapshot {
-  readonly mark: SnapshotMark;
+export interface StateSnapshot {
+  readonly metadata: SnapshotMetadata;
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
 export interface Leadership {
-  /** A leader has applied all that was committed before it led. */
+  /** The role is `leader` only after all entries of earlier terms are applied. */
   readonly role: 'leader' | 'follower' | 'candidate';
   readonly term: number;
-  /** Of several members, the one that leads, as far as it is known: the others hand it what they propose. */
+  /** The current leader, if known. Other members forward their proposals to it. */
   readonly leader?: string;
 }
 
@@ -68,34 +71,42 @@ export class LeadershipNotifier {
 }
 
 /**
- * The replicated log. Outcomes of `propose`: resolved = committed and applied here; `RucheError`/a retryable `RucheError` = not in the log;
- * `outcome-unknown` = it may still commit, the caller must not repeat it.
+ * The replicated log. `propose` has three outcomes:
+ * - It resolves: the entry is committed and applied on this member.
+ * - It rejects with `outcome-unknown`: the entry may still commit, so the caller must not retry.
+ * - It rejects with another `RucheError`: the entry is not in the log.
  */
 export interface ReplicatedLog {
   /**
-   * Resolves once the entry is committed and applied on this member. With `asLeader` it holds what only the present leader may decide: a member
-   * that does not lead refuses it with `not-leader`, and hands on all else.
+   * Resolves once the entry is committed and applied on this member. A follower forwards the proposal to the leader.
+   *
+   * @param asLeader Marks a decision that only the current leader may make. A follower rejects it with `not-leader`.
    */
   propose(bytes: Uint8Array, asLeader?: boolean): Promise<CommittedEntry>;
   /**
-   * Resolves when everything that was committed before this call is applied here: reads after it are linearizable. Rejects with `no-leader` when
-   * none was found for long; with `isUrgent`, for somebody who waits, as soon as there is none to expect.
+   * Resolves when everything committed before this call is applied locally, which makes subsequent reads linearizable.
+   * Rejects with `no-leader` after a timeout.
+   *
+   * @param failFast Rejects as soon as quorum is lost. Use it when a client is waiting.
    */
-  readBarrier(isUrgent?: boolean): Promise<void>;
-  /** Who leads, as this member knows it. */
+  readBarrier(failFast?: boolean): Promise<void>;
+  /** Returns this member's view of the current leadership. */
   leadership(): Leadership;
-  /** Calls back after each change of role or term, until cancelled. */
+  /** Calls the listener after each change of role or term, until canceled. */
   onLeadership(listener: (leadership: Leadership) => void): Cancel;
-  /** Writes out what is queued and releases the disk. */
+  /** Finishes pending writes and closes the WAL. */
   close(): Promise<void>;
 }
 
-/** A log that several managers share. */
+/** A replicated log with membership operations. */
 export interface MemberLog extends ReplicatedLog {
-  /** As this member knows it; of the others a leader learns five times a second. */
+  /**
+   * Returns this member's Raft status. On the leader, the status of the other members is refreshed five times per
+   * second.
+   */
   status(): Status;
-  /** Begins a change of the members; rejects where it can't be made now. */
+  /** Starts a membership change. Rejects if the change is not possible now. */
   changeMembers(changes: readonly MemberChange[]): Promise<void>;
-  /** Begins to hand the lead to another member; rejects where there is none to take it. */
+  /** Starts a leadership transfer. Rejects if no other member can take over. */
   transferLeadership(): Promise<void>;
 }

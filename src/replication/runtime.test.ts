@@ -1,20 +1,20 @@
 import { expect, test } from 'vitest';
 import { nextTurn } from './runtime.ts';
 
-test('those who wait together have a turn each, in order, and the event loop its own between them', async () => {
-  const heard: string[] = [];
+test('concurrent waiters resume in order, each in its own event loop iteration', async () => {
+  const events: string[] = [];
   const work = async (name: string) => {
     for (const step of [1, 2]) {
       await nextTurn();
-      heard.push(`${name}${step}`);
+      events.push(`${name}${step}`);
     }
   };
-  const turn = () => {
-    if (heard.at(-1) !== '|') heard.push('|');
-    turning = setImmediate(turn);
+  const markIteration = () => {
+    if (events.at(-1) !== '|') events.push('|');
+    immediate = setImmediate(markIteration);
   };
-  let turning = setImmediate(turn);
+  let immediate = setImmediate(markIteration);
   await Promise.all([work('a'), work('b')]);
-  clearImmediate(turning);
-  expect(heard.join('')).toBe('|a1|b1|a2|b2');
+  clearImmediate(immediate);
+  expect(events.join('')).toBe('|a1|b1|a2|b2');
 });

@@ -1,26 +1,26 @@
-/** Resolves in a later turn of the event loop, after what is waiting there had its turn. */
+/** Yields to the event loop, and resolves after pending I/O and timers have run. */
 export type NextTurn = () => Promise<void>;
 
-const waiting: (() => void)[] = [];
+const waiters: (() => void)[] = [];
 
 /**
- * The event loop's own; tests and the simulator pass theirs. Each who waits gets a turn for itself, in order: Node.js runs all immediates
- * that are due in one go, so that the steps of deciding, applying and telling, each of them short, would add up before a timer or a
- * connection is heard (bench `agents`).
+ * The real implementation; tests and the simulator pass their own. Each waiter gets a separate event loop iteration, in
+ * order. Node.js runs all due immediates back to back, so many short steps would otherwise add up and delay timers and
+ * I/O (see the `agents` benchmark).
  */
 export const nextTurn: NextTurn = () =>
   new Promise((resolve) => {
-    if (waiting.push(resolve) === 1) setImmediate(giveTurn);
+    if (waiters.push(resolve) === 1) setImmediate(resumeNextWaiter);
   });
 
-function giveTurn(): void {
-  waiting.shift()?.();
-  if (waiting.length > 0) setImmediate(giveTurn);
+function resumeNextWaiter(): void {
+  waiters.shift()?.();
+  if (waiters.length > 0) setImmediate(resumeNextWaiter);
 }
 
-/** What a manager notes for operators; the daemon gives its logger. */
+/** The logger for manager components. The daemon supplies it. */
 export interface ManagerLog {
-  info(facts: Readonly<Record<string, unknown>>, event: string): void;
-  warn(facts: Readonly<Record<string, unknown>>, event: string): void;
-  error(facts: Readonly<Record<string, unknown>>, event: string): void;
+  info(fields: Readonly<Record<string, unknown>>, event: string): void;
+  warn(fields: Readonly<Record<string, unknown>>, event: string): void;
+  error(fields: Readonly<Record<string, unknown>>, event: string): void;
 }

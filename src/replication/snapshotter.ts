@@ -2,26 +2,29 @@ import { messageOf, RucheError } from '../base/index.ts';
 import type { Entry } from '../raft/index.ts';
 import type { WriteAheadLog } from '../wal/index.ts';
 import type { RaftRunner } from './driver/raft-runner.ts';
-import { markOf } from './driver/records.ts';
+import { toWalSnapshot } from './driver/records.ts';
 import type { StateMachine } from './replicated-log.ts';
 import type { ManagerLog } from './runtime.ts';
 
-/** Entries of this size together call for a snapshot before their number does: a restart replays them in about a second. */
+/**
+ * Entries of this total size trigger a snapshot before the interval does. A restart replays this much in about a
+ * second.
+ */
 export const SNAPSHOT_BYTES = 64 * 1024 * 1024;
 
-/** After a snapshot that found no room: entries, as a share of the interval, until the next try. */
-const RETRY_SHARE = 10;
+/** After a snapshot fails on a full disk, it is retried after the snapshot interval divided by this number. */
+const RETRY_INTERVAL_DIVISOR = 10;
 
-/** What the daemon has to do with snapshots besides. */
-export interface SnapshotWishes {
-  /** Whether one is to be made with the next entry, however little it adds: files before it are in the way. */
-  readonly isSnapshotWanted?: () => boolean;
-  /** After each, once it is durable. */
+/** Hooks with which the daemon requests and observes snapshots. */
+export interface SnapshotHooks {
+  /** Whether to take a snapshot after the next entry regardless of the interval, so that older files can be deleted. */
+  readonly isSnapshotRequested?: () => boolean;
+  /** Called after each snapshot is durable. */
   readonly onSnapshot?: () => void;
 }
 
 /** When to take snapshots and what to retain. The functions return the cluster's current settings. */
-export interface SnapshotPolicy extends SnapshotWishes {
+export interface SnapshotPolicy extends SnapshotHooks {
   /** The number of entries between two snapshots. */
   readonly snapshotInterval: () => number;
   /** The number of entries to retain before a snapshot, so that slow followers can catch up without it. */
@@ -39,14 +42,17 @@ export interface SnapshotterOptions extends SnapshotPolicy {
   readonly log: ManagerLog;
 }
 
-/** Makes snapshots when enough was applied since the last one; never two at once, and never in the way of appends. */
+/**
+ * Takes a snapshot when enough entries have been applied since the last one. It writes one snapshot at a time and never
+ * blocks appends.
+ */
 export class Snapshotter {
   readonly #options: SnapshotterOptions;
   #entries: number;
   #bytes: number;
   #writing: Promise<void> | undefined;
-  /** The last one found no room: the next waits for more entries. */
-  #hasNoRoom = false;
+  /** True if the last snapshot failed on a full disk. Requested snapshots then also wait for more entries. */
+  #isDiskFull = false;
 
   /** @param backlog The recovered entries that follow the newest snapshot. */
   constructor(options: SnapshotterOptions, backlog: readonly Entry[]) {
@@ -60,10 +66,10 @@ export class Snapshotter {
     if (commands.length === 0) return;
     this.#entries += commands.length;
     for (const { bytes } of commands) this.#bytes += bytes.length;
-    const { snapshotInterval, snapshotBytes = SNAPSHOT_BYTES, isSnapshotWanted } = this.#options;
+    const { snapshotInterval, snapshotBytes = SNAPSHOT_BYTES, isSnapshotRequested } = this.#options;
     if (this.#writing !== undefined) return;
-    const isWanted = !this.#hasNoRoom && isSnapshotWanted?.() === true;
-    if (!isWanted && this.#entries < snapshotInterval() && this.#bytes < snapshotBytes) return;
+    const isRequested = !this.#isDiskFull && isSnapshotRequested?.() === true;
+    if (!isRequested && this.#entries < snapshotInterval() && this.#bytes < snapshotBytes) return;
     this.#entries = 0;
     this.#bytes = 0;
     this.#writing = this.#write().finally(() => {
@@ -78,31 +84,31 @@ export class Snapshotter {
 
   async #write(): Promise<void> {
     const { machine, wal, runner, log, snapshotInterval, entriesForSlowFollowers, onSnapshot } = this.#options;
-    const { mark, chunks } = await machine.snapshot();
+    const { metadata, chunks } = await machine.snapshot();
     try {
-      const snapshot = runner.state.snapshotAt(mark.index);
+      const snapshot = runner.state.snapshotAt(metadata.index);
       if (snapshot === undefined) {
         await chunks[Symbol.asyncIterator]().return?.();
         this.#entries += snapshotInterval();
         return;
       }
-      const { isSnapshotWanted, oldSnapshots } = this.#options;
+      const { isSnapshotRequested, oldSnapshots } = this.#options;
       await wal.writeSnapshot(
-        markOf(snapshot),
+        toWalSnapshot(snapshot),
         chunks,
-        mark.index,
-        isSnapshotWanted?.() === true ? 0 : oldSnapshots?.(),
+        metadata.index,
+        isSnapshotRequested?.() === true ? 0 : oldSnapshots?.(),
       );
-      log.info({ index: mark.index }, 'snapshot written');
+      log.info({ index: metadata.index }, 'snapshot written');
       runner.notify((raft) => raft.snapshotStored(snapshot, entriesForSlowFollowers()));
-      this.#hasNoRoom = false;
+      this.#isDiskFull = false;
       onSnapshot?.();
     } catch (error) {
       if (error instanceof RucheError && error.code === 'log-disk-full') {
-        // The log is whole without it; freeing disk space is the operator's.
-        log.warn({ index: mark.index, error: messageOf(error) }, 'snapshot not written');
-        this.#hasNoRoom = true;
-        this.#entries += Math.ceil(snapshotInterval() * (1 - 1 / RETRY_SHARE));
+        // The Raft log is complete without the snapshot. The operator must free disk space.
+        log.warn({ index: metadata.index, error: messageOf(error) }, 'failed to write snapshot');
+        this.#isDiskFull = true;
+        this.#entries += Math.ceil(snapshotInterval() * (1 - 1 / RETRY_INTERVAL_DIVISOR));
       } else {
         runner.fail(error);
       }

@@ -1,63 +1,71 @@
 import { type Cancel, messageOf } from '../base/index.ts';
-import { type Cluster, featureLevels, levelRefusal, type RucheVersion } from '../model/index.ts';
+import { type Cluster, featureLevelError, featureLevels, type RucheVersion } from '../model/index.ts';
 import type { Entry, Outcome, Store } from '../store/index.ts';
 import { checkEntry, decodeEntry, snapshotSlices } from '../store/index.ts';
 import { replicationError } from './errors.ts';
-import type { CommittedEntry, SnapshotMark, StateMachine } from './replicated-log.ts';
+import type { CommittedEntry, SnapshotMetadata, StateMachine } from './replicated-log.ts';
 import type { NextTurn } from './runtime.ts';
 
-/** Entries whose outcomes are kept for their proposers, who ask in the turn after apply. */
-const KEPT_OUTCOMES = 64;
+/** The number of entries whose outcomes are retained. Proposers collect them right after the entry is applied. */
+const MAX_RETAINED_OUTCOMES = 64;
 
-/** The store as the log drives it. Every manager applies what it decoded, the proposer too, so that all hold the same. */
-export class StoreMachine implements StateMachine {
+/**
+ * Applies the Raft log to the store. Every manager, including the proposer, applies the decoded bytes, so that all
+ * stores are identical.
+ */
+export class StoreStateMachine implements StateMachine {
   readonly #store: Store;
   readonly #nextTurn: NextTurn;
-  #tellRestored: () => void = () => undefined;
+  #onRestored: () => void = () => undefined;
   readonly #outcomes = new Map<number, readonly Outcome[]>();
-  /** What `check` decoded, for the apply that follows. */
+  /** Entries that `check` decoded, cached for `apply`. */
   readonly #checked = new WeakMap<Uint8Array, Entry>();
-  /** Those who want the store to stay as it is. */
-  #holders = 0;
-  #released: PromiseWithResolvers<void> | undefined;
-  /** Of the last entry that was applied: with the index it names a place in the history, on whichever manager. */
+  /** The number of callers that have paused applying. */
+  #pauseCount = 0;
+  #resumed: PromiseWithResolvers<void> | undefined;
+  /** The term of the last applied entry. Together with the index, it identifies the same state on every manager. */
   term = 0;
-  readonly #runs: RucheVersion;
-  /** The one whose feature level was looked at last. */
+  readonly #version: RucheVersion;
+  /** The cluster object whose feature level was checked last. */
   #cluster: Cluster | undefined;
 
-  constructor(store: Store, nextTurn: NextTurn, runs: RucheVersion = { Version: '', ...featureLevels }) {
+  constructor(store: Store, nextTurn: NextTurn, version: RucheVersion = { Version: '', ...featureLevels }) {
     this.#store = store;
-    this.#runs = runs;
+    this.#version = version;
     this.#nextTurn = nextTurn;
   }
 
-  /** Calls back when a snapshot has taken the place of all state: no commits tell of what changed by it. One listener. */
+  /**
+   * Sets the single listener that is called after a snapshot replaces the state. No commit events report those changes.
+   */
   onRestored(listener: () => void): void {
-    this.#tellRestored = listener;
+    this.#onRestored = listener;
   }
 
-  /** Has entries wait until the returned function is called, once: for who decides on one state in several turns. */
-  hold(): Cancel {
-    this.#holders++;
-    this.#released ??= Promise.withResolvers();
+  /**
+   * Pauses applying until the returned function is called, which must happen exactly once. Use it to keep the state
+   * stable across several event loop iterations.
+   */
+  pause(): Cancel {
+    this.#pauseCount++;
+    this.#resumed ??= Promise.withResolvers();
     return () => {
-      if (--this.#holders > 0) return;
-      this.#released?.resolve();
-      this.#released = undefined;
+      if (--this.#pauseCount > 0) return;
+      this.#resumed?.resolve();
+      this.#resumed = undefined;
     };
   }
 
-  room(): Promise<void> | undefined {
-    return this.#released?.promise;
+  backpressure(): Promise<void> | undefined {
+    return this.#resumed?.promise;
   }
 
-  async restore(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    await this.#store.restore(inTurns(chunks, this.#nextTurn));
-    this.#requireLevel();
-    this.term = mark.term;
+  async restore(metadata: SnapshotMetadata, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    await this.#store.restore(yieldBetween(chunks, this.#nextTurn));
+    this.#checkFeatureLevel();
+    this.term = metadata.term;
     this.#outcomes.clear();
-    this.#tellRestored();
+    this.#onRestored();
   }
 
   check(bytes: Uint8Array): void {
@@ -66,15 +74,18 @@ export class StoreMachine implements StateMachine {
     this.#checked.set(bytes, entry);
   }
 
-  /** Throws `entry-not-applied`: with what this version can't apply its state would be another one than that of the others. */
+  /**
+   * Throws `entry-not-applied` for an entry that this version cannot apply, because skipping it would diverge from the
+   * other managers.
+   */
   apply(entries: readonly CommittedEntry[]): void {
     for (const entry of entries) {
       const { index, term } = entry;
       const outcomes = this.#applyOne(entry);
       this.term = term;
       this.#outcomes.set(index, outcomes);
-      // Indexes rise by one at least: what is this far behind was asked for long ago, or has no proposer here.
-      if (this.#outcomes.size > KEPT_OUTCOMES) {
+      // An outcome this old has no waiting proposer on this manager.
+      if (this.#outcomes.size > MAX_RETAINED_OUTCOMES) {
         for (const oldest of this.#outcomes.keys()) {
           this.#outcomes.delete(oldest);
           break;
@@ -86,31 +97,34 @@ export class StoreMachine implements StateMachine {
   #applyOne({ index, term, bytes }: CommittedEntry): readonly Outcome[] {
     try {
       const { outcomes } = this.#store.apply(index, this.#checked.get(bytes) ?? decodeEntry(bytes));
-      this.#requireLevel();
+      this.#checkFeatureLevel();
       return outcomes;
     } catch (cause) {
       throw replicationError('entry-not-applied', { index, term, reason: messageOf(cause), cause });
     }
   }
 
-  snapshot(): { readonly mark: SnapshotMark; readonly chunks: AsyncIterable<Uint8Array> } {
-    const held = this.#store.hold();
-    return { mark: { index: held.index, term: this.term }, chunks: inTurns(snapshotSlices(held), this.#nextTurn) };
+  snapshot(): { readonly metadata: SnapshotMetadata; readonly chunks: AsyncIterable<Uint8Array> } {
+    const view = this.#store.capture();
+    return {
+      metadata: { index: view.index, term: this.term },
+      chunks: yieldBetween(snapshotSlices(view), this.#nextTurn),
+    };
   }
 
   /**
-   * What comes after a level that this version does not know it could not read, or worse, read as something else. One that it does not take part in
-   * any more may stand in what is replayed, from before the one in force.
+   * Throws if the cluster's feature level is newer than this version supports, because later entries could be
+   * unreadable or misread. A level that is too old is tolerated, since replayed entries can predate the current level.
    */
-  #requireLevel(): void {
+  #checkFeatureLevel(): void {
     const cluster = this.#store.cluster();
     if (cluster === this.#cluster) return;
     this.#cluster = cluster;
-    const refusal = levelRefusal(cluster?.Internal, this.#runs);
-    if (refusal?.code === 'version-too-old') throw refusal;
+    const error = featureLevelError(cluster?.Internal, this.#version);
+    if (error?.code === 'version-too-old') throw error;
   }
 
-  /** The outcomes of the entry at `index`, once, to its proposer. */
+  /** Removes and returns the outcomes of the entry at `index` for its proposer. */
   takeOutcomes(index: number): readonly Outcome[] | undefined {
     const outcomes = this.#outcomes.get(index);
     this.#outcomes.delete(index);
@@ -118,10 +132,10 @@ export class StoreMachine implements StateMachine {
   }
 }
 
-/** Lets the event loop turn between two items: each takes a few ms to make or to take in. */
-async function* inTurns<T>(items: Iterable<T> | AsyncIterable<T>, turn: NextTurn): AsyncGenerator<T> {
+/** Yields to the event loop between items, because each takes a few milliseconds to encode or decode. */
+async function* yieldBetween<T>(items: Iterable<T> | AsyncIterable<T>, nextTurn: NextTurn): AsyncGenerator<T> {
   for await (const item of items) {
     yield item;
-    await turn();
+    await nextTurn();
   }
 }

@@ -4,25 +4,24 @@ export const rpcError = defineErrors({
   'message-too-large': {
     kind: 'invalid',
     message: ({ kind, sizeBytes, limitBytes }: { kind: string; sizeBytes: number; limitBytes: number }) =>
-      `message ${kind} has ${sizeBytes} bytes, at most ${limitBytes} may travel at once: split it`,
+      `message ${kind} is ${sizeBytes} bytes, which exceeds the limit of ${limitBytes}: split it`,
   },
   'message-version': {
     kind: 'invalid',
-    message: ({ version, known }: { version: number; known: number }) =>
-      `message has format version ${version}, this daemon reads version ${known}: upgrade the older of the two`,
+    message: ({ version, supported }: { version: number; supported: number }) =>
+      `message has format version ${version}, but this daemon supports version ${supported}: upgrade the older daemon`,
   },
   'message-kind': {
     kind: 'invalid',
-    message: ({ kind }: { kind: string }) => `message of unknown kind ${kind}: upgrade the older of the two daemons`,
+    message: ({ kind }: { kind: string }) => `unknown message kind ${kind}: upgrade the older daemon`,
   },
   'message-malformed': {
     kind: 'invalid',
     message: ({ at, problem }: { at: string; problem: string }) => `malformed message: ${at} ${problem}`,
   },
-  'frame-refused': {
+  'protocol-violation': {
     kind: 'invalid',
-    message: ({ problem }: { problem: string }) =>
-      `the other side does not speak the protocol of Ruche's agents: ${problem}`,
+    message: ({ problem }: { problem: string }) => `the peer violated the Ruche RPC protocol: ${problem}`,
   },
   'connection-lost': {
     kind: 'unavailable',
@@ -32,7 +31,7 @@ export const rpcError = defineErrors({
   'peer-unreachable': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ reason }: { reason: string }) => `the other node can't be reached: ${reason}`,
+    message: ({ reason }: { reason: string }) => `the other node is unreachable: ${reason}`,
   },
   'peer-disconnected': {
     kind: 'unavailable',
@@ -41,76 +40,77 @@ export const rpcError = defineErrors({
   },
   'peer-version': {
     kind: 'invalid',
-    message: ({ what, own, other, isOlder }: { what: string; own: string; other: string; isOlder: boolean }) =>
-      `the other daemon works with ${what} version ${other}, this one with ${own}: upgrade ${isOlder ? 'the other' : 'this one'} to a version between them first`,
+    message: ({ what, local, other, isOlder }: { what: string; local: string; other: string; isOlder: boolean }) =>
+      `the other daemon supports ${what} version ${other}, but this one supports ${local}: upgrade ${isOlder ? 'the other daemon' : 'this daemon'} to an intermediate version first`,
   },
-  'peer-other-node': {
+  'peer-identity-mismatch': {
     kind: 'forbidden',
     message: ({ address, expected, found }: { address: string; expected: string; found: string }) =>
-      `node ${found} answers at ${address}, not node ${expected}`,
+      `expected node ${expected} at ${address}, but found node ${found}`,
   },
-  'peer-twin': {
+  'peer-duplicate': {
     kind: 'unavailable',
     retryable: true,
     message: ({ nodeId, address, other }: { nodeId: string; address: string; other: string }) =>
-      `two machines are node ${nodeId}, at ${other} and at ${address}: one of them is a copy. Run "docker swarm leave --force" on it and join it again`,
+      `two hosts use the identity of node ${nodeId}, at ${other} and ${address}: one of them is a clone. Run "docker swarm leave --force" on the clone and join it again`,
   },
   'peer-removed': {
     kind: 'forbidden',
-    message: ({ nodeId }: { nodeId: string }) => `node ${nodeId} is not part of this swarm any more`,
+    message: ({ nodeId }: { nodeId: string }) => `node ${nodeId} is no longer part of this swarm`,
   },
-  'certificate-refused': {
+  'certificate-rejected': {
     kind: 'unauthorized',
-    message: ({ problem }: { problem: string }) => `the certificate is refused: ${problem}`,
+    message: ({ problem }: { problem: string }) => `certificate rejected: ${problem}`,
   },
   'handshake-failed': {
     kind: 'unauthorized',
-    message: ({ problem }: { problem: string }) => `no connection was made: ${problem}`,
+    message: ({ problem }: { problem: string }) => `handshake failed: ${problem}`,
   },
   'rpc-listen-failed': {
     kind: 'internal',
     message: ({ address, reason }: { address: string; reason: string }) =>
-      `other nodes can't be served at ${address}: ${reason}. Give another address with --listen-addr`,
+      `failed to listen for other nodes on ${address}: ${reason}. Choose another address with --listen-addr`,
   },
   'method-unknown': {
     kind: 'notImplemented',
-    message: ({ method }: { method: string }) => `this node does not answer to ${method}`,
+    message: ({ method }: { method: string }) => `this node does not implement method ${method}`,
   },
   'method-forbidden': {
     kind: 'forbidden',
     message: ({ method, caller, callers }: { method: string; caller: string; callers: string }) =>
       `${method} may be called by ${callers}, not by ${caller}`,
   },
-  'method-lane': {
+  'method-wrong-channel': {
     kind: 'invalid',
-    message: ({ method, lane }: { method: string; lane: string }) => `${method} is for the ${lane} connection`,
+    message: ({ method, channel }: { method: string; channel: string }) =>
+      `${method} must be called on the ${channel} connection`,
   },
-  'call-cancelled': {
+  'call-canceled': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ method, reason }: { method: string; reason: string }) => `${method} was given up: ${reason}`,
+    message: ({ method, reason }: { method: string; reason: string }) => `${method} was canceled: ${reason}`,
   },
   'call-failed': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'the other node failed at this call: its log says why',
+    message: () => 'internal error on the other node: see its daemon log',
   },
   /** The peer sent an error that could not be decoded. */
-  'call-refused': { kind: 'invalid', message: ({ text }: { text: string }) => text },
+  'call-rejected': { kind: 'invalid', message: ({ text }: { text: string }) => text },
   'stream-ended': {
     kind: 'unavailable',
     retryable: true,
     message: ({ name }: { name: string }) => `${name} has ended`,
   },
-  'join-refused': {
+  'join-rejected': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ reason }: { reason: string }) => `the manager did not let this node join: ${reason}`,
+    message: ({ reason }: { reason: string }) => `the manager rejected the join request: ${reason}`,
   },
   'connection-refused': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ address }: { address: string }) => `no manager answers at ${address}`,
+    message: ({ address }: { address: string }) => `failed to connect to a manager at ${address}`,
   },
 });
 

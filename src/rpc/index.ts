@@ -1,28 +1,29 @@
 /**
- * What machines say to each other, and how it travels.
- * - `Peers`: calls and streams between nodes, over mutual TLS or in memory. `clusterMethods` is the one table of who may call what.
- * - Agents and managers talk through a `Transport`: in memory, or as a stream of `Peers`.
- * - Every message passes its codec, also in memory. Formats carry a version from the first byte. There is a limit on everything.
+ * The RPC protocol between nodes and its transports.
+ * - `Peers` provides calls and streams over mutual TLS or in memory. `clusterMethods` lists every method and its
+ *   allowed callers.
+ * - Agents talk to managers through a `Transport`, either in memory or over a `Peers` stream.
+ * - Every message is encoded and decoded, even in memory. Formats are versioned, and all sizes and queues are bounded.
  */
 
 export { rpcError } from './errors.ts';
 export {
   type AttachableNetwork,
-  type ContainerOfAttachment,
+  type AttachedContainer,
   certificateRenew,
   clusterMethods,
   imageArchive,
-  imageById,
-  imageHeld,
+  imageExists,
+  imageFetch,
   managerResign,
   type NetworksChange,
   networkAttach,
   networkDescribe,
   networkDetach,
   networkFind,
-  networksKnown,
+  networksSync,
+  nodeDuplicate,
   nodeRole,
-  nodeTwin,
   raftMessages,
   raftSnapshot,
   type TaskLogsRequest,
@@ -50,7 +51,7 @@ export type {
   Trust,
 } from './protocol/messages.ts';
 export { isSameAssignment } from './protocol/messages.ts';
-export type { Caller, CallMethod, From, Method, StreamMethod } from './protocol/method.ts';
+export type { Caller, CallerInfo, CallMethod, Method, StreamMethod } from './protocol/method.ts';
 export {
   MAX_QUEUED_MESSAGES,
   type MemoryPair,
@@ -66,14 +67,21 @@ export {
   serveAgentStreams,
 } from './transport/agent/stream-transport.ts';
 export type { AgentConnection, Connection, ManagerConnection, Transport } from './transport/agent/transport.ts';
-export { type Hello, ownVersions, type Versions } from './transport/framing/hello.ts';
+export { type Hello, localVersions, type Versions } from './transport/framing/hello.ts';
 export type { Link, LinkListener } from './transport/link.ts';
 export type { Target } from './transport/peers/connections.ts';
-export type { Arrival, CertificateFacts, Judge, Network, Remote, ShownCertificate } from './transport/peers/network.ts';
+export type {
+  Authorizer,
+  CertificateInfo,
+  Network,
+  PeerCertificate,
+  PeerLink,
+  Remote,
+} from './transport/peers/network.ts';
 export { Peers, type PeersOptions } from './transport/peers/peers.ts';
-export { type RefusalEvent, RefusalLog } from './transport/peers/rejection-log.ts';
+export { type RejectionEvent, RejectionLog } from './transport/peers/rejection-log.ts';
 export type { CallContext, CallOptions } from './transport/streams/calls.ts';
 export type { Stream } from './transport/streams/message-stream.ts';
-export type { ReadShown, TlsMeans } from './transport/tls/credentials.ts';
+export type { CertificateReader, TlsCredentials } from './transport/tls/credentials.ts';
 export { type ListenOptions, listenTls, type TlsListener } from './transport/tls/listen.ts';
 export { tlsNetwork } from './transport/tls/network.ts';

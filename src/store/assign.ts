@@ -2,8 +2,11 @@ import { type NodeId, type Task, type TaskId, type TaskStatus, timestamp } from 
 import type { Assign } from './change.ts';
 import { internalRow, taskRow } from './task-row.ts';
 
-/** Makes tasks as an `Assign` leaves them, of that revision; they share one status. Hot path: bench `scheduler`. */
-export function assignedBy({ message, at }: Assign, revision: number): (task: Task, nodeId: NodeId) => Task {
+/**
+ * Returns a function that applies an `Assign` to a task at the given revision. All its tasks share one status object.
+ * This is a hot path, measured by the `scheduler` benchmark.
+ */
+export function taskAssigner({ message, at }: Assign, revision: number): (task: Task, nodeId: NodeId) => Task {
   const Status: TaskStatus = { Timestamp: timestamp(at), State: 'assigned', Message: message };
   return (task, NodeID) => {
     const { Version, UpdatedAt, DesiredState, NetworksAttachments } = task;
@@ -12,8 +15,11 @@ export function assignedBy({ message, at }: Assign, revision: number): (task: Ta
   };
 }
 
-/** An `Assign` in the log: its ids in one text each, for many short ones take ten times as long. */
-interface PackedAssign extends Omit<Assign, 'places'> {
+/**
+ * The form of an `Assign` in the Raft log. The IDs are joined into one string, because many short strings take ten
+ * times as long to process.
+ */
+interface PackedAssign extends Omit<Assign, 'placements'> {
   readonly tasks: string;
   readonly revisions: readonly number[];
   readonly nodes: string;
@@ -21,11 +27,11 @@ interface PackedAssign extends Omit<Assign, 'places'> {
 
 const SEPARATOR = ' ';
 
-export function packAssign({ places, ...rest }: Assign): PackedAssign {
+export function packAssign({ placements, ...rest }: Assign): PackedAssign {
   const tasks: TaskId[] = [];
   const revisions: number[] = [];
   const nodes: NodeId[] = [];
-  for (const { taskId, revision, nodeId } of places) {
+  for (const { taskId, revision, nodeId } of placements) {
     tasks.push(taskId);
     revisions.push(revision);
     nodes.push(nodeId);
@@ -33,18 +39,21 @@ export function packAssign({ places, ...rest }: Assign): PackedAssign {
   return { ...rest, tasks: tasks.join(SEPARATOR), revisions, nodes: nodes.join(SEPARATOR) };
 }
 
-/** The change when it is a packed assignment. A damaged one comes out as one that `checkEntry` turns down. */
+/**
+ * Unpacks an assignment, or returns `undefined` for any other change. A corrupt assignment yields a value that
+ * `checkEntry` rejects.
+ */
 export function unpackAssign(change: unknown): Assign | undefined {
   if (typeof change !== 'object' || change === null || !('kind' in change) || change.kind !== 'assign')
     return undefined;
-  // Written by `packAssign`: what its fields are is looked at where they are used, and in `checkEntry`.
+  // `packAssign` wrote this value. Its fields are validated below and in `checkEntry`.
   const { tasks, revisions, nodes, ...rest } = change as Partial<PackedAssign>;
   if (typeof tasks !== 'string' || typeof nodes !== 'string' || !Array.isArray(revisions)) return rest as Assign;
   const nodeIds = nodes.split(SEPARATOR);
-  const places = tasks.split(SEPARATOR).map((taskId, at) => ({
+  const placements = tasks.split(SEPARATOR).map((taskId, at) => ({
     taskId: taskId as TaskId,
     revision: revisions[at],
     nodeId: nodeIds[at] as NodeId,
   }));
-  return { ...rest, places } as Assign;
+  return { ...rest, placements } as Assign;
 }

@@ -3,26 +3,33 @@ import type { NodeId, Task, TaskId } from '../model/index.ts';
 import type { TableName, Tables, WritableTable } from './tables.ts';
 
 /**
- * Most objects that one transaction writes, as in Swarm: a conflict drops no more than that, and an apply step stays short. Larger
- * work is split by `splitTransaction`.
+ * The maximum number of objects that one transaction writes, as in SwarmKit. It bounds the work lost to a conflict and
+ * keeps each apply step short. `splitTransaction` splits larger work.
  */
 export const MAX_CHANGES = 200;
 
 /**
- * One object write. `put` replaces the whole object. Apply alone stamps it: `Internal.Revision` with the entry's log index; where
- * the object is new or `newVersion` is set (a client's spec was accepted), `Version.Index` with the same and `UpdatedAt` with store
- * time; `CreatedAt` at its creation. What the object carries in these fields is ignored.
+ * A write to the store. A `put` replaces the whole object. The store sets these fields when it applies the entry, and
+ * ignores the proposer's values:
+ * - `Internal.Revision` becomes the entry's index.
+ * - `Version.Index` and `UpdatedAt` become the entry's index and store time if the object is new or `newVersion` is
+ *   set.
+ * - `CreatedAt` is set when the object is created.
  *
- * Services, besides: `Internal.SpecVersion` names a template, that is one pair of `Spec.TaskTemplate` and `Spec.EndpointSpec`. Apply
- * alone chooses it, on creation and on a put with `newVersion`, by comparing that pair by value:
- * - equal to the current template's: `SpecVersion` stays. Labels, replicas and update settings make no task dirty;
- * - else equal to the template of `PreviousSpecVersion` (a rollback): `SpecVersion` is that one again, `SpecBackAt` this index, and its tasks are clean;
- * - else a new template is written and `SpecVersion` is the entry's log index.
- * The pair never changes under its key. The service's name, labels and credentials stand in the current template too, for the tasks
- * that are to come: an accepted spec that changes only these rewrites that row and leaves its key.
- * `Internal.PreviousSpecVersion` is chosen with it: absent without a `PreviousSpec`, else the one of the service's two templates that
- * has the pair of `PreviousSpec`. A put without `newVersion` keeps both versions and must not change `Spec` or `PreviousSpec`.
- * A template is removed with the last service and task that name it.
+ * A service's `Internal.SpecVersion` identifies a template, which is a pair of `Spec.TaskTemplate` and
+ * `Spec.EndpointSpec`. On creation and on a put with `newVersion`, the store compares that pair by value:
+ * - If it equals the current template, `SpecVersion` is unchanged. Changes to labels, replicas and update settings
+ *   therefore make no task dirty.
+ * - If it equals the template of `PreviousSpecVersion` (a rollback), `SpecVersion` reverts to that version, whose tasks
+ *   are clean again. The service records the entry's index as the time of the rollback.
+ * - Otherwise, a new template is written, and `SpecVersion` becomes the entry's index.
+ *
+ * A template's pair never changes. The current template also carries the service's name, labels and credentials for
+ * future tasks, and changing only those rewrites the template under the same key.
+ *
+ * `Internal.PreviousSpecVersion` identifies the template that matches `PreviousSpec`, and is absent if there is none. A
+ * put without `newVersion` keeps both versions and must not change `Spec` or `PreviousSpec`. A template is removed once
+ * no service or task references it.
  */
 export type Change = ObjectChange | Assign;
 
@@ -35,11 +42,11 @@ export interface Put<T extends WritableTable> {
   readonly kind: 'put';
   readonly table: T;
   readonly object: Tables[T];
-  /** Moves `Version.Index`, and `UpdatedAt`, to this entry. */
+  /** Sets `Version.Index` and `UpdatedAt` from this entry. Used when a client's spec is accepted. */
   readonly newVersion?: true;
 }
 
-/** Removing what is not there changes nothing. */
+/** Removes an object. Removing a missing object has no effect. */
 export interface Remove {
   readonly kind: 'remove';
   readonly table: WritableTable;
@@ -47,33 +54,37 @@ export interface Remove {
 }
 
 /**
- * Puts pending tasks on nodes, all in the same words: what a scheduler writes by the thousand takes neither whole objects in the log
- * nor a transaction each (bench `scheduler`). It brings its preconditions with it: each task has the revision that is named, and its
- * node exists. Of each task apply sets `NodeID`, `Status` (state `assigned`, this message and time, no error) and
- * `Internal.AppliedAt`.
+ * Assigns pending tasks to nodes. The scheduler writes thousands of assignments, so this form avoids putting whole
+ * tasks or one transaction per task in the Raft log (see the `scheduler` benchmark).
+ *
+ * It has implicit preconditions: each task must have the given revision, and its node must exist. Applying it sets each
+ * task's `NodeID`, `Internal.AppliedAt` and `Status` (state `assigned`, with this message and time and no error).
  */
 export interface Assign {
   readonly kind: 'assign';
   readonly table: 'task';
   readonly message: string;
-  /** Store time of the decision. */
+  /** The store time of the scheduling decision. */
   readonly at: Instant;
-  readonly places: readonly AssignedPlace[];
+  readonly placements: readonly TaskPlacement[];
 }
 
-export interface AssignedPlace {
+export interface TaskPlacement {
   readonly taskId: TaskId;
-  /** `Internal.Revision` of the task as it was read. */
+  /** The task's `Internal.Revision` when the scheduler read it. */
   readonly revision: number;
   readonly nodeId: NodeId;
-  /** The task as it was read, for those who act on the decision before it is committed. Not in the log. */
+  /**
+   * The task as the scheduler read it, for code that uses the decision before it is committed. It is not written to the
+   * Raft log.
+   */
   readonly task?: Task;
 }
 
-/** How many objects a transaction writes. */
+/** Returns the number of objects that a transaction writes. */
 export function sizeOf({ changes }: Transaction): number {
   let size = changes.length;
-  for (const change of changes) if (change.kind === 'assign') size += change.places.length - 1;
+  for (const change of changes) if (change.kind === 'assign') size += change.placements.length - 1;
   return size;
 }
 
@@ -81,19 +92,22 @@ export function sizeOf({ changes }: Transaction): number {
 export const usedTables = ['secret', 'config', 'network'] as const;
 export type UsedTable = (typeof usedTables)[number];
 
-/** What must hold, at the transaction's place in the log, for its changes to be applied. */
+/** A condition that must be true when a transaction is applied. Otherwise, none of its changes take effect. */
 export type Precondition =
-  /** The object exists and its `Internal.Revision` is this one: nobody wrote it since the proposer read it. */
+  /** The object exists and has this `Internal.Revision`, so it has not changed since the proposer read it. */
   | { readonly kind: 'revision'; readonly table: TableName; readonly id: string; readonly revision: number }
-  /** The object exists and its client-visible `Version.Index` is this one. */
+  /** The object exists and has this client-visible `Version.Index`. */
   | { readonly kind: 'version'; readonly table: TableName; readonly id: string; readonly index: number }
   | { readonly kind: 'exists'; readonly table: TableName; readonly id: string }
   | { readonly kind: 'absent'; readonly table: TableName; readonly id: string }
-  /** No object of the table has this name (compared without case), but the one with `exceptId`. */
+  /** No object in the table other than `exceptId` has this name, ignoring case. */
   | { readonly kind: 'nameFree'; readonly table: TableName; readonly name: string; readonly exceptId?: string }
-  /** No service's current spec names the object. */
+  /** No service's current spec references the object. */
   | { readonly kind: 'unused'; readonly table: UsedTable; readonly id: string }
-  /** No service but `exceptId` publishes the port (`portKey`) so that the two would clash: on nodes alone never does with on nodes alone. */
+  /**
+   * No service other than `exceptId` publishes the port (see `portKey`) in a conflicting mode. Two host-mode ports
+   * never conflict.
+   */
   | {
       readonly kind: 'portFree';
       readonly table: 'service';
@@ -102,29 +116,32 @@ export type Precondition =
       readonly exceptId?: string;
     };
 
-/** Changes that are applied together or not at all. */
+/** Changes that are applied atomically. */
 export interface Transaction {
   readonly preconditions: readonly Precondition[];
   readonly changes: readonly Change[];
 }
 
-/** What became of a transaction: applied, or the first precondition that did not hold. */
+/** The result of a transaction: applied, or the first precondition that failed. */
 export type Outcome =
   | { readonly applied: true; readonly index: number }
   | { readonly applied: false; readonly failed: Precondition; readonly index: number };
 
-/** One entry of the log: transactions of many callers, applied in order, each on what those before it left. */
+/**
+ * One Raft log entry. Its transactions may come from many callers. They are applied in order, and each sees the effects
+ * of the earlier ones.
+ */
 export interface Entry {
-  /** Format version of the entry, 1. */
+  /** The format version of the entry. */
   readonly version: 1;
-  /** Epoch of the cluster; raised by restore and force-new-cluster. */
+  /** The cluster epoch, which a restore or force-new-cluster increments. */
   readonly epoch: number;
-  /** Store time in ms as the leader proposed it; apply never lets it go back. */
+  /** The store time that the leader proposed, in milliseconds. Applying an entry never moves store time backward. */
   readonly storeTime: number;
   readonly transactions: readonly Transaction[];
 }
 
-/** One object as it was and is now; a created one has no `before`, a removed one no `after`. */
+/** An object before and after a change. A created object has no `before`, and a removed object has no `after`. */
 export type Changed = {
   readonly [T in TableName]: {
     readonly table: T;
@@ -134,7 +151,7 @@ export type Changed = {
   };
 }[TableName];
 
-/** Everything that one entry changed, in order, templates too. Watchers get these in log order. */
+/** All changes that one entry made, in order and including templates. Watchers receive commits in log order. */
 export interface Commit {
   readonly index: number;
   readonly storeTime: number;

@@ -1,5 +1,6 @@
 import { IdMap } from '../base/index.ts';
 import {
+  DEFAULT_DATA_PATH_MTU,
   type Node,
   type NodeState,
   type Service,
@@ -7,13 +8,12 @@ import {
   type Task,
   type TaskState,
   type TaskTemplate,
-  USUAL_DATA_PATH_MTU,
 } from '../model/index.ts';
 import { SecondaryIndexes } from './indexes/secondary-indexes.ts';
 import { SortedIds } from './indexes/sorted-ids.ts';
 import { TaskIndex } from './indexes/task-index.ts';
 import { TemplateReferences } from './indexes/template-references.ts';
-import { SharedTexts } from './strings.ts';
+import { StringInterner } from './strings.ts';
 import { perTable, type TableName, type Tables } from './tables.ts';
 
 export type Rows = { readonly [T in TableName]: IdMap<string, Tables[T]> };
@@ -25,7 +25,7 @@ export class Contents {
     (table) => new SecondaryIndexes(table),
   );
   readonly tasks = new TaskIndex(this.rows.task);
-  readonly texts = new SharedTexts();
+  readonly strings = new StringInterner();
   readonly states = { task: new Counts<TaskState>(), node: new Counts<NodeState>() };
   /** The number of nodes for each data path MTU. */
   readonly mtus = new Counts<number>();
@@ -59,20 +59,20 @@ export class Contents {
   }
 
   template(serviceId: ServiceId, specVersion: number): TaskTemplate | undefined {
-    return this.#templates.of(serviceId, specVersion);
+    return this.#templates.get(serviceId, specVersion);
   }
 
-  /** Keys of templates that nothing names any more. */
-  takeUnnamed(): readonly string[] {
-    return this.#templates.takeUnnamed();
+  /** Returns and forgets the keys of templates that are no longer referenced. */
+  takeUnreferenced(): readonly string[] {
+    return this.#templates.drainUnreferenced();
   }
 
   #replaceTask(before: Task | undefined, after: Task | undefined): void {
     this.tasks.replace(before, after);
     this.states.task.replace(before?.Status.State, after?.Status.State);
     if (before?.ServiceID === after?.ServiceID && before?.Internal.SpecVersion === after?.Internal.SpecVersion) return;
-    if (after !== undefined) this.#name(after.ServiceID, after.Internal.SpecVersion);
-    if (before !== undefined) this.#unname(before.ServiceID, before.Internal.SpecVersion);
+    if (after !== undefined) this.#retainTemplate(after.ServiceID, after.Internal.SpecVersion);
+    if (before !== undefined) this.#releaseTemplate(before.ServiceID, before.Internal.SpecVersion);
   }
 
   #replaceNode(before: Node | undefined, after: Node | undefined): void {
@@ -82,26 +82,26 @@ export class Contents {
 
   #replaceService(before: Service | undefined, after: Service | undefined): void {
     if (after !== undefined) {
-      this.#name(after.ID, after.Internal.SpecVersion);
-      this.#name(after.ID, after.Internal.PreviousSpecVersion);
+      this.#retainTemplate(after.ID, after.Internal.SpecVersion);
+      this.#retainTemplate(after.ID, after.Internal.PreviousSpecVersion);
     }
     if (before !== undefined) {
-      this.#unname(before.ID, before.Internal.SpecVersion);
-      this.#unname(before.ID, before.Internal.PreviousSpecVersion);
+      this.#releaseTemplate(before.ID, before.Internal.SpecVersion);
+      this.#releaseTemplate(before.ID, before.Internal.PreviousSpecVersion);
     }
   }
 
-  #name(serviceId: ServiceId, specVersion: number | undefined): void {
-    if (specVersion !== undefined) this.#templates.name(serviceId, specVersion);
+  #retainTemplate(serviceId: ServiceId, specVersion: number | undefined): void {
+    if (specVersion !== undefined) this.#templates.addReference(serviceId, specVersion);
   }
 
-  #unname(serviceId: ServiceId, specVersion: number | undefined): void {
-    if (specVersion !== undefined) this.#templates.unname(serviceId, specVersion);
+  #releaseTemplate(serviceId: ServiceId, specVersion: number | undefined): void {
+    if (specVersion !== undefined) this.#templates.removeReference(serviceId, specVersion);
   }
 }
 
 function mtuOf({ Description }: Node): number {
-  return Description?.Internal?.DataPath?.MTU ?? USUAL_DATA_PATH_MTU;
+  return Description?.Internal?.DataPath?.MTU ?? DEFAULT_DATA_PATH_MTU;
 }
 
 /** Counts the objects of a table by the value of one field. */

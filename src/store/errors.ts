@@ -4,30 +4,30 @@ export const storeError = defineErrors({
   'transaction-too-large': {
     kind: 'invalid',
     message: ({ size, limit }: { size: string; limit: string }) =>
-      `the change is too large to be made at once: ${size}, at most ${limit}`,
+      `the transaction is too large: ${size} exceeds the limit of ${limit}`,
   },
   'entry-version': {
     kind: 'internal',
-    message: ({ version, known }: { version: number; known: number }) =>
-      `the log holds an entry of format ${version}; this version of Ruche reads format ${known}. Start the newer version`,
+    message: ({ version, supported }: { version: number; supported: number }) =>
+      `the Raft log contains an entry in format ${version}, but this version of Ruche supports format ${supported}. Run the newer version of Ruche`,
   },
-  'entry-damaged': {
+  'entry-corrupt': {
     kind: 'internal',
-    message: ({ problem }: { problem: string }) => `an entry of the log can't be read: ${problem}`,
+    message: ({ problem }: { problem: string }) => `failed to decode a Raft log entry: ${problem}`,
   },
   'entry-inapplicable': {
     kind: 'internal',
     message: ({ problem }: { problem: string }) =>
-      `the change can't be kept in the cluster state (${problem}); nothing was changed. This is a fault of Ruche's: please report it with the daemon's log`,
+      `the change cannot be applied to the cluster state (${problem}), so nothing was changed. This is a bug in Ruche: please report it with the daemon log`,
   },
   'snapshot-version': {
     kind: 'internal',
-    message: ({ version, known }: { version: number; known: number }) =>
-      `the snapshot has format ${version}; this version of Ruche reads format ${known}. Start the newer version`,
+    message: ({ version, supported }: { version: number; supported: number }) =>
+      `the snapshot is in format ${version}, but this version of Ruche supports format ${supported}. Run the newer version of Ruche`,
   },
-  'snapshot-damaged': {
+  'snapshot-corrupt': {
     kind: 'internal',
-    message: ({ problem }: { problem: string }) => `the snapshot can't be read: ${problem}`,
+    message: ({ problem }: { problem: string }) => `failed to decode the snapshot: ${problem}`,
   },
   'no-leader': {
     kind: 'internal',
@@ -36,11 +36,11 @@ export const storeError = defineErrors({
     message: () =>
       "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.",
   },
-  'changed-meanwhile': {
+  'concurrent-update': {
     kind: 'unavailable',
     retryable: true,
     message: ({ object }: { object: string }) =>
-      `${object} was changed by somebody else again and again while this call was served, try again`,
+      `${object} was repeatedly modified by concurrent updates during this request, try again`,
   },
 });
 

@@ -1,16 +1,16 @@
 /**
- * The replicated state in memory: tables, indexes, transactions, watch, snapshot codec. Memory only, deterministic:
- * two stores that apply the same entries are equal.
- * - Objects are replaced, never changed. Versions, revisions, templates and store time are set by apply alone.
- * - Preconditions are checked in log order, each transaction on what those before it left.
- * - A list and a watch that begin in the same turn miss nothing; a watcher that is too slow is told so.
+ * The in-memory replicated state: tables, indexes, transactions, watches and the snapshot codec. The store is
+ * deterministic, so two stores that apply the same entries are equal.
+ * - Objects are immutable. Only `Store.apply` sets versions, revisions, templates and store time.
+ * - Preconditions are checked in log order, and each transaction sees the effects of the earlier ones.
+ * - Listing and starting a watch without an `await` in between misses no change. A watcher that falls behind is
+ *   notified.
  */
 
-export { assignedBy } from './assign.ts';
+export { taskAssigner } from './assign.ts';
 export {
   type AnyPut,
   type Assign,
-  type AssignedPlace,
   type Change,
   type Changed,
   type Commit,
@@ -22,6 +22,7 @@ export {
   type Put,
   type Remove,
   sizeOf,
+  type TaskPlacement,
   type Transaction,
 } from './change.ts';
 export {
@@ -29,15 +30,15 @@ export {
   type EntryHeader,
   encodeEntry,
   encodeTransaction,
-  entryAt,
   joinEntry,
   MAX_ENTRY_BYTES,
   MAX_TRANSACTION_BYTES,
   sizeInEntry,
   splitTransaction,
+  withStoreTime,
 } from './codec/entry.ts';
 export { checkEntry } from './codec/entry-check.ts';
-export { type HeldState, snapshotSlices } from './codec/snapshot.ts';
+export { type CapturedState, snapshotSlices } from './codec/snapshot.ts';
 export { storeError } from './errors.ts';
 export { SecondaryIndexes } from './indexes/secondary-indexes.ts';
 export { TaskIndex } from './indexes/task-index.ts';

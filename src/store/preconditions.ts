@@ -3,31 +3,38 @@ import type { Node, Task } from '../model/index.ts';
 import type { Assign, Precondition, Transaction } from './change.ts';
 import type { Contents } from './contents.ts';
 
-/** What an assignment names, found while its preconditions were checked: a look-up among a million tasks is what it costs most. */
-export interface Found {
+/**
+ * The tasks and nodes that were looked up while checking assignments. They are reused, because a lookup among a million
+ * tasks is the main cost of an assignment.
+ */
+export interface AssignTargets {
   readonly tasks: Task[];
   readonly nodes: Node[];
 }
 
 /**
- * The first precondition of a transaction that does not hold on what the store has now, those that its assignments bring included.
- * Tasks and nodes of these are added to `found`, in order.
+ * Returns the first precondition of a transaction that fails, including the implicit ones of its assignments. Appends
+ * the assignments' tasks and nodes to `targets`, in order.
  */
-export function firstBroken(
+export function findFailedPrecondition(
   contents: Contents,
   { preconditions, changes }: Transaction,
-  found: Found,
+  targets: AssignTargets,
 ): Precondition | undefined {
-  for (const precondition of preconditions) if (!holds(contents, precondition)) return precondition;
+  for (const precondition of preconditions) if (!isSatisfied(contents, precondition)) return precondition;
   for (const change of changes) {
-    const broken = change.kind === 'assign' ? brokenBy(contents, change, found) : undefined;
-    if (broken !== undefined) return broken;
+    const failed = change.kind === 'assign' ? checkAssign(contents, change, targets) : undefined;
+    if (failed !== undefined) return failed;
   }
   return undefined;
 }
 
-function brokenBy({ rows }: Contents, { places }: Assign, { tasks, nodes }: Found): Precondition | undefined {
-  for (const { taskId, revision, nodeId } of places) {
+function checkAssign(
+  { rows }: Contents,
+  { placements }: Assign,
+  { tasks, nodes }: AssignTargets,
+): Precondition | undefined {
+  for (const { taskId, revision, nodeId } of placements) {
     const task = rows.task.get(taskId);
     if (task?.Internal.Revision !== revision) return { kind: 'revision', table: 'task', id: taskId, revision };
     const node = rows.node.get(nodeId);
@@ -38,7 +45,7 @@ function brokenBy({ rows }: Contents, { places }: Assign, { tasks, nodes }: Foun
   return undefined;
 }
 
-function holds(contents: Contents, precondition: Precondition): boolean {
+function isSatisfied(contents: Contents, precondition: Precondition): boolean {
   const { table } = precondition;
   switch (precondition.kind) {
     case 'revision':

@@ -43,7 +43,7 @@ function specOf({
   return spec;
 }
 
-/** One step, decided on the store as it is: like the API's and the loops' writes. */
+/** One write that is computed from the current store, like the writes of the API and the control loops. */
 const step = fc.oneof(
   fc.record({
     kind: fc.constant('node' as const),
@@ -112,25 +112,25 @@ function changeOf(store: Store, one: Step): Change {
     return put('task', taskObject(store, { id, service, slot, state, ...node, ...internal }));
   }
   const before = store.get('service', one.id);
-  const made = serviceObject({ id: one.id, name: one.rename ? 'other' : one.id, spec: specOf(one.spec) });
-  const object: Service = before === undefined ? made : { ...before, Spec: made.Spec, PreviousSpec: before.Spec };
+  const created = serviceObject({ id: one.id, name: one.rename ? 'other' : one.id, spec: specOf(one.spec) });
+  const object: Service = before === undefined ? created : { ...before, Spec: created.Spec, PreviousSpec: before.Spec };
   return { kind: 'put', table: 'service', object, newVersion: true };
 }
 
-/** Runs random entries on a store and calls back with each. */
+/** Applies random entries to a store and calls `onEntry` after each one. */
 function run(
   store: Store,
   steps: typeof entries extends fc.Arbitrary<infer E> ? E : never,
-  each: (entry: Entry) => void,
+  onEntry: (entry: Entry) => void,
 ) {
   for (const { storeTime, transactions } of steps) {
-    const built: Transaction[] = transactions.map(({ steps: own, preconditions }) => ({
+    const built: Transaction[] = transactions.map(({ steps: transactionSteps, preconditions }) => ({
       preconditions,
-      changes: own.map((one) => changeOf(store, one)),
+      changes: transactionSteps.map((one) => changeOf(store, one)),
     }));
     const entry: Entry = { version: 1, epoch: 1, storeTime, transactions: built };
     store.apply(store.index + 1, entry);
-    each(entry);
+    onEntry(entry);
   }
 }
 
@@ -149,7 +149,7 @@ function sorted(objects: Iterable<{ readonly ID: string }>): string[] {
   return [...objects].map(({ ID }) => ID).sort();
 }
 
-/** Every lookup answers what a scan of the table answers. */
+/** Checks that every index lookup matches a table scan. */
 function expectIndexesEqualScan(store: Store): void {
   const tasks = [...store.list('task')];
   const services = [...store.list('service')];
@@ -190,18 +190,19 @@ function expectIndexesEqualScan(store: Store): void {
 }
 
 function expectTemplatesEqualReferences(store: Store): void {
-  const named = new Set<string>();
+  const referenced = new Set<string>();
   for (const { ID, Internal } of store.list('service')) {
-    named.add(templateKey(ID, Internal.SpecVersion));
-    if (Internal.PreviousSpecVersion !== undefined) named.add(templateKey(ID, Internal.PreviousSpecVersion));
+    referenced.add(templateKey(ID, Internal.SpecVersion));
+    if (Internal.PreviousSpecVersion !== undefined) referenced.add(templateKey(ID, Internal.PreviousSpecVersion));
     expect(store.template(ID, Internal.SpecVersion)?.Spec).toEqual(store.get('service', ID)?.Spec.TaskTemplate);
   }
-  for (const key of named) expect(store.get('template', key)).toBeDefined();
-  for (const { ServiceID, Internal } of store.list('task')) named.add(templateKey(ServiceID, Internal.SpecVersion));
-  for (const template of store.list('template')) expect(named).toContain(idOf(template));
+  for (const key of referenced) expect(store.get('template', key)).toBeDefined();
+  for (const { ServiceID, Internal } of store.list('task'))
+    referenced.add(templateKey(ServiceID, Internal.SpecVersion));
+  for (const template of store.list('template')) expect(referenced).toContain(idOf(template));
 }
 
-test('after random entries every index equals a scan, and templates are those that are named', () => {
+test('after random entries, indexes match a table scan and only referenced templates exist', () => {
   fc.assert(
     fc.property(entries, (steps) => {
       const store = new Store();
@@ -214,7 +215,7 @@ test('after random entries every index equals a scan, and templates are those th
   );
 });
 
-test('two stores that apply the same entries are equal, one of them from encoded ones', () => {
+test('applying entries directly or after encoding and decoding yields equal stores', () => {
   fc.assert(
     fc.property(entries, (steps) => {
       const store = new Store();
@@ -228,7 +229,7 @@ test('two stores that apply the same entries are equal, one of them from encoded
   );
 });
 
-test('a store restored from a snapshot equals it, and goes on alike', async () => {
+test('a store restored from a snapshot equals the original, even after further entries', async () => {
   await fc.assert(
     fc.asyncProperty(entries, entries, async (before, after) => {
       const store = new Store();
@@ -239,10 +240,10 @@ test('a store restored from a snapshot equals it, and goes on alike', async () =
         transactions: [{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object: clusterObject() }] }],
       });
       run(store, before, () => undefined);
-      const held = store.hold();
+      const state = store.capture();
       const reference = new Store();
       const chunks = async function* () {
-        yield* snapshotSlices(held);
+        yield* snapshotSlices(state);
       };
       await reference.restore(chunks());
       expectEqual(reference, store);

@@ -10,13 +10,13 @@ import {
 } from '../model/index.ts';
 import type { AnyPut } from './change.ts';
 import type { Contents } from './contents.ts';
-import { ownText } from './strings.ts';
-import { withSharedParts } from './structural-sharing.ts';
+import { flatString } from './strings.ts';
+import { withStructuralSharing } from './structural-sharing.ts';
 import type { Tables, WritableTable } from './tables.ts';
 import { internalRow, taskRow } from './task-row.ts';
 import { chooseTemplate } from './templates.ts';
 
-/** What one entry puts on everything it writes; made once, shared by all its objects. */
+/** The metadata that an entry sets on every object it writes. It is created once and shared by those objects. */
 export interface Stamp {
   readonly index: number;
   readonly version: { readonly Index: number };
@@ -24,79 +24,83 @@ export interface Stamp {
   readonly storeTime: Instant;
 }
 
-export function stampOf(index: number, storeTime: Instant): Stamp {
+export function createStamp(index: number, storeTime: Instant): Stamp {
   return { index, version: { Index: index }, at: timestamp(storeTime), storeTime };
 }
 
-/** The object as it will stand in the store. `Change` says what is set. */
-export function stamped(
+/** Returns the object as it will be stored. See `Change` for the fields that are set. */
+export function applyStamp(
   change: AnyPut,
   before: Tables[WritableTable] | undefined,
   stamp: Stamp,
 ): Tables[WritableTable] {
-  // A task's own parts are kept by `withSharedTexts`: they are few, and this is too slow for a million of them.
-  const object = change.table === 'task' ? change.object : withSharedParts(change.object, before);
-  const moves = before === undefined || change.newVersion === true;
+  // Structural sharing is too slow for a million tasks. `compactTask` shares their few reusable fields instead.
+  const object = change.table === 'task' ? change.object : withStructuralSharing(change.object, before);
+  const isNewVersion = before === undefined || change.newVersion === true;
   return {
     ...object,
-    // Asked for with each of its tasks; see `ownText`. Tasks have theirs from `heldTask`.
-    ID: change.table === 'task' ? object.ID : (before?.ID ?? ownText(object.ID)),
-    Version: moves ? stamp.version : before.Version,
+    // The ID is looked up for each of the object's tasks, so it must be a flat string (see `flatString`). `compactTask`
+    // handles task IDs.
+    ID: change.table === 'task' ? object.ID : (before?.ID ?? flatString(object.ID)),
+    Version: isNewVersion ? stamp.version : before.Version,
     CreatedAt: before === undefined ? stamp.at : before.CreatedAt,
-    UpdatedAt: moves ? stamp.at : before.UpdatedAt,
+    UpdatedAt: isNewVersion ? stamp.at : before.UpdatedAt,
     Internal: { ...object.Internal, Revision: stamp.index },
-    // The fields that differ by table are spread from an object of that table.
+    // The cast is safe because the table-specific fields are spread from an object of that table.
   } as Tables[WritableTable];
 }
 
 /**
- * A task as the table holds it: its ids, states and message are the very texts that the store holds already, what it alone has is
- * kept apart from the entry that brought it. 400 bytes of a million times. Whoever proposed it may have been ahead of store time, of which
- * the leader alone decides.
+ * Returns the memory-efficient form in which a task is stored, which saves about 400 bytes per task.
+ *
+ * IDs, states and messages reuse strings that the store already has. Other strings are copied, so that they do not
+ * retain the decoded entry. `AppliedAt` is capped at store time, because the proposer's clock may be ahead of the
+ * leader's.
  */
-export function heldTask(task: Task, before: Task | undefined, contents: Contents, storeTime: Instant): Task {
+export function compactTask(task: Task, before: Task | undefined, contents: Contents, storeTime: Instant): Task {
   const { Version, CreatedAt, UpdatedAt, Internal } = task;
   const identity = {
-    ID: before?.ID ?? ownText(task.ID),
+    ID: before?.ID ?? flatString(task.ID),
     CreatedAt,
-    ServiceID: contents.rows.service.get(task.ServiceID)?.ID ?? ownText(task.ServiceID),
+    ServiceID: contents.rows.service.get(task.ServiceID)?.ID ?? flatString(task.ServiceID),
   };
   return taskRow(task, identity, {
     Version,
     UpdatedAt,
-    NodeID: task.NodeID === undefined ? undefined : (contents.rows.node.get(task.NodeID)?.ID ?? ownText(task.NodeID)),
-    Status: heldStatus(task.Status, before?.Status, contents),
-    DesiredState: contents.texts.of(task.DesiredState),
-    NetworksAttachments: heldAttachments(task.NetworksAttachments, before?.NetworksAttachments, contents),
+    NodeID:
+      task.NodeID === undefined ? undefined : (contents.rows.node.get(task.NodeID)?.ID ?? flatString(task.NodeID)),
+    Status: compactStatus(task.Status, before?.Status, contents),
+    DesiredState: contents.strings.intern(task.DesiredState),
+    NetworksAttachments: compactAttachments(task.NetworksAttachments, before?.NetworksAttachments, contents),
     Internal: internalRow(Internal, Internal.Revision, Math.min(Internal.AppliedAt, storeTime)),
   });
 }
 
-function heldStatus(status: TaskStatus, before: TaskStatus | undefined, { texts }: Contents): TaskStatus {
+function compactStatus(status: TaskStatus, before: TaskStatus | undefined, { strings }: Contents): TaskStatus {
   const { Timestamp: at, Err, ContainerStatus: container, PortStatus, IsFailing } = status;
-  const Timestamp = at === before?.Timestamp ? before.Timestamp : ownText(at);
-  const State = texts.of(status.State);
-  const Message = texts.of(status.Message);
-  const more = {
-    ...(Err === undefined ? {} : { Err: ownText(Err) }),
+  const Timestamp = at === before?.Timestamp ? before.Timestamp : flatString(at);
+  const State = strings.intern(status.State);
+  const Message = strings.intern(status.Message);
+  const optional = {
+    ...(Err === undefined ? {} : { Err: flatString(Err) }),
     ...(PortStatus === undefined ? {} : { PortStatus }),
     ...(IsFailing === undefined ? {} : { IsFailing }),
   };
-  if (container === undefined) return { Timestamp, State, Message, ...more };
-  const ContainerStatus = heldContainer(container, before?.ContainerStatus);
+  if (container === undefined) return { Timestamp, State, Message, ...optional };
+  const ContainerStatus = compactContainerStatus(container, before?.ContainerStatus);
   if (Err === undefined && PortStatus === undefined && IsFailing === undefined)
     return { Timestamp, State, Message, ContainerStatus };
-  return { Timestamp, State, Message, ContainerStatus, ...more };
+  return { Timestamp, State, Message, ContainerStatus, ...optional };
 }
 
-function heldContainer(container: ContainerStatus, before: ContainerStatus | undefined): ContainerStatus {
+function compactContainerStatus(container: ContainerStatus, before: ContainerStatus | undefined): ContainerStatus {
   const ContainerID =
-    container.ContainerID === before?.ContainerID ? before.ContainerID : ownText(container.ContainerID);
+    container.ContainerID === before?.ContainerID ? before.ContainerID : flatString(container.ContainerID);
   return { ...container, ContainerID };
 }
 
-/** The attachments that the store holds already where they are the same, which they are from the first to the last write. */
-function heldAttachments(
+/** Reuses the stored attachments if they are equal, which they normally are for a task's whole life. */
+function compactAttachments(
   attachments: Task['NetworksAttachments'],
   before: Task['NetworksAttachments'],
   contents: Contents,
@@ -105,43 +109,49 @@ function heldAttachments(
   if (before !== undefined && equalCanonical(before, attachments)) return before;
   return attachments.map(({ Network: id, Addresses }) => ({
     Network: contents.rows.network.get(id)?.ID ?? id,
-    Addresses: Addresses.map(ownText),
+    Addresses: Addresses.map(flatString),
   }));
 }
 
-/** A service with the spec versions that it had: nothing but an accepted spec moves them. */
-export function withKeptVersions(service: Service, before: Service): Service {
+/** Returns the service with its previous spec versions, which only change when a new spec is accepted. */
+export function withUnchangedSpecVersions(service: Service, before: Service): Service {
   return withSpecVersions(service, before.Internal);
 }
 
-/** A service whose spec is accepted, with the template rows to be written beside it. */
+/**
+ * Chooses the template for a service's newly accepted spec. Returns the updated service and the template row to write,
+ * if any.
+ */
 export function withChosenTemplate(service: Service, before: Service | undefined, contents: Contents, index: number) {
   const versions = before === undefined ? [] : [before.Internal.SpecVersion, before.Internal.PreviousSpecVersion];
-  const known = versions
+  const existing = versions
     .map((version) => (version === undefined ? undefined : contents.template(service.ID, version)))
     .filter((template) => template !== undefined);
   const {
     specVersion: SpecVersion,
     previousSpecVersion: PreviousSpecVersion,
     row,
-  } = chooseTemplate(service, known, index);
+  } = chooseTemplate(service, existing, index);
   const changedAt = SpecVersion === index ? undefined : index;
-  const SpecBackAt = SpecVersion === before?.Internal.SpecVersion ? before.Internal.SpecBackAt : changedAt;
-  return { service: withSpecVersions(service, { SpecVersion, PreviousSpecVersion, SpecBackAt }), row };
+  const SpecRestoredAt = SpecVersion === before?.Internal.SpecVersion ? before.Internal.SpecRestoredAt : changedAt;
+  return { service: withSpecVersions(service, { SpecVersion, PreviousSpecVersion, SpecRestoredAt }), row };
 }
 
 interface SpecVersions {
   readonly SpecVersion: number;
   readonly PreviousSpecVersion?: number | undefined;
-  readonly SpecBackAt?: number | undefined;
+  readonly SpecRestoredAt?: number | undefined;
 }
 
-function withSpecVersions(service: Service, { SpecVersion, PreviousSpecVersion, SpecBackAt }: SpecVersions): Service {
-  const { PreviousSpecVersion: _previous, SpecBackAt: _back, ...rest } = service.Internal;
+function withSpecVersions(
+  service: Service,
+  { SpecVersion, PreviousSpecVersion, SpecRestoredAt }: SpecVersions,
+): Service {
+  const { PreviousSpecVersion: _previous, SpecRestoredAt: _back, ...rest } = service.Internal;
   const versions = {
     SpecVersion,
     ...(PreviousSpecVersion !== undefined && { PreviousSpecVersion }),
-    ...(SpecBackAt !== undefined && { SpecBackAt }),
+    ...(SpecRestoredAt !== undefined && { SpecRestoredAt }),
   };
   return { ...service, Internal: { ...rest, ...versions } };
 }

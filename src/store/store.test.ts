@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { cluster, nodeObject, put, serviceObject, taskObject, write } from '../../test/support/store/fixtures.ts';
 import type { NodeId, Service, ServiceId, ServiceSpec, TaskId } from '../model/index.ts';
-import type { AssignedPlace, Change, Entry, Precondition } from './change.ts';
+import type { Change, Entry, Precondition, TaskPlacement } from './change.ts';
 import { decodeEntry, encodeEntry } from './codec/entry.ts';
 import { Store } from './store.ts';
 
@@ -13,12 +13,12 @@ function entry(storeTime: number, ...transactions: Entry['transactions']): Entry
 
 function service(store: Store): Service {
   const found = store.get('service', id);
-  if (found === undefined) throw new Error('no service');
+  if (found === undefined) throw new Error('service not found');
   return found;
 }
 
-/** An accepted spec, as the API writes it. */
-function accept(store: Store, spec: Partial<ServiceSpec>): Service {
+/** Writes a new spec the way the API does. */
+function updateSpec(store: Store, spec: Partial<ServiceSpec>): Service {
   const before = service(store);
   const object = { ...before, Spec: { ...before.Spec, ...spec }, PreviousSpec: before.Spec };
   write(store, [{ kind: 'put', table: 'service', object, newVersion: true }]);
@@ -29,7 +29,7 @@ const updating = { State: 'updating', StartedAt: '1970-01-01T00:00:00Z', Message
 
 const image = (Image: string) => ({ TaskTemplate: { ContainerSpec: { Image } } });
 
-test('a put is stamped with index, version and store time; a plain put moves the revision only', () => {
+test('stamps a put with the index, version and store time, and changes only the revision without newVersion', () => {
   const store = new Store();
   store.apply(7, entry(1_000, { preconditions: [], changes: [put('node', nodeObject())] }));
   expect(store.get('node', 'node1')).toMatchObject({
@@ -51,7 +51,7 @@ test('a put is stamped with index, version and store time; a plain put moves the
   expect(store.get('node', 'node1')).toMatchObject({ Version: { Index: 10 }, UpdatedAt: '1970-01-01T00:00:03Z' });
 });
 
-test('what a put from the log leaves as it was is the very object that was there', () => {
+test('reuses the unchanged parts of an object after a decoded put', () => {
   const store = cluster({ nodes: 1, service: { mode: { Replicated: { Replicas: 3 } } } });
   const decoded = (change: Change) => decodeEntry(encodeEntry(entry(0, { preconditions: [], changes: [change] })));
   const node = nodeObject({ labels: { zone: 'a' } });
@@ -67,16 +67,16 @@ test('what a put from the log leaves as it was is the very object that was there
   });
   expect(after?.Spec).toBe(before?.Spec);
   expect(after?.Description).toBe(before?.Description);
-  const labelled = { ...seen, Spec: { ...seen.Spec, Labels: { zone: 'b' } } };
-  store.apply(store.index + 1, decoded(put('node', labelled)));
-  expect(store.get('node', 'node1')?.Spec).toEqual(labelled.Spec);
+  const labeled = { ...seen, Spec: { ...seen.Spec, Labels: { zone: 'b' } } };
+  store.apply(store.index + 1, decoded(put('node', labeled)));
+  expect(store.get('node', 'node1')?.Spec).toEqual(labeled.Spec);
   const old = service(store);
   store.apply(store.index + 1, decoded(put('service', { ...old, UpdateStatus: updating })));
   expect(service(store)).toMatchObject({ UpdateStatus: updating });
   expect(service(store).Spec).toBe(old.Spec);
 });
 
-test('store time never goes back and entries are applied once, in order', () => {
+test('never moves store time backward and applies entries once, in order', () => {
   const store = new Store();
   store.apply(1, entry(5_000));
   store.apply(2, entry(4_000));
@@ -103,7 +103,7 @@ test.each(failing)('a transaction whose precondition fails changes nothing: $kin
   expect(store.get('service', id)).toBeDefined();
 });
 
-test('preconditions that hold', () => {
+test('applies a transaction whose preconditions are satisfied', () => {
   const store = cluster({ service: { name: 'Web' } });
   const { Revision } = service(store).Internal;
   const preconditions: Precondition[] = [
@@ -119,7 +119,7 @@ test('preconditions that hold', () => {
   expect(store.get('service', id)).toBeUndefined();
 });
 
-test('a transaction is checked on what those before it in the entry left', () => {
+test('checks each transaction against the effects of earlier ones in the same entry', () => {
   const store = cluster();
   const create = (serviceId: string) => ({
     preconditions: [{ kind: 'nameFree', table: 'service', name: 'web' } as const],
@@ -130,15 +130,15 @@ test('a transaction is checked on what those before it in the entry left', () =>
   expect(store.byName('service', 'web').map(({ ID }) => ID)).toEqual(['a']);
 });
 
-test('an accepted spec gets a template at its index; labels, replicas and update settings keep it', () => {
+test('keeps the template when only labels, replicas or update settings change', () => {
   const store = cluster({ service: {}, tasks: [{}] });
   const first = service(store).Internal.SpecVersion;
   expect(store.template(id, first)?.Spec).toEqual(image('busybox:1.36').TaskTemplate);
-  const after = accept(store, { Mode: { Replicated: { Replicas: 5 } }, UpdateConfig: { Parallelism: 2 } });
+  const after = updateSpec(store, { Mode: { Replicated: { Replicas: 5 } }, UpdateConfig: { Parallelism: 2 } });
   expect(after.Internal).toMatchObject({ SpecVersion: first, PreviousSpecVersion: first });
   expect(after.Version.Index).toBe(store.index);
   const pair = store.template(id, first);
-  accept(store, { Labels: { tier: 'front' } });
+  updateSpec(store, { Labels: { tier: 'front' } });
   expect(service(store).Internal.SpecVersion).toBe(first);
   expect(store.template(id, first)).toMatchObject({
     ServiceLabels: { tier: 'front' },
@@ -147,7 +147,7 @@ test('an accepted spec gets a template at its index; labels, replicas and update
   expect(store.template(id, first)?.Spec).toBe(pair?.Spec);
 });
 
-test('new credentials stand in the current template and make no task dirty', () => {
+test('writes new credentials to the current template without changing the spec version', () => {
   const store = cluster({ service: {} });
   const { SpecVersion } = service(store).Internal;
   const before = service(store);
@@ -157,21 +157,21 @@ test('new credentials stand in the current template and make no task dirty', () 
   expect(store.template(id, SpecVersion)?.Credentials).toEqual({ RegistryAuth: 'secret' });
 });
 
-test('a rollback names the template of the previous spec again, and back', () => {
+test('reuses the previous template on rollback, in both directions', () => {
   const store = cluster({ service: {} });
   const first = service(store).Internal.SpecVersion;
-  const second = accept(store, image('busybox:2')).Internal;
+  const second = updateSpec(store, image('busybox:2')).Internal;
   expect(second).toMatchObject({ SpecVersion: store.index, PreviousSpecVersion: first });
-  const back = accept(store, image('busybox:1.36')).Internal;
+  const back = updateSpec(store, image('busybox:1.36')).Internal;
   expect(back).toMatchObject({ SpecVersion: first, PreviousSpecVersion: second.SpecVersion });
-  const again = accept(store, image('busybox:2')).Internal;
+  const again = updateSpec(store, image('busybox:2')).Internal;
   expect(again).toMatchObject({ SpecVersion: second.SpecVersion, PreviousSpecVersion: first });
 });
 
-test('a rollback that leaves no previous spec names one template', () => {
+test('removes the other template after a rollback that clears the previous spec', () => {
   const store = cluster({ service: {} });
   const first = service(store).Internal.SpecVersion;
-  const second = accept(store, image('busybox:2'));
+  const second = updateSpec(store, image('busybox:2'));
   const { PreviousSpec, ...rest } = second;
   const object = { ...rest, Spec: PreviousSpec ?? {} };
   write(store, [{ kind: 'put', table: 'service', object, newVersion: true }]);
@@ -180,7 +180,7 @@ test('a rollback that leaves no previous spec names one template', () => {
   expect(store.template(id, second.Internal.SpecVersion)).toBeUndefined();
 });
 
-test('a put without newVersion keeps the spec versions, whatever it carries', () => {
+test('ignores the spec versions in a put without newVersion', () => {
   const store = cluster({ service: {} });
   const before = service(store);
   const object = { ...before, Internal: { ...before.Internal, SpecVersion: 77, PreviousSpecVersion: 78 } };
@@ -189,11 +189,11 @@ test('a put without newVersion keeps the spec versions, whatever it carries', ()
   expect(service(store).Internal).not.toHaveProperty('PreviousSpecVersion');
 });
 
-test('a template lives while a service or a task names it', () => {
+test('keeps a template while a service or a task references it', () => {
   const store = cluster({ service: {}, tasks: [{ id: 'old' }] });
   const first = service(store).Internal.SpecVersion;
-  accept(store, image('busybox:2'));
-  accept(store, image('busybox:3'));
+  updateSpec(store, image('busybox:2'));
+  updateSpec(store, image('busybox:3'));
   expect(store.template(id, first)).toBeDefined();
   const commit = write(store, [{ kind: 'remove', table: 'task', id: 'old' }]);
   expect(store.template(id, first)).toBeUndefined();
@@ -205,7 +205,7 @@ test('a template lives while a service or a task names it', () => {
   expect(store.count('template')).toBe(0);
 });
 
-test('a task that replaces the last one of a template in the same entry keeps it', () => {
+test('keeps a template whose last task is replaced in the same entry', () => {
   const store = cluster({ service: {}, tasks: [{ id: 'old' }] });
   const task = taskObject(store, { id: 'new' });
   write(store, [
@@ -216,7 +216,7 @@ test('a task that replaces the last one of a template in the same entry keeps it
   expect(store.template(id, task.Internal.SpecVersion)).toBeDefined();
 });
 
-test('lookups: tasks by service, slot, node and waiting-for; objects by name and prefix; services by what they use', () => {
+test('looks up tasks by service, slot, node and dependency, objects by name and prefix, and services by reference', () => {
   const spec: Partial<ServiceSpec> = {
     TaskTemplate: {
       ContainerSpec: { Secrets: [{ SecretID: 'sec1' }], Configs: [{ ConfigID: 'con1' }, { ConfigID: 'con1' }] },
@@ -251,7 +251,7 @@ test('lookups: tasks by service, slot, node and waiting-for; objects by name and
   expect(store.cluster()?.Spec.Name).toBe('default');
 });
 
-test('an assignment puts its tasks on their nodes, each as it was read; else none of them', () => {
+test('applies an assignment only if all its tasks are unchanged and all its nodes exist', () => {
   const store = cluster({
     nodes: 2,
     service: {},
@@ -260,23 +260,23 @@ test('an assignment puts its tasks on their nodes, each as it was read; else non
       { id: 'b', state: 'pending' },
     ],
   });
-  const place = (taskId: string, nodeId: string, revision = store.get('task', taskId)?.Internal.Revision ?? 0) => ({
+  const placement = (taskId: string, nodeId: string, revision = store.get('task', taskId)?.Internal.Revision ?? 0) => ({
     taskId: taskId as TaskId,
     nodeId: nodeId as NodeId,
     revision,
   });
-  const assign = (...places: AssignedPlace[]) => {
-    const change: Change = { kind: 'assign', table: 'task', message: 'placed', at: 5_000, places };
+  const assign = (...placements: TaskPlacement[]) => {
+    const change: Change = { kind: 'assign', table: 'task', message: 'placed', at: 5_000, placements };
     return store.apply(store.index + 1, entry(7_000, { preconditions: [], changes: [change] }));
   };
-  const stale = assign(place('a', 'node1'), place('b', 'node2', 0)).outcomes[0];
+  const stale = assign(placement('a', 'node1'), placement('b', 'node2', 0)).outcomes[0];
   expect(stale).toMatchObject({ applied: false, failed: { kind: 'revision', id: 'b' } });
-  const homeless = assign(place('a', 'node1'), place('b', 'node3')).outcomes[0];
-  expect(homeless).toMatchObject({ applied: false, failed: { kind: 'exists', id: 'node3' } });
+  const missingNode = assign(placement('a', 'node1'), placement('b', 'node3')).outcomes[0];
+  expect(missingNode).toMatchObject({ applied: false, failed: { kind: 'exists', id: 'node3' } });
   expect(store.get('task', 'a')?.NodeID).toBeUndefined();
 
   const before = store.get('task', 'a');
-  const { commit } = assign(place('a', 'node1'), place('b', 'node2'));
+  const { commit } = assign(placement('a', 'node1'), placement('b', 'node2'));
   const after = store.get('task', 'a');
   expect(after).toEqual({
     ...before,

@@ -1,6 +1,7 @@
 import { assert, type Cancel, type Instant } from '../base/index.ts';
 import {
   type Cluster,
+  DEFAULT_DATA_PATH_MTU,
   type IndexName,
   type NodeId,
   type NodeState,
@@ -9,21 +10,27 @@ import {
   type Task,
   type TaskState,
   type TaskTemplate,
-  USUAL_DATA_PATH_MTU,
 } from '../model/index.ts';
-import { assignedBy } from './assign.ts';
+import { taskAssigner } from './assign.ts';
 import type { Assign, Changed, Commit, Entry, ObjectChange, Outcome, Put, Transaction } from './change.ts';
-import { type HeldState, holdState, readSnapshot } from './codec/snapshot.ts';
+import { type CapturedState, captureState, readSnapshot } from './codec/snapshot.ts';
 import { Contents } from './contents.ts';
-import { type Found, firstBroken } from './preconditions.ts';
-import { heldTask, type Stamp, stamped, stampOf, withChosenTemplate, withKeptVersions } from './stamp.ts';
+import { type AssignTargets, findFailedPrecondition } from './preconditions.ts';
+import {
+  applyStamp,
+  compactTask,
+  createStamp,
+  type Stamp,
+  withChosenTemplate,
+  withUnchangedSpecVersions,
+} from './stamp.ts';
 import { idOf, type TableName, type Tables, templateKey } from './tables.ts';
 import type { View } from './view.ts';
 import { Watch, type WatchOptions } from './watch.ts';
 
 export interface Applied {
   readonly commit: Commit;
-  /** One for each transaction of the entry, in order. */
+  /** One outcome for each transaction of the entry, in order. */
   readonly outcomes: readonly Outcome[];
 }
 
@@ -32,7 +39,7 @@ export interface StateTotals {
   readonly node: ReadonlyMap<NodeState, number>;
 }
 
-/** The replicated state. It is its own view: what it shows is as of the last applied entry. */
+/** The replicated state. As a `View`, it reflects the last applied entry. */
 export class Store implements View {
   #contents = new Contents();
   #index = 0;
@@ -49,16 +56,16 @@ export class Store implements View {
   }
 
   /**
-   * Applies the entry at `index` of the log and tells all watchers, within this call. Equal stores stay equal. A throw is a bug, and
-   * leaves a state that must not be used.
+   * Applies the Raft log entry at `index` and synchronously notifies all watchers. The result is deterministic. An
+   * exception indicates a bug and leaves the store unusable.
    */
   apply(index: number, entry: Entry): Applied {
-    assert(index > this.#index, 'entries are applied in order, once', { index, applied: this.#index });
+    assert(index > this.#index, 'entries must be applied once and in order', { index, applied: this.#index });
     const storeTime = Math.max(this.#storeTime, entry.storeTime);
-    const stamp = stampOf(index, storeTime);
+    const stamp = createStamp(index, storeTime);
     const changes: Changed[] = [];
     const outcomes = entry.transactions.map((transaction) => this.#applyTransaction(transaction, stamp, changes));
-    for (const key of this.#contents.takeUnnamed()) this.#write('template', key, undefined, changes);
+    for (const key of this.#contents.takeUnreferenced()) this.#write('template', key, undefined, changes);
     this.#index = index;
     this.#storeTime = storeTime;
     const commit: Commit = { index, storeTime, changes };
@@ -67,16 +74,16 @@ export class Store implements View {
     return { commit, outcomes };
   }
 
-  /** Calls `listener` with every commit from now on, in log order, within the turn that applied it. It must not throw nor block. */
+  /** Calls `listener` synchronously for every future commit, in log order. The listener must not throw or block. */
   onCommit(listener: (commit: Commit) => void): Cancel {
-    const own = (commit: Commit) => listener(commit);
-    this.#listeners.add(own);
+    const wrapper = (commit: Commit) => listener(commit);
+    this.#listeners.add(wrapper);
     return () => {
-      this.#listeners.delete(own);
+      this.#listeners.delete(wrapper);
     };
   }
 
-  /** Every commit from this turn on, for a reader at its own pace. */
+  /** Returns a watch that buffers all future commits for an asynchronous reader. */
   watch(options: WatchOptions = {}): Watch {
     return new Watch(options, (watch) => {
       this.#watches.add(watch);
@@ -86,25 +93,31 @@ export class Store implements View {
     });
   }
 
-  /** References to all objects as of now, to be encoded slice by slice while the store moves on. */
-  hold(): HeldState {
-    return holdState(this.#contents.rows, this.#index, this.#storeTime);
+  /**
+   * Captures references to all current objects, so that a snapshot can be encoded incrementally while the store keeps
+   * changing.
+   */
+  capture(): CapturedState {
+    return captureState(this.#contents.rows, this.#index, this.#storeTime);
   }
 
   /**
-   * Replaces all state by a snapshot; until it resolves the store shows the old one. Rejects with `snapshot-damaged` or
-   * `snapshot-version`, and is as before then. Watchers are told that they missed something.
+   * Replaces all state with a snapshot and sends an overflow to all watches. The store serves the old state until the
+   * promise resolves.
+   *
+   * @throws `snapshot-corrupt` or `snapshot-version`, in which case the store is unchanged.
    */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const contents = new Contents();
-    const mark = await readSnapshot(chunks, (table, object) => {
-      // Services and nodes come before tasks; an object of the task table is a task.
-      const row = table === 'task' ? heldTask(object as Task, undefined, contents, Number.POSITIVE_INFINITY) : object;
+    const header = await readSnapshot(chunks, (table, object) => {
+      // Services and nodes precede tasks in a snapshot, so tasks can reuse their ID strings.
+      const row =
+        table === 'task' ? compactTask(object as Task, undefined, contents, Number.POSITIVE_INFINITY) : object;
       contents.replace(table, idOf(row), undefined, row);
     });
     this.#contents = contents;
-    this.#index = mark.index;
-    this.#storeTime = mark.storeTime;
+    this.#index = header.index;
+    this.#storeTime = header.storeTime;
     for (const watch of this.#watches) watch.reset();
   }
 
@@ -127,25 +140,25 @@ export class Store implements View {
 
   smallestDataPathMtu(): number {
     const mtus = [...this.#contents.mtus.all].filter(([, nodes]) => nodes > 0).map(([mtu]) => mtu);
-    return mtus.length === 0 ? USUAL_DATA_PATH_MTU : Math.min(...mtus);
+    return mtus.length === 0 ? DEFAULT_DATA_PATH_MTU : Math.min(...mtus);
   }
 
-  /** How many objects are in each state, counted as they are written; states that none is in may be missing. */
+  /** The number of tasks and nodes in each state, maintained incrementally. A state with no objects may be missing. */
   get states(): StateTotals {
     const { task, node } = this.#contents.states;
     return { task: task.all, node: node.all };
   }
 
   byName<T extends TableName>(table: T, name: string): ReadonlyArray<Tables[T]> {
-    return this.#found(table, this.#contents.indexes[table].byName(name));
+    return this.#getAll(table, this.#contents.indexes[table].byName(name));
   }
 
   find<T extends TableName>(table: T, index: IndexName<T>, key: string): Iterable<Tables[T]> {
-    return this.#each(table, this.#contents.indexes[table].find(index, key));
+    return this.#iterate(table, this.#contents.indexes[table].find(index, key));
   }
 
   byIdPrefix<T extends TableName>(table: T, prefix: string): ReadonlyArray<Tables[T]> {
-    return this.#found(table, this.#contents.byIdPrefix(table, prefix));
+    return this.#getAll(table, this.#contents.byIdPrefix(table, prefix));
   }
 
   template(serviceId: ServiceId, specVersion: number): TaskTemplate | undefined {
@@ -153,7 +166,7 @@ export class Store implements View {
   }
 
   tasksOfService(serviceId: ServiceId): Iterable<Task> {
-    return this.#each('task', this.#contents.tasks.ofService(serviceId));
+    return this.#iterate('task', this.#contents.tasks.ofService(serviceId));
   }
 
   slotsOfService(serviceId: ServiceId): Iterable<number> {
@@ -161,19 +174,19 @@ export class Store implements View {
   }
 
   tasksOfSlot(serviceId: ServiceId, slot: number): Iterable<Task> {
-    return this.#each('task', this.#contents.tasks.ofSlot(serviceId, slot));
+    return this.#iterate('task', this.#contents.tasks.ofSlot(serviceId, slot));
   }
 
   tasksOfNode(nodeId: NodeId): Iterable<Task> {
-    return this.#each('task', this.#contents.tasks.ofNode(nodeId));
+    return this.#iterate('task', this.#contents.tasks.ofNode(nodeId));
   }
 
   #applyTransaction(transaction: Transaction, stamp: Stamp, changes: Changed[]): Outcome {
-    const found: Found = { tasks: [], nodes: [] };
-    const failed = firstBroken(this.#contents, transaction, found);
+    const targets: AssignTargets = { tasks: [], nodes: [] };
+    const failed = findFailedPrecondition(this.#contents, transaction, targets);
     if (failed !== undefined) return { applied: false, failed, index: stamp.index };
     for (const change of transaction.changes) {
-      if (change.kind === 'assign') this.#applyAssign(change, found, stamp, changes);
+      if (change.kind === 'assign') this.#applyAssign(change, targets, stamp, changes);
       else this.#applyChange(change, stamp, changes);
     }
     return { applied: true, index: stamp.index };
@@ -186,21 +199,24 @@ export class Store implements View {
     }
     const { table, object } = change;
     const before = this.#contents.rows[table].get(object.ID);
-    const after = stamped(change, before, stamp);
-    // An object of a table is of that table's type: `stamped` keeps it, and `rows` holds no other.
+    const after = applyStamp(change, before, stamp);
+    // The casts are safe because `applyStamp` and `rows` both preserve the table's object type.
     if (table === 'service')
       this.#applyService(change, after as Service, before as Service | undefined, stamp, changes);
     else if (table === 'task') this.#writeTask(after as Task, before as Task | undefined, stamp, changes);
     else this.#write(table, after.ID, after, changes);
   }
 
-  /** Takes its tasks and nodes out of `found`. Of one transaction, no other change writes a task that it assigns. */
-  #applyAssign(change: Assign, found: Found, stamp: Stamp, changes: Changed[]): void {
-    const assigned = assignedBy(change, stamp.index);
-    const nodes = found.nodes.splice(0, change.places.length);
-    for (const [at, before] of found.tasks.splice(0, change.places.length).entries()) {
+  /**
+   * Consumes the assignment's tasks and nodes from `targets`. No other change in the same transaction may write one of
+   * these tasks.
+   */
+  #applyAssign(change: Assign, targets: AssignTargets, stamp: Stamp, changes: Changed[]): void {
+    const assigned = taskAssigner(change, stamp.index);
+    const nodes = targets.nodes.splice(0, change.placements.length);
+    for (const [at, before] of targets.tasks.splice(0, change.placements.length).entries()) {
       const node = nodes[at];
-      assert(node !== undefined, 'each place has a task and a node', { id: before.ID });
+      assert(node !== undefined, 'a placement has no node', { id: before.ID });
       const after = assigned(before, node.ID);
       this.#contents.replace('task', before.ID, before, after);
       changes.push({ table: 'task', id: before.ID, before, after });
@@ -208,8 +224,8 @@ export class Store implements View {
   }
 
   #writeTask(task: Task, before: Task | undefined, { storeTime }: Stamp, changes: Changed[]): void {
-    const held = heldTask(task, before, this.#contents, storeTime);
-    this.#write('task', held.ID, held, changes);
+    const compacted = compactTask(task, before, this.#contents, storeTime);
+    this.#write('task', compacted.ID, compacted, changes);
   }
 
   #applyService(
@@ -220,7 +236,7 @@ export class Store implements View {
     changes: Changed[],
   ) {
     if (before !== undefined && change.newVersion !== true) {
-      this.#write('service', object.ID, withKeptVersions(object, before), changes);
+      this.#write('service', object.ID, withUnchangedSpecVersions(object, before), changes);
       return;
     }
     const { service, row } = withChosenTemplate(object, before, this.#contents, stamp.index);
@@ -232,20 +248,20 @@ export class Store implements View {
     const before = this.#contents.rows[table].get(id);
     if (before === undefined && after === undefined) return;
     this.#contents.replace(table, id, before, after);
-    // Both objects are of `table`, so this is a member of the union.
+    // Both objects belong to `table`, so this is a member of the union.
     changes.push({ table, id, ...(before && { before }), ...(after && { after }) } as Changed);
   }
 
-  *#each<T extends TableName>(table: T, ids: Iterable<string>): Iterable<Tables[T]> {
+  *#iterate<T extends TableName>(table: T, ids: Iterable<string>): Iterable<Tables[T]> {
     const rows = this.#contents.rows[table];
     for (const id of ids) {
       const object = rows.get(id);
-      assert(object !== undefined, 'an index names objects of its table', { table, id });
+      assert(object !== undefined, 'an index references a missing object', { table, id });
       yield object;
     }
   }
 
-  #found<T extends TableName>(table: T, ids: Iterable<string>): Tables[T][] {
-    return [...this.#each(table, ids)];
+  #getAll<T extends TableName>(table: T, ids: Iterable<string>): Tables[T][] {
+    return [...this.#iterate(table, ids)];
   }
 }

@@ -1,39 +1,41 @@
 import { taskStateOrder } from '../model/index.ts';
 
-/** Texts kept; beyond that, and longer than that, each stands for itself: words that people and engines make up have no end. */
-const MAX_TEXTS = 1_000;
+/**
+ * Limits on the number and length of interned strings, because users and engines can produce arbitrarily many messages.
+ */
+const MAX_STRINGS = 1_000;
 const MAX_LENGTH = 64;
 
 /**
- * Equal texts as one: the log's codec makes states and messages anew for each of a million tasks. States are the very texts of the code,
- * since others are compared with those letter by letter.
+ * Interns strings, because the codec would otherwise create separate states and messages for each of a million tasks.
+ * Task states map to the literals in the code, which compare by identity instead of character by character.
  */
-export class SharedTexts {
-  readonly #texts = new Map<string, string>(Object.keys(taskStateOrder).map((state) => [state, state]));
+export class StringInterner {
+  readonly #strings = new Map<string, string>(Object.keys(taskStateOrder).map((state) => [state, state]));
 
-  of<T extends string>(text: T): T {
-    const known = this.#texts.get(text);
-    // It is equal, so it is of the same type.
-    if (known !== undefined) return known as T;
-    const own = ownText(text);
-    if (this.#texts.size < MAX_TEXTS && own.length <= MAX_LENGTH) this.#texts.set(own, own);
-    return own;
+  intern<T extends string>(text: T): T {
+    const interned = this.#strings.get(text);
+    // The strings are equal, so they have the same type.
+    if (interned !== undefined) return interned as T;
+    const copy = flatString(text);
+    if (this.#strings.size < MAX_STRINGS && copy.length <= MAX_LENGTH) this.#strings.set(copy, copy);
+    return copy;
   }
 }
 
-/** Shorter parts of a text are copies; longer ones only point into it. */
+/** V8 copies substrings up to this length. Longer ones are slices that point into the parent string. */
 const COPIED_LENGTH = 12;
 
 const halves = ['', ''];
 
 /**
- * The same text as characters of its own. What the codec makes of an entry are windows into one text of the whole entry, which stays
- * in memory as long as one of them does: 300 bytes for each of a million tasks; and an id that is a window is compared slowly.
+ * Returns a copy of the string with its own storage. The codec returns slices of one string for the whole entry, and
+ * any slice keeps that string in memory, at about 300 bytes per task. Slices are also slow to compare.
  */
-export function ownText<T extends string>(text: T): T {
+export function flatString<T extends string>(text: T): T {
   if (text.length <= COPIED_LENGTH) return text;
   halves[0] = text.slice(0, COPIED_LENGTH);
   halves[1] = text.slice(COPIED_LENGTH);
-  // It is equal, so it is of the same type.
+  // The strings are equal, so they have the same type.
   return halves.join('') as T;
 }

@@ -1,9 +1,10 @@
 /**
- * An object that comes out of the log, with the very parts of the one before it wherever both say the same: who asks whether a part
- * changed compares it with `===`, and what did not change is kept in memory once. Of plain data, as the codec makes it.
+ * Returns `after` with every unchanged subtree replaced by the same object from `before`. Readers can then detect
+ * changes with `===`, and unchanged data is in memory only once. Both arguments must be plain data, as the codec
+ * produces it.
  */
-export function withSharedParts<T extends object>(after: T, before: object | undefined): T {
-  // What is taken of `before` equals what stands in `after`, so it is of the same type.
+export function withStructuralSharing<T extends object>(after: T, before: object | undefined): T {
+  // Values taken from `before` equal those in `after`, so the type is preserved.
   return shared(after, before) as T;
 }
 
@@ -14,8 +15,8 @@ function shared(after: unknown, before: unknown): unknown {
 }
 
 function sharedList(after: readonly unknown[], before: readonly unknown[]): readonly unknown[] {
-  const list = after.map((item, at) => shared(item, before[at]));
-  return list.length === before.length && list.every((item, at) => item === before[at]) ? before : list;
+  const list = after.map((item, index) => shared(item, before[index]));
+  return list.length === before.length && list.every((item, index) => item === before[index]) ? before : list;
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -27,11 +28,11 @@ function sharedFields(after: Fields, before: Fields): Fields {
       isSame = false;
       return [name, value];
     }
-    const part = shared(value, before[name]);
-    if (part !== before[name]) isSame = false;
-    return [name, part];
+    const sharedValue = shared(value, before[name]);
+    if (sharedValue !== before[name]) isSame = false;
+    return [name, sharedValue];
   });
-  // As own fields, whatever a user's label is called.
+  // `Object.fromEntries` creates own properties, even for a label named `__proto__`.
   return isSame ? before : Object.fromEntries(fields);
 }
 

@@ -6,7 +6,7 @@ export type TableName = KindName;
 /** The type of the objects in each table. */
 export type Tables = KindObjects;
 
-/** The tables that transactions write; templates are written by apply alone. */
+/** The tables that transactions can write. Only the store itself writes templates. */
 export type WritableTable = Exclude<TableName, 'template'>;
 
 /** Creates a record with one value for each table. */
@@ -14,12 +14,12 @@ export function perTable<R extends Record<TableName, unknown>>(create: (table: T
   return Object.fromEntries(kindNames.map((table) => [table, create(table)])) as R;
 }
 
-/** The key of a template: one per accepted spec of a service. */
+/** Returns the key of the template for one spec version of a service. */
 export function templateKey(serviceId: string, specVersion: number): string {
   return `${serviceId}.${specVersion}`;
 }
 
-/** The id under which a table holds an object; that of a template is its key. */
+/** Returns the key of an object in its table: its ID, or the template key for a template. */
 export function idOf(object: Tables[TableName]): string {
   return 'ID' in object ? object.ID : templateKey(object.ServiceID, object.SpecVersion);
 }

@@ -1,7 +1,7 @@
 import type { Task, TaskInternal } from '../model/index.ts';
 
 /** The fields of a task that a write may change. */
-interface Written {
+interface MutableFields {
   readonly Version: Task['Version'];
   readonly UpdatedAt: Task['UpdatedAt'];
   readonly NodeID: Task['NodeID'] | undefined;
@@ -11,15 +11,16 @@ interface Written {
   readonly Internal: TaskInternal;
 }
 
-/** The fields of a task that stay as they were created. */
+/** The fields of a task that never change after creation. */
 type Identity = Pick<Task, 'ID' | 'CreatedAt' | 'ServiceID'>;
 
 /**
- * A task with these fields and all others of `task`, in one of four shapes that have room for no more: one that is put together by
- * spreads takes 40 bytes more, and code that meets dozens of shapes is slow. Hot path: bench `scheduler`, `memory`.
+ * Builds a task from these fields and the remaining fields of `task`, using one of four fixed V8 object shapes. A task
+ * built with spreads takes 40 bytes more, and code that sees dozens of shapes is slow. This is a hot path, measured by
+ * the `scheduler` and `memory` benchmarks.
  */
-export function taskRow(task: Task, identity: Identity, written: Written): Task {
-  const row = inShape(task.Slot, identity, written);
+export function taskRow(task: Task, identity: Identity, fields: MutableFields): Task {
+  const row = withFixedShape(task.Slot, identity, fields);
   const { Name, Labels, GenericResources, JobIteration } = task;
   if ((Name ?? Labels ?? GenericResources ?? JobIteration) === undefined) return row;
   return {
@@ -31,8 +32,8 @@ export function taskRow(task: Task, identity: Identity, written: Written): Task 
   };
 }
 
-function inShape(Slot: number, { ID, CreatedAt, ServiceID }: Identity, written: Written): Task {
-  const { Version, UpdatedAt, NodeID, Status, DesiredState, NetworksAttachments, Internal } = written;
+function withFixedShape(Slot: number, { ID, CreatedAt, ServiceID }: Identity, fields: MutableFields): Task {
+  const { Version, UpdatedAt, NodeID, Status, DesiredState, NetworksAttachments, Internal } = fields;
   if (NodeID === undefined) {
     if (NetworksAttachments === undefined)
       return { ID, Version, CreatedAt, UpdatedAt, ServiceID, Slot, Status, DesiredState, Internal };
@@ -55,7 +56,7 @@ function inShape(Slot: number, { ID, CreatedAt, ServiceID }: Identity, written: 
   };
 }
 
-/** The internal part of a task at another revision, its observed state reached at `AppliedAt`; of one shape for most tasks. */
+/** Returns a task's `Internal` field with a new revision and `AppliedAt`. Most tasks get a fixed object shape. */
 export function internalRow(internal: TaskInternal, Revision: number, AppliedAt: number): TaskInternal {
   const { SpecVersion, RanSince, StartAt, StartAfter, StartBy, HasSlot, LeaveBy, ByUpdate, Attachment } = internal;
   if ((StartAt ?? StartAfter ?? StartBy ?? HasSlot ?? LeaveBy ?? ByUpdate ?? Attachment) !== undefined)

@@ -1,36 +1,42 @@
 import { equalCanonical, type Service, type ServiceSpec, type TaskTemplate, taskSpecOf } from '../model/index.ts';
 
-/** Which templates an accepted spec of a service names; the rules stand at `Change`. */
+/** The templates that a service's accepted spec references. See `Change` for the rules. */
 export interface ChosenTemplate {
   readonly specVersion: number;
   readonly previousSpecVersion: number | undefined;
-  /** The row of `specVersion` when it is to be written. */
+  /** The template for `specVersion`, if it needs to be written. */
   readonly row: TaskTemplate | undefined;
 }
 
 /**
- * Chooses the templates of a service whose spec the entry at `index` accepts. `known` are those of the stored service: its current
- * one first, then that of its previous spec.
+ * Chooses the templates for a service whose spec is accepted by the entry at `index`.
+ *
+ * @param existing The stored service's current template, followed by its previous one.
  */
-export function chooseTemplate(service: Service, known: readonly TaskTemplate[], index: number): ChosenTemplate {
-  const old = known.find((template) => hasPair(template, service.Spec));
+export function chooseTemplate(service: Service, existing: readonly TaskTemplate[], index: number): ChosenTemplate {
+  const old = existing.find((template) => matchesSpec(template, service.Spec));
   const specVersion = old?.SpecVersion ?? index;
-  const row = templateOf(service, old, specVersion, index);
+  const row = buildTemplate(service, old, specVersion, index);
   return {
     specVersion,
-    previousSpecVersion: previousVersion(service, known, specVersion),
+    previousSpecVersion: previousVersion(service, existing, specVersion),
     row: old !== undefined && isSameRow(old, row) ? undefined : row,
   };
 }
 
-function previousVersion(service: Service, known: readonly TaskTemplate[], specVersion: number): number | undefined {
+function previousVersion(service: Service, existing: readonly TaskTemplate[], specVersion: number): number | undefined {
   const { PreviousSpec, Spec } = service;
   if (PreviousSpec === undefined) return undefined;
-  const template = known.find((one) => hasPair(one, PreviousSpec));
-  return template?.SpecVersion ?? (isSamePair(PreviousSpec, Spec) ? specVersion : undefined);
+  const template = existing.find((one) => matchesSpec(one, PreviousSpec));
+  return template?.SpecVersion ?? (hasSameTemplate(PreviousSpec, Spec) ? specVersion : undefined);
 }
 
-function templateOf(service: Service, old: TaskTemplate | undefined, specVersion: number, index: number): TaskTemplate {
+function buildTemplate(
+  service: Service,
+  old: TaskTemplate | undefined,
+  specVersion: number,
+  index: number,
+): TaskTemplate {
   const { Spec } = service;
   const { Credentials } = service.Internal;
   const EndpointSpec = old === undefined ? Spec.EndpointSpec : old.EndpointSpec;
@@ -46,11 +52,11 @@ function templateOf(service: Service, old: TaskTemplate | undefined, specVersion
   };
 }
 
-function hasPair(template: TaskTemplate, spec: ServiceSpec): boolean {
+function matchesSpec(template: TaskTemplate, spec: ServiceSpec): boolean {
   return equalCanonical(template.Spec, taskSpecOf(spec)) && equalCanonical(template.EndpointSpec, spec.EndpointSpec);
 }
 
-function isSamePair(a: ServiceSpec, b: ServiceSpec): boolean {
+function hasSameTemplate(a: ServiceSpec, b: ServiceSpec): boolean {
   return equalCanonical(taskSpecOf(a), taskSpecOf(b)) && equalCanonical(a.EndpointSpec, b.EndpointSpec);
 }
 

@@ -3,32 +3,37 @@ import type { Cluster, IndexName, NodeId, ServiceId, Task, TaskTemplate } from '
 import type { TableName, Tables } from './tables.ts';
 
 /**
- * The state as of one log index, to read. A view is valid until the next `await`: then the store may have moved on, and a
- * view read again shows it. Lists are iterables over live indexes; copy what must outlive the turn.
+ * A read-only view of the state at one Raft log index. It is consistent only until the next `await`, after which it may
+ * reflect newer entries. Lists iterate over live indexes, so copy anything that is needed after an `await`.
  */
 export interface View {
-  /** Log index of the last applied entry. */
+  /** The index of the last applied entry. */
   readonly index: number;
-  /** Store time of the last applied entry, ms. */
+  /** The store time of the last applied entry, in milliseconds. */
   readonly storeTime: Instant;
   cluster(): Cluster | undefined;
   get<T extends TableName>(table: T, id: string): Tables[T] | undefined;
   list<T extends TableName>(table: T): Iterable<Tables[T]>;
   count(table: TableName): number;
-  /** Bytes that a packet between any two nodes may have. */
+  /** Returns the smallest data path MTU of all nodes, in bytes. */
   smallestDataPathMtu(): number;
-  /** Objects whose name equals `name` without regard to case; of nodes, the hostname. Tasks and templates have none. */
+  /**
+   * Returns the objects with this name, ignoring case. Nodes are matched by hostname. Tasks and templates have no name.
+   */
   byName<T extends TableName>(table: T, name: string): ReadonlyArray<Tables[T]>;
   /** Returns the objects that have `key` in one of the indexes that their kind declares. */
   find<T extends TableName>(table: T, index: IndexName<T>, key: string): Iterable<Tables[T]>;
-  /** Objects whose id begins with `prefix`; logarithmic in the table's size plus the result. */
+  /** Returns the objects whose ID starts with `prefix`, in O(log n) plus the size of the result. */
   byIdPrefix<T extends TableName>(table: T, prefix: string): ReadonlyArray<Tables[T]>;
   template(serviceId: ServiceId, specVersion: number): TaskTemplate | undefined;
-  /** All tasks of a service, live and history. */
+  /** Returns all tasks of a service, including its task history. */
   tasksOfService(serviceId: ServiceId): Iterable<Task>;
-  /** The numbers of the slots in which a service has tasks, live or history; in an overlay also of those that are empty by now. */
+  /**
+   * Returns the slots in which a service has current or historical tasks. A staged view may also return slots that are
+   * now empty.
+   */
   slotsOfService(serviceId: ServiceId): Iterable<number>;
-  /** The tasks of one slot (replicated). */
+  /** Returns the tasks in one slot of a replicated service. */
   tasksOfSlot(serviceId: ServiceId, slot: number): Iterable<Task>;
   tasksOfNode(nodeId: NodeId): Iterable<Task>;
 }

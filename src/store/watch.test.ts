@@ -5,7 +5,7 @@ import { snapshotSlices } from './codec/snapshot.ts';
 
 const node = (number: number) => put('node', nodeObject({}, number));
 
-test('a watch gives the commits since it was made, in batches and in order', async () => {
+test('returns the commits since the watch was created, in ordered batches', async () => {
   const store = cluster();
   const watch = store.watch();
   const first = write(store, [node(1)]);
@@ -16,7 +16,7 @@ test('a watch gives the commits since it was made, in batches and in order', asy
   expect(await waiting).toEqual({ kind: 'commits', commits: [third] });
 });
 
-test('a watcher that is too slow is told so, and goes on from there', async () => {
+test('reports an overflow to a slow watcher and then resumes', async () => {
   const store = cluster();
   const watch = store.watch({ backlog: 3 });
   for (let number = 1; number <= 4; number++) write(store, [node(number)]);
@@ -25,7 +25,7 @@ test('a watcher that is too slow is told so, and goes on from there', async () =
   expect(await watch.next()).toEqual({ kind: 'commits', commits: [commit] });
 });
 
-test('a watch ends with its signal, also while it waits', async () => {
+test('closes a watch when its signal is aborted, even during a wait', async () => {
   const store = cluster();
   const controller = new AbortController();
   const batches: unknown[] = [];
@@ -41,23 +41,23 @@ test('a watch ends with its signal, also while it waits', async () => {
   expect(await store.watch({ signal: controller.signal }).next()).toBeUndefined();
 });
 
-test('a listener hears each commit within the turn that applied it, until it leaves', () => {
+test('calls a listener synchronously for each commit until it unsubscribes', () => {
   const store = cluster();
-  const heard: Commit[] = [];
-  const leave = store.onCommit((commit) => heard.push(commit));
+  const received: Commit[] = [];
+  const unsubscribe = store.onCommit((commit) => received.push(commit));
   const commit = write(store, [node(1)]);
-  expect(heard).toEqual([commit]);
-  leave();
+  expect(received).toEqual([commit]);
+  unsubscribe();
   write(store, [node(2)]);
-  expect(heard).toHaveLength(1);
+  expect(received).toHaveLength(1);
 });
 
-test('a restore tells watchers that they missed something', async () => {
+test('reports an overflow to watchers after a restore', async () => {
   const store = cluster();
   const watch = store.watch();
   write(store, [node(1)]);
   async function* chunks() {
-    yield* snapshotSlices(cluster({ nodes: 2 }).hold());
+    yield* snapshotSlices(cluster({ nodes: 2 }).capture());
   }
   await store.restore(chunks());
   expect(await watch.next()).toEqual({ kind: 'overflow' });

@@ -1,25 +1,28 @@
 import type { Cancel } from '../base/index.ts';
 import type { Commit } from './change.ts';
 
-/** Changes that may wait for one watcher: about 50 MB of what they hold on to. One that falls further behind must list again. */
+/**
+ * The maximum number of changes buffered for one watcher, which retain about 50 MB. A watcher that falls further behind
+ * must list again.
+ */
 export const MAX_WATCH_BACKLOG = 50_000;
 
-/** What a watcher is given: all commits since it last asked, in log order. */
+/** The commits since the watcher's last read, in log order. */
 export type WatchBatch =
   | { readonly kind: 'commits'; readonly commits: readonly Commit[] }
-  /** Commits were dropped because the watcher was too slow: list again, and skip commits that the new list's view holds already. */
+  /** Commits were dropped. The watcher must list again and skip the commits that the new list already includes. */
   | { readonly kind: 'overflow' };
 
 export interface WatchOptions {
-  /** Ends the watch; a `next` that waits resolves with `undefined`. */
+  /** Closes the watch. A pending `next` resolves with `undefined`. */
   readonly signal?: AbortSignal;
-  /** Changes that may wait; `MAX_WATCH_BACKLOG` unless a test wants less. */
+  /** The maximum number of buffered changes. Defaults to `MAX_WATCH_BACKLOG`. */
   readonly backlog?: number;
 }
 
 /**
- * A reader of commits at its own pace. It begins with the turn in which it is made: a list read in the same turn and this watch
- * together miss nothing.
+ * Buffers commits for an asynchronous reader. It starts when it is created, so listing and creating a watch without an
+ * `await` in between misses no change.
  */
 export class Watch implements AsyncIterable<WatchBatch> {
   readonly #backlog: number;
@@ -28,24 +31,24 @@ export class Watch implements AsyncIterable<WatchBatch> {
   #hasOverflowed = false;
   #isClosed = false;
   #wake: (() => void) | undefined;
-  #leave: Cancel | undefined;
+  #unsubscribe: Cancel | undefined;
 
-  constructor(options: WatchOptions, join: (watch: Watch) => Cancel) {
+  constructor(options: WatchOptions, subscribe: (watch: Watch) => Cancel) {
     this.#backlog = options.backlog ?? MAX_WATCH_BACKLOG;
     if (options.signal?.aborted === true) {
       this.#isClosed = true;
       return;
     }
-    const leave = join(this);
+    const unsubscribe = subscribe(this);
     const onAbort = () => this.close();
     options.signal?.addEventListener('abort', onAbort, { once: true });
-    this.#leave = () => {
-      leave();
+    this.#unsubscribe = () => {
+      unsubscribe();
       options.signal?.removeEventListener('abort', onAbort);
     };
   }
 
-  /** The store's side: a commit was applied. */
+  /** Called by the store after it applies a commit. */
   push(commit: Commit): void {
     if (this.#isClosed || this.#hasOverflowed) return;
     this.#waitingChanges += Math.max(1, commit.changes.length);
@@ -58,7 +61,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     this.#wake?.();
   }
 
-  /** The store's side: all state was replaced, so that no commit leads from the old to the new. */
+  /** Called by the store when a snapshot replaces its state, because no commits describe that change. */
   reset(): void {
     if (this.#isClosed) return;
     this.#commits = [];
@@ -66,7 +69,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     this.#wake?.();
   }
 
-  /** The next batch; waits for one. `undefined` once the watch is closed. One call at a time. */
+  /** Waits for the next batch. Returns `undefined` once the watch is closed. Calls must not overlap. */
   async next(): Promise<WatchBatch | undefined> {
     while (!this.#isClosed && this.#commits.length === 0 && !this.#hasOverflowed) {
       await new Promise<void>((resolve) => {
@@ -75,14 +78,14 @@ export class Watch implements AsyncIterable<WatchBatch> {
       this.#wake = undefined;
     }
     if (this.#isClosed) return undefined;
-    return this.#take();
+    return this.#takeBatch();
   }
 
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#commits = [];
-    this.#leave?.();
+    this.#unsubscribe?.();
     this.#wake?.();
   }
 
@@ -94,7 +97,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
   }
 
-  #take(): WatchBatch {
+  #takeBatch(): WatchBatch {
     const commits = this.#commits;
     const hasOverflowed = this.#hasOverflowed;
     this.#commits = [];

@@ -1,50 +1,57 @@
-import { writeNumber } from './frame.ts';
+import { writeUint64 } from './frame.ts';
 import type { HardState, LogRecord } from './log.ts';
 
-/** What one write and sync makes durable together. */
+/** The data that a single write and sync make durable atomically. */
 export interface Batch {
   readonly records: readonly LogRecord[];
   readonly hardState: HardState | undefined;
 }
 
-// batch: | u8 has hard state | [ u64 term | u64 commit | u16 length | vote ] | u32 records | { u64 index | u64 term | u8 kind | u24 length | bytes }* |
+// Batch layout:
+// | u8 has hard state | [ u64 term | u64 commit | u16 length | vote ] | u32 record count |
+// { u64 index | u64 term | u8 kind | u24 length | bytes }*
 const RECORD_HEADER_BYTES = 20;
 
-/** Bytes that a record takes in a batch. */
+/** Returns the encoded size of a record in bytes. */
 export function recordBytes(record: LogRecord): number {
   return RECORD_HEADER_BYTES + record.bytes.length;
 }
 
-/** The batch in one piece, as it is sealed: a copy costs less than a buffer and a call into the cipher for each of its parts. */
+/**
+ * Encodes a batch into one buffer for encryption. Copying is cheaper than allocating a buffer and calling the cipher
+ * for each record.
+ */
 export function encodeBatch({ records, hardState }: Batch): Uint8Array {
   const vote = hardState === undefined ? undefined : Buffer.from(hardState.vote, 'utf8');
   let size = 1 + (vote === undefined ? 0 : 18 + vote.length) + 4;
   for (const record of records) size += recordBytes(record);
   const bytes = Buffer.allocUnsafe(size);
-  let at = bytes.writeUInt8(hardState === undefined ? 0 : 1, 0);
+  let offset = bytes.writeUInt8(hardState === undefined ? 0 : 1, 0);
   if (hardState !== undefined && vote !== undefined) {
-    writeNumber(bytes, hardState.term, 1);
-    writeNumber(bytes, hardState.commit, 9);
+    writeUint64(bytes, hardState.term, 1);
+    writeUint64(bytes, hardState.commit, 9);
     bytes.writeUInt16BE(vote.length, 17);
     bytes.set(vote, 19);
-    at = 19 + vote.length;
+    offset = 19 + vote.length;
   }
-  at = bytes.writeUInt32BE(records.length, at);
+  offset = bytes.writeUInt32BE(records.length, offset);
   for (const record of records) {
-    writeNumber(bytes, record.index, at);
-    writeNumber(bytes, record.term, at + 8);
-    bytes.writeUInt8(record.kind ?? 0, at + 16);
-    bytes.writeUIntBE(record.bytes.length, at + 17, 3);
-    bytes.set(record.bytes, at + RECORD_HEADER_BYTES);
-    at += recordBytes(record);
+    writeUint64(bytes, record.index, offset);
+    writeUint64(bytes, record.term, offset + 8);
+    bytes.writeUInt8(record.kind ?? 0, offset + 16);
+    bytes.writeUIntBE(record.bytes.length, offset + 17, 3);
+    bytes.set(record.bytes, offset + RECORD_HEADER_BYTES);
+    offset += recordBytes(record);
   }
   return bytes;
 }
 
-/** The inverse; the bytes were authenticated, so a wrong shape is a bug and throws. */
-export function decodeBatch(plain: Uint8Array): Batch {
-  const bytes = Buffer.from(plain.buffer, plain.byteOffset, plain.byteLength);
-  let at = 1;
+/**
+ * Decodes the output of `encodeBatch`. The input has been authenticated, so malformed data indicates a bug and throws.
+ */
+export function decodeBatch(plaintext: Uint8Array): Batch {
+  const bytes = Buffer.from(plaintext.buffer, plaintext.byteOffset, plaintext.byteLength);
+  let offset = 1;
   let hardState: HardState | undefined;
   if (bytes.readUInt8(0) === 1) {
     const voteLength = bytes.readUInt16BE(17);
@@ -53,22 +60,22 @@ export function decodeBatch(plain: Uint8Array): Batch {
       commit: Number(bytes.readBigUInt64BE(9)),
       vote: bytes.toString('utf8', 19, 19 + voteLength),
     };
-    at = 19 + voteLength;
+    offset = 19 + voteLength;
   }
-  const count = bytes.readUInt32BE(at);
-  at += 4;
+  const count = bytes.readUInt32BE(offset);
+  offset += 4;
   const records: LogRecord[] = [];
   for (let i = 0; i < count; i++) {
-    const kind = bytes.readUInt8(at + 16);
-    const length = bytes.readUIntBE(at + 17, 3);
-    const body = at + RECORD_HEADER_BYTES;
+    const kind = bytes.readUInt8(offset + 16);
+    const length = bytes.readUIntBE(offset + 17, 3);
+    const body = offset + RECORD_HEADER_BYTES;
     records.push({
-      index: Number(bytes.readBigUInt64BE(at)),
-      term: Number(bytes.readBigUInt64BE(at + 8)),
+      index: Number(bytes.readBigUInt64BE(offset)),
+      term: Number(bytes.readBigUInt64BE(offset + 8)),
       ...(kind === 0 ? {} : { kind }),
       bytes: bytes.subarray(body, body + length),
     });
-    at = body + length;
+    offset = body + length;
   }
   return { records, hardState };
 }

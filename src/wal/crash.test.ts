@@ -5,7 +5,7 @@ import type { SyncPoint } from './disk.ts';
 import { openLog } from './open.ts';
 
 const dataKey = new Uint8Array(32).fill(7);
-const SEGMENT = 4096;
+const SEGMENT_BYTES = 4096;
 const ROUNDS = 24;
 
 interface Outcome {
@@ -16,14 +16,14 @@ interface Outcome {
 
 const body = (index: number) => Buffer.from(`entry ${index} `.repeat(1 + (index % 40)));
 
-/** Appends, alone and in groups, with snapshots in between, until done or until the disk halts. */
-async function work(disk: SimulatedDisk, random: SeededRandom, start: { index: number }): Promise<Outcome> {
-  const done = { acknowledged: start.index, snapshot: 0 };
-  const life = (async () => {
+/** Appends records singly and in groups, with periodic snapshots, until the workload finishes or the disk halts. */
+async function runWorkload(disk: SimulatedDisk, random: SeededRandom, start: { index: number }): Promise<Outcome> {
+  const progress = { acknowledged: start.index, snapshot: 0 };
+  const workload = (async () => {
     const { log, recovered } = await openLog({
       disk,
       dataKey,
-      segmentBytes: SEGMENT,
+      segmentBytes: SEGMENT_BYTES,
       randomBytes: (length) => random.bytes(length),
       onFatal: (error) => expect.unreachable(String(error)),
     });
@@ -34,28 +34,28 @@ async function work(disk: SimulatedDisk, random: SeededRandom, start: { index: n
         Array.from({ length: group }, () => {
           const record = { index: ++index, term: 1, bytes: body(index) };
           return log.append([record]).then(() => {
-            done.acknowledged = Math.max(done.acknowledged, record.index);
+            progress.acknowledged = Math.max(progress.acknowledged, record.index);
           });
         }),
       );
       if (round % 9 === 8) {
         const mark = { index, term: 1 };
         await log.writeSnapshot(mark, chunks(index), index);
-        done.snapshot = index;
+        progress.snapshot = index;
       }
     }
     await log.close();
   })();
-  await Promise.race([life, settled(disk)]);
-  return { ...done, disk };
+  await Promise.race([workload, waitForHalt(disk)]);
+  return { ...progress, disk };
 }
 
 async function* chunks(index: number): AsyncGenerator<Uint8Array> {
   for (let i = 0; i < 3; i++) yield body(index + i);
 }
 
-/** Resolves once the disk has halted and nothing moves any more. */
-async function settled(disk: SimulatedDisk): Promise<void> {
+/** Resolves once the disk has halted and no more operations are issued. */
+async function waitForHalt(disk: SimulatedDisk): Promise<void> {
   for (let last = -1; disk.operations !== last || disk.faults.haltAt === undefined; ) {
     last = disk.operations;
     await new Promise((resolve) => setImmediate(resolve));
@@ -63,14 +63,16 @@ async function settled(disk: SimulatedDisk): Promise<void> {
   }
 }
 
-/** What the next life finds; throws where it finds less than was acknowledged, or something else. */
-async function check(before: Outcome, random: SeededRandom): Promise<SimulatedDisk> {
+/**
+ * Simulates a crash and reopens the log. Throws if an acknowledged record is missing or any recovered data is wrong.
+ */
+async function crashAndVerify(before: Outcome, random: SeededRandom): Promise<SimulatedDisk> {
   const { skipSync } = before.disk.faults;
   const disk = before.disk.crash(random, skipSync === undefined ? {} : { skipSync });
   const { log, recovered } = await openLog({
     disk,
     dataKey,
-    segmentBytes: SEGMENT,
+    segmentBytes: SEGMENT_BYTES,
     randomBytes: (length) => random.bytes(length),
     onFatal: (error) => expect.unreachable(String(error)),
   });
@@ -90,31 +92,34 @@ async function check(before: Outcome, random: SeededRandom): Promise<SimulatedDi
   return disk;
 }
 
-/** Three lives with a crash at `haltAt` in each; the number of operations of the first. */
-async function threeLives(seed: number, faults: SimulatedFaults): Promise<number> {
+/**
+ * Runs the workload twice with `faults`, crashing and verifying after each run. Returns the number of disk operations
+ * in the first run.
+ */
+async function crashTwice(seed: number, faults: SimulatedFaults): Promise<number> {
   const random = new SeededRandom(seed);
-  const first = await work(new SimulatedDisk(faults), random, { index: 0 });
-  const survived = await check(first, random);
-  survived.faults = faults;
-  survived.operations = 0;
-  const second = await work(survived, random, { index: first.acknowledged });
-  await check(second, random);
+  const first = await runWorkload(new SimulatedDisk(faults), random, { index: 0 });
+  const recoveredDisk = await crashAndVerify(first, random);
+  recoveredDisk.faults = faults;
+  recoveredDisk.operations = 0;
+  const second = await runWorkload(recoveredDisk, random, { index: first.acknowledged });
+  await crashAndVerify(second, random);
   return first.disk.operations;
 }
 
-/** A process that is killed at `killAt`, the next one on the same machine, which loses power at `haltAt`. */
-async function killedThenDark(seed: number, killAt: number, haltAt: number): Promise<void> {
+/** Kills the process at operation `killAt`, restarts it on the same host, and cuts the power at operation `haltAt`. */
+async function killThenLosePower(seed: number, killAt: number, haltAt: number): Promise<void> {
   const random = new SeededRandom(seed);
-  const first = await work(new SimulatedDisk({ haltAt: killAt }), random, { index: 0 });
-  const second = await work(first.disk.killed({ haltAt }), random, { index: first.acknowledged });
-  await check(second, random);
+  const first = await runWorkload(new SimulatedDisk({ haltAt: killAt }), random, { index: 0 });
+  const second = await runWorkload(first.disk.afterKill({ haltAt }), random, { index: first.acknowledged });
+  await crashAndVerify(second, random);
 }
 
-async function firstLoss(skipSync: SyncPoint, operations: number): Promise<string | undefined> {
+async function findFirstLoss(skipSync: SyncPoint, operations: number): Promise<string | undefined> {
   for (let seed = 1; seed <= 6; seed++) {
     for (let haltAt = 1; haltAt < operations; haltAt += 1) {
       try {
-        await threeLives(seed, { skipSync, haltAt });
+        await crashTwice(seed, { skipSync, haltAt });
       } catch (error) {
         return `seed ${seed}, halt at ${haltAt}: ${String(error)}`;
       }
@@ -123,27 +128,31 @@ async function firstLoss(skipSync: SyncPoint, operations: number): Promise<strin
   return undefined;
 }
 
-describe('a machine that stops at any operation', () => {
-  test('never loses what was acknowledged', async () => {
-    const operations = await threeLives(1, {});
+describe('power loss at any disk operation', () => {
+  test('never loses acknowledged records', async () => {
+    const operations = await crashTwice(1, {});
     expect(operations).toBeGreaterThan(60);
-    for (let haltAt = 1; haltAt < operations; haltAt++) await threeLives(haltAt, { haltAt });
+    for (let haltAt = 1; haltAt < operations; haltAt++) await crashTwice(haltAt, { haltAt });
   });
 
-  test('nor when the process before it was killed, and what that one had written was not synced', async () => {
-    const operations = await threeLives(1, {});
-    for (let killAt = 1; killAt < operations; killAt++) await killedThenDark(killAt, killAt, 8 + ((killAt * 7) % 40));
+  test('loses no acknowledged records after a killed process left unsynced writes', async () => {
+    const operations = await crashTwice(1, {});
+    for (let killAt = 1; killAt < operations; killAt++)
+      await killThenLosePower(killAt, killAt, 8 + ((killAt * 7) % 40));
   });
 
   test.each<SyncPoint>([
     'batch',
     'segment',
     'segment-name',
-    'cut',
+    'truncate',
     'snapshot',
     'snapshot-name',
-  ])('would lose it without the sync of a %s', async (point) => {
-    const operations = await threeLives(1, {});
-    expect(await firstLoss(point, operations), `no loss found without the sync ${point}`).toBeDefined();
+  ])('loses data if the %s sync is skipped', async (point) => {
+    const operations = await crashTwice(1, {});
+    expect(
+      await findFirstLoss(point, operations),
+      `expected data loss when the ${point} sync is skipped`,
+    ).toBeDefined();
   });
 });

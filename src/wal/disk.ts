@@ -1,12 +1,14 @@
 /**
- * The disk as the log sees it, so that the log is simulated too. Names are relative to the log's directory. A write is lost or
- * torn, sector by sector, by a crash unless a `sync` of its file has resolved after it; a created, renamed or removed name may
- * come or go back unless `syncDirectory` has.
+ * The file system interface of the write-ahead log, which allows the disk to be simulated. File names are relative to
+ * the log directory.
+ *
+ * A crash may lose or tear a write, sector by sector, unless a later `sync` of the file has resolved. It may also undo
+ * the creation, renaming or removal of a file unless a later `syncDirectory` has resolved.
  */
 export interface Disk {
-  /** Opens for reading and writing; makes an empty file when there is none and `create` is set. */
+  /** Opens a file for reading and writing. If `create` is set, a missing file is created empty. */
   open(name: string, options: OpenFileOptions): Promise<DiskFile>;
-  /** Names of all files, in no order. */
+  /** Returns the names of all files, in no particular order. */
   list(): Promise<readonly string[]>;
   rename(from: string, to: string): Promise<void>;
   remove(name: string): Promise<void>;
@@ -15,32 +17,51 @@ export interface Disk {
 
 export interface OpenFileOptions {
   readonly create: boolean;
-  /** Each `write` is durable when it resolves, as if a sync of this point had followed it, in one step of the disk instead of two. */
+  /**
+   * Makes each `write` durable when it resolves, as if a sync with this label had followed it. This takes one disk
+   * operation instead of two.
+   */
   readonly syncWrites?: SyncPoint;
 }
 
 export interface DiskFile {
   size(): Promise<number>;
-  /** Reads `length` bytes at `offset`; fewer only at the file's end. */
+  /** Reads `length` bytes at `offset`. Returns fewer bytes only at the end of the file. */
   read(offset: number, length: number): Promise<Uint8Array>;
-  /** With `syncWrites`, what holds for a failed `sync` holds for a failed write, but for `DiskFull`: what it left is to be cut. */
+  /**
+   * With `syncWrites`, a failed write is as fatal as a failed `sync`. The exception is `DiskFullError`, after which the
+   * caller must truncate the partial write.
+   */
   write(offset: number, bytes: Uint8Array): Promise<void>;
   truncate(sizeBytes: number): Promise<void>;
-  /** Fills the file with zeros up to `sizeBytes`, so that later writes need no new blocks. Speeds syncs up; promises nothing. */
+  /**
+   * Fills the file with zeros up to `sizeBytes`, so that later writes need no block allocation. This speeds up syncs
+   * but guarantees nothing.
+   */
   preallocate(sizeBytes: number): Promise<void>;
-  /** Makes everything written so far durable. A failure is final: the caller must not go on, nor try again. */
+  /** Makes all previous writes durable. A failure is fatal: the caller must neither continue nor retry. */
   sync(point: SyncPoint): Promise<void>;
   close(): Promise<void>;
 }
 
 /**
- * Why a sync is made. Each is needed: a test leaves them out one by one and shows what is lost. Also the label of the
- * latency metric.
+ * The reason for a sync, also used as the label of the latency metric. Every sync is necessary: the tests skip each in
+ * turn and demonstrate the resulting data loss.
  */
-export type SyncPoint = 'batch' | 'segment' | 'segment-name' | 'cut' | 'snapshot' | 'snapshot-name' | 'removed-names';
+export type SyncPoint =
+  | 'batch'
+  | 'segment'
+  | 'segment-name'
+  | 'truncate'
+  | 'snapshot'
+  | 'snapshot-name'
+  | 'removed-names';
 
-/** Opens a file that was listed; `undefined` when it was removed since, as what a newer snapshot replaces is. */
-export async function openListed(disk: Disk, name: string): Promise<DiskFile | undefined> {
+/**
+ * Opens a file returned by `list`. Returns `undefined` if the file has since been removed, for example because a newer
+ * snapshot replaced it.
+ */
+export async function openIfExists(disk: Disk, name: string): Promise<DiskFile | undefined> {
   try {
     return await disk.open(name, { create: false });
   } catch (error) {
@@ -49,10 +70,12 @@ export async function openListed(disk: Disk, name: string): Promise<DiskFile | u
   }
 }
 
-/** The disk has no room. The only failure after which the log goes on: it refuses writes until there is room again. */
-export class DiskFull extends Error {
+/**
+ * The disk is out of space. This is the only recoverable disk failure: the log rejects writes until space is available.
+ */
+export class DiskFullError extends Error {
   constructor(cause?: unknown) {
-    super('no space left on the disk of the log', cause === undefined ? undefined : { cause });
-    this.name = 'DiskFull';
+    super('no space left on the disk that holds the write-ahead log', cause === undefined ? undefined : { cause });
+    this.name = 'DiskFullError';
   }
 }

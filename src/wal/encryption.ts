@@ -1,58 +1,64 @@
 import { createCipheriv, createDecipheriv, createHash, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto';
 
-/** Bytes of the data key: AES-256. */
+/** Size of the AES-256 data key in bytes. */
 export const DATA_KEY_BYTES = 32;
-/** Bytes of a file's random seed; every file has a key of its own, so that counters may serve as nonces. */
+/**
+ * Size of a file's random seed in bytes. The seed gives each file its own key, so a counter can be used as the nonce.
+ */
 export const SEED_BYTES = 32;
-/** Bytes that sealing adds: GCM's tag, which is also the link of the chain. */
+/** Size of the GCM authentication tag in bytes. The tag also chains each frame to the next. */
 export const TAG_BYTES = 16;
-/** Bytes of a key's fingerprint in file headers. */
+/** Size of the key fingerprint in a file header, in bytes. */
 export const KEY_ID_BYTES = 8;
 
-/** Names a data key in file headers without telling anything of it. */
+/** Returns a fingerprint that identifies a data key in file headers without revealing the key. */
 export function keyId(dataKey: Uint8Array): Uint8Array {
   return createHash('sha256').update('ruche key id').update(dataKey).digest().subarray(0, KEY_ID_BYTES);
 }
 
-/** The data key that a file's header names; `undefined` when none of these is it. */
+/** Returns the key whose fingerprint is `id`, or `undefined` if none matches. */
 export function findKey(keys: readonly Uint8Array[], id: Uint8Array): Uint8Array | undefined {
   return keys.find((key) => Buffer.from(keyId(key)).equals(id));
 }
 
 /**
- * Seals the frames of one file with AES-256-GCM under a key derived from the data key and the file's seed. The frame's number is
- * the nonce: a number must never be used twice in a file, which is why a log that was cut goes on in a new segment. The tag of the
- * frame before is authenticated with each frame: frames can't be dropped, reordered or taken from elsewhere unnoticed.
+ * Encrypts the frames of one file with AES-256-GCM, using a key derived from the data key and the file's seed.
+ *
+ * The frame number is the nonce, so it must never be reused within a file. For this reason a truncated log continues in
+ * a new segment. Each frame also authenticates the previous frame's tag, so dropped, reordered or substituted frames
+ * are detected.
  */
-export class Sealer {
-  /** Prepared once: a cipher made from the bare bytes takes four times as long, 0.15 ms a frame more. */
+export class FrameCipher {
+  /**
+   * Created once, because building a cipher from raw key bytes takes four times as long (an extra 0.15 ms per frame).
+   */
   readonly #key: KeyObject;
 
   constructor(dataKey: Uint8Array, seed: Uint8Array, purpose: 'log' | 'snapshot') {
     this.#key = createSecretKey(new Uint8Array(hkdfSync('sha256', dataKey, seed, `ruche ${purpose} 1`, 32)));
   }
 
-  /** Ciphertext followed by the tag. `previous` is the tag before, or the seed for the first frame. */
-  seal(number: number, previous: Uint8Array, plain: Uint8Array): Uint8Array[] {
+  /** Returns the ciphertext and the tag. `previous` is the previous frame's tag, or the seed for the first frame. */
+  encrypt(number: number, previous: Uint8Array, plaintext: Uint8Array): Uint8Array[] {
     const cipher = createCipheriv('aes-256-gcm', this.#key, nonce(number));
     cipher.setAAD(previous);
-    const sealed = cipher.update(plain);
-    // GCM holds nothing back: what `final` gives is empty.
+    const ciphertext = cipher.update(plaintext);
+    // GCM does not buffer data, so `final` returns no bytes.
     cipher.final();
-    return [sealed, cipher.getAuthTag()];
+    return [ciphertext, cipher.getAuthTag()];
   }
 
-  /** The plain bytes, or `undefined` when the frame, its number or what came before it is not what was sealed. */
-  open(number: number, previous: Uint8Array, sealed: Uint8Array): Uint8Array | undefined {
-    if (sealed.length < TAG_BYTES) return undefined;
+  /** Returns the plaintext, or `undefined` if the frame, its number or the previous tag fails authentication. */
+  decrypt(number: number, previous: Uint8Array, ciphertext: Uint8Array): Uint8Array | undefined {
+    if (ciphertext.length < TAG_BYTES) return undefined;
     const decipher = createDecipheriv('aes-256-gcm', this.#key, nonce(number));
     decipher.setAAD(previous);
-    decipher.setAuthTag(sealed.subarray(sealed.length - TAG_BYTES));
-    const plain = decipher.update(sealed.subarray(0, sealed.length - TAG_BYTES));
+    decipher.setAuthTag(ciphertext.subarray(ciphertext.length - TAG_BYTES));
+    const plaintext = decipher.update(ciphertext.subarray(0, ciphertext.length - TAG_BYTES));
     try {
-      return Buffer.concat([plain, decipher.final()]);
+      return Buffer.concat([plaintext, decipher.final()]);
     } catch {
-      return undefined; // GCM's only way to say that the tag does not fit: the answer of this function
+      return undefined; // GCM reports a tag mismatch only by throwing.
     }
   }
 }

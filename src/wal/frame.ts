@@ -2,19 +2,24 @@ import { hash } from 'node:crypto';
 import { assert } from '../base/index.ts';
 import { KEY_ID_BYTES, SEED_BYTES, TAG_BYTES } from './encryption.ts';
 
-/** The format that is written; readers accept this one and, once there are two, the one before. */
+/** The format version that is written. Readers accept this version and, once one exists, the previous version. */
 export const FORMAT_VERSION = 1;
 
-// file header:  | 8 magic | u16 version | u16 zero | u32 zero | u64 sequence | 8 key id | 32 seed | 16 link |
-//   sequence: the segment's number, or a snapshot's index. link: last tag of the segment before (chain across files), else zeros.
-// frame:        | u32 magic | u32 length | u64 number | 8 check | length bytes: ciphertext and 16 tag | zeros up to 8 |
-//   check: over seed, number and length, so that a whole header is recognised wherever it stands. Numbers count from 1 in each file.
+// File header:
+// | 8 magic | u16 version | u16 zero | u32 zero | u64 sequence | 8 key ID | 32 seed | 16 link |
+// `sequence` is the segment number or the snapshot index. `link` is the last tag of the previous segment, which chains
+// the files together, or zeros if there is none.
+//
+// Frame:
+// | u32 magic | u32 length | u64 number | 8 checksum | length bytes: ciphertext and 16 tag | zero padding to 8 |
+// The checksum covers the seed, number and length, so an intact header can be recognized at any offset. Frame numbers
+// start at 1 in each file.
 export const FILE_HEADER_BYTES = 8 + 2 + 2 + 4 + 8 + KEY_ID_BYTES + SEED_BYTES + TAG_BYTES;
 export const FRAME_HEADER_BYTES = 24;
 const FRAME_ALIGNMENT_BYTES = 8;
 const FRAME_MAGIC = 0x52_46_52_31;
 
-/** Larger frames are refused by writer and reader alike: a damaged length must not make the reader take all memory. */
+/** Both the writer and the reader reject larger frames, so that a corrupt length field cannot exhaust memory. */
 export const MAX_FRAME_BYTES = 16 * 1024 * 1024;
 
 export interface FileHeader {
@@ -31,50 +36,50 @@ export function encodeFileHeader(kind: FileKind, header: FileHeader): Uint8Array
   const bytes = Buffer.alloc(FILE_HEADER_BYTES);
   bytes.write(kind, 0, 'latin1');
   bytes.writeUInt16BE(header.version, 8);
-  writeNumber(bytes, header.sequence, 16);
+  writeUint64(bytes, header.sequence, 16);
   bytes.set(header.keyId, 24);
   bytes.set(header.seed, 24 + KEY_ID_BYTES);
   bytes.set(header.link, 24 + KEY_ID_BYTES + SEED_BYTES);
   return bytes;
 }
 
-/** `undefined` when this is no header of that kind. */
+/** Returns `undefined` if `raw` does not start with a header of the specified kind. */
 export function decodeFileHeader(kind: FileKind, raw: Uint8Array): FileHeader | undefined {
   const bytes = Buffer.from(raw.buffer, raw.byteOffset, raw.byteLength);
   if (bytes.length < FILE_HEADER_BYTES || bytes.toString('latin1', 0, 8) !== kind) return undefined;
-  const seedAt = 24 + KEY_ID_BYTES;
+  const seedOffset = 24 + KEY_ID_BYTES;
   return {
     version: bytes.readUInt16BE(8),
     sequence: Number(bytes.readBigUInt64BE(16)),
-    keyId: bytes.subarray(24, seedAt),
-    seed: bytes.subarray(seedAt, seedAt + SEED_BYTES),
-    link: bytes.subarray(seedAt + SEED_BYTES, seedAt + SEED_BYTES + TAG_BYTES),
+    keyId: bytes.subarray(24, seedOffset),
+    seed: bytes.subarray(seedOffset, seedOffset + SEED_BYTES),
+    link: bytes.subarray(seedOffset + SEED_BYTES, seedOffset + SEED_BYTES + TAG_BYTES),
   };
 }
 
-/** Bytes that a frame with this much sealed content takes in the file. */
-export function frameBytes(sealedLength: number): number {
-  return Math.ceil((FRAME_HEADER_BYTES + sealedLength) / FRAME_ALIGNMENT_BYTES) * FRAME_ALIGNMENT_BYTES;
+/** Returns the on-disk size in bytes of a frame with an encrypted payload of this length. */
+export function frameBytes(encryptedLength: number): number {
+  return Math.ceil((FRAME_HEADER_BYTES + encryptedLength) / FRAME_ALIGNMENT_BYTES) * FRAME_ALIGNMENT_BYTES;
 }
 
-/** A whole frame, padded, ready to write. `sealed` are the parts that `Sealer.seal` returned. */
-export function encodeFrame(seed: Uint8Array, number: number, sealed: readonly Uint8Array[]): Uint8Array {
-  const length = sealed.reduce((sum, part) => sum + part.length, 0);
-  assert(length <= MAX_FRAME_BYTES, 'what is written can be read again', { length });
+/** Encodes a complete, padded frame. `encrypted` is the result of `FrameCipher.encrypt`. */
+export function encodeFrame(seed: Uint8Array, number: number, encrypted: readonly Uint8Array[]): Uint8Array {
+  const length = encrypted.reduce((sum, part) => sum + part.length, 0);
+  assert(length <= MAX_FRAME_BYTES, 'a frame must not exceed the maximum size that the reader accepts', { length });
   const bytes = Buffer.allocUnsafe(frameBytes(length)).fill(0, FRAME_HEADER_BYTES + length);
   bytes.writeUInt32BE(FRAME_MAGIC, 0);
   bytes.writeUInt32BE(length, 4);
-  writeNumber(bytes, number, 8);
-  bytes.set(check(seed, number, length), 16);
-  let at = FRAME_HEADER_BYTES;
-  for (const part of sealed) {
-    bytes.set(part, at);
-    at += part.length;
+  writeUint64(bytes, number, 8);
+  bytes.set(headerChecksum(seed, number, length), 16);
+  let offset = FRAME_HEADER_BYTES;
+  for (const part of encrypted) {
+    bytes.set(part, offset);
+    offset += part.length;
   }
   return bytes;
 }
 
-/** The header of the frame at `offset`, or `undefined` when there is no whole one. */
+/** Returns the frame header at `offset`, or `undefined` if there is no intact header. */
 export function frameHeaderAt(
   file: Uint8Array,
   offset: number,
@@ -86,10 +91,13 @@ export function frameHeaderAt(
   const length = header.readUInt32BE(4);
   const number = Number(header.readBigUInt64BE(8));
   if (length > MAX_FRAME_BYTES || !Number.isSafeInteger(number)) return undefined;
-  return header.subarray(16, 24).equals(check(seed, number, length)) ? { number, length } : undefined;
+  return header.subarray(16, 24).equals(headerChecksum(seed, number, length)) ? { number, length } : undefined;
 }
 
-/** Offset of the first whole frame header after `offset` that belongs to this file, or `undefined`. Reads all that follows. */
+/**
+ * Scans the rest of the file for an intact frame header after `offset`. Returns the offset of the first one, or
+ * `undefined`.
+ */
 export function findLaterFrame(file: Uint8Array, offset: number, seed: Uint8Array): number | undefined {
   const start = Math.ceil((offset + 1) / FRAME_ALIGNMENT_BYTES) * FRAME_ALIGNMENT_BYTES;
   for (let at = start; at + FRAME_HEADER_BYTES <= file.length; at += FRAME_ALIGNMENT_BYTES) {
@@ -100,7 +108,10 @@ export function findLaterFrame(file: Uint8Array, offset: number, seed: Uint8Arra
 
 const zeros = Buffer.alloc(64 * 1024);
 
-/** Offset behind the last byte that is not zero. Files end in megabytes of zeros, compared a block at a time. */
+/**
+ * Returns the offset just past the last nonzero byte. Files end in megabytes of zeros, so they are compared one block
+ * at a time.
+ */
 export function endOfContent(file: Uint8Array): number {
   let end = file.length;
   while (end >= zeros.length && zeros.equals(file.subarray(end - zeros.length, end))) end -= zeros.length;
@@ -108,18 +119,18 @@ export function endOfContent(file: Uint8Array): number {
   return end;
 }
 
-/** Filled anew for each check. */
-const fields = Buffer.alloc(SEED_BYTES + 12);
+/** Scratch buffer that every `headerChecksum` call reuses. */
+const checksumInput = Buffer.alloc(SEED_BYTES + 12);
 
-function check(seed: Uint8Array, number: number, length: number): Uint8Array {
-  fields.set(seed.subarray(0, SEED_BYTES));
-  writeNumber(fields, number, SEED_BYTES);
-  fields.writeUInt32BE(length, SEED_BYTES + 8);
-  return hash('sha256', fields, 'buffer').subarray(0, 8);
+function headerChecksum(seed: Uint8Array, number: number, length: number): Uint8Array {
+  checksumInput.set(seed.subarray(0, SEED_BYTES));
+  writeUint64(checksumInput, number, SEED_BYTES);
+  checksumInput.writeUInt32BE(length, SEED_BYTES + 8);
+  return hash('sha256', checksumInput, 'buffer').subarray(0, 8);
 }
 
-/** A safe integer as u64. */
-export function writeNumber(bytes: Buffer, number: number, at: number): void {
-  bytes.writeUInt32BE(Math.floor(number / 2 ** 32), at);
-  bytes.writeUInt32BE(number >>> 0, at + 4);
+/** Writes a safe integer as a big-endian u64. */
+export function writeUint64(bytes: Buffer, number: number, offset: number): void {
+  bytes.writeUInt32BE(Math.floor(number / 2 ** 32), offset);
+  bytes.writeUInt32BE(number >>> 0, offset + 4);
 }

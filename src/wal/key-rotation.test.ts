@@ -4,11 +4,11 @@ import { SimulatedDisk, type SimulatedFaults } from '../../test/support/wal/simu
 import type { SyncPoint } from './disk.ts';
 import { openLog } from './open.ts';
 
-const SEGMENT = 2048;
-const keyNumber = (number: number) => new Uint8Array(32).fill(number);
+const SEGMENT_BYTES = 2048;
+const testKey = (number: number) => new Uint8Array(32).fill(number);
 const body = (index: number) => Buffer.from(`entry ${index} `.repeat(1 + (index % 20)));
 
-/** What the key file holds: replaced whole and durably, as `ca/` does it. */
+/** Models the key file, which `ca/` replaces atomically and durably. */
 interface KeyFile {
   keys: readonly Uint8Array[];
 }
@@ -16,54 +16,60 @@ interface KeyFile {
 function open(disk: SimulatedDisk, { keys: [dataKey, ...olderDataKeys] }: KeyFile, random: SeededRandom) {
   return openLog({
     disk,
-    dataKey: dataKey ?? keyNumber(0),
+    dataKey: dataKey ?? testKey(0),
     olderDataKeys,
-    segmentBytes: SEGMENT,
+    segmentBytes: SEGMENT_BYTES,
     randomBytes: (length) => random.bytes(length),
     onFatal: (error) => expect.unreachable(String(error)),
   });
 }
 
-async function* state(index: number): AsyncGenerator<Uint8Array> {
+async function* snapshotChunks(index: number): AsyncGenerator<Uint8Array> {
   yield body(index);
 }
 
-interface Life {
+interface RunState {
   readonly disk: SimulatedDisk;
   readonly file: KeyFile;
   acknowledged: number;
   isDone: boolean;
 }
 
-/** Writes, and changes the key on the way: file first, log, snapshot, then the old key is forgotten. Ends where the disk halts. */
-async function live(life: Life, random: SeededRandom, newKey: Uint8Array): Promise<void> {
-  const { disk, file } = life;
+/**
+ * Appends records and rotates the key partway through. Rotation updates the key file, switches the log to the new key,
+ * writes a snapshot, and then discards the old key. Returns early if the disk halts.
+ */
+async function runWithRotation(runState: RunState, random: SeededRandom, newKey: Uint8Array): Promise<void> {
+  const { disk, file } = runState;
   const run = async () => {
     const { log, recovered } = await open(disk, file, random);
     let index = recovered.records.at(-1)?.index ?? recovered.snapshot?.index ?? 0;
     const write = async (count: number) => {
       for (let i = 0; i < count; i++) {
         await log.append([{ index: ++index, term: 1, bytes: body(index) }], { term: 1, vote: 'n', commit: index });
-        life.acknowledged = index;
+        runState.acknowledged = index;
       }
     };
     await write(12);
     file.keys = [newKey, ...file.keys];
-    await log.changeKey(newKey);
+    await log.rotateKey(newKey);
     await write(2);
     for (let tries = 0; tries < 2 && file.keys.length > 1; tries++) {
-      await log.writeSnapshot({ index, term: 1 }, state(index), index);
+      await log.writeSnapshot({ index, term: 1 }, snapshotChunks(index), index);
       if (!(await log.needsOlderKeys())) file.keys = [newKey];
     }
     await write(3);
     await log.close();
-    life.isDone = true;
+    runState.isDone = true;
   };
-  await Promise.race([run(), halted(disk)]);
+  await Promise.race([run(), waitForHalt(disk)]);
 }
 
-/** Resolves when nothing moves any more on a disk that halts; never on another. */
-async function halted(disk: SimulatedDisk): Promise<void> {
+/**
+ * Resolves once the disk has halted and no more operations are issued. Never resolves if the disk has no `haltAt`
+ * fault.
+ */
+async function waitForHalt(disk: SimulatedDisk): Promise<void> {
   if (disk.faults.haltAt === undefined) return new Promise(() => undefined);
   for (let last = -1; disk.operations !== last; ) {
     last = disk.operations;
@@ -71,13 +77,16 @@ async function halted(disk: SimulatedDisk): Promise<void> {
   }
 }
 
-/** Two lives with a crash in each, at the same operation; then all that was acknowledged must be readable. */
-async function crashTwice(seed: number, faults: SimulatedFaults): Promise<Life> {
+/**
+ * Runs the workload twice, crashing at the same operation each time, and verifies that all acknowledged records are
+ * readable.
+ */
+async function crashTwice(seed: number, faults: SimulatedFaults): Promise<RunState> {
   const random = new SeededRandom(seed);
-  const first = { disk: new SimulatedDisk(faults), file: { keys: [keyNumber(1)] }, acknowledged: 0, isDone: false };
-  await live(first, random, keyNumber(2));
+  const first = { disk: new SimulatedDisk(faults), file: { keys: [testKey(1)] }, acknowledged: 0, isDone: false };
+  await runWithRotation(first, random, testKey(2));
   const second = { ...first, disk: first.disk.crash(random, faults), isDone: false };
-  await live(second, random, keyNumber(3));
+  await runWithRotation(second, random, testKey(3));
   const { skipSync } = faults;
   const disk = second.disk.crash(random, skipSync === undefined ? {} : { skipSync });
   const { log, recovered } = await open(disk, second.file, random);
@@ -90,33 +99,33 @@ async function crashTwice(seed: number, faults: SimulatedFaults): Promise<Life> 
   return first;
 }
 
-describe('a new data key', () => {
-  test('seals what comes after it; the old one is needed until a snapshot has taken the place of the rest', async () => {
+describe('data key rotation', () => {
+  test('encrypts later writes with the new key and needs the old key until a snapshot replaces the earlier files', async () => {
     const random = new SeededRandom(1);
     const disk = new SimulatedDisk();
-    const old = { keys: [keyNumber(1)] };
+    const old = { keys: [testKey(1)] };
     const { log } = await open(disk, old, random);
     await log.append([{ index: 1, term: 1, bytes: body(1) }]);
     expect(await log.needsOlderKeys()).toBe(false);
-    await log.changeKey(keyNumber(2));
+    await log.rotateKey(testKey(2));
     await log.append([{ index: 2, term: 1, bytes: body(2) }]);
     expect(await log.needsOlderKeys()).toBe(true);
     await log.close();
 
-    const both = await open(disk, { keys: [keyNumber(2), keyNumber(1)] }, random);
+    const both = await open(disk, { keys: [testKey(2), testKey(1)] }, random);
     expect(both.recovered.records.map(({ index }) => index)).toEqual([1, 2]);
     await both.log.append([{ index: 3, term: 1, bytes: body(3) }]);
-    await both.log.writeSnapshot({ index: 3, term: 1 }, state(3), 3);
+    await both.log.writeSnapshot({ index: 3, term: 1 }, snapshotChunks(3), 3);
     expect(await both.log.needsOlderKeys()).toBe(false);
     await both.log.close();
 
     await expect(open(disk, old, random)).rejects.toMatchObject({ code: 'log-wrong-key' });
-    const { recovered } = await open(disk, { keys: [keyNumber(2)] }, random);
+    const { recovered } = await open(disk, { keys: [testKey(2)] }, random);
     expect(recovered.snapshot?.index).toBe(3);
   });
 
-  test('a snapshot that was begun before the change still needs the old one', async () => {
-    const { log } = await open(new SimulatedDisk(), { keys: [keyNumber(1)] }, new SeededRandom(1));
+  test('a snapshot started before the rotation still needs the old key', async () => {
+    const { log } = await open(new SimulatedDisk(), { keys: [testKey(1)] }, new SeededRandom(1));
     await log.append([{ index: 1, term: 1, bytes: body(1) }]);
     let finish = (): void => undefined;
     const slow = async function* () {
@@ -127,21 +136,21 @@ describe('a new data key', () => {
     };
     const writing = log.writeSnapshot({ index: 1, term: 1 }, slow(), 1);
     await new Promise((resolve) => setImmediate(resolve));
-    await log.changeKey(keyNumber(2));
+    await log.rotateKey(testKey(2));
     expect(await log.needsOlderKeys()).toBe(true);
     finish();
     await writing;
     expect(await log.needsOlderKeys()).toBe(true);
   });
 
-  test('whenever the machine stops, the keys in the key file open all that was acknowledged', async () => {
-    const whole = await crashTwice(1, {});
-    expect(whole).toMatchObject({ isDone: true, acknowledged: 17 });
-    expect(whole.file.keys).toEqual([keyNumber(3)]);
-    for (let haltAt = 1; haltAt < whole.disk.operations; haltAt++) await crashTwice(haltAt, { haltAt });
+  test('after a crash at any point, the key file decrypts all acknowledged records', async () => {
+    const faultFreeRun = await crashTwice(1, {});
+    expect(faultFreeRun).toMatchObject({ isDone: true, acknowledged: 17 });
+    expect(faultFreeRun.file.keys).toEqual([testKey(3)]);
+    for (let haltAt = 1; haltAt < faultFreeRun.disk.operations; haltAt++) await crashTwice(haltAt, { haltAt });
   });
 
-  test('without the sync of removed names a file would come back whose key is forgotten', async () => {
+  test('without a directory sync after removal, a crash can restore a file whose key was discarded', async () => {
     const { operations } = (await crashTwice(1, {})).disk;
     const skipSync: SyncPoint = 'removed-names';
     const losses: unknown[] = [];

@@ -20,7 +20,7 @@ function open(disk: SimulatedDisk, options: Partial<OpenOptions> = {}) {
 
 const record = (index: number, text = `entry ${index}`) => ({ index, term: 1, bytes: Buffer.from(text) });
 
-async function filled(count: number, text?: string): Promise<SimulatedDisk> {
+async function diskWithRecords(count: number, text?: string): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk();
   const { log } = await open(disk);
   for (let index = 1; index <= count; index++) await log.append([record(index, text)]);
@@ -28,42 +28,42 @@ async function filled(count: number, text?: string): Promise<SimulatedDisk> {
   return disk;
 }
 
-async function read(disk: SimulatedDisk): Promise<string[]> {
+async function readRecordTexts(disk: SimulatedDisk): Promise<string[]> {
   const { log, recovered } = await open(disk);
   await log.close();
-  return recovered.records.map((one) => Buffer.from(one.bytes).toString());
+  return recovered.records.map((item) => Buffer.from(item.bytes).toString());
 }
 
 describe('appending', () => {
-  test('what was appended is found again, in order, across segments', async () => {
-    const disk = await filled(40, 'x'.repeat(500));
+  test('recovers appended records in order across segments', async () => {
+    const disk = await diskWithRecords(40, 'x'.repeat(500));
     expect((await disk.list()).filter((name) => name.startsWith('log-')).length).toBeGreaterThan(3);
-    expect(await read(disk)).toHaveLength(40);
+    expect(await readRecordTexts(disk)).toHaveLength(40);
   });
 
-  test('appends of one turn share one sync, which is measured', async () => {
+  test('appends in the same tick share one timed sync', async () => {
     const disk = new SimulatedDisk();
     const syncs: string[] = [];
     const timeSync = () => {
-      syncs.push('begun');
+      syncs.push('started');
       return () => syncs.push('ended');
     };
     const { log } = await open(disk, { timeSync });
     await Promise.all(Array.from({ length: 50 }, (_, i) => log.append([record(i + 1)])));
     expect(disk.syncs.get('batch')).toBe(1);
-    expect(syncs).toEqual(['begun', 'ended']);
+    expect(syncs).toEqual(['started', 'ended']);
     expect(log.lastIndex).toBe(50);
   });
 
-  test('a record replaces the one with its index and all after it', async () => {
-    const disk = await filled(5);
+  test('a record replaces the record at its index and all later records', async () => {
+    const disk = await diskWithRecords(5);
     const { log } = await open(disk);
     await log.append([record(3, 'other three')]);
     await log.close();
-    expect(await read(disk)).toEqual(['entry 1', 'entry 2', 'other three']);
+    expect(await readRecordTexts(disk)).toEqual(['entry 1', 'entry 2', 'other three']);
   });
 
-  test('the hard state outlives the segment that it was written in', async () => {
+  test('the hard state survives the removal of its segment', async () => {
     const disk = new SimulatedDisk();
     const { log } = await open(disk);
     await log.append([], { term: 3, vote: 'n1', commit: 0 });
@@ -75,8 +75,8 @@ describe('appending', () => {
     expect(recovered.hardState).toEqual({ term: 3, vote: 'n1', commit: 0 });
   });
 
-  test('the hard state is kept also when a snapshot comes before the first append of a life', async () => {
-    const disk = await filled(1);
+  test('the hard state survives a snapshot written before the first append after a restart', async () => {
+    const disk = await diskWithRecords(1);
     const first = await open(disk);
     await first.log.append([], { term: 4, vote: 'n2', commit: 1 });
     await first.log.close();
@@ -86,7 +86,7 @@ describe('appending', () => {
     expect((await open(disk)).recovered.hardState).toEqual({ term: 4, vote: 'n2', commit: 1 });
   });
 
-  test('the hard state is kept also when a new segment is begun while older ones are dropped', async () => {
+  test('the hard state survives when a new segment starts while older segments are being removed', async () => {
     const disk = new SimulatedDisk();
     const { log } = await open(disk);
     await log.append([], { term: 5, vote: 'n3', commit: 0 });
@@ -116,14 +116,14 @@ describe('appending', () => {
     }
   });
 
-  test('an entry that no frame can hold is refused and the log goes on', async () => {
+  test('rejects an entry larger than a frame and remains usable', async () => {
     const { log } = await open(new SimulatedDisk());
     const huge = { index: 1, term: 1, bytes: new Uint8Array(17 * 1024 * 1024) };
     await expect(log.append([huge])).rejects.toMatchObject({ code: 'log-entry-too-large' });
     await log.append([record(1)]);
   });
 
-  test('records that fit one by one and not together are refused together', async () => {
+  test('rejects an append whose records together exceed the size limit', async () => {
     const disk = new SimulatedDisk();
     const { log } = await open(disk);
     const large = (index: number) => ({ index, term: 1, bytes: new Uint8Array(9 * 1024 * 1024) });
@@ -131,97 +131,97 @@ describe('appending', () => {
     await log.append([large(1)]);
     await log.append([large(2)]);
     await log.close();
-    expect(await read(disk)).toHaveLength(2);
+    expect(await readRecordTexts(disk)).toHaveLength(2);
   });
 
-  test('a log that is opened again and again keeps no room for batches that never came', async () => {
+  test('releases unused preallocated space on each reopen', async () => {
     const disk = new SimulatedDisk();
     for (let start = 1; start <= 5; start++) {
       const { log } = await open(disk);
       await log.append([record(start)]);
       await log.close();
     }
-    await read(disk);
+    await readRecordTexts(disk);
     const segments = (await disk.list()).filter((name) => name.startsWith('log-'));
     expect(segments).toHaveLength(5);
     for (const name of segments) expect(await (await disk.open(name, { create: false })).size()).toBeLessThan(512);
-    expect(await read(disk)).toHaveLength(5);
+    expect(await readRecordTexts(disk)).toHaveLength(5);
   });
 });
 
-describe('damage', () => {
-  test('before the last batch is refused with file and offset, and nothing is changed', async () => {
-    const disk = await filled(10);
-    disk.damage(segmentName(1), 300);
+describe('corruption', () => {
+  test('rejects corruption before the last batch, reports the file and offset, and changes nothing', async () => {
+    const disk = await diskWithRecords(10);
+    disk.corruptByte(segmentName(1), 300);
     await expect(open(disk)).rejects.toThrow(/log-000000000001 at byte \d+: .*Nothing was changed/);
-    disk.damage(segmentName(1), 300); // a second flip mends it
-    expect(await read(disk)).toHaveLength(10);
+    disk.corruptByte(segmentName(1), 300); // Flipping the byte again repairs it.
+    expect(await readRecordTexts(disk)).toHaveLength(10);
   });
 
-  test('of a batch in the middle is told from a torn end also when it hits the frame header', async () => {
-    const disk = await filled(10);
+  test('distinguishes a corrupt frame header in the middle of the log from a torn final write', async () => {
+    const disk = await diskWithRecords(10);
     const { log } = await open(disk);
     await log.close();
-    disk.damage(segmentName(1), 82); // magic of the first frame
-    await expect(open(disk)).rejects.toMatchObject({ code: 'log-damaged' });
+    disk.corruptByte(segmentName(1), 82); // Corrupts the magic number of the first frame.
+    await expect(open(disk)).rejects.toMatchObject({ code: 'log-corrupt' });
   });
 
-  test('of the header or of an earlier segment is refused', async () => {
+  test('rejects a corrupt header in an earlier segment', async () => {
     for (const offset of [3, 20, 60]) {
-      const disk = await filled(30, 'x'.repeat(500));
-      disk.damage(segmentName(2), offset);
-      await expect(open(disk)).rejects.toMatchObject({ code: /log-damaged|log-wrong-key/ });
+      const disk = await diskWithRecords(30, 'x'.repeat(500));
+      disk.corruptByte(segmentName(2), offset);
+      await expect(open(disk)).rejects.toMatchObject({ code: /log-corrupt|log-wrong-key/ });
     }
   });
 
-  test('of a snapshot is refused as it is read', async () => {
-    const disk = await filled(3);
+  test('detects a corrupt snapshot while reading it', async () => {
+    const disk = await diskWithRecords(3);
     const { log } = await open(disk);
     await log.writeSnapshot({ index: 3, term: 1 }, chunksOf('a', 'b'), 3);
     await log.close();
-    disk.damage(snapshotName(3), 190);
+    disk.corruptByte(snapshotName(3), 190);
     const { recovered } = await open(disk);
-    await expect(Array.fromAsync(recovered.snapshot?.chunks() ?? [])).rejects.toMatchObject({ code: 'log-damaged' });
+    await expect(Array.fromAsync(recovered.snapshot?.chunks() ?? [])).rejects.toMatchObject({ code: 'log-corrupt' });
   });
 
-  test('the wrong key is named as such', async () => {
-    const disk = await filled(3);
+  test('reports a wrong key as log-wrong-key', async () => {
+    const disk = await diskWithRecords(3);
     await expect(open(disk, { dataKey: new Uint8Array(32).fill(8) })).rejects.toMatchObject({ code: 'log-wrong-key' });
   });
 
-  test('nothing of an entry can be read on the disk', async () => {
-    const disk = await filled(3, 'very secret');
+  test('does not store entries in plaintext', async () => {
+    const disk = await diskWithRecords(3, 'very secret');
     const file = await disk.open(segmentName(1), { create: false });
     const bytes = Buffer.from(await file.read(0, await file.size()));
     expect(bytes.includes('very secret')).toBe(false);
   });
 });
 
-test('a snapshot with a piece that no reader would take never counts: its writer ends, and the log is whole', async () => {
-  const disk = await filled(3);
+test('an oversized snapshot chunk is fatal, and the log remains intact', async () => {
+  const disk = await diskWithRecords(3);
   const fatal: Error[] = [];
   const { log } = await open(disk, { onFatal: (error) => fatal.push(error) });
-  const pieces = chunksOf('a', 'x'.repeat(16 * 1024 * 1024));
-  await expect(log.writeSnapshot({ index: 3, term: 1 }, pieces, 3)).rejects.toMatchObject({ code: 'log-failed' });
-  expect(fatal).toMatchObject([{ cause: { message: expect.stringContaining('what is written can be read') } }]);
-  expect(await read(disk)).toHaveLength(3);
+  const chunks = chunksOf('a', 'x'.repeat(16 * 1024 * 1024));
+  await expect(log.writeSnapshot({ index: 3, term: 1 }, chunks, 3)).rejects.toMatchObject({ code: 'log-failed' });
+  expect(fatal).toMatchObject([{ cause: { message: expect.stringContaining('must not exceed the maximum size') } }]);
+  expect(await readRecordTexts(disk)).toHaveLength(3);
 });
 
-describe('a failing disk', () => {
+describe('disk failures', () => {
   const faulty = (faults: SimulatedFaults) => new SimulatedDisk(faults);
 
-  test('a failed sync is final: it is told once, never tried again, and everything waiting is refused', async () => {
+  test('a failed sync is fatal: it is reported once, is not retried, and rejects all pending appends', async () => {
     const disk = faulty({ failSync: 'batch' });
     const fatal: Error[] = [];
     const { log } = await open(disk, { onFatal: (error) => fatal.push(error) });
     const appends = await Promise.allSettled([log.append([record(1)]), log.append([record(2)])]);
-    expect(appends.map((one) => one.status)).toEqual(['rejected', 'rejected']);
+    expect(appends.map((item) => item.status)).toEqual(['rejected', 'rejected']);
     await expect(log.append([record(3)])).rejects.toMatchObject({ code: 'log-failed' });
     expect(fatal).toHaveLength(1);
     expect(disk.syncs.get('batch')).toBe(1);
   });
 
-  test('a full disk refuses writes, and writing goes on when there is room', async () => {
+  test('rejects writes while the disk is full and resumes when space is available', async () => {
     const disk = faulty({ capacityBytes: 9000 });
     const { log } = await open(disk);
     let written = 0;
@@ -235,12 +235,12 @@ describe('a failing disk', () => {
     disk.faults = {};
     await log.append([record(written + 1, 'after')]);
     await log.close();
-    const texts = await read(disk);
+    const texts = await readRecordTexts(disk);
     expect(texts).toHaveLength(written + 1);
     expect(texts.at(-1)).toBe('after');
   });
 
-  test('a snapshot that finds no room leaves none of it taken', async () => {
+  test('removes the partial snapshot file when the disk is full', async () => {
     const disk = faulty({ capacityBytes: 20_000 });
     const { log } = await open(disk);
     await log.append([record(1)]);
@@ -251,14 +251,14 @@ describe('a failing disk', () => {
     await log.append([record(2)]);
   });
 
-  test('an error while the next segment is prepared is final: what it holds can not be known', async () => {
+  test('an I/O error while preparing the spare segment is fatal', async () => {
     const disk = faulty({});
     const fatal: Error[] = [];
     const { log } = await open(disk, { onFatal: (error) => fatal.push(error) });
-    const opened = disk.open.bind(disk);
+    const originalOpen = disk.open.bind(disk);
     disk.open = async (name, options) => {
-      const file = await opened(name, options);
-      // The second preparation is that of the spare: the first made the segment in use.
+      const file = await originalOpen(name, options);
+      // Fail only the second preallocation, which is for the spare. The first one creates the active segment.
       if (fatal.length === 0 && disk.syncs.has('segment')) {
         file.preallocate = () => Promise.reject(new Error('input/output error'));
       }
@@ -272,12 +272,12 @@ describe('a failing disk', () => {
 });
 
 describe('the spare segment', () => {
-  /** How many files a start and one append fill with zeros. */
-  async function filledByStart(disk: SimulatedDisk): Promise<number> {
+  /** Returns the number of files that are preallocated by opening the log and appending once. */
+  async function countPreallocations(disk: SimulatedDisk): Promise<number> {
     let count = 0;
-    const opened = disk.open.bind(disk);
+    const originalOpen = disk.open.bind(disk);
     disk.open = async (name, options) => {
-      const file = await opened(name, options);
+      const file = await originalOpen(name, options);
       const preallocate = file.preallocate.bind(file);
       file.preallocate = (sizeBytes) => {
         count++;
@@ -288,29 +288,29 @@ describe('the spare segment', () => {
     const { log, recovered } = await open(disk);
     await log.append([record(recovered.records.length + 1)]);
     await log.close();
-    disk.open = opened;
+    disk.open = originalOpen;
     return count;
   }
 
-  test('is used by the next start, which makes only another one', async () => {
-    const disk = await filled(3);
+  test('is reused after a restart, so only one new file is preallocated', async () => {
+    const disk = await diskWithRecords(3);
     expect(await disk.list()).toContain('spare.tmp');
-    expect(await filledByStart(disk)).toBe(1);
-    expect(await read(disk)).toEqual(['entry 1', 'entry 2', 'entry 3', 'entry 4']);
+    expect(await countPreallocations(disk)).toBe(1);
+    expect(await readRecordTexts(disk)).toEqual(['entry 1', 'entry 2', 'entry 3', 'entry 4']);
   });
 
   test.each([
-    ['with anything in it', async (disk: SimulatedDisk) => (await spareOf(disk)).write(4095, Uint8Array.of(1))],
-    ['that is not whole', async (disk: SimulatedDisk) => (await spareOf(disk)).truncate(4000)],
-    ['that is too large', async (disk: SimulatedDisk) => (await spareOf(disk)).preallocate(5000)],
-  ])('%s is made anew', async (_, spoil) => {
-    const disk = await filled(3);
-    await spoil(disk);
-    expect(await filledByStart(disk)).toBe(2);
-    expect(await read(disk)).toEqual(['entry 1', 'entry 2', 'entry 3', 'entry 4']);
+    ['it contains data', async (disk: SimulatedDisk) => (await openSpare(disk)).write(4095, Uint8Array.of(1))],
+    ['it is too short', async (disk: SimulatedDisk) => (await openSpare(disk)).truncate(4000)],
+    ['it is too large', async (disk: SimulatedDisk) => (await openSpare(disk)).preallocate(5000)],
+  ])('is recreated if %s', async (_, corrupt) => {
+    const disk = await diskWithRecords(3);
+    await corrupt(disk);
+    expect(await countPreallocations(disk)).toBe(2);
+    expect(await readRecordTexts(disk)).toEqual(['entry 1', 'entry 2', 'entry 3', 'entry 4']);
   });
 
-  const spareOf = (disk: SimulatedDisk) => disk.open('spare.tmp', { create: false });
+  const openSpare = (disk: SimulatedDisk) => disk.open('spare.tmp', { create: false });
 });
 
 async function* chunksOf(...texts: string[]): AsyncGenerator<Uint8Array> {

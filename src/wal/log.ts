@@ -1,59 +1,67 @@
-/** One record of the log: opaque to the wal but for index and term. */
+/** A log record. The WAL interprets only the index and the term. */
 export interface LogRecord {
   readonly index: number;
-  /** From 1 on. */
+  /** Terms start at 1. */
   readonly term: number;
-  /** What its owner tells its records apart by, 0 … 255; 0 where it is left out. */
+  /** A caller-defined record type from 0 to 255. Defaults to 0. */
   readonly kind?: number;
   readonly bytes: Uint8Array;
 }
 
-/** Of a record that holds nothing, and only ends the log before its index. */
+/** The term of a truncation marker, an empty record that removes all records at or after its index. */
 export const NO_TERM = 0;
 
-/** What a member of the cluster must remember across restarts besides its entries (Raft, figure 2). */
+/** The state that a Raft member must persist in addition to its entries (Raft paper, figure 2). */
 export interface HardState {
   readonly term: number;
   readonly vote: string;
   readonly commit: number;
 }
 
-/** What a snapshot holds: everything up to and including `index`. */
+/** Identifies a snapshot, which covers all entries up to and including `index`. */
 export interface SnapshotMark {
   readonly index: number;
   readonly term: number;
-  /** What its owner wants to find beside the state; none where there is nothing. */
+  /** Optional caller-defined metadata that is stored with the snapshot. */
   readonly context?: Uint8Array;
 }
 
-/** What was found on the disk at open. */
-export interface Recovered {
+/** The state recovered from disk when the log is opened. */
+export interface RecoveredState {
   readonly hardState: HardState | undefined;
-  /** The newest snapshot; `chunks` are checked as they are read. */
+  /** The newest snapshot. Its chunks are verified as they are read. */
   readonly snapshot: (SnapshotMark & { readonly chunks: () => AsyncIterable<Uint8Array> }) | undefined;
-  /** Those after the snapshot, without gap. */
+  /** The contiguous records that follow the snapshot. */
   readonly records: readonly LogRecord[];
-  /** Bytes of a torn last batch that were cut; 0 when the log ended whole. */
-  readonly cutBytes: number;
+  /** The number of bytes truncated from a torn final batch, or 0 if the log was intact. */
+  readonly truncatedBytes: number;
 }
 
-/** The write-ahead log as its one user sees it. */
+/** A write-ahead log with a single writer. */
 export interface WriteAheadLog {
   /**
-   * Adds records, and the hard state if given, and resolves when they are durable. Calls made while a sync is under way share
-   * the next one (group commit). An index at or below the last replaces that record and all after it (Raft's conflict rule).
-   * Rejects with `log-entry-too-large` (more than 15.9 MB in one call), `log-disk-full` (in both cases nothing was
-   * written and later calls may succeed) or `log-failed` (the log is of no use any more; the process must end).
+   * Appends records and an optional hard state, and resolves when they are durable.
+   *
+   * Calls made during a sync share the next sync (group commit). A record whose index is at or below the last index
+   * replaces that record and all later ones (Raft's conflict rule).
+   *
+   * @throws {RucheError} `log-entry-too-large` (over 15.9 MB in one call) or `log-disk-full`. Nothing was written, and
+   *   later calls may succeed.
+   * @throws {RucheError} `log-failed` if the log is unusable. The process must exit.
    */
   append(records: readonly LogRecord[], hardState?: HardState): Promise<void>;
   /**
-   * Resolves when the next append of so many bytes finds room for certain; rejects with `log-disk-full` where there is none. For an owner that
-   * can't take back what it has begun.
+   * Reserves disk space so that the next append of `sizeBytes` cannot run out of it. This is for callers that cannot
+   * roll back a change.
+   *
+   * @throws {RucheError} `log-disk-full` if there is not enough space.
    */
   reserve(sizeBytes: number): Promise<void>;
   /**
-   * Writes a snapshot durably, then drops older ones but for the `keepOld` newest, and the segments that hold only entries at or below `keepAfter`. Appends go on
-   * meanwhile. Rejects with `log-disk-full` when there is no room; the log is as before then.
+   * Writes a snapshot durably. Then removes all but the newest `keepOld` older snapshots, and the segments that contain
+   * only entries at or below `keepAfter`. Appends may run concurrently.
+   *
+   * @throws {RucheError} `log-disk-full` if there is not enough space. The log is unchanged in that case.
    */
   writeSnapshot(
     mark: SnapshotMark,
@@ -62,29 +70,38 @@ export interface WriteAheadLog {
     keepOld?: number,
   ): Promise<void>;
   /**
-   * The same for a snapshot that another member sent: in one step it takes the place of all records, also of those after it, which are of
-   * another history. Records must not be appended from the end of `chunks` on until this resolves; a hard state may. When `chunks` throws a
-   * `RucheError`, this rejects with it and the log is as before.
+   * Installs a snapshot received from another member. It replaces all records, including later ones, which belong to a
+   * divergent history.
+   *
+   * The caller must not append records between the end of `chunks` and the completion of this call, but may append a
+   * hard state. If `chunks` throws a `RucheError`, this call rejects with that error and the log is unchanged.
    */
   installSnapshot(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>): Promise<void>;
-  /** The chunks of a snapshot that is there, checked as they are read, also when a newer one replaces it meanwhile. Throws `snapshot-gone`. */
+  /**
+   * Reads and verifies the chunks of a snapshot. A read in progress completes even if a newer snapshot replaces this
+   * one.
+   *
+   * @throws {RucheError} `snapshot-replaced` if the snapshot no longer exists.
+   */
   readSnapshot(index: number): AsyncGenerator<Uint8Array>;
-  /** Index of the last durable record, or the snapshot's; 0 when there is none. */
+  /** The index of the last durable record or snapshot, or 0 if the log is empty. */
   readonly lastIndex: number;
-  /** Waits for what was appended, then releases the disk. */
+  /** Waits for pending appends, then closes the files. */
   close(): Promise<void>;
 }
 
-/** A log whose data key can be replaced while it is written. */
-export interface SealedLog extends WriteAheadLog {
+/** A log whose data key can be rotated while it is in use. */
+export interface EncryptedLog extends WriteAheadLog {
   /**
-   * Seals with `dataKey` all that is written from now on; resolves when the log goes on in a segment of its own. The key must be kept
-   * durably, beside those before it, when this is called. Rejects as `append` does; the key counts then from the next append on.
+   * Encrypts all subsequent writes with `dataKey`, and resolves once the log has started a new segment.
+   *
+   * The caller must first persist the key alongside the older keys. This call fails in the same ways as `append`. After
+   * a failure, the new key takes effect with the next append.
    */
-  changeKey(dataKey: Uint8Array): Promise<void>;
+  rotateKey(dataKey: Uint8Array): Promise<void>;
   /**
-   * Whether a file is left that needs an older key: until a snapshot has taken the place of all that was written before the change. Once
-   * this says no, no crash brings such a file back, and the older keys may be forgotten.
+   * Reports whether any file still needs an older key. This is true until a snapshot has replaced everything written
+   * before the rotation. Once it is false, no crash can restore such a file, so the older keys may be discarded.
    */
   needsOlderKeys(): Promise<boolean>;
 }

@@ -13,40 +13,42 @@ afterEach(async () => {
   await rm(directory, { recursive: true });
 });
 
-test('a sync of a file that somebody has removed fails: nothing in it would be found again', async () => {
+test('a sync fails if the file has been unlinked', async () => {
   const disk = await openNodeDisk(directory);
   const file = await disk.open('log', { create: true });
   await file.write(0, Buffer.from('kept'));
   await file.sync('batch');
   await rm(join(directory, 'log'));
   await file.write(4, Buffer.from('lost'));
-  await expect(file.sync('batch')).rejects.toThrow(`${join(directory, 'log')} was removed while the daemon runs`);
+  await expect(file.sync('batch')).rejects.toThrow(
+    `${join(directory, 'log')} was removed while the daemon was running`,
+  );
   await file.close();
 });
 
-test('so does a write that is to be durable at once', async () => {
+test('a synced write fails if the file has been unlinked', async () => {
   const disk = await openNodeDisk(directory);
   const file = await disk.open('log', { create: true, syncWrites: 'batch' });
   await file.write(0, Buffer.from('kept'));
   await rm(join(directory, 'log'));
-  await expect(file.write(4, Buffer.from('lost'))).rejects.toThrow('was removed while the daemon runs');
+  await expect(file.write(4, Buffer.from('lost'))).rejects.toThrow('was removed while the daemon was running');
   await file.close();
 });
 
-test('the kernel syncs each write where that is asked for, and no other', async () => {
+test('opens a file with O_DSYNC only when syncWrites is set', async () => {
   const disk = await openNodeDisk(directory);
-  const common = await disk.open('common', { create: true });
+  const unsynced = await disk.open('common', { create: true });
   const synced = await disk.open('synced', { create: true, syncWrites: 'batch' });
   await synced.write(0, Buffer.from('first'));
   await synced.write(5, Buffer.from(' second'));
   expect(await readFile(join(directory, 'synced'), 'utf8')).toBe('first second');
   expect((await openFlags(join(directory, 'common'))) & constants.O_DSYNC).toBe(0);
   expect((await openFlags(join(directory, 'synced'))) & constants.O_DSYNC).toBe(constants.O_DSYNC);
-  await common.close();
+  await unsynced.close();
   await synced.close();
 });
 
-/** With which this process has opened the file. */
+/** Returns the flags with which this process opened the file. */
 async function openFlags(path: string): Promise<number> {
   for (const descriptor of await readdir('/proc/self/fd')) {
     const target = await readlink(`/proc/self/fd/${descriptor}`).catch(() => undefined);
@@ -57,16 +59,16 @@ async function openFlags(path: string): Promise<number> {
   throw new Error(`${path} is not open`);
 }
 
-test('a thread that nobody else needs waits for small writes itself, and finds the same of them', async () => {
-  const asked: string[] = [];
-  const disk = await openNodeDisk(directory, () => asked.push('may it') > 0);
+test('only small writes block the thread, and they still detect an unlinked file', async () => {
+  const mayBlockCalls: string[] = [];
+  const disk = await openNodeDisk(directory, () => mayBlockCalls.push('mayBlock') > 0);
   const file = await disk.open('log', { create: true, syncWrites: 'batch' });
   const large = Buffer.alloc(100_000, 'l');
   await file.write(0, Buffer.from('small'));
   await file.write(5, large);
-  expect(asked).toHaveLength(1);
+  expect(mayBlockCalls).toHaveLength(1);
   expect(await readFile(join(directory, 'log'), 'utf8')).toBe(`small${large}`);
   await rm(join(directory, 'log'));
-  await expect(file.write(4, Buffer.from('lost'))).rejects.toThrow('was removed while the daemon runs');
+  await expect(file.write(4, Buffer.from('lost'))).rejects.toThrow('was removed while the daemon was running');
   await file.close();
 });

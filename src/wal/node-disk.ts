@@ -2,24 +2,29 @@ import { constants, readlinkSync, write, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../os/index.ts';
-import { type Disk, type DiskFile, DiskFull, type OpenFileOptions } from './disk.ts';
-
-/** Zeros are written in pieces of this size: the kernel keeps a piece together, and looks at all of it for each small write. */
-const ZERO_CHUNK = Buffer.alloc(64 * 1024);
-
-/** A write up to this size takes hardly longer than its sync. */
-const SMALL_BYTES = 64 * 1024;
+import { type Disk, type DiskFile, DiskFullError, type OpenFileOptions } from './disk.ts';
 
 /**
- * A directory of this machine as the log's disk. Files are made with mode 0600. While nobody else needs this thread, as `mayBlock` says, it waits
- * itself for small synced writes: the way to another thread and back takes a tenth of such a write.
+ * Zeros are written in chunks of this size. The kernel caches each chunk as a unit and processes all of it for every
+ * later small write.
+ */
+const ZERO_CHUNK = Buffer.alloc(64 * 1024);
+
+/** A write of up to this many bytes takes barely longer than its sync. */
+const MAX_BLOCKING_WRITE_BYTES = 64 * 1024;
+
+/**
+ * Opens a local directory as a `Disk`. Files are created with mode 0600.
+ *
+ * @param mayBlock Reports whether the current thread may block. If so, small synced writes are synchronous, because a
+ *   round trip to the thread pool adds a tenth to their duration.
  */
 export async function openNodeDisk(directory: string, mayBlock: () => boolean = () => false): Promise<Disk> {
   await mkdir(directory, { recursive: true, mode: 0o700 });
   return {
-    open: (name, options) => translate(() => openFile(join(directory, name), options, mayBlock)),
+    open: (name, options) => mapDiskFullError(() => openFile(join(directory, name), options, mayBlock)),
     list: () => readdir(directory),
-    rename: (from, to) => translate(() => rename(join(directory, from), join(directory, to))),
+    rename: (from, to) => mapDiskFullError(() => rename(join(directory, from), join(directory, to))),
     remove: (name) => rm(join(directory, name), { force: true }),
     syncDirectory: () => syncDirectory(directory),
   };
@@ -31,7 +36,8 @@ async function openFile(
   mayBlock: () => boolean,
 ): Promise<DiskFile> {
   const isSynced = syncWrites !== undefined;
-  // With O_DSYNC the kernel does what fdatasync would before a write returns: one way to a thread and back instead of two.
+  // With O_DSYNC, the kernel performs the equivalent of fdatasync before a write returns. This takes one thread pool
+  // round trip instead of two.
   const flags = constants.O_RDWR | (create ? constants.O_CREAT : 0) | (isSynced ? constants.O_DSYNC : 0);
   return new NodeFile(await open(path, flags, 0o600), path, { isSynced, mayBlock });
 }
@@ -69,9 +75,9 @@ class NodeFile implements DiskFile {
   }
 
   async write(offset: number, bytes: Uint8Array): Promise<void> {
-    const isQuick = this.#isSynced && bytes.length <= SMALL_BYTES && this.#mayBlock();
-    await translate(() => (isQuick ? writeNow : writeAll)(this.#handle.fd, bytes, offset));
-    if (this.#isSynced) this.#refuseRemoved();
+    const shouldBlock = this.#isSynced && bytes.length <= MAX_BLOCKING_WRITE_BYTES && this.#mayBlock();
+    await mapDiskFullError(() => (shouldBlock ? writeAllBlocking : writeAll)(this.#handle.fd, bytes, offset));
+    if (this.#isSynced) this.#throwIfUnlinked();
   }
 
   truncate(sizeBytes: number): Promise<void> {
@@ -82,12 +88,12 @@ class NodeFile implements DiskFile {
     for (let at = await this.size(); at < sizeBytes; at += ZERO_CHUNK.length) {
       await this.write(at, ZERO_CHUNK.subarray(0, Math.min(ZERO_CHUNK.length, sizeBytes - at)));
     }
-    await translate(() => this.#handle.datasync());
+    await mapDiskFullError(() => this.#handle.datasync());
   }
 
   async sync(): Promise<void> {
     await this.#handle.datasync();
-    this.#refuseRemoved();
+    this.#throwIfUnlinked();
   }
 
   close(): Promise<void> {
@@ -95,16 +101,22 @@ class NodeFile implements DiskFile {
   }
 
   /**
-   * Throws when the file was removed meanwhile: what is synced then is gone at the next start. Waits for no disk, the file is open. Not by `fstat`:
-   * since Linux 6.13 a file whose times were read gets new ones with its next write, and on ext4 without a journal each sync then writes the inode too.
+   * Throws if the file has been unlinked, because its data would be missing after a restart. The check does no disk
+   * I/O.
+   *
+   * It avoids `fstat` on purpose. Since Linux 6.13, reading a file's timestamps makes the next write update them. On
+   * ext4 without a journal, every sync would then write the inode too.
    */
-  #refuseRemoved(): void {
+  #throwIfUnlinked(): void {
     if (readlinkSync(`/proc/self/fd/${this.#handle.fd}`).endsWith(' (deleted)'))
-      throw new Error(`${this.#path} was removed while the daemon runs`);
+      throw new Error(`${this.#path} was removed while the daemon was running`);
   }
 }
 
-/** Without the promises of `FileHandle`: they take longer than all else of a small write (bench `lifecycle`). */
+/**
+ * Uses the callback API, because the `FileHandle` promise overhead dominates a small write (see the `lifecycle`
+ * benchmark).
+ */
 function writeAll(descriptor: number, bytes: Uint8Array, offset: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const writeFrom = (at: number): void =>
@@ -117,15 +129,15 @@ function writeAll(descriptor: number, bytes: Uint8Array, offset: number): Promis
   });
 }
 
-async function writeNow(descriptor: number, bytes: Uint8Array, offset: number): Promise<void> {
+async function writeAllBlocking(descriptor: number, bytes: Uint8Array, offset: number): Promise<void> {
   for (let at = 0; at < bytes.length; ) at += writeSync(descriptor, bytes, at, bytes.length - at, offset + at);
 }
 
-async function translate<T>(operation: () => Promise<T>): Promise<T> {
+async function mapDiskFullError<T>(operation: () => Promise<T>): Promise<T> {
   try {
     return await operation();
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? error.code : undefined;
-    throw code === 'ENOSPC' || code === 'EDQUOT' ? new DiskFull(error) : error;
+    throw code === 'ENOSPC' || code === 'EDQUOT' ? new DiskFullError(error) : error;
   }
 }

@@ -1,6 +1,6 @@
 import type { Stopwatch } from '../base/index.ts';
 import type { Disk } from './disk.ts';
-import type { Recovered, SealedLog } from './log.ts';
+import type { EncryptedLog, RecoveredState } from './log.ts';
 import { recoverSegments } from './recover.ts';
 import { isSpare, SEGMENT_BYTES } from './segment.ts';
 import { SegmentedLog } from './segmented-log.ts';
@@ -8,47 +8,55 @@ import { newestSnapshot, readSnapshotFile } from './snapshot.ts';
 
 export interface OpenOptions {
   readonly disk: Disk;
-  /** 32 bytes; what is written from now on is sealed with keys derived from it. */
+  /** The 32-byte key from which the encryption keys of new files are derived. */
   readonly dataKey: Uint8Array;
-  /** Those before it, for files that are there. */
+  /** Previous data keys, needed to read existing files. */
   readonly olderDataKeys?: readonly Uint8Array[];
-  /** Size at which a segment is followed by the next; `SEGMENT_BYTES` unless a test wants small ones. */
+  /** The segment size in bytes. Defaults to `SEGMENT_BYTES`; tests use smaller segments. */
   readonly segmentBytes?: number;
-  /** Seeds of new files. Must never repeat under one data key: the system's random source, or a simulator's. */
+  /**
+   * Generates the seeds of new files. Seeds must never repeat under one data key, so use the system's random source
+   * outside simulations.
+   */
   readonly randomBytes: (length: number) => Uint8Array;
-  /** Measures each write of a batch, its sync included. */
+  /** Times each batch write, including its sync. */
   readonly timeSync?: Stopwatch;
-  /** Called once when the disk failed: the process must end, for what was acknowledged is safe and nothing more can be. */
+  /**
+   * Called once when the disk fails. The process must exit: acknowledged writes are safe, but no further write can be
+   * made durable.
+   */
   readonly onFatal: (error: Error) => void;
 }
 
 /**
- * Opens the log of a directory, or begins one. Cuts a torn last batch; throws `log-damaged`, `log-wrong-key` or `log-newer-format`
- * without changing anything where what is there can't be trusted.
+ * Opens the log in a directory, or creates an empty one. Truncates a torn final batch.
+ *
+ * @throws {RucheError} `log-corrupt`, `log-wrong-key` or `log-newer-format` if the existing files cannot be used. No
+ *   file is modified in that case.
  */
-export async function openLog(options: OpenOptions): Promise<{ log: SealedLog; recovered: Recovered }> {
+export async function openLog(options: OpenOptions): Promise<{ log: EncryptedLog; recovered: RecoveredState }> {
   const { disk, dataKey, olderDataKeys = [] } = options;
   const keys = [dataKey, ...olderDataKeys];
   const mark = await newestSnapshot(disk, keys);
-  const found = await recoverSegments(disk, keys, mark?.index ?? 0);
-  await removeUnfinished(disk, options.segmentBytes ?? SEGMENT_BYTES);
-  const log = new SegmentedLog(options, found, mark);
+  const recoveredLog = await recoverSegments(disk, keys, mark?.index ?? 0);
+  await removeTempFiles(disk, options.segmentBytes ?? SEGMENT_BYTES);
+  const log = new SegmentedLog(options, recoveredLog, mark);
   return {
     log,
     recovered: {
-      hardState: found.hardState,
+      hardState: recoveredLog.hardState,
       snapshot: mark && { ...mark, chunks: () => readSnapshotFile(disk, mark.index, keys) },
-      records: found.records,
-      cutBytes: found.cutBytes,
+      records: recoveredLog.records,
+      truncatedBytes: recoveredLog.truncatedBytes,
     },
   };
 }
 
 /**
- * What has a `.tmp` name was being written when the process ended, and nobody relies on it. A spare that is whole is kept: a restart
- * would write megabytes of zeros to make another one.
+ * Removes the `.tmp` files that a previous process left unfinished. An intact spare segment is kept, because recreating
+ * it would write megabytes of zeros on every restart.
  */
-async function removeUnfinished(disk: Disk, segmentBytes: number): Promise<void> {
+async function removeTempFiles(disk: Disk, segmentBytes: number): Promise<void> {
   for (const name of await disk.list())
     if (name.endsWith('.tmp') && !(await isSpare(disk, name, segmentBytes))) await disk.remove(name);
 }

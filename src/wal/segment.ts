@@ -1,11 +1,11 @@
 import type { Disk, DiskFile } from './disk.ts';
-import { keyId, Sealer, TAG_BYTES } from './encryption.ts';
+import { FrameCipher, keyId, TAG_BYTES } from './encryption.ts';
 import { encodeFileHeader, encodeFrame, endOfContent, FILE_HEADER_BYTES, FORMAT_VERSION, frameBytes } from './frame.ts';
 
-/** A segment is replaced by a new one once it holds this much: small enough to drop soon after a snapshot. */
+/** The segment size in bytes. It is small enough that segments can be removed soon after a snapshot. */
 export const SEGMENT_BYTES = 8 * 1024 * 1024;
 
-/** Names sort in log order. */
+/** Returns the file name of a segment. Names sort in log order. */
 export function segmentName(sequence: number): string {
   return `log-${sequence.toString(16).padStart(12, '0')}`;
 }
@@ -15,10 +15,13 @@ export function segmentSequence(name: string): number | undefined {
   return match?.[1] === undefined ? undefined : Number.parseInt(match[1], 16);
 }
 
-/** A file that waits to become the next segment, already filled with zeros. */
+/** A preallocated, zero-filled file that will become the next segment. */
 const SPARE_NAME = 'spare.tmp';
 
-/** Fills the spare while the current segment is in use, so that the next one begins without writing megabytes first. */
+/**
+ * Preallocates the spare while the current segment is in use, so that starting the next segment does not require
+ * writing megabytes.
+ */
 export async function prepareSpare(disk: Disk, segmentBytes: number): Promise<void> {
   const file = await disk.open(SPARE_NAME, { create: true });
   try {
@@ -30,51 +33,56 @@ export async function prepareSpare(disk: Disk, segmentBytes: number): Promise<vo
 
 const READ_BYTES = 1024 * 1024;
 
-/** Whether this is a spare that was filled to its end: after an end of the machine anything may stand in it. */
+/**
+ * Reports whether `name` is a full-size spare that contains only zeros. After a power loss, the file may contain
+ * arbitrary data.
+ */
 export async function isSpare(disk: Disk, name: string, segmentBytes: number): Promise<boolean> {
   if (name !== SPARE_NAME) return false;
   const file = await disk.open(name, { create: false });
   try {
     if ((await file.size()) !== segmentBytes) return false;
-    for (let at = 0; at < segmentBytes; at += READ_BYTES)
-      if (endOfContent(await file.read(at, READ_BYTES)) > 0) return false;
+    for (let offset = 0; offset < segmentBytes; offset += READ_BYTES)
+      if (endOfContent(await file.read(offset, READ_BYTES)) > 0) return false;
     return true;
   } finally {
     await file.close();
   }
 }
 
-/** The segment that is being written: appends sealed frames one after the other. */
+/** Appends encrypted frames to the active segment. */
 export class SegmentWriter {
   readonly sequence: number;
-  /** What it is sealed with. */
+  /** The data key that encrypts this segment. */
   readonly dataKey: Uint8Array;
   readonly #file: DiskFile;
-  readonly #sealer: Sealer;
+  readonly #cipher: FrameCipher;
   readonly #seed: Uint8Array;
   readonly #segmentBytes: number;
   #offset = FILE_HEADER_BYTES;
   #frames = 0;
   #link: Uint8Array;
-  /** Highest record index that this segment holds; what decides whether it may be dropped. */
+  /** The highest record index in this segment, which determines when the segment can be removed. */
   lastIndex = 0;
 
   private constructor(
     file: DiskFile,
-    made: { sequence: number; dataKey: Uint8Array; segmentBytes: number; seed: Uint8Array },
+    options: { sequence: number; dataKey: Uint8Array; segmentBytes: number; seed: Uint8Array },
   ) {
     this.#file = file;
-    this.sequence = made.sequence;
-    this.dataKey = made.dataKey;
-    this.#segmentBytes = made.segmentBytes;
-    this.#seed = made.seed;
-    this.#sealer = new Sealer(made.dataKey, made.seed, 'log');
-    this.#link = made.seed;
+    this.sequence = options.sequence;
+    this.dataKey = options.dataKey;
+    this.#segmentBytes = options.segmentBytes;
+    this.#seed = options.seed;
+    this.#cipher = new FrameCipher(options.dataKey, options.seed, 'log');
+    this.#link = options.seed;
   }
 
   /**
-   * Makes the next segment and its name durable. `previousLink` is the last tag of the segment before (zeros for the first).
-   * Throws `DiskFull` when there is no room; what it had taken of it stays the spare's, for the next try.
+   * Creates the next segment and makes the file and its directory entry durable. `previousLink` is the last tag of the
+   * previous segment, or zeros for the first segment.
+   *
+   * @throws {DiskFullError} If the disk is full. The spare keeps the space allocated so far for the next attempt.
    */
   static async create(
     disk: Disk,
@@ -92,7 +100,7 @@ export class SegmentWriter {
       if ((await spare.size()) < segmentBytes) await spare.preallocate(segmentBytes);
       const header = { version: FORMAT_VERSION, sequence, keyId: keyId(dataKey), seed, link: previousLink };
       await spare.write(0, encodeFileHeader('RUCHELOG', header));
-      // A name without a whole header would read as damage.
+      // Sync before renaming, because recovery treats a segment with an incomplete header as corrupt.
       await spare.sync('segment');
       await disk.rename(SPARE_NAME, segmentName(sequence));
     } finally {
@@ -103,31 +111,34 @@ export class SegmentWriter {
     return new SegmentWriter(file, { sequence, dataKey, segmentBytes, seed });
   }
 
-  /** The tag of the last frame: what the next segment's header repeats. */
+  /** The tag of the last frame, which is stored in the next segment's header. */
   get link(): Uint8Array {
     return this.#frames === 0 ? this.#seed.subarray(0, TAG_BYTES) : this.#link;
   }
 
-  hasRoomFor(plainBytes: number): boolean {
-    return this.#frames === 0 || this.#offset + frameBytes(plainBytes + TAG_BYTES) <= this.#segmentBytes;
+  hasSpaceFor(plaintextBytes: number): boolean {
+    return this.#frames === 0 || this.#offset + frameBytes(plaintextBytes + TAG_BYTES) <= this.#segmentBytes;
   }
 
-  /** Writes one frame durably. After a failure the segment must not be written again: numbers are nonces. */
-  async append(plain: Uint8Array, lastIndex: number): Promise<void> {
+  /**
+   * Writes one frame durably. After a failure, the segment must not be written again, because that would reuse the
+   * frame number as a nonce.
+   */
+  async append(plaintext: Uint8Array, lastIndex: number): Promise<void> {
     const number = this.#frames + 1;
-    const sealed = this.#sealer.seal(number, this.#link, plain);
-    const frame = encodeFrame(this.#seed, number, sealed);
+    const encrypted = this.#cipher.encrypt(number, this.#link, plaintext);
+    const frame = encodeFrame(this.#seed, number, encrypted);
     await this.#file.write(this.#offset, frame);
     this.#frames = number;
     this.#offset += frame.length;
-    this.#link = sealed.at(-1) ?? this.#link;
+    this.#link = encrypted.at(-1) ?? this.#link;
     this.lastIndex = Math.max(this.lastIndex, lastIndex);
   }
 
-  /** Cuts what a failed write may have left behind the last whole frame, durably, and closes. */
-  async cut(): Promise<void> {
+  /** Durably removes any partial write after the last complete frame, then closes the file. */
+  async truncateAndClose(): Promise<void> {
     await this.#file.truncate(this.#offset);
-    await this.#file.sync('cut');
+    await this.#file.sync('truncate');
     await this.#file.close();
   }
 

@@ -1,30 +1,35 @@
 import { assert, RucheError } from '../base/index.ts';
 import { encodeBatch, recordBytes } from './batch.ts';
-import { type Disk, DiskFull, openListed } from './disk.ts';
+import { type Disk, DiskFullError, openIfExists } from './disk.ts';
 import { keyId, SEED_BYTES } from './encryption.ts';
 import { walError } from './errors.ts';
 import { decodeFileHeader, FILE_HEADER_BYTES, MAX_FRAME_BYTES } from './frame.ts';
-import { type HardState, type LogRecord, NO_TERM, type SealedLog, type SnapshotMark } from './log.ts';
+import { type EncryptedLog, type HardState, type LogRecord, NO_TERM, type SnapshotMark } from './log.ts';
 import type { OpenOptions } from './open.ts';
-import type { RecoveredLog, SegmentContent } from './recover.ts';
+import type { RecoveredLog, SegmentInfo } from './recover.ts';
 import { prepareSpare, SEGMENT_BYTES, SegmentWriter, segmentName, segmentSequence } from './segment.ts';
 import {
-  nameSnapshot,
+  commitSnapshotFile,
   readSnapshotFile,
+  type SnapshotTempName,
   snapshotIndex,
   snapshotName,
-  type WritingName,
   writeSnapshotFile,
 } from './snapshot.ts';
 
-/** Records that share one sync; more wait for the next. Keeps a batch well below the frame limit. */
+/** Maximum size in bytes of the records that share one sync. This keeps a batch well below the frame size limit. */
 const MAX_BATCH_BYTES = 4 * 1024 * 1024;
-/** What may be written between a reservation and its append: hard states, entries of the owner's own. */
-const RESERVED_BESIDES_BYTES = 64 * 1024;
-/** What one append brings is one frame at least: a larger one would be written, and refused by the reader. */
+/**
+ * Extra bytes reserved for hard states and the caller's internal entries, which may be written between a reservation
+ * and its append.
+ */
+const RESERVATION_MARGIN_BYTES = 64 * 1024;
+/**
+ * Maximum size of one append in bytes. An append is never split across frames, and the reader rejects oversized frames.
+ */
 const MAX_APPEND_BYTES = MAX_FRAME_BYTES - 64 * 1024;
 
-interface Waiting {
+interface PendingAppend {
   readonly records: readonly LogRecord[];
   readonly hardState: HardState | undefined;
   readonly sizeBytes: number;
@@ -32,39 +37,42 @@ interface Waiting {
   readonly reject: (error: Error) => void;
 }
 
-/** The log as segments on a disk: one batch, one write, one sync at a time; whatever arrives meanwhile shares the next. */
-export class SegmentedLog implements SealedLog {
+/**
+ * A write-ahead log stored as segment files. It writes and syncs one batch at a time. Appends that arrive meanwhile
+ * form the next batch.
+ */
+export class SegmentedLog implements EncryptedLog {
   readonly #options: OpenOptions;
   #dataKey: Uint8Array;
-  /** All that a file may be sealed with. */
+  /** Every data key that an existing file may be encrypted with. */
   readonly #keys: Uint8Array[];
-  /** Keys of the snapshots that are being written. */
-  readonly #snapshotKeys = new Map<WritingName, Uint8Array>();
-  #older: SegmentContent[];
+  /** The data keys of the snapshots that are being written, by temporary file name. */
+  readonly #snapshotKeys = new Map<SnapshotTempName, Uint8Array>();
+  #olderSegments: SegmentInfo[];
   #current: SegmentWriter | undefined;
-  /** Whether the current segment holds a batch that was synced. */
+  /** Whether the current segment contains a synced batch. */
   #hasDurableBatch = false;
   #nextSequence: number;
   #link: Uint8Array;
   #lastIndex: number;
   #hardState: HardState | undefined;
-  #waiting: Waiting[] = [];
+  #pending: PendingAppend[] = [];
   #writing: Promise<void> | undefined;
   #spare: Promise<void> = Promise.resolve();
-  /** Whether the next segment has its room. */
+  /** Whether the space for the next segment has been preallocated. */
   #isSpareReady = false;
   #failure: Error | undefined;
   #closed = false;
 
-  constructor(options: OpenOptions, found: RecoveredLog, mark: SnapshotMark | undefined) {
+  constructor(options: OpenOptions, recovered: RecoveredLog, mark: SnapshotMark | undefined) {
     this.#options = options;
     this.#dataKey = options.dataKey;
     this.#keys = [options.dataKey, ...(options.olderDataKeys ?? [])];
-    this.#older = [...found.segments];
-    this.#nextSequence = found.nextSequence;
-    this.#link = found.link;
-    this.#hardState = found.hardState;
-    this.#lastIndex = found.records.at(-1)?.index ?? mark?.index ?? 0;
+    this.#olderSegments = [...recovered.segments];
+    this.#nextSequence = recovered.nextSequence;
+    this.#link = recovered.link;
+    this.#hardState = recovered.hardState;
+    this.#lastIndex = recovered.records.at(-1)?.index ?? mark?.index ?? 0;
   }
 
   get lastIndex(): number {
@@ -79,53 +87,53 @@ export class SegmentedLog implements SealedLog {
       return Promise.reject(walError('log-entry-too-large', { sizeBytes, limitBytes: MAX_APPEND_BYTES }));
     }
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ records, hardState, sizeBytes, resolve, reject });
+      this.#pending.push({ records, hardState, sizeBytes, resolve, reject });
       this.#writing ??= this.#writeAll();
     });
   }
 
   async #writeAll(): Promise<void> {
-    // Begin in a later microtask: appends of the same turn share the first sync.
+    // Yield for one microtask so that appends from the same tick share the first sync.
     await Promise.resolve();
-    while (this.#waiting.length > 0 && this.#failure === undefined) {
-      const batch = this.#takeBatch();
+    while (this.#pending.length > 0 && this.#failure === undefined) {
+      const batch = this.#dequeueBatch();
       try {
         await this.#writeBatch(batch);
-        for (const one of batch) one.resolve();
+        for (const pending of batch) pending.resolve();
       } catch (error) {
-        const outage =
-          error instanceof DiskFull ? walError('log-disk-full', { cause: error }) : this.#fail('write', error);
-        for (const one of batch) one.reject(outage);
+        const failure =
+          error instanceof DiskFullError ? walError('log-disk-full', { cause: error }) : this.#fail('write', error);
+        for (const pending of batch) pending.reject(failure);
       }
     }
     this.#writing = undefined;
   }
 
-  #takeBatch(): Waiting[] {
+  #dequeueBatch(): PendingAppend[] {
     let sizeBytes = 0;
     let count = 0;
-    for (const one of this.#waiting) {
-      if (count > 0 && sizeBytes + one.sizeBytes > MAX_BATCH_BYTES) break;
-      sizeBytes += one.sizeBytes;
+    for (const pending of this.#pending) {
+      if (count > 0 && sizeBytes + pending.sizeBytes > MAX_BATCH_BYTES) break;
+      sizeBytes += pending.sizeBytes;
       count++;
     }
-    return this.#waiting.splice(0, count);
+    return this.#pending.splice(0, count);
   }
 
-  async #writeBatch(batch: readonly Waiting[]): Promise<void> {
-    const records = batch.flatMap((one) => one.records);
-    const hardState = batch.findLast((one) => one.hardState !== undefined)?.hardState ?? this.#hardState;
+  async #writeBatch(batch: readonly PendingAppend[]): Promise<void> {
+    const records = batch.flatMap((pending) => pending.records);
+    const hardState = batch.findLast((pending) => pending.hardState !== undefined)?.hardState ?? this.#hardState;
     const lastIndex = records.at(-1)?.index ?? 0;
-    const plain = encodeBatch({ records, hardState });
-    const segment = await this.#segmentFor(plain.length);
-    const synced = this.#options.timeSync?.();
+    const plaintext = encodeBatch({ records, hardState });
+    const segment = await this.#segmentFor(plaintext.length);
+    const stopTimer = this.#options.timeSync?.();
     try {
-      await segment.append(plain, lastIndex);
+      await segment.append(plaintext, lastIndex);
     } catch (error) {
-      if (error instanceof DiskFull) await this.#leave(segment);
+      if (error instanceof DiskFullError) await this.#abandonSegment(segment);
       throw error;
     } finally {
-      synced?.();
+      stopTimer?.();
     }
     this.#hasDurableBatch = true;
     this.#hardState = hardState;
@@ -134,7 +142,7 @@ export class SegmentedLog implements SealedLog {
 
   async #segmentFor(sizeBytes: number): Promise<SegmentWriter> {
     const dataKey = this.#dataKey;
-    if (this.#current?.dataKey === dataKey && this.#current.hasRoomFor(sizeBytes)) return this.#current;
+    if (this.#current?.dataKey === dataKey && this.#current.hasSpaceFor(sizeBytes)) return this.#current;
     await this.#spare;
     if (this.#failure !== undefined) throw this.#failure;
     const { disk, randomBytes, segmentBytes = SEGMENT_BYTES } = this.#options;
@@ -149,7 +157,7 @@ export class SegmentedLog implements SealedLog {
     });
     const full = this.#current;
     if (full !== undefined) {
-      this.#older.push({ sequence: full.sequence, lastIndex: full.lastIndex });
+      this.#olderSegments.push({ sequence: full.sequence, lastIndex: full.lastIndex });
       await full.close();
     }
     this.#current = next;
@@ -161,7 +169,7 @@ export class SegmentedLog implements SealedLog {
   }
 
   async reserve(sizeBytes: number): Promise<void> {
-    if (this.#current?.hasRoomFor(sizeBytes + RESERVED_BESIDES_BYTES) === true) return;
+    if (this.#current?.hasSpaceFor(sizeBytes + RESERVATION_MARGIN_BYTES) === true) return;
     await this.#spare;
     if (!this.#isSpareReady) this.#spare = this.#prepareSpare();
     await this.#spare;
@@ -175,24 +183,27 @@ export class SegmentedLog implements SealedLog {
       await prepareSpare(disk, segmentBytes);
       this.#isSpareReady = true;
     } catch (error) {
-      // Without room for a spare the next segment says so itself, when it is needed.
-      if (!(error instanceof DiskFull)) this.#fail('spare', error);
+      // A full disk is not fatal here. It is reported when the next segment is needed.
+      if (!(error instanceof DiskFullError)) this.#fail('spare', error);
     }
   }
 
-  /** Nothing more may be written behind a failed write: its number was used. Goes on in a new segment once there is room. */
-  async #leave(segment: SegmentWriter): Promise<void> {
-    await segment.cut();
-    this.#older.push({ sequence: segment.sequence, lastIndex: segment.lastIndex });
+  /**
+   * Abandons a segment after a failed write, because the frame's nonce must not be reused. Writing resumes in a new
+   * segment once space is available.
+   */
+  async #abandonSegment(segment: SegmentWriter): Promise<void> {
+    await segment.truncateAndClose();
+    this.#olderSegments.push({ sequence: segment.sequence, lastIndex: segment.lastIndex });
     this.#link = segment.link;
     this.#current = undefined;
     this.#hasDurableBatch = false;
   }
 
-  changeKey(dataKey: Uint8Array): Promise<void> {
+  rotateKey(dataKey: Uint8Array): Promise<void> {
     this.#dataKey = dataKey;
     this.#keys.push(dataKey);
-    // Repeats the hard state in a new segment: the one before may go then.
+    // Rewrite the hard state in a new segment, so that the previous segment can be removed.
     return this.append([]);
   }
 
@@ -200,7 +211,7 @@ export class SegmentedLog implements SealedLog {
     const key = this.#dataKey;
     if ((this.#current?.dataKey ?? key) !== key) return true;
     for (const writing of this.#snapshotKeys.values()) if (writing !== key) return true;
-    return await olderKeyIsNeeded(this.#options.disk, key);
+    return await anyFileNeedsOlderKey(this.#options.disk, key);
   }
 
   async writeSnapshot(
@@ -210,18 +221,22 @@ export class SegmentedLog implements SealedLog {
     keepOld = 0,
   ): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    assert(keepAfter <= mark.index, 'entries after the snapshot are kept', { keepAfter, index: mark.index });
+    assert(keepAfter <= mark.index, 'entries after the snapshot index must be retained', {
+      keepAfter,
+      index: mark.index,
+    });
     await this.#writeSnapshot('snapshot.tmp', mark, chunks, () => Promise.resolve());
-    await this.#dropOlder(mark.index, keepAfter, keepOld);
+    await this.#compact(mark.index, keepAfter, keepOld);
   }
 
   async installSnapshot(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    // What follows the snapshot's last entry here followed another one. It goes first: beside the snapshot it would count for what comes
-    // after that, and alone it is nothing that anybody relies on.
-    const end = { index: mark.index, term: NO_TERM, bytes: new Uint8Array(0) };
-    await this.#writeSnapshot('arriving.tmp', mark, chunks, () => this.append([end]));
-    await this.#dropOlder(mark.index, mark.index);
+    // Local records after the snapshot's index belong to a divergent history. Truncate them before committing the
+    // snapshot, or recovery would treat them as its continuation. A crash after the truncation alone is harmless,
+    // because nothing relies on those records.
+    const truncationMarker = { index: mark.index, term: NO_TERM, bytes: new Uint8Array(0) };
+    await this.#writeSnapshot('incoming.tmp', mark, chunks, () => this.append([truncationMarker]));
+    await this.#compact(mark.index, mark.index);
   }
 
   readSnapshot(index: number): AsyncGenerator<Uint8Array> {
@@ -229,45 +244,50 @@ export class SegmentedLog implements SealedLog {
   }
 
   async #writeSnapshot(
-    writingName: WritingName,
+    tempName: SnapshotTempName,
     mark: SnapshotMark,
     chunks: AsyncIterable<Uint8Array>,
-    beforeItCounts: () => Promise<void>,
+    beforeCommit: () => Promise<void>,
   ): Promise<void> {
     const { disk, randomBytes } = this.#options;
     const dataKey = this.#dataKey;
-    this.#snapshotKeys.set(writingName, dataKey);
+    this.#snapshotKeys.set(tempName, dataKey);
     try {
-      await writeSnapshotFile(disk, { mark, chunks, dataKey, seed: randomBytes(SEED_BYTES), writingName });
-      await beforeItCounts();
-      await nameSnapshot(disk, writingName, mark.index);
+      await writeSnapshotFile(disk, { mark, chunks, dataKey, seed: randomBytes(SEED_BYTES), tempName });
+      await beforeCommit();
+      await commitSnapshotFile(disk, tempName, mark.index);
     } catch (error) {
-      const isFull = error instanceof DiskFull;
+      const isFull = error instanceof DiskFullError;
       if (!isFull && !(error instanceof RucheError)) throw this.#fail('snapshot', error);
-      // What there is of it holds the room that the log needs to go on.
-      await disk.remove(writingName);
+      // Remove the partial file to free the space that the log needs.
+      await disk.remove(tempName);
       throw isFull ? walError('log-disk-full', { cause: error }) : error;
     } finally {
-      this.#snapshotKeys.delete(writingName);
+      this.#snapshotKeys.delete(tempName);
     }
   }
 
-  async #dropOlder(snapshot: number, keepAfter: number, keepOld = 0): Promise<void> {
+  async #compact(snapshot: number, keepAfter: number, keepOld = 0): Promise<void> {
     const { disk } = this.#options;
     const older = (await disk.list()).flatMap((name) => snapshotIndex(name) ?? []).filter((index) => index < snapshot);
     for (const index of older.sort((a, b) => b - a).slice(keepOld)) await disk.remove(snapshotName(index));
-    for (let [oldest] = this.#older; oldest !== undefined && oldest.lastIndex <= keepAfter; [oldest] = this.#older) {
-      // The newest durable batch has the hard state: its segment stays, whatever it holds besides. Appends go on, so look each time.
-      if (this.#older.length === 1 && !this.#hasDurableBatch) return;
+    for (
+      let [oldest] = this.#olderSegments;
+      oldest !== undefined && oldest.lastIndex <= keepAfter;
+      [oldest] = this.#olderSegments
+    ) {
+      // The newest durable batch contains the hard state, so its segment must be kept. Appends run concurrently, so
+      // check on every iteration.
+      if (this.#olderSegments.length === 1 && !this.#hasDurableBatch) return;
       await disk.remove(segmentName(oldest.sequence));
-      this.#older.shift();
+      this.#olderSegments.shift();
     }
   }
 
   #fail(operation: string, cause: unknown): Error {
     if (this.#failure === undefined) {
       this.#failure = walError('log-failed', { operation, cause });
-      for (const one of this.#waiting.splice(0)) one.reject(this.#failure);
+      for (const pending of this.#pending.splice(0)) pending.reject(this.#failure);
       this.#options.onFatal(this.#failure);
     }
     return this.#failure;
@@ -282,12 +302,15 @@ export class SegmentedLog implements SealedLog {
   }
 }
 
-/** Whether a file of the log is sealed with another key than this one, or might be after a crash. Reads the head of each. */
-async function olderKeyIsNeeded(disk: Disk, dataKey: Uint8Array): Promise<boolean> {
+/**
+ * Reports whether any log file is encrypted with a key other than `dataKey`, or could be after a crash. Reads only the
+ * file headers.
+ */
+async function anyFileNeedsOlderKey(disk: Disk, dataKey: Uint8Array): Promise<boolean> {
   const id = keyId(dataKey);
   for (const name of await disk.list()) {
-    if (!holdsEntries(name)) continue;
-    const file = await openListed(disk, name);
+    if (!isLogFileName(name)) continue;
+    const file = await openIfExists(disk, name);
     if (file === undefined) continue;
     try {
       const head = await file.read(0, FILE_HEADER_BYTES);
@@ -297,12 +320,12 @@ async function olderKeyIsNeeded(disk: Disk, dataKey: Uint8Array): Promise<boolea
       await file.close();
     }
   }
-  // A removal that is not durable yet is undone by a crash, and the next start reads what is there again.
+  // Make removals durable. Otherwise a crash could restore a file that needs an older key.
   await disk.syncDirectory('removed-names');
   return false;
 }
 
-/** Whether a file of this name in a log's directory is a segment or a snapshot. */
-export function holdsEntries(name: string): boolean {
+/** Reports whether `name` is the file name of a segment or a snapshot. */
+export function isLogFileName(name: string): boolean {
   return segmentSequence(name) !== undefined || snapshotIndex(name) !== undefined;
 }

@@ -1,6 +1,6 @@
 import type { RucheError } from '../base/index.ts';
-import { type Disk, type DiskFile, openListed } from './disk.ts';
-import { findKey, keyId, SEED_BYTES, Sealer, TAG_BYTES } from './encryption.ts';
+import { type Disk, type DiskFile, openIfExists } from './disk.ts';
+import { FrameCipher, findKey, keyId, SEED_BYTES, TAG_BYTES } from './encryption.ts';
 import { walError } from './errors.ts';
 import {
   decodeFileHeader,
@@ -14,10 +14,13 @@ import {
 } from './frame.ts';
 import type { SnapshotMark } from './log.ts';
 
-// snapshot file: file header (sequence = index) | frame 1: u64 term, context | frame per chunk | last frame: empty.
-// Written under a name of its own and renamed when durable: a snapshot that has its name is whole, or the disk damaged it.
-/** One is made here while another arrives. */
-export type WritingName = 'snapshot.tmp' | 'arriving.tmp';
+// Snapshot file layout:
+// file header (sequence = index) | frame 1: u64 term, context | one frame per chunk | empty last frame
+//
+// A snapshot is written under a temporary name and renamed once it is durable. A file with its final name is therefore
+// complete unless the disk has corrupted it.
+/** Temporary file names. There are two because a local snapshot may be written while another is being received. */
+export type SnapshotTempName = 'snapshot.tmp' | 'incoming.tmp';
 const TERM_BYTES = 8;
 
 export function snapshotName(index: number): string {
@@ -34,18 +37,18 @@ export interface SnapshotToWrite {
   readonly chunks: AsyncIterable<Uint8Array>;
   readonly dataKey: Uint8Array;
   readonly seed: Uint8Array;
-  readonly writingName: WritingName;
+  readonly tempName: SnapshotTempName;
 }
 
-/** Writes a snapshot durably, under the name of one that is being written. */
+/** Writes a snapshot durably under its temporary name. */
 export async function writeSnapshotFile(disk: Disk, options: SnapshotToWrite): Promise<void> {
-  const { mark, chunks, dataKey, seed, writingName } = options;
-  const file = await disk.open(writingName, { create: true });
+  const { mark, chunks, dataKey, seed, tempName } = options;
+  const file = await disk.open(tempName, { create: true });
   try {
     await file.truncate(0);
     const header = { version: FORMAT_VERSION, sequence: mark.index, keyId: keyId(dataKey), seed };
     await file.write(0, encodeFileHeader('RUCHESNP', { ...header, link: new Uint8Array(TAG_BYTES) }));
-    const writer = new FrameWriter(file, new Sealer(dataKey, seed, 'snapshot'), seed);
+    const writer = new FrameWriter(file, new FrameCipher(dataKey, seed, 'snapshot'), seed);
     const { context = new Uint8Array(0) } = mark;
     const first = Buffer.alloc(TERM_BYTES + context.length);
     first.writeBigUInt64BE(BigInt(mark.term));
@@ -59,38 +62,40 @@ export async function writeSnapshotFile(disk: Disk, options: SnapshotToWrite): P
   }
 }
 
-/** Makes a written snapshot count, durably. Leaves the one before in place. */
-export async function nameSnapshot(disk: Disk, writingName: WritingName, index: number): Promise<void> {
-  await disk.rename(writingName, snapshotName(index));
+/** Durably renames a written snapshot to its final name. Older snapshots are left in place. */
+export async function commitSnapshotFile(disk: Disk, tempName: SnapshotTempName, index: number): Promise<void> {
+  await disk.rename(tempName, snapshotName(index));
   await disk.syncDirectory('snapshot-name');
 }
 
 class FrameWriter {
   readonly #file: DiskFile;
-  readonly #sealer: Sealer;
+  readonly #cipher: FrameCipher;
   readonly #seed: Uint8Array;
   #offset = FILE_HEADER_BYTES;
   #number = 0;
   #link: Uint8Array;
 
-  constructor(file: DiskFile, sealer: Sealer, seed: Uint8Array) {
+  constructor(file: DiskFile, cipher: FrameCipher, seed: Uint8Array) {
     this.#file = file;
-    this.#sealer = sealer;
+    this.#cipher = cipher;
     this.#seed = seed;
     this.#link = seed;
   }
 
-  async write(plain: Uint8Array): Promise<void> {
+  async write(plaintext: Uint8Array): Promise<void> {
     this.#number++;
-    const sealed = this.#sealer.seal(this.#number, this.#link, plain);
-    const frame = encodeFrame(this.#seed, this.#number, sealed);
+    const ciphertext = this.#cipher.encrypt(this.#number, this.#link, plaintext);
+    const frame = encodeFrame(this.#seed, this.#number, ciphertext);
     await this.#file.write(this.#offset, frame);
     this.#offset += frame.length;
-    this.#link = sealed.at(-1) ?? this.#link;
+    this.#link = ciphertext.at(-1) ?? this.#link;
   }
 }
 
-/** The mark of the newest snapshot, if there is one. Reads its head only; `readSnapshotFile` checks all of it. */
+/**
+ * Returns the mark of the newest snapshot, if any. Reads only the first frame; `readSnapshotFile` verifies the rest.
+ */
 export async function newestSnapshot(disk: Disk, keys: readonly Uint8Array[]): Promise<SnapshotMark | undefined> {
   const indexes = (await disk.list()).flatMap((name) => snapshotIndex(name) ?? []);
   if (indexes.length === 0) return undefined;
@@ -99,7 +104,7 @@ export async function newestSnapshot(disk: Disk, keys: readonly Uint8Array[]): P
   try {
     const { value } = await frames.next();
     if (value === undefined || value.length < TERM_BYTES)
-      throw damagedSnapshot(index, FILE_HEADER_BYTES, 'it has no beginning');
+      throw corruptSnapshotError(index, FILE_HEADER_BYTES, 'the metadata frame is missing');
     const term = Number(Buffer.from(value).readBigUInt64BE(0));
     return { index, term, ...(value.length === TERM_BYTES ? {} : { context: value.subarray(TERM_BYTES) }) };
   } finally {
@@ -107,7 +112,12 @@ export async function newestSnapshot(disk: Disk, keys: readonly Uint8Array[]): P
   }
 }
 
-/** The chunks as they were given. Throws `log-damaged` where one is not whole or the end is missing, `snapshot-gone` where there is none. */
+/**
+ * Yields the chunks of a snapshot as they were written.
+ *
+ * @throws {RucheError} `log-corrupt` if a chunk is damaged or the file is truncated, or `snapshot-replaced` if the file
+ *   does not exist.
+ */
 export async function* readSnapshotFile(
   disk: Disk,
   index: number,
@@ -126,37 +136,39 @@ async function* readFrames(
   keys: readonly Uint8Array[],
 ): AsyncGenerator<Uint8Array, undefined> {
   const name = snapshotName(index);
-  const file = await openListed(disk, name);
-  if (file === undefined) throw walError('snapshot-gone', { index });
+  const file = await openIfExists(disk, name);
+  if (file === undefined) throw walError('snapshot-replaced', { index });
   try {
     const header = decodeFileHeader('RUCHESNP', await file.read(0, FILE_HEADER_BYTES));
     if (header === undefined || header.sequence !== index)
-      throw damagedSnapshot(index, 0, 'its header is not readable');
+      throw corruptSnapshotError(index, 0, 'the file header is invalid');
     if (header.version > FORMAT_VERSION) {
       throw walError('log-newer-format', { file: name, version: header.version, newest: FORMAT_VERSION });
     }
     const dataKey = findKey(keys, header.keyId);
     if (dataKey === undefined) throw walError('log-wrong-key', { file: name });
     const seed = Uint8Array.from(header.seed.subarray(0, SEED_BYTES));
-    const sealer = new Sealer(dataKey, seed, 'snapshot');
+    const cipher = new FrameCipher(dataKey, seed, 'snapshot');
     let link: Uint8Array = seed;
-    let at = FILE_HEADER_BYTES;
+    let offset = FILE_HEADER_BYTES;
     for (let number = 1; ; number++) {
-      const frame = frameHeaderAt(await file.read(at, FRAME_HEADER_BYTES), 0, seed);
-      if (frame === undefined || frame.number !== number) throw damagedSnapshot(index, at, 'a piece of it is missing');
-      const sealed = await file.read(at + FRAME_HEADER_BYTES, frame.length);
-      const plain = sealed.length === frame.length ? sealer.open(number, link, sealed) : undefined;
-      if (plain === undefined) throw damagedSnapshot(index, at, 'a piece of it is not whole');
-      if (plain.length === 0) return undefined;
-      yield plain;
-      link = sealed.subarray(sealed.length - TAG_BYTES);
-      at += frameBytes(frame.length);
+      const frame = frameHeaderAt(await file.read(offset, FRAME_HEADER_BYTES), 0, seed);
+      if (frame === undefined || frame.number !== number)
+        throw corruptSnapshotError(index, offset, 'a frame is missing');
+      const ciphertext = await file.read(offset + FRAME_HEADER_BYTES, frame.length);
+      const plaintext = ciphertext.length === frame.length ? cipher.decrypt(number, link, ciphertext) : undefined;
+      if (plaintext === undefined)
+        throw corruptSnapshotError(index, offset, 'a frame is truncated or failed authentication');
+      if (plaintext.length === 0) return undefined;
+      yield plaintext;
+      link = ciphertext.subarray(ciphertext.length - TAG_BYTES);
+      offset += frameBytes(frame.length);
     }
   } finally {
     await file.close();
   }
 }
 
-function damagedSnapshot(index: number, offset: number, reason: string): RucheError {
-  return walError('log-damaged', { file: snapshotName(index), offset, reason });
+function corruptSnapshotError(index: number, offset: number, reason: string): RucheError {
+  return walError('log-corrupt', { file: snapshotName(index), offset, reason });
 }

@@ -1,9 +1,9 @@
 import type { Difference } from './difference.ts';
 import { differences } from './differences.ts';
-import { judge, type Verdict } from './judge.ts';
-import { play, type SecondNode } from './player.ts';
+import { evaluateRun, type Verdict } from './evaluate-run.ts';
+import { replay, type SecondNode } from './player.ts';
 
-/** The groups that wait for nothing to happen: three quarters of the calls in a second. */
+/** Groups that do not wait for state changes. They cover three quarters of the calls and run in about a second. */
 export const fastGroups = [
   'noswarm',
   'protocol',
@@ -17,39 +17,52 @@ export const fastGroups = [
   'service-list',
 ] as const;
 
-/** All groups of the recording but the one of two nodes, which has a test of its own. */
-export const builtGroups = [...fastGroups, 'service-update', 'tasks', 'service-delete', 'events', 'leave'] as const;
+/** All recorded groups except `two-nodes`, which has its own test. */
+export const singleNodeGroups = [
+  ...fastGroups,
+  'service-update',
+  'tasks',
+  'service-delete',
+  'events',
+  'leave',
+] as const;
 
-/** States that never come here, or that nothing asked of later depends on: a network has its subnet when its creation is answered. */
+/**
+ * Waits for states that never occur in Ruche or that no later call depends on. For example, a network already has its
+ * subnet when the create request returns.
+ */
 const skippedWaits = ['docker_gwbridge', 'network allocated (may never be)', 'tasks of onnet gone'];
 
-/** A monitor period of five seconds and a roll-out fit into this; nothing that is built takes longer. */
+/** Long enough for a 5 s monitor period plus a rollout, the slowest supported operation. */
 const WAIT_LIMIT_MS = 12_000;
 
 const RUN_LIMIT_MS = 170_000;
 
-export const asExpected: Verdict = { unexpected: [], agreeAfterAll: [], unused: [] };
+export const cleanVerdict: Verdict = { unexpected: [], stale: [], unused: [] };
 
 /**
- * Plays groups against a socket, which must be that of a node in no swarm, and says what is not as expected; `more` are differences
- * of this server alone, `two` what the group of two nodes needs. Rejects when the player fails or fewer calls were played than the groups have.
+ * Replays the recorded groups against a node that is not in a swarm and reports unexpected results. Rejects if the
+ * player fails or a group has no replayed calls.
+ *
+ * @param extraDifferences Differences that apply only to this server.
+ * @param twoNodeOptions Options for the `two-nodes` group.
  */
-export async function checkAnswers(
+export async function checkResponses(
   socket: string,
   groups: readonly string[],
-  more: readonly Difference[] = [],
-  two: { readonly second?: SecondNode; readonly skippedWaits?: readonly string[] } = {},
+  extraDifferences: readonly Difference[] = [],
+  twoNodeOptions: { readonly second?: SecondNode; readonly skippedWaits?: readonly string[] } = {},
 ): Promise<Verdict> {
-  const run = await play({
+  const run = await replay({
     socket,
     groups,
     waitLimitMs: WAIT_LIMIT_MS,
-    skippedWaits: [...skippedWaits, ...(two.skippedWaits ?? [])],
+    skippedWaits: [...skippedWaits, ...(twoNodeOptions.skippedWaits ?? [])],
     timeoutMs: RUN_LIMIT_MS,
-    ...(two.second !== undefined && { second: two.second }),
+    ...(twoNodeOptions.second !== undefined && { second: twoNodeOptions.second }),
   });
-  const played = new Set(run.played.map((call) => call.group));
-  const missing = groups.filter((group) => !played.has(group));
-  if (missing.length > 0) throw new Error(`the player played nothing of ${missing.join(', ')}`);
-  return judge(run, [...differences, ...more], groups);
+  const replayedGroups = new Set(run.calls.map((call) => call.group));
+  const missing = groups.filter((group) => !replayedGroups.has(group));
+  if (missing.length > 0) throw new Error(`the player replayed no calls for these groups: ${missing.join(', ')}`);
+  return evaluateRun(run, [...differences, ...extraDifferences], groups);
 }

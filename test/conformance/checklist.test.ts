@@ -6,18 +6,18 @@ const read = (path: string) => readFileSync(new URL(path, new URL('../../', impo
 const rows = read('test/conformance/checklist.md')
   .split('\n')
   .flatMap((line) => {
-    const [, number, , held] = /^\| (\d+) \| (.*?) \| (.*) \|$/.exec(line) ?? [];
-    return number === undefined || held === undefined ? [] : [{ number: Number(number), held }];
+    const [, number, , coverage] = /^\| (\d+) \| (.*?) \| (.*) \|$/.exec(line) ?? [];
+    return number === undefined || coverage === undefined ? [] : [{ number: Number(number), coverage }];
   });
 
-test('the checklist has its thirty points', () => {
+test('the checklist has items 1 to 30', () => {
   expect(rows.map(({ number }) => number)).toEqual(Array.from({ length: 30 }, (_, at) => at + 1));
 });
 
-test.each(rows)('point $number is held by tests that exist, or is not built', ({ held }) => {
-  const holders = [...held.matchAll(/`([^`]+\.(?:ts|jsonl))` › ((?:(?!; `|; not built:).)+)/g)];
-  expect(holders.length > 0 || held.startsWith('not built: ')).toBe(true);
-  for (const [, path = '', title = ''] of holders) {
+test.each(rows)('item $number is covered by existing tests or marked as not built', ({ coverage }) => {
+  const testReferences = [...coverage.matchAll(/`([^`]+\.(?:ts|jsonl))` › ((?:(?!; `|; not built:).)+)/g)];
+  expect(testReferences.length > 0 || coverage.startsWith('not built: ')).toBe(true);
+  for (const [, path = '', title = ''] of testReferences) {
     const name = path.endsWith('.jsonl') ? `"name":"${title}` : title;
     expect(read(path), `${path} › ${title}`).toContain(name);
   }

@@ -1,28 +1,31 @@
-/** Answers of ours that differ from the recording on purpose. */
+/** An intentional difference between Ruche's responses and the recorded Docker responses. */
 export interface Difference {
   readonly group: string;
-  /** Names of the calls, or patterns of names. Every call of the group that fits must differ. */
+  /** Call names or name patterns. Every matching call in the group must differ. */
   readonly calls: readonly (string | RegExp)[];
-  /** What the player says of them: every mismatch must fit one of these. */
-  readonly ours: readonly (string | RegExp)[];
+  /** The mismatches that the player is expected to report. Every mismatch must match one of these. */
+  readonly expectedMismatches: readonly (string | RegExp)[];
   readonly reason: string;
-  /** Set where the machine or its pace decides whether the call differs; all others must differ, or the list is out of date. */
-  readonly mayAgree?: true;
+  /**
+   * Set if the difference depends on the host or on timing. Otherwise the call must differ, or the entry is reported as
+   * stale.
+   */
+  readonly mayMatch?: true;
 }
 
-/** What the player says of a call that is refused because its effect is not built. */
-export const notBuilt: readonly RegExp[] = [
+/** The mismatches for a call that Ruche rejects as not implemented. */
+export const notImplemented: readonly RegExp[] = [
   /^status: expected \d+ got 501$/,
   /^message: .* got ".*is not implemented yet"$/,
   /^contentType: expected .* got application\/json$/,
 ];
 
-/** What the player says of a call that Docker accepts though it can never work. */
-export const refusedAsImpossible: readonly RegExp[] = [
+/** The mismatches for a call that Ruche rejects as invalid, but that Docker accepts although it can never work. */
+export const rejectedAsInvalid: readonly RegExp[] = [
   /^status: expected 20[01] got 400$/,
   /^message: expected undefined got "rpc error: code = InvalidArgument desc = (ContainerSpec|TaskSpec|EndpointSpec): .*"$/,
 ];
 
-export const newVersions = 'the API is 1.24 to 1.51, not 1.12 to 1.41: what CLI 28 speaks';
+export const newerApiReason = 'Ruche supports API 1.24 to 1.51, as used by CLI 28, instead of 1.12 to 1.41';
 
 export const versionHeader = 'header api-version: expected 1.41 got 1.51';

@@ -1,118 +1,133 @@
 import type { Difference } from './difference.ts';
 
-const neverAllocated = 'better: Docker takes what it never allocates (behaviour reference 16), and tasks wait for ever';
-const local = 'networks of one machine are the engine’s; the embedded one has host and none, and none can be made yet';
+const neverAllocatedReason =
+  'improvement: Docker accepts networks that it can never allocate, and their tasks stay pending forever';
+const localNetworksReason =
+  'local networks belong to the engine; the embedded engine has only host and none, and cannot create others yet';
 
-/** Differences about networks, in whatever group. */
+/** Network-related differences in all groups. */
 export const networkDifferences: readonly Difference[] = [
   {
     group: 'init',
     calls: ['networks list after init'],
-    ours: [/^: 4 items expected, got 1$/],
-    reason: 'without an engine there is ingress alone',
-    mayAgree: true,
+    expectedMismatches: [/^: 4 items expected, got 1$/],
+    reason: 'without an engine, only the ingress network exists',
+    mayMatch: true,
   },
   {
     group: 'init',
     calls: ['docker_gwbridge inspect'],
-    ours: ['status: expected 200 got 404', 'message: expected undefined got "network docker_gwbridge not found"'],
-    reason: 'traffic will leave by other ways: there is no docker_gwbridge',
+    expectedMismatches: [
+      'status: expected 200 got 404',
+      'message: expected undefined got "network docker_gwbridge not found"',
+    ],
+    reason: 'Ruche routes outbound traffic without docker_gwbridge',
   },
   {
     group: 'init',
     calls: ['ingress inspect scope=swarm verbose'],
-    ours: [/^\.Status: extra \{"IPAM":\{"Subnets":\{"10\.0\.0\.0\/24":/],
-    reason: 'better: verbose tells how many addresses are left, as API 1.52 does',
+    expectedMismatches: [/^\.Status: extra \{"IPAM":\{"Subnets":\{"10\.0\.0\.0\/24":/],
+    reason: 'improvement: verbose output reports the number of free addresses, as API 1.52 does',
   },
   {
     group: 'networks',
     calls: ['network inspect overlay verbose'],
-    ours: [/^\.Status: extra \{"IPAM":\{"Subnets":\{"10\.0\.1\.0\/24":/],
-    reason: 'better: verbose tells how many addresses are left, as API 1.52 does',
+    expectedMismatches: [/^\.Status: extra \{"IPAM":\{"Subnets":\{"10\.0\.1\.0\/24":/],
+    reason: 'improvement: verbose output reports the number of free addresses, as API 1.52 does',
   },
   {
     group: 'networks',
     calls: ['network create: encrypted'],
-    ours: [/^\.Warning: expected "" got "services on this network wait until a node has WireGuard: /],
-    reason: 'better: where no node can encrypt, who makes such a network is told so',
-    mayAgree: true,
+    expectedMismatches: [
+      /^\.Warning: expected "" got "tasks on this network will stay pending until a node has WireGuard; /,
+    ],
+    reason: 'improvement: Ruche warns if no node supports encryption',
+    mayMatch: true,
   },
   {
     group: 'networks',
     calls: ['network create: bridge scope swarm'],
-    ours: [/^\.Warning: expected "" got "services on this network wait until a node has the driver bridge"$/],
-    reason: 'honest: the built-in engine has no such driver',
-    mayAgree: true,
+    expectedMismatches: [
+      /^\.Warning: expected "" got "tasks on this network will stay pending until a node has the driver bridge"$/,
+    ],
+    reason: 'Ruche warns that the embedded engine does not have this driver',
+    mayMatch: true,
   },
   {
     group: 'service-create',
     calls: ['service inspect: ports bad protocol'],
-    ours: [/^\.Endpoint\.(Spec\.(Mode|Ports)|Ports|VirtualIPs): missing$/],
-    reason: 'asked for at once after its creation, before the leader has given it addresses: a few milliseconds',
-    mayAgree: true,
+    expectedMismatches: [/^\.Endpoint\.(Spec\.(Mode|Ports)|Ports|VirtualIPs): missing$/],
+    reason: 'the request may arrive in the few milliseconds between creation and address allocation by the leader',
+    mayMatch: true,
   },
   {
     group: 'networks',
     calls: ['network create: overlapping subnet', 'network create: same subnet twice in one'],
-    ours: [/^status: expected 201 got 4(00|09)$/, /^message: expected undefined got ".*overlap/],
-    reason: neverAllocated,
+    expectedMismatches: [/^status: expected 201 got 4(00|09)$/, /^message: expected undefined got ".*overlap/],
+    reason: neverAllocatedReason,
   },
   {
     group: 'networks',
     calls: ['network inspect overlapping', 'network inspect same subnet twice'],
-    ours: ['status: expected 200 got 404', /^message: expected undefined got "network ov[cd] not found"$/],
-    reason: neverAllocated,
+    expectedMismatches: [
+      'status: expected 200 got 404',
+      /^message: expected undefined got "network ov[cd] not found"$/,
+    ],
+    reason: neverAllocatedReason,
   },
   {
     group: 'networks',
     calls: ['network inspect ipv6'],
-    ours: ['.IPAM.Config: 1 items expected, got 2'],
-    reason: 'better: a network that shall have IPv6 gets an IPv6 subnet from the cluster; Docker gives IPv4 alone',
+    expectedMismatches: ['.IPAM.Config: 1 items expected, got 2'],
+    reason: 'improvement: an IPv6-enabled network gets an IPv6 subnet from the cluster; Docker allocates only IPv4',
   },
   {
     group: 'networks',
     calls: ['network create: driver unknown', 'network create: config-only overlay'],
-    ours: [/^status: expected \d+ got 501$/, /^message: .* got ".*is not implemented yet"$/],
-    reason: local,
-    mayAgree: true,
+    expectedMismatches: [/^status: expected \d+ got 501$/, /^message: .* got ".*is not implemented yet"$/],
+    reason: localNetworksReason,
+    mayMatch: true,
   },
   {
     group: 'networks',
     calls: ['network create: config-from'],
-    ours: [/^status: expected 201 got 400$/, /^message: .* leave out --config-from"$/],
-    reason: 'better: Docker takes it for an overlay network, and does nothing with it',
+    expectedMismatches: [
+      /^status: expected 201 got 400$/,
+      /^message: .* --config-from is not supported for overlay networks"$/,
+    ],
+    reason: 'improvement: Docker accepts this option for an overlay network and ignores it',
   },
   {
     group: 'networks',
     calls: [/^networks list: (scope (swarm|local)|driver overlay|type (custom|builtin)|dangling true)$/],
-    ours: [/^: \d+ items expected, got \d+$/],
-    reason: `${neverAllocated}: three less of the swarm; ${local}`,
-    mayAgree: true,
+    expectedMismatches: [/^: \d+ items expected, got \d+$/],
+    reason: `${neverAllocatedReason}, so Ruche has three fewer swarm networks; ${localNetworksReason}`,
+    mayMatch: true,
   },
   {
     group: 'networks',
     calls: ['network prune with swarm networks'],
-    ours: [': 15 items expected, got 12'],
-    reason: neverAllocated,
+    expectedMismatches: [': 15 items expected, got 12'],
+    reason: neverAllocatedReason,
   },
   {
     group: 'networks',
     calls: ['network inspect in use verbose'],
-    ours: [
+    expectedMismatches: [
       /^\.Containers\.(<id64>|lb-ova)\.EndpointID: /,
       /^\.Services\.onnet\.Tasks\.0\.EndpointID: /,
       /^\.Status: extra /,
     ],
-    reason: 'ends of containers have no ids; the use of addresses is told',
+    reason: 'container endpoints have no IDs, and Ruche also reports address usage',
   },
   {
     group: 'networks',
     calls: ['network connect: not attachable'],
-    ours: [
+    expectedMismatches: [
       'status: expected 404 got 501',
-      /^message: expected "No such container: nosuch" got "(connecting containers|networks of one machine)/,
+      /^message: expected "No such container: nosuch" got "(connecting containers|networks of one machine|managing local networks)/,
     ],
-    reason: 'containers of the embedded engine can not be connected to networks by hand yet',
-    mayAgree: true,
+    reason: 'the embedded engine cannot connect containers to networks manually yet',
+    mayMatch: true,
   },
 ];

@@ -1,6 +1,6 @@
-import { type Difference, newVersions, notBuilt, refusedAsImpossible, versionHeader } from './difference.ts';
+import { type Difference, newerApiReason, notImplemented, rejectedAsInvalid, versionHeader } from './difference.ts';
 
-const impossible = 'better: Docker accepts what can never work (behaviour reference 16)';
+const invalidSpecReason = 'improvement: Docker accepts specs that can never work';
 
 const create = (...names: readonly string[]) => names.map((name) => `service create: ${name}`);
 
@@ -30,27 +30,27 @@ const creation: readonly Difference[] = [
       'isolation hyperv',
       'healthcheck test unknown kind',
     ),
-    ours: refusedAsImpossible,
-    reason: impossible,
+    expectedMismatches: rejectedAsInvalid,
+    reason: invalidSpecReason,
   },
   {
     group: 'service-create',
     calls: create('mount npipe', 'mount npipe good'),
-    ours: notBuilt,
+    expectedMismatches: notImplemented,
     reason: 'named pipes exist on Windows only',
   },
   {
     group: 'service-create',
     calls: create('log driver unknown'),
-    ours: notBuilt,
-    reason: 'log drivers other than json-file, local and none are not built yet',
+    expectedMismatches: notImplemented,
+    reason: 'log drivers other than json-file, local and none are not implemented yet',
   },
   {
     group: 'service-create',
     calls: ['service inspect: every container field'],
-    ours: [/^\.Endpoint\.Spec\.Mode: extra "dnsrr"$/],
-    reason: 'Docker shows the endpoint once it is allocated, which this look comes before; here it is there at once',
-    mayAgree: true,
+    expectedMismatches: [/^\.Endpoint\.Spec\.Mode: extra "dnsrr"$/],
+    reason: 'Docker shows the endpoint only after allocation, which this request precedes; Ruche shows it immediately',
+    mayMatch: true,
   },
 ];
 
@@ -58,9 +58,9 @@ const updates: readonly Difference[] = [
   {
     group: 'service-update',
     calls: ['tasks list: web after label only (no new tasks)'],
-    ours: [': 3 items expected, got 2'],
-    reason: 'a task that was scaled down stops within two seconds in Docker, at once here: it is no longer listed',
-    mayAgree: true,
+    expectedMismatches: [': 3 items expected, got 2'],
+    reason: 'a scaled-down task stops within two seconds in Docker but immediately in Ruche, so it is no longer listed',
+    mayMatch: true,
   },
 ];
 
@@ -68,18 +68,22 @@ const taskCalls: readonly Difference[] = [
   {
     group: 'tasks',
     calls: [/^service logs: (stdout|tail [01a]|details|timestamps|follow)/, 'task logs'],
-    ours: ['contentType: expected  got application/vnd.docker.raw-stream', versionHeader],
-    reason: `newer engines name the type of a log stream, also to clients of API 1.41; ${newVersions}`,
+    expectedMismatches: ['contentType: expected  got application/vnd.docker.raw-stream', versionHeader],
+    reason: `newer engines send the content type of a log stream, even to API 1.41 clients; ${newerApiReason}`,
   },
-  { group: 'service-delete', calls: ['service delete: by id prefix'], ours: [versionHeader], reason: newVersions },
+  {
+    group: 'service-delete',
+    calls: ['service delete: by id prefix'],
+    expectedMismatches: [versionHeader],
+    reason: newerApiReason,
+  },
   {
     group: 'service-delete',
     calls: ['tasks list: tasks of deleted job services stay'],
-    ours: ['.jobTasksLeft: expected true got false', '.states: 2 items expected, got 0'],
-    reason:
-      'better: the tasks of a removed job stay for ever in Docker, and its containers run on (behaviour reference 16)',
+    expectedMismatches: ['.jobTasksLeft: expected true got false', '.states: 2 items expected, got 0'],
+    reason: 'improvement: Docker keeps the tasks of a removed job forever, and their containers keep running',
   },
 ];
 
-/** Differences of the groups about services and tasks. */
+/** Differences in the service and task groups. */
 export const serviceDifferences: readonly Difference[] = [...creation, ...updates, ...taskCalls];

@@ -1,17 +1,17 @@
-import { type Difference, newVersions, versionHeader } from './difference.ts';
+import { type Difference, newerApiReason, versionHeader } from './difference.ts';
 
 const group = 'two-nodes';
 
-/** Differences of the group that plays a second node. */
+/** Differences in the `two-nodes` group. */
 export const twoNodesDifferences: readonly Difference[] = [
   {
     group,
     calls: ['worker: ping'],
-    ours: [
+    expectedMismatches: [
       versionHeader,
       'header builder-version: expected undefined got 2',
       'header swarm: expected undefined got active/worker',
     ],
-    reason: `${newVersions}; the headers Swarm and Builder-Version are those of newer engines`,
+    reason: `${newerApiReason}; the Swarm and Builder-Version headers match newer engines`,
   },
 ];

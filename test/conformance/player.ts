@@ -1,11 +1,11 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 
-/** What became of one recorded call. */
-export interface Played {
+/** The result of replaying one recorded call. */
+export interface ReplayedCall {
   readonly group: string;
   readonly name: string;
-  /** What differs from the recording, as the player words it; empty when nothing does. */
+  /** The mismatches with the recording, in the player's wording. Empty if the response matches. */
   readonly mismatches: readonly string[];
 }
 
@@ -14,51 +14,57 @@ export interface SecondNode {
   readonly address: string;
 }
 
-export interface PlayOptions {
+export interface ReplayOptions {
   readonly socket: string;
-  /** A second node's socket and address, for the group of two nodes. */
+  /** The socket and address of a second node, for the `two-nodes` group. */
   readonly second?: SecondNode;
-  /** Groups to play; those that build on others must come with them (README.md). */
+  /** The groups to replay. Must include the groups that they depend on (see README.md). */
   readonly groups: readonly string[];
-  /** Longest wait of the player for a state that never comes, ms. */
+  /** Maximum time that the player waits for a state, in milliseconds. */
   readonly waitLimitMs: number;
-  /** Waits, by the player's words, for what is not built and would never come. */
+  /** The player's names of the waits to skip, because they depend on unimplemented features. */
   readonly skippedWaits?: readonly string[];
-  /** The whole run must end within this time, ms. */
+  /** Timeout for the entire run, in milliseconds. */
   readonly timeoutMs: number;
 }
 
-export interface Run {
-  readonly played: readonly Played[];
-  /** States that the player waited for in vain, as `group: what`. */
+export interface ReplayResult {
+  readonly calls: readonly ReplayedCall[];
+  /** The waits that timed out, formatted as `group: description`. */
   readonly waitsTimedOut: readonly string[];
 }
 
-const recorded = join(import.meta.dirname, 'recorded');
+const recordedDirectory = join(import.meta.dirname, 'recorded');
 
-/** Plays groups of the recording against a socket. Rejects when the player itself fails. */
-export async function play(options: PlayOptions): Promise<Run> {
+/** Replays groups of recorded calls against a socket. Rejects if the player process fails. */
+export async function replay(options: ReplayOptions): Promise<ReplayResult> {
   const output = await runPlayer(options);
-  const played: Array<{ group: string; name: string; mismatches: string[] }> = [];
+  const calls: Array<{ group: string; name: string; mismatches: string[] }> = [];
   const waitsTimedOut: string[] = [];
   for (const line of output.split('\n')) {
     const call = /^(?:not )?ok \d+ - ([\w-]+): (.*)$/.exec(line);
     const wait = /^# wait timed out: (.*)$/.exec(line);
-    if (call !== null) played.push({ group: call[1] ?? '', name: call[2] ?? '', mismatches: [] });
+    if (call !== null) calls.push({ group: call[1] ?? '', name: call[2] ?? '', mismatches: [] });
     else if (wait !== null) waitsTimedOut.push(wait[1] ?? '');
-    else if (line.startsWith('  # ')) played.at(-1)?.mismatches.push(line.slice(4));
+    else if (line.startsWith('  # ')) calls.at(-1)?.mismatches.push(line.slice(4));
   }
-  return { played, waitsTimedOut };
+  return { calls, waitsTimedOut };
 }
 
-function runPlayer(options: PlayOptions): Promise<string> {
-  const args = [join(recorded, 'play.mjs'), '--host', options.socket, '--check', join(recorded, 'api-answers.jsonl')];
-  const more = ['--only', options.groups.join(','), '--wait-limit', String(options.waitLimitMs)];
-  if (options.second !== undefined) more.push('--host2', options.second.socket, '--addr2', options.second.address);
+function runPlayer(options: ReplayOptions): Promise<string> {
+  const args = [
+    join(recordedDirectory, 'play.mjs'),
+    '--host',
+    options.socket,
+    '--check',
+    join(recordedDirectory, 'api-answers.jsonl'),
+  ];
+  const extraArgs = ['--only', options.groups.join(','), '--wait-limit', String(options.waitLimitMs)];
+  if (options.second !== undefined) extraArgs.push('--host2', options.second.socket, '--addr2', options.second.address);
   const skipped = options.skippedWaits ?? [];
-  if (skipped.length > 0) more.push('--no-wait', skipped.join(','));
+  if (skipped.length > 0) extraArgs.push('--no-wait', skipped.join(','));
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [...args, ...more], { stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn(process.execPath, [...args, ...extraArgs], { stdio: ['ignore', 'pipe', 'pipe'] });
     const timer = setTimeout(() => child.kill('SIGKILL'), options.timeoutMs);
     let output = '';
     let errors = '';
@@ -72,7 +78,7 @@ function runPlayer(options: PlayOptions): Promise<string> {
     child.once('close', (code, signal) => {
       clearTimeout(timer);
       if (code === 0 || code === 1) resolve(output);
-      else reject(new Error(`the player ended with ${signal ?? code}: ${errors}\n${output.slice(-2_000)}`));
+      else reject(new Error(`the player exited with ${signal ?? code}: ${errors}\n${output.slice(-2_000)}`));
     });
   });
 }

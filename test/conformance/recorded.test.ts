@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { asExpected, checkAnswers, fastGroups } from './check.ts';
+import { checkResponses, cleanVerdict, fastGroups } from './check.ts';
 import { startApi } from './harness/start-api.ts';
 
-test('calls that wait for nothing are answered as recorded', async () => {
+test('responses in the fast groups match the recording', async () => {
   const { socket, faults, stop } = await startApi();
   try {
-    expect(await checkAnswers(socket, fastGroups)).toEqual(asExpected);
+    expect(await checkResponses(socket, fastGroups)).toEqual(cleanVerdict);
     expect(faults).toEqual([]);
   } finally {
     await stop();

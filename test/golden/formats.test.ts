@@ -6,7 +6,7 @@ import { afterAll } from 'vitest';
 import { decodeState, encodeBatch, encodeStateHeader, SEED_BYTES } from '../../src/agent/state/format.ts';
 import type { AgentRecord } from '../../src/agent/state/state.ts';
 import { errorFromWire, errorToWire, type Random, type RucheError } from '../../src/base/index.ts';
-import { type NodeKeys, openBackup, readKeyFile, sealBackup, writeKeyFile } from '../../src/ca/index.ts';
+import { encryptBackup, type NodeKeys, openBackup, readKeyFile, writeKeyFile } from '../../src/ca/index.ts';
 import { type ContainerRecord, decodeRecord, encodeRecord } from '../../src/engine/embedded/containers/record.ts';
 import { decodeVolumeRecord, type VolumeRecord } from '../../src/engine/embedded/volumes/volume-record.ts';
 import { kindNames } from '../../src/model/index.ts';
@@ -14,8 +14,8 @@ import { type Member, readMember, writeMember } from '../../src/node/lifecycle/m
 import { type Configuration, decodeConfiguration, encodeConfiguration } from '../../src/raft/configuration.ts';
 import type { Entry as RaftEntry } from '../../src/raft/index.ts';
 import { decodeMessage, encodeMessage, type MemberMessage } from '../../src/replication/driver/message-codec.ts';
-import { markOf, persistedOf, recordOf } from '../../src/replication/driver/records.ts';
-import { decodeRefusal, encodeRefusal } from '../../src/rpc/protocol/error-codec.ts';
+import { toPersisted, toRecord, toWalSnapshot } from '../../src/replication/driver/records.ts';
+import { decodeError, encodeError } from '../../src/rpc/protocol/error-codec.ts';
 import {
   decodeAgentMessage,
   decodeManagerMessage,
@@ -23,7 +23,13 @@ import {
   encodeManagerMessage,
 } from '../../src/rpc/protocol/message-codec.ts';
 import type { AgentMessage, ManagerMessage } from '../../src/rpc/protocol/messages.ts';
-import { FrameReader, FrameWriter, frameKinds, LAST, WHOLE } from '../../src/rpc/transport/framing/frames.ts';
+import {
+  END_MESSAGE,
+  END_STREAM,
+  FrameReader,
+  FrameWriter,
+  frameKinds,
+} from '../../src/rpc/transport/framing/frames.ts';
 import { decodeHello, encodeHello, type Hello } from '../../src/rpc/transport/framing/hello.ts';
 import { type AnyPut, decodeEntry, type Entry, encodeEntry, Store, snapshotSlices } from '../../src/store/index.ts';
 import { openLog } from '../../src/wal/index.ts';
@@ -45,7 +51,7 @@ import {
 const directory = mkdtempSync(join(tmpdir(), 'ruche-golden-'));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-/** Pins a format that is one value per byte string. */
+/** Pins a format that encodes each value as one byte string. */
 function goldenValues<T>(
   name: string,
   samples: Readonly<Record<string, T>>,
@@ -59,7 +65,7 @@ function goldenValues<T>(
   });
 }
 
-/** Pins a format whose functions take a path. */
+/** Pins a format whose reader and writer take a file path. */
 function goldenFile<T>(
   name: string,
   sample: T,
@@ -106,7 +112,7 @@ const otherChanges: Entry = {
     {
       preconditions: [],
       changes: [
-        { kind: 'assign', table: 'task', message: 'assigned', at: NOW, places: [{ taskId, revision: 1, nodeId }] },
+        { kind: 'assign', table: 'task', message: 'assigned', at: NOW, placements: [{ taskId, revision: 1, nodeId }] },
       ],
     },
   ],
@@ -118,19 +124,20 @@ goldenValues('raft-configuration-entry', { configuration }, encodeConfiguration,
 
 const store = new Store();
 store.apply(1, creation);
-const contentsOf = (source: Store) => [
+const storeContents = (source: Store) => [
   source.index,
   source.storeTime,
   ...kindNames.map((kind) => [...source.list(kind)]),
 ];
 goldenFormat('store-snapshot', {
-  encode: () => Object.fromEntries([...snapshotSlices(store.hold())].map((chunk, at) => [`chunk ${at}`, chunk])),
+  encode: () =>
+    Object.fromEntries([...snapshotSlices(store.capture())].map((chunk, index) => [`chunk ${index}`, chunk])),
   decode: async (chunks) => {
     const restored = new Store();
     await restored.restore(Readable.from(Object.values(chunks)));
-    return contentsOf(restored);
+    return storeContents(restored);
   },
-  expected: contentsOf(store),
+  expected: storeContents(store),
 });
 
 // The write-ahead log
@@ -157,8 +164,8 @@ goldenFormat('wal', {
   encode: async () => {
     const disk = new SimulatedDisk();
     const { log } = await openSampleLog(disk);
-    await log.append(entries.map(recordOf), hardState);
-    await log.writeSnapshot(markOf(snapshot), Readable.from([sampleBytes(8)]), 0);
+    await log.append(entries.map(toRecord), hardState);
+    await log.writeSnapshot(toWalSnapshot(snapshot), Readable.from([sampleBytes(8)]), 0);
     await log.close();
     const files: Record<string, Uint8Array> = {};
     for (const name of (await disk.list()).filter((listed) => !listed.endsWith('.tmp')).sort()) {
@@ -173,7 +180,7 @@ goldenFormat('wal', {
     const { log, recovered } = await openSampleLog(disk);
     const chunks = await Array.fromAsync(recovered.snapshot?.chunks() ?? []);
     await log.close();
-    return { ...persistedOf(recovered), chunks };
+    return { ...toPersisted(recovered), chunks };
   },
   expected: { hardState, snapshot, entries: entries.slice(1), chunks: [sampleBytes(8)] },
 });
@@ -192,14 +199,14 @@ const raftMessages: { readonly [K in MemberMessage['kind']]: Extract<MemberMessa
   'pre-vote-response': { kind: 'pre-vote-response', ...envelope, isGranted: true, removedAt: 2 },
   vote: { kind: 'vote', ...envelope, lastIndex: 2, lastTerm: 3, isTransfer: true },
   'vote-response': { kind: 'vote-response', ...envelope, isGranted: true },
-  append: { kind: 'append', ...envelope, previousIndex: 2, previousTerm: 3, entries, commit: 4, wantsAnswer: true },
+  append: { kind: 'append', ...envelope, previousIndex: 2, previousTerm: 3, entries, commit: 4, needsResponse: true },
   'append-response': { kind: 'append-response', ...envelope, match: 2 },
   'append-rejection': { kind: 'append-rejection', ...envelope, previousIndex: 2, hintIndex: 3, hintTerm: 4 },
   heartbeat: { kind: 'heartbeat', ...envelope, commit: 2, round: 3 },
   'heartbeat-response': { kind: 'heartbeat-response', ...envelope, round: 2 },
-  read: { kind: 'read', ...envelope, ticket: 2 },
-  'read-response': { kind: 'read-response', ...envelope, ticket: 2, index: 3 },
-  elect: { kind: 'elect', ...envelope },
+  read: { kind: 'read', ...envelope, requestId: 2 },
+  'read-response': { kind: 'read-response', ...envelope, requestId: 2, index: 3 },
+  'timeout-now': { kind: 'timeout-now', ...envelope },
   chunk: {
     kind: 'chunk',
     ...envelope,
@@ -209,9 +216,9 @@ const raftMessages: { readonly [K in MemberMessage['kind']]: Extract<MemberMessa
     isLast: true,
   },
   'chunk-response': { kind: 'chunk-response', ...envelope, index: 2, next: 3, isGap: true },
-  propose: { kind: 'propose', life: 1, ticket: 2, command: sampleBytes(4) },
-  proposed: { kind: 'proposed', life: 1, ticket: 2, index: 3, term: 4 },
-  refused: { kind: 'refused', life: 1, ticket: 2, error },
+  propose: { kind: 'propose', incarnation: 1, requestId: 2, command: sampleBytes(4) },
+  proposed: { kind: 'proposed', incarnation: 1, requestId: 2, index: 3, term: 4 },
+  rejected: { kind: 'rejected', incarnation: 1, requestId: 2, error },
 };
 const EPOCH = 7;
 const withWireError = (message: object) =>
@@ -227,7 +234,7 @@ goldenFormat('raft-messages', {
 // RPC. The fields of all methods and messages are pinned by schemas.test.ts.
 
 const hello: Hello = {
-  lane: 'bulk',
+  channel: 'bulk',
   protocol: { newest: 2, oldest: 1 },
   featureLevel: { newest: 4, oldest: 3 },
   time: NOW,
@@ -239,14 +246,14 @@ goldenValues(
   'rpc-frames',
   mapValues(frameKinds, (kind) => ({
     kind,
-    flags: kind === frameKinds.data ? WHOLE : LAST,
+    flags: kind === frameKinds.data ? END_MESSAGE : END_STREAM,
     stream: 258,
     body: sampleBytes(4),
   })),
   ({ kind, flags, stream, body }) => {
     const written: Uint8Array[] = [];
     const writer = new FrameWriter((bytes) => written.push(bytes));
-    writer.head(kind, flags, stream, body.length);
+    writer.header(kind, flags, stream, body.length);
     writer.bytes(body);
     writer.flush();
     return Buffer.concat(written);
@@ -263,8 +270,8 @@ goldenValues(
 goldenValues(
   'rpc-error',
   { error: errorToWire(error) },
-  () => encodeRefusal(error),
-  (bytes) => errorToWire(decodeRefusal(bytes)),
+  () => encodeError(error),
+  (bytes) => errorToWire(decodeError(bytes)),
 );
 
 const statuses: AgentMessage = {
@@ -279,7 +286,7 @@ const fence = { epoch: 1, term: 2, index: 3 };
 const sessionEnded: ManagerMessage = { kind: 'sessionEnded', reason: 'node removed', removed: true, fence };
 goldenValues('rpc-manager-message', { sessionEnded }, encodeManagerMessage, decodeManagerMessage);
 
-// Files of a node
+// Node state files
 
 const head = { nodeId, bootId: 'boot', fence };
 const assigned = {
@@ -338,16 +345,16 @@ goldenFile(
   { ...keys, lock: { version: 1, unlockKey } },
   writeKeyFile,
   (path) => readKeyFile(path, unlockKey),
-  /(?<="sealed":")[^"]*/,
+  /(?<="encrypted":")[^"]*/,
 );
 
 const backup = { clusterId: objects.cluster.ID, createdAt: TIMESTAMP };
 goldenFormat('backup', {
   encode: async () => {
-    const random = { bytes: sampleBytes } as Random; // `sealBackup` only draws the salt.
+    const random = { bytes: sampleBytes } as Random; // `encryptBackup` only draws the salt.
     return {
       file: Buffer.concat(
-        await Array.fromAsync(sealBackup(backup, 'passphrase', Readable.from([sampleBytes(8)]), random)),
+        await Array.fromAsync(encryptBackup(backup, 'passphrase', Readable.from([sampleBytes(8)]), random)),
       ),
     };
   },

@@ -22,8 +22,8 @@ export const taskId = 'task1'.padEnd(25, '0') as TaskId;
 export const networkId = 'network1'.padEnd(25, '0') as NetworkId;
 export const containerId = 'c'.repeat(64) as ContainerId;
 
-/** Deterministic stand-in for keys, seeds and payloads. */
-export const sampleBytes = (length: number, first = 0) => Uint8Array.from({ length }, (_, at) => first + at);
+/** Deterministic bytes for keys, seeds and payloads. */
+export const sampleBytes = (length: number, first = 0) => Uint8Array.from({ length }, (_, index) => first + index);
 
 const meta = { Version: { Index: 1 }, CreatedAt: TIMESTAMP, UpdatedAt: TIMESTAMP };
 const Labels = { tier: 'web' };
@@ -83,8 +83,8 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       Epoch: 1,
       FeatureLevel: 1,
       FeatureVersion: '0.1.0',
-      Brake: { Since: NOW, Until: NOW + 30_000, Lost: 3, Of: 5 },
-      RestingVxlanIds: [{ Network: networkId, IsIngress: true, Ids: [4096], Until: NOW }],
+      EvictionPause: { Since: NOW, Until: NOW + 30_000, Lost: 3, Total: 5 },
+      VxlanIdCooldowns: [{ Network: networkId, IsIngress: true, Ids: [4096], Until: NOW }],
     },
   },
   node: {
@@ -100,12 +100,12 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       Membership: 'accepted',
       SessionID: 'session',
       BootID: 'boot',
-      Holder: nodeId,
+      SessionOwner: nodeId,
       DownSince: NOW,
-      Lost: { By: nodeId, With: 1 },
+      MarkedDown: { By: nodeId, LostCount: 1 },
       Certificates: [{ Fingerprint: 'ab', ValidFrom: NOW, ValidUntil: NOW + 1 }],
-      ManagerUntil: NOW,
-      WantedIssuer: 'public key',
+      ManagerCertExpiry: NOW,
+      DesiredIssuer: 'public key',
       Attachments: [{ ...attachment, IdleSince: NOW }],
     },
   },
@@ -119,7 +119,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     Internal: {
       Revision: 1,
       SpecVersion: 1,
-      SpecBackAt: 1,
+      SpecRestoredAt: 1,
       PreviousSpecVersion: 1,
       Credentials: { RegistryAuth: 'auth' },
       PreviousCredentials: { RegistryAuth: 'previous auth' },
@@ -154,7 +154,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     ...meta,
     Spec: { Name: 'backend', Driver: 'overlay' },
     Allocated: { IPAM: { Driver: 'default', Config: [{ Subnet: '10.0.1.0/24', Gateway: '10.0.1.1' }] } },
-    Internal: { Revision: 1, Resting: [{ Address: '10.0.1.4', Until: NOW }], Waiting: 'no free subnet' },
+    Internal: { Revision: 1, Cooldowns: [{ Address: '10.0.1.4', Until: NOW }], PendingReason: 'no free subnet' },
   },
   secret: {
     ID: 'secret1' as SecretId,

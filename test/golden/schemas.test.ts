@@ -41,13 +41,13 @@ goldenJson('rpc-methods', () => {
   const methods = clusterMethods.map((method) => {
     const codecs =
       method.kind === 'call'
-        ? { request: method.request, response: method.answer }
+        ? { request: method.request, response: method.response }
         : { request: method.request, up: method.up, down: method.down };
     const schemas = Object.entries(codecs).map(([role, codec]) => [
       role,
       describeSchema(codec.schema, `${method.name}.${role}`, seen),
     ]);
-    return [method.name, { kind: method.kind, lane: method.lane, ...Object.fromEntries(schemas) }];
+    return [method.name, { kind: method.kind, channel: method.channel, ...Object.fromEntries(schemas) }];
   });
   return Object.fromEntries(methods);
 });

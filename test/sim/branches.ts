@@ -3,24 +3,25 @@ import type { Changed } from '../../src/store/index.ts';
 import type { Observer } from './world/observer.ts';
 import type { World } from './world/world.ts';
 
-/** Counts the rare branches that a run reached, as far as the store shows them. */
+/** Counts the rare branches that a run reached, for those that are visible in store changes. */
 export function branchCounter(world: World): Observer {
   return {
-    committed: ({ changes }) => {
+    onCommit: ({ changes }) => {
       for (const changed of changes) {
         if (changed.table === 'task') {
           const { before, after } = changed;
           if (after === undefined || before?.Status.State === after.Status.State) continue;
           const { State } = after.Status;
           if (isTerminal(State) || State === 'pending') world.count(`branch task ${State}`);
-          if (after.Status.Err?.includes('unhealthy container')) world.count('branch task failed for its health');
-          if (after.Status.Err?.includes('no longer meets constraints')) world.count('branch task taken from its node');
+          if (after.Status.Err?.includes('unhealthy container')) world.count('branch task failed its health check');
+          if (after.Status.Err?.includes('no longer meets constraints'))
+            world.count('branch task evicted by constraints');
           if (State === 'pending' && after.Status.Err !== undefined) world.count('branch task waits for a node');
         } else if (changed.table === 'node') {
           const state = changed.after?.Status.State;
           if (state !== undefined && state !== 'ready' && state !== changed.before?.Status.State)
             world.count(`branch node ${state}`);
-          countHolder(world, changed);
+          countSessionOwnerChange(world, changed);
         } else if (changed.table === 'service') {
           const state = changed.after?.UpdateStatus?.State;
           if (state !== undefined && state !== changed.before?.UpdateStatus?.State)
@@ -31,9 +32,10 @@ export function branchCounter(world: World): Observer {
   };
 }
 
-function countHolder(world: World, { before, after }: Extract<Changed, { table: 'node' }>): void {
-  const [left, taken] = [before?.Internal.Holder, after?.Internal.Holder];
-  if (left !== undefined && taken !== undefined && left !== taken) world.count('branch node moved to another manager');
-  if (after?.Status.Message?.startsWith('the manager that it was connected to') === true && left !== undefined)
-    world.count('branch node of a manager that is gone');
+function countSessionOwnerChange(world: World, { before, after }: Extract<Changed, { table: 'node' }>): void {
+  const [oldOwner, newOwner] = [before?.Internal.SessionOwner, after?.Internal.SessionOwner];
+  if (oldOwner !== undefined && newOwner !== undefined && oldOwner !== newOwner)
+    world.count('branch node moved to another manager');
+  if (after?.Status.Message?.startsWith("the node's manager is unreachable") === true && oldOwner !== undefined)
+    world.count('branch node lost its manager');
 }

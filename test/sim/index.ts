@@ -1,13 +1,22 @@
 /**
- * The deterministic simulator: whole clusters in one process on virtual time, made of the real manager, store, log, control loops,
- * dispatcher, agents and message codecs on simulated clocks, chance, disks, engines and networks.
- * - A seed replays a run exactly: nothing in a run may ask the real world for time or chance; `virtual/` sees to that.
- * - world/ is the cluster, plan/ says what befalls it (faults/, workload/), invariants/ what must hold, bugs/ proves that they find
- *   something, history/ judges what clients were told, shrink/ cuts a failing run short, crew/ plays on several threads, cli/ is `npm run sim`.
- * - No production code knows of it.
+ * The deterministic simulator runs whole clusters in one process on virtual time. It uses the real manager, store, Raft
+ * log, control loops, dispatcher, agents and message codecs. Clocks, randomness, disks, engines and networks are
+ * simulated.
+ *
+ * A seed replays a run exactly, so code under test must not read the real clock or use real randomness. `virtual/`
+ * enforces this. Production code does not depend on the simulator.
+ *
+ * - `world/` is the simulated cluster.
+ * - `plan/`, `faults/` and `workload/` generate faults and client requests.
+ * - `invariants/` defines the properties that must hold.
+ * - `bugs/` injects bugs to verify that the invariants detect them.
+ * - `history/` checks client operations for linearizability.
+ * - `shrink/` minimizes a failing scenario.
+ * - `pool/` runs seeds on worker threads.
+ * - `cli/` implements `npm run sim`.
  */
 
-export { defaultPlan, drawScenario, type Plan, parsePlan, type Scenario } from './plan/index.ts';
-export type { BugSearch, Job, Played } from './pool/job.ts';
-export { playAll } from './pool/pool.ts';
+export { defaultPlan, generateScenario, type Plan, parsePlan, type Scenario } from './plan/index.ts';
+export type { BugSearch, Job, JobResult } from './pool/job.ts';
+export { runJobs } from './pool/pool.ts';
 export { type RunOptions, type RunResult, runScenario } from './run.ts';

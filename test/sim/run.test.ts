@@ -3,117 +3,117 @@ import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../support/base/seeded-random.ts';
 import { bugs, seamsWith } from './bugs/index.ts';
-import { defaultPlan, drawScenario, planOf, unmixed } from './plan/index.ts';
+import { defaultPlan, generateScenario, scenarioToPlan, withoutMixes } from './plan/index.ts';
 import { runScenario } from './run.ts';
-import { type Seams, untouched } from './world/seams.ts';
+import { defaultSeams, type Seams } from './world/seams.ts';
 
-/** Short, so that the whole room is tested in seconds; `npm run sim` plays long ones. */
-const plan = { ...unmixed(defaultPlan), turmoilMs: 15_000 };
+/** A short plan, so that these tests finish in seconds. `npm run sim` runs longer ones. */
+const plan = { ...withoutMixes(defaultPlan), faultPhaseMs: 15_000 };
 
-test('a seed gives the same trace, byte for byte, also from its scenario written down as a plan', async () => {
-  const scenario = drawScenario(plan, 1);
-  const written = drawScenario(planOf(scenario), 1);
-  expect(written.events).toEqual(scenario.events);
+test('produces an identical trace for the same seed, including from a scenario exported as a plan', async () => {
+  const scenario = generateScenario(plan, 1);
+  const exported = generateScenario(scenarioToPlan(scenario), 1);
+  expect(exported.events).toEqual(scenario.events);
   const first = await runScenario({ scenario });
   expect(first).toMatchObject({ failure: undefined, isAborted: false });
   expect(first.settledMs).toBeDefined();
   expect(first.events).toBeGreaterThan(1_000);
-  const again = await runScenario({ scenario: written });
-  expect([again.digest, again.events]).toEqual([first.digest, first.events]);
+  const replayed = await runScenario({ scenario: exported });
+  expect([replayed.digest, replayed.events]).toEqual([first.digest, first.events]);
 });
 
-test.each([2, 3])('nothing breaks in seed %i, and the cluster comes to what its specs say', async (seed) => {
-  const { failure, settledMs } = await runScenario({ scenario: drawScenario(plan, seed) });
+test.each([2, 3])('holds all invariants and converges with seed %i', async (seed) => {
+  const { failure, settledMs } = await runScenario({ scenario: generateScenario(plan, seed) });
   expect(failure).toBeUndefined();
   expect(settledMs).toBeDefined();
 });
 
-// Found by the simulator, seed 4443: the invariant took what the reaper must keep for too much.
-test('a roll-out that is resumed, and fails again, leaves a history within its limit', async () => {
-  const { failure } = await runScenario({ scenario: drawScenario(unmixed(defaultPlan), 4443) });
+// Regression test for seed 4443: the invariant counted tasks that the reaper must retain as excess history.
+test('keeps task history within the limit when a resumed update fails again', async () => {
+  const { failure } = await runScenario({ scenario: generateScenario(withoutMixes(defaultPlan), 4443) });
   expect(failure).toBeUndefined();
 });
 
-// Found by the simulator: the invariant missed that the daemon had been back.
+// Regression test: the invariant missed that the daemon had briefly come back.
 test.each([
   [952, 250_000],
   [1873, 125_000],
-])('a node that loses its power again within a second of its return has its time anew: seed %i', async (seed, untilMs) => {
-  const { failure } = await runScenario({ scenario: drawScenario(defaultPlan, seed), untilMs });
+])('restarts the node timeout when a node loses power again within a second of booting: seed %i', async (seed, untilMs) => {
+  const { failure } = await runScenario({ scenario: generateScenario(defaultPlan, seed), untilMs });
   expect(failure).toBeUndefined();
 });
 
-// Found by the simulator, seed 2546: the invariant took the task that leaves for the one that stays.
-test('a task waits on its drained node for a replacement also when the spec of that one is rolled back', async () => {
-  const { failure } = await runScenario({ scenario: drawScenario(defaultPlan, 2546), untilMs: 100_000 });
+// Regression test for seed 2546: the invariant confused the outgoing task with its replacement.
+test("keeps a task on a drained node until it is replaced, even if the replacement's spec is rolled back", async () => {
+  const { failure } = await runScenario({ scenario: generateScenario(defaultPlan, 2546), untilMs: 100_000 });
   expect(failure).toBeUndefined();
 });
 
-// Found by the simulator, seed 9630: fifteen looks in a row never found all news arrived.
-test('a cluster converges beside a service with a published port that fails four times a second', async () => {
-  const { failure } = await runScenario({ scenario: drawScenario(defaultPlan, 9630) });
+// Regression test for seed 9630: an update was always in flight during one of 15 consecutive convergence checks.
+test('converges while a service with a published port fails four times a second', async () => {
+  const { failure } = await runScenario({ scenario: generateScenario(defaultPlan, 9630) });
   expect(failure).toBeUndefined();
 });
 
-// No fault of an ordered connection leads to it: what is lost there ends the session.
-test.each([2, 3])('parts of complete sets that are lost are asked for again: seed %i', async (seed) => {
+// Network faults cannot cause this, because a lost message on an ordered connection ends the session.
+test.each([2, 3])('requests the full assignment set again when a chunk is lost: seed %i', async (seed) => {
   const random = new SeededRandom(seed);
   let lost = 0;
   const seams: Seams = {
-    ...untouched,
+    ...defaultSeams,
     toAgent: (message) => {
-      const isLater = message.kind === 'assignments' && (message.assignments.part?.number ?? 1) > 1;
-      const isLost = isLater && random.below(4) === 0;
+      const isLaterChunk = message.kind === 'assignments' && (message.assignments.chunk?.number ?? 1) > 1;
+      const isLost = isLaterChunk && random.below(4) === 0;
       if (isLost) lost++;
       return isLost ? undefined : message;
     },
   };
-  const { failure, counts } = await runScenario({ scenario: drawScenario(plan, seed), seams });
+  const { failure, counts } = await runScenario({ scenario: generateScenario(plan, seed), seams });
   expect(failure).toBeUndefined();
   expect(counts.get('message needComplete')).toBeGreaterThan(0);
   expect(counts.get('message needComplete')).toBeLessThanOrEqual(lost);
 });
 
-test('nothing of a run stays in memory once it is over: one process plays thousands', async () => {
+test('releases all memory of a finished run, so that one process can run thousands', async () => {
   setFlagsFromString('--expose-gc');
   const collectGarbage: () => void = runInNewContext('gc');
-  // In seed 3 a registry stays silent when a machine dies.
-  const play = async (seed: number) => {
-    // Every part of a run's world knows the seams.
-    const seams: Seams = { ...untouched };
-    await runScenario({ scenario: drawScenario(plan, seed), seams });
+  // In seed 3, a registry request is still hanging when a host dies.
+  const runSeed = async (seed: number) => {
+    // Every component of the simulated world references the seams, so a leak of any component retains them.
+    const seams: Seams = { ...defaultSeams };
+    await runScenario({ scenario: generateScenario(plan, seed), seams });
     return new WeakRef(seams);
   };
-  const seams = await play(3);
-  await play(1);
+  const seams = await runSeed(3);
+  await runSeed(1);
   await new Promise((resolve) => setImmediate(resolve));
   collectGarbage();
   expect(seams.deref()).toBeUndefined();
 });
 
-test('a run that is aborted ends and says so', async () => {
-  const result = await runScenario({ scenario: drawScenario(plan, 1), signal: AbortSignal.abort() });
+test('stops an aborted run and reports it as aborted', async () => {
+  const result = await runScenario({ scenario: generateScenario(plan, 1), signal: AbortSignal.abort() });
   expect(result).toMatchObject({ isAborted: true, failure: undefined });
 });
 
-test('a run may end before its time, and says nothing of what follows', async () => {
-  const result = await runScenario({ scenario: drawScenario(plan, 1), untilMs: 5_000 });
+test('stops at untilMs without checking convergence', async () => {
+  const result = await runScenario({ scenario: generateScenario(plan, 1), untilMs: 5_000 });
   expect(result).toMatchObject({ isAborted: false, failure: undefined, settledMs: undefined });
   expect(Math.round(result.virtualMs / 1_000)).toBe(5);
 });
 
-test('bugs have names of their own', () => {
+test('gives every injected bug a unique name', () => {
   expect(new Set(bugs.map(({ name }) => name)).size).toBe(bugs.length);
 });
 
 test.each([
-  ['silent-states', 'states-go-forward'],
+  ['missing-status-message', 'states-are-monotonic'],
   ['double-replacement', 'one-task-per-slot'],
-])('the bug %s breaks %s', async (name, invariant) => {
-  const bug = bugs.find((one) => one.name === name);
-  let broken: string | undefined;
-  for (let seed = 1; seed <= 10 && bug !== undefined && broken === undefined; seed++)
-    broken = (await runScenario({ scenario: drawScenario(plan, seed), seams: seamsWith(bug, seed) })).failure
+])('detects the injected bug %s with the invariant %s', async (name, invariant) => {
+  const bug = bugs.find((candidate) => candidate.name === name);
+  let violated: string | undefined;
+  for (let seed = 1; seed <= 10 && bug !== undefined && violated === undefined; seed++)
+    violated = (await runScenario({ scenario: generateScenario(plan, seed), seams: seamsWith(bug, seed) })).failure
       ?.invariant;
-  expect(broken).toBe(invariant);
+  expect(violated).toBe(invariant);
 });

@@ -1,24 +1,27 @@
 import { beforeAll, describe, expect, test } from 'vitest';
-import type { Fault, Request, Wish } from './plan/index.ts';
+import type { Fault, Request, ServiceParams } from './plan/index.ts';
 import { defaultPlan } from './plan/index.ts';
 import { runScenario } from './run.ts';
 
 /**
- * The worked time-lines of Swarm (behaviour reference 14), played by the whole of a manager and its agents with no fault but those of
- * the time-line. Seconds count from the first request. The day until tasks of a lost node are orphaned is played by that loop's own test.
+ * Checks the timing of typical Docker Swarm operations, using real managers and agents and only the faults that each
+ * test lists. Times are in seconds from the first request. The 24-hour delay before a lost node's tasks are orphaned is
+ * covered by that loop's own test.
  */
 
-/** When the cluster of a run stands and its scenario begins, s. */
-const BEGIN = 3;
+/** Virtual time at which the cluster is up and the scenario starts, in seconds. */
+const STARTUP = 3;
 
-/** A step of a store's or scheduler's work: what happens "at once" is there within this time, s. */
-const AT_ONCE = 0.2;
+/**
+ * Time allowed for one step of the store or the scheduler, in seconds. An immediate action completes within this time.
+ */
+const IMMEDIATE = 0.2;
 
-/** From the order to run to running, and from the order to stop to the end, at most, of the simulated engine's quick images, s. */
+/** Maximum times for the simulated engine to start and to stop a container of a fast image, in seconds. */
 const START = 0.3;
 const STOP = 1.2;
 
-const wish: Wish = {
+const defaultSpec: ServiceParams = {
   mode: 'replicated',
   replicas: 2,
   image: 'steady:1',
@@ -34,53 +37,63 @@ const wish: Wish = {
   milliCpus: 0,
 };
 
-const create = (more: Partial<Wish> = {}, service = 'web'): Request => ({
+const create = (overrides: Partial<ServiceParams> = {}, service = 'web'): Request => ({
   kind: 'create',
   service,
-  wish: { ...wish, ...more },
+  defaultSpec: { ...defaultSpec, ...overrides },
 });
-const update = (more: Partial<Wish>): Request => ({ kind: 'update', service: 'web', wish: more });
+const update = (overrides: Partial<ServiceParams>): Request => ({
+  kind: 'update',
+  service: 'web',
+  defaultSpec: overrides,
+});
 
-/** What the store said, and when. */
-class Story {
+/** The store changes of a run, with their times. */
+class StoreHistory {
   readonly #lines: ReadonlyArray<{ readonly at: number; readonly text: string }>;
 
   constructor(lines: readonly string[]) {
     this.#lines = lines.flatMap((line) => {
       const [, at, text] = /^([\d.]+) store \d+ (.*)$/.exec(line) ?? [];
-      return at === undefined || text === undefined ? [] : [{ at: Number(at) - BEGIN, text }];
+      return at === undefined || text === undefined ? [] : [{ at: Number(at) - STARTUP, text }];
     });
   }
 
-  /** All that the pattern fits, in order. */
+  /** Returns all changes that match the pattern, in order. */
   all(pattern: RegExp, from = 0): ReadonlyArray<{ readonly at: number; readonly text: string }> {
     return this.#lines.filter(({ at, text }) => at >= from && pattern.test(text));
   }
 
-  /** When it first happened, s. */
+  /** Returns the time of the first matching change, in seconds. */
   at(pattern: RegExp, from = 0): number {
     const [first] = this.all(pattern, from);
-    if (first === undefined) throw new Error(`${pattern} never happened from ${from} s on`);
+    if (first === undefined) throw new Error(`no store change matched ${pattern} after ${from} s`);
     return first.at;
   }
 }
 
-interface Played {
-  /** Workers besides the manager, which runs tasks as well. */
+interface TimelineOptions {
+  /** Number of workers. The manager also runs tasks. */
   readonly workers?: number;
   readonly managers?: number;
-  /** The last moment that the test looks at. */
+  /** The latest time that the test examines, in seconds. */
   readonly untilS: number;
   readonly requests: ReadonlyArray<readonly [atS: number, request: Request]>;
   readonly faults?: ReadonlyArray<readonly [atS: number, fault: Fault]>;
 }
 
-async function play({ workers = 1, managers = 1, untilS, requests, faults = [] }: Played): Promise<Story> {
+async function runTimeline({
+  workers = 1,
+  managers = 1,
+  untilS,
+  requests,
+  faults = [],
+}: TimelineOptions): Promise<StoreHistory> {
   const plan = {
     ...defaultPlan,
     cluster: { ...defaultPlan.cluster, workers, managers, historyLimit: 5 },
     workload: { ...defaultPlan.workload, services: 0 },
-    turmoilMs: untilS * 1_000,
+    faultPhaseMs: untilS * 1_000,
     faults: [],
   };
   const events = [
@@ -90,61 +103,61 @@ async function play({ workers = 1, managers = 1, untilS, requests, faults = [] }
   const lines: string[] = [];
   const { failure } = await runScenario({ scenario: { seed: 1, plan, events }, onLine: (line) => lines.push(line) });
   expect(failure).toBeUndefined();
-  return new Story(lines);
+  return new StoreHistory(lines);
 }
 
-/** `from` is told by the store, which is told a little later than things happen. */
-function within(at: number, from: number, length: number): void {
+/** Allows 20 ms of slack before `from`, because the store records events slightly after they happen. */
+function expectWithin(at: number, from: number, duration: number): void {
   expect(at).toBeGreaterThanOrEqual(from - 0.02);
-  expect(at).toBeLessThanOrEqual(from + length);
+  expect(at).toBeLessThanOrEqual(from + duration);
 }
 
-test('service create: three tasks are placed in one entry and run within two seconds; no roll-out is seen', async () => {
-  const story = await play({
+test('service create: assigns three tasks in one entry and runs them within two seconds, without an update status', async () => {
+  const history = await runTimeline({
     workers: 2,
     untilS: 8,
     requests: [
-      [0, { kind: 'createNetwork', network: 'front', six: false }],
+      [0, { kind: 'createNetwork', network: 'front', ipv6: false }],
       [0.1, create({ replicas: 3, networks: ['front'], ports: [8080] })],
     ],
   });
-  // Written again with its addresses and its port, and of the same spec.
-  const [created, allocated] = story.all(/^service web /).map(({ text }) => text);
+  // The allocator writes the service again with its addresses and port. The spec version does not change.
+  const [created, allocated] = history.all(/^service web /).map(({ text }) => text);
   expect(`${allocated} created`).toBe(created);
-  const placed = story.all(/^task web\.\d .*: assigned, desired running$/);
+  const placed = history.all(/^task web\.\d .*: assigned, desired running$/);
   expect(placed.map(({ text }) => text.split(' ')[1])).toEqual(['web.1', 'web.2', 'web.3']);
   expect(new Set(placed.map(({ at }) => at)).size).toBe(1);
-  expect(story.all(/: running, desired running$/)).toHaveLength(3);
-  for (const { at } of story.all(/: running, desired running$/)) within(at, 0, 2);
-  expect(story.all(/updating|completed/)).toEqual([]);
+  expect(history.all(/: running, desired running$/)).toHaveLength(3);
+  for (const { at } of history.all(/: running, desired running$/)) expectWithin(at, 0, 2);
+  expect(history.all(/updating|completed/)).toEqual([]);
 });
 
-test('update, stop-first, one by one: two times stop and start, then five seconds of watching', async () => {
-  const story = await play({
+test('stop-first update: stops and starts one slot at a time, then monitors for five seconds', async () => {
+  const history = await runTimeline({
     untilS: 20,
     requests: [
       [0, create()],
       [5, update({ image: 'steady:2' })],
     ],
   });
-  within(story.at(/updating: update in progress$/), 5, AT_ONCE);
-  let begun = story.at(/updating: update in progress$/);
+  expectWithin(history.at(/updating: update in progress$/), 5, IMMEDIATE);
+  let stepStartedAt = history.at(/updating: update in progress$/);
   for (const slot of ['web.1', 'web.2']) {
-    const task = (what: string) => new RegExp(`^task ${slot.replace('.', '\\.')} .*: ${what}$`);
-    // The old one is told to stop in the entry that makes the new one, which prepares meanwhile.
-    within(story.at(task('assigned, desired ready'), 5), begun, AT_ONCE);
-    expect(story.at(task('running, desired shutdown'), 5)).toBe(story.at(task('assigned, desired ready'), 5));
-    const stopped = story.at(task('shutdown, desired shutdown'), 5);
-    within(stopped, begun, STOP);
-    within(story.at(task('[a-z]+, desired running'), begun), stopped, AT_ONCE);
-    begun = story.at(task('running, desired running'), begun);
-    within(begun, stopped, START);
+    const task = (statusPattern: string) => new RegExp(`^task ${slot.replace('.', '\\.')} .*: ${statusPattern}$`);
+    // The entry that creates the new task also shuts down the old one. The new task prepares while the old one stops.
+    expectWithin(history.at(task('assigned, desired ready'), 5), stepStartedAt, IMMEDIATE);
+    expect(history.at(task('running, desired shutdown'), 5)).toBe(history.at(task('assigned, desired ready'), 5));
+    const stopped = history.at(task('shutdown, desired shutdown'), 5);
+    expectWithin(stopped, stepStartedAt, STOP);
+    expectWithin(history.at(task('[a-z]+, desired running'), stepStartedAt), stopped, IMMEDIATE);
+    stepStartedAt = history.at(task('running, desired running'), stepStartedAt);
+    expectWithin(stepStartedAt, stopped, START);
   }
-  within(story.at(/completed: update completed$/), begun + 5, AT_ONCE);
+  expectWithin(history.at(/completed: update completed$/), stepStartedAt + 5, IMMEDIATE);
 });
 
-test('a roll-out takes what its containers take: twenty, one by one, within five in a hundred', async () => {
-  const story = await play({
+test('an update of twenty slots, one at a time, adds at most 5% to the container start and stop times', async () => {
+  const history = await runTimeline({
     workers: 3,
     untilS: 40,
     requests: [
@@ -152,21 +165,23 @@ test('a roll-out takes what its containers take: twenty, one by one, within five
       [5, update({ image: 'steady:2' })],
     ],
   });
-  let containers = 0;
+  let containerTime = 0;
   for (let slot = 1; slot <= 20; slot++) {
-    const at = (what: string, from = 5) => story.at(new RegExp(`^task web\\.${slot} .*: ${what}$`), from);
-    const told = at('running, desired shutdown');
+    const at = (statusPattern: string, from = 5) =>
+      history.at(new RegExp(`^task web\\.${slot} .*: ${statusPattern}$`), from);
+    const stopRequested = at('running, desired shutdown');
     const stopped = at('shutdown, desired shutdown');
-    containers += stopped - told + at('running, desired running', stopped) - at('[a-z]+, desired running', stopped);
+    containerTime +=
+      stopped - stopRequested + at('running, desired running', stopped) - at('[a-z]+, desired running', stopped);
   }
-  const took = story.at(/completed: update completed$/) - story.at(/updating: update in progress$/);
-  expect(took).toBeGreaterThanOrEqual(containers);
-  expect(took).toBeLessThanOrEqual(1.05 * (containers + 5));
+  const elapsed = history.at(/completed: update completed$/) - history.at(/updating: update in progress$/);
+  expect(elapsed).toBeGreaterThanOrEqual(containerTime);
+  expect(elapsed).toBeLessThanOrEqual(1.05 * (containerTime + 5));
 });
 
-describe('the same with an image that crashes at its start', () => {
-  test('pause: the other slot is left alone, the first one restarts every five seconds; any new spec goes on', async () => {
-    const story = await play({
+describe('update to an image that crashes on startup', () => {
+  test('pause: leaves the second slot alone, restarts the first every five seconds, and resumes on a new spec', async () => {
+    const history = await runTimeline({
       untilS: 40,
       requests: [
         [0, create()],
@@ -174,80 +189,80 @@ describe('the same with an image that crashes at its start', () => {
         [25, update({ image: 'steady:1' })],
       ],
     });
-    const failed = story.at(/^task web\.1 .*: failed, desired/);
-    within(story.at(/paused: update paused due to failure or early termination of task/), failed, AT_ONCE);
-    expect(story.all(/^task web\.2 .* desired (ready|shutdown)/).filter(({ at }) => at < 25)).toEqual([]);
-    const tries = story.all(/^task web\.1 .*: failed, desired running/).map(({ at }) => at);
-    expect(tries.length).toBeGreaterThanOrEqual(3);
-    for (const [number, at] of tries.slice(1).entries()) within(at, (tries[number] ?? 0) + 5, START);
-    within(story.at(/updating: update in progress$/, 25), 25, AT_ONCE);
-    within(story.at(/completed: update completed$/, 25), 30, STOP + START + AT_ONCE);
+    const failed = history.at(/^task web\.1 .*: failed, desired/);
+    expectWithin(history.at(/paused: update paused due to failure or early termination of task/), failed, IMMEDIATE);
+    expect(history.all(/^task web\.2 .* desired (ready|shutdown)/).filter(({ at }) => at < 25)).toEqual([]);
+    const failureTimes = history.all(/^task web\.1 .*: failed, desired running/).map(({ at }) => at);
+    expect(failureTimes.length).toBeGreaterThanOrEqual(3);
+    for (const [index, at] of failureTimes.slice(1).entries()) expectWithin(at, (failureTimes[index] ?? 0) + 5, START);
+    expectWithin(history.at(/updating: update in progress$/, 25), 25, IMMEDIATE);
+    expectWithin(history.at(/completed: update completed$/, 25), 30, STOP + START + IMMEDIATE);
   });
 
-  test('rollback: the old image is back in the first slot, and the second one never left it', async () => {
-    const story = await play({
+  test('rollback: restores the old image in the first slot and never updates the second', async () => {
+    const history = await runTimeline({
       untilS: 30,
       requests: [
         [0, create()],
         [5, update({ image: 'broken:1', failureAction: 'rollback' })],
       ],
     });
-    const failed = story.at(/^task web\.1 .*: failed, desired/);
-    within(
-      story.at(/rollback_started: update rolled back due to failure or early termination of task/),
+    const failed = history.at(/^task web\.1 .*: failed, desired/);
+    expectWithin(
+      history.at(/rollback_started: update rolled back due to failure or early termination of task/),
       failed,
-      AT_ONCE,
+      IMMEDIATE,
     );
-    const back = story.at(/^task web\.1 .*: running, desired running$/, failed);
-    within(back, failed, STOP + START);
-    within(story.at(/rollback_completed: rollback completed$/), back + 5, AT_ONCE);
-    expect(story.all(/^task web\.2 .* desired (ready|shutdown)/)).toEqual([]);
+    const restoredAt = history.at(/^task web\.1 .*: running, desired running$/, failed);
+    expectWithin(restoredAt, failed, STOP + START);
+    expectWithin(history.at(/rollback_completed: rollback completed$/), restoredAt + 5, IMMEDIATE);
+    expect(history.all(/^task web\.2 .* desired (ready|shutdown)/)).toEqual([]);
   });
 });
 
-test('a worker loses power: down within three seconds, whole five seconds later; nothing moves back', async () => {
-  const story = await play({
+test('worker power loss: marks the node down in three seconds, replaces its tasks five seconds later, and moves none back', async () => {
+  const history = await runTimeline({
     workers: 2,
     untilS: 60,
     requests: [[0, create({ replicas: 3, image: 'steady:1' })]],
     faults: [[5, { kind: 'powerLoss', node: 'worker1', forMs: 25_000 }]],
   });
-  const down = story.at(/^node worker1 down/);
-  within(down, 5, 3.5);
-  const prepared = story.at(/^task web\.\d .*: assigned, desired ready$/, down);
-  within(prepared, down, AT_ONCE);
-  within(story.at(/^task web\.\d .*: ready, desired ready$/, down), prepared, START);
-  within(story.at(/: running, desired running$/, down), down + 5, START);
-  // What ran there keeps its last observed state until the node is back.
-  expect(story.all(/ on worker1 .*: (shutdown|failed|orphaned), /, down).every(({ at }) => at > 30)).toBe(true);
-  within(story.at(/^node worker1 ready/, 30), 30, 5);
-  within(story.at(/ on worker1 .*: (shutdown|failed), desired shutdown/, 30), 30, 5);
-  expect(story.all(/ on worker1 .*assigned/, 30)).toEqual([]);
+  const down = history.at(/^node worker1 down/);
+  expectWithin(down, 5, 3.5);
+  const prepared = history.at(/^task web\.\d .*: assigned, desired ready$/, down);
+  expectWithin(prepared, down, IMMEDIATE);
+  expectWithin(history.at(/^task web\.\d .*: ready, desired ready$/, down), prepared, START);
+  expectWithin(history.at(/: running, desired running$/, down), down + 5, START);
+  // The node's tasks keep their last observed state until the node is back.
+  expect(history.all(/ on worker1 .*: (shutdown|failed|orphaned), /, down).every(({ at }) => at > 30)).toBe(true);
+  expectWithin(history.at(/^node worker1 ready/, 30), 30, 5);
+  expectWithin(history.at(/ on worker1 .*: (shutdown|failed), desired shutdown/, 30), 30, 5);
+  expect(history.all(/ on worker1 .*assigned/, 30)).toEqual([]);
 });
 
-describe('the leader goes and comes again', () => {
-  test('a restart delay goes on with the time that is left', async () => {
-    const story = await play({
+describe('leader restart', () => {
+  test('resumes a restart delay with the remaining time', async () => {
+    const history = await runTimeline({
       untilS: 30,
       requests: [[0, create({ replicas: 1, image: 'broken:1', restartDelayMs: 10_000 })]],
       faults: [[4, { kind: 'crash', node: 'manager1', forMs: 2_000 }]],
     });
-    const [first, second] = story.all(/^task web\.1 .*: failed, desired running/).map(({ at }) => at);
-    within(second ?? 0, (first ?? 0) + 10, START);
+    const [first, second] = history.all(/^task web\.1 .*: failed, desired running/).map(({ at }) => at);
+    expectWithin(second ?? 0, (first ?? 0) + 10, START);
   });
 
-  test('after it stood still store time catches up: a restart delay takes no longer than asked', async () => {
-    const story = await play({
+  test('does not extend a restart delay while store time catches up after a leader pause', async () => {
+    const history = await runTimeline({
       untilS: 35,
       requests: [[0, create({ replicas: 1, image: 'broken:1', restartDelayMs: 10_000 })]],
       faults: [[4, { kind: 'pause', node: 'manager1', forMs: 15_000 }]],
     });
-    const failed = story.at(/^task web\.1 .*: failed, desired running/, 19);
-    expect(story.at(/^task web\.1 .*: failed, desired running/, failed + 1)).toBeLessThanOrEqual(failed + 10 + START);
+    const failed = history.at(/^task web\.1 .*: failed, desired running/, 19);
+    expect(history.at(/^task web\.1 .*: failed, desired running/, failed + 1)).toBeLessThanOrEqual(failed + 10 + START);
   });
 
-  test('a roll-out goes on with the slots that are left', async () => {
-    const story = await play({
+  test('resumes an update with the remaining slots', async () => {
+    const history = await runTimeline({
       untilS: 40,
       requests: [
         [0, create({ replicas: 3, updateDelayMs: 3_000 })],
@@ -255,21 +270,22 @@ describe('the leader goes and comes again', () => {
       ],
       faults: [[7, { kind: 'crash', node: 'manager1', forMs: 1_000 }]],
     });
-    const made = story.all(/^task web\.\d .* v\d+: assigned, desired ready$/, 5);
-    expect(made.map(({ text }) => text.split(' ')[1])).toEqual(['web.1', 'web.2', 'web.3']);
-    const ran = story.all(/^task web\.\d .*: running, desired running$/, 5).map(({ at }) => at);
-    expect(ran).toHaveLength(3);
-    for (const [number, { at }] of made.slice(1).entries()) within(at, (ran[number] ?? 0) + 3, AT_ONCE);
-    within(story.at(/completed: update completed$/), (ran[2] ?? 0) + 5, AT_ONCE);
+    const created = history.all(/^task web\.\d .* v\d+: assigned, desired ready$/, 5);
+    expect(created.map(({ text }) => text.split(' ')[1])).toEqual(['web.1', 'web.2', 'web.3']);
+    const runningTimes = history.all(/^task web\.\d .*: running, desired running$/, 5).map(({ at }) => at);
+    expect(runningTimes).toHaveLength(3);
+    for (const [index, { at }] of created.slice(1).entries())
+      expectWithin(at, (runningTimes[index] ?? 0) + 3, IMMEDIATE);
+    expectWithin(history.at(/completed: update completed$/), (runningTimes[2] ?? 0) + 5, IMMEDIATE);
   });
 });
 
-describe('the leader of three managers crashes', () => {
+describe('leader crash with three managers', () => {
   const crash = (atS: number) => [[atS, { kind: 'crash', node: 'leader', forMs: 25_000 }]] as const;
   const constraint = 'node.role==worker';
 
-  test('another leads within two seconds, no worker is down, and a restart delay goes on', async () => {
-    const story = await play({
+  test('elects a new leader within two seconds, marks no worker down, and resumes a restart delay', async () => {
+    const history = await runTimeline({
       managers: 3,
       untilS: 30,
       requests: [
@@ -278,14 +294,14 @@ describe('the leader of three managers crashes', () => {
       ],
       faults: crash(4),
     });
-    within(story.at(/^service later .* created/), 6, AT_ONCE);
-    expect(story.all(/^node worker\d down/)).toEqual([]);
-    const [first = 0, second = 0] = story.all(/^task web\.1 .*: failed, desired running/).map(({ at }) => at);
-    within(second, first + 10, START);
+    expectWithin(history.at(/^service later .* created/), 6, IMMEDIATE);
+    expect(history.all(/^node worker\d down/)).toEqual([]);
+    const [first = 0, second = 0] = history.all(/^task web\.1 .*: failed, desired running/).map(({ at }) => at);
+    expectWithin(second, first + 10, START);
   });
 
-  test('a roll-out goes on with the slots that are left, before it is back', async () => {
-    const story = await play({
+  test('resumes an update with the remaining slots before the old leader returns', async () => {
+    const history = await runTimeline({
       managers: 3,
       untilS: 35,
       requests: [
@@ -294,16 +310,16 @@ describe('the leader of three managers crashes', () => {
       ],
       faults: crash(7),
     });
-    const made = story.all(/^task web\.\d .* v\d+: assigned, desired ready$/, 5);
-    expect(made.map(({ text }) => text.split(' ')[1])).toEqual(['web.1', 'web.2', 'web.3']);
-    within(story.at(/completed: update completed$/), 5 + 2 * 3 + 5, 3 * (STOP + START));
+    const created = history.all(/^task web\.\d .* v\d+: assigned, desired ready$/, 5);
+    expect(created.map(({ text }) => text.split(' ')[1])).toEqual(['web.1', 'web.2', 'web.3']);
+    expectWithin(history.at(/completed: update completed$/), 5 + 2 * 3 + 5, 3 * (STOP + START));
   });
 });
 
 describe('drain', () => {
-  let story: Story;
+  let history: StoreHistory;
   beforeAll(async () => {
-    story = await play({
+    history = await runTimeline({
       workers: 2,
       untilS: 30,
       requests: [
@@ -315,43 +331,43 @@ describe('drain', () => {
     });
   });
 
-  test('replicated: a replacement without delay, which runs when the old task has stopped', () => {
-    const made = story.at(/^task web\.\d .*: assigned, desired ready$/, 5);
-    within(made, 5, AT_ONCE);
-    // It does not heed the signal, so it is killed when its three seconds of grace are over.
-    const stopped = story.at(/^task web\.\d .*: shutdown, desired shutdown$/, 5);
-    within(stopped, 8, 1);
-    within(story.at(/^task web\.\d .*: running, desired running$/, 5), stopped, START);
+  test('replicated: creates a replacement immediately and starts it after the old task has stopped', () => {
+    const created = history.at(/^task web\.\d .*: assigned, desired ready$/, 5);
+    expectWithin(created, 5, IMMEDIATE);
+    // The container ignores the stop signal, so it is killed after its three-second grace period.
+    const stopped = history.at(/^task web\.\d .*: shutdown, desired shutdown$/, 5);
+    expectWithin(stopped, 8, 1);
+    expectWithin(history.at(/^task web\.\d .*: running, desired running$/, 5), stopped, START);
   });
 
-  test('global: only a stop; active again, and it is back at once, while the replicated ones stay where they are', () => {
-    within(story.at(/^task every\.worker1 .*: running, desired shutdown$/, 5), 5, AT_ONCE);
-    expect(story.all(/^task every\.worker1 .* desired (ready|running)$/, 6).every(({ at }) => at > 20)).toBe(true);
-    within(story.at(/^task every\.worker1 .*: running, desired running$/, 20), 20, START + AT_ONCE);
-    expect(story.all(/^task web\./, 20)).toEqual([]);
+  test('global: stops the task and recreates it on reactivation, while replicated tasks do not move back', () => {
+    expectWithin(history.at(/^task every\.worker1 .*: running, desired shutdown$/, 5), 5, IMMEDIATE);
+    expect(history.all(/^task every\.worker1 .* desired (ready|running)$/, 6).every(({ at }) => at > 20)).toBe(true);
+    expectWithin(history.at(/^task every\.worker1 .*: running, desired running$/, 20), 20, START + IMMEDIATE);
+    expect(history.all(/^task web\./, 20)).toEqual([]);
   });
 });
 
-test('scale from five to two on two nodes: one is left on each, and the others are no history', async () => {
-  const story = await play({
+test('scale from five to two on two nodes: keeps one task on each node and deletes the others', async () => {
+  const history = await runTimeline({
     untilS: 15,
     requests: [
       [0, create({ replicas: 5 })],
       [5, { kind: 'scale', service: 'web', replicas: 2 }],
     ],
   });
-  const removed = story.all(/: running, desired remove$/, 5);
+  const removed = history.all(/: running, desired remove$/, 5);
   expect(removed.map(({ text }) => text.split(' ')[1]).sort()).toEqual(['web.3', 'web.4', 'web.5']);
-  for (const { at } of removed) within(at, 5, AT_ONCE);
-  expect(story.all(/^task web\.[345] .* deleted$/, 5)).toHaveLength(3);
+  for (const { at } of removed) expectWithin(at, 5, IMMEDIATE);
+  expect(history.all(/^task web\.[345] .* deleted$/, 5)).toHaveLength(3);
   const [one, other] = ['web\\.1', 'web\\.2'].map(
-    (slot) => story.all(new RegExp(`^task ${slot} .*: running, desired running$`))[0]?.text.split(' ')[4],
+    (slot) => history.all(new RegExp(`^task ${slot} .*: running, desired running$`))[0]?.text.split(' ')[4],
   );
   expect(one).not.toBe(other);
 });
 
-test('service rm: the name is free at once, the tasks are seen until they have stopped, under a new leader too', async () => {
-  const story = await play({
+test('service rm: frees the name immediately and keeps the tasks until they stop, even across a leader restart', async () => {
+  const history = await runTimeline({
     untilS: 25,
     requests: [
       [0, create({ image: 'stubborn:1' })],
@@ -360,12 +376,12 @@ test('service rm: the name is free at once, the tasks are seen until they have s
     ],
     faults: [[6, { kind: 'crash', node: 'manager1', forMs: 1_000 }]],
   });
-  within(story.at(/^service web removed$/), 5, AT_ONCE);
-  within(story.at(/^service web v\d+ created$/, 5), 5.5, AT_ONCE);
-  const told = story.all(/: running, desired remove$/, 5);
-  expect(told).toHaveLength(2);
-  for (const { at } of told) within(at, 5, AT_ONCE);
-  const deleted = story.all(/ deleted$/, 5);
+  expectWithin(history.at(/^service web removed$/), 5, IMMEDIATE);
+  expectWithin(history.at(/^service web v\d+ created$/, 5), 5.5, IMMEDIATE);
+  const stopRequested = history.all(/: running, desired remove$/, 5);
+  expect(stopRequested).toHaveLength(2);
+  for (const { at } of stopRequested) expectWithin(at, 5, IMMEDIATE);
+  const deleted = history.all(/ deleted$/, 5);
   expect(deleted).toHaveLength(2);
-  for (const { at } of deleted) within(at, 8, 4);
+  for (const { at } of deleted) expectWithin(at, 8, 4);
 });

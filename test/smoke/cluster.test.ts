@@ -3,7 +3,7 @@
 // This file must pass on a slow, busy machine, where a leader election or a rescheduled task can happen at any time.
 // It therefore retries every command, waits for every condition, and asserts no durations.
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { addressOf } from '../../src/lab/index.ts';
+import { labHostAddress } from '../../src/lab/index.ts';
 import type { Node, Task } from '../../src/model/index.ts';
 import { type CommandOptions, succeed } from '../support/command.ts';
 import { LabSwarm } from '../support/lab-swarm.ts';
@@ -60,7 +60,7 @@ async function expectRunning(service: string, replicas: number): Promise<void> {
 async function expectOnEveryNode(path: string, body: string): Promise<void> {
   for (const name of swarm.hosts) {
     const get = async () => {
-      const url = `http://${addressOf(swarm.lab, { name })}:${PUBLISHED_PORT}${path}`;
+      const url = `http://${labHostAddress(swarm.lab, { name })}:${PUBLISHED_PORT}${path}`;
       const response = await fetch(url, { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
       return (await response.text()).trim();
     };
@@ -142,9 +142,9 @@ describe('a cluster of three managers and one worker', { timeout: TEST_TIMEOUT_M
     };
     await expect.poll(findLeader, WAIT).toBeOneOf([...swarm.managers]);
     await swarm.kill(killed);
-    const survivors = swarm.managers.filter((name) => name !== killed);
-    [manager = ''] = survivors;
-    await expect.poll(leader, WAIT).toBeOneOf(survivors);
+    const remainingManagers = swarm.managers.filter((name) => name !== killed);
+    [manager = ''] = remainingManagers;
+    await expect.poll(leader, WAIT).toBeOneOf(remainingManagers);
     await write('service scale --detach web=4');
     await expectRunning('web', 4);
 

@@ -2,27 +2,28 @@ import { readdir } from 'node:fs/promises';
 import { succeed } from './command.ts';
 
 /**
- * What a host's kernel holds, as lines `NAMESPACE KIND …`, sorted; by the system's own programs, and nothing of the daemon's. Namespaces are called
- * `machine`, and by what follows the owner in their names.
+ * Returns the network state of a host's kernel as sorted lines of the form `NAMESPACE KIND …`. It uses only system
+ * tools and no daemon code. The host's own namespace is labeled `hostNamespace`, and the others by their name without the
+ * owner prefix.
  */
-export async function heldBy(machine: string, owner: string): Promise<readonly string[]> {
-  const own = (await readdir('/run/netns')).filter((name) => name.startsWith(`${owner}-`));
+export async function dumpKernelState(hostNamespace: string, owner: string): Promise<readonly string[]> {
+  const ownedNamespaces = (await readdir('/run/netns')).filter((name) => name.startsWith(`${owner}-`));
   const lines: string[] = [];
-  for (const namespace of [machine, ...own]) {
+  for (const namespace of [hostNamespace, ...ownedNamespaces]) {
     const text = await succeed('nsenter', [`--net=/run/netns/${namespace}`, 'sh', '-c', SCRIPT]);
-    const name = namespace === machine ? 'machine' : namespace.slice(owner.length + 1);
-    lines.push(...['namespace', ...linesOf(text)].map((line) => `${name} ${line}`));
+    const name = namespace === hostNamespace ? 'machine' : namespace.slice(owner.length + 1);
+    lines.push(...['namespace', ...parseOutput(text)].map((line) => `${name} ${line}`));
   }
   return lines.sort();
 }
 
-const SWITCHES = ['ip_forward', 'conf/*/rp_filter', 'conf/*/route_localnet', 'conf/*/send_redirects'];
-/** Six lines of JSON, and others as they are. A namespace that has gone meanwhile makes it fail. */
+const SYSCTLS = ['ip_forward', 'conf/*/rp_filter', 'conf/*/route_localnet', 'conf/*/send_redirects'];
+/** Prints six lines of JSON followed by plain text lines. It fails if the namespace has been deleted. */
 const SCRIPT = [
   `printf '%s\\n' address 'route show table all' 'neigh show nud permanent' rule | ip -j -d -batch -`,
   'bridge -j fdb',
   'nft -j list ruleset',
-  `cd /proc/sys/net; grep -H . ${SWITCHES.map((name) => `ipv4/${name}`).join(' ')} ipv6/conf/all/forwarding | sed 's/^/switch /'`,
+  `cd /proc/sys/net; grep -H . ${SYSCTLS.map((name) => `ipv4/${name}`).join(' ')} ipv6/conf/all/forwarding | sed 's/^/switch /'`,
   `for link in $(ip -o link | grep link/none | cut -d: -f2); do wg show $link endpoints | cut -f2 | sed 's/^/peer /'; done`,
 ].join('\n');
 
@@ -49,15 +50,15 @@ interface NftObject {
   readonly rule?: { readonly family: string; readonly chain: string; readonly expr: unknown };
 }
 
-function linesOf(text: string): readonly string[] {
-  const [links = '', routes = '', neighbours = '', rules = '', forwarding = '', nft = '', ...rest] = text.split('\n');
+function parseOutput(text: string): readonly string[] {
+  const [links = '', routes = '', neighbors = '', rules = '', forwarding = '', nft = '', ...rest] = text.split('\n');
   const entries = (line: string) => JSON.parse(line) as readonly Entry[];
   return [
     ...(JSON.parse(links) as readonly Link[]).flatMap(linkLines),
     ...entries(routes)
       .filter(({ protocol }) => protocol !== 'kernel')
       .map(({ dst, gateway = 'nobody', dev, table }) => `route ${dst} via ${gateway} dev ${dev} table ${table}`),
-    ...entries(neighbours).map(({ dst, dev, lladdr }) => `neighbour ${dev} ${dst} ${lladdr}`),
+    ...entries(neighbors).map(({ dst, dev, lladdr }) => `neighbour ${dev} ${dst} ${lladdr}`),
     ...entries(rules).map((rule) => `policy ${JSON.stringify(rule)}`),
     ...entries(forwarding).flatMap(({ ifname, mac, dst, state }) => {
       if (dst !== undefined) return `forwarding ${mac} to ${dst}`;
@@ -72,7 +73,7 @@ function linkLines({ ifindex, ifname, mtu, master, flags, addr_info }: Link): re
   if (ifname === 'lo') return [];
   return [
     `link ${ifname}${master === undefined ? '' : ` in ${master}`}${flags.includes('UP') ? '' : ' down'}`,
-    // One that is made anew has another number.
+    // The interface index reveals whether a device was recreated.
     `device ${ifname} number ${ifindex} mtu ${mtu}`,
     ...addr_info.flatMap(({ local, prefixlen, scope }) =>
       scope === 'link' ? [] : `address ${ifname} ${local}/${prefixlen}`,
@@ -92,14 +93,16 @@ function nftLines(objects: readonly NftObject[]): readonly string[] {
         : [`table ${table.family} ${table.name}`, `handle ${table.family} ${table.name} ${table.handle}`],
     ),
     ...objects.flatMap(({ chain }) => (chain === undefined ? [] : `chain ${chain.family} ${chain.name}`)),
-    // Sets whose elements expire are filled by packets.
+    // Skip sets with a timeout, because traffic populates them.
     ...objects
       .flatMap(({ set, map }) => set ?? map ?? [])
       .filter(({ timeout }) => timeout === undefined)
       .flatMap(({ family, name, elem = [] }) =>
-        elem.map((one) => `element ${family} ${name} ${valuesIn(one).join(' ')}`),
+        elem.map((element) => `element ${family} ${name} ${leafValues(element).join(' ')}`),
       ),
-    ...[...rules].flatMap(([chain, all]) => all.map(({ expr }, at) => `rule ${chain} ${at} ${JSON.stringify(expr)}`)),
+    ...[...rules].flatMap(([chain, all]) =>
+      all.map(({ expr }, index) => `rule ${chain} ${index} ${JSON.stringify(expr)}`),
+    ),
     ...[...rules].flatMap(([chain, all]) => {
       const choices = all.flatMap(({ expr }) => /"dnat".*"numgen"(.*)/.exec(JSON.stringify(expr))?.[1] ?? []).join();
       return [...choices.matchAll(/\[\d+,"([^"]+)"\]/g)].map(([, address]) => `backend ${chain} ${address}`);
@@ -107,6 +110,6 @@ function nftLines(objects: readonly NftObject[]): readonly string[] {
   ];
 }
 
-function valuesIn(json: unknown): readonly unknown[] {
-  return typeof json === 'object' && json !== null ? Object.values(json).flatMap(valuesIn) : [json];
+function leafValues(json: unknown): readonly unknown[] {
+  return typeof json === 'object' && json !== null ? Object.values(json).flatMap(leafValues) : [json];
 }

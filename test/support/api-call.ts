@@ -1,14 +1,17 @@
 import { request } from 'node:http';
 
-export interface ApiAnswer {
+export interface ApiResponse {
   readonly status: number;
-  /** Parsed when it is JSON. */
+  /** The parsed body for JSON responses, or the raw text otherwise. */
   readonly body: unknown;
   readonly headers: Record<string, unknown>;
 }
 
-/** One call of the Engine API on a socket; bytes are sent as a tar archive, everything else as JSON. Costs a tenth of what the CLI does. */
-export function apiCall(socketPath: string, method: string, path: string, body?: unknown): Promise<ApiAnswer> {
+/**
+ * Makes one Engine API request over a Unix socket. A buffer is sent as a tar archive, and any other body as JSON. This
+ * costs about a tenth of a CLI call.
+ */
+export function apiCall(socketPath: string, method: string, path: string, body?: unknown): Promise<ApiResponse> {
   const isArchive = Buffer.isBuffer(body);
   return new Promise((resolve, reject) => {
     const headers = { 'content-type': isArchive ? 'application/x-tar' : 'application/json' };
@@ -31,9 +34,9 @@ export function apiCall(socketPath: string, method: string, path: string, body?:
   });
 }
 
-/** Like `apiCall`, but throws with the answer when it is no success. */
+/** Like `apiCall`, but returns the body and throws if the status is not a success. */
 export async function apiCallOk(socketPath: string, method: string, path: string, body?: unknown): Promise<unknown> {
-  const answer = await apiCall(socketPath, method, path, body);
-  if (answer.status < 300) return answer.body;
-  throw new Error(`${method} ${path} was answered with ${answer.status}: ${JSON.stringify(answer.body)}`);
+  const response = await apiCall(socketPath, method, path, body);
+  if (response.status < 300) return response.body;
+  throw new Error(`${method} ${path} returned status ${response.status}: ${JSON.stringify(response.body)}`);
 }

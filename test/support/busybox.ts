@@ -6,45 +6,48 @@ import { succeed } from './command.ts';
 
 const folders = 'bin sbin usr/bin usr/sbin etc tmp root proc sys dev var run home'.split(' ');
 
-/** Makes `busybox:latest` on whatever serves the Docker API on `socket`, from Debian's static busybox; `alias` names it as well. */
-export async function importBusybox(server: { readonly socket: string }, ...alias: string[]): Promise<void> {
+/**
+ * Builds `busybox:latest` from Debian's static busybox and imports it through the Docker API at `socket`. Each alias is
+ * added as a tag.
+ */
+export async function importBusybox(server: { readonly socket: string }, ...aliases: string[]): Promise<void> {
   await importImages(server, { 'busybox:latest': ['CMD ["sh"]'] });
-  for (const name of alias)
-    await apiCallOk(server.socket, 'POST', `/images/busybox:latest/tag?${new URLSearchParams(named(name))}`);
+  for (const name of aliases)
+    await apiCallOk(server.socket, 'POST', `/images/busybox:latest/tag?${new URLSearchParams(splitReference(name))}`);
 }
 
-/** Makes images of the same files, each with instructions of a Dockerfile by its name. */
+/** Imports images that share the busybox root file system. `images` maps each name to its Dockerfile instructions. */
 export async function importImages(
   { socket }: { readonly socket: string },
   images: Readonly<Record<string, readonly string[]>>,
 ): Promise<void> {
   const archive = await rootArchive();
   for (const [name, instructions] of Object.entries(images)) {
-    const query = new URLSearchParams({ fromSrc: '-', ...named(name) });
+    const query = new URLSearchParams({ fromSrc: '-', ...splitReference(name) });
     for (const change of ['ENV PATH=/bin:/sbin:/usr/bin', ...instructions]) query.append('changes', change);
-    const said = String(await apiCallOk(socket, 'POST', `/images/create?${query}`, archive));
-    // What goes wrong after the first byte of an answer stands in its text.
-    if (said.includes('errorDetail')) throw new Error(`importing ${name}: ${said}`);
+    const output = String(await apiCallOk(socket, 'POST', `/images/create?${query}`, archive));
+    // Errors that occur after the response has started are reported in its body.
+    if (output.includes('errorDetail')) throw new Error(`failed to import ${name}: ${output}`);
   }
 }
 
-function named(image: string): { repo: string; tag: string } {
+function splitReference(image: string): { repo: string; tag: string } {
   const colon = image.lastIndexOf(':');
   return colon < 0 ? { repo: image, tag: 'latest' } : { repo: image.slice(0, colon), tag: image.slice(colon + 1) };
 }
 
 let archive: Promise<Buffer> | undefined;
 
-/** Made once, for all images of a test process. */
+/** Returns the root file system archive, which is built once per test process. */
 function rootArchive(): Promise<Buffer> {
-  archive ??= makeArchive();
+  archive ??= buildArchive();
   return archive;
 }
 
-async function makeArchive(): Promise<Buffer> {
+async function buildArchive(): Promise<Buffer> {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-busybox-'));
   try {
-    await makeRoot(join(directory, 'root'));
+    await createRootfs(join(directory, 'root'));
     await succeed('tar', ['-C', join(directory, 'root'), '-cf', join(directory, 'root.tar'), '.']);
     return await readFile(join(directory, 'root.tar'));
   } finally {
@@ -52,8 +55,8 @@ async function makeArchive(): Promise<Buffer> {
   }
 }
 
-/** A root directory with all programs of busybox and some users and groups. */
-async function makeRoot(root: string): Promise<void> {
+/** Creates a root file system with all busybox applets and a few users and groups. */
+async function createRootfs(root: string): Promise<void> {
   for (const folder of folders) await mkdir(join(root, folder), { recursive: true });
   await chmod(join(root, 'tmp'), 0o1777);
   await cp('/bin/busybox', join(root, 'bin/busybox'));

@@ -5,20 +5,23 @@ import { join } from 'node:path';
 import * as x509 from '@peculiar/x509';
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
-const LIFE_MS = 3_600_000;
+const VALIDITY_MS = 3_600_000;
 
-/** An authority for tests, which writes what it issues as `NAME-cert.pem` and `NAME-key.pem`, and itself as `ca.pem`. */
+/** A test CA. It writes its own certificate and those that it issues as PEM files. */
 export interface TestAuthority {
   readonly caFile: string;
   issue(name: string): Promise<{ readonly cert: string; readonly key: string }>;
 }
 
-/** Makes an authority whose files lie in `directory`; `name` keeps those of two apart. */
-export async function makeAuthority(directory: string, name: string): Promise<TestAuthority> {
+/**
+ * Creates a CA that writes its files to `directory`. `name` prefixes the file names, so that several CAs can share a
+ * directory.
+ */
+export async function createTestAuthority(directory: string, name: string): Promise<TestAuthority> {
   const keys = await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
   const root = await x509.X509CertificateGenerator.createSelfSigned(
     {
-      ...lifeOf(`CN=${name}`),
+      ...certificateDefaults(`CN=${name}`),
       name: `CN=${name}`,
       keys,
       extensions: [
@@ -32,13 +35,13 @@ export async function makeAuthority(directory: string, name: string): Promise<Te
   await writeFile(caFile, root.toString('pem'));
   return {
     caFile,
-    issue: async (holder) => {
-      const own = await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
+    issue: async (commonName) => {
+      const leafKeys = await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
       const certificate = await x509.X509CertificateGenerator.create(
         {
-          ...lifeOf(`CN=${holder}`),
+          ...certificateDefaults(`CN=${commonName}`),
           issuer: root.subject,
-          publicKey: own.publicKey,
+          publicKey: leafKeys.publicKey,
           signingKey: keys.privateKey,
           extensions: [
             new x509.SubjectAlternativeNameExtension([{ type: 'ip', value: '127.0.0.1' }]),
@@ -47,22 +50,25 @@ export async function makeAuthority(directory: string, name: string): Promise<Te
         },
         webcrypto,
       );
-      const [cert, key] = [join(directory, `${name}-${holder}-cert.pem`), join(directory, `${name}-${holder}-key.pem`)];
+      const [cert, key] = [
+        join(directory, `${name}-${commonName}-cert.pem`),
+        join(directory, `${name}-${commonName}-key.pem`),
+      ];
       await writeFile(cert, certificate.toString('pem'));
-      const body = Buffer.from(await webcrypto.subtle.exportKey('pkcs8', own.privateKey));
+      const body = Buffer.from(await webcrypto.subtle.exportKey('pkcs8', leafKeys.privateKey));
       await writeFile(key, x509.PemConverter.encode(body, 'PRIVATE KEY'), { mode: 0o600 });
       return { cert, key };
     },
   };
 }
 
-function lifeOf(subject: string) {
+function certificateDefaults(subject: string) {
   const now = Date.now();
   return {
     subject,
     serialNumber: randomBytes(8).toString('hex'),
-    notBefore: new Date(now - LIFE_MS),
-    notAfter: new Date(now + LIFE_MS),
+    notBefore: new Date(now - VALIDITY_MS),
+    notAfter: new Date(now + VALIDITY_MS),
     signingAlgorithm: algorithm,
   };
 }

@@ -1,25 +1,28 @@
 import { importBusybox } from './busybox.ts';
-import { until } from './command.ts';
+import { waitFor } from './command.ts';
 import { Daemon, type DaemonOptions } from './daemon.ts';
 import { type Dockerd, startDockerd } from './dockerd.ts';
-import { OwnNetwork } from './network.ts';
+import { NetworkNamespace } from './network-namespace.ts';
 
-/** Of a daemon's log, where its nodes did not come to what was expected. */
+/** Number of manager log lines to include when a wait times out. */
 const LOG_LINES = 30;
 
 export interface ClusterOptions {
   readonly workers: number;
-  /** Of each daemon, by its place: 0 is the manager's. Laid over the names that the harness gives. */
-  readonly configuration?: (at: number) => NonNullable<DaemonOptions['configuration']>;
-  /** Each node has a network of its own, on one wire: for services in networks, which a machine can have for one daemon alone. */
-  readonly isWired?: true;
-  /** The last node has a Docker Engine; only where each has a network of its own. */
+  /** Returns configuration overrides for the daemon at each index. Index 0 is the manager. */
+  readonly configuration?: (index: number) => NonNullable<DaemonOptions['configuration']>;
+  /**
+   * Gives each node its own network namespace on a shared bridge. Overlay networks need this, because only one daemon
+   * per namespace can manage them.
+   */
+  readonly isolateNetworks?: true;
+  /** Runs the last node on a Docker Engine. Requires `isolateNetworks`. */
   readonly hasDockerNode?: true;
-  /** What busybox is called besides, on every node. */
+  /** Additional tags for busybox on every node. */
   readonly images?: readonly string[];
 }
 
-/** A node as `docker node ls` has it. */
+/** A row of `docker node ls`. */
 export interface ListedNode {
   readonly ID: string;
   readonly Hostname: string;
@@ -29,54 +32,61 @@ export interface ListedNode {
 }
 
 /**
- * One manager and its workers on this machine, each a daemon of its own, with the embedded engine unless it is asked for otherwise, named node1 (the manager), node2 and so
- * on. They meet over loopback, as machines over their network.
+ * A test cluster of one manager (node1) and its workers (node2 and so on), each a separate daemon on this host. By
+ * default, the daemons use the embedded engine and connect over loopback.
  */
 export class Cluster {
   readonly manager: Daemon;
   readonly workers: readonly Daemon[];
 
-  /** That of the last node, where it has one. */
+  /** The Docker Engine of the last node, if it has one. */
   readonly dockerd: Dockerd | undefined;
 
-  readonly #networks: readonly OwnNetwork[];
+  readonly #networks: readonly NetworkNamespace[];
 
-  private constructor([manager, ...workers]: readonly Daemon[], networks: readonly OwnNetwork[], dockerd?: Dockerd) {
-    if (manager === undefined) throw new Error('a cluster has a manager');
+  private constructor(
+    [manager, ...workers]: readonly Daemon[],
+    networks: readonly NetworkNamespace[],
+    dockerd?: Dockerd,
+  ) {
+    if (manager === undefined) throw new Error('a test cluster needs a manager');
     this.#networks = networks;
     this.dockerd = dockerd;
     this.manager = manager;
     this.workers = workers;
   }
 
-  /** Starts the daemons, with busybox on each, makes the swarm and joins the workers; resolves when all nodes are ready. */
+  /**
+   * Starts the daemons, imports busybox on each, initializes the swarm and joins the workers. Resolves when all nodes
+   * are ready.
+   */
   static async start({
     workers,
     configuration,
-    isWired,
+    isolateNetworks,
     hasDockerNode,
     images = [],
   }: ClusterOptions): Promise<Cluster> {
-    const networks = isWired === true ? await OwnNetwork.makeWired(workers + 1) : [];
+    const networks = isolateNetworks === true ? await NetworkNamespace.createBridged(workers + 1) : [];
     const daemons: Daemon[] = [];
     const dockerd = hasDockerNode === true ? await startDockerd('node', networks[workers]) : undefined;
     try {
-      for (let at = 0; at <= workers; at++) {
-        const settings = { hostname: `node${at + 1}`, ...configuration?.(at) };
-        const network = networks[at];
-        const place = network === undefined ? {} : { network };
+      for (let index = 0; index <= workers; index++) {
+        const settings = { hostname: `node${index + 1}`, ...configuration?.(index) };
+        const network = networks[index];
+        const networkOption = network === undefined ? {} : { network };
         const engine =
-          dockerd === undefined || at < workers
+          dockerd === undefined || index < workers
             ? ({ engine: 'embedded' } as const)
             : ({ engine: 'docker', dockerSocket: dockerd.socket } as const);
-        const daemon = await Daemon.start({ ...engine, configuration: settings, ...place });
+        const daemon = await Daemon.start({ ...engine, configuration: settings, ...networkOption });
         daemons.push(daemon);
         await importBusybox(daemon, ...images);
       }
       const cluster = new Cluster(daemons, networks, dockerd);
       await cluster.manager.initSwarm();
       for (const worker of cluster.workers) await cluster.join(worker);
-      await cluster.untilNodes((nodes) => nodes.every(({ Status }) => Status === 'Ready'));
+      await cluster.waitForNodes((nodes) => nodes.every(({ Status }) => Status === 'Ready'));
       return cluster;
     } catch (error) {
       for (const daemon of daemons.reverse()) await daemon.dispose();
@@ -86,32 +96,32 @@ export class Cluster {
     }
   }
 
-  /** The daemons by name: node1 is the manager. */
+  /** Returns the daemon with the given node name. The manager is node1. */
   node(name: string): Daemon {
     const found = [this.manager, ...this.workers][Number(name.slice('node'.length)) - 1];
-    if (found === undefined) throw new Error(`there is no ${name}`);
+    if (found === undefined) throw new Error(`no such node: ${name}`);
     return found;
   }
 
-  /** What `nsenter` is told to be on the wire and no node; only where each node has a network of its own. */
-  get wire(): readonly string[] {
-    return this.#networks.at(-1)?.entry.slice(1) ?? [];
+  /** The `nsenter` arguments for the namespace of the shared bridge. Requires `isolateNetworks`. */
+  get bridgeNsenterArgs(): readonly string[] {
+    return this.#networks.at(-1)?.nsenterPrefix.slice(1) ?? [];
   }
 
-  /** What a command begins with to run in the network of a node; only where each has one of its own. */
-  entryOf(name: string): readonly string[] {
-    return this.#networks[Number(name.slice('node'.length)) - 1]?.entry ?? [];
+  /** Returns the command prefix that runs a program in a node's network namespace. Requires `isolateNetworks`. */
+  nsenterPrefix(name: string): readonly string[] {
+    return this.#networks[Number(name.slice('node'.length)) - 1]?.nsenterPrefix ?? [];
   }
 
-  /** The docker CLI on the manager, which must succeed; its trimmed output. */
+  /** Runs the docker CLI against the manager and returns its trimmed output. Throws if the command fails. */
   docker(...args: readonly string[]): Promise<string> {
     return this.manager.dockerOk(args);
   }
 
-  /** Makes a daemon a worker, as the manager's `docker swarm join-token worker` says it. */
+  /** Joins a daemon as a worker, using the token from `docker swarm join-token worker`. */
   async join(worker: Daemon): Promise<string> {
     const token = await this.docker('swarm', 'join-token', '-q', 'worker');
-    // Where it would listen as a manager: the daemons of this machine can't all do so at the same port.
+    // Daemons on the same host need distinct listen addresses in case they are promoted.
     const listen = ['--listen-addr', worker.address];
     return worker.dockerOk(['swarm', 'join', ...listen, '--token', token, this.manager.address]);
   }
@@ -121,29 +131,29 @@ export class Cluster {
     return lines.split('\n').map((line) => JSON.parse(line) as ListedNode);
   }
 
-  /** Waits until `docker node ls` shows what is asked for. */
-  async untilNodes(isSo: (nodes: readonly ListedNode[]) => boolean, timeoutMs?: number): Promise<void> {
+  /** Waits until the output of `docker node ls` satisfies the predicate. */
+  async waitForNodes(predicate: (nodes: readonly ListedNode[]) => boolean, timeoutMs?: number): Promise<void> {
     let last: readonly ListedNode[] = [];
     try {
       const probe = async () => {
         last = await this.nodes();
-        return isSo(last);
+        return predicate(last);
       };
-      await until('the nodes are as expected', probe, timeoutMs);
+      await waitFor('the nodes are in the expected state', probe, timeoutMs);
     } catch (cause) {
-      throw new Error(`the nodes are ${JSON.stringify(last)}`, { cause });
+      throw new Error(`nodes did not reach the expected state; last seen: ${JSON.stringify(last)}`, { cause });
     }
   }
 
-  /** Waits until `docker node ls` shows this status of a node. */
-  untilStatus(name: string, status: 'Ready' | 'Down' | 'Unknown', timeoutMs?: number): Promise<void> {
-    const isSo = (nodes: readonly ListedNode[]) =>
+  /** Waits until `docker node ls` reports the given status for a node. */
+  waitForStatus(name: string, status: 'Ready' | 'Down' | 'Unknown', timeoutMs?: number): Promise<void> {
+    const predicate = (nodes: readonly ListedNode[]) =>
       nodes.some(({ Hostname, Status }) => Hostname === name && Status === status);
-    return this.untilNodes(isSo, timeoutMs);
+    return this.waitForNodes(predicate, timeoutMs);
   }
 
-  /** Names of the nodes on which tasks of a service run, sorted; as `docker service ps` has them. */
-  async placesOf(service: string): Promise<string[]> {
+  /** Returns the sorted node names of a service's running tasks, according to `docker service ps`. */
+  async runningTaskNodes(service: string): Promise<string[]> {
     const filter = ['--filter', 'desired-state=running'];
     const lines = await this.docker('service', 'ps', ...filter, '--format', '{{.Node}} {{.CurrentState}}', service);
     return lines
@@ -153,23 +163,30 @@ export class Cluster {
       .sort();
   }
 
-  /** Waits until the tasks of a service run on these nodes, one name for each task. */
-  async untilPlaces(service: string, isSo: (places: readonly string[]) => boolean, timeoutMs?: number): Promise<void> {
+  /** Waits until the node names of a service's running tasks (one per task) satisfy the predicate. */
+  async waitForTaskNodes(
+    service: string,
+    predicate: (nodeNames: readonly string[]) => boolean,
+    timeoutMs?: number,
+  ): Promise<void> {
     let last: readonly string[] = [];
     try {
       const probe = async () => {
-        last = await this.placesOf(service);
-        return isSo(last);
+        last = await this.runningTaskNodes(service);
+        return predicate(last);
       };
-      await until('tasks are in their places', probe, timeoutMs);
+      await waitFor('the tasks run on the expected nodes', probe, timeoutMs);
     } catch (cause) {
       const tasks = await this.docker('service', 'ps', '--no-trunc', service);
       const log = this.manager.output.trimEnd().split('\n').slice(-LOG_LINES).join('\n');
-      throw new Error(`${service} runs on ${last.join(', ')}:\n${tasks}\nThe manager said last:\n${log}`, { cause });
+      throw new Error(
+        `${service} is running on ${last.join(', ')}:\n${tasks}\nLast lines of the manager log:\n${log}`,
+        { cause },
+      );
     }
   }
 
-  /** Ends all daemons and what they ran; throws what is left, once it has ended the others. */
+  /** Stops all daemons and their containers. It attempts every cleanup step and then throws any errors. */
   async dispose(): Promise<void> {
     const steps = [
       ...[...this.workers, this.manager].map((daemon) => () => daemon.dispose()),

@@ -1,32 +1,35 @@
-// A small process that starts programs for a large one: see `run`.
+// A small helper process that spawns commands on behalf of the much larger test process. See `run` in `command.ts`.
 import { spawn } from 'node:child_process';
-import type { Answer, CommandResult, Order } from './command.ts';
+import type { CommandResult, RunRequest, RunResponse } from './command.ts';
 
-process.on('message', (order: Order) => {
-  const answer = (what: Answer) => process.connected && process.send?.(what);
-  carryOut(order).then(
-    (result) => answer({ id: order.id, result }),
-    (error: Error) => answer({ id: order.id, error }),
+process.on('message', (request: RunRequest) => {
+  const respond = (response: RunResponse) => process.connected && process.send?.(response);
+  execute(request).then(
+    (result) => respond({ id: request.id, result }),
+    (error: Error) => respond({ id: request.id, error }),
   );
 });
-// An interrupt from the terminal is for who asks, and who has to clean up then. This one ends with its channel.
+// Ignore terminal signals, because the parent still needs this process for its cleanup. This process exits when its IPC
+// channel closes.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);
 
-function carryOut({ command, args, env, input, timeoutMs }: Order): Promise<CommandResult> {
+function execute({ command, args, env, input, timeoutMs }: RunRequest): Promise<CommandResult> {
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, { env, stdio: ['pipe', 'pipe', 'pipe'] });
     const stdout: Buffer[] = [];
     const stderr: Buffer[] = [];
     child.stdout.on('data', (chunk: Buffer) => stdout.push(chunk));
     child.stderr.on('data', (chunk: Buffer) => stderr.push(chunk));
-    // A program that ends without reading its input is no failure of ours.
+    // A command may exit without reading its input, which is not an error.
     child.stdin.on('error', () => undefined);
     if (typeof input === 'object' && 'open' in input) child.on('exit', () => child.stdin.destroy());
     else child.stdin.end(input);
     const timer = setTimeout(() => {
       child.kill('SIGKILL');
-      const sofar = `${Buffer.concat(stdout)}${Buffer.concat(stderr)}`;
-      reject(new Error(`${command} ${args.join(' ')} did not end within ${timeoutMs} ms; so far: ${sofar}`));
+      const partialOutput = `${Buffer.concat(stdout)}${Buffer.concat(stderr)}`;
+      reject(
+        new Error(`${command} ${args.join(' ')} timed out after ${timeoutMs} ms; output so far: ${partialOutput}`),
+      );
     }, timeoutMs);
     child.on('error', (error) => {
       clearTimeout(timer);

@@ -9,14 +9,16 @@ export interface CommandResult {
 
 export interface CommandOptions {
   readonly env?: Readonly<Record<string, string>>;
-  /** What it reads; `open` = nothing, but the input does not end (script(1) takes its end for its own). */
+  /**
+   * Data for standard input. `{ open: true }` sends nothing but keeps the input open, because script(1) exits on EOF.
+   */
   readonly input?: string | Uint8Array | { readonly open: true };
-  /** After this long the command is killed and the call throws. */
+  /** The command is killed and the call throws after this timeout. */
   readonly timeoutMs?: number;
 }
 
-/** What `command-runner.ts` is told. */
-export interface Order {
+/** A request to `command-runner.ts`. */
+export interface RunRequest {
   readonly id: number;
   readonly command: string;
   readonly args: readonly string[];
@@ -25,27 +27,29 @@ export interface Order {
   readonly timeoutMs: number;
 }
 
-export type Answer = { readonly id: number } & ({ readonly result: CommandResult } | { readonly error: Error });
+export type RunResponse = { readonly id: number } & ({ readonly result: CommandResult } | { readonly error: Error });
 
 const DEFAULT_TIMEOUT_MS = 60_000;
 
-const waiting = new Map<number, PromiseWithResolvers<CommandResult>>();
+const pending = new Map<number, PromiseWithResolvers<CommandResult>>();
 let runner: ChildProcess | undefined;
 let lastId = 0;
 
 /**
- * Runs a program to its end and gives what it wrote; does not throw on a status other than 0. Another process starts it: to fork one of
- * hundreds of megabytes takes longer than most programs do, and tests run thousands.
+ * Runs a command to completion and returns its status and output. It does not throw on a nonzero status.
+ *
+ * A helper process spawns the command, because forking a process of several hundred megabytes takes longer than most
+ * commands do, and the tests run thousands of them.
  */
 export function run(command: string, args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   const { env, input, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
-  const answered = Promise.withResolvers<CommandResult>();
+  const deferred = Promise.withResolvers<CommandResult>();
   const id = ++lastId;
-  waiting.set(id, answered);
+  pending.set(id, deferred);
   runner ??= startRunner();
   runner.channel?.ref();
-  runner.send({ id, command, args, env: { ...process.env, ...env }, input, timeoutMs } satisfies Order);
-  return answered.promise;
+  runner.send({ id, command, args, env: { ...process.env, ...env }, input, timeoutMs } satisfies RunRequest);
+  return deferred.promise;
 }
 
 function startRunner(): ChildProcess {
@@ -54,53 +58,61 @@ function startRunner(): ChildProcess {
     serialization: 'advanced',
   });
   child.unref();
-  child.on('message', (answer: Answer) => {
-    if ('result' in answer) waiting.get(answer.id)?.resolve(answer.result);
-    else waiting.get(answer.id)?.reject(answer.error);
-    waiting.delete(answer.id);
-    if (waiting.size === 0) child.channel?.unref();
+  child.on('message', (response: RunResponse) => {
+    if ('result' in response) pending.get(response.id)?.resolve(response.result);
+    else pending.get(response.id)?.reject(response.error);
+    pending.delete(response.id);
+    if (pending.size === 0) child.channel?.unref();
   });
   child.on('disconnect', () => {
     runner = undefined;
-    for (const { reject } of waiting.values()) reject(new Error('the process that starts programs has ended'));
-    waiting.clear();
+    for (const { reject } of pending.values()) reject(new Error('the command runner process exited'));
+    pending.clear();
   });
   return child;
 }
 
-/** Like `run`, but throws with the program's words when it fails; gives its trimmed standard output. */
+/** Like `run`, but returns the trimmed standard output and throws an error with the command's output if it fails. */
 export async function succeed(command: string, args: readonly string[], options: CommandOptions = {}): Promise<string> {
   const { status, stdout, stderr } = await run(command, args, options);
-  if (status !== 0) throw new Error(`${command} ${args.join(' ')} ended with ${status}: ${stderr}${stdout}`);
+  if (status !== 0) throw new Error(`${command} ${args.join(' ')} exited with status ${status}: ${stderr}${stdout}`);
   return stdout.trim();
 }
 
-const REST_MS = 25;
-/** Rests this many times as long as a look took: a test that waits through the CLI must not take the processor from what it waits for. */
-const RESTS_PER_LOOK = 3;
-/** And for this share of the time that it has waited, up to `LONGEST_REST_MS`: what takes seconds is not asked for forty times in each. */
-const SHARE_OF_WAIT = 0.1;
-const LONGEST_REST_MS = 200;
+const MIN_POLL_DELAY_MS = 25;
+/**
+ * The delay is at least this multiple of the probe's duration, so that polling through the CLI does not starve the
+ * daemon of CPU.
+ */
+const PROBE_DURATION_FACTOR = 3;
+/**
+ * The delay also grows to this fraction of the elapsed time, up to `MAX_BACKOFF_MS`, so that long waits poll less
+ * often.
+ */
+const ELAPSED_FRACTION = 0.1;
+const MAX_BACKOFF_MS = 200;
 
-/** Polls until `probe` gives something; for conditions that nothing announces. */
-export async function until<T>(
-  what: string,
+/**
+ * Polls until `probe` returns something other than `undefined` or `false`. Use it for conditions that emit no event.
+ */
+export async function waitFor<T>(
+  description: string,
   probe: () => Promise<T | undefined | false>,
   timeoutMs = 20_000,
 ): Promise<T> {
-  const begunAt = performance.now();
-  const deadline = begunAt + timeoutMs;
+  const startedAt = performance.now();
+  const deadline = startedAt + timeoutMs;
   for (;;) {
-    const lookedAt = performance.now();
+    const probeStartedAt = performance.now();
     const found = await probe();
     if (found !== undefined && found !== false) return found;
     const now = performance.now();
-    if (now > deadline) throw new Error(`${what} did not come true within ${timeoutMs} ms`);
-    const restMs = Math.max(
-      REST_MS,
-      RESTS_PER_LOOK * (now - lookedAt),
-      Math.min(LONGEST_REST_MS, SHARE_OF_WAIT * (now - begunAt)),
+    if (now > deadline) throw new Error(`condition "${description}" was not met within ${timeoutMs} ms`);
+    const delayMs = Math.max(
+      MIN_POLL_DELAY_MS,
+      PROBE_DURATION_FACTOR * (now - probeStartedAt),
+      Math.min(MAX_BACKOFF_MS, ELAPSED_FRACTION * (now - startedAt)),
     );
-    await new Promise((resolve) => setTimeout(resolve, Math.min(restMs, deadline - now)));
+    await new Promise((resolve) => setTimeout(resolve, Math.min(delayMs, deadline - now)));
   }
 }

@@ -3,61 +3,61 @@ import { once } from 'node:events';
 import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ownerOf } from '../../src/node/runtime/embedded/embedded.ts';
-import { type ApiAnswer, apiCall, apiCallOk } from './api-call.ts';
-import { type CommandOptions, run, succeed, until } from './command.ts';
-import { untilNoTrace } from './leftovers.ts';
-import type { OwnMounts } from './mounts.ts';
-import type { OwnNetwork } from './network.ts';
-import { ownPlace } from './node/listen-address.ts';
+import { ownerName } from '../../src/node/runtime/embedded/embedded.ts';
+import { type ApiResponse, apiCall, apiCallOk } from './api-call.ts';
+import { type CommandOptions, run, succeed, waitFor } from './command.ts';
+import { waitForNoLeftovers } from './leftovers.ts';
+import type { MountNamespace } from './mount-namespace.ts';
+import type { NetworkNamespace } from './network-namespace.ts';
+import { uniqueListenAddress } from './node/listen-address.ts';
 
 export interface DaemonOptions {
   readonly engine: 'embedded' | 'docker';
   readonly dockerSocket?: string;
-  /** Lays settings over the configuration file. */
+  /** Settings to merge into the configuration file. */
   readonly configuration?: Readonly<Record<string, unknown>>;
-  /** More of its command line. */
+  /** Additional command-line flags. */
   readonly flags?: readonly string[];
-  /** Keeps state and run directories that a daemon before left. */
+  /** Reuses the state and run directories of a previous daemon. */
   readonly directory?: string;
-  /** Instead of one of its own: another daemon's. */
+  /** Uses another daemon's run directory instead of a private one. */
   readonly runDirectory?: string;
-  /** Instead of the machine's. */
-  readonly network?: OwnNetwork;
-  /** Instead of the machine's. */
-  readonly mounts?: OwnMounts;
-  /** Number of the user, and of his only group, who runs it instead of root. */
+  /** Network namespace to run in. Defaults to the host's. */
+  readonly network?: NetworkNamespace;
+  /** Mount namespace to run in. Defaults to the host's. */
+  readonly mounts?: MountNamespace;
+  /** UID (and only GID) to run as instead of root. */
   readonly user?: number;
 }
 
-/** A start takes a third of a second of a processor, which a machine with many other tests under way may not give it soon. */
+/** Startup needs about 0.3 s of CPU time, but can take much longer on a host that runs many tests in parallel. */
 const START_TIMEOUT_MS = 60_000;
-/** Tasks that heed no signal have ten seconds each, and a busy machine takes its time. */
+/** Tasks that ignore SIGTERM take ten seconds each to stop, and longer on a busy host. */
 const LEAVE_TIMEOUT_MS = 60_000;
 
-/** A real daemon of the bundle, in its own directories, driven by the real docker CLI. */
+/** A real daemon process that runs the bundle in its own directories and is driven by the real docker CLI. */
 export class Daemon {
   readonly directory: string;
   readonly socket: string;
-  /** Where it listens as the manager that `initSwarm` makes of it. */
+  /** The address that the daemon listens on after `initSwarm`. */
   readonly address: string;
   readonly #options: DaemonOptions;
   #process: ChildProcess | undefined;
-  /** Resolves when the process has ended and all that it said was read. */
+  /** Resolves when the process has exited and all of its output has been read. */
   #closed: Promise<unknown> = Promise.resolve();
   #output = '';
-  /** Whether it was told to stop, so that what is left is as the caller wants it. */
+  /** Whether the test stopped the daemon on purpose, in which case `dispose` does not restart it. */
   #isStopped = false;
 
   private constructor(directory: string, options: DaemonOptions) {
     this.directory = directory;
     this.socket = join(directory, 'ruche.sock');
     const { host } = options.network ?? {};
-    this.address = host === undefined ? ownPlace().address : `${host}:2377`;
+    this.address = host === undefined ? uniqueListenAddress().address : `${host}:2377`;
     this.#options = options;
   }
 
-  /** Starts a daemon and waits until it answers. */
+  /** Starts a daemon and waits until it responds. */
   static async start(options: DaemonOptions): Promise<Daemon> {
     const directory = options.directory ?? (await mkdtemp(join(tmpdir(), 'ruche-e2e-')));
     if (options.user !== undefined) await chown(directory, options.user, options.user);
@@ -76,22 +76,24 @@ export class Daemon {
     return this.#process?.pid ?? 0;
   }
 
-  /** What the daemon has written to its log so far. */
+  /** The daemon's log output so far. */
   get output(): string {
     return this.#output;
   }
 
-  /** `program` is a bundle, also one of another version. */
+  /**
+   * Starts the process and waits until it responds. `program` is the path of a bundle, which may be of another version.
+   */
   async launch(program?: string): Promise<void> {
     const child = await this.spawn(program);
-    const answers = async () => {
-      if (child.exitCode !== null) throw new Error(`the daemon ended with ${child.exitCode}: ${this.#output}`);
+    const isResponding = async () => {
+      if (child.exitCode !== null) throw new Error(`the daemon exited with status ${child.exitCode}: ${this.#output}`);
       return (await this.get('/_ping').catch(() => undefined))?.status === 200;
     };
-    await until('the daemon answers', answers, START_TIMEOUT_MS);
+    await waitFor('the daemon responds', isResponding, START_TIMEOUT_MS);
   }
 
-  /** As `launch`, without waiting for it. */
+  /** Like `launch`, but does not wait for the daemon to respond. */
   async spawn(program = 'dist/ruche.mjs'): Promise<ChildProcess> {
     const { engine, dockerSocket, mounts, network, user } = this.#options;
     const flags = [
@@ -106,9 +108,9 @@ export class Daemon {
     const docker = dockerSocket === undefined ? [] : ['--docker-socket', dockerSocket];
     const config = await this.#writeConfiguration();
     const command = [process.execPath, program, 'daemon', '--config', config, ...flags];
-    const as = user === undefined ? [] : ['setpriv', `--reuid=${user}`, `--regid=${user}`, '--clear-groups'];
-    const entry = [...(network?.entry ?? []), ...(mounts?.entry ?? [])];
-    const [first = '', ...args] = [...entry, ...as, ...command, '--engine', engine, ...docker];
+    const setprivPrefix = user === undefined ? [] : ['setpriv', `--reuid=${user}`, `--regid=${user}`, '--clear-groups'];
+    const nsenterPrefix = [...(network?.nsenterPrefix ?? []), ...(mounts?.nsenterPrefix ?? [])];
+    const [first = '', ...args] = [...nsenterPrefix, ...setprivPrefix, ...command, '--engine', engine, ...docker];
     const child = spawn(first, args, { stdio: ['ignore', 'pipe', 'pipe'] });
     this.#process = child;
     this.#closed = once(child, 'close');
@@ -127,81 +129,84 @@ export class Daemon {
     return file;
   }
 
-  /** Ends the daemon as a crash would. Containers run on. */
+  /** Kills the daemon to simulate a crash. Containers keep running. */
   async kill(): Promise<void> {
     const child = this.#process;
-    if (child === undefined || this.#hasEnded()) return;
+    if (child === undefined || this.#hasExited()) return;
     child.kill('SIGKILL');
     await once(child, 'exit');
   }
 
-  /** Stops the daemon as an init system would. */
+  /** Stops the daemon with SIGTERM, as an init system would. */
   async stop(): Promise<number | null> {
     const child = this.#process;
-    if (child === undefined || this.#hasEnded()) return child?.exitCode ?? null;
+    if (child === undefined || this.#hasExited()) return child?.exitCode ?? null;
     this.#isStopped = true;
     child.kill('SIGTERM');
     await once(child, 'exit');
     return child.exitCode;
   }
 
-  /** Waits until the daemon has ended by itself; gives its status. */
-  async ended(): Promise<number | null> {
+  /** Waits for the daemon to exit on its own and returns its exit status. */
+  async waitForExit(): Promise<number | null> {
     const child = this.#process;
     if (child === undefined) throw new Error('the daemon was never started');
     await this.#closed;
     return child.exitCode;
   }
 
-  /** Leaves the swarm, removes containers, stops, and removes the directories. For the end of a suite; throws what it can't remove. */
+  /**
+   * Leaves the swarm, removes all containers, stops the daemon and deletes its directories. Throws if anything is left
+   * behind.
+   */
   async dispose(): Promise<void> {
-    // One that ended by itself, or was killed, left its containers running.
-    if (this.#hasEnded() && !this.#isStopped) await this.launch();
+    // A daemon that exited or was killed left its containers running, so restart it to remove them.
+    if (this.#hasExited() && !this.#isStopped) await this.launch();
     await this.clean();
     await this.stop();
-    await untilNoTrace([this.directory, ownerOf(join(this.directory, 'state'))]);
+    await waitForNoLeftovers([this.directory, ownerName(join(this.directory, 'state'))]);
     await rm(this.directory, { recursive: true, force: true });
   }
 
-  /** Leaves the swarm and removes containers, if the daemon runs. */
+  /** Leaves the swarm and removes all containers. Does nothing if the daemon is not running. */
   async clean(): Promise<void> {
-    if (this.#hasEnded()) return;
-    // 503: in no swarm, or it takes longer than clients wait.
+    if (this.#hasExited()) return;
+    // 503 means that the node is not in a swarm, or that leaving takes longer than the request timeout.
     const { status, body } = await this.call('POST', '/swarm/leave?force=true');
     if (status !== 200 && status !== 503)
-      throw new Error(`leaving was answered with ${status}: ${JSON.stringify(body)}`);
-    if (status === 503) await until('the swarm is left', () => this.#isOut(), LEAVE_TIMEOUT_MS);
+      throw new Error(`swarm leave returned status ${status}: ${JSON.stringify(body)}`);
+    if (status === 503) await waitFor('the node has left the swarm', () => this.#hasLeftSwarm(), LEAVE_TIMEOUT_MS);
     const containers = (await apiCallOk(this.socket, 'GET', '/containers/json?all=true')) as Array<{ Id: string }>;
     await Promise.all(
       containers.map(async ({ Id }) => {
         const removed = await this.call('DELETE', `/containers/${Id}?force=true&v=true`);
-        // One that removes itself may be gone, or going.
+        // An auto-removed container may already be removed (404) or in removal (409).
         if (![204, 404, 409].includes(removed.status))
-          throw new Error(`removing ${Id}: ${JSON.stringify(removed.body)}`);
+          throw new Error(`failed to remove container ${Id}: ${JSON.stringify(removed.body)}`);
       }),
     );
   }
 
-  async #isOut(): Promise<boolean> {
+  async #hasLeftSwarm(): Promise<boolean> {
     const { Swarm } = (await apiCallOk(this.socket, 'GET', '/info')) as { Swarm: { LocalNodeState: string } };
     return Swarm.LocalNodeState === 'inactive';
   }
 
-  #hasEnded(): boolean {
+  #hasExited(): boolean {
     return this.#process?.exitCode !== null || this.#process.signalCode !== null;
   }
 
-  /** The docker CLI against this daemon. */
+  /** Runs the docker CLI against this daemon. */
   docker(args: readonly string[], options: CommandOptions = {}) {
     return run('docker', args, { ...options, env: { ...this.#environment(), ...options.env } });
   }
 
-  /** The docker CLI, which must succeed; its trimmed output. */
+  /** Runs the docker CLI and returns its trimmed output. Throws if the command fails. */
   dockerOk(args: readonly string[], options: CommandOptions = {}): Promise<string> {
     return succeed('docker', args, { ...options, env: { ...this.#environment(), ...options.env } });
   }
 
-  /** `docker swarm init` where no other daemon listens. */
+  /** Runs `docker swarm init` on an address that no other daemon uses. */
   initSwarm(): Promise<string> {
     return this.dockerOk(['swarm', 'init', '--listen-addr', this.address, '--advertise-addr', this.address]);
   }
@@ -218,8 +223,8 @@ export class Daemon {
     return this.call('GET', path);
   }
 
-  /** One API call; the body is parsed when it is JSON. */
-  call(method: string, path: string, body?: unknown): Promise<ApiAnswer> {
+  /** Makes one API request. A JSON response body is parsed. */
+  call(method: string, path: string, body?: unknown): Promise<ApiResponse> {
     return apiCall(this.socket, method, path, body);
   }
 }

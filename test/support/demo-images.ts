@@ -1,13 +1,13 @@
 import { importImages } from './busybox.ts';
 import type { Cluster } from './cluster.ts';
 
-/** One talk spells the images of its demo this way, another that way. */
+/** The talks spell the repository owner of their demo images in two different ways. */
 const owners = ['ippontrain', 'ippontain'];
 
-/** What `slip` does as far as its network is not asked: it runs, and ends when it is told to. */
+/** A stand-in for the `slip` image without its network behavior. It runs until it receives SIGTERM. */
 const slip = ['EXPOSE 8080', 'CMD ["sh", "-c", "trap \\"exit 0\\" TERM; echo slip on $HOSTNAME; sleep 86400 & wait"]'];
 
-/** The talks' image `slip` in these versions, under both spellings, on every node. */
+/** Imports the given versions of the talks' `slip` image on every node, under both owner spellings. */
 export async function importSlip(cluster: Cluster, ...versions: readonly string[]): Promise<void> {
   const names = owners.flatMap((owner) => versions.map((version) => `${owner}/slip:${version}`));
   const images = Object.fromEntries(names.map((name) => [name, slip]));

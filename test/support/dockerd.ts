@@ -7,17 +7,17 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Client } from 'undici';
 import { importBusybox } from './busybox.ts';
-import { untilNoTrace } from './leftovers.ts';
-import type { OwnNetwork } from './network.ts';
+import { waitForNoLeftovers } from './leftovers.ts';
+import type { NetworkNamespace } from './network-namespace.ts';
 import { skipUnless } from './skip.ts';
-import { halt } from './suspend.ts';
+import { suspendProcess } from './suspend.ts';
 
 const run = promisify(execFile);
 
 const START_TIMEOUT_MS = 30_000;
-/** It stops its containers first, each with a grace of 10 s, all at once. */
+/** dockerd first stops all of its containers in parallel, with a grace period of 10 s. */
 const STOP_TIMEOUT_MS = 25_000;
-const PROBE_EVERY_MS = 20;
+const PROBE_INTERVAL_MS = 20;
 
 /** Debian's dockerd. */
 export const DOCKERD = '/usr/sbin/dockerd';
@@ -25,52 +25,55 @@ export const hasDockerd = existsSync(DOCKERD) && process.getuid?.() === 0;
 /** Options for a test that needs a Docker Engine. */
 export const requiresDockerd = skipUnless(hasDockerd, `requires root and ${DOCKERD}`);
 
-/** A Docker Engine of its own for a test: own network namespace without a way out, own state, own containerd, own cgroups. */
+/** A private Docker Engine for a test, with its own isolated network namespace, state, containerd and cgroups. */
 export interface Dockerd {
-  /** Path of its unix socket. */
+  /** Path of the Unix socket. */
   readonly socket: string;
-  /** For tests that need files beside the engine's; removed with it. */
+  /** The engine's directory, which tests can use for their own files. `stop` removes it. */
   readonly directory: string;
   readonly pid: number;
-  /** Kills the daemon alone with SIGKILL, as a crash would; its containers run on. */
+  /** Kills only the daemon with SIGKILL to simulate a crash. Its containers keep running. */
   crash(): Promise<void>;
-  /** Starts it again on the same state. */
+  /** Restarts the daemon with the same state. */
   restart(): Promise<void>;
-  /** Makes it an engine that hangs; resolves once it does. */
+  /** Suspends the daemon to simulate a hang. Resolves when it is suspended. */
   halt(): Promise<void>;
-  /** Lets it go on, if it was halted. */
+  /** Resumes the daemon if it is suspended. */
   resume(): void;
-  /** Ends daemon and containers and removes all that they left; may be called twice. */
+  /** Stops the daemon and its containers and removes everything that they left behind. Safe to call twice. */
   stop(): Promise<void>;
 }
 
 /**
- * Starts an engine and gives it `busybox:latest`, made of Debian's busybox-static. `name` is short and unique on this machine. In `network`
- * instead of one of its own: that of the daemon that drives it, where there are networks of the cluster.
+ * Starts a Docker Engine and imports `busybox:latest`, built from Debian's busybox-static.
+ *
+ * @param name A short name that is unique on this host.
+ * @param network The namespace of the Ruche daemon that uses this engine, for tests with cluster networks. Defaults to
+ *   a private one.
  */
-export async function startDockerd(name = 'e2e', network?: OwnNetwork): Promise<Dockerd> {
+export async function startDockerd(name = 'e2e', network?: NetworkNamespace): Promise<Dockerd> {
   const directory = await mkdtemp(join(tmpdir(), `ruche-docker-${name}-`));
-  const dockerd = new OwnDockerd(directory, `ruche-docker-${name}-${directory.slice(-6)}`, network);
+  const dockerd = new DockerdProcess(directory, `ruche-docker-${name}-${directory.slice(-6)}`, network);
   try {
-    await dockerd.begin();
+    await dockerd.start();
     return dockerd;
   } catch (error) {
     const log = await readFile(join(directory, 'dockerd.log'), 'utf8').catch(() => '');
     await dockerd.stop();
-    throw new Error(`dockerd did not start: ${String(error)}\n${log.slice(-4000)}`);
+    throw new Error(`failed to start dockerd: ${String(error)}\n${log.slice(-4000)}`);
   }
 }
 
-class OwnDockerd implements Dockerd {
+class DockerdProcess implements Dockerd {
   readonly socket: string;
   readonly directory: string;
-  /** Names its cgroups, and its network namespace unless it is in another's. */
+  /** Name of the parent cgroup, and of the network namespace if it is private. */
   readonly #namespace: string;
-  readonly #network: OwnNetwork | undefined;
+  readonly #network: NetworkNamespace | undefined;
   #process: ChildProcess | undefined;
   #stopped: Promise<void> | undefined;
 
-  constructor(directory: string, namespace: string, network: OwnNetwork | undefined) {
+  constructor(directory: string, namespace: string, network: NetworkNamespace | undefined) {
     this.#network = network;
     this.directory = directory;
     this.socket = join(directory, 'docker.sock');
@@ -79,14 +82,14 @@ class OwnDockerd implements Dockerd {
 
   get pid(): number {
     const pid = this.#process?.pid;
-    if (pid === undefined) throw new Error('dockerd does not run');
+    if (pid === undefined) throw new Error('dockerd is not running');
     return pid;
   }
 
-  async begin(): Promise<void> {
-    // It refuses to start without the file that it is told of.
+  async start(): Promise<void> {
+    // dockerd fails to start if the specified config file does not exist.
     await writeFile(join(this.directory, 'daemon.json'), '{}');
-    // Without a default route look-ups fail at once instead of hanging.
+    // Without a default route, DNS lookups fail immediately instead of hanging.
     if (this.#network === undefined) {
       await run('ip', ['netns', 'add', this.#namespace]);
       await run('ip', ['-n', this.#namespace, 'link', 'set', 'lo', 'up']);
@@ -97,25 +100,25 @@ class OwnDockerd implements Dockerd {
 
   async restart(): Promise<void> {
     const log = await open(join(this.directory, 'dockerd.log'), 'a');
-    // `ip netns exec` would hide the cgroups from it.
+    // Use nsenter, because `ip netns exec` would hide the cgroup mounts from dockerd.
     const inNamespace = [`--net=/run/netns/${this.#network?.name ?? this.#namespace}`, DOCKERD, ...this.#arguments()];
     this.#process = spawn('nsenter', inNamespace, { stdio: ['ignore', log.fd, log.fd], detached: true });
     await log.close();
-    await this.#untilServing();
+    await this.#waitUntilServing();
   }
 
   async crash(): Promise<void> {
-    await endProcess(this.#process, 'SIGKILL');
+    await terminate(this.#process, 'SIGKILL');
     this.#process = undefined;
-    // Its containerd dies with it; where nobody reaps that, its stale pid file would make the next one wait for it.
+    // containerd dies with dockerd. If it is not reaped, its stale PID file makes the next dockerd wait for it.
     const containerdPid = join(this.directory, 'run/containerd/containerd.pid');
-    killIfThere(Number(await readFile(containerdPid, 'utf8')));
+    killIfExists(Number(await readFile(containerdPid, 'utf8')));
     await rm(containerdPid, { force: true });
     await rm(join(this.directory, 'docker.pid'), { force: true });
   }
 
   halt(): Promise<void> {
-    return halt(this.pid);
+    return suspendProcess(this.pid);
   }
 
   resume(): void {
@@ -128,37 +131,38 @@ class OwnDockerd implements Dockerd {
   }
 
   #arguments(): string[] {
-    const at = (name: string) => join(this.directory, name);
+    const pathOf = (name: string) => join(this.directory, name);
     return [
-      ...['--data-root', at('data'), '--exec-root', at('run'), '--pidfile', at('docker.pid')],
-      ...['--host', `unix://${this.socket}`, '--config-file', at('daemon.json')],
+      ...['--data-root', pathOf('data'), '--exec-root', pathOf('run'), '--pidfile', pathOf('docker.pid')],
+      ...['--host', `unix://${this.socket}`, '--config-file', pathOf('daemon.json')],
       ...['--cgroup-parent', `/${this.#namespace}`, '--log-level', 'warn'],
     ];
   }
 
-  async #untilServing(): Promise<void> {
+  async #waitUntilServing(): Promise<void> {
     const deadline = Date.now() + START_TIMEOUT_MS;
     for (;;) {
-      if (this.#process?.exitCode !== null) throw new Error(`dockerd ended with code ${this.#process?.exitCode}`);
+      if (this.#process?.exitCode !== null) throw new Error(`dockerd exited with code ${this.#process?.exitCode}`);
       if (await isServing(this.socket)) return;
-      if (Date.now() > deadline) throw new Error(`dockerd did not serve within ${START_TIMEOUT_MS} ms`);
-      await delay(PROBE_EVERY_MS);
+      if (Date.now() > deadline) throw new Error(`dockerd did not respond within ${START_TIMEOUT_MS} ms`);
+      await delay(PROBE_INTERVAL_MS);
     }
   }
 
   async #clean(): Promise<void> {
     this.resume();
-    // The daemon would give each of them its grace.
-    for (const pid of await processesOf(this.directory, this.#namespace, 'containers')) killIfThere(pid);
-    await endProcess(this.#process, 'SIGTERM');
-    // After a crash containers, their shims and containerd are still there: all were started below our directory.
-    for (const pid of await processesOf(this.directory, this.#namespace)) killIfThere(pid);
-    await untilGone(() => processesOf(this.directory, this.#namespace));
+    // Kill the containers first, because dockerd would wait for their grace period.
+    for (const pid of await findProcesses(this.directory, this.#namespace, 'containers')) killIfExists(pid);
+    await terminate(this.#process, 'SIGTERM');
+    // After a crash, containers, shims and containerd are still running. All of them were started from this engine's
+    // directory.
+    for (const pid of await findProcesses(this.directory, this.#namespace)) killIfExists(pid);
+    await waitForExit(() => findProcesses(this.directory, this.#namespace));
     await unmountBelow(this.directory);
     await removeCgroups(this.#namespace);
     await rm(this.directory, { recursive: true, force: true, maxRetries: 5 });
     if (this.#network === undefined) await run('ip', ['netns', 'delete', this.#namespace]).catch(ignoreMissing);
-    await untilNoTrace([this.directory, this.#namespace]);
+    await waitForNoLeftovers([this.directory, this.#namespace]);
   }
 }
 
@@ -171,27 +175,31 @@ async function isServing(socket: string): Promise<boolean> {
     await client.close();
     return statusCode === 200;
   } catch {
-    // Not there yet, or not ready: the caller asks again until its deadline.
+    // The socket is missing or not ready. The caller retries until its deadline.
     return false;
   }
 }
 
-async function endProcess(child: ChildProcess | undefined, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+async function terminate(child: ChildProcess | undefined, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
   if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-  const ended = new Promise<void>((resolve) => child.once('exit', () => resolve()));
+  const exited = new Promise<void>((resolve) => child.once('exit', () => resolve()));
   child.kill(signal);
-  const late = new AbortController();
-  const timer = delay(STOP_TIMEOUT_MS, undefined, { signal: late.signal }).then(
+  const killTimeout = new AbortController();
+  const timer = delay(STOP_TIMEOUT_MS, undefined, { signal: killTimeout.signal }).then(
     () => child.kill('SIGKILL'),
     () => false,
   );
-  await ended;
-  late.abort();
+  await exited;
+  killTimeout.abort();
   await timer;
 }
 
-/** Processes that belong to this engine: those whose command line names its directory and those in its cgroups. */
-async function processesOf(directory: string, cgroup: string, which: 'all' | 'containers' = 'all'): Promise<number[]> {
+/** Returns the processes of this engine: those whose command line contains its directory, and those in its cgroups. */
+async function findProcesses(
+  directory: string,
+  cgroup: string,
+  which: 'all' | 'containers' = 'all',
+): Promise<number[]> {
   const found: number[] = [];
   for (const name of await readdir('/proc')) {
     if (!/^[0-9]+$/.test(name) || Number(name) === process.pid) continue;
@@ -204,7 +212,7 @@ async function processesOf(directory: string, cgroup: string, which: 'all' | 'co
   return found;
 }
 
-function killIfThere(pid: number): void {
+function killIfExists(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');
   } catch (error) {
@@ -212,11 +220,11 @@ function killIfThere(pid: number): void {
   }
 }
 
-async function untilGone(list: () => Promise<readonly number[]>): Promise<void> {
+async function waitForExit(list: () => Promise<readonly number[]>): Promise<void> {
   const deadline = Date.now() + STOP_TIMEOUT_MS;
-  for (let left = await list(); left.length > 0; left = await list()) {
-    if (Date.now() > deadline) throw new Error(`processes ${left.join(', ')} do not end`);
-    await delay(PROBE_EVERY_MS);
+  for (let remaining = await list(); remaining.length > 0; remaining = await list()) {
+    if (Date.now() > deadline) throw new Error(`processes ${remaining.join(', ')} did not exit`);
+    await delay(PROBE_INTERVAL_MS);
   }
 }
 
@@ -237,7 +245,7 @@ async function removeCgroups(name: string): Promise<void> {
   if (existsSync(unified)) await removeTree(unified);
 }
 
-/** Cgroups are removed from the leaves up; their files are not files. */
+/** Cgroups must be removed bottom-up with rmdir, because their control files cannot be deleted. */
 async function removeTree(path: string): Promise<void> {
   for (const entry of await readdir(path, { withFileTypes: true })) {
     if (entry.isDirectory()) await removeTree(join(path, entry.name));

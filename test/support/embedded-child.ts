@@ -1,10 +1,10 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { openEngine, soon } from './embedded.ts';
+import { openEngine, stepTimeout } from './embedded.ts';
 
 /**
- * A daemon to be killed: opens the engine of the directories given, then makes, starts, stops and removes containers for ever, several at
- * once, and reports each acknowledged step as a line `STEP NAME ID`.
+ * A child process for crash tests. It opens the engine in the given directories, then creates, starts, stops and
+ * removes containers concurrently until it is killed. It prints `STEP NAME ID` for each acknowledged step.
  */
 const [root = '', cgroupParent = '', prefix = ''] = process.argv.slice(2);
 const engine = await openEngine({ root, cgroupParent });
@@ -22,15 +22,15 @@ async function work(worker: number): Promise<void> {
         Cmd: ['sh', '-c', `echo ${name}; sleep 0.0${round % 5}; exit ${code}`],
         Labels: { code: String(code) },
       },
-      { signal: soon() },
+      { signal: stepTimeout() },
     );
     report('created', id);
-    await engine.startContainer(id, soon());
+    await engine.startContainer(id, stepTimeout());
     report('started', id);
     if (round % 3 === 0) {
-      await engine.waitContainer(id, 'not-running', soon());
+      await engine.waitContainer(id, 'not-running', stepTimeout());
       report('ended', id);
-      await engine.removeContainer(id, soon());
+      await engine.removeContainer(id, stepTimeout());
       report('removed', id);
     }
   }

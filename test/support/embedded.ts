@@ -13,7 +13,7 @@ import {
 } from '../../src/engine/embedded/index.ts';
 import { type ContainerCreate, type CreateOptions, engineError } from '../../src/engine/index.ts';
 import type { ContainerId } from '../../src/model/index.ts';
-import { untilNoTrace } from './leftovers.ts';
+import { waitForNoLeftovers } from './leftovers.ts';
 
 export const systemClock: Clock = {
   now: () => Date.now(),
@@ -66,8 +66,11 @@ const applets = [
   'sync',
 ];
 
-/** A root directory with busybox, two users and some groups, as two layers: the upper one hides a file of the lower. */
-export function makeBusyboxLayers(directory: string): string[] {
+/**
+ * Creates a root file system with busybox, two users and a few groups. It has two layers, and the upper one hides a
+ * file in the lower one.
+ */
+export function createBusyboxLayers(directory: string): string[] {
   const [upper, lower] = [join(directory, 'upper-layer'), join(directory, 'lower-layer')];
   for (const path of ['bin', 'etc', 'tmp', 'root', 'data/sub', 'home/app'])
     mkdirSync(join(lower, path), { recursive: true });
@@ -85,10 +88,10 @@ export function makeBusyboxLayers(directory: string): string[] {
   return [upper, lower];
 }
 
-/** One image under several names, from directories that are there. */
+/** An image source that serves images from existing layer directories. */
 export class DirectoryImages implements ImageSource {
   readonly #images = new Map<string, ResolvedImage>();
-  readonly holds = new Map<string, string>();
+  readonly retainedImages = new Map<string, string>();
 
   add(name: string, layers: readonly string[], config: ImageRunConfig): this {
     const id = `sha256:${Buffer.from(name).toString('hex').padEnd(64, '0').slice(0, 64)}`;
@@ -106,21 +109,21 @@ export class DirectoryImages implements ImageSource {
     return image;
   }
 
-  hold(imageId: string, containerId: string): boolean {
-    this.holds.set(containerId, imageId);
+  retain(imageId: string, containerId: string): boolean {
+    this.retainedImages.set(containerId, imageId);
     return true;
   }
 
   release(containerId: string): void {
-    this.holds.delete(containerId);
+    this.retainedImages.delete(containerId);
   }
 }
 
-export const logged: Array<{ readonly level: string; readonly event: string; readonly facts: unknown }> = [];
-const note =
+export const logged: Array<{ readonly level: string; readonly event: string; readonly fields: unknown }> = [];
+const recordLog =
   (level: string) =>
-  (facts: Readonly<Record<string, unknown>>, event: string): void => {
-    logged.push({ level, event, facts });
+  (fields: Readonly<Record<string, unknown>>, event: string): void => {
+    logged.push({ level, event, fields });
   };
 
 export interface EngineDirectories {
@@ -128,7 +131,7 @@ export interface EngineDirectories {
   readonly cgroupParent: string;
 }
 
-export function makeDirectories(): EngineDirectories {
+export function createDirectories(): EngineDirectories {
   const root = mkdtempSync(join(tmpdir(), 'ruche-embedded-'));
   return { root, cgroupParent: root.slice(root.lastIndexOf('/') + 1) };
 }
@@ -137,7 +140,7 @@ export function busyboxImages(root: string): DirectoryImages {
   const directory = join(root, 'image');
   const layers = existsSync(directory)
     ? [join(directory, 'upper-layer'), join(directory, 'lower-layer')]
-    : makeBusyboxLayers(directory);
+    : createBusyboxLayers(directory);
   const config: ImageRunConfig = {
     Env: ['PATH=/bin', 'FROM_IMAGE=yes'],
     Cmd: ['sleep', '1000'],
@@ -159,7 +162,7 @@ export async function openEngine(
     images,
     clock: systemClock,
     random: systemRandom,
-    log: { info: note('info'), warn: note('warn'), error: note('error') },
+    log: { info: recordLog('info'), warn: recordLog('warn'), error: recordLog('error') },
     version: '0.0.0-test',
     cgroupParent: directories.cgroupParent,
   });
@@ -169,17 +172,17 @@ export function removeDirectories({ root }: EngineDirectories): void {
   rmSync(root, { recursive: true, force: true });
 }
 
-/** An engine with directories of its own. */
-export interface EngineBed {
+/** An embedded engine with its own temporary directories. */
+export interface EngineFixture {
   readonly directories: EngineDirectories;
   readonly engine: EmbeddedEngine;
-  /** Removes containers and directories, and closes the engine. */
+  /** Removes all containers, closes the engine and deletes the directories. */
   dispose(): Promise<void>;
 }
 
-/** Opens an engine for the tests of a file. */
-export async function makeEngineBed(): Promise<EngineBed> {
-  const directories = makeDirectories();
+/** Opens an engine for the tests in one file. */
+export async function createEngineFixture(): Promise<EngineFixture> {
+  const directories = createDirectories();
   const engine = await openEngine(directories);
   return {
     directories,
@@ -187,20 +190,20 @@ export async function makeEngineBed(): Promise<EngineBed> {
     dispose: async () => {
       await removeContainers(engine);
       await engine.close();
-      await untilNoTrace([directories.root, directories.cgroupParent]);
+      await waitForNoLeftovers([directories.root, directories.cgroupParent]);
       removeDirectories(directories);
     },
   };
 }
 
-/** Removes all containers of an engine, those that run too. */
+/** Removes all containers of an engine, including running ones. */
 export async function removeContainers(engine: EmbeddedEngine): Promise<void> {
   for (const { Id } of engine.listContainerSummaries({ all: true, filters: {} }) as ReadonlyArray<{ Id: string }>)
-    await engine.removeContainer(engine.findContainer(Id), soon());
+    await engine.removeContainer(engine.findContainer(Id), stepTimeout());
 }
 
-/** Far above what any step takes; a step that hangs fails its test by name. */
-export const soon = (): AbortSignal => AbortSignal.timeout(30_000);
+/** Returns a timeout signal far above the duration of any step, so that a hung step fails its own test. */
+export const stepTimeout = (): AbortSignal => AbortSignal.timeout(30_000);
 
 export interface RunResult {
   readonly id: ContainerId;
@@ -209,24 +212,24 @@ export interface RunResult {
   readonly stderr: string;
 }
 
-let names = 0;
-export const freshName = (): string => `c${++names}`;
+let nameCount = 0;
+export const uniqueName = (): string => `c${++nameCount}`;
 
-/** The whole output of a container that has ended. */
-export async function outputOf(
+/** Returns the complete output of an exited container. */
+export async function readOutput(
   engine: EmbeddedEngine,
   id: ContainerId,
 ): Promise<{ readonly stdout: string; readonly stderr: string }> {
   const output = { stdout: '', stderr: '' };
   const options = { stdout: true, stderr: true, follow: false };
-  const signal = soon();
+  const signal = stepTimeout();
   for await (const record of engine.logs(id, options, signal))
     output[record.stream] += Buffer.from(record.bytes).toString();
   signal.throwIfAborted();
   return output;
 }
 
-/** Runs a shell command in a container of its own to its end, and removes it. */
+/** Runs a shell command in a new container, waits for it to exit, and removes the container. */
 export async function runShell(
   engine: EmbeddedEngine,
   command: string,
@@ -234,20 +237,23 @@ export async function runShell(
   options: Partial<CreateOptions> = {},
 ): Promise<RunResult> {
   const body = { Image: 'busybox', Cmd: ['sh', '-c', command], ...create };
-  const id = await engine.createContainer(freshName(), body, { signal: soon(), ...options });
+  const id = await engine.createContainer(uniqueName(), body, { signal: stepTimeout(), ...options });
   try {
-    await engine.startContainer(id, soon());
-    const code = await engine.waitContainer(id, 'not-running', soon());
-    return { id, code, ...(await outputOf(engine, id)) };
+    await engine.startContainer(id, stepTimeout());
+    const code = await engine.waitContainer(id, 'not-running', stepTimeout());
+    return { id, code, ...(await readOutput(engine, id)) };
   } finally {
-    await engine.removeContainer(id, soon());
+    await engine.removeContainer(id, stepTimeout());
   }
 }
 
-/** A container that runs until it is stopped. */
-export async function startLong(engine: EmbeddedEngine, create: Partial<ContainerCreate> = {}): Promise<ContainerId> {
+/** Starts a container that runs until it is stopped. */
+export async function startLongRunning(
+  engine: EmbeddedEngine,
+  create: Partial<ContainerCreate> = {},
+): Promise<ContainerId> {
   const body = { Image: 'busybox', Cmd: ['sleep', '1000'], ...create };
-  const id = await engine.createContainer(freshName(), body, { signal: soon() });
-  await engine.startContainer(id, soon());
+  const id = await engine.createContainer(uniqueName(), body, { signal: stepTimeout() });
+  await engine.startContainer(id, stepTimeout());
   return id;
 }

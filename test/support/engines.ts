@@ -2,8 +2,8 @@ import { importBusybox } from './busybox.ts';
 import { Daemon, type DaemonOptions } from './daemon.ts';
 import { type Dockerd, startDockerd } from './dockerd.ts';
 
-/** A daemon on one of the engines, with busybox on it, and what ends both. */
-export interface Bed {
+/** A daemon on one of the engines, with busybox imported. */
+export interface DaemonFixture {
   readonly daemon: Daemon;
   readonly dockerd: Dockerd | undefined;
   dispose(): Promise<void>;
@@ -12,8 +12,14 @@ export interface Bed {
 export type EngineKind = 'embedded' | 'docker';
 export const engineKinds: readonly EngineKind[] = ['embedded', 'docker'];
 
-/** Starts a daemon on `engine`; for `docker` with a dockerd of its own. What was started is ended also when the rest fails, and the network with it. */
-export async function makeBed(engine: EngineKind, options: Partial<DaemonOptions> = {}): Promise<Bed> {
+/**
+ * Starts a daemon on `engine`, with a private dockerd for `docker`. If a step fails, everything started so far is
+ * cleaned up, including the network namespace.
+ */
+export async function createDaemonFixture(
+  engine: EngineKind,
+  options: Partial<DaemonOptions> = {},
+): Promise<DaemonFixture> {
   const dockerd = engine === 'docker' ? await startDockerd('e2e', options.network) : undefined;
   try {
     const docker = dockerd === undefined ? {} : { dockerSocket: dockerd.socket };
@@ -28,7 +34,7 @@ export async function makeBed(engine: EngineKind, options: Partial<DaemonOptions
       daemon,
       dockerd,
       dispose: async () => {
-        // A test that ran out of time may have left it halted.
+        // A test that timed out may have left dockerd suspended.
         dockerd?.resume();
         try {
           await daemon.dispose();
@@ -45,8 +51,8 @@ export async function makeBed(engine: EngineKind, options: Partial<DaemonOptions
   }
 }
 
-/** A command that runs until it is told to end, says so, and gives `status`. */
-export const untilStopped = (status = 0): string[] => [
+/** Returns a command that runs until SIGTERM, then prints `stopping` and exits with `status`. */
+export const runUntilStopped = (status = 0): string[] => [
   'sh',
   '-c',
   `trap "echo stopping; exit ${status}" TERM; echo started; sleep 86400 & wait`,

@@ -1,29 +1,29 @@
-import { macOf } from '../../src/model/index.ts';
+import { deriveMac } from '../../src/model/index.ts';
 
-/** As far as the API's answers are read here. */
-export interface ShownNetwork {
+/** The fields of the API responses that this module reads. */
+export interface ApiNetwork {
   readonly Id: string;
   readonly Ingress: boolean;
   readonly Options: Readonly<Record<string, string>> | null;
   readonly IPAM: { readonly Config: ReadonlyArray<{ readonly Subnet: string }> | null };
 }
-export interface ShownPort {
+export interface ApiPort {
   readonly Protocol: string;
   readonly PublishedPort?: number;
   readonly PublishMode: string;
 }
-export interface ShownService {
+export interface ApiService {
   readonly ID: string;
   readonly Endpoint?: {
-    readonly Ports?: readonly ShownPort[];
+    readonly Ports?: readonly ApiPort[];
     readonly VirtualIPs?: ReadonlyArray<{ readonly NetworkID: string; readonly Addr: string }>;
   };
 }
-export interface ShownTask {
+export interface ApiTask {
   readonly ID: string;
   readonly ServiceID: string;
   readonly NodeID: string;
-  readonly Status: { readonly PortStatus?: { readonly Ports?: readonly ShownPort[] } };
+  readonly Status: { readonly PortStatus?: { readonly Ports?: readonly ApiPort[] } };
   readonly NetworksAttachments?: ReadonlyArray<{
     readonly Network: { readonly ID: string };
     readonly Addresses: readonly string[];
@@ -32,21 +32,24 @@ export interface ShownTask {
 export interface SwarmHost {
   readonly nodeId: string;
   readonly address: string;
-  /** By `heldBy`. */
-  readonly held: readonly string[];
+  /** The result of `dumpKernelState`. */
+  readonly kernelState: readonly string[];
 }
 
-/** A swarm in which nothing is under way. */
-export interface SwarmAtRest {
-  readonly networks: readonly ShownNetwork[];
-  readonly services: readonly ShownService[];
-  /** Those that run. */
-  readonly tasks: readonly ShownTask[];
+/** The state of a swarm that has converged. */
+export interface ConvergedSwarm {
+  readonly networks: readonly ApiNetwork[];
+  readonly services: readonly ApiService[];
+  /** Running tasks only. */
+  readonly tasks: readonly ApiTask[];
   readonly hosts: readonly SwarmHost[];
 }
 
-/** The lines of `heldBy` that are expected one by one: all that comes and goes with tasks, services, networks and nodes. */
-const FORETOLD = [
+/**
+ * Patterns for the kernel state lines that are compared exactly: everything that depends on tasks, services, networks
+ * and nodes.
+ */
+const PREDICTABLE_PATTERNS = [
   /^\S+ (namespace|forwarding|backend|peer)\b/,
   /^(?!net-tunnels|machine link eth0)\S+ link /,
   /^\S+ address (br0|eth\d+) (?!198\.18\.|169\.254\.)/,
@@ -55,25 +58,31 @@ const FORETOLD = [
   /^machine element inet host_ports /,
 ];
 
-/** Those of them that `expectedOf` tells of, without what nobody can know: the keys behind addresses in tunnels, and names of chains for ports. */
-export function foretold(held: readonly string[]): readonly string[] {
-  return held
-    .filter((line) => FORETOLD.some((pattern) => pattern.test(line)))
+/**
+ * Returns the lines that `expectedKernelState` predicts, without the unpredictable parts: key-derived tunnel addresses
+ * and the chain names of host ports.
+ */
+export function predictableLines(kernelState: readonly string[]): readonly string[] {
+  return kernelState
+    .filter((line) => PREDICTABLE_PATTERNS.some((pattern) => pattern.test(line)))
     .map((line) => line.replace(/ to fd\S+$/, ' to a tunnel').replace(/( host_ports \w+ \d+) .*/, '$1'))
     .sort();
 }
 
-/** What a host has to hold by the API's answers, worked out without the daemon's plan. Sorted. */
-export function expectedOf(swarm: SwarmAtRest, host: SwarmHost): readonly string[] {
+/**
+ * Returns the sorted kernel state that a host must have. It is derived from API responses, independently of the
+ * daemon's plan.
+ */
+export function expectedKernelState(swarm: ConvergedSwarm, host: SwarmHost): readonly string[] {
   const networks = swarm.networks.filter((network) => membersOf(swarm, network).includes(host));
   const peers = new Set(networks.filter(isEncrypted).flatMap((network) => membersOf(swarm, network)));
   const others = [...peers].filter((other) => other !== host);
   const tasks = swarm.tasks.filter(({ NodeID }) => NodeID === host.nodeId);
-  const members = new Set(networks.flatMap((network) => knownTo(swarm, host, network)));
+  const members = new Set(networks.flatMap((network) => peersOf(swarm, host, network)));
   return [
     'machine namespace',
     ...[...members].map(({ address }) => `machine element inet members4 ${address}`),
-    ...swarm.services.flatMap(meshPorts).map((port) => `machine element inet published ${keyOf(port)}`),
+    ...swarm.services.flatMap(meshPorts).map((port) => `machine element inet published ${portKey(port)}`),
     ...networks.flatMap((network) => sandboxLines(swarm, host, network)),
     ...(peers.size > 0 ? ['net-tunnels namespace'] : []),
     ...others.map(({ address }) => `net-tunnels peer ${address}:4790`),
@@ -81,42 +90,45 @@ export function expectedOf(swarm: SwarmAtRest, host: SwarmHost): readonly string
   ].sort();
 }
 
-function membersOf(swarm: SwarmAtRest, network: ShownNetwork): readonly SwarmHost[] {
+function membersOf(swarm: ConvergedSwarm, network: ApiNetwork): readonly SwarmHost[] {
   if (network.Ingress) return swarm.services.flatMap(meshPorts).length > 0 ? swarm.hosts : [];
   return swarm.hosts.filter((host) => tasksIn(swarm, host, network).length > 0);
 }
 
-/** With itself. Two nodes without tasks in the network of published ports have nothing to say to each other. */
-function knownTo(swarm: SwarmAtRest, host: SwarmHost, network: ShownNetwork): readonly SwarmHost[] {
-  const hasTasks = (one: SwarmHost) => tasksIn(swarm, one, network).length > 0;
+/**
+ * Returns the hosts that `host` knows in a network, including itself. Two nodes without tasks in the ingress network do
+ * not peer.
+ */
+function peersOf(swarm: ConvergedSwarm, host: SwarmHost, network: ApiNetwork): readonly SwarmHost[] {
+  const hasTasks = (candidate: SwarmHost) => tasksIn(swarm, candidate, network).length > 0;
   return membersOf(swarm, network).filter((other) => other === host || hasTasks(host) || hasTasks(other));
 }
 
-function tasksIn({ tasks }: SwarmAtRest, { nodeId }: SwarmHost, { Id }: ShownNetwork): readonly ShownTask[] {
+function tasksIn({ tasks }: ConvergedSwarm, { nodeId }: SwarmHost, { Id }: ApiNetwork): readonly ApiTask[] {
   return tasks.filter((task) => task.NodeID === nodeId && addressesOf(task, Id).length > 0);
 }
 
-function sandboxLines(swarm: SwarmAtRest, host: SwarmHost, network: ShownNetwork): readonly string[] {
+function sandboxLines(swarm: ConvergedSwarm, host: SwarmHost, network: ApiNetwork): readonly string[] {
   const vips = swarm.services.flatMap((service) => vipsOf(service, network.Id));
-  const remote = knownTo(swarm, host, network)
+  const remote = peersOf(swarm, host, network)
     .filter((other) => other !== host)
     .flatMap((other) => {
-      const gateway = ownAddresses(other, network);
-      const ofTasks = tasksIn(swarm, other, network).map((task) => addressesOf(task, network.Id));
+      const gateway = nodeAddresses(other, network);
+      const taskAddresses = tasksIn(swarm, other, network).map((task) => addressesOf(task, network.Id));
       return [
-        ...[gateway, ...ofTasks].flatMap((addresses) => [
-          `forwarding ${macOf(addresses)} to ${isEncrypted(network) ? 'a tunnel' : other.address}`,
-          `forwarding ${macOf(addresses)} behind vx0`,
-          ...addresses.map((address) => `neighbour vx0 ${bare(address)} ${macOf(addresses)}`),
+        ...[gateway, ...taskAddresses].flatMap((addresses) => [
+          `forwarding ${deriveMac(addresses)} to ${isEncrypted(network) ? 'a tunnel' : other.address}`,
+          `forwarding ${deriveMac(addresses)} behind vx0`,
+          ...addresses.map((address) => `neighbour vx0 ${stripPrefixLength(address)} ${deriveMac(addresses)}`),
         ]),
-        ...(network.Ingress ? [gateway, ...ofTasks].flat() : []).map(
-          (address) => `neighbour br0 ${bare(address)} ${macOf(gateway)}`,
+        ...(network.Ingress ? [gateway, ...taskAddresses].flat() : []).map(
+          (address) => `neighbour br0 ${stripPrefixLength(address)} ${deriveMac(gateway)}`,
         ),
       ];
     });
   const lines = [
     ...['namespace', 'link br0', 'link gw', 'link vx0 in br0'],
-    ...ownAddresses(host, network).map((address) => `address br0 ${address}`),
+    ...nodeAddresses(host, network).map((address) => `address br0 ${address}`),
     ...vips.map((vip) => `address br0 ${vip}/${familyOf(vip) === 4 ? 32 : 128}`),
     ...tasksIn(swarm, host, network).flatMap(({ ID }) => [
       `link ${linkName(`t${ID}`)} in br0`,
@@ -128,32 +140,37 @@ function sandboxLines(swarm: SwarmAtRest, host: SwarmHost, network: ShownNetwork
   return [`machine link ${linkName(`ruche.${network.Id}`)}`, ...lines.map((line) => `net-${network.Id} ${line}`)];
 }
 
-/** The API does not tell those of a worker: the first of each subnet on its bridge is taken, and all other hosts have to agree with it. */
-function ownAddresses({ held }: SwarmHost, { Id, IPAM }: ShownNetwork): readonly string[] {
-  const onBridge = held.filter((line) => line.startsWith(`net-${Id} address br0 `));
+/**
+ * Returns a host's own addresses in a network. The API does not expose them for workers, so this takes the first
+ * address of each subnet on the host's bridge. All other hosts must agree with it.
+ */
+function nodeAddresses({ kernelState }: SwarmHost, { Id, IPAM }: ApiNetwork): readonly string[] {
+  const onBridge = kernelState.filter((line) => line.startsWith(`net-${Id} address br0 `));
   return (IPAM.Config ?? []).map(({ Subnet }) => {
-    const line = onBridge.find((one) => one.endsWith(Subnet.slice(Subnet.indexOf('/'))));
+    const line = onBridge.find((candidate) => candidate.endsWith(Subnet.slice(Subnet.indexOf('/'))));
     return line?.split(' ').at(-1) ?? Subnet;
   });
 }
 
-function meshLines(swarm: SwarmAtRest, { Id }: ShownNetwork): readonly string[] {
+function meshLines(swarm: ConvergedSwarm, { Id }: ApiNetwork): readonly string[] {
   return swarm.services.flatMap((service) =>
     meshPorts(service).flatMap((port) => {
       const chain = `port_${port.Protocol}_${port.PublishedPort}`;
       return [
-        `element inet published ${keyOf(port)} ${chain}`,
+        `element inet published ${portKey(port)} ${chain}`,
         ...backendsOf(swarm, service, Id).map((address) => `backend inet ${chain} ${address}`),
       ];
     }),
   );
 }
 
-function balancerLines(swarm: SwarmAtRest, networkId: string): readonly string[] {
+function balancerLines(swarm: ConvergedSwarm, networkId: string): readonly string[] {
   return swarm.services.flatMap((service) =>
     vipsOf(service, networkId).flatMap((vip) => {
       const chain = `to_${networkId}_${service.ID}_${familyOf(vip)}`;
-      const backends = backendsOf(swarm, service, networkId).filter((one) => familyOf(one) === familyOf(vip));
+      const backends = backendsOf(swarm, service, networkId).filter(
+        (candidate) => familyOf(candidate) === familyOf(vip),
+      );
       return [
         `element inet services${familyOf(vip)} ${vip} ${chain}`,
         ...backends.map((address) => `backend inet ${chain} ${address}`),
@@ -162,39 +179,41 @@ function balancerLines(swarm: SwarmAtRest, networkId: string): readonly string[]
   );
 }
 
-function taskLines(swarm: SwarmAtRest, { ID, NetworksAttachments = [], Status }: ShownTask): readonly string[] {
+function taskLines(swarm: ConvergedSwarm, { ID, NetworksAttachments = [], Status }: ApiTask): readonly string[] {
   const isIngress = (id: string) => swarm.networks.some(({ Id, Ingress }) => Id === id && Ingress);
-  const lines = NetworksAttachments.flatMap(({ Network, Addresses }, at) => [
-    `link eth${at}`,
-    ...Addresses.map((address) => `address eth${at} ${address}`),
+  const lines = NetworksAttachments.flatMap(({ Network, Addresses }, index) => [
+    `link eth${index}`,
+    ...Addresses.map((address) => `address eth${index} ${address}`),
     ...(isIngress(Network.ID) ? [] : balancerLines(swarm, Network.ID)),
   ]);
   return [
     ...['namespace', ...lines].map((line) => `${ID} ${line}`),
     ...(NetworksAttachments.length === 0 ? [`${ID} link eth0`, `machine link ${linkName(`ruche._${ID}`)}`] : []),
-    ...(Status.PortStatus?.Ports ?? []).map((port) => `machine element inet host_ports ${keyOf(port)}`),
+    ...(Status.PortStatus?.Ports ?? []).map((port) => `machine element inet host_ports ${portKey(port)}`),
   ];
 }
 
-function backendsOf({ tasks }: SwarmAtRest, { ID }: ShownService, networkId: string): readonly string[] {
-  return tasks.flatMap((task) => (task.ServiceID === ID ? addressesOf(task, networkId).map(bare) : []));
+function backendsOf({ tasks }: ConvergedSwarm, { ID }: ApiService, networkId: string): readonly string[] {
+  return tasks.flatMap((task) => (task.ServiceID === ID ? addressesOf(task, networkId).map(stripPrefixLength) : []));
 }
 
-function vipsOf({ Endpoint }: ShownService, networkId: string): readonly string[] {
-  return (Endpoint?.VirtualIPs ?? []).flatMap(({ NetworkID, Addr }) => (NetworkID === networkId ? bare(Addr) : []));
+function vipsOf({ Endpoint }: ApiService, networkId: string): readonly string[] {
+  return (Endpoint?.VirtualIPs ?? []).flatMap(({ NetworkID, Addr }) =>
+    NetworkID === networkId ? stripPrefixLength(Addr) : [],
+  );
 }
 
-function meshPorts({ Endpoint }: ShownService): readonly ShownPort[] {
+function meshPorts({ Endpoint }: ApiService): readonly ApiPort[] {
   return (Endpoint?.Ports ?? []).filter(({ PublishMode }) => PublishMode === 'ingress');
 }
 
-function addressesOf({ NetworksAttachments = [] }: ShownTask, networkId: string): readonly string[] {
+function addressesOf({ NetworksAttachments = [] }: ApiTask, networkId: string): readonly string[] {
   return NetworksAttachments.find(({ Network }) => Network.ID === networkId)?.Addresses ?? [];
 }
 
-const isEncrypted = ({ Options }: ShownNetwork) => Options?.encrypted !== undefined;
-const keyOf = ({ Protocol, PublishedPort }: ShownPort) => `${Protocol} ${PublishedPort}`;
-const bare = (address: string) => address.replace(/\/\d+$/, '');
+const isEncrypted = ({ Options }: ApiNetwork) => Options?.encrypted !== undefined;
+const portKey = ({ Protocol, PublishedPort }: ApiPort) => `${Protocol} ${PublishedPort}`;
+const stripPrefixLength = (address: string) => address.replace(/\/\d+$/, '');
 const familyOf = (address: string) => (address.includes(':') ? 6 : 4);
-/** The kernel takes 15 characters. */
+/** Linux limits interface names to 15 characters. */
 const linkName = (name: string) => name.slice(0, 15);

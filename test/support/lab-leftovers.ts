@@ -1,15 +1,15 @@
 import { existsSync } from 'node:fs';
 import { expect } from 'vitest';
 import { run } from './command.ts';
-import { untilNoTrace } from './leftovers.ts';
+import { waitForNoLeftovers } from './leftovers.ts';
 
-/** Nothing names a lab any more: no process, mount, group, namespace, link, table or file. */
-export async function expectNothingOf(marks: readonly string[]): Promise<void> {
-  await untilNoTrace(marks);
+/** Asserts that no process, mount, cgroup, namespace, link, nftables table or file of a lab remains. */
+export async function expectNoLabLeftovers(markers: readonly string[]): Promise<void> {
+  await waitForNoLeftovers(markers);
   const links = (await run('ip', ['-oneline', 'link'])).stdout;
   const tables = (await run('nft', ['list', 'tables'])).stdout;
-  for (const mark of marks) {
-    expect(`${links}\n${tables}`).not.toContain(mark);
-    if (mark.startsWith('/')) expect(existsSync(mark)).toBe(false);
+  for (const marker of markers) {
+    expect(`${links}\n${tables}`).not.toContain(marker);
+    if (marker.startsWith('/')) expect(existsSync(marker)).toBe(false);
   }
 }

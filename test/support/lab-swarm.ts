@@ -1,29 +1,32 @@
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { findLab, hostOf, type Lab, partLab, pathsOf } from '../../src/lab/index.ts';
-import { addressOf, keyOf, namespaceOf, portOf } from '../../src/lab/plan/names.ts';
-import { untilBack } from '../../src/lab/swarm.ts';
+import { findHost, findLab, hostPaths, type Lab, partitionLab } from '../../src/lab/index.ts';
+import { bridgePort, hostNamespace, labHostAddress, labNamespace } from '../../src/lab/plan/names.ts';
+import { waitForRejoin } from '../../src/lab/swarm.ts';
 import type { Node } from '../../src/model/index.ts';
 import { findByArgument } from '../../src/os/index.ts';
 import { apiCall, apiCallOk } from './api-call.ts';
 import { importBusybox } from './busybox.ts';
-import { succeed, until } from './command.ts';
+import { succeed, waitFor } from './command.ts';
 import { Daemon } from './daemon.ts';
 import { type Dockerd, startDockerd } from './dockerd.ts';
 import { lab, labOk } from './lab.ts';
-import { ifThere } from './leftovers.ts';
-import { OwnNetwork } from './network.ts';
+import { readIfExists } from './leftovers.ts';
+import { NetworkNamespace } from './network-namespace.ts';
 
-/** The swarm of a lab, with busybox on its hosts, and what befalls them. Hosts are called node1, node2 and so on, managers first. */
+/**
+ * A lab swarm with busybox imported, and methods to inject faults. Hosts are named node1, node2 and so on, managers
+ * first.
+ */
 export class LabSwarm {
   readonly managers: readonly string[];
   readonly workers: readonly string[];
   readonly lab: Lab;
-  /** Of the host that was given one. */
+  /** The Docker Engine of the host that uses one, if any. */
   #docker: { readonly host: string; readonly dockerd: Dockerd; daemon?: Daemon } | undefined;
 
   private constructor(found: Lab) {
-    const named = (wanted: string) => found.hosts.filter(({ role }) => role === wanted).map(({ name }) => name);
+    const named = (targetRole: string) => found.hosts.filter(({ role }) => role === targetRole).map(({ name }) => name);
     this.lab = found;
     this.managers = named('manager');
     this.workers = named('worker');
@@ -50,8 +53,11 @@ export class LabSwarm {
     if (failures.length > 0) throw new Error(failures.join('\n'), { cause: failures });
   }
 
-  /** A lab has the embedded engine alone: this worker leaves, and joins again by a daemon that drives a Docker Engine on its host. */
-  async giveDockerEngine(host: string): Promise<void> {
+  /**
+   * Moves a worker to a Docker Engine. A lab only supports the embedded engine, so the worker leaves and rejoins
+   * through a separate daemon on the same host.
+   */
+  async switchToDockerEngine(host: string): Promise<void> {
     await this.leave(host);
     await this.kill(host);
     await apiCallOk(this.socketOf('node1'), 'DELETE', `/nodes/${host}?force=true`);
@@ -68,25 +74,25 @@ export class LabSwarm {
     await this.join(host);
   }
 
-  /** What a command begins with to run in the network of a host. */
-  entryOf(host: string): readonly string[] {
-    return this.#networkOf(host).entry;
+  /** Returns the command prefix that runs a program in a host's network namespace. */
+  nsenterPrefix(host: string): readonly string[] {
+    return this.#networkOf(host).nsenterPrefix;
   }
 
-  #networkOf(name: string): OwnNetwork {
-    return OwnNetwork.of(namespaceOf(this.lab, { name }), addressOf(this.lab, { name }));
+  #networkOf(name: string): NetworkNamespace {
+    return NetworkNamespace.fromExisting(hostNamespace(this.lab, { name }), labHostAddress(this.lab, { name }));
   }
 
-  /** By force, if it is a manager. */
+  /** Leaves the swarm, with `--force` for a manager. */
   async leave(host: string): Promise<void> {
     const force = this.managers.includes(host) ? ['--force'] : [];
     await this.#cli(host, 'swarm', 'leave', ...force);
   }
 
-  /** As a worker. */
+  /** Joins the swarm as a worker. */
   async join(host: string): Promise<void> {
     const token = await this.#cli('node1', 'swarm', 'join-token', '-q', 'worker');
-    await this.#cli(host, 'swarm', 'join', '--token', token, `${addressOf(this.lab, { name: 'node1' })}:2377`);
+    await this.#cli(host, 'swarm', 'join', '--token', token, `${labHostAddress(this.lab, { name: 'node1' })}:2377`);
   }
 
   #cli(host: string, ...args: readonly string[]): Promise<string> {
@@ -99,17 +105,20 @@ export class LabSwarm {
 
   socketOf(host: string): string {
     const other = this.#docker?.host === host ? this.#docker.daemon : undefined;
-    return other?.socket ?? pathsOf(this.lab, { name: host }).socket;
+    return other?.socket ?? hostPaths(this.lab, { name: host }).socket;
   }
 
   logOf(host: string): string {
-    return pathsOf(this.lab, { name: host }).log;
+    return hostPaths(this.lab, { name: host }).log;
   }
 
-  /** A socket by which a client on host `from` speaks to the API of `host`, over the links between them; good until `signal` fires. */
+  /**
+   * Returns a socket that connects from host `from` to the API of `host` over the lab network. It is valid until
+   * `signal` is aborted.
+   */
   async remoteSocketOf(host: string, from: string, signal: AbortSignal): Promise<string> {
     const relay = (name: string, ...ends: string[]) => {
-      const inside = ['ip', 'netns', 'exec', namespaceOf(this.lab, hostOf(this.lab, name))];
+      const inside = ['ip', 'netns', 'exec', hostNamespace(this.lab, findHost(this.lab, name))];
       const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...inside, 'socat', ...ends], { stdio: 'ignore' });
       signal.addEventListener('abort', () => child.kill(), { once: true });
     };
@@ -118,34 +127,34 @@ export class LabSwarm {
     relay(
       from,
       `UNIX-LISTEN:${socket}`,
-      `TCP:${addressOf(this.lab, hostOf(this.lab, host))}:2375,retry=50,interval=0.1`,
+      `TCP:${labHostAddress(this.lab, findHost(this.lab, host))}:2375,retry=50,interval=0.1`,
     );
-    await until('the relay listens', async () => existsSync(socket));
+    await waitFor('the relay is listening', async () => existsSync(socket));
     return socket;
   }
 
-  /** The manager that leads, as soon as one knows. */
+  /** Waits until a manager reports a leader and returns the leader's name. */
   leader(): Promise<string> {
-    return until('a manager leads', async () => {
+    return waitFor('a leader is elected', async () => {
       for (const host of this.managers) {
-        const answer = await apiCall(this.socketOf(host), 'GET', '/nodes').catch(() => undefined);
-        const nodes = answer?.status === 200 ? (answer.body as Node[]) : [];
-        const leading = nodes.find(({ ManagerStatus }) => ManagerStatus?.Leader);
-        if (leading !== undefined) return leading.Description?.Hostname;
+        const response = await apiCall(this.socketOf(host), 'GET', '/nodes').catch(() => undefined);
+        const nodes = response?.status === 200 ? (response.body as Node[]) : [];
+        const leaderNode = nodes.find(({ ManagerStatus }) => ManagerStatus?.Leader);
+        if (leaderNode !== undefined) return leaderNode.Description?.Hostname;
       }
       return undefined;
     });
   }
 
-  /** The daemon of a host dies as by `kill -9`. What it runs does not. */
+  /** Kills a host's daemon with SIGKILL. Its containers keep running. */
   async kill(host: string): Promise<void> {
-    const found = await findByArgument(pathsOf(this.lab, { name: host }).configuration);
-    // A program that it starts looks like the daemon for a moment.
+    const found = await findByArgument(hostPaths(this.lab, { name: host }).configuration);
+    // A newly forked child has the daemon's command line until it calls exec.
     const pids = found.filter((pid) => {
-      const parent = /^PPid:\s+(\d+)/m.exec(ifThere(() => readFileSync(`/proc/${pid}/status`, 'utf8')) ?? '')?.[1];
+      const parent = /^PPid:\s+(\d+)/m.exec(readIfExists(() => readFileSync(`/proc/${pid}/status`, 'utf8')) ?? '')?.[1];
       return parent !== undefined && !found.includes(Number(parent));
     });
-    if (pids.length !== 1) throw new Error(`${host} has ${pids.length} daemons`);
+    if (pids.length !== 1) throw new Error(`expected one daemon on ${host}, found ${pids.length}`);
     for (const pid of pids) process.kill(pid, 'SIGKILL');
   }
 
@@ -153,38 +162,39 @@ export class LabSwarm {
     await labOk(['start', '--lab', this.lab.name, ...hosts]);
   }
 
-  /** Until a host that was started takes part in the swarm again. */
-  untilBack(host: string): Promise<void> {
-    return untilBack(this.lab, hostOf(this.lab, host));
+  /** Waits until a restarted host has rejoined the swarm. */
+  waitUntilRejoined(host: string): Promise<void> {
+    return waitForRejoin(this.lab, findHost(this.lab, host));
   }
 
-  /** All daemons, each when the one before is back. */
+  /** Restarts all daemons one at a time, waiting for each to rejoin. */
   async restart(): Promise<void> {
     await labOk(['restart', '--lab', this.lab.name], { timeoutMs: 180_000 });
   }
 
-  /** Nothing passes between a host and all others. */
-  async cutOff(host: string): Promise<void> {
+  /** Partitions a host from all other hosts. */
+  async isolate(host: string): Promise<void> {
     const groups = [[host], this.hosts.filter((other) => other !== host)];
-    const named = groups.map((names) => names.map((name) => hostOf(this.lab, name)));
-    await partLab(this.lab, named, false);
+    const named = groups.map((names) => names.map((name) => findHost(this.lab, name)));
+    await partitionLab(this.lab, named, false);
   }
 
   async heal(): Promise<void> {
-    await partLab(this.lab, [], false);
+    await partitionLab(this.lab, [], false);
   }
 
-  /** All links of the hosts carry so much each way, as a switch with a queue of 100 ms. */
-  async limitLinks(megabits: number): Promise<void> {
+  /** Limits the bandwidth of every host link in both directions, like a switch with a 100 ms queue. */
+  async limitBandwidth(megabits: number): Promise<void> {
     const shape = ['root', 'tbf', 'rate', `${megabits}mbit`, 'burst', '64kb', 'latency', '100ms'];
     const limit = (namespace: string, device: string) =>
       succeed('tc', ['-n', namespace, 'qdisc', 'replace', 'dev', device, ...shape]);
     for (const host of this.lab.hosts) {
-      const inside = namespaceOf(this.lab, host);
-      // Packets as on a wire: the kernel passes 64 kB at a time to a device of its own, and a queue that is full loses all of it.
+      const inside = hostNamespace(this.lab, host);
+      // Disable GSO batching. Otherwise the kernel passes 64 kB at a time to virtual devices, and a full queue drops
+      // the whole batch.
       await succeed('ip', ['-n', inside, 'link', 'set', 'eth0', 'gso_max_segs', '1']);
       await limit(inside, 'eth0');
-      await limit(keyOf(this.lab), portOf(this.lab, host));
+      await limit(labNamespace(this.lab), bridgePort(this.lab, host));
     }
   }
 }

@@ -1,75 +1,78 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { until } from './command.ts';
+import { waitFor } from './command.ts';
 
-/** What the kernel still knows of something that was to be gone. */
-export interface Traces {
+/** Kernel objects that remain after a cleanup. */
+export interface Leftovers {
   readonly mounts: readonly string[];
   readonly cgroups: readonly string[];
   readonly namespaces: readonly string[];
-  /** `PID COMMAND`. */
+  /** Each entry has the form `PID COMMAND`. */
   readonly processes: readonly string[];
 }
 
-/** Everything on this machine that names one of `marks`: a directory, a container, a task. */
-export function traces(marks: readonly string[]): Traces {
-  const isOurs = (text: string) => marks.some((mark) => text.includes(mark));
+/** Finds everything on this host that contains one of the markers, such as a directory, a container ID or a task ID. */
+export function findLeftovers(markers: readonly string[]): Leftovers {
+  const matches = (text: string) => markers.some((marker) => text.includes(marker));
   return {
-    mounts: readFileSync('/proc/self/mountinfo', 'utf8').split('\n').filter(isOurs),
-    cgroups: cgroupsBelow('/sys/fs/cgroup', isOurs),
-    namespaces: (ifThere(() => readdirSync('/run/netns')) ?? []).filter(isOurs),
-    processes: processes(isOurs),
+    mounts: readFileSync('/proc/self/mountinfo', 'utf8').split('\n').filter(matches),
+    cgroups: cgroupsBelow('/sys/fs/cgroup', matches),
+    namespaces: (readIfExists(() => readdirSync('/run/netns')) ?? []).filter(matches),
+    processes: processes(matches),
   };
 }
 
-/** Throws with what is left of `marks` once their processes, which may be ending, have had time to go. */
-export async function untilNoTrace(marks: readonly string[]): Promise<void> {
-  let left = traces(marks);
+/** Waits for the matching processes to exit, then throws if anything that matches the markers remains. */
+export async function waitForNoLeftovers(markers: readonly string[]): Promise<void> {
+  let leftovers = findLeftovers(markers);
   try {
-    await until('processes have gone', async () => {
-      left = traces(marks);
-      return left.processes.length === 0;
+    await waitFor('all processes have exited', async () => {
+      leftovers = findLeftovers(markers);
+      return leftovers.processes.length === 0;
     });
   } catch (cause) {
-    throw new Error(`something is left: ${JSON.stringify(left)}`, { cause });
+    throw new Error(`cleanup left resources behind: ${JSON.stringify(leftovers)}`, { cause });
   }
-  if (Object.values(left).some((kind) => kind.length > 0))
-    throw new Error(`something is left: ${JSON.stringify(left)}`);
+  if (Object.values(leftovers).some((kind) => kind.length > 0))
+    throw new Error(`cleanup left resources behind: ${JSON.stringify(leftovers)}`);
 }
 
-/** The topmost that fit: what is below them goes with them. */
-function cgroupsBelow(directory: string, isOurs: (path: string) => boolean): string[] {
-  const entries = ifThere(() => readdirSync(directory, { withFileTypes: true })) ?? [];
+/** Returns only the topmost matching cgroups, because their children are implied. */
+function cgroupsBelow(directory: string, matches: (path: string) => boolean): string[] {
+  const entries = readIfExists(() => readdirSync(directory, { withFileTypes: true })) ?? [];
   return entries
     .filter((entry) => entry.isDirectory())
     .flatMap(({ name }) => {
       const path = join(directory, name);
-      return isOurs(name) ? [path] : cgroupsBelow(path, isOurs);
+      return matches(name) ? [path] : cgroupsBelow(path, matches);
     });
 }
 
-function processes(isOurs: (text: string) => boolean): string[] {
+function processes(matches: (text: string) => boolean): string[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name) && Number(name) !== process.pid)
     .flatMap((pid) => {
-      const read = (name: string) => ifThere(() => readFileSync(join('/proc', pid, name), 'utf8')) ?? '';
-      // A zombie is gone; whoever has to reap it may take its time.
+      const read = (name: string) => readIfExists(() => readFileSync(join('/proc', pid, name), 'utf8')) ?? '';
+      // A zombie has already exited, and its parent may be slow to reap it.
       if (/^State:\s+Z/m.test(read('status'))) return [];
       const command = read('cmdline').replaceAll('\0', ' ').trim();
-      const root = ifThere(() => readlinkSync(join('/proc', pid, 'root'))) ?? '';
-      return [command, read('cgroup'), root].some(isOurs) ? [`${pid} ${command}`] : [];
+      const root = readIfExists(() => readlinkSync(join('/proc', pid, 'root'))) ?? '';
+      return [command, read('cgroup'), root].some(matches) ? [`${pid} ${command}`] : [];
     });
 }
 
-/** Not there any more, or none of ours: the links of strangers may be closed to us, whoever we are. */
-const passedOver = ['ENOENT', 'ESRCH', 'EACCES'];
+/**
+ * Errors for entries that have disappeared or are unrelated. Even root may be denied access to the links of unrelated
+ * processes.
+ */
+const ignoredErrorCodes = ['ENOENT', 'ESRCH', 'EACCES'];
 
-/** What is read of a process, a control group or a directory that may go at any moment; nothing when it has. */
-export function ifThere<T>(read: () => T): T | undefined {
+/** Reads a process, cgroup or directory that may disappear at any time. Returns `undefined` if it has. */
+export function readIfExists<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    if (error instanceof Error && 'code' in error && passedOver.includes(String(error.code))) return undefined;
+    if (error instanceof Error && 'code' in error && ignoredErrorCodes.includes(String(error.code))) return undefined;
     throw error;
   }
 }

@@ -8,23 +8,26 @@ const DIRECTORY = '/run/docker/plugins';
 
 export interface NetworkPlugin {
   readonly name: string;
-  /** The options of those that it has now. */
+  /** Returns the options of the plugin's current networks. */
   readonly networks: () => readonly unknown[];
   readonly stop: () => Promise<void>;
 }
 
-/** Of libnetwork's remote API. */
-interface Call {
+/** A request of libnetwork's remote driver API. */
+interface DriverRequest {
   readonly NetworkID?: string;
   readonly Options?: Readonly<Record<string, unknown>>;
 }
 
-/** A stranger's driver of networks for Docker Engines: gives one container a link that leads nowhere. `entry` leads to the engine's network. */
-export async function startNetworkPlugin([program = '', ...entry]: readonly string[]): Promise<NetworkPlugin> {
+/**
+ * Starts a third-party network driver for Docker Engine that gives one container an unconnected interface. The argument
+ * is the command prefix that enters the engine's network namespace.
+ */
+export async function startNetworkPlugin([program = '', ...prefixArgs]: readonly string[]): Promise<NetworkPlugin> {
   const name = `ruche-foreign${process.pid}`;
   const networks = new Map<unknown, unknown>();
-  const ip = (line: string) => succeed(program, [...entry, 'ip', ...line.split(' ')]);
-  const answers: Readonly<Record<string, (call: Call) => unknown>> = {
+  const ip = (line: string) => succeed(program, [...prefixArgs, 'ip', ...line.split(' ')]);
+  const handlers: Readonly<Record<string, (call: DriverRequest) => unknown>> = {
     '/Plugin.Activate': () => ({ Implements: ['NetworkDriver'] }),
     '/NetworkDriver.GetCapabilities': () => ({ Scope: 'local', ConnectivityScope: 'global' }),
     '/NetworkDriver.CreateNetwork': ({ NetworkID, Options }) =>
@@ -38,8 +41,8 @@ export async function startNetworkPlugin([program = '', ...entry]: readonly stri
   };
   const server = createServer(async (request, response) => {
     const hasBody = Number(request.headers['content-length']) > 0;
-    const call = hasBody ? ((await json(request)) as Call) : {};
-    response.end(JSON.stringify((await answers[request.url ?? '']?.(call)) ?? {}));
+    const call = hasBody ? ((await json(request)) as DriverRequest) : {};
+    response.end(JSON.stringify((await handlers[request.url ?? '']?.(call)) ?? {}));
   });
   await mkdir(DIRECTORY, { recursive: true });
   await once(server.listen(`${DIRECTORY}/${name}.sock`), 'listening');

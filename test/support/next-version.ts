@@ -5,14 +5,14 @@ import { version } from '../../src/cli/version.ts';
 import { featureLevels } from '../../src/model/index.ts';
 import { bundle } from '../../tools/bundle.ts';
 
-/** What the version after this one calls itself. */
-export const LATER_VERSION = `${version}-later`;
+/** The version string of the simulated next release. */
+export const NEXT_VERSION = `${version}-later`;
 
-/** Bundles the version that will follow this one: it knows one feature level more, and still that of this one. */
-export async function bundleLaterVersion(outfile: string): Promise<void> {
+/** Bundles a simulated next release, which supports the current feature level and one more. */
+export async function bundleNextVersion(outfile: string): Promise<void> {
   const { NewestLevel } = featureLevels;
   const changes = [
-    { file: /\/package\.json$/, loader: 'json', from: `"version": "${version}"`, to: `"version": "${LATER_VERSION}"` },
+    { file: /\/package\.json$/, loader: 'json', from: `"version": "${version}"`, to: `"version": "${NEXT_VERSION}"` },
     {
       file: /\/feature-level\.ts$/,
       loader: 'ts',
@@ -22,7 +22,7 @@ export async function bundleLaterVersion(outfile: string): Promise<void> {
   ] as const;
   const changed = new Set<string>();
   const plugin: Plugin = {
-    name: 'later version',
+    name: 'next version',
     setup: (build) => {
       for (const { file, loader, from, to } of changes)
         build.onLoad({ filter: file }, async ({ path }) => {
@@ -32,8 +32,9 @@ export async function bundleLaterVersion(outfile: string): Promise<void> {
         });
     },
   };
-  // esbuild is written in Go too, and needs more memory than the programs for which the tests set a limit.
+  // esbuild is also a Go program and needs more memory than the limit that the tests set for other Go programs.
   vi.stubEnv('GOMEMLIMIT', '1GiB');
   await bundle(outfile, [plugin]).finally(() => vi.unstubAllEnvs());
-  for (const { from } of changes) if (!changed.has(from)) throw new Error(`nothing to change: ${from}`);
+  for (const { from } of changes)
+    if (!changed.has(from)) throw new Error(`failed to patch the next version: ${from} was not found in the source`);
 }

@@ -1,25 +1,30 @@
 import { spawn } from 'node:child_process';
-import { until } from './command.ts';
+import { waitFor } from './command.ts';
 
 /**
- * Notes all that passes a device from now on. What it gives resolves, with all of it, when `last` has come by. `entry`: what `nsenter` is told to
- * be where the device is.
+ * Starts capturing all traffic on a device. The returned function waits until the string `last` appears and returns
+ * everything captured.
+ *
+ * @param nsenterArgs The `nsenter` arguments for the device's namespace.
  */
-export async function tapWire(entry: readonly string[], device: string): Promise<(last: string) => Promise<string>> {
-  const child = spawn('nsenter', [...entry, 'socat', '-d', '-d', '-u', `INTERFACE:${device}`, 'STDOUT']);
-  let text = '';
-  let said = '';
-  child.stdout.setEncoding('latin1').on('data', (more: string) => {
-    text += more;
+export async function capturePackets(
+  nsenterArgs: readonly string[],
+  device: string,
+): Promise<(last: string) => Promise<string>> {
+  const child = spawn('nsenter', [...nsenterArgs, 'socat', '-d', '-d', '-u', `INTERFACE:${device}`, 'STDOUT']);
+  let captured = '';
+  let stderrText = '';
+  child.stdout.setEncoding('latin1').on('data', (chunk: string) => {
+    captured += chunk;
   });
-  child.stderr.setEncoding('utf8').on('data', (more: string) => {
-    said += more;
+  child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
+    stderrText += chunk;
   });
-  await until('the wire is tapped', async () => said.includes('starting data transfer loop'));
+  await waitFor('the capture has started', async () => stderrText.includes('starting data transfer loop'));
   return async (last) => {
     try {
-      await until(`${last} is heard`, async () => text.includes(last));
-      return text;
+      await waitFor(`${last} is captured`, async () => captured.includes(last));
+      return captured;
     } finally {
       child.kill();
     }

@@ -1,60 +1,68 @@
-import type { KnownNetwork, KnownNetworks } from '../../src/network/index.ts';
+import type { DesiredNetwork, DesiredNetworks } from '../../src/network/index.ts';
 import { HOSTS, nodeAddress, type PlannedNodes } from './planned-nodes.ts';
 
-type Shape = Pick<KnownNetwork, 'id' | 'vxlanId' | 'subnets'> &
-  Partial<KnownNetwork> & {
-    /** Which interface of its tasks leads here. */
+type NetworkOptions = Pick<DesiredNetwork, 'id' | 'vxlanId' | 'subnets'> &
+  Partial<DesiredNetwork> & {
+    /** Index of the task interface that attaches to this network. */
     readonly interface?: number;
-    /** Whether tasks reach the world through it. */
-    readonly isWayOut?: boolean;
+    /** Whether tasks have their default route through this network. */
+    readonly providesDefaultRoute?: boolean;
   };
 
-/** The address that a host's task has in each of these subnets. */
+/** Returns the address of a host's task in each subnet. */
 export function taskAddresses(subnets: readonly string[], host: number): readonly string[] {
-  return at(subnets, 10 + host);
+  return addressesEndingIn(subnets, 10 + host);
 }
 
-/** An address of each of these subnets: `last` is how it ends. */
-export function at(subnets: readonly string[], last: number): readonly string[] {
+/** Returns the address that ends in `last` in each subnet. */
+export function addressesEndingIn(subnets: readonly string[], last: number): readonly string[] {
   return subnets.map((subnet) => subnet.replace(/0?\/(\d+)$/, `${last}/$1`));
 }
 
-/** What a host knows of a network in which each host has its task. */
+/** Returns a host's desired state for a network in which every host has one task. */
 export function plannedNetwork(
   nodes: PlannedNodes,
   host: number,
-  { interface: index = 0, isWayOut = true, ...shape }: Shape,
-): KnownNetwork {
-  const { subnets } = shape;
+  { interface: index = 0, providesDefaultRoute: hasDefaultRoute = true, ...options }: NetworkOptions,
+): DesiredNetwork {
+  const { subnets } = options;
   const task = {
     id: nodes.task(host),
     namespace: nodes.namespace(host),
     interface: index,
     addresses: taskAddresses(subnets, host),
-    isWayOut,
-    isWayToNames: false,
+    hasDefaultRoute,
+    hasDnsRoute: false,
   };
   return {
     mtu: 1450,
     isInternal: false,
-    own: at(subnets, host),
+    nodeAddresses: addressesEndingIn(subnets, host),
     tasks: [task],
     remote: HOSTS.filter((other) => other !== host).flatMap((other) => [
-      { addresses: at(subnets, other), node: nodeAddress(other) },
-      { addresses: taskAddresses(subnets, other), node: nodeAddress(other), gateway: at(subnets, other) },
+      { addresses: addressesEndingIn(subnets, other), node: nodeAddress(other) },
+      {
+        addresses: taskAddresses(subnets, other),
+        node: nodeAddress(other),
+        gateway: addressesEndingIn(subnets, other),
+      },
     ]),
     services: [],
-    ...shape,
+    ...options,
   };
 }
 
-export function plannedNetworks(nodes: PlannedNodes, host: number, networks: readonly KnownNetwork[]): KnownNetworks {
+export function plannedNetworks(
+  nodes: PlannedNodes,
+  host: number,
+  networks: readonly DesiredNetwork[],
+): DesiredNetworks {
   return {
     owner: nodes.owner(host),
     dataPath: { address: nodeAddress(host), port: 4789 },
     members: HOSTS.map(nodeAddress),
     networks,
-    alone: [],
+    defaultBridgeTasks: [],
     hostPorts: [],
   };
 }

@@ -5,49 +5,52 @@ import { isDeepStrictEqual } from 'node:util';
 import { systemClock } from '../../src/daemon/system.ts';
 import type { TaskId } from '../../src/model/index.ts';
 import {
-  endedConnections,
+  type DesiredNetworks,
   type Follow,
-  followProgram,
+  flushStaleConnections,
+  followProcess,
   KernelWatch,
-  type KnownNetworks,
-  kernelSwitches,
+  kernelSysctls,
   NetworkKernel,
   type NodePlan,
   planNode,
 } from '../../src/network/index.ts';
 import { type Item, textOf } from '../../src/network/plan/items.ts';
-import { type CommandResult, run, succeed, until } from './command.ts';
+import { type CommandResult, run, succeed, waitFor } from './command.ts';
 
 export const HOSTS = [1, 2, 3];
 
 export const nodeAddress = (host: number) => `192.0.2.${host}`;
-/** Of somebody who is no node, on the same wire. */
+/** Address of a non-member host on the same bridge. */
 export const OUTSIDER = '192.0.2.100';
 
-const entry = (namespace: string) => ['nsenter', `--net=/run/netns/${namespace}`];
+const nsenterPrefix = (namespace: string) => ['nsenter', `--net=/run/netns/${namespace}`];
 
-export interface Compared {
+export interface NamespaceComparison {
   readonly namespace: string;
-  readonly held: readonly string[];
+  readonly actual: readonly string[];
   readonly planned: readonly string[];
 }
 
-/** Three machines on one wire, with a task on each, whose networks are made by the plan alone: without a cluster, a daemon or an engine. */
+/**
+ * Three hosts on one bridge with one task each. Their networks are built directly from the plan, without a cluster,
+ * daemon or engine.
+ */
 export class PlannedNodes {
   readonly #key = `ruche-pn${randomBytes(3).toString('hex')}`;
   readonly #servers: ChildProcess[] = [];
-  readonly #made = new Map<number, KnownNetworks>();
+  readonly #applied = new Map<number, DesiredNetworks>();
   readonly #kernels: ReadonlyMap<number, NetworkKernel>;
-  readonly #known: (host: number) => KnownNetworks;
+  readonly #desired: (host: number) => DesiredNetworks;
 
-  /** `known`: what a node knows at first. */
-  constructor(known: (host: number, nodes: PlannedNodes) => KnownNetworks) {
-    this.#known = (host) => known(host, this);
+  /** @param desired Returns the initial desired state of a host. */
+  constructor(desired: (host: number, nodes: PlannedNodes) => DesiredNetworks) {
+    this.#desired = (host) => desired(host, this);
     this.#kernels = new Map(
       HOSTS.map((host) => [
         host,
         new NetworkKernel({
-          run: (command, input) => this.#succeed(this.machine(host), command, input),
+          run: (command, input) => this.#succeed(this.hostNamespace(host), command, input),
           list: () => readdir('/run/netns'),
           isSandbox: (name) => name.startsWith(`${this.owner(host)}-net-`),
         }),
@@ -55,15 +58,17 @@ export class PlannedNodes {
     );
   }
 
-  async begin(): Promise<void> {
-    const namespaces = [this.#key, ...HOSTS.flatMap((host) => [this.machine(host), this.namespace(host)])];
+  async start(): Promise<void> {
+    const namespaces = [this.#key, ...HOSTS.flatMap((host) => [this.hostNamespace(host), this.namespace(host)])];
     await this.#ip(
       undefined,
       namespaces.map((name) => `netns add ${name}`),
     );
     await this.#ip(
       undefined,
-      HOSTS.map((host) => `link add p${host} netns ${this.#key} type veth peer name eth0 netns ${this.machine(host)}`),
+      HOSTS.map(
+        (host) => `link add p${host} netns ${this.#key} type veth peer name eth0 netns ${this.hostNamespace(host)}`,
+      ),
     );
     await this.#ip(this.#key, [
       'link add br0 type bridge',
@@ -73,24 +78,24 @@ export class PlannedNodes {
     ]);
     for (const host of HOSTS) {
       await this.#ip(this.namespace(host), ['link set lo up']);
-      await this.#ip(this.machine(host), [
+      await this.#ip(this.hostNamespace(host), [
         'link set lo up',
         `address add ${nodeAddress(host)}/24 dev eth0`,
         'link set eth0 up',
       ]);
     }
-    await Promise.all(HOSTS.map((host) => this.make(host)));
+    await Promise.all(HOSTS.map((host) => this.apply(host)));
   }
 
-  async end(): Promise<void> {
+  async dispose(): Promise<void> {
     for (const { pid } of this.#servers) if (pid !== undefined) process.kill(-pid, 'SIGKILL');
     await this.#ip(
       undefined,
-      (await this.#left()).map((name) => `netns delete ${name}`),
+      (await this.#listNamespaces()).map((name) => `netns delete ${name}`),
     );
   }
 
-  async #left(): Promise<readonly string[]> {
+  async #listNamespaces(): Promise<readonly string[]> {
     return (await readdir('/run/netns')).filter((name) => name.startsWith(this.#key));
   }
 
@@ -98,8 +103,8 @@ export class PlannedNodes {
     return `${this.#key}-o${host}`;
   }
 
-  /** The namespace that stands for a machine. */
-  machine(host: number): string {
+  /** Returns the namespace that represents a host. */
+  hostNamespace(host: number): string {
     return `${this.#key}-h${host}`;
   }
 
@@ -107,91 +112,99 @@ export class PlannedNodes {
     return `task${host}xxxxxxxxxxxxxxxxxxxx` as TaskId;
   }
 
-  /** That of the host's task. */
+  /** Returns the namespace of the host's task. */
   namespace(host: number): string {
     return `${this.owner(host)}-${this.task(host)}`;
   }
 
   async sandboxes(host: number): Promise<readonly string[]> {
-    return (await this.#left()).filter((name) => name.startsWith(`${this.owner(host)}-net-`));
+    return (await this.#listNamespaces()).filter((name) => name.startsWith(`${this.owner(host)}-net-`));
   }
 
-  /** Gives the namespaces of tasks that were left out. */
-  async make(host: number, known = this.#known(host)): Promise<readonly string[]> {
+  /** Applies the desired state to a host. Returns the namespaces of the tasks that were excluded. */
+  async apply(host: number, desired = this.#desired(host)): Promise<readonly string[]> {
     const kernel = this.#kernel(host);
-    await kernel.make(planNode(known));
-    await kernel.runAll(endedConnections(this.#made.get(host), known));
-    this.#made.set(host, known);
-    await kernel.linksUp();
-    return [...kernel.leftOut];
+    await kernel.reconcile(planNode(desired));
+    await kernel.runAll(flushStaleConnections(this.#applied.get(host), desired));
+    this.#applied.set(host, desired);
+    await kernel.waitForLinksUp();
+    return [...kernel.excluded];
   }
 
-  /** As `make`, after somebody else changed something. */
-  mend(host: number, known?: KnownNetworks): Promise<readonly string[]> {
-    this.#kernel(host).doubt();
-    return this.make(host, known);
+  /** Like `apply`, but rereads the kernel state first to pick up external changes. */
+  resync(host: number, desired?: DesiredNetworks): Promise<readonly string[]> {
+    this.#kernel(host).invalidate();
+    return this.apply(host, desired);
   }
 
-  /** Has the host mend by itself what others break, until what it gives is called. */
-  async guard(host: number): Promise<() => Promise<void>> {
-    let mended = Promise.resolve();
-    const follow: Follow = (command, heard) => followProgram([...entry(this.machine(host)), ...command], heard);
+  /** Makes the host repair drift automatically until the returned function is called. */
+  async watchForDrift(host: number): Promise<() => Promise<void>> {
+    let pendingResync = Promise.resolve();
+    const follow: Follow = (command, listener) =>
+      followProcess([...nsenterPrefix(this.hostNamespace(host)), ...command], listener);
     const watch = new KernelWatch({
       follow,
-      switches: kernelSwitches(follow),
-      run: (command, input) => this.#succeed(this.machine(host), command, input),
+      sysctls: kernelSysctls(follow),
+      run: (command, input) => this.#succeed(this.hostNamespace(host), command, input),
       clock: systemClock(),
-      log: { warn: (facts, event) => process.stderr.write(`${event}: ${JSON.stringify(facts)}\n`) },
-      onDamage: (namespaces) => {
-        this.#kernel(host).doubt(namespaces);
-        mended = mended.then(make);
+      log: { warn: (fields, event) => process.stderr.write(`${event}: ${JSON.stringify(fields)}\n`) },
+      onDrift: (namespaces) => {
+        this.#kernel(host).invalidate(namespaces);
+        pendingResync = pendingResync.then(reapply);
       },
     });
-    const make = async () => {
-      watch.expect(planNode(this.#known(host)));
-      await this.make(host);
-      await watch.attend();
+    const reapply = async () => {
+      watch.expect(planNode(this.#desired(host)));
+      await this.apply(host);
+      await watch.resume();
     };
-    await make();
+    await reapply();
     return async () => {
       watch.close();
-      await mended;
-      // What was being mended has begun it anew.
+      await pendingResync;
+      // A resync that was in flight has restarted the watch.
       watch.close();
     };
   }
 
-  /** Runs each command in its namespace, when the host has by itself put back what the one before changed. */
-  async breakInTurn(host: number, hands: ReadonlyArray<readonly [namespace: string, command: string]>): Promise<void> {
-    const isWhole = async () => {
+  /** Runs each command in its namespace and waits for the host to revert the change before running the next. */
+  async injectDrift(
+    host: number,
+    commands: ReadonlyArray<readonly [namespace: string, command: string]>,
+  ): Promise<void> {
+    const matchesPlan = async () => {
       const compared = await this.compare(host);
-      const isAll = compared.length === planNode(this.#known(host)).size - 1;
-      return isAll && compared.every(({ held, planned }) => isDeepStrictEqual(held, planned));
+      const hasAllNamespaces = compared.length === planNode(this.#desired(host)).size - 1;
+      return hasAllNamespaces && compared.every(({ actual, planned }) => isDeepStrictEqual(actual, planned));
     };
-    const stop = await this.guard(host);
+    const stop = await this.watchForDrift(host);
     try {
-      for (const [namespace, command] of hands) {
+      for (const [namespace, command] of commands) {
         await this.#succeed(namespace, command.split(' '), '');
-        await until(`\`${command}\` is undone`, isWhole);
+        await waitFor(`the effect of \`${command}\` is reverted`, matchesPlan);
       }
     } finally {
       await stop();
     }
   }
 
-  /** What a host holds of ours, and what it is to hold, by namespace: the same texts when all is as planned. */
-  async compare(host: number, known = this.#known(host)): Promise<readonly Compared[]> {
-    const plan: NodePlan = planNode(known);
+  /** Returns the actual and planned objects of each namespace on a host. The lists are equal when there is no drift. */
+  async compare(host: number, desired = this.#desired(host)): Promise<readonly NamespaceComparison[]> {
+    const plan: NodePlan = planNode(desired);
     const { state } = await this.#kernel(host).read(plan);
-    const texts = (items: readonly Item[] = []) => items.map(textOf).sort();
+    const formatItems = (items: readonly Item[] = []) => items.map(textOf).sort();
     return [...state]
       .filter(([namespace]) => namespace !== this.namespace(host))
-      .map(([namespace, items]) => ({ namespace, held: texts(items), planned: texts(plan.get(namespace)) }));
+      .map(([namespace, items]) => ({
+        namespace,
+        actual: formatItems(items),
+        planned: formatItems(plan.get(namespace)),
+      }));
   }
 
   #kernel(host: number): NetworkKernel {
     const kernel = this.#kernels.get(host);
-    if (kernel === undefined) throw new Error(`there is no host ${host}`);
+    if (kernel === undefined) throw new Error(`no such host: ${host}`);
     return kernel;
   }
 
@@ -199,8 +212,8 @@ export class PlannedNodes {
     return this.in(this.namespace(host), command);
   }
 
-  onMachine(host: number, ...command: readonly string[]): Promise<CommandResult> {
-    return this.in(this.machine(host), command);
+  onHost(host: number, ...command: readonly string[]): Promise<CommandResult> {
+    return this.in(this.hostNamespace(host), command);
   }
 
   outside(...command: readonly string[]): Promise<CommandResult> {
@@ -211,20 +224,23 @@ export class PlannedNodes {
     return run('nsenter', [`--net=/run/netns/${namespace}`, program, ...args]);
   }
 
-  /** Whether one packet is answered; what is not expected to be need not be waited for as long. */
-  async pings(from: number, to: string, waitS = 5): Promise<boolean> {
+  /** Returns whether a single ping gets a reply. Use a shorter `timeoutS` when no reply is expected. */
+  async pings(from: number, to: string, timeoutS = 5): Promise<boolean> {
     const program = to.includes(':') ? 'ping6' : 'ping';
-    return (await this.inTask(from, 'busybox', program, '-c1', `-W${waitS}`, to)).status === 0;
+    return (await this.inTask(from, 'busybox', program, '-c1', `-W${timeoutS}`, to)).status === 0;
   }
 
-  /** Has the task of each host answer whoever connects, by tcp on port 80 and udp on 53, with its own name and the client's address; and whoever `more` listens for. */
-  async serve(...more: readonly string[]): Promise<void> {
+  /**
+   * Starts servers in each host's task, on TCP port 80, UDP port 53 and any extra socat listeners. They reply with the
+   * task name and the client's address.
+   */
+  async serve(...extraListeners: readonly string[]): Promise<void> {
     for (const host of HOSTS)
       for (const listener of [
         'TCP4-LISTEN:80,fork,reuseaddr',
         'TCP6-LISTEN:80,fork,reuseaddr,ipv6only',
         'UDP4-RECVFROM:53,fork',
-        ...more,
+        ...extraListeners,
       ]) {
         const script = `SYSTEM:"read x; echo task${host} $SOCAT_PEERADDR"`;
         const args = [`--net=/run/netns/${this.namespace(host)}`, 'socat', listener, script];
@@ -232,26 +248,28 @@ export class PlannedNodes {
       }
     for (const host of HOSTS)
       for (const address of ['tcp/127.0.0.1/80', 'tcp/::1/80', 'udp/127.0.0.1/53'])
-        await until(
+        await waitFor(
           `task ${host} serves ${address}`,
-          async () => (await this.ask(this.namespace(host), address)) !== 'refused',
+          async () => (await this.request(this.namespace(host), address)) !== 'refused',
         );
   }
 
-  /** What a server says to who asks in this namespace; `address` is like `tcp/192.0.2.1/80`. */
-  async ask(namespace: string, address: string): Promise<string> {
+  /** Connects from a namespace to an address such as `tcp/192.0.2.1/80` and returns the server's reply. */
+  async request(namespace: string, address: string): Promise<string> {
     const script = 'exec 3<> /dev/$0 && echo x >&3 && head -n 1 <&3';
     const { status, stdout } = await this.in(namespace, ['timeout', '5', 'bash', '-c', script, address]);
     return status === 0 && stdout !== '' ? stdout.trim() : 'refused';
   }
 
-  /** What is answered to a datagram of a client that keeps its port, as syslog does; `address` is like `192.0.2.1:53`. */
-  async askFromOnePort(namespace: string, address: string): Promise<string> {
+  /**
+   * Sends a datagram from a fixed source port, as syslog does, to an address such as `192.0.2.1:53`. Returns the reply.
+   */
+  async requestFromFixedPort(namespace: string, address: string): Promise<string> {
     const script = 'echo x | socat -t5 - UDP4:$0,sourceport=20001,reuseaddr,readbytes=5';
     return (await this.in(namespace, ['sh', '-c', script, address])).stdout;
   }
 
-  get wire(): string {
+  get bridgeNamespace(): string {
     return this.#key;
   }
 

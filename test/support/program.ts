@@ -2,19 +2,19 @@ import { resolve } from 'node:path';
 import { build } from 'esbuild';
 
 /**
- * Makes one file of a program of the tests, given as text whose imports begin at `src` or `test`. Where it is started again and again,
- * loading its sources would take most of the time, and a kill would mostly meet that.
+ * Bundles a test program into one file. `contents` is source code whose imports start at `src` or `test`. Crash tests
+ * restart a program many times, and without bundling most kills would happen while it is still loading modules.
  */
-export async function makeProgram(contents: string, outfile: string): Promise<void> {
+export async function bundleProgram(contents: string, outfile: string): Promise<void> {
   await build({
     stdin: { contents, resolveDir: resolve(import.meta.dirname, '../..') },
     outfile,
     bundle: true,
     platform: 'node',
     format: 'esm',
-    // The package says that its modules do nothing by themselves; those of tests may.
+    // package.json declares that modules have no side effects, but test modules may have some.
     ignoreAnnotations: true,
-    // For what was written before modules were.
+    // CommonJS dependencies need `require`.
     banner: { js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);" },
     logLevel: 'warning',
   });

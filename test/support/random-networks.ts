@@ -1,5 +1,5 @@
 import type { Random } from '../../src/base/index.ts';
-import type { NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../src/model/index.ts';
+import type { EndpointRecord, NetworkId, NodeId, ServiceId, TaskId } from '../../src/model/index.ts';
 
 interface Network {
   readonly id: NetworkId;
@@ -18,21 +18,24 @@ export interface RandomTask {
   readonly id: TaskId;
   readonly host: number;
   readonly service: Service;
-  /** Of its addresses, the last byte. */
-  readonly last: number;
+  /** The last byte of the task's addresses. */
+  readonly lastByte: number;
   readonly isServing: boolean;
 }
 
-const MOST_TASKS = 12;
-const MOST_NETWORKS = 4;
+const MAX_TASKS = 12;
+const MAX_NETWORKS = 4;
 
 export const nodeIdOf = (host: number) => `node${host}` as NodeId;
 
-/** A cluster's nodes, networks, services and tasks as they come and go, and what its managers tell each node of them. */
+/**
+ * A model of a cluster whose nodes, networks, services and tasks change randomly. It produces the endpoint records that
+ * managers would send to each node.
+ */
 export class RandomNetworks {
   readonly #random: Random;
-  readonly #machines: readonly number[];
-  /** Those that are nodes now. */
+  readonly #allHosts: readonly number[];
+  /** The hosts that are currently cluster members. */
   #hosts: readonly number[];
   #count = 0;
   readonly #ingress: Network = { id: 'ingress' as NetworkId, number: 0, isIngress: true, isInternal: false };
@@ -42,7 +45,7 @@ export class RandomNetworks {
 
   constructor(random: Random, hosts: readonly number[]) {
     this.#random = random;
-    this.#machines = hosts;
+    this.#allHosts = hosts;
     this.#hosts = hosts;
   }
 
@@ -50,27 +53,27 @@ export class RandomNetworks {
     return this.#tasks;
   }
 
-  /** One thing changes; says what. */
+  /** Makes one random change and returns its description. */
   change(): string {
-    const ways: ReadonlyArray<() => string | undefined> = [
+    const mutations: ReadonlyArray<() => string | undefined> = [
       () => this.#addTask(),
       () => this.#addTask(),
       () => this.#addTask(),
-      () => this.#turnTask(),
-      () => this.#endTasks('task', this.#pick(this.#tasks)?.id),
-      () => this.#endTasks('task', this.#pick(this.#tasks)?.id),
+      () => this.#toggleServing(),
+      () => this.#removeTasks('task', this.#pick(this.#tasks)?.id),
+      () => this.#removeTasks('task', this.#pick(this.#tasks)?.id),
       () => this.#addService(),
       () => this.#removeService(),
       () => this.#addNetwork(),
       () => this.#removeNetwork(),
-      () => (this.#random.below(4) === 0 ? this.#endTasks('host', this.#pick(this.#hosts)) : undefined),
+      () => (this.#random.below(4) === 0 ? this.#removeTasks('host', this.#pick(this.#hosts)) : undefined),
       () => (this.#random.below(4) === 0 ? this.#removeNode() : undefined),
       () => this.#addNode(),
     ];
-    // What is not possible now, is none.
+    // Retry until a change is possible in the current state.
     for (;;) {
-      const done = this.#pick(ways)?.();
-      if (done !== undefined) return done;
+      const description = this.#pick(mutations)?.();
+      if (description !== undefined) return description;
     }
   }
 
@@ -79,22 +82,28 @@ export class RandomNetworks {
     this.#services = [];
   }
 
-  /** All that a node is told: of the networks of its tasks, and of that of published ports while there are some. */
-  factsFor(host: number): readonly NetworkFact[] {
+  /**
+   * Returns the records that a node receives: those of its tasks' networks, and those of the ingress network while any
+   * port is published.
+   */
+  recordsFor(host: number): readonly EndpointRecord[] {
     if (!this.#hosts.includes(host)) return [];
     const hasPorts = this.#services.some(({ port }) => port !== undefined);
-    const isIn = (at: number, network: Network) =>
+    const isAttached = (member: number, network: Network) =>
       network.isIngress
         ? hasPorts
-        : this.#tasks.some((task) => task.host === at && task.service.networks.includes(network));
+        : this.#tasks.some((task) => task.host === member && task.service.networks.includes(network));
     return [this.#ingress, ...this.#networks]
-      .filter((network) => isIn(host, network))
-      .flatMap((network) => this.#factsOf(network, (at) => isIn(at, network)));
+      .filter((network) => isAttached(host, network))
+      .flatMap((network) => this.#networkRecords(network, (member) => isAttached(member, network)));
   }
 
-  #factsOf(network: Network, isMember: (host: number) => boolean): readonly NetworkFact[] {
+  #networkRecords(network: Network, isMember: (host: number) => boolean): readonly EndpointRecord[] {
     const { id: Network, number, isIngress: Ingress, isInternal: Internal } = network;
-    const at = (last: number) => [`10.88.${number}.${last}/24`, ...(Ingress ? [] : [`fd88:${number}::${last}/64`])];
+    const addresses = (lastByte: number) => [
+      `10.88.${number}.${lastByte}/24`,
+      ...(Ingress ? [] : [`fd88:${number}::${lastByte}/64`]),
+    ];
     return [
       {
         Kind: 'network',
@@ -106,10 +115,16 @@ export class RandomNetworks {
         Internal,
         Ingress,
       },
-      ...this.#hosts.filter(isMember).map((host): NetworkFact => {
-        return { Kind: 'node', Network, ID: nodeIdOf(host), Addresses: at(host), DataPathAddr: `192.0.2.${host}` };
+      ...this.#hosts.filter(isMember).map((host): EndpointRecord => {
+        return {
+          Kind: 'node',
+          Network,
+          ID: nodeIdOf(host),
+          Addresses: addresses(host),
+          DataPathAddr: `192.0.2.${host}`,
+        };
       }),
-      ...this.#tasks.flatMap(({ id: ID, host, service, last, isServing: IsServing }): readonly NetworkFact[] => {
+      ...this.#tasks.flatMap(({ id: ID, host, service, lastByte, isServing: IsServing }): readonly EndpointRecord[] => {
         const Interface = service.networks.indexOf(network);
         if (Interface < 0) return [];
         const NodeID = nodeIdOf(host);
@@ -120,7 +135,7 @@ export class RandomNetworks {
             ID,
             NodeID,
             ServiceID: service.id,
-            Addresses: at(last),
+            Addresses: addresses(lastByte),
             Interface,
             Slot: 1,
             IsServing,
@@ -129,7 +144,7 @@ export class RandomNetworks {
       }),
       ...this.#services
         .filter(({ networks }) => networks.includes(network))
-        .map(({ id: ID, port }, index): NetworkFact => {
+        .map(({ id: ID, port }, index): EndpointRecord => {
           const Ports =
             Ingress && port !== undefined
               ? [{ Protocol: 'tcp' as const, PublishedPort: port, TargetPort: 80, Mode: 'keep' as const }]
@@ -139,7 +154,7 @@ export class RandomNetworks {
             Network,
             ID,
             Names: [ID],
-            VirtualIPs: at(200 + index),
+            VirtualIPs: addresses(200 + index),
             Balance: 'round-robin',
             Ports,
           };
@@ -148,7 +163,7 @@ export class RandomNetworks {
   }
 
   #addNode(): string | undefined {
-    const host = this.#pick(this.#machines.filter((one) => !this.#hosts.includes(one)));
+    const host = this.#pick(this.#allHosts.filter((item) => !this.#hosts.includes(item)));
     if (host === undefined) return undefined;
     this.#hosts = [...this.#hosts, host];
     return `host ${host} joins`;
@@ -157,30 +172,30 @@ export class RandomNetworks {
   #removeNode(): string | undefined {
     const host = this.#pick(this.#hosts);
     if (host === undefined) return undefined;
-    this.#endTasks('host', host);
-    this.#hosts = this.#hosts.filter((one) => one !== host);
+    this.#removeTasks('host', host);
+    this.#hosts = this.#hosts.filter((item) => item !== host);
     return `host ${host} leaves`;
   }
 
   #addNetwork(): string | undefined {
-    if (this.#networks.length >= MOST_NETWORKS) return undefined;
+    if (this.#networks.length >= MAX_NETWORKS) return undefined;
     const number = ++this.#count % 250;
     const isInternal = this.#random.below(4) === 0;
     const network = { id: `${number}network` as NetworkId, number, isIngress: false, isInternal };
     this.#networks = [...this.#networks, network];
-    return `network ${network.id} comes`;
+    return `create network ${network.id}`;
   }
 
   #removeNetwork(): string | undefined {
     const network = this.#pick(
-      this.#networks.filter((one) => !this.#services.some(({ networks }) => networks.includes(one))),
+      this.#networks.filter((item) => !this.#services.some(({ networks }) => networks.includes(item))),
     );
-    this.#networks = this.#networks.filter((one) => one !== network);
-    return network && `network ${network.id} goes`;
+    this.#networks = this.#networks.filter((item) => item !== network);
+    return network && `remove network ${network.id}`;
   }
 
   #addService(): string | undefined {
-    if (this.#services.length >= MOST_NETWORKS) return undefined;
+    if (this.#services.length >= MAX_NETWORKS) return undefined;
     const isPublished = this.#random.below(3) === 0;
     const networks = [
       ...(isPublished ? [this.#ingress] : []),
@@ -188,37 +203,37 @@ export class RandomNetworks {
     ];
     const id = `service${++this.#count}` as ServiceId;
     this.#services = [...this.#services, { id, networks, ...(isPublished && { port: 8000 + this.#count }) }];
-    return `service ${id} comes into ${networks.map((one) => one.id).join(' ')}`;
+    return `create service ${id} in networks ${networks.map((item) => item.id).join(' ')}`;
   }
 
   #removeService(): string | undefined {
     const service = this.#pick(this.#services);
     if (service === undefined) return undefined;
-    this.#services = this.#services.filter((one) => one !== service);
+    this.#services = this.#services.filter((item) => item !== service);
     this.#tasks = this.#tasks.filter((task) => task.service !== service);
-    return `service ${service.id} goes`;
+    return `remove service ${service.id}`;
   }
 
   #addTask(): string | undefined {
     const [service, host] = [this.#pick(this.#services), this.#pick(this.#hosts)];
-    if (service === undefined || host === undefined || this.#tasks.length >= MOST_TASKS) return undefined;
+    if (service === undefined || host === undefined || this.#tasks.length >= MAX_TASKS) return undefined;
     const number = ++this.#count;
-    const task = { id: `${number}task` as TaskId, host, service, last: 10 + (number % 180), isServing: false };
+    const task = { id: `${number}task` as TaskId, host, service, lastByte: 10 + (number % 180), isServing: false };
     this.#tasks = [...this.#tasks, task];
-    return `task ${task.id} of ${service.id} comes to host ${host}`;
+    return `start task ${task.id} of ${service.id} on host ${host}`;
   }
 
-  #turnTask(): string | undefined {
+  #toggleServing(): string | undefined {
     const task = this.#pick(this.#tasks);
-    this.#tasks = this.#tasks.map((one) => (one === task ? { ...one, isServing: !one.isServing } : one));
+    this.#tasks = this.#tasks.map((item) => (item === task ? { ...item, isServing: !item.isServing } : item));
     return task && `task ${task.id} ${task.isServing ? 'drains' : 'serves'}`;
   }
 
-  #endTasks(by: 'task' | 'host', which: string | number | undefined): string | undefined {
-    const left = this.#tasks.filter((task) => (by === 'task' ? task.id : task.host) !== which);
-    if (left.length === this.#tasks.length) return undefined;
-    this.#tasks = left;
-    return `${by} ${which} goes`;
+  #removeTasks(by: 'task' | 'host', id: string | number | undefined): string | undefined {
+    const remaining = this.#tasks.filter((task) => (by === 'task' ? task.id : task.host) !== id);
+    if (remaining.length === this.#tasks.length) return undefined;
+    this.#tasks = remaining;
+    return `stop the tasks matching ${by} ${id}`;
   }
 
   #pick<T>(all: readonly T[]): T | undefined {

@@ -1,17 +1,17 @@
 import type { Random } from '../../src/base/index.ts';
 import { apiCall, apiCallOk } from './api-call.ts';
-import { until } from './command.ts';
+import { waitFor } from './command.ts';
 import type { LabSwarm } from './lab-swarm.ts';
 
-/** What the hosts have to call busybox: for this name they ask no registry outside. */
+/** The name under which hosts must have busybox. It prevents requests to an external registry. */
 export const IMAGE = 'localhost/busybox';
 
-const MOST_NETWORKS = 4;
-const MOST_SERVICES = 6;
-const MOST_REPLICAS = 4;
-/** A daemon that is killed misses fewer changes than this. */
-const MOST_MISSED = 8;
-const WAIT_MS = 60_000;
+const MAX_NETWORKS = 4;
+const MAX_SERVICES = 6;
+const MAX_REPLICAS = 4;
+/** Exclusive upper bound on the number of changes that a killed daemon misses. */
+const MAX_MISSED_CHANGES = 8;
+const UPDATE_TIMEOUT_MS = 60_000;
 
 const NETWORK_KINDS = {
   plain: {},
@@ -20,14 +20,14 @@ const NETWORK_KINDS = {
   'dual stack': { EnableIPv6: true },
 } as const;
 
-/** What a service is asked to be. */
-interface Wish {
+/** The parameters of a generated service. */
+interface ServiceParams {
   readonly name: string;
-  /** Absent: one task on each node. */
+  /** `undefined` means a global service. */
   readonly replicas: number | undefined;
   readonly networks: readonly string[];
-  readonly reach: 'vip' | 'dnsrr' | 'tcp' | 'udp' | 'host';
-  readonly renewals: number;
+  readonly exposure: 'vip' | 'dnsrr' | 'tcp' | 'udp' | 'host';
+  readonly forceUpdates: number;
 }
 
 interface Versioned {
@@ -36,25 +36,25 @@ interface Versioned {
 }
 
 /**
- * Changes the swarm of a lab through its API, and waits for none to take effect. The same seed gives the same changes: none depends on what the
- * swarm has made of those before.
+ * Makes random changes to a lab swarm through its API, without waiting for them to take effect. No change depends on
+ * the outcome of earlier ones, so the same seed produces the same changes.
  */
 export class RandomSwarm {
   readonly #swarm: LabSwarm;
   readonly #random: Random;
-  readonly #services = new Map<string, Wish>();
-  /** Each with whether it is internal. */
+  readonly #services = new Map<string, ServiceParams>();
+  /** Maps each network name to whether the network is internal. */
   readonly #networks = new Map<string, boolean>();
-  /** Networks that go as soon as their tasks have. */
-  readonly #doomed = new Set<string>();
+  /** Networks to remove as soon as their tasks have stopped. */
+  readonly #pendingRemoval = new Set<string>();
   readonly #drained = new Set<string>();
-  readonly #outside = new Set<string>();
-  /** The daemon that was killed last, until it is known to be back: it is asked nothing. */
-  #dead: { readonly host: string; changesLeft: number; back?: Promise<void> } | undefined;
-  #names = 0;
+  readonly #nonMembers = new Set<string>();
+  /** The most recently killed daemon, until it has rejoined. No requests are sent to it. */
+  #dead: { readonly host: string; changesLeft: number; rejoined?: Promise<void> } | undefined;
+  #nameCount = 0;
   readonly #onLeft: (host: string) => Promise<void>;
 
-  /** `onLeft` is awaited for each host that has left the swarm. */
+  /** @param onLeft Awaited whenever a host has left the swarm. */
   constructor(swarm: LabSwarm, random: Random, onLeft: (host: string) => Promise<void>) {
     this.#swarm = swarm;
     this.#random = random;
@@ -63,43 +63,49 @@ export class RandomSwarm {
 
   /** The hosts that are in the swarm. */
   get members(): readonly string[] {
-    return this.#swarm.hosts.filter((host) => !this.#outside.has(host));
+    return this.#swarm.hosts.filter((host) => !this.#nonMembers.has(host));
   }
 
-  /** Makes one; says which. */
+  /** Makes one random change and returns its description. */
   async change(): Promise<string> {
-    // `revive` hears of it when that fails.
+    // `revive` reports the error if the restart fails.
     if (this.#dead !== undefined && this.#dead.changesLeft-- === 0) this.#startDead().catch(() => undefined);
-    await this.#removeDoomed();
-    const changes: ReadonlyArray<readonly [share: number, () => Promise<string | undefined>]> = [
+    await this.#removePendingNetworks();
+    const changes: ReadonlyArray<readonly [weight: number, () => Promise<string | undefined>]> = [
       [3, () => this.#addNetwork()],
       [1, () => this.#removeNetwork()],
       [5, () => this.#addService()],
       [2, () => this.#removeService()],
-      [4, () => this.#changeService((wish) => ({ replicas: wish.replicas === undefined ? undefined : this.#count() }))],
-      [3, () => this.#changeService(() => this.#connections())],
-      [1, () => this.#changeService(({ renewals }) => ({ renewals: renewals + 1 }))],
+      [
+        4,
+        () =>
+          this.#changeService((params) => ({
+            replicas: params.replicas === undefined ? undefined : this.#randomReplicas(),
+          })),
+      ],
+      [3, () => this.#changeService(() => this.#randomNetworking())],
+      [1, () => this.#changeService(({ forceUpdates }) => ({ forceUpdates: forceUpdates + 1 }))],
       [2, () => this.#killTask()],
       [1, () => this.#drainOrActivate()],
       [1, () => this.#leaveOrJoin()],
     ];
-    const lots = changes.flatMap(([share, change]) => Array.from({ length: share }, () => change));
+    const weighted = changes.flatMap(([weight, change]) => Array.from({ length: weight }, () => change));
     for (;;) {
-      const made = await this.#pick(lots)?.();
-      if (made !== undefined) return made;
+      const description = await this.#pick(weighted)?.();
+      if (description !== undefined) return description;
     }
   }
 
-  /** Kills a daemon, which is started again a few changes later; says which. */
+  /** Kills a random daemon, which is restarted a few changes later. Returns a description. */
   async kill(): Promise<string> {
     await this.revive();
     const host = this.#pick(this.members) ?? '';
-    this.#dead = { host, changesLeft: this.#random.below(MOST_MISSED) };
+    this.#dead = { host, changesLeft: this.#random.below(MAX_MISSED_CHANGES) };
     await this.#swarm.kill(host);
-    return `the daemon of ${host} is killed`;
+    return `kill the daemon on ${host}`;
   }
 
-  /** Resolves when all daemons run, and are back in the swarm. */
+  /** Resolves when all daemons are running and have rejoined the swarm. */
   async revive(): Promise<void> {
     await this.#startDead();
     this.#dead = undefined;
@@ -108,41 +114,41 @@ export class RandomSwarm {
   async #startDead(): Promise<void> {
     const dead = this.#dead;
     if (dead === undefined) return;
-    dead.back ??= this.#swarm.start(dead.host).then(() => this.#swarm.untilBack(dead.host));
-    await dead.back;
+    dead.rejoined ??= this.#swarm.start(dead.host).then(() => this.#swarm.waitUntilRejoined(dead.host));
+    await dead.rejoined;
   }
 
   async #addNetwork(): Promise<string | undefined> {
-    if (this.#networks.size >= MOST_NETWORKS) return undefined;
-    const [kind, more] = this.#pick(Object.entries(NETWORK_KINDS)) ?? [];
-    const Name = `n${++this.#names}`;
-    await apiCallOk(this.#socket, 'POST', '/networks/create', { Name, Driver: 'overlay', ...more });
+    if (this.#networks.size >= MAX_NETWORKS) return undefined;
+    const [kind, options] = this.#pick(Object.entries(NETWORK_KINDS)) ?? [];
+    const Name = `n${++this.#nameCount}`;
+    await apiCallOk(this.#socket, 'POST', '/networks/create', { Name, Driver: 'overlay', ...options });
     this.#networks.set(Name, kind === 'internal');
-    return `network ${Name} comes, ${kind}`;
+    return `create network ${Name} (${kind})`;
   }
 
   async #removeNetwork(): Promise<string | undefined> {
     const name = this.#pick([...this.#networks.keys()]);
     if (name === undefined) return undefined;
-    for (const wish of [...this.#services.values()].filter(({ networks }) => networks.includes(name)))
-      await this.#update({ ...wish, networks: wish.networks.filter((other) => other !== name) });
+    for (const params of [...this.#services.values()].filter(({ networks }) => networks.includes(name)))
+      await this.#update({ ...params, networks: params.networks.filter((other) => other !== name) });
     this.#networks.delete(name);
-    this.#doomed.add(name);
-    return `network ${name} goes`;
+    this.#pendingRemoval.add(name);
+    return `remove network ${name}`;
   }
 
-  async #removeDoomed(): Promise<void> {
-    for (const name of this.#doomed)
-      if (await this.#isTaken(/is in use by/, 'DELETE', `/networks/${name}`)) this.#doomed.delete(name);
+  async #removePendingNetworks(): Promise<void> {
+    for (const name of this.#pendingRemoval)
+      if (await this.#tryRequest(/is in use by/, 'DELETE', `/networks/${name}`)) this.#pendingRemoval.delete(name);
   }
 
   async #addService(): Promise<string | undefined> {
-    if (this.#services.size >= MOST_SERVICES) return undefined;
-    const replicas = this.#random.below(8) === 0 ? undefined : this.#count();
-    const wish = { name: `s${++this.#names}`, replicas, renewals: 0, ...this.#connections() };
-    await apiCallOk(this.#socket, 'POST', '/services/create', specOf(wish));
-    this.#services.set(wish.name, wish);
-    return `service comes: ${JSON.stringify(wish)}`;
+    if (this.#services.size >= MAX_SERVICES) return undefined;
+    const replicas = this.#random.below(8) === 0 ? undefined : this.#randomReplicas();
+    const params = { name: `s${++this.#nameCount}`, replicas, forceUpdates: 0, ...this.#randomNetworking() };
+    await apiCallOk(this.#socket, 'POST', '/services/create', buildSpec(params));
+    this.#services.set(params.name, params);
+    return `create service ${JSON.stringify(params)}`;
   }
 
   async #removeService(): Promise<string | undefined> {
@@ -150,44 +156,46 @@ export class RandomSwarm {
     if (name === undefined) return undefined;
     await apiCallOk(this.#socket, 'DELETE', `/services/${name}`);
     this.#services.delete(name);
-    return `service ${name} goes`;
+    return `remove service ${name}`;
   }
 
-  async #changeService(change: (wish: Wish) => Partial<Wish>): Promise<string | undefined> {
+  async #changeService(change: (params: ServiceParams) => Partial<ServiceParams>): Promise<string | undefined> {
     const before = this.#pick([...this.#services.values()]);
     if (before === undefined) return undefined;
-    const wish = { ...before, ...change(before) };
-    if (JSON.stringify(wish) === JSON.stringify(before)) return undefined;
-    await this.#update(wish);
-    return `service changes: ${JSON.stringify(wish)}`;
+    const params = { ...before, ...change(before) };
+    if (JSON.stringify(params) === JSON.stringify(before)) return undefined;
+    await this.#update(params);
+    return `update service ${JSON.stringify(params)}`;
   }
 
-  async #update(wish: Wish): Promise<void> {
-    await this.#write(`/services/${wish.name}`, () => specOf(wish));
-    this.#services.set(wish.name, wish);
+  async #update(params: ServiceParams): Promise<void> {
+    await this.#write(`/services/${params.name}`, () => buildSpec(params));
+    this.#services.set(params.name, params);
   }
 
-  #count(): number {
-    return this.#random.below(MOST_REPLICAS + 1);
+  #randomReplicas(): number {
+    return this.#random.below(MAX_REPLICAS + 1);
   }
 
-  #connections(): Pick<Wish, 'networks' | 'reach'> {
-    const reach = this.#pick(['vip', 'vip', 'dnsrr', 'tcp', 'udp', 'host'] as const) ?? 'vip';
-    // A port of a node leads into no internal network.
-    const usable = [...this.#networks].filter(([, isInternal]) => !isInternal || reach !== 'host');
-    return { reach, networks: usable.filter(() => this.#random.below(2) === 0).map(([name]) => name) };
+  #randomNetworking(): Pick<ServiceParams, 'networks' | 'exposure'> {
+    const exposure = this.#pick(['vip', 'vip', 'dnsrr', 'tcp', 'udp', 'host'] as const) ?? 'vip';
+    // Host-mode ports cannot be combined with an internal network.
+    const usable = [...this.#networks].filter(([, isInternal]) => !isInternal || exposure !== 'host');
+    return { exposure, networks: usable.filter(() => this.#random.below(2) === 0).map(([name]) => name) };
   }
 
   async #killTask(): Promise<string> {
-    const host = this.#pick(this.members.filter((one) => one !== this.#dead?.host)) ?? '';
+    const host = this.#pick(this.members.filter((member) => member !== this.#dead?.host)) ?? '';
     const socket = this.#swarm.socketOf(host);
     const [container] = (await apiCallOk(socket, 'GET', '/containers/json')) as ReadonlyArray<{ Id: string }>;
     if (container !== undefined)
-      await this.#isTaken(/is not running|No such container/, 'POST', `/containers/${container.Id}/kill`, { socket });
-    return `the newest task of ${host} dies, if it has any`;
+      await this.#tryRequest(/is not running|No such container/, 'POST', `/containers/${container.Id}/kill`, {
+        socket,
+      });
+    return `kill the newest task on ${host}, if any`;
   }
 
-  /** The first host takes tasks at all times. */
+  /** The first host is never drained, so that tasks can always be scheduled. */
   async #drainOrActivate(): Promise<string> {
     const host = this.#pick(this.members.slice(1)) ?? '';
     const Availability = this.#drained.delete(host) ? 'active' : 'drain';
@@ -198,56 +206,60 @@ export class RandomSwarm {
 
   async #leaveOrJoin(): Promise<string> {
     const host = this.#pick(this.#swarm.workers) ?? '';
-    // A node joins by the first manager.
+    // Joins go through the first manager.
     if (this.#dead?.host === host || this.#dead?.host === 'node1') await this.revive();
-    if (this.#outside.delete(host)) {
+    if (this.#nonMembers.delete(host)) {
       await this.#swarm.join(host);
       return `${host} joins`;
     }
     await this.#swarm.leave(host);
     await this.#onLeft(host);
     await apiCallOk(this.#socket, 'DELETE', `/nodes/${host}?force=true`);
-    this.#outside.add(host);
+    this.#nonMembers.add(host);
     this.#drained.delete(host);
     return `${host} leaves`;
   }
 
-  /** The swarm writes to its objects as well: who comes second reads again. */
+  /** Updates an object and retries on version conflicts, because the swarm also writes to it. */
   async #write(path: string, change: (spec: object) => object): Promise<void> {
-    await until(
-      `${path} is written`,
+    await waitFor(
+      `${path} is updated`,
       async () => {
         const { Version, Spec } = (await apiCallOk(this.#socket, 'GET', path)) as Versioned;
         const update = `${path}/update?version=${Version.Index}`;
-        return this.#isTaken(/out of sequence/, 'POST', update, { body: change(Spec) });
+        return this.#tryRequest(/out of sequence/, 'POST', update, { body: change(Spec) });
       },
-      WAIT_MS,
+      UPDATE_TIMEOUT_MS,
     );
   }
 
-  /** False where it is refused in these words; throws any other refusal. */
-  async #isTaken(
-    refusal: RegExp,
+  /**
+   * Sends a request and returns whether it succeeded. Returns false for an error that matches `expectedError`, and
+   * throws for any other.
+   */
+  async #tryRequest(
+    expectedError: RegExp,
     method: string,
     path: string,
     { socket = this.#socket, body }: { readonly socket?: string; readonly body?: object } = {},
   ): Promise<boolean> {
-    const answer = await apiCall(socket, method, path, body);
-    const said = JSON.stringify(answer.body);
-    if (answer.status >= 300 && !refusal.test(said)) throw new Error(`${method} ${path}: ${answer.status} ${said}`);
-    return answer.status < 300;
+    const response = await apiCall(socket, method, path, body);
+    const responseText = JSON.stringify(response.body);
+    if (response.status >= 300 && !expectedError.test(responseText))
+      throw new Error(`${method} ${path}: ${response.status} ${responseText}`);
+    return response.status < 300;
   }
 
   get #socket(): string {
     return this.#swarm.socketOf(this.#swarm.managers.find((host) => host !== this.#dead?.host) ?? '');
   }
 
-  #pick<T>(among: readonly T[]): T | undefined {
-    return among[this.#random.below(among.length)];
+  #pick<T>(items: readonly T[]): T | undefined {
+    return items[this.#random.below(items.length)];
   }
 }
 
-function specOf({ name, replicas, networks, reach, renewals }: Wish): object {
+function buildSpec({ name, replicas, networks, exposure, forceUpdates }: ServiceParams): object {
   const ports = {
     vip: [],
     dnsrr: [],
@@ -262,9 +274,9 @@ function specOf({ name, replicas, networks, reach, renewals }: Wish): object {
       ContainerSpec: { Image: IMAGE, Command: ['sleep', '9999'], StopSignal: 'KILL' },
       Networks: networks.map((Target) => ({ Target })),
       RestartPolicy: { Delay: 100_000_000 },
-      ForceUpdate: renewals,
+      ForceUpdate: forceUpdates,
     },
     UpdateConfig: { Parallelism: 0, FailureAction: 'continue', Monitor: 100_000_000 },
-    EndpointSpec: { Mode: reach === 'dnsrr' ? 'dnsrr' : 'vip', Ports: ports[reach] },
+    EndpointSpec: { Mode: exposure === 'dnsrr' ? 'dnsrr' : 'vip', Ports: ports[exposure] },
   };
 }

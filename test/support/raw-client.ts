@@ -1,41 +1,47 @@
 import { connect, type Socket } from 'node:net';
 
-/** A connection that says what no HTTP client would, and keeps what it hears. */
+/** A raw connection for sending malformed HTTP. It records everything that it receives. */
 export interface RawClient {
   readonly socket: Socket;
-  /** All that has come back so far. */
-  readonly heard: () => string;
-  /** Resolves with all that came back once the daemon has closed the connection, or `hangUp` has. */
+  /** Returns everything received so far. */
+  readonly received: () => string;
+  /** Resolves with everything received once the connection is closed by the daemon or by `disconnect`. */
   readonly closed: Promise<string>;
-  hangUp(): void;
+  disconnect(): void;
 }
 
-/** Connects and sends `text` as it is. A connection that the daemon cuts is closed, not failed. */
+/** Connects and sends `text` unmodified. A reset by the daemon is treated as a normal close. */
 export function openRaw(socketPath: string, text = ''): RawClient {
   const socket = connect(socketPath);
-  let heard = '';
+  let received = '';
   socket.setEncoding('latin1').on('data', (chunk) => {
-    heard += chunk;
+    received += chunk;
   });
-  socket.on('error', () => undefined); // `closed` tells of it
-  const closed = new Promise<string>((resolve) => socket.once('close', () => resolve(heard)));
+  socket.on('error', () => undefined); // Reported through `closed`.
+  const closed = new Promise<string>((resolve) => socket.once('close', () => resolve(received)));
   if (text !== '') socket.write(text);
-  return { socket, heard: () => heard, closed, hangUp: () => void socket.destroy() };
+  return { socket, received: () => received, closed, disconnect: () => void socket.destroy() };
 }
 
-/** Sends `text` and gives what came back up to the end of the first answer's head, or of the connection. */
-export function askRaw(socketPath: string, text: string): Promise<string> {
-  const { socket, heard, closed, hangUp } = openRaw(socketPath, text);
+/**
+ * Sends `text` and returns the data received until the headers of the first response are complete or the connection
+ * closes.
+ */
+export function requestRaw(socketPath: string, text: string): Promise<string> {
+  const { socket, received, closed, disconnect } = openRaw(socketPath, text);
   socket.on('data', () => {
-    if (heard().includes('\r\n\r\n')) hangUp();
+    if (received().includes('\r\n\r\n')) disconnect();
   });
   return closed;
 }
 
-/** Opens a stream and never reads what it brings: the kernel's buffers fill, then the daemon has to wait or cut. */
-export async function openDeaf(socketPath: string, request: string): Promise<Socket> {
+/**
+ * Sends a request and never reads the response. Once the kernel buffers fill, the daemon must either wait or
+ * disconnect.
+ */
+export async function openStalledReader(socketPath: string, request: string): Promise<Socket> {
   const socket = connect(socketPath);
-  socket.on('error', () => undefined); // being cut is one of the good ends
+  socket.on('error', () => undefined); // Being disconnected is an acceptable outcome.
   await new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('error', reject));
   socket.pause();
   socket.write(request);

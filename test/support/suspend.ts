@@ -1,17 +1,18 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { until } from './command.ts';
-import { ifThere } from './leftovers.ts';
+import { waitFor } from './command.ts';
+import { readIfExists } from './leftovers.ts';
 
 /**
- * Sends SIGSTOP and resolves once all threads of the process stand still. The signal goes to one of them, and until that one has had
- * its turn on a processor the others work on: on a busy machine long enough to answer a request, or half of it.
+ * Sends SIGSTOP and resolves once all threads of the process have stopped. The signal is delivered to one thread, and
+ * the others keep running until that thread is scheduled. On a busy host, that is long enough to serve all or part of a
+ * request.
  */
-export async function halt(pid: number): Promise<void> {
+export async function suspendProcess(pid: number): Promise<void> {
   process.kill(pid, 'SIGSTOP');
   const threads = `/proc/${pid}/task`;
-  const standsStill = (thread: string) => {
-    const status = ifThere(() => readFileSync(`${threads}/${thread}/status`, 'utf8'));
+  const isStopped = (thread: string) => {
+    const status = readIfExists(() => readFileSync(`${threads}/${thread}/status`, 'utf8'));
     return status === undefined || /^State:\s+[TZ]/m.test(status);
   };
-  await until(`process ${pid} stands still`, async () => readdirSync(threads).every(standsStill));
+  await waitFor(`process ${pid} is stopped`, async () => readdirSync(threads).every(isStopped));
 }

@@ -4,58 +4,64 @@ import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { newSigningRequest } from '../../src/ca/index.ts';
 import { systemClock, systemRandom, wallClock } from '../../src/daemon/system.ts';
 import type { NodeId } from '../../src/model/index.ts';
-import { judgeByRoot } from '../../src/node/identity/peer-authorization.ts';
+import { rootAuthorizer } from '../../src/node/identity/peer-authorization.ts';
 import { joinCluster } from '../../src/node/lifecycle/join.ts';
 import { Peers, tlsNetwork } from '../../src/rpc/index.ts';
 import { joinTransport } from '../../src/rpc/transport/agent/stream-transport.ts';
-import { type Identity, meansOf } from './rpc/tls-cluster.ts';
+import { type Identity, tlsCredentialsOf } from './rpc/tls-cluster.ts';
 
-/** Who stands at the door of a manager: another machine as far as its port can tell. */
+/** The clock shared by these helpers, which connect to a manager's port as an external host would. */
 
 export const clock = systemClock();
 
-const basics = {
+const commonOptions = {
   clock,
   random: systemRandom,
   soon: (run: () => void): void => {
     setImmediate(run);
   },
-  onRefused: (): void => undefined,
+  onRejected: (): void => undefined,
   onFailed: (_method: string, error: unknown): void => {
     throw error;
   },
 };
 
-/** A daemon that shows this, and believes whoever answers at `address`. */
-export function daemonAs(identity: Identity, address: string, nodeId?: NodeId): Peers {
-  const network = tlsNetwork(meansOf(identity), clock);
-  return new Peers({ ...basics, ...(nodeId && { nodeId }), network, judge: () => 'manager', addressOf: () => address });
+/** Returns an RPC client that presents this identity and trusts any peer at `address` as a manager. */
+export function connectAs(identity: Identity, address: string, nodeId?: NodeId): Peers {
+  const network = tlsNetwork(tlsCredentialsOf(identity), clock);
+  return new Peers({
+    ...commonOptions,
+    ...(nodeId && { nodeId }),
+    network,
+    authorize: () => 'manager',
+    addressOf: () => address,
+  });
 }
 
-/** What `docker swarm join` does, on a machine that calls itself `Hostname`. Gives the node that it became, and its certificate. */
+/** Performs `docker swarm join` for a host named `Hostname`. Returns the new node's ID and credentials. */
 export async function joinAs(Hostname: string, token: string, address: string) {
   const transport = joinTransport({
-    ...basics,
+    ...commonOptions,
     address,
-    network: (roots) => tlsNetwork(meansOf({ roots }), clock),
-    judge: judgeByRoot(undefined, wallClock),
+    network: (roots) => tlsNetwork(tlsCredentialsOf({ roots }), clock),
+    authorize: rootAuthorizer(undefined, wallClock),
   });
   const { request, privateKey } = await newSigningRequest();
-  const asks = { token, request, availability: 'active', description: { Hostname } } as const;
-  const message = { kind: 'join', version: 1, ...asks } as const;
+  const joinFields = { token, request, availability: 'active', description: { Hostname } } as const;
+  const message = { kind: 'join', version: 1, ...joinFields } as const;
   const joined = await joinCluster({ clock, transport, address, message }, new AbortController().signal);
-  const own = { certificate: joined.certificate, privateKey };
-  return { nodeId: joined.nodeId, own, roots: joined.rootCertificates };
+  const credentials = { certificate: joined.certificate, privateKey };
+  return { nodeId: joined.nodeId, credentials, roots: joined.rootCertificates };
 }
 
-const placeOf = (address: string) => {
+const parseAddress = (address: string) => {
   const [host = '', port] = address.split(':');
   return { host, port: Number(port) };
 };
 
-/** Comes from an address of its own, so that the manager tells of it apart from others. */
+/** Connects from a specific source address, so that the manager reports this peer separately from others. */
 export async function tcpFrom(localAddress: string, address: string): Promise<Socket> {
-  const socket = connect({ ...placeOf(address), localAddress });
+  const socket = connect({ ...parseAddress(address), localAddress });
   await once(socket, 'connect');
   return socket.on('error', () => undefined);
 }
@@ -66,20 +72,20 @@ export async function tlsFrom(localAddress: string, address: string): Promise<TL
   return socket.on('error', () => undefined);
 }
 
-/** Passes connections on to `address` and keeps what their clients said, each on its own. */
-export async function eavesdrop(address: string) {
-  const said: Buffer[][] = [];
+/** Starts a TCP proxy to `address` that records the bytes sent by each client. */
+export async function startRecordingProxy(address: string) {
+  const recorded: Buffer[][] = [];
   const server = createServer((client) => {
-    const pieces: Buffer[] = [];
-    said.push(pieces);
-    const manager = connect(placeOf(address));
-    client.on('data', (piece) => pieces.push(piece));
+    const chunks: Buffer[] = [];
+    recorded.push(chunks);
+    const manager = connect(parseAddress(address));
+    client.on('data', (chunk) => chunks.push(chunk));
     client.pipe(manager).pipe(client);
     for (const socket of [client, manager]) socket.on('error', () => undefined);
   });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
-  const at = server.address();
-  const port = typeof at === 'object' ? at?.port : undefined;
-  return { address: `127.0.0.1:${port}`, said, close: () => server.close() };
+  const boundAddress = server.address();
+  const port = typeof boundAddress === 'object' ? boundAddress?.port : undefined;
+  return { address: `127.0.0.1:${port}`, recorded, close: () => server.close() };
 }

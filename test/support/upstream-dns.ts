@@ -1,31 +1,33 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 
-/** What it says of every name, unless told otherwise. */
+/** The default address that the server returns for every name. */
 export const UPSTREAM_ANSWER = '192.0.2.77';
 
-/** Runs in a namespace, as text: it may use nothing but its parameters and Node's modules. */
+/**
+ * This function is serialized and run in a namespace, so it can use only its parameters and Node's built-in modules.
+ */
 function serve(address: string, answer: readonly number[]): void {
   const { createSocket } = process.getBuiltinModule('node:dgram');
   const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4');
   socket.on('message', (message: Buffer, { port, address: client }: { port: number; address: string }) => {
     const record = [0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 1, 0, 4, ...answer];
-    const said = Buffer.concat([message.subarray(0, message.indexOf(0, 12) + 5), Buffer.from(record)]);
-    said.set([0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0], 2);
-    socket.send(said, port, client);
+    const response = Buffer.concat([message.subarray(0, message.indexOf(0, 12) + 5), Buffer.from(record)]);
+    response.set([0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0], 2);
+    socket.send(response, port, client);
   });
   socket.bind(53, address, () => process.stdout.write('ready'));
 }
 
-/** A name server outside, in a network namespace that has its address. */
+/** Starts an upstream DNS server in a network namespace that has the given address. */
 export async function startUpstream(
   namespace: string,
   address: string,
   answer = UPSTREAM_ANSWER,
 ): Promise<ChildProcess> {
-  const text = `(${serve.toString()})(${JSON.stringify(address)}, ${JSON.stringify(answer.split('.').map(Number))})`;
+  const source = `(${serve.toString()})(${JSON.stringify(address)}, ${JSON.stringify(answer.split('.').map(Number))})`;
   const enter = `--net=/run/netns/${namespace}`;
-  const child = spawn('nsenter', [enter, process.execPath, '-e', text], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn('nsenter', [enter, process.execPath, '-e', source], { stdio: ['ignore', 'pipe', 'inherit'] });
   await once(child.stdout, 'data');
   return child;
 }

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { bundle } from '../../tools/bundle.ts';
 import { skipUnless } from '../support/skip.ts';
 
-/** The system's own, which is an older one on many machines. */
+/** The system Node.js, which is outdated on many hosts. */
 const SYSTEM_NODE = '/usr/bin/node';
 
 let directory: string;
@@ -26,22 +26,22 @@ function run(node: string, args: readonly string[]): Promise<{ status: number; s
 }
 
 describe('the bundle', () => {
-  test('runs, under any name', async () => {
+  test('runs under any file name', async () => {
     expect((await run(process.execPath, [file, 'version'])).stdout).toMatch(/^ruche [0-9.]+ /);
     const installed = join(directory, 'ruche');
     await copyFile(file, installed);
     expect((await run(process.execPath, [installed, 'version'])).stdout).toMatch(/^ruche [0-9.]+ /);
   });
 
-  test('has no import statement, which an older Node.js would check before anything can be said', async () => {
+  test('has no import statements, which an older Node.js would reject before the version check runs', async () => {
     expect(await readFile(file, 'utf8')).not.toMatch(/^(import|export)[ {]/m);
   });
 
-  test('is ASCII: for any other character Node.js keeps all of it in twice the memory, and starts later', async () => {
+  test('contains only ASCII, because any other character doubles its memory use and slows startup', async () => {
     expect((await readFile(file)).findIndex((byte) => byte > 0x7f)).toBe(-1);
   });
 
-  test('says on an older Node.js, in one sentence, which one it needs', async () => {
+  test('reports the required version on an older Node.js', async () => {
     const older = 'data:text/javascript,Object.defineProperty(process.versions,"node",{value:"22.1.0"})';
     const { status, stdout, stderr } = await run(process.execPath, ['--import', older, file, 'daemon']);
     expect([status, stdout]).toEqual([1, '']);
@@ -49,7 +49,7 @@ describe('the bundle', () => {
   });
 
   const requiresSystemNode = skipUnless(existsSync(SYSTEM_NODE), `${SYSTEM_NODE} is not installed`);
-  test('says so on the Node.js of the system, or runs', requiresSystemNode, async () => {
+  test('either runs or reports the required version on the system Node.js', requiresSystemNode, async () => {
     const { stdout, stderr } = await run(SYSTEM_NODE, [file, 'version']);
     expect(stdout + stderr).toMatch(/^ruche( [0-9.]+ |: needs Node\.js 24)/);
     expect(stderr).not.toContain('Error');

@@ -13,7 +13,7 @@ test('errors are defined only in files named errors.ts', () => {
 });
 
 test('error codes are unique across packages', () => {
-  expect(codes).toContain('deadline-passed');
+  expect(codes).toContain('deadline-exceeded');
   expect(codes.filter((code, index) => codes.indexOf(code) !== index)).toEqual([]);
 });
 

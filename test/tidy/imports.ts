@@ -1,22 +1,22 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 
-/** A source file and what it imports. */
+/** A source file and its imports. */
 export interface SourceFile {
-  /** Relative to the repository, e.g. `src/store/store.ts`. */
+  /** Path relative to the repository root, such as `src/store/store.ts`. */
   readonly path: string;
-  /** The folder below src, e.g. `store`. */
-  readonly room: string;
+  /** The package, which is the directory below `src`, such as `store`. */
+  readonly packageName: string;
   readonly text: string;
   readonly lines: number;
   readonly isTest: boolean;
-  /** Relative imports as paths in the repository, others as written. */
+  /** Relative imports are resolved to repository paths. Other imports are unchanged. */
   readonly imports: readonly string[];
 }
 
 const root = resolve(import.meta.dirname, '../..');
 
-/** All TypeScript files below `folder`. */
+/** Returns all TypeScript files below `folder`. */
 export function sourceFiles(folder: string): SourceFile[] {
   return readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
@@ -33,7 +33,7 @@ function read(path: string): SourceFile {
     .map((name) => (name.startsWith('.') ? relative(root, resolve(root, dirname(path), name)) : name));
   return {
     path,
-    room: path.split('/')[1] ?? '',
+    packageName: path.split('/')[1] ?? '',
     text,
     lines: text.split('\n').length - 1,
     isTest: /\.(test|bench)\.ts$/.test(path) || path.startsWith('test/support/'),

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { clusterLabels, type LabelRule, serviceLabels } from '../../src/model/index.ts';
 
-test('docs/reference/labels.md has each label of ours as it is registered', () => {
+test('docs/reference/labels.md matches the registered Ruche labels', () => {
   const page = readFileSync(new URL('../../docs/reference/labels.md', import.meta.url), 'utf8');
   const rows = page.split('\n').filter((line) => line.startsWith('| `ruche.'));
   const rules: ReadonlyArray<readonly [string, LabelRule]> = Object.entries({
@@ -11,7 +11,7 @@ test('docs/reference/labels.md has each label of ours as it is registered', () =
   });
   const expected = rules.map(
     ([label, rule]) =>
-      `| \`${label}\` | ${rule.choices?.join(', ') ?? rule.type} | ${rule.default} | ${rule.meaning} |`,
+      `| \`${label}\` | ${rule.choices?.join(', ') ?? rule.type} | ${rule.default} | ${rule.description} |`,
   );
   expect(rows).toEqual(expected);
 });

@@ -5,47 +5,53 @@ import { allowedImports, pureFolders } from './rules.ts';
 // The simulator lives under test/, but the layering rules apply to it as they do to a package.
 const sources = [...sourceFiles('src'), ...sourceFiles('test/sim'), ...sourceFiles('test/support')];
 const production = sources.filter((file) => !file.isTest);
-const roomOf = (path: string) => (path.startsWith('src/') ? path.split('/')[1] : undefined);
+const packageOf = (path: string) => (path.startsWith('src/') ? path.split('/')[1] : undefined);
 
-describe('the house', () => {
-  test('every room is named in the rules, and imports only what the rules allow', () => {
-    const wrong = production.flatMap((file) => {
-      const allowed = allowedImports[file.room];
-      if (allowed === undefined) return [`${file.path}: the room ${file.room} is not in test/tidy/rules.ts`];
+describe('packages', () => {
+  test('every package is listed in the rules and imports only the packages that they allow', () => {
+    const violations = production.flatMap((file) => {
+      const allowed = allowedImports[file.packageName];
+      if (allowed === undefined)
+        return [`${file.path}: package ${file.packageName} is not listed in test/tidy/rules.ts`];
       return file.imports
-        .map((imported) => ({ imported, room: roomOf(imported.replace(/^test\/support\//, 'src/')) }))
-        .filter(({ room }) => room !== undefined && room !== file.room && !allowed.includes(room))
+        .map((imported) => ({ imported, packageName: packageOf(imported.replace(/^test\/support\//, 'src/')) }))
+        .filter(
+          ({ packageName }) =>
+            packageName !== undefined && packageName !== file.packageName && !allowed.includes(packageName),
+        )
         .map(({ imported }) => `${file.path} imports ${imported}`);
     });
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
-  test('a room is entered through its index', () => {
-    const wrong = sources.flatMap((file) =>
+  test('a package is imported only through its index', () => {
+    const violations = sources.flatMap((file) =>
       file.imports
-        .filter((imported) => roomOf(imported) !== undefined && roomOf(imported) !== file.room)
+        .filter((imported) => packageOf(imported) !== undefined && packageOf(imported) !== file.packageName)
         .filter((imported) => !imported.endsWith('/index.ts'))
         .filter(() => !file.isTest)
         .map((imported) => `${file.path} imports ${imported}`),
     );
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
   test('production code imports neither test code nor a test library', () => {
     const isTestCode = /^(test|bench)\/|\.test\.ts$|^(vitest|fast-check)(\/|$)/;
-    const wrong = production
+    const violations = production
       .filter((file) => file.path.startsWith('src/'))
       .flatMap((file) => file.imports.filter((name) => isTestCode.test(name)).map((name) => `${file.path}: ${name}`));
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
   test('test support is in test/support, not in src', () => {
     const isSupport = /[/-](testing|suite|fixtures?|fakes?|mocks?|stubs?|simulated|world)(\.ts$|[/-])/;
-    const wrong = production.map((file) => file.path).filter((path) => path.startsWith('src/') && isSupport.test(path));
-    expect(wrong).toEqual([]);
+    const violations = production
+      .map((file) => file.path)
+      .filter((path) => path.startsWith('src/') && isSupport.test(path));
+    expect(violations).toEqual([]);
   });
 
-  test('pure folders do no I/O and read neither clock nor chance', () => {
+  test('pure directories use no I/O, clock or randomness', () => {
     const impure = production
       .filter((file) => pureFolders.some((folder) => file.path.startsWith(folder)))
       .flatMap((file) => {
@@ -55,19 +61,19 @@ describe('the house', () => {
             /\b(Date\.now|new Date\(\)|Math\.random|setTimeout|setInterval|setImmediate|process\.|performance\.)/g,
           ) ?? [];
         const nodeImports = file.imports.filter((name) => name.startsWith('node:'));
-        return [...found, ...nodeImports].map((what) => `${file.path}: ${what}`);
+        return [...found, ...nodeImports].map((usage) => `${file.path}: ${usage}`);
       });
     expect(impure).toEqual([]);
   });
 
   test('only src/os starts child processes and worker threads', () => {
-    const wrong = production
+    const violations = production
       .filter((file) => file.path.startsWith('src/') && !file.path.startsWith('src/os/'))
       .filter((file) =>
         /'(node:)?child_process'|import \{[^}]*(?<!type )\bWorker\b[^}]*\} from 'node:worker_threads'/.test(file.text),
       )
       .map((file) => file.path);
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
   test('the node lifecycle reads time and randomness only through its context', () => {
@@ -80,69 +86,69 @@ describe('the house', () => {
     expect(direct).toEqual([]);
   });
 
-  test('no cycle between rooms', () => {
+  test('packages have no import cycles', () => {
     const edges = new Map<string, Set<string>>();
     for (const file of production) {
       for (const imported of file.imports) {
-        const room = roomOf(imported);
-        if (room !== undefined && room !== file.room) {
-          edges.set(file.room, (edges.get(file.room) ?? new Set()).add(room));
+        const packageName = packageOf(imported);
+        if (packageName !== undefined && packageName !== file.packageName) {
+          edges.set(file.packageName, (edges.get(file.packageName) ?? new Set()).add(packageName));
         }
       }
     }
     const cycles: string[] = [];
-    const visit = (room: string, path: readonly string[]): void => {
-      if (path.includes(room)) cycles.push([...path.slice(path.indexOf(room)), room].join(' → '));
-      else for (const next of edges.get(room) ?? []) visit(next, [...path, room]);
+    const visit = (packageName: string, path: readonly string[]): void => {
+      if (path.includes(packageName)) cycles.push([...path.slice(path.indexOf(packageName)), packageName].join(' → '));
+      else for (const next of edges.get(packageName) ?? []) visit(next, [...path, packageName]);
     };
-    for (const room of edges.keys()) visit(room, []);
+    for (const packageName of edges.keys()) visit(packageName, []);
     expect(cycles).toEqual([]);
   });
 });
 
 describe('files', () => {
-  test('are named in kebab-case, by what they hold', () => {
+  test('have descriptive kebab-case names', () => {
     const name = /^[a-z0-9]+(-[a-z0-9]+)*(\.test|\.bench)?\.ts$/;
-    const wrong = sources
+    const violations = sources
       .map((file) => file.path)
       .filter((path) => {
         const base = path.split('/').at(-1) ?? '';
         return !name.test(base) || /^(utils?|helpers?|types|misc|common)\.ts$/.test(base);
       });
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
-  test('export names, not defaults, and never everything', () => {
-    const wrong = production
+  test('use named exports, not default or wildcard exports', () => {
+    const violations = production
       .filter((file) => /^export default|^export \* from/m.test(file.text))
       .map((file) => file.path);
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
-  test('speak of the project alone and leave nothing for later', () => {
-    const wrong = sources.flatMap((file) =>
+  test('contain no markers for unfinished work, suppressed type errors or disabled tests', () => {
+    const violations = sources.flatMap((file) =>
       [
         ...file.text.matchAll(
           /\b(TODO|FIXME|XXX|HACK)\b|@ts-(?:ignore|expect-error|nocheck)|\b(?:test|it|describe)\.(?:skip|only|todo)\b/g,
         ),
       ].map((match) => `${file.path}: ${match[0]}`),
     );
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
   test('tests are skipped only through skipUnless, which reports the reason', () => {
-    const wrong = [...sourceFiles('src'), ...sourceFiles('test')]
+    const violations = [...sourceFiles('src'), ...sourceFiles('test')]
       .filter((file) => /\.(?:runIf|skipIf)\(/.test(file.text))
       .map((file) => file.path);
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
-  test('imports name files with their ending', () => {
-    const wrong = sources.flatMap((file) =>
+  test('include the file extension in imports', () => {
+    const violations = sources.flatMap((file) =>
       file.imports
         .filter((name) => name.startsWith('src/') && !name.endsWith('.ts'))
         .map((name) => `${file.path}: ${name}`),
     );
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 });

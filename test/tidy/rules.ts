@@ -1,4 +1,4 @@
-/** Which rooms each room may import; see docs/architecture.md. base ← model ← {raft, store} ← control ← {manager, agent, api} ← {daemon, cli, lab}. */
+/** The packages that each package may import. See docs/architecture.md for the layering. */
 export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   base: [],
   model: ['base'],
@@ -40,7 +40,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   daemon: ['base', 'model', 'os', 'store', 'ca', 'rpc', 'replication', 'manager', 'api', 'node'],
 };
 
-/** Folders that import no `node:*` and name no clock, chance or process. */
+/** Directories that must not import `node:*` modules or use the clock, randomness or `process`. */
 export const pureFolders: readonly string[] = [
   'src/base/',
   'src/model/',

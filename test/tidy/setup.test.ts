@@ -14,8 +14,11 @@ beforeEach(async () => {
 });
 afterEach(() => rm(directory, { recursive: true }));
 
-/** Sets up an empty checkout with an `npm` that does what is said at `ci` and at `rebuild`; returns what it was asked for. */
-async function setUp(npm: { readonly ci: string; readonly rebuild: string }): Promise<string[]> {
+/**
+ * Runs the setup script in an empty checkout with a fake `npm` that runs the given shell commands for `ci` and
+ * `rebuild`. Returns the npm subcommands that were called.
+ */
+async function runSetup(npm: { readonly ci: string; readonly rebuild: string }): Promise<string[]> {
   await mkdir(join(directory, 'bin'));
   const cases = `case $1 in ci) ${npm.ci};; rebuild) ${npm.rebuild};; esac`;
   await writeFile(join(directory, 'bin/npm'), `#!/bin/sh\necho "$1" >> asked\n${cases}\n`, { mode: 0o755 });
@@ -24,14 +27,14 @@ async function setUp(npm: { readonly ci: string; readonly rebuild: string }): Pr
   return (await readFile(join(directory, 'asked'), 'utf8')).trim().split('\n');
 }
 
-test('the Node.js of the packages is linked, also by an npm that takes the link away again', async () => {
-  expect(await setUp({ ci: ':', rebuild: link })).toEqual(['ci', 'rebuild']);
+test('runs npm rebuild when npm ci does not leave the Node.js binary linked', async () => {
+  expect(await runSetup({ ci: ':', rebuild: link })).toEqual(['ci', 'rebuild']);
 });
 
-test('an npm that links it at once is asked once', async () => {
-  expect(await setUp({ ci: link, rebuild: ':' })).toEqual(['ci']);
+test('skips npm rebuild when npm ci links the Node.js binary', async () => {
+  expect(await runSetup({ ci: link, rebuild: ':' })).toEqual(['ci']);
 });
 
-test('a machine that there is no Node.js for is told so', async () => {
-  await expect(setUp({ ci: ':', rebuild: ':' })).rejects.toThrow(/no build of Node 24 for linux on/);
+test('reports an error when no Node.js build exists for the host', async () => {
+  await expect(runSetup({ ci: ':', rebuild: ':' })).rejects.toThrow(/no build of Node 24 for linux on/);
 });

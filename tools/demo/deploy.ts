@@ -1,164 +1,172 @@
-// What `npm start` runs on its lab: loads the images of examples/slip-poule, starts both services and says what to try.
+// The demo that `npm start` runs on its lab. It loads the images of examples/slip-poule, deploys both services and
+// prints commands to try.
 import { setTimeout as delay } from 'node:timers/promises';
-import { askApi, uploadTo } from '../../src/client/index.ts';
-import { areAllAmong, type ShownImage, stampOfSources } from './image-list.ts';
+import { callApi, uploadTo } from '../../src/client/index.ts';
+import { type ApiImage, hasCurrentImages, sourceFingerprint } from './image-list.ts';
 
 const PORT = 8080;
-const LOOK_MS = 100;
-/** A machine that is busy with other things needs half of it. */
+const POLL_INTERVAL_MS = 100;
+/** A busy host needs about half of this time. */
 const TIMEOUT_MS = 120_000;
-/** The machine's own port leads to the lab a second after those of the hosts, unless a program has it. */
+/**
+ * The port on localhost is forwarded to the lab about a second after the lab hosts serve it, unless another program is
+ * using it.
+ */
 const PORT_TIMEOUT_MS = 5_000;
 const CONFLICT = 409;
-/** Each replica of slip twice. */
-const MOST_FAILURES = 6;
+/** Allows each replica of slip to fail twice. */
+const MAX_FAILURES = 6;
 
-/** What matters here of `GET /nodes`, `GET /services` and `GET /tasks`. */
-interface ShownNode {
+/** The fields of `GET /nodes`, `GET /services` and `GET /tasks` that the demo uses. */
+interface ApiNode {
   readonly ID: string;
   readonly Description: { readonly Hostname: string };
   readonly Status: { readonly Addr: string };
 }
-interface ShownService {
+interface ApiService {
   readonly Spec: { readonly Name: string };
   readonly ServiceStatus: { readonly RunningTasks: number; readonly DesiredTasks: number };
 }
-interface ShownTask {
+interface ApiTask {
   readonly NodeID?: string;
   readonly Status: { readonly State: string; readonly Err?: string };
 }
 
 const socket = (process.env.DOCKER_HOST ?? '').replace(/^unix:\/\//, '');
-const nodes = await askApi(socket, '/nodes');
-// Who wants no swarm gets none of this either.
+const nodes = await callApi(socket, '/nodes');
+// Skip the demo if the lab was started without a swarm.
 if (nodes.ok) {
   await step('images', loadImages);
   await step('slip', deploy);
-  // What the API documents.
-  process.stdout.write(await step('poule', () => guide(nodes.body as readonly ShownNode[])));
+  process.stdout.write(await step('poule', () => buildInstructions(nodes.body as readonly ApiNode[])));
 }
 
-/** Says what is waited for, and how long it took. */
-async function step<T>(what: string, work: () => Promise<T>): Promise<T> {
-  const began = performance.now();
-  process.stderr.write(`demo: ${what} …`);
+/** Prints the name of a step and how long it took. */
+async function step<T>(description: string, work: () => Promise<T>): Promise<T> {
+  const startedAt = performance.now();
+  process.stderr.write(`demo: ${description} …`);
   try {
     return await work();
   } finally {
-    process.stderr.write(` ${((performance.now() - began) / 1000).toFixed(1)} s\n`);
+    process.stderr.write(` ${((performance.now() - startedAt) / 1000).toFixed(1)} s\n`);
   }
 }
 
-/** Unless they were kept since the last time. */
+/** Loads the demo images unless they are cached from a previous run. */
 async function loadImages(): Promise<void> {
-  const stamp = stampOfSources();
-  const images = await askApi(socket, '/images/json');
-  // What the API documents.
-  if (images.ok && areAllAmong(images.body as readonly ShownImage[], stamp)) return;
-  // Most of a second goes to loading what packs them.
+  const stamp = sourceFingerprint();
+  const images = await callApi(socket, '/images/json');
+  if (images.ok && hasCurrentImages(images.body as readonly ApiImage[], stamp)) return;
+  // Import lazily, because loading the image packer takes most of a second.
   const { demoImages } = await import('./images.ts');
   await uploadTo(socket, '/images/load?quiet=1', demoImages(stamp));
 }
 
-/** As the commands in the example's README do, and in such a way that one sees roll-outs succeed and fail. */
+/**
+ * Deploys the services as the example's README does, with an update config that demonstrates both successful updates
+ * and rollbacks.
+ */
 async function deploy(): Promise<void> {
-  await make('/networks/create', { Name: 'disco', Driver: 'overlay' });
+  await createIfMissing('/networks/create', { Name: 'disco', Driver: 'overlay' });
   const Networks = [{ Target: 'disco' }];
-  await make('/services/create', {
+  await createIfMissing('/services/create', {
     Name: 'slip',
     TaskTemplate: { ContainerSpec: { Image: 'ippontrain/slip:v0.0.1' }, Networks },
     Mode: { Replicated: { Replicas: 3 } },
     UpdateConfig: { Parallelism: 1, Order: 'start-first', FailureAction: 'rollback' },
     RollbackConfig: { Parallelism: 1, Order: 'start-first' },
   });
-  // Its first calls would fail, and be the first that one sees.
-  const outcome = await until('slip runs', async () => (await isSlipRunning()) || failureOf('slip'));
+  // Wait for slip before starting poule. Otherwise the first calls that the user sees would fail.
+  const outcome = await waitFor('slip to start', async () => (await isSlipRunning()) || repeatedFailure('slip'));
   if (outcome !== true) {
-    const hint = 'If the images that were kept are damaged, remove /var/cache/ruche-lab.';
-    process.stderr.write(`\nslip does not start: ${outcome}\n${hint}\n`);
+    const hint = 'If the cached images are corrupt, remove /var/cache/ruche-lab.';
+    process.stderr.write(`\nslip failed to start: ${outcome}\n${hint}\n`);
     process.exit(1);
   }
-  await make('/services/create', {
+  await createIfMissing('/services/create', {
     Name: 'poule',
     TaskTemplate: { ContainerSpec: { Image: 'ippontrain/poule:v0.0.1' }, Networks },
     EndpointSpec: { Ports: [{ TargetPort: PORT, PublishedPort: PORT }] },
   });
 }
 
-/** What is there already stays as it is. */
-async function make(path: string, body: object): Promise<void> {
-  const answer = await askApi(socket, path, { body });
-  if (!answer.ok && answer.status !== CONFLICT) throw new Error(`${path}: ${answer.message}`);
+/** Creates an object unless it already exists. */
+async function createIfMissing(path: string, body: object): Promise<void> {
+  const response = await callApi(socket, path, { body });
+  if (!response.ok && response.status !== CONFLICT) throw new Error(`${path}: ${response.message}`);
 }
 
 async function isSlipRunning(): Promise<boolean> {
-  const answer = await askApi(socket, '/services?status=true');
-  // What the API documents.
-  const services = answer.ok ? (answer.body as readonly ShownService[]) : [];
+  const response = await callApi(socket, '/services?status=true');
+  const services = response.ok ? (response.body as readonly ApiService[]) : [];
   const status = services.find(({ Spec }) => Spec.Name === 'slip')?.ServiceStatus;
   return status !== undefined && status.RunningTasks >= status.DesiredTasks;
 }
 
-/** Why the tasks of a service fail, if they do so again and again. */
-async function failureOf(service: string): Promise<string | false> {
-  const failed = (await tasksOf(service)).filter(({ Status }) => ['failed', 'rejected'].includes(Status.State));
-  return failed.length >= MOST_FAILURES && (failed[0]?.Status.Err ?? 'its tasks fail');
+/** Returns the task error if the service's tasks fail repeatedly, and false otherwise. */
+async function repeatedFailure(service: string): Promise<string | false> {
+  const failed = (await listTasks(service)).filter(({ Status }) => ['failed', 'rejected'].includes(Status.State));
+  return failed.length >= MAX_FAILURES && (failed[0]?.Status.Err ?? 'its tasks keep failing');
 }
 
-async function tasksOf(service: string): Promise<readonly ShownTask[]> {
-  const answer = await askApi(socket, `/tasks?filters=${encodeURIComponent(JSON.stringify({ service: [service] }))}`);
-  // What the API documents.
-  return answer.ok ? (answer.body as readonly ShownTask[]) : [];
+async function listTasks(service: string): Promise<readonly ApiTask[]> {
+  const response = await callApi(
+    socket,
+    `/tasks?filters=${encodeURIComponent(JSON.stringify({ service: [service] }))}`,
+  );
+  return response.ok ? (response.body as readonly ApiTask[]) : [];
 }
 
-async function guide(shown: readonly ShownNode[]): Promise<string> {
-  const hosts = shown
+async function buildInstructions(apiNodes: readonly ApiNode[]): Promise<string> {
+  const hosts = apiNodes
     .map(({ ID, Status, Description }) => ({ id: ID, address: Status.Addr, name: Description.Hostname }))
     .sort((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }));
   const [first, last] = [hosts[0], hosts.at(-1)];
-  const page = await until('poule shows its page', () => pageAt(first?.address));
-  const here = await until('a page on the loopback', () => pageAt('127.0.0.1'), PORT_TIMEOUT_MS).catch(() => undefined);
-  const address = here === page ? '127.0.0.1' : first?.address;
-  // The page is to stay while one watches.
-  const ofPage = (await tasksOf('poule')).map(({ NodeID }) => NodeID);
-  const victim = hosts.slice(1).findLast(({ id }) => !ofPage.includes(id)) ?? last;
+  const page = await waitFor('poule to serve its page', () => fetchPage(first?.address));
+  const localPage = await waitFor('the page on localhost', () => fetchPage('127.0.0.1'), PORT_TIMEOUT_MS).catch(
+    () => undefined,
+  );
+  const address = localPage === page ? '127.0.0.1' : first?.address;
+  // Suggest killing a host that does not run poule, so that the page stays available.
+  const pouleNodeIds = (await listTasks('poule')).map(({ NodeID }) => NodeID);
+  const victim = hosts.slice(1).findLast(({ id }) => !pouleNodeIds.includes(id)) ?? last;
   const steps = [
-    ['docker service scale slip=6', 'more of them answer more'],
-    ['docker service update --image ippontrain/slip:v0.0.2 slip', 'a new version, one after the other'],
-    ['docker service update --image ippontrain/slip:v0.0.3 slip', 'one that is ill: the old one comes back'],
-    ['docker service ps slip', 'what became of each'],
-    [`ruche lab kill ${victim?.name}`, 'a host loses its power; ruche lab start gives it back'],
+    ['docker service scale slip=6', 'scale out and watch more replicas respond'],
+    ['docker service update --image ippontrain/slip:v0.0.2 slip', 'roll out a new version, one task at a time'],
+    ['docker service update --image ippontrain/slip:v0.0.3 slip', 'deploy an unhealthy version and watch it roll back'],
+    ['docker service ps slip', 'show the task history'],
+    [`ruche lab kill ${victim?.name}`, 'power off a host (ruche lab start restarts it)'],
   ];
   return [
-    'poule calls slip on it, and shows who answers:',
+    'The demo is running. poule calls slip and shows which replica responds:',
     '',
     `  http://${address}:${PORT}`,
     '',
-    `Port ${PORT} of all hosts leads there, ${first?.address} to ${last?.address}. Five things to try while you watch:`,
+    `Port ${PORT} is published on every host (${first?.address} to ${last?.address}). Try these commands while you watch the page:`,
     '',
-    ...steps.map(([command = '', what]) => `  ${command.padEnd(60)}${what}`),
+    ...steps.map(([command = '', description]) => `  ${command.padEnd(60)}${description}`),
     '',
     '',
   ].join('\n');
 }
 
-/** What is answered there to a browser. */
-async function pageAt(address: string | undefined): Promise<string> {
+/** Fetches the demo page from an address. */
+async function fetchPage(address: string | undefined): Promise<string> {
   return (await fetch(`http://${address}:${PORT}/`, { signal: AbortSignal.timeout(PORT_TIMEOUT_MS) })).text();
 }
 
-/** Looks until there is something; the last look that failed says why there was nothing. */
-async function until<T>(what: string, look: () => Promise<T | false>, timeoutMs = TIMEOUT_MS): Promise<T> {
+/** Polls until `probe` returns a value. On timeout, the last probe error becomes the cause. */
+async function waitFor<T>(description: string, probe: () => Promise<T | false>, timeoutMs = TIMEOUT_MS): Promise<T> {
   const deadline = performance.now() + timeoutMs;
   let cause: unknown;
   do {
     try {
-      const found = await look();
+      const found = await probe();
       if (found !== false) return found;
     } catch (error) {
       cause = error;
     }
-    await delay(LOOK_MS);
+    await delay(POLL_INTERVAL_MS);
   } while (performance.now() < deadline);
-  throw new Error(`${what}: not within ${timeoutMs / 1000} s`, { cause });
+  throw new Error(`timed out after ${timeoutMs / 1000} s waiting for ${description}`, { cause });
 }

@@ -1,34 +1,41 @@
 import { expect, test } from 'vitest';
-import { areAllAmong, labelOf, namesOf, type ShownImage, SOURCES_LABEL, VERSIONS } from './image-list.ts';
+import {
+  type ApiImage,
+  hasCurrentImages,
+  imageNames,
+  SOURCES_LABEL,
+  sourcesLabelValue,
+  VERSIONS,
+} from './image-list.ts';
 
-function packedOf(stamp: string): readonly ShownImage[] {
+function imagesBuiltFrom(stamp: string): readonly ApiImage[] {
   return Object.entries(VERSIONS).flatMap(([program, versions]) =>
     versions.map((version) => ({
-      RepoTags: namesOf(program, version),
-      Labels: { [SOURCES_LABEL]: labelOf(program, version, stamp) },
+      RepoTags: imageNames(program, version),
+      Labels: { [SOURCES_LABEL]: sourcesLabelValue(program, version, stamp) },
     })),
   );
 }
 
-/** As `docker tag` leaves them, or `docker rmi` without an `heir`. */
-function renamed(images: readonly ShownImage[], name: string, heir?: string): readonly ShownImage[] {
+/** Simulates `docker tag TARGET NAME`, or `docker rmi NAME` if there is no target. */
+function retag(images: readonly ApiImage[], name: string, target?: string): readonly ApiImage[] {
   return images.map((image) => {
     const others = (image.RepoTags ?? []).filter((tag) => tag !== name);
-    return { ...image, RepoTags: heir !== undefined && others.includes(heir) ? [...others, name] : others };
+    return { ...image, RepoTags: target !== undefined && others.includes(target) ? [...others, name] : others };
   });
 }
 
-test('kept images serve again, whatever else is beside them', () => {
+test('reuses cached images and ignores unrelated ones', () => {
   const others = [{ RepoTags: null, Labels: null }, { RepoTags: ['busybox:latest'] }];
-  expect(areAllAmong([...others, ...packedOf('now')], 'now')).toBe(true);
+  expect(hasCurrentImages([...others, ...imagesBuiltFrom('now')], 'now')).toBe(true);
 });
 
-test('those of other sources do not', () => {
-  expect(areAllAmong(packedOf('before'), 'now')).toBe(false);
+test('does not reuse images built from other sources', () => {
+  expect(hasCurrentImages(imagesBuiltFrom('before'), 'now')).toBe(false);
 });
 
-test('nor do they when a name was removed, or given to another version', () => {
+test('does not reuse images when a tag was removed or moved to another version', () => {
   const name = 'ippontain/slip:v0.0.1';
-  expect(areAllAmong(renamed(packedOf('now'), name), 'now')).toBe(false);
-  expect(areAllAmong(renamed(packedOf('now'), name, 'ippontain/slip:v0.0.3'), 'now')).toBe(false);
+  expect(hasCurrentImages(retag(imagesBuiltFrom('now'), name), 'now')).toBe(false);
+  expect(hasCurrentImages(retag(imagesBuiltFrom('now'), name, 'ippontain/slip:v0.0.3'), 'now')).toBe(false);
 });

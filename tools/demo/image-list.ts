@@ -4,27 +4,30 @@ import { join } from 'node:path';
 
 export const EXAMPLE = join(import.meta.dirname, '../../examples/slip-poule');
 
-/** v0.0.3 and v3.0.0 fail their health checks, v4.0.0 tells a secret. */
+/** v0.0.3 and v3.0.0 fail their health checks, and v4.0.0 displays a secret. */
 export const VERSIONS = {
   slip: ['v0.0.1', 'v0.0.2', 'v0.0.3', 'v1.0.0', 'v2.0.0', 'v3.0.0', 'v4.0.0'],
   poule: ['v0.0.1'],
 };
 
-/** One talk spells them this way, another that way. */
-export function namesOf(program: string, version: string): readonly string[] {
+/** Returns the image's names under both owner spellings that the talks use. */
+export function imageNames(program: string, version: string): readonly string[] {
   return ['ippontrain', 'ippontain'].map((owner) => `${owner}/${program}:${version}`);
 }
 
-/** Of each image: says of what it was made. */
+/** The image label that records which sources an image was built from. */
 export const SOURCES_LABEL = 'slip-poule.sources';
 
-/** With the version, for somebody may have given its name to another. */
-export function labelOf(program: string, version: string, stamp: string): string {
+/**
+ * Returns the value of the sources label. It includes the version, because a user may have moved the tag to another
+ * image.
+ */
+export function sourcesLabelValue(program: string, version: string, stamp: string): string {
   return `${program}:${version}@${stamp}`;
 }
 
-/** Another one with other files of the example, another way to pack them, or another Node.js. */
-export function stampOfSources(): string {
+/** Returns a hash that changes with the example's files, the packing code or the Node.js version. */
+export function sourceFingerprint(): string {
   const files = [EXAMPLE, import.meta.dirname].flatMap((folder) =>
     readdirSync(folder, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
@@ -35,20 +38,20 @@ export function stampOfSources(): string {
   return hash.digest('hex');
 }
 
-/** What matters here of `GET /images/json`. */
-export interface ShownImage {
+/** The fields of `GET /images/json` that the demo uses. */
+export interface ApiImage {
   readonly RepoTags?: readonly string[] | null;
   readonly Labels?: Readonly<Record<string, string>> | null;
 }
 
-/** Whether each name of the demo leads to an image that was made of these sources. */
-export function areAllAmong(images: readonly ShownImage[], stamp: string): boolean {
+/** Returns whether every demo image name refers to an image built from these sources. */
+export function hasCurrentImages(images: readonly ApiImage[], stamp: string): boolean {
   const labels = new Map(
     images.flatMap(({ RepoTags, Labels }) => (RepoTags ?? []).map((name) => [name, Labels?.[SOURCES_LABEL]] as const)),
   );
   return Object.entries(VERSIONS).every(([program, versions]) =>
     versions.every((version) =>
-      namesOf(program, version).every((name) => labels.get(name) === labelOf(program, version, stamp)),
+      imageNames(program, version).every((name) => labels.get(name) === sourcesLabelValue(program, version, stamp)),
     ),
   );
 }

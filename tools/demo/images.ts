@@ -1,8 +1,11 @@
 import { dirname, join } from 'node:path';
 import { packImages, writeArchive } from '../../src/engine/embedded/images/index.ts';
-import { EXAMPLE, labelOf, namesOf, SOURCES_LABEL, VERSIONS } from './image-list.ts';
+import { EXAMPLE, imageNames, SOURCES_LABEL, sourcesLabelValue, VERSIONS } from './image-list.ts';
 
-/** An archive with all images of the demo, on the Node.js that runs this; `stamp`: of their sources. */
+/**
+ * Yields an archive of all demo images, built on the running Node.js binary. `stamp` is the fingerprint of their
+ * sources.
+ */
 export async function* demoImages(stamp: string): AsyncGenerator<Buffer> {
   const images = await Promise.all([
     pack('poule', stamp, []),
@@ -13,10 +16,10 @@ export async function* demoImages(stamp: string): AsyncGenerator<Buffer> {
   yield* writeArchive(images.flat());
 }
 
-function pack(name: keyof typeof VERSIONS, stamp: string, own: readonly string[]) {
+function pack(name: keyof typeof VERSIONS, stamp: string, extraChanges: readonly string[]) {
   const files = {
     folder: join(EXAMPLE, name),
-    place: `/${name}`,
+    destination: `/${name}`,
     programs: ['node'],
     searchPath: dirname(process.execPath),
   };
@@ -25,13 +28,17 @@ function pack(name: keyof typeof VERSIONS, stamp: string, own: readonly string[]
     'EXPOSE 8080',
     'USER nobody',
     'ENV HOME=/tmp',
-    ...own,
+    ...extraChanges,
   ];
   return packImages(
     files,
     VERSIONS[name].map((version) => ({
-      names: namesOf(name, version),
-      changes: [...changes, `ENV VERSION=${version}`, `LABEL ${SOURCES_LABEL}=${labelOf(name, version, stamp)}`],
+      names: imageNames(name, version),
+      changes: [
+        ...changes,
+        `ENV VERSION=${version}`,
+        `LABEL ${SOURCES_LABEL}=${sourcesLabelValue(name, version, stamp)}`,
+      ],
     })),
   );
 }

@@ -2,33 +2,36 @@ import { messageOf } from '../../base/index.ts';
 import type { ContainerInspect } from '../../engine/index.ts';
 import { type ContainerId, NODE_ID_LABEL, type NodeId, type TaskId, taskIdOf } from '../../model/index.ts';
 import type { AgentLog } from '../dependencies.ts';
-import type { StopGroup } from '../task/abort-group.ts';
+import type { AbortGroup } from '../task/abort-group.ts';
 import type { StepRunner } from '../task/step-runner.ts';
 
-export interface KnownContainersOptions {
+export interface ContainerIndexOptions {
   readonly nodeId: NodeId;
   readonly log: AgentLog;
   readonly runner: StepRunner;
-  /** Ends the removals. */
-  readonly stopping: StopGroup;
+  /** Cancels removals that are in flight. */
+  readonly stopping: AbortGroup;
   readonly onRemoved: (taskId: TaskId) => void;
 }
 
-/** The engine's containers of this node by task, as of the last list and what happened since; and the end of those without task. */
-export class KnownContainers {
-  readonly #options: KnownContainersOptions;
+/**
+ * Indexes this node's containers by task, based on the last container list and later changes. Also removes containers
+ * that have no task.
+ */
+export class ContainerIndex {
+  readonly #options: ContainerIndexOptions;
   #byTask: Map<TaskId, ContainerInspect> | undefined;
 
-  constructor(options: KnownContainersOptions) {
+  constructor(options: ContainerIndexOptions) {
     this.#options = options;
   }
 
-  /** Whether the engine was ever asked. */
+  /** Whether a container list has been received from the engine. */
   get isListed(): boolean {
     return this.#byTask !== undefined;
   }
 
-  /** Whose container it is, when this node's agent made it. */
+  /** Returns the ID of the task that owns a container, if this node's agent created the container. */
   ownerOf(labels: Readonly<Record<string, string>> | undefined): TaskId | undefined {
     return labels?.[NODE_ID_LABEL] === this.#options.nodeId ? taskIdOf(labels) : undefined;
   }
@@ -41,15 +44,18 @@ export class KnownContainers {
     }
   }
 
-  of(taskId: TaskId): ContainerInspect | undefined {
+  get(taskId: TaskId): ContainerInspect | undefined {
     return this.#byTask?.get(taskId);
   }
 
-  forget(taskId: TaskId): void {
+  delete(taskId: TaskId): void {
     this.#byTask?.delete(taskId);
   }
 
-  /** Removes all whose task is not known. Walks all containers: for lists and complete sets. */
+  /**
+   * Removes all containers of unknown tasks. This scans every container, so call it only after a container list or a
+   * complete assignment set.
+   */
   removeStrays(isKnown: (taskId: TaskId) => boolean): void {
     for (const [taskId, { Id }] of this.#byTask ?? []) if (!isKnown(taskId)) this.removeStray(taskId, Id);
   }
@@ -57,12 +63,13 @@ export class KnownContainers {
   removeStray(taskId: TaskId, id: ContainerId): void {
     const { log, runner, stopping, onRemoved } = this.#options;
     log.info({ taskId, container: id }, 'removing stale container');
-    this.forget(taskId);
-    const removed = stopping.run((signal) => runner.removeStray(id, signal));
+    this.delete(taskId);
+    const removed = stopping.run((signal) => runner.removeContainer(id, signal));
     removed.then(
       () => onRemoved(taskId),
-      // It is in the next list again.
-      (error: unknown) => log.warn({ taskId, container: id, reason: messageOf(error) }, 'stale container not removed'),
+      // The next container list includes the container again, which retries the removal.
+      (error: unknown) =>
+        log.warn({ taskId, container: id, reason: messageOf(error) }, 'failed to remove stale container'),
     );
   }
 }

@@ -1,34 +1,46 @@
 import type { HostConfig } from '../../engine/index.ts';
-import { hasOwnNameServer, isLoopbackAddress } from '../../model/index.ts';
-
-/** How an engine answers its containers: it passes their questions on by itself, or they ask who is named to them. */
-export type Asking = 'through the engine' | 'directly';
+import { hasNameServerInSubnets, isLoopbackAddress } from '../../model/index.ts';
 
 /**
- * A task in networks of the cluster asks where these are known. Name servers that its service chose are asked from there, for all other names;
- * only those in the container itself nobody else can ask. Where one is in the task's own networks, in which it has these addresses, all stays as chosen.
+ * How containers reach the embedded DNS server: the engine's resolver forwards their queries, or they query it
+ * directly.
  */
-export function askingForServices(
+export type DnsMode = 'forwarded' | 'direct';
+
+/**
+ * Points a container on cluster networks at the embedded DNS server.
+ *
+ * That server forwards all other queries to the service's configured name servers. Loopback name servers stay in the
+ * container's list, because only the container can reach them. If a configured name server is on one of the task's own
+ * networks, the configuration is left unchanged.
+ *
+ * @param addresses The task's addresses, in CIDR notation.
+ */
+export function withServiceDiscovery(
   config: HostConfig,
   addresses: readonly string[],
   nameServer: string,
-  asking: Asking,
+  mode: DnsMode,
 ): HostConfig {
   const { Dns = [], DnsOptions = [] } = config;
-  if (hasOwnNameServer(Dns, addresses)) return config;
+  if (hasNameServerInSubnets(Dns, addresses)) return config;
   return {
     ...config,
     Dns: [nameServer, ...Dns.filter(isLoopbackAddress)],
-    DnsOptions: asking === 'directly' ? withDots(DnsOptions) : DnsOptions.filter((option) => !isDots(option)),
+    DnsOptions:
+      mode === 'direct' ? withDefaultNdots(DnsOptions) : DnsOptions.filter((option) => !isNdotsOption(option)),
   };
 }
 
-/** As Docker's: a name without a dot is asked for as it is, before anything of a domain is added. */
-function withDots(options: readonly string[]): readonly string[] {
-  return options.some(isDots) ? options : [...options, 'ndots:0'];
+/**
+ * Adds `ndots:0` unless ndots is already set, as Docker does, so that a name without a dot is queried before search
+ * domains are tried.
+ */
+function withDefaultNdots(options: readonly string[]): readonly string[] {
+  return options.some(isNdotsOption) ? options : [...options, 'ndots:0'];
 }
 
-/** An engine that was given this option passes no names without a dot on, as those of services are. */
-function isDots(option: string): boolean {
+/** With this option set, the engine's resolver does not forward names without a dot, such as service names. */
+function isNdotsOption(option: string): boolean {
   return option.startsWith('ndots:');
 }

@@ -4,36 +4,42 @@ import { reconnectDelay, withDeadline } from '../deadline.ts';
 import type { AgentLog } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 
-/** An engine that takes longer to begin its events is taken for hanging, ms. */
+/** An engine that takes longer than this many milliseconds to open its event stream is considered hung. */
 const LISTEN_TIMEOUT_MS = 15_000;
 const LIST_TIMEOUT_MS = 30_000;
-/** While it listens, the engine is asked again whether it still answers so often, ms: a hanging one ends no stream. */
+/**
+ * Interval between liveness checks, in milliseconds. They are needed because a hung engine does not close its event
+ * stream.
+ */
 const CHECK_PERIOD_MS = 30_000;
-/** An outage is told only when it lasts so long, ms: a restart of the engine is no news for every task. */
-const OUTAGE_TOLD_AFTER_MS = 2000;
+/**
+ * An outage is reported only after this many milliseconds, so that a quick engine restart does not change the status of
+ * every task.
+ */
+const OUTAGE_REPORT_DELAY_MS = 2000;
 
-export interface EngineFollowerOptions {
+export interface EngineWatcherOptions {
   readonly engine: Engine;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: AgentLog;
-  /** Containers with this label are listed. */
+  /** Only containers with this label are listed. */
   readonly label: string;
   readonly onList: (containers: readonly ContainerInspect[]) => void;
   readonly onEvent: (event: ContainerEvent) => void;
-  /** The engine does not answer; told once an outage. */
+  /** Called once per outage when the engine stops responding. */
   readonly onLost: (reason: string) => void;
 }
 
 /**
- * Follows the engine: its events, with a list after every (re)connection so that nothing in between is missed. An engine that
- * ends its stream, does not answer or hangs is reconnected with growing pauses.
+ * Watches the engine's container events and lists all containers after every connection, so that no change is missed.
+ * Reconnects with backoff if the engine closes the stream, is unreachable, or hangs.
  */
-export class EngineFollower {
-  readonly #options: EngineFollowerOptions;
+export class EngineWatcher {
+  readonly #options: EngineWatcherOptions;
   #reconnect = new AbortController();
 
-  constructor(options: EngineFollowerOptions) {
+  constructor(options: EngineWatcherOptions) {
     this.#options = options;
   }
 
@@ -42,32 +48,32 @@ export class EngineFollower {
     const { clock, random, log, onLost } = this.#options;
     let attempt = 0;
     let lostAt: number | undefined;
-    let isTold = false;
+    let isReported = false;
     while (!signal.aborted) {
-      const listed = () => {
+      const onListed = () => {
         attempt = 0;
         lostAt = undefined;
-        isTold = false;
+        isReported = false;
       };
-      const reason = await this.#follow(signal, listed);
+      const reason = await this.#watch(signal, onListed);
       if (signal.aborted) return;
-      if (lostAt === undefined) log.info({ reason }, 'container engine is followed anew');
+      if (lostAt === undefined) log.info({ reason }, 'reconnecting to the container engine');
       lostAt ??= clock.now();
-      if (!isTold && clock.now() - lostAt >= OUTAGE_TOLD_AFTER_MS) {
-        isTold = true;
+      if (!isReported && clock.now() - lostAt >= OUTAGE_REPORT_DELAY_MS) {
+        isReported = true;
         onLost(reason);
       }
       await sleep(clock, reconnectDelay(random, attempt++), signal);
     }
   }
 
-  /** Connects and lists again, since something seems to have been missed: `reason` says what. */
+  /** Reconnects and lists the containers again. Call this when an event may have been missed. */
   relist(reason: string): void {
-    this.#reconnect.abort(agentError('engine-relisted', { reason }));
+    this.#reconnect.abort(agentError('engine-resync', { reason }));
   }
 
-  /** One connection, to its end; gives the reason. */
-  async #follow(signal: AbortSignal, onListed: () => void): Promise<string> {
+  /** Handles one connection until it ends, and returns the reason that it ended. */
+  async #watch(signal: AbortSignal, onListed: () => void): Promise<string> {
     const { clock, engine, onEvent } = this.#options;
     this.#reconnect = new AbortController();
     const connection = this.#reconnect;
@@ -76,23 +82,23 @@ export class EngineFollower {
     const events = engine.watch(connection.signal)[Symbol.asyncIterator]();
     try {
       const limit = {
-        what: 'listening to the container engine',
+        what: 'subscribing to container engine events',
         timeoutMs: LISTEN_TIMEOUT_MS,
         signal: connection.signal,
       };
       await withDeadline(clock, limit, () => events.next());
       await this.#list(connection.signal);
       onListed();
-      this.#check(connection);
+      this.#scheduleCheck(connection);
       for (;;) {
-        const next = await endsWith(connection.signal, events.next());
-        if (next.done === true) return 'the container engine ended its events';
+        const next = await raceAbort(connection.signal, events.next());
+        if (next.done === true) return 'the container engine closed its event stream';
         if (next.value !== 'listening') onEvent(next.value);
       }
     } catch (error) {
       return messageOf(error);
     } finally {
-      connection.abort(agentError('step-cancelled', { what: 'following the engine' }));
+      connection.abort(agentError('step-cancelled', { what: 'watching the engine' }));
       signal.removeEventListener('abort', stop);
     }
   }
@@ -103,14 +109,14 @@ export class EngineFollower {
     onList(await withDeadline(clock, limit, (inner) => engine.listContainers(label, inner)));
   }
 
-  /** Lists from time to time: finds out an engine that hangs, and mends what an event should have told. */
-  #check(connection: AbortController): void {
+  /** Lists containers periodically to detect a hung engine and to recover from missed events. */
+  #scheduleCheck(connection: AbortController): void {
     const { clock } = this.#options;
     const cancel = clock.after(CHECK_PERIOD_MS, () => {
-      // A connection may last for months, and hears of every check once.
+      // A connection can last for months, so remove the listener to avoid leaking one per check.
       connection.signal.removeEventListener('abort', cancel);
       this.#list(connection.signal).then(
-        () => this.#check(connection),
+        () => this.#scheduleCheck(connection),
         (error: unknown) => connection.abort(error),
       );
     });
@@ -118,8 +124,8 @@ export class EngineFollower {
   }
 }
 
-/** `promise`, or the signal's reason as soon as it aborts. */
-function endsWith<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
+/** Settles like `promise`, but rejects with the abort reason as soon as `signal` aborts. */
+function raceAbort<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const onAbort = () => reject(signal.reason);
     if (signal.aborted) onAbort();

@@ -10,46 +10,53 @@ import {
 import type { TaskFile } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 
-/** What the files of one container are made of. */
+/** The inputs for rendering one container's secret and config files. */
 export interface FilesPlan {
   readonly files: readonly PayloadFile[];
   readonly context: TemplateContext;
-  /** As `NAME=value`. */
+  /** Entries have the form `NAME=value`. */
   readonly environment: readonly string[];
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
- * The files with what they hold, templates expanded (behaviour reference 8.5). A template reads the task's own secrets and configs, by
- * their targets, and no others. Throws what `payloadFor` throws, and `payload-not-expanded`.
+ * Returns the contents of the files, with templates expanded. As in Docker Swarm, a template can read only the task's
+ * own secrets and configs, by target name.
+ *
+ * @throws {RucheError} `payload-template-failed`, or any error from `payloadFor`.
  */
 export function fileContents(plan: FilesPlan, payloadFor: (file: PayloadFile) => Payload): readonly TaskFile[] {
-  const held = plan.files.map((file) => ({ ...file, payload: payloadFor(file) }));
+  const resolved = plan.files.map((file) => ({ ...file, payload: payloadFor(file) }));
   const budget = new TemplateBudget();
-  return held.map((file) => {
+  return resolved.map((file) => {
     const { payload, uid, gid, mode } = file;
-    return { bytes: payload.IsTemplate ? expanded(file, held, plan, budget) : bytesOf(payload), uid, gid, mode };
+    return {
+      bytes: payload.IsTemplate ? expandFile(file, resolved, plan, budget) : decodePayload(payload),
+      uid,
+      gid,
+      mode,
+    };
   });
 }
 
-type HeldFile = PayloadFile & { readonly payload: Payload };
+type ResolvedFile = PayloadFile & { readonly payload: Payload };
 
-function expanded(
-  file: HeldFile,
-  held: readonly HeldFile[],
+function expandFile(
+  file: ResolvedFile,
+  resolved: readonly ResolvedFile[],
   { context, environment }: FilesPlan,
   budget: TemplateBudget,
 ): Uint8Array {
   let hasReadSecret = false;
-  const textOf = ({ kind, payload }: HeldFile) => {
+  const readText = ({ kind, payload }: ResolvedFile) => {
     hasReadSecret ||= kind === 'secret';
-    return utf8.decode(bytesOf(payload));
+    return utf8.decode(decodePayload(payload));
   };
   const reader = (kind: PayloadKind) => (target: string) => {
-    const found = held.find((one) => one.kind === kind && one.target === target);
+    const found = resolved.find((one) => one.kind === kind && one.target === target);
     if (found === undefined) throw new Error(`${kind} target ${target} not found`);
-    return textOf(found);
+    return readText(found);
   };
   const env = (name: string) => {
     budget.spend(environment.length);
@@ -57,24 +64,25 @@ function expanded(
   };
   try {
     return Buffer.from(
-      expandTemplate(textOf(file), context, { secret: reader('secret'), config: reader('config'), env }, budget),
+      expandTemplate(readText(file), context, { secret: reader('secret'), config: reader('config'), env }, budget),
     );
   } catch (error) {
-    // Errors quote the template and what it read, and end up in statuses and logs: not kept as a cause.
+    // Template errors can quote secret data, and this error ends up in statuses and logs, so the original is not kept
+    // as the cause.
     const message = messageOf(error).replace(/^rpc error: .*? desc = /, '');
-    throw agentError('payload-not-expanded', {
+    throw agentError('payload-template-failed', {
       kind: file.kind,
       name: file.name,
-      reason: hasReadSecret && !budget.isSpent ? placeOf(message) : message,
+      reason: hasReadSecret && !budget.isExhausted ? redactError(message) : message,
     });
   }
 }
 
-function placeOf(message: string): string {
+function redactError(message: string): string {
   const [, line] = /^template: expansion:(\d+)/.exec(message) ?? [];
-  return line === undefined ? 'it is no UTF-8, or grows too large' : `its line ${line} is wrong`;
+  return line === undefined ? 'the content is not valid UTF-8 or the output is too large' : `error on line ${line}`;
 }
 
-function bytesOf({ Data }: Payload): Uint8Array {
+function decodePayload({ Data }: Payload): Uint8Array {
   return Buffer.from(Data, 'base64');
 }

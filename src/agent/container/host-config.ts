@@ -2,38 +2,38 @@ import { baseError } from '../../base/index.ts';
 import type { HostConfig } from '../../engine/index.ts';
 import type { ContainerSpec, Integer, Mount, ResourceRequirements, TaskTemplate } from '../../model/index.ts';
 import { agentError } from '../errors.ts';
-import { filled, filledNumber, present } from './optional-fields.ts';
+import { nonEmpty, nonZero, optionalField } from './optional-fields.ts';
 
 type TaskSpec = TaskTemplate['Spec'];
 
-/** Predefined networks that are a mode of the container and not a network of the cluster. */
+/** Predefined networks that select a container network mode and are not cluster networks. */
 const NETWORK_MODES: readonly string[] = ['host', 'none', 'bridge'];
 
 /**
- * The engine's side of a task's spec. Limits become cgroup limits, reservations do not; the engine never restarts a container by
- * itself: it is given no restart policy.
+ * Builds the engine's HostConfig from a task spec. Resource limits become cgroup limits, but reservations do not. No
+ * restart policy is set, so the engine never restarts a container on its own.
  */
 export function hostConfig(task: TaskSpec, spec: ContainerSpec): HostConfig {
   const mounts = containerMounts(spec.Mounts ?? []);
   const logDriver = task.LogDriver?.Name;
   return {
     ...limits(task.Resources),
-    ...present('NetworkMode', networkMode(task)),
-    ...present('Ulimits', filled(spec.Ulimits)),
-    ...present('CapAdd', filled(spec.CapabilityAdd)),
-    ...present('CapDrop', filled(spec.CapabilityDrop)),
-    ...present('GroupAdd', filled(spec.Groups)),
-    ...present('SecurityOpt', filled(securityOptions(spec.Privileges))),
-    ...present('ReadonlyRootfs', spec.ReadOnly),
-    ...present('Init', spec.Init),
-    ...present('Sysctls', spec.Sysctls),
-    ...present('ExtraHosts', filled(spec.Hosts?.flatMap(extraHost))),
-    ...present('Dns', filled(spec.DNSConfig?.Nameservers)),
-    ...present('DnsSearch', filled(spec.DNSConfig?.Search)),
-    ...present('DnsOptions', filled(spec.DNSConfig?.Options)),
-    ...present('Mounts', filled(mounts)),
-    ...present('OomScoreAdj', filledNumber(spec.OomScoreAdj)),
-    ...present('Isolation', spec.Isolation === 'default' ? undefined : spec.Isolation),
+    ...optionalField('NetworkMode', networkMode(task)),
+    ...optionalField('Ulimits', nonEmpty(spec.Ulimits)),
+    ...optionalField('CapAdd', nonEmpty(spec.CapabilityAdd)),
+    ...optionalField('CapDrop', nonEmpty(spec.CapabilityDrop)),
+    ...optionalField('GroupAdd', nonEmpty(spec.Groups)),
+    ...optionalField('SecurityOpt', nonEmpty(securityOptions(spec.Privileges))),
+    ...optionalField('ReadonlyRootfs', spec.ReadOnly),
+    ...optionalField('Init', spec.Init),
+    ...optionalField('Sysctls', spec.Sysctls),
+    ...optionalField('ExtraHosts', nonEmpty(spec.Hosts?.flatMap(extraHost))),
+    ...optionalField('Dns', nonEmpty(spec.DNSConfig?.Nameservers)),
+    ...optionalField('DnsSearch', nonEmpty(spec.DNSConfig?.Search)),
+    ...optionalField('DnsOptions', nonEmpty(spec.DNSConfig?.Options)),
+    ...optionalField('Mounts', nonEmpty(mounts)),
+    ...optionalField('OomScoreAdj', nonZero(spec.OomScoreAdj)),
+    ...optionalField('Isolation', spec.Isolation === 'default' ? undefined : spec.Isolation),
     ...(logDriver === undefined || logDriver === ''
       ? {}
       : { LogConfig: { Type: logDriver, Config: task.LogDriver?.Options ?? {} } }),
@@ -41,17 +41,17 @@ export function hostConfig(task: TaskSpec, spec: ContainerSpec): HostConfig {
 }
 
 function limits(resources: ResourceRequirements | undefined): HostConfig {
-  const memory = filledNumber(resources?.Limits?.MemoryBytes);
+  const memory = nonZero(resources?.Limits?.MemoryBytes);
   return {
-    ...present('NanoCpus', filledNumber(resources?.Limits?.NanoCPUs)),
-    ...present('Memory', memory),
-    ...present('PidsLimit', filledNumber(resources?.Limits?.Pids)),
-    ...present('MemorySwap', memorySwap(memory, resources?.SwapBytes)),
-    ...present('MemorySwappiness', resources?.MemorySwappiness),
+    ...optionalField('NanoCpus', nonZero(resources?.Limits?.NanoCPUs)),
+    ...optionalField('Memory', memory),
+    ...optionalField('PidsLimit', nonZero(resources?.Limits?.Pids)),
+    ...optionalField('MemorySwap', memorySwap(memory, resources?.SwapBytes)),
+    ...optionalField('MemorySwappiness', resources?.MemorySwappiness),
   };
 }
 
-/** The engine counts memory and swap together; -1 is without limit in both. */
+/** The engine's MemorySwap is the sum of memory and swap. In both the spec and the engine, -1 means unlimited. */
 function memorySwap(memory: Integer | undefined, swap: Integer | undefined): Integer | undefined {
   if (swap === undefined || memory === undefined) return undefined;
   if (Number(swap) < 0) return -1;
@@ -59,14 +59,17 @@ function memorySwap(memory: Integer | undefined, swap: Integer | undefined): Int
   return sum <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(sum) : sum;
 }
 
-/** The network that the engine has by itself and the task asked for. */
+/** Returns the predefined network that the task requests, if any. */
 export function networkMode(task: TaskSpec): string | undefined {
   return task.Networks?.map(({ Target }) => Target).find(
     (target) => target !== undefined && NETWORK_MODES.includes(target),
   );
 }
 
-/** A service's `IP hostname [alias …]` as the engine's `hostname:IP`; Swarm's worker takes the first name only. */
+/**
+ * Converts a service's `IP hostname [alias ...]` entry to the engine's `hostname:IP`. Like Docker Swarm, it uses only
+ * the first name.
+ */
 function extraHost(entry: string): readonly string[] {
   const [address, name] = entry.trim().split(/\s+/);
   return address === undefined || name === undefined ? [] : [`${name}:${address}`];
@@ -84,29 +87,29 @@ function securityOptions(privileges: ContainerSpec['Privileges']): readonly stri
   return [
     ...(label?.Disable === true ? ['label=disable'] : labelOptions),
     ...(Seccomp?.Mode === 'unconfined' ? ['seccomp=unconfined'] : []),
-    ...(Seccomp?.Mode === 'custom' ? [`seccomp=${decodedText(Seccomp.Profile ?? '')}`] : []),
+    ...(Seccomp?.Mode === 'custom' ? [`seccomp=${decodeBase64(Seccomp.Profile ?? '')}`] : []),
     ...(AppArmor?.Mode === 'disabled' ? ['apparmor=unconfined'] : []),
     ...(NoNewPrivileges === true ? ['no-new-privileges=true'] : []),
   ];
 }
 
-function decodedText(base64: string): string {
+function decodeBase64(base64: string): string {
   return new TextDecoder().decode(Uint8Array.from(atob(base64), (char) => char.charCodeAt(0)));
 }
 
-/** The mounts of a container, or Swarm's refusal of the first that can't be (reference 8.4). */
+/** Validates a container's mounts. Throws Docker Swarm's error for the first invalid one. */
 function containerMounts(mounts: readonly Mount[]): readonly Mount[] {
-  return mounts.map((mount) => checked({ ...mount, Type: typeOf(mount.Type) }));
+  return mounts.map((mount) => validateMount({ ...mount, Type: mountType(mount.Type) }));
 }
 
-/** Sources of bind mounts: they must exist on the node, Swarm creates none. */
+/** Returns the bind mount sources that must already exist on the node. Docker Swarm does not create them. */
 export function bindSources(mounts: readonly Mount[]): readonly string[] {
   return mounts.flatMap(({ Type, Source, BindOptions }) =>
-    typeOf(Type) === 'bind' && Source !== undefined && BindOptions?.CreateMountpoint !== true ? [Source] : [],
+    mountType(Type) === 'bind' && Source !== undefined && BindOptions?.CreateMountpoint !== true ? [Source] : [],
   );
 }
 
-function checked(mount: Mount): Mount {
+function validateMount(mount: Mount): Mount {
   const { Type: type, Source: source = '', Target: target = '' } = mount;
   if (!isAbsolute(target)) throw agentError('mount-target-relative', { target });
   switch (type) {
@@ -122,14 +125,14 @@ function checked(mount: Mount): Mount {
     case 'image':
       return mount;
     case 'cluster':
-      throw baseError('not-built-yet', { what: `a mount of type ${type}` });
+      throw baseError('not-implemented', { what: `a mount of type ${type}` });
     default:
       throw agentError('mount-type', { type: type ?? '' });
   }
 }
 
 /** As in the Docker API: an empty type is a bind mount. */
-function typeOf(type: Mount['Type']): NonNullable<Mount['Type']> {
+function mountType(type: Mount['Type']): NonNullable<Mount['Type']> {
   return type === undefined || (type as string) === '' ? 'bind' : type;
 }
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ContainerInspect } from '../../engine/index.ts';
-import { hostPorts, portsBesideEngine, portsOf, withPorts } from './host-ports.ts';
+import { hostPorts, portsPublishedByNode, publishedPorts, withPorts } from './host-ports.ts';
 
 const ports = [
   { Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' },
@@ -8,7 +8,7 @@ const ports = [
   { Protocol: 'tcp', TargetPort: 81, PublishedPort: 8081, PublishMode: 'ingress' },
 ] as const;
 
-test('ports of mode host are asked of the engine, those of mode ingress are not', () => {
+test('passes host-mode ports to the engine and omits ingress ports', () => {
   const create = { Image: 'web', HostConfig: { Init: true } };
   expect(withPorts(create, hostPorts({ Ports: ports }))).toEqual({
     Image: 'web',
@@ -18,12 +18,12 @@ test('ports of mode host are asked of the engine, those of mode ingress are not'
   expect(withPorts(create, hostPorts({ Mode: 'vip' }))).toBe(create);
 });
 
-test('a container in the network of its host listens there itself', () => {
+test('adds no port bindings to a container on the host network', () => {
   const create = { Image: 'web', HostConfig: { NetworkMode: 'host' } };
   expect(withPorts(create, hostPorts({ Ports: ports }))).toBe(create);
 });
 
-test('what the engine published is told once, of whatever family', () => {
+test('reports a port once when the engine publishes it on both IPv4 and IPv6', () => {
   const NetworkSettings = {
     Ports: {
       '80/tcp': [
@@ -33,21 +33,21 @@ test('what the engine published is told once, of whatever family', () => {
       '81/tcp': null,
     },
   };
-  expect(portsOf({ NetworkSettings } as unknown as ContainerInspect)).toEqual([
+  expect(publishedPorts({ NetworkSettings } as unknown as ContainerInspect)).toEqual([
     { Protocol: 'tcp', TargetPort: 80, PublishedPort: 32768, PublishMode: 'host' },
   ]);
 });
 
-test('what the node publishes for a container whose engine does not is told as long as it runs', () => {
+test('reports ports that the node publishes only while the container is running', () => {
   const HostConfig = { PortBindings: { '80/tcp': [{ HostPort: '8080' }] } };
   const NetworkSettings = { Ports: {} };
-  const told = (Running: boolean, settings: object = NetworkSettings) =>
-    portsBesideEngine({ State: { Running }, HostConfig, NetworkSettings: settings } as unknown as ContainerInspect);
+  const reportedPorts = (Running: boolean, settings: object = NetworkSettings) =>
+    portsPublishedByNode({ State: { Running }, HostConfig, NetworkSettings: settings } as unknown as ContainerInspect);
   const port = { Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' };
-  expect(told(true)).toEqual([port]);
-  expect(portsOf({ State: { Running: true }, HostConfig, NetworkSettings } as unknown as ContainerInspect)).toEqual([
-    port,
-  ]);
-  expect(told(false)).toEqual([]);
-  expect(told(true, { Ports: HostConfig.PortBindings })).toEqual([]);
+  expect(reportedPorts(true)).toEqual([port]);
+  expect(
+    publishedPorts({ State: { Running: true }, HostConfig, NetworkSettings } as unknown as ContainerInspect),
+  ).toEqual([port]);
+  expect(reportedPorts(false)).toEqual([]);
+  expect(reportedPorts(true, { Ports: HostConfig.PortBindings })).toEqual([]);
 });

@@ -1,50 +1,53 @@
 import { messageOf } from '../../base/index.ts';
 import type { ContainerInspect } from '../../engine/index.ts';
 import type { ContainerId, TaskId } from '../../model/index.ts';
-import type { StopGroup } from '../task/abort-group.ts';
+import type { AbortGroup } from '../task/abort-group.ts';
 import type { StepRunner } from '../task/step-runner.ts';
 
-export interface LooksOptions {
-  readonly runner: Pick<StepRunner, 'look'>;
-  readonly stopping: StopGroup;
-  /** What was seen of the task's container; `undefined`: it is gone. */
-  readonly onSeen: (taskId: TaskId, id: ContainerId, found: ContainerInspect | undefined) => void;
-  /** A look failed: the list that follows tells what it should have. */
+export interface ContainerInspectorOptions {
+  readonly runner: Pick<StepRunner, 'inspect'>;
+  readonly stopping: AbortGroup;
+  /** Receives the result of an inspection. `container` is `undefined` if the container no longer exists. */
+  readonly onInspected: (taskId: TaskId, id: ContainerId, container: ContainerInspect | undefined) => void;
+  /** Called when an inspection fails. A new container list then supplies the missing state. */
   readonly relist: (reason: string) => void;
 }
 
-/** Looks at containers to which something happened: one look a task at a time, and one more when something happened meanwhile. */
-export class Looks {
-  readonly #options: LooksOptions;
-  readonly #underWay = new Map<TaskId, { again: boolean }>();
+/**
+ * Inspects containers after events. Each task has at most one inspection in flight. Events that arrive during it
+ * trigger one more.
+ */
+export class ContainerInspector {
+  readonly #options: ContainerInspectorOptions;
+  readonly #inFlight = new Map<TaskId, { shouldRepeat: boolean }>();
 
-  constructor(options: LooksOptions) {
+  constructor(options: ContainerInspectorOptions) {
     this.#options = options;
   }
 
-  isUnderWay(taskId: TaskId): boolean {
-    return this.#underWay.has(taskId);
+  isInFlight(taskId: TaskId): boolean {
+    return this.#inFlight.has(taskId);
   }
 
-  begin(taskId: TaskId, id: ContainerId): void {
-    const known = this.#underWay.get(taskId);
-    if (known !== undefined) {
-      known.again = true;
+  inspect(taskId: TaskId, id: ContainerId): void {
+    const existing = this.#inFlight.get(taskId);
+    if (existing !== undefined) {
+      existing.shouldRepeat = true;
       return;
     }
-    const look = { again: false };
-    this.#underWay.set(taskId, look);
-    const { onSeen, relist, runner, stopping } = this.#options;
+    const inspection = { shouldRepeat: false };
+    this.#inFlight.set(taskId, inspection);
+    const { onInspected, relist, runner, stopping } = this.#options;
     stopping
-      .run((signal) => runner.look(id, signal))
+      .run((signal) => runner.inspect(id, signal))
       .then(
-        (found) => {
-          this.#underWay.delete(taskId);
-          onSeen(taskId, id, found);
-          if (look.again) this.begin(taskId, id);
+        (container) => {
+          this.#inFlight.delete(taskId);
+          onInspected(taskId, id, container);
+          if (inspection.shouldRepeat) this.inspect(taskId, id);
         },
         (error: unknown) => {
-          this.#underWay.delete(taskId);
+          this.#inFlight.delete(taskId);
           if (!stopping.isStopped) relist(messageOf(error));
         },
       );

@@ -1,22 +1,25 @@
 import type { Integer } from '../../model/index.ts';
 
-/** `{ [name]: value }`, or nothing for an absent value: the engine must be able to tell absent from empty. */
-export function present<N extends string, V>(name: N, value: V | undefined): { readonly [K in N]?: V } {
-  // A computed key widens to string; the one key is `name`.
+/**
+ * Returns `{ [name]: value }`, or `{}` if the value is undefined. The engine distinguishes an absent field from an
+ * empty one.
+ */
+export function optionalField<N extends string, V>(name: N, value: V | undefined): { readonly [K in N]?: V } {
+  // TypeScript widens a computed key to string, but the only key is `name`.
   return value === undefined ? {} : ({ [name]: value } as { readonly [K in N]?: V });
 }
 
-/** The list, unless it says nothing. */
-export function filled<T>(items: readonly T[] | undefined): readonly T[] | undefined {
+/** Returns the list, or `undefined` if it is empty. */
+export function nonEmpty<T>(items: readonly T[] | undefined): readonly T[] | undefined {
   return items === undefined || items.length === 0 ? undefined : items;
 }
 
-/** The text, unless it says nothing. */
-export function filledText(text: string | undefined): string | undefined {
+/** Returns the string, or `undefined` if it is empty. */
+export function nonEmptyString(text: string | undefined): string | undefined {
   return text === '' ? undefined : text;
 }
 
-/** The limit, unless it is zero: that means none in the Docker API. */
-export function filledNumber(value: Integer | undefined): Integer | undefined {
+/** Returns the limit, or `undefined` if it is zero, which means unlimited in the Docker API. */
+export function nonZero(value: Integer | undefined): Integer | undefined {
   return value === undefined || Number(value) === 0 ? undefined : value;
 }

@@ -5,18 +5,18 @@ import { planContainer, stopGraceMs } from './spec.ts';
 
 const node: NodeDescription = { Hostname: 'h1', Platform: { Architecture: 'x86_64', OS: 'linux' } };
 
-function plan(spec: ContainerSpec, more: Partial<TaskTemplate['Spec']> = {}, slot = 1) {
-  const labelled = { ...template(spec, more), ServiceLabels: { tier: 'front' } };
-  return planContainer({ ...task('t1'), Slot: slot }, labelled, node);
+function plan(spec: ContainerSpec, overrides: Partial<TaskTemplate['Spec']> = {}, slot = 1) {
+  const labeled = { ...template(spec, overrides), ServiceLabels: { tier: 'front' } };
+  return planContainer({ ...task('t1'), Slot: slot }, labeled, node);
 }
 
-describe('the container of a task', () => {
-  test('is named by service, slot and task; by its node for a global service', () => {
+describe('planContainer', () => {
+  test('names the container by service, slot and task, using the node as the slot of a global task', () => {
     expect(plan({}).name).toBe('web.1.t1');
     expect(plan({}, {}, 0).name).toBe(`web.${NODE}.t1`);
   });
 
-  test('says nothing that the spec does not say', () => {
+  test('omits fields that the spec does not set', () => {
     expect(plan({}).create).toEqual({
       Image: 'busybox:latest',
       Labels: {
@@ -31,13 +31,13 @@ describe('the container of a task', () => {
     });
   });
 
-  test('is told of the generic resources that the task was given', () => {
-    const given = { GenericResources: ['a', 'b'].map((Value) => ({ NamedResourceSpec: { Kind: 'gpu', Value } })) };
-    const { create } = planContainer({ ...task('t1'), ...given }, template({ Env: ['A=1'] }), node);
+  test('passes assigned generic resources as environment variables', () => {
+    const resources = { GenericResources: ['a', 'b'].map((Value) => ({ NamedResourceSpec: { Kind: 'gpu', Value } })) };
+    const { create } = planContainer({ ...task('t1'), ...resources }, template({ Env: ['A=1'] }), node);
     expect(create.Env).toEqual(['A=1', 'DOCKER_RESOURCE_GPU=a,b']);
   });
 
-  test('takes over what the spec says', () => {
+  test('copies the fields of the spec', () => {
     const { create } = plan({
       Command: ['sh'],
       Args: ['-c', 'true'],
@@ -86,7 +86,7 @@ describe('the container of a task', () => {
     });
   });
 
-  test('has limits, never reservations; swap counts on top of memory', () => {
+  test('applies limits but not reservations, and adds swap to memory', () => {
     const Resources = {
       Limits: { NanoCPUs: 500_000_000, MemoryBytes: 1000, Pids: 5 },
       Reservations: { MemoryBytes: 900 },
@@ -101,7 +101,7 @@ describe('the container of a task', () => {
     expect(plan({}, { Resources: { ...Resources, SwapBytes: -1 } }).create.HostConfig?.MemorySwap).toBe(-1);
   });
 
-  test('joins a predefined network by its mode, and logs as the spec says', () => {
+  test('sets the network mode for a predefined network and the log driver from the spec', () => {
     const { HostConfig } = plan(
       {},
       { Networks: [{ Target: 'host' }], LogDriver: { Name: 'local', Options: { 'max-file': '2' } } },
@@ -109,14 +109,14 @@ describe('the container of a task', () => {
     expect(HostConfig).toEqual({ NetworkMode: 'host', LogConfig: { Type: 'local', Config: { 'max-file': '2' } } });
   });
 
-  test('what is not built yet is refused by name', () => {
+  test('rejects unsupported features and names them', () => {
     expect(() => plan({ Privileges: { CredentialSpec: { File: 'f' } } })).toThrow('CredentialSpec');
     expect(() => plan({}, { Runtime: 'plugin' })).toThrow('plugin');
   });
 });
 
 describe('templates', () => {
-  test('are expanded in values of the environment, hostname and mounts, and nowhere else', () => {
+  test('are expanded only in environment values, the hostname and mounts', () => {
     const { create } = plan({
       Env: ['A={{.Node.Hostname}}-{{.Task.Slot}}', '{{.Node.ID}}=x', 'B={{index .Service.Labels "tier"}}', 'C'],
       Hostname: '{{.Service.Name}}-{{.Task.ID}}',
@@ -142,16 +142,16 @@ describe('templates', () => {
     '{{.Service.Labels.absent}}',
     '{{range .Task}}{{end}}',
     '{{.Service.constructor}}',
-  ])('%s is refused by name', (text) => {
+  ])('rejects the invalid template %s', (text) => {
     expect(() => plan({ Env: [`A=${text}`] })).toThrow(/expanding env/);
   });
 
-  test('the slot of a global task is its node', () => {
+  test('use the node ID as the slot of a global task', () => {
     expect(plan({ Hostname: '{{.Task.Slot}}' }, {}, 0).create.Hostname).toBe(NODE);
   });
 });
 
-test('the grace period counts whole seconds, 10 by default', () => {
+test('rounds the grace period down to whole seconds and defaults to 10 s', () => {
   expect(stopGraceMs(template())).toBe(10_000);
   expect(stopGraceMs(undefined)).toBe(10_000);
   expect(stopGraceMs(template({ StopGracePeriod: 1_999_999_999 }))).toBe(1000);

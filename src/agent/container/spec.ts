@@ -21,20 +21,23 @@ import {
 import type { AssignedTask } from '../../rpc/index.ts';
 import { agentError } from '../errors.ts';
 import { hostConfig } from './host-config.ts';
-import { filled, filledText, present } from './optional-fields.ts';
+import { nonEmpty, nonEmptyString, optionalField } from './optional-fields.ts';
 
-/** The container of a task: its name, unique for ever, and what the engine is asked to make. */
+/** A task's container: its name, which is never reused, and the create request for the engine. */
 export interface ContainerPlan {
   readonly name: string;
   readonly create: ContainerCreate;
-  /** Its secrets and configs, which are not among its mounts yet, and what templates among them stand for. */
+  /** The secret and config files, which `create` does not mount yet. `context` holds the values for their templates. */
   readonly files: readonly PayloadFile[];
   readonly context: TemplateContext;
 }
 
 /**
- * Plans the container of a task (reference 8.4). Pure; a spec that can't run here is a `RucheError`, with Swarm's text where Swarm
- * has one: the task is rejected with it. The ports of its node are no part of it: who leads them there knows their numbers.
+ * Builds the container plan for a task. This is a pure function. Host ports are not included, because their numbers are
+ * known only to the component that publishes them.
+ *
+ * @throws {RucheError} If the spec cannot run on this node, with Docker Swarm's message where one exists. The task is
+ *   then rejected.
  */
 export function planContainer(task: AssignedTask, template: TaskTemplate, node: NodeDescription): ContainerPlan {
   const name = containerName(task, template);
@@ -44,29 +47,32 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
   const create: ContainerCreate = {
     Image: spec.Image ?? '',
     Labels: { ...spec.Labels, ...swarmLabels(task, template, name) },
-    ...present('Cmd', filled(spec.Args)),
-    ...present('Entrypoint', filled(spec.Command)),
-    ...present('Env', filled([...(spec.Env ?? []), ...genericResourceEnv(task.GenericResources ?? [])])),
-    ...present('Hostname', filledText(spec.Hostname)),
-    ...present('User', filledText(spec.User)),
-    ...present('WorkingDir', filledText(spec.Dir)),
-    ...present('Tty', spec.TTY),
-    ...present('OpenStdin', spec.OpenStdin),
-    ...present('StopSignal', filledText(spec.StopSignal)),
-    ...present('StopTimeout', stopTimeout),
-    ...present('Healthcheck', spec.Healthcheck),
+    ...optionalField('Cmd', nonEmpty(spec.Args)),
+    ...optionalField('Entrypoint', nonEmpty(spec.Command)),
+    ...optionalField('Env', nonEmpty([...(spec.Env ?? []), ...genericResourceEnv(task.GenericResources ?? [])])),
+    ...optionalField('Hostname', nonEmptyString(spec.Hostname)),
+    ...optionalField('User', nonEmptyString(spec.User)),
+    ...optionalField('WorkingDir', nonEmptyString(spec.Dir)),
+    ...optionalField('Tty', spec.TTY),
+    ...optionalField('OpenStdin', spec.OpenStdin),
+    ...optionalField('StopSignal', nonEmptyString(spec.StopSignal)),
+    ...optionalField('StopTimeout', stopTimeout),
+    ...optionalField('Healthcheck', spec.Healthcheck),
     HostConfig: hostConfig(template.Spec, spec),
   };
   return { name, create, files: payloadFiles(spec), context };
 }
 
-/** `<service>.<slot, or node of a global task>.<task id>`: the container's name and the task's. */
+/**
+ * Returns the name of both the container and the task: `<service>.<slot>.<task ID>`. A global task uses its node ID as
+ * the slot.
+ */
 function containerName(task: AssignedTask, template: TaskTemplate): string {
   const { ID, Slot, NodeID } = task;
   return taskDisplayName({ ID, Slot, NodeID, ServiceName: template.ServiceName });
 }
 
-/** How long a container may take to stop, ms. Whole seconds, the fraction is cut, as in Swarm. */
+/** Returns the stop grace period in milliseconds, rounded down to whole seconds as in Docker Swarm. */
 export function stopGraceMs(template: TaskTemplate | undefined): number {
   return Math.floor(graceMs(template?.Spec.ContainerSpec ?? {}) / 1000) * 1000;
 }
@@ -77,7 +83,7 @@ function runnableSpec(template: TaskTemplate): ContainerSpec {
   if (Spec.ContainerSpec === undefined || (runtime !== 'container' && (runtime as string) !== ''))
     throw agentError('task-runtime', { runtime });
   if (Spec.ContainerSpec.Privileges?.CredentialSpec !== undefined)
-    throw baseError('not-built-yet', { what: 'ContainerSpec.Privileges.CredentialSpec' });
+    throw baseError('not-implemented', { what: 'ContainerSpec.Privileges.CredentialSpec' });
   return Spec.ContainerSpec;
 }
 

@@ -3,26 +3,26 @@ import type { ContainerCreate } from '../../engine/index.ts';
 import { cleanPath, type Mount, type TaskId } from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
 import type { AgentLog, TaskFile, TaskFiles } from '../dependencies.ts';
-import type { HeldPayloads } from '../session/payload-cache.ts';
+import type { PayloadCache } from '../session/payload-cache.ts';
 import { type FilesPlan, fileContents } from './file-contents.ts';
 import type { ContainerPlan } from './spec.ts';
 
-/** They are written to memory: far beyond what a loaded machine takes, ms. */
+/** Timeout in milliseconds. The files are written to memory, so this is far more than even a loaded host needs. */
 const FILES_TIMEOUT_MS = 30_000;
 
-export interface FileSupplyOptions {
+export interface PrepareFilesOptions {
   readonly files: TaskFiles;
-  readonly payloads: HeldPayloads;
+  readonly payloads: PayloadCache;
   readonly clock: Clock;
   readonly log: AgentLog;
 }
 
 /**
- * Sees to it that the secrets and configs of a task stand on the node, and gives its container with each of them mounted. What an earlier
- * process of this boot wrote serves on, so that no manager is needed for it.
+ * Writes a task's secret and config files and returns its create request with those files mounted. Files that an
+ * earlier process wrote since the last boot are reused, so no manager is needed in that case.
  */
-export async function supplyFiles(
-  options: FileSupplyOptions,
+export async function prepareTaskFiles(
+  options: PrepareFilesOptions,
   taskId: TaskId,
   { create, ...plan }: ContainerPlan,
   signal: AbortSignal,
@@ -30,26 +30,27 @@ export async function supplyFiles(
   const { files, clock } = options;
   const limit = { what: `writing the secrets and configs of task ${taskId}`, timeoutMs: FILES_TIMEOUT_MS, signal };
   await withDeadline(clock, limit, async (inner) => {
-    if (await files.isWhole(taskId)) return;
-    // The task's files may have been removed by now: these would stay.
+    if (await files.isComplete(taskId)) return;
+    // If the step was canceled, the task's files may already have been removed, and files written now would leak.
     inner.throwIfAborted();
-    await files.write(taskId, contentsOf(options, taskId, { ...plan, environment: create.Env ?? [] }));
+    await files.write(taskId, renderFiles(options, taskId, { ...plan, environment: create.Env ?? [] }));
   });
   const mounts = plan.files.map(
-    ({ path }, place): Mount => ({ Type: 'bind', Source: files.pathOf(taskId, place), Target: path, ReadOnly: true }),
+    ({ path }, index): Mount => ({ Type: 'bind', Source: files.pathOf(taskId, index), Target: path, ReadOnly: true }),
   );
-  // As in Swarm, a file takes the place of a mount at its path.
+  // As in Docker Swarm, a file replaces any mount at the same path.
   const paths = new Set(plan.files.map(({ path }) => path));
   const others = (create.HostConfig?.Mounts ?? []).filter(({ Target = '' }) => !paths.has(cleanPath(Target)));
   return { ...create, HostConfig: { ...create.HostConfig, Mounts: [...others, ...mounts] } };
 }
 
-function contentsOf({ payloads, log }: FileSupplyOptions, taskId: TaskId, plan: FilesPlan): readonly TaskFile[] {
+function renderFiles({ payloads, log }: PrepareFilesOptions, taskId: TaskId, plan: FilesPlan): readonly TaskFile[] {
   try {
-    return fileContents(plan, (file) => payloads.of(file));
+    return fileContents(plan, (file) => payloads.get(file));
   } catch (error) {
-    // Its status says so too, but without a manager nobody sees that.
-    if (isRetryable(error)) log.warn({ taskId, reason: messageOf(error) }, 'task waits for a manager');
+    // The task status has the same error, but users cannot see the status while no manager is reachable.
+    if (isRetryable(error))
+      log.warn({ taskId, reason: messageOf(error) }, 'task is waiting for a manager to send its secrets and configs');
     throw error;
   }
 }

@@ -6,45 +6,48 @@ import { type Engine, type EngineImage, engineError, type PullOptions } from '..
 import { nodeError } from '../../node/index.ts';
 import { WorkQueue } from '../task/work-queue.ts';
 import {
-  FAILED_PULL_MEMORY_MS,
+  FAILED_PULL_TTL_MS,
   type FetchImage,
-  ImageShelf,
-  MADE_HERE_PATIENCE_MS,
+  ImagePuller,
+  LOCAL_BUILD_TIMEOUT_MS,
   PULL_STALL_MS,
-  REGISTRY_PATIENCE_MS,
+  REGISTRY_TIMEOUT_MS,
 } from './image-puller.ts';
 
 const { signal } = new AbortController();
 const settled = () => new Promise((resolve) => setImmediate(resolve));
 
-/** A shelf whose pulls go on until the test says how they end. */
-function shelf(local?: EngineImage, { endsAtOnce = true, fetch }: { endsAtOnce?: boolean; fetch?: FetchImage } = {}) {
+/** Creates an image puller whose pulls stay pending until the test settles them. */
+function createPuller(
+  local?: EngineImage,
+  { rejectsOnAbort = true, fetch }: { rejectsOnAbort?: boolean; fetch?: FetchImage } = {},
+) {
   const clock = new ManualClock();
   const pulls: Array<PullOptions & PromiseWithResolvers<EngineImage>> = [];
   const engine: Engine = Object.assign(new SimulatedEngine({ clock }), {
     findImage: () => Promise.resolve(fetched ?? local),
     pullImage: (_reference: string, options: PullOptions) => {
       const pull = { ...options, ...Promise.withResolvers<EngineImage>() };
-      if (endsAtOnce) options.signal.addEventListener('abort', () => pull.reject(options.signal.reason));
+      if (rejectsOnAbort) options.signal.addEventListener('abort', () => pull.reject(options.signal.reason));
       pulls.push(pull);
       return pull.promise;
     },
   });
-  const warned: string[] = [];
-  const log = { ...silentLog, warn: (_facts: unknown, event: string) => void warned.push(event) };
+  const warnings: string[] = [];
+  const log = { ...silentLog, warn: (_fields: unknown, event: string) => void warnings.push(event) };
   let fetched: EngineImage | undefined;
-  const fetchHere: FetchImage = async (reference, inner) => {
-    const outcome = (await fetch?.(reference, inner)) ?? { isHere: false };
-    if (outcome.isHere) fetched = made;
+  const fetchAndStore: FetchImage = async (reference, inner) => {
+    const outcome = (await fetch?.(reference, inner)) ?? { isAvailable: false };
+    if (outcome.isAvailable) fetched = builtLocally;
     return outcome;
   };
   const options = { engine, clock, queue: new WorkQueue(1, clock), log, prefersLocalImages: false };
-  const images = new ImageShelf({ ...options, fetch: fetchHere });
+  const images = new ImagePuller({ ...options, fetch: fetchAndStore });
   const ensure = () => {
     const state = { outcome: 'waiting' };
     images.ensure('app:1', undefined, signal).then(
       () => {
-        state.outcome = 'here';
+        state.outcome = 'available';
       },
       (error: Error) => {
         state.outcome = error.message;
@@ -52,53 +55,53 @@ function shelf(local?: EngineImage, { endsAtOnce = true, fetch }: { endsAtOnce?:
     );
     return state;
   };
-  return { clock, pulls, ensure, warned, images };
+  return { clock, pulls, ensure, warnings, images };
 }
 
-const made: EngineImage = { id: 'sha256:a', repoDigests: [] };
+const builtLocally: EngineImage = { id: 'sha256:a', repoDigests: [] };
 const pulled: EngineImage = { id: 'sha256:a', repoDigests: ['app@sha256:b'] };
 
-describe('an image that is here', () => {
+describe('an image that exists locally', () => {
   test.each([
-    ['was made here', made, MADE_HERE_PATIENCE_MS],
-    ['came from a registry', pulled, REGISTRY_PATIENCE_MS],
-  ])('and %s waits for a silent registry for its time only, then not again for a while', async (_how, local, patienceMs) => {
-    const { clock, pulls, ensure } = shelf(local);
+    ['was built locally', builtLocally, LOCAL_BUILD_TIMEOUT_MS],
+    ['came from a registry', pulled, REGISTRY_TIMEOUT_MS],
+  ])('and %s waits for an unresponsive registry until the timeout, then skips pulls temporarily', async (_how, local, timeoutMs) => {
+    const { clock, pulls, ensure } = createPuller(local);
     const first = ensure();
     await settled();
-    clock.advance(patienceMs - 1);
+    clock.advance(timeoutMs - 1);
     await settled();
     expect(first.outcome).toBe('waiting');
     clock.advance(1);
     await settled();
     const second = ensure();
     await settled();
-    expect([first.outcome, second.outcome, pulls.length]).toEqual(['here', 'here', 1]);
-    clock.advance(FAILED_PULL_MEMORY_MS + PULL_STALL_MS);
+    expect([first.outcome, second.outcome, pulls.length]).toEqual(['available', 'available', 1]);
+    clock.advance(FAILED_PULL_TTL_MS + PULL_STALL_MS);
     await settled();
     const third = ensure();
     await settled();
     expect([third.outcome, pulls.length]).toEqual(['waiting', 2]);
   });
 
-  test('a pull that fails under many tasks is told once, and again after its time', async () => {
-    const { clock, pulls, ensure, warned } = shelf(pulled);
+  test('logs a failed pull once for all waiting tasks, and again after the failure expires', async () => {
+    const { clock, pulls, ensure, warnings } = createPuller(pulled);
     const waiting = [ensure(), ensure(), ensure()];
     await settled();
     pulls[0]?.reject(engineError('simulated-outage'));
     await settled();
-    expect(waiting.map(({ outcome }) => outcome)).toEqual(['here', 'here', 'here']);
-    expect(warned).toEqual(['pull failed']);
-    clock.advance(FAILED_PULL_MEMORY_MS);
+    expect(waiting.map(({ outcome }) => outcome)).toEqual(['available', 'available', 'available']);
+    expect(warnings).toEqual(['pull failed']);
+    clock.advance(FAILED_PULL_TTL_MS);
     ensure();
     await settled();
     pulls[1]?.reject(engineError('simulated-outage'));
     await settled();
-    expect(warned).toHaveLength(2);
+    expect(warnings).toHaveLength(2);
   });
 
-  test('waits for a registry that has answered until the new one is whole', async () => {
-    const { clock, pulls, ensure } = shelf(pulled);
+  test('waits for the pull to finish once the registry has responded', async () => {
+    const { clock, pulls, ensure } = createPuller(pulled);
     const wait = ensure();
     await settled();
     pulls[0]?.onProgress?.({ status: 'Pulling from app' });
@@ -108,13 +111,13 @@ describe('an image that is here', () => {
     expect(wait.outcome).toBe('waiting');
     pulls[0]?.resolve(pulled);
     await settled();
-    expect(wait.outcome).toBe('here');
+    expect(wait.outcome).toBe('available');
   });
 });
 
-describe('an image that is not here', () => {
-  test('waits as long as the registry sends anything, and is given up when it stalls', async () => {
-    const { clock, pulls, ensure } = shelf();
+describe('an image that does not exist locally', () => {
+  test('waits while the pull makes progress and fails when it stalls', async () => {
+    const { clock, pulls, ensure } = createPuller();
     const wait = ensure();
     await settled();
     for (let step = 0; step < 5; step++) {
@@ -128,8 +131,8 @@ describe('an image that is not here', () => {
     expect(wait.outcome).toMatch(/^No such image: app:1 \(pull: /);
   });
 
-  test('can’t be had: its name and the reason are told', async () => {
-    const { pulls, ensure } = shelf();
+  test('reports the image name and the reason when the pull fails', async () => {
+    const { pulls, ensure } = createPuller();
     const wait = ensure();
     await settled();
     pulls[0]?.reject(engineError('simulated-outage'));
@@ -138,8 +141,8 @@ describe('an image that is not here', () => {
   });
 });
 
-test('a shelf that closes gives its pulls up, waits until the engine has ended them, and begins no other', async () => {
-  const { pulls, ensure, images } = shelf(undefined, { endsAtOnce: false });
+test('close aborts pulls, waits for the engine to end them, and starts no new ones', async () => {
+  const { pulls, ensure, images } = createPuller(undefined, { rejectsOnAbort: false });
   const waiting = ensure();
   await settled();
   let isClosed = false;
@@ -148,36 +151,40 @@ test('a shelf that closes gives its pulls up, waits until the engine has ended t
   });
   await settled();
   const [pull] = pulls;
-  expect([pull?.signal.aborted, waiting.outcome, isClosed]).toEqual([true, expect.stringMatching(/given up/), false]);
+  expect([pull?.signal.aborted, waiting.outcome, isClosed]).toEqual([
+    true,
+    expect.stringMatching(/was canceled/),
+    false,
+  ]);
   pull?.reject(new Error('ended'));
   await closing;
   const late = ensure();
   await settled();
-  expect([late.outcome, pulls.length]).toEqual([expect.stringMatching(/given up/), 1]);
+  expect([late.outcome, pulls.length]).toEqual([expect.stringMatching(/was canceled/), 1]);
 });
 
-describe('an image that is not here', () => {
+describe('fetching a missing image from another node', () => {
   test.each([
     [
-      'refuses it',
+      'returns an error',
       (pull: PromiseWithResolvers<EngineImage> | undefined) => pull?.reject(engineError('simulated-outage')),
     ],
-    ['is silent', () => undefined],
-  ])('comes from another node when its registry %s; tasks share one fetch', async (_how, answer) => {
-    const asked: string[] = [];
-    const fetch = async (reference: string) => ({ isHere: asked.push(reference) > 0 });
-    const { clock, pulls, ensure } = shelf(undefined, { fetch });
+    ['does not respond', () => undefined],
+  ])('shares one fetch between tasks when the registry %s', async (_how, respond) => {
+    const requested: string[] = [];
+    const fetch = async (reference: string) => ({ isAvailable: requested.push(reference) > 0 });
+    const { clock, pulls, ensure } = createPuller(undefined, { fetch });
     const tasks = [ensure(), ensure()];
     await settled();
-    answer(pulls[0]);
-    clock.advance(REGISTRY_PATIENCE_MS);
+    respond(pulls[0]);
+    clock.advance(REGISTRY_TIMEOUT_MS);
     await settled();
-    expect([tasks.map(({ outcome }) => outcome), asked]).toEqual([['here', 'here'], ['app:1']]);
+    expect([tasks.map(({ outcome }) => outcome), requested]).toEqual([['available', 'available'], ['app:1']]);
   });
 
-  test('says why it did not come from a node that has it, by name and by id', async () => {
-    const failure = nodeError('image-not-brought', { from: 'm', to: 'n', reason: 'the disk is full' });
-    const { pulls, ensure, images } = shelf(undefined, { fetch: async () => ({ isHere: false, failure }) });
+  test('reports why the transfer failed, for both an image name and an image ID', async () => {
+    const failure = nodeError('image-transfer-failed', { from: 'm', to: 'n', reason: 'the disk is full' });
+    const { pulls, ensure, images } = createPuller(undefined, { fetch: async () => ({ isAvailable: false, failure }) });
     const task = ensure();
     await settled();
     pulls[0]?.reject(new Error('access denied'));
@@ -191,15 +198,15 @@ describe('an image that is not here', () => {
     );
   });
 
-  test('is still waited for when no node has it either', async () => {
-    const { clock, pulls, ensure } = shelf(undefined, { fetch: async () => ({ isHere: false }) });
+  test('keeps waiting for the pull when no node has the image', async () => {
+    const { clock, pulls, ensure } = createPuller(undefined, { fetch: async () => ({ isAvailable: false }) });
     const task = ensure();
     await settled();
-    clock.advance(REGISTRY_PATIENCE_MS);
+    clock.advance(REGISTRY_TIMEOUT_MS);
     await settled();
     expect(task.outcome).toBe('waiting');
     pulls[0]?.resolve(pulled);
     await settled();
-    expect(task.outcome).toBe('here');
+    expect(task.outcome).toBe('available');
   });
 });

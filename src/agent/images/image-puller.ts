@@ -1,80 +1,94 @@
 import { type Cancel, type Clock, type Instant, messageOf, RucheError, Semaphore } from '../../base/index.ts';
-import { type Engine, type EngineImage, type Fetched, imageIdOf } from '../../engine/index.ts';
+import { type Engine, type EngineImage, type PeerFetchResult, parseImageId } from '../../engine/index.ts';
 import type { PullCredentials } from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
 import type { AgentLog } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import type { WorkQueue } from '../task/work-queue.ts';
 
-/** A registry that sends nothing for so long is given up, ms. */
+/** A pull is aborted if the registry sends nothing for this many milliseconds. */
 export const PULL_STALL_MS = 120_000;
-/** The longest pull, ms: 10 GB at 3 MB/s. */
+/** Maximum duration of a pull, in milliseconds. This allows for 10 GB at 3 MB/s. */
 const PULL_TIMEOUT_MS = 3_600_000;
-/** How long a task whose image is here, and came from a registry, waits for a first sign of that registry, ms. */
-export const REGISTRY_PATIENCE_MS = 2000;
-/** The same for an image that never was in a registry as far as the engine knows: it was built, loaded or imported here. */
-export const MADE_HERE_PATIENCE_MS = 250;
-/** After a failed pull of an image that is here, tasks use it without asking again for so long, ms. */
-export const FAILED_PULL_MEMORY_MS = 60_000;
+/**
+ * How long a task waits for the registry's first response before it uses a previously pulled local image, in
+ * milliseconds.
+ */
+export const REGISTRY_TIMEOUT_MS = 2000;
+/** The same timeout for an image that has no registry digest because it was built, loaded or imported locally. */
+export const LOCAL_BUILD_TIMEOUT_MS = 250;
+/** After a failed pull, tasks use the local image without contacting the registry for this many milliseconds. */
+export const FAILED_PULL_TTL_MS = 60_000;
 const FIND_TIMEOUT_MS = 30_000;
-const FETCHES_AT_ONCE = 3;
-/** Failed pulls remembered; beyond it the oldest is forgotten. */
-const MAX_REMEMBERED = 1000;
+const MAX_CONCURRENT_FETCHES = 3;
+/** Maximum number of failed pulls to remember. The oldest entry is evicted first. */
+const MAX_FAILED_PULLS = 1000;
 
 interface SharedPull {
   readonly done: Promise<EngineImage>;
-  /** Resolves when the registry has answered for the first time. */
-  readonly firstSign: Promise<void>;
+  /** Resolves when the registry first responds. */
+  readonly firstResponse: Promise<void>;
 }
 
-export interface ImageShelfOptions {
+export interface ImagePullerOptions {
   readonly engine: Engine;
   readonly clock: Clock;
   readonly queue: WorkQueue;
   readonly log: AgentLog;
-  /** Never ask a registry for an image that is here; Swarm: DOCKER_SERVICE_PREFER_OFFLINE_IMAGE. */
+  /**
+   * Never contact a registry for an image that is available locally. Equivalent to Docker's
+   * DOCKER_SERVICE_PREFER_OFFLINE_IMAGE.
+   */
   readonly prefersLocalImages: boolean;
-  /** Brings an image from elsewhere than a registry. */
+  /** Fetches an image from another node instead of a registry. */
   readonly fetch?: FetchImage | undefined;
 }
 
-export type FetchImage = (reference: string, signal: AbortSignal) => Promise<Fetched>;
+export type FetchImage = (reference: string, signal: AbortSignal) => Promise<PeerFetchResult>;
 
-interface Found {
-  readonly here: EngineImage | undefined;
-  /** Why it did not come from a node that has it. */
+interface FetchOutcome {
+  readonly localImage: EngineImage | undefined;
+  /** The reason that the transfer from another node failed. */
   readonly transfer?: string | undefined;
 }
 
 /**
- * Brings images here (reference 8.4). A tag is asked for each time, since it may have moved; a digest or an id that is here is
- * not. A failed pull does not matter when the image is here. Better than Swarm: an unreachable registry holds a task with a local
- * image up for no more than the patience above, and once; tasks that need the same image share one pull; what no registry has is
- * fetched from elsewhere.
+ * Makes images available on this node.
+ *
+ * As in Docker Swarm, a tag is pulled every time because it may have moved, a digest or ID that exists locally is not
+ * pulled, and a failed pull is ignored if the image exists locally.
+ *
+ * Unlike in Docker Swarm, an unreachable registry delays a task with a local image only once and only briefly, tasks
+ * that need the same image share one pull, and an image that no registry provides is fetched from another node.
  */
-export class ImageShelf {
-  readonly #options: ImageShelfOptions;
+export class ImagePuller {
+  readonly #options: ImagePullerOptions;
   readonly #finds = new Map<string, Promise<EngineImage | undefined>>();
   readonly #pulls = new Map<string, SharedPull>();
-  /** Apart from the pulls: of a registry that is silent they take all turns. */
-  readonly #fetching = new Semaphore(FETCHES_AT_ONCE);
-  readonly #fetches = new Map<string, Promise<Fetched>>();
+  /** Fetches have their own limit, because pulls from an unresponsive registry can occupy all pull slots. */
+  readonly #fetching = new Semaphore(MAX_CONCURRENT_FETCHES);
+  readonly #fetches = new Map<string, Promise<PeerFetchResult>>();
   readonly #failedAt = new Map<string, Instant>();
   readonly #closing = new AbortController();
-  /** The engine's part of pulls, which goes on for a moment after they were given up. */
-  readonly #underWay = new Set<Promise<unknown>>();
+  /** Pulls and fetches in flight. They can continue briefly after they are aborted. */
+  readonly #inFlight = new Set<Promise<unknown>>();
 
-  constructor(options: ImageShelfOptions) {
+  constructor(options: ImagePullerOptions) {
     this.#options = options;
   }
 
-  /** Resolves when the image is here. `no-such-image` when it can't be had, a retryable `RucheError` when the engine is away. */
+  /**
+   * Resolves when the image is available locally.
+   *
+   * @throws {RucheError} `no-such-image` if the image cannot be obtained, or a retryable error if the engine is
+   *   unavailable.
+   */
   async ensure(reference: string, credentials: PullCredentials | undefined, signal: AbortSignal): Promise<void> {
     const local = await this.#find(reference, signal);
-    if (local !== undefined && this.#isGoodEnough(reference)) return;
+    if (local !== undefined && this.#canSkipPull(reference)) return;
     if (isImageId(reference)) {
-      const { here, transfer } = await this.#fetched(reference, signal);
-      if (here !== undefined) return;
+      const { localImage, transfer } = await this.#fetchFromPeer(reference, signal);
+      if (localImage !== undefined) return;
       throw agentError('no-such-image', { image: reference, transfer });
     }
     try {
@@ -82,52 +96,56 @@ export class ImageShelf {
       this.#failedAt.delete(reference);
     } catch (cause) {
       if (signal.aborted || this.#closing.signal.aborted) throw cause;
-      // Thousands of tasks may have waited for the same pull: it is told once.
-      const isTold = this.#failedLately(reference);
+      // Thousands of tasks may have waited for the same pull, so log the failure only once.
+      const isLogged = this.#failedRecently(reference);
       this.#rememberFailure(reference);
-      // A pull that another one overtook may have left the image here.
-      const left = local ?? (await this.#find(reference, signal));
-      const { here, transfer }: Found = left === undefined ? await this.#fetched(reference, signal) : { here: left };
-      const facts = { image: reference, isHere: here !== undefined, reason: messageOf(cause) };
-      // No registry has what was made here: that one does not answer for it is no trouble.
-      const isExpected = here?.repoDigests.length === 0;
-      if (!isTold) this.#options.log[isExpected ? 'info' : 'warn'](facts, 'pull failed');
-      if (here === undefined)
-        throw agentError('no-such-image', { image: reference, reason: facts.reason, transfer, cause });
+      // A concurrent pull may have stored the image in the meantime.
+      const existing = local ?? (await this.#find(reference, signal));
+      const { localImage, transfer }: FetchOutcome =
+        existing === undefined ? await this.#fetchFromPeer(reference, signal) : { localImage: existing };
+      const fields = { image: reference, isLocal: localImage !== undefined, reason: messageOf(cause) };
+      // A locally built image is not in any registry, so a failed pull is expected.
+      const isExpected = localImage?.repoDigests.length === 0;
+      if (!isLogged) this.#options.log[isExpected ? 'info' : 'warn'](fields, 'pull failed');
+      if (localImage === undefined)
+        throw agentError('no-such-image', { image: reference, reason: fields.reason, transfer, cause });
     }
   }
 
-  /** Gives up the pulls under way and resolves when they have ended; no others begin. */
+  /** Aborts the pulls in flight and resolves when they have ended. No new pulls start afterward. */
   async close(): Promise<void> {
     this.#closing.abort(agentError('agent-stopped'));
-    await Promise.allSettled(this.#underWay);
+    await Promise.allSettled(this.#inFlight);
   }
 
-  #isGoodEnough(reference: string): boolean {
+  #canSkipPull(reference: string): boolean {
     const { prefersLocalImages } = this.#options;
-    return prefersLocalImages || isImageId(reference) || reference.includes('@') || this.#failedLately(reference);
+    return prefersLocalImages || isImageId(reference) || reference.includes('@') || this.#failedRecently(reference);
   }
 
-  #failedLately(reference: string): boolean {
+  #failedRecently(reference: string): boolean {
     const failedAt = this.#failedAt.get(reference);
-    return failedAt !== undefined && this.#options.clock.now() - failedAt < FAILED_PULL_MEMORY_MS;
+    return failedAt !== undefined && this.#options.clock.now() - failedAt < FAILED_PULL_TTL_MS;
   }
 
-  /** In turns: thousands of tasks that come together neither ask the engine all at once nor go on all in one turn. */
+  /**
+   * Looks up a local image through the work queue, so that thousands of new tasks neither flood the engine nor all
+   * resume in one event loop iteration.
+   */
   #find(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {
-    const limit = { what: `looking for image ${reference}`, timeoutMs: FIND_TIMEOUT_MS, signal };
-    return this.#options.queue.run('look', signal, () =>
+    const limit = { what: `looking up image ${reference}`, timeoutMs: FIND_TIMEOUT_MS, signal };
+    return this.#options.queue.run('inspect', signal, () =>
       withDeadline(this.#options.clock, limit, () => this.#sharedFind(reference)),
     );
   }
 
-  /** Tasks whose turn comes together share the look. */
+  /** Concurrent lookups of the same image share one engine call. */
   #sharedFind(reference: string): Promise<EngineImage | undefined> {
-    const known = this.#finds.get(reference);
-    if (known !== undefined) return known;
+    const existing = this.#finds.get(reference);
+    if (existing !== undefined) return existing;
     const { clock, engine } = this.#options;
     const limit = {
-      what: `looking for image ${reference}`,
+      what: `looking up image ${reference}`,
       timeoutMs: FIND_TIMEOUT_MS,
       signal: this.#closing.signal,
     };
@@ -147,21 +165,27 @@ export class ImageShelf {
     const { clock } = this.#options;
     const pull = this.#sharedPull(reference, credentials);
     const what = `pulling ${reference}`;
-    const timeoutMs = local?.repoDigests.length === 0 ? MADE_HERE_PATIENCE_MS : REGISTRY_PATIENCE_MS;
-    const heard = withDeadline(clock, { what, timeoutMs, signal }, () => Promise.race([pull.firstSign, pull.done]));
-    if (local !== undefined) await heard;
-    else if (!(await isInTime(heard)) && (await this.#fetched(reference, signal)).here !== undefined) return;
-    // Giving up waits no longer; the pull itself goes on for whoever comes next, as in Swarm.
+    const timeoutMs = local?.repoDigests.length === 0 ? LOCAL_BUILD_TIMEOUT_MS : REGISTRY_TIMEOUT_MS;
+    const responded = withDeadline(clock, { what, timeoutMs, signal }, () =>
+      Promise.race([pull.firstResponse, pull.done]),
+    );
+    if (local !== undefined) await responded;
+    else if (
+      !(await meetsDeadline(responded)) &&
+      (await this.#fetchFromPeer(reference, signal)).localImage !== undefined
+    )
+      return;
+    // Aborting ends only this wait. As in Docker Swarm, the pull continues so that later tasks can use it.
     await withDeadline(clock, { what, timeoutMs: PULL_TIMEOUT_MS, signal }, () => pull.done);
   }
 
   #sharedPull(reference: string, credentials: PullCredentials | undefined): SharedPull {
     const key = `${reference}\n${credentials?.RegistryAuth ?? ''}`;
-    const known = this.#pulls.get(key);
-    if (known !== undefined) return known;
-    const sign = Promise.withResolvers<void>();
-    const done = this.#stallingPull(reference, credentials, sign.resolve);
-    const pull = { done, firstSign: sign.promise };
+    const existing = this.#pulls.get(key);
+    if (existing !== undefined) return existing;
+    const response = Promise.withResolvers<void>();
+    const done = this.#pullWithStallTimeout(reference, credentials, response.resolve);
+    const pull = { done, firstResponse: response.promise };
     this.#pulls.set(key, pull);
     const forget = () => {
       this.#pulls.delete(key);
@@ -170,16 +194,17 @@ export class ImageShelf {
     return pull;
   }
 
-  /** One pull, ended when the registry sends nothing for `PULL_STALL_MS`. */
-  async #stallingPull(
+  /** Runs one pull and aborts it if the registry sends nothing for `PULL_STALL_MS`. */
+  async #pullWithStallTimeout(
     reference: string,
     credentials: PullCredentials | undefined,
-    onFirstSign: () => void,
+    onFirstResponse: () => void,
   ): Promise<EngineImage> {
     const { clock, engine, queue } = this.#options;
     const stop = new AbortController();
     const { signal } = stop;
-    // Not `AbortSignal.any`: Node keeps such a signal, and all that its listeners know, for as long as one listens.
+    // Avoid `AbortSignal.any`. Node.js retains such a signal, and everything that its listeners reference, for as long
+    // as it has a listener.
     const closing = this.#closing.signal;
     const onClosing = () => stop.abort(closing.reason);
     if (closing.aborted) onClosing();
@@ -190,14 +215,14 @@ export class ImageShelf {
       return await queue.run('pull', signal, () => {
         cancel = clock.after(PULL_STALL_MS, stalled);
         const onProgress = () => {
-          onFirstSign();
+          onFirstResponse();
           cancel();
           cancel = clock.after(PULL_STALL_MS, stalled);
         };
         const limit = { what: `pulling ${reference}`, timeoutMs: PULL_TIMEOUT_MS, signal };
         const options = { ...(credentials === undefined ? {} : { credentials }), onProgress };
         return withDeadline(clock, limit, (inner) =>
-          this.#noted(engine.pullImage(reference, { ...options, signal: inner })),
+          this.#track(engine.pullImage(reference, { ...options, signal: inner })),
         );
       });
     } finally {
@@ -206,32 +231,32 @@ export class ImageShelf {
     }
   }
 
-  /** The image, brought from elsewhere than a registry. */
-  async #fetched(reference: string, signal: AbortSignal): Promise<Found> {
+  /** Fetches the image from another node. */
+  async #fetchFromPeer(reference: string, signal: AbortSignal): Promise<FetchOutcome> {
     const { clock } = this.#options;
     const limit = { what: `fetching ${reference}`, timeoutMs: PULL_TIMEOUT_MS, signal };
-    const { isHere, failure } = await withDeadline(clock, limit, () => this.#sharedFetch(reference));
-    return { here: isHere ? await this.#find(reference, signal) : undefined, transfer: failure?.message };
+    const { isAvailable, failure } = await withDeadline(clock, limit, () => this.#sharedFetch(reference));
+    return { localImage: isAvailable ? await this.#find(reference, signal) : undefined, transfer: failure?.message };
   }
 
-  #sharedFetch(reference: string): Promise<Fetched> {
+  #sharedFetch(reference: string): Promise<PeerFetchResult> {
     const { fetch } = this.#options;
-    // A digest is a registry's.
-    if (fetch === undefined || reference.includes('@')) return Promise.resolve({ isHere: false });
-    const known = this.#fetches.get(reference);
-    if (known !== undefined) return known;
+    // A digest reference can only be resolved by a registry.
+    if (fetch === undefined || reference.includes('@')) return Promise.resolve({ isAvailable: false });
+    const existing = this.#fetches.get(reference);
+    if (existing !== undefined) return existing;
     const { signal } = this.#closing;
-    const fetched = this.#fetching.run(() => this.#noted(fetch(reference, signal)), signal);
+    const fetched = this.#fetching.run(() => this.#track(fetch(reference, signal)), signal);
     this.#fetches.set(reference, fetched);
     const forget = () => void this.#fetches.delete(reference);
     fetched.then(forget, forget);
     return fetched;
   }
 
-  #noted<T>(work: Promise<T>): Promise<T> {
-    this.#underWay.add(work);
-    const end = () => void this.#underWay.delete(work);
-    work.then(end, end);
+  #track<T>(work: Promise<T>): Promise<T> {
+    this.#inFlight.add(work);
+    const untrack = () => void this.#inFlight.delete(work);
+    work.then(untrack, untrack);
     return work;
   }
 
@@ -239,21 +264,21 @@ export class ImageShelf {
     this.#failedAt.delete(reference);
     this.#failedAt.set(reference, this.#options.clock.now());
     const oldest = this.#failedAt.keys().next().value;
-    if (this.#failedAt.size > MAX_REMEMBERED && oldest !== undefined) this.#failedAt.delete(oldest);
+    if (this.#failedAt.size > MAX_FAILED_PULLS && oldest !== undefined) this.#failedAt.delete(oldest);
   }
 }
 
-/** False when a deadline passed. */
-async function isInTime(work: Promise<unknown>): Promise<boolean> {
+/** Waits for `work`. Returns false if it exceeded its deadline. */
+async function meetsDeadline(work: Promise<unknown>): Promise<boolean> {
   try {
     await work;
     return true;
   } catch (error) {
-    if (error instanceof RucheError && error.code === 'deadline-passed') return false;
+    if (error instanceof RucheError && error.code === 'deadline-exceeded') return false;
     throw error;
   }
 }
 
 function isImageId(reference: string): boolean {
-  return imageIdOf(reference) !== undefined;
+  return parseImageId(reference) !== undefined;
 }

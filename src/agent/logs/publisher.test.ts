@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import type { ContainerLogRecord } from '../../engine/index.ts';
 import type { TaskId } from '../../model/index.ts';
-import { type LogNews, LogPublisher, type ReadTaskLogs } from './publisher.ts';
+import { type LogMessage, LogPublisher, type ReadTaskLogs } from './publisher.ts';
 
 const taskId = 'task' as TaskId;
 const options = { stdout: true, stderr: true, follow: true };
@@ -13,12 +13,12 @@ const record = (text: string): ContainerLogRecord => ({
   bytes: Buffer.from(text),
 });
 
-/** So many turns of promises as any hand-over here takes. */
+/** Flushes enough microtasks for any promise chain in these tests to finish. */
 async function settle(): Promise<void> {
-  for (let turn = 0; turn < 50; turn++) await undefined;
+  for (let i = 0; i < 50; i++) await undefined;
 }
 
-/** A publisher whose source says what the test tells it to, and how much of it was read. */
+/** Creates a publisher with a log source that the test controls and that counts the records read. */
 function setUp(read?: ReadTaskLogs) {
   const clock = new ManualClock();
   const sent: string[] = [];
@@ -26,10 +26,10 @@ function setUp(read?: ReadTaskLogs) {
     read: 0,
     aborted: false,
     waiting: [] as ContainerLogRecord[],
-    isOver: false,
+    isFinished: false,
     wake: (): void => undefined,
   };
-  async function* told(_task: TaskId, _options: unknown, signal: AbortSignal) {
+  async function* readSource(_task: TaskId, _options: unknown, signal: AbortSignal) {
     signal.addEventListener('abort', () => {
       source.aborted = true;
       source.wake();
@@ -39,25 +39,25 @@ function setUp(read?: ReadTaskLogs) {
         source.read++;
         yield next;
       }
-      if (source.isOver) return;
+      if (source.isFinished) return;
       await new Promise<void>((resolve) => {
         source.wake = resolve;
       });
     }
   }
-  const send = (news: LogNews) => {
-    if (news.kind === 'logs')
-      sent.push(news.records.map(({ bytes }) => Buffer.from(bytes).toString().slice(0, 8)).join(' '));
-    else sent.push(`end ${news.error ?? ''}`.trim());
+  const send = (message: LogMessage) => {
+    if (message.kind === 'logs')
+      sent.push(message.records.map(({ bytes }) => Buffer.from(bytes).toString().slice(0, 8)).join(' '));
+    else sent.push(`end ${message.error ?? ''}`.trim());
   };
-  const publisher = new LogPublisher({ clock, read: read ?? told, send });
-  const say = async (...texts: string[]) => {
+  const publisher = new LogPublisher({ clock, read: read ?? readSource, send });
+  const emit = async (...texts: string[]) => {
     source.waiting.push(...texts.map(record));
     source.wake();
     await settle();
   };
   const finish = async () => {
-    source.isOver = true;
+    source.isFinished = true;
     source.wake();
     await settle();
   };
@@ -65,59 +65,59 @@ function setUp(read?: ReadTaskLogs) {
     publisher.open({ kind: 'openLogs', stream: 1, taskId, options, batches });
     await settle();
   };
-  return { clock, sent, source, publisher, say, finish, open };
+  return { clock, sent, source, publisher, emit, finish, open };
 }
 
-test('what comes within a moment travels together', async () => {
-  const { clock, sent, say, open } = setUp();
+test('batches records that arrive within the batch delay', async () => {
+  const { clock, sent, emit, open } = setUp();
   await open(5);
-  await say('a');
+  await emit('a');
   clock.advance(9);
-  await say('b');
+  await emit('b');
   expect(sent).toEqual([]);
   clock.advance(1);
   expect(sent).toEqual(['a b']);
-  await say('c');
+  await emit('c');
   clock.advance(10);
   expect(sent).toEqual(['a b', 'c']);
 });
 
-test('no more is sent than was granted, and hardly more is read', async () => {
-  const { clock, sent, source, publisher, say, open } = setUp();
+test('sends only the granted batches and reads at most one batch ahead', async () => {
+  const { clock, sent, source, publisher, emit, open } = setUp();
   await open(1);
   const large = 'x'.repeat(40_000);
-  await say(large, large, large, large, large, large);
+  await emit(large, large, large, large, large, large);
   clock.advance(1_000);
   expect(sent).toEqual(['xxxxxxxx xxxxxxxx']);
   expect(source.read).toBe(4);
-  publisher.more({ kind: 'moreLogs', stream: 1, batches: 1 });
+  publisher.grant({ kind: 'moreLogs', stream: 1, batches: 1 });
   await settle();
   expect(sent).toHaveLength(2);
   expect(source.read).toBe(6);
 });
 
-test('a batch whose time came while none was granted goes out with the next grant', async () => {
-  const { clock, sent, publisher, say, open } = setUp();
+test('sends an overdue batch as soon as credit is granted', async () => {
+  const { clock, sent, publisher, emit, open } = setUp();
   await open(0);
-  await say('a');
+  await emit('a');
   clock.advance(10);
   expect(sent).toEqual([]);
-  publisher.more({ kind: 'moreLogs', stream: 1, batches: 1 });
+  publisher.grant({ kind: 'moreLogs', stream: 1, batches: 1 });
   expect(sent).toEqual(['a']);
 });
 
-test('the end comes after all that was read, and only when that could be sent', async () => {
-  const { sent, publisher, say, finish, open } = setUp();
+test('ends the stream only after all records are sent', async () => {
+  const { sent, publisher, emit, finish, open } = setUp();
   await open(0);
-  await say('a');
+  await emit('a');
   await finish();
   expect(sent).toEqual([]);
-  publisher.more({ kind: 'moreLogs', stream: 1, batches: 1 });
+  publisher.grant({ kind: 'moreLogs', stream: 1, batches: 1 });
   await settle();
   expect(sent).toEqual(['a', 'end']);
 });
 
-test('a failure of the engine ends the stream with its words, after what it gave', async () => {
+test("sends the records read so far and then ends the stream with the engine's error", async () => {
   const { sent, open } = setUp(async function* () {
     yield record('a');
     throw new Error('the disk is gone');
@@ -127,17 +127,17 @@ test('a failure of the engine ends the stream with its words, after what it gave
   expect(sent).toEqual(['a', 'end the disk is gone']);
 });
 
-test.each(['close', 'end'] as const)('after %s nothing is read or sent any more', async (how) => {
-  const { clock, sent, source, publisher, say, open } = setUp();
+test.each(['close', 'closeAll'] as const)('stops reading and sending after %s', async (method) => {
+  const { clock, sent, source, publisher, emit, open } = setUp();
   await open(1);
-  await say('a');
-  if (how === 'close') publisher.close({ kind: 'closeLogs', stream: 1 });
-  else publisher.end();
+  await emit('a');
+  if (method === 'close') publisher.close({ kind: 'closeLogs', stream: 1 });
+  else publisher.closeAll();
   await settle();
   clock.advance(1_000);
-  await say('b');
+  await emit('b');
   expect(source.aborted).toBe(true);
   expect(sent).toEqual([]);
-  publisher.more({ kind: 'moreLogs', stream: 1, batches: 1 });
+  publisher.grant({ kind: 'moreLogs', stream: 1, batches: 1 });
   expect(sent).toEqual([]);
 });

@@ -3,12 +3,14 @@ import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index
 import type { TaskId } from '../../model/index.ts';
 import type { ManagerMessage } from '../../rpc/index.ts';
 
-/** A batch goes out when it holds so many bytes, */
+/** A batch is sent when it reaches this size. */
 const BATCH_BYTES = 64 * 1024;
-/** or so long after its first record, ms: nobody who reads along notices. */
+/**
+ * A smaller batch is sent this many milliseconds after its first record. The delay is too short for a user to notice.
+ */
 const BATCH_WAIT_MS = 10;
-/** What a record costs besides its bytes. */
-const RECORD_BYTES = 64;
+/** The overhead counted for each record, in addition to its content. */
+const RECORD_OVERHEAD_BYTES = 64;
 
 export type ReadTaskLogs = (
   taskId: TaskId,
@@ -16,31 +18,34 @@ export type ReadTaskLogs = (
   signal: AbortSignal,
 ) => AsyncIterable<ContainerLogRecord>;
 
-/** What goes to the manager, but for the session's id. */
-export type LogNews =
+/** A log message to the manager, without the session ID. */
+export type LogMessage =
   | { readonly kind: 'logs'; readonly stream: number; readonly records: readonly ContainerLogRecord[] }
   | { readonly kind: 'logsEnded'; readonly stream: number; readonly error?: string };
 
 export interface LogPublisherOptions {
   readonly clock: Clock;
   readonly read: ReadTaskLogs;
-  readonly send: (news: LogNews) => void;
+  readonly send: (message: LogMessage) => void;
 }
 
-/** Sends the manager the output of tasks that it asked for: never more than it granted, so that a slow reader slows the reading here. */
+/**
+ * Streams the task logs that the manager requests. It never sends more batches than the manager has granted, so a slow
+ * reader applies backpressure.
+ */
 export class LogPublisher {
   readonly #options: LogPublisherOptions;
-  readonly #streams = new Map<number, Outgoing>();
+  readonly #streams = new Map<number, OutgoingStream>();
 
   constructor(options: LogPublisherOptions) {
     this.#options = options;
   }
 
-  /** A stream that is opened a second time goes on as it is. */
+  /** Opens a stream. Does nothing if the stream is already open. */
   open({ stream, taskId, options, batches }: Extract<ManagerMessage, { kind: 'openLogs' }>): void {
     if (this.#streams.has(stream)) return;
     const { clock, read, send } = this.#options;
-    const outgoing = new Outgoing(clock, batches, (records) => send({ kind: 'logs', stream, records }));
+    const outgoing = new OutgoingStream(clock, batches, (records) => send({ kind: 'logs', stream, records }));
     this.#streams.set(stream, outgoing);
     const end = (error?: string): void => {
       if (!this.#streams.delete(stream)) return;
@@ -54,7 +59,7 @@ export class LogPublisher {
       );
   }
 
-  more({ stream, batches }: Extract<ManagerMessage, { kind: 'moreLogs' }>): void {
+  grant({ stream, batches }: Extract<ManagerMessage, { kind: 'moreLogs' }>): void {
     this.#streams.get(stream)?.grant(batches);
   }
 
@@ -63,15 +68,15 @@ export class LogPublisher {
     this.#streams.delete(stream);
   }
 
-  /** The session is over: nobody is told any more. */
-  end(): void {
+  /** Stops all streams without notifying the manager. Call this when the session ends. */
+  closeAll(): void {
     for (const outgoing of this.#streams.values()) outgoing.stop();
     this.#streams.clear();
   }
 }
 
-/** One task's output on its way: read as far as one batch ahead of what may be sent. */
-class Outgoing {
+/** One task's outgoing log stream. It reads at most one batch ahead of the granted credit. */
+class OutgoingStream {
   readonly #clock: Clock;
   readonly #send: (records: readonly ContainerLogRecord[]) => void;
   readonly #stopping = new AbortController();
@@ -87,25 +92,25 @@ class Outgoing {
     this.#send = send;
   }
 
-  /** Resolves when all is sent, or nobody wants more. Rejects with what reading says. */
+  /** Resolves when all records are sent or the stream is stopped. Rejects if reading fails. */
   async run(read: (signal: AbortSignal) => AsyncIterable<ContainerLogRecord>): Promise<void> {
     const { signal } = this.#stopping;
     try {
       for await (const record of read(signal)) {
         this.#add(record);
-        while (this.#batchBytes >= BATCH_BYTES && !signal.aborted) await this.#turn();
+        while (this.#batchBytes >= BATCH_BYTES && !signal.aborted) await this.#waitForFlush();
         if (signal.aborted) return;
       }
     } finally {
-      // What was read before a failure is still told.
+      // Send the records that were read before a failure.
       this.#flush();
-      while (this.#batch.length > 0 && !signal.aborted) await this.#turn();
+      while (this.#batch.length > 0 && !signal.aborted) await this.#waitForFlush();
     }
   }
 
   grant(batches: number): void {
     this.#granted += batches;
-    // A batch that is not full goes out at its time, unless that has passed while none was granted.
+    // A partial batch waits for its timer. If the timer already fired while there was no credit, send the batch now.
     if (this.#cancelFlush === undefined) this.#flush();
   }
 
@@ -118,7 +123,7 @@ class Outgoing {
 
   #add(record: ContainerLogRecord): void {
     this.#batch.push(record);
-    this.#batchBytes += record.bytes.byteLength + RECORD_BYTES;
+    this.#batchBytes += record.bytes.byteLength + RECORD_OVERHEAD_BYTES;
     if (this.#batchBytes >= BATCH_BYTES) this.#flush();
     else if (this.#batch.length === 1)
       this.#cancelFlush = this.#clock.after(BATCH_WAIT_MS, () => {
@@ -127,7 +132,7 @@ class Outgoing {
       });
   }
 
-  /** Its time has come: without a grant it goes out with the next one. */
+  /** Sends the current batch. Without credit, the batch waits for the next grant. */
   #flush(): void {
     this.#cancelFlush?.();
     this.#cancelFlush = undefined;
@@ -140,8 +145,8 @@ class Outgoing {
     this.#wake();
   }
 
-  /** Until something went out, or nobody wants more. */
-  #turn(): Promise<void> {
+  /** Resolves when a batch is sent or the stream is stopped. */
+  #waitForFlush(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
     });

@@ -2,12 +2,14 @@ import { type Clock, sleep } from '../../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord, Engine } from '../../engine/index.ts';
 import type { ContainerId } from '../../model/index.ts';
 
-/** How often a follower looks whether the task has its container by now, ms. */
-const CONTAINER_CHECK_MS = 200;
+/** How often a follower polls for the task's container, in milliseconds. */
+const CONTAINER_POLL_MS = 200;
 
 /**
- * The output of a task's container, while it runs and after it ended, until the container is removed. A follower of a task
- * without container waits for one; others get nothing. `isKnown` tells whether the task is still on this node.
+ * Streams the logs of a task's container, which are available until the container is removed.
+ *
+ * If the task has no container yet, a `follow` request waits for one while the task is still on this node. Other
+ * requests return nothing.
  */
 export async function* taskLogs(
   source: {
@@ -21,7 +23,7 @@ export async function* taskLogs(
 ): AsyncGenerator<ContainerLogRecord> {
   let container = source.containerOf();
   while (container === undefined && options.follow && source.isKnown() && !signal.aborted) {
-    await sleep(source.clock, CONTAINER_CHECK_MS, signal);
+    await sleep(source.clock, CONTAINER_POLL_MS, signal);
     container = source.containerOf();
   }
   if (container !== undefined && !signal.aborted) yield* source.engine.logs(container, options, signal);

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { NetworkFact, NetworkId, NodeId } from '../../model/index.ts';
-import { StateMarks } from '../state/dirty-tracker.ts';
-import { HeldAssignments } from './assignment-cache.ts';
+import type { EndpointRecord, NetworkId, NodeId } from '../../model/index.ts';
+import { DirtyTracker } from '../state/dirty-tracker.ts';
+import { AssignmentCache } from './assignment-cache.ts';
 
-const peer = (id: string): NetworkFact => ({
+const peer = (id: string): EndpointRecord => ({
   Kind: 'node',
   Network: 'demo' as NetworkId,
   ID: id as NodeId,
@@ -11,26 +11,34 @@ const peer = (id: string): NetworkFact => ({
   DataPathAddr: '',
 });
 
-function complete(index: number, ...facts: NetworkFact[]) {
+function complete(index: number, ...records: EndpointRecord[]) {
   const fence = { epoch: 1, term: 1, index };
-  return { kind: 'complete', fence, facts, tasks: [], removedTasks: [], templates: [], removedTemplates: [] } as const;
+  return {
+    kind: 'complete',
+    fence,
+    records,
+    tasks: [],
+    removedTasks: [],
+    templates: [],
+    removedTemplates: [],
+  } as const;
 }
 
-test('what earlier parts of a complete set named stays, and what a set named that broke off does not', () => {
-  const held = new HeldAssignments(new StateMarks());
-  const first = { part: { number: 1, isLast: false } };
-  held.take({ ...complete(1, peer('a')), ...first });
-  held.take({ ...complete(1, peer('b')), part: { number: 2, isLast: true } });
-  expect([...held.facts.values()]).toEqual([peer('a'), peer('b')]);
-  held.take({ ...complete(2, peer('a')), ...first });
-  held.take(complete(3, peer('b')));
-  expect([...held.facts.values()]).toEqual([peer('b')]);
+test('keeps records from earlier chunks of a complete set, but not from an interrupted set', () => {
+  const cache = new AssignmentCache(new DirtyTracker());
+  const first = { chunk: { number: 1, isLast: false } };
+  cache.apply({ ...complete(1, peer('a')), ...first });
+  cache.apply({ ...complete(1, peer('b')), chunk: { number: 2, isLast: true } });
+  expect([...cache.endpointRecords.values()]).toEqual([peer('a'), peer('b')]);
+  cache.apply({ ...complete(2, peer('a')), ...first });
+  cache.apply(complete(3, peer('b')));
+  expect([...cache.endpointRecords.values()]).toEqual([peer('b')]);
 });
 
-test('that there are no networks is news once: tasks wait until their node knows', () => {
-  const held = new HeldAssignments(new StateMarks());
-  held.take(complete(1));
-  expect(held.takeNews()).toEqual(new Map());
-  held.take(complete(2));
-  expect(held.takeNews()).toBeUndefined();
+test('reports an empty set of networks once, because tasks wait for the first report', () => {
+  const cache = new AssignmentCache(new DirtyTracker());
+  cache.apply(complete(1));
+  expect(cache.takeChangedRecords()).toEqual(new Map());
+  cache.apply(complete(2));
+  expect(cache.takeChangedRecords()).toBeUndefined();
 });

@@ -1,25 +1,33 @@
-import { equalCanonical, type NetworkFact, networkFactKey, type TaskId, type TaskTemplate } from '../../model/index.ts';
+import {
+  type EndpointRecord,
+  endpointRecordKey,
+  equalCanonical,
+  type TaskId,
+  type TaskTemplate,
+} from '../../model/index.ts';
 import { type AssignedTask, type Assignments, type Fence, isSameAssignment } from '../../rpc/index.ts';
-import type { StateMarks } from '../state/dirty-tracker.ts';
+import type { DirtyTracker } from '../state/dirty-tracker.ts';
 import type { AgentRecord } from '../state/state.ts';
-import { compareFences, type Held, type Reconciled, reconcile, templateKey } from './reconcile.ts';
+import { type AppliedAssignments, compareFences, type ReconcileResult, reconcile, templateKey } from './reconcile.ts';
 
 /**
- * The assignments that this node obeys. Changed in place: a node of 10,000 tasks must not copy them for each that changes (bench
- * `agent`). What changes is marked for the state file.
+ * The assignments that this node has applied. Every change is marked for the state file.
+ *
+ * The maps are mutated in place, because a node with 10,000 tasks cannot afford a copy per change (see the `agent`
+ * benchmark).
  */
-export class HeldAssignments implements Held {
-  readonly #marks: StateMarks;
+export class AssignmentCache implements AppliedAssignments {
+  readonly #marks: DirtyTracker;
   #fence: Fence | undefined;
   #tasks = new Map<TaskId, AssignedTask>();
   #templates = new Map<string, TaskTemplate>();
-  #facts = new Map<string, NetworkFact>();
-  #hasNews = false;
-  #arriving:
-    | { readonly fence: Fence; nextPart: number; readonly tasks: Set<TaskId>; readonly facts: Set<string> }
+  #endpointRecords = new Map<string, EndpointRecord>();
+  #recordsChanged = false;
+  #partialSet:
+    | { readonly fence: Fence; nextChunk: number; readonly tasks: Set<TaskId>; readonly endpointRecords: Set<string> }
     | undefined;
 
-  constructor(marks: StateMarks) {
+  constructor(marks: DirtyTracker) {
     this.#marks = marks;
   }
 
@@ -35,132 +43,141 @@ export class HeldAssignments implements Held {
     return this.#templates;
   }
 
-  /** What this node knows of its networks, by `networkFactKey`. */
-  get facts(): ReadonlyMap<string, NetworkFact> {
-    return this.#facts;
+  /** The endpoint records of this node's networks, keyed by `endpointRecordKey`. */
+  get endpointRecords(): ReadonlyMap<string, EndpointRecord> {
+    return this.#endpointRecords;
   }
 
-  get arriving() {
-    return this.#arriving;
+  get partialSet() {
+    return this.#partialSet;
   }
 
-  /** As an earlier process had it. */
+  /** Restores the assignments that an earlier process persisted. */
   restore(
     fence: Fence | undefined,
     tasks: readonly AssignedTask[],
-    { templates, facts = [] }: Pick<AgentRecord, 'templates' | 'facts'>,
+    { templates, endpointRecords = [] }: Pick<AgentRecord, 'templates' | 'endpointRecords'>,
   ): void {
     this.#fence = fence;
-    this.#facts = new Map(facts.map((fact) => [networkFactKey(fact), fact]));
+    this.#endpointRecords = new Map(endpointRecords.map((record) => [endpointRecordKey(record), record]));
     this.#tasks = new Map(tasks.map((task) => [task.ID, task]));
     this.#templates = new Map(templates.map((template) => [templateKey(template), template]));
-    this.#hasNews = true;
-    this.#marks.markEverything();
+    this.#recordsChanged = true;
+    this.#marks.markAll();
   }
 
   clear(): void {
     this.restore(undefined, [], { templates: [] });
-    this.#arriving = undefined;
+    this.#partialSet = undefined;
   }
 
-  /** Decides about assignments and, when they are to be applied, holds what they say. */
-  take(incoming: Assignments): Reconciled {
-    const decided = reconcile(this, incoming);
-    if (decided.kind !== 'apply') return decided;
-    for (const task of incoming.tasks) this.#hold(task);
-    for (const id of decided.removed) if (this.#tasks.delete(id)) this.#marks.markTask(id);
-    // Templates stay until they are withdrawn: within a session none is sent twice.
-    for (const template of incoming.templates) this.#holdTemplate(template);
+  /** Reconciles incoming assignments with the cache and stores them if the result is `apply`. */
+  apply(incoming: Assignments): ReconcileResult {
+    const decision = reconcile(this, incoming);
+    if (decision.kind !== 'apply') return decision;
+    for (const task of incoming.tasks) this.#putTask(task);
+    for (const id of decision.removed) if (this.#tasks.delete(id)) this.#marks.markTask(id);
+    // Keep templates until the manager removes them, because it sends each one only once per session.
+    for (const template of incoming.templates) this.#putTemplate(template);
     for (const key of incoming.removedTemplates) if (this.#templates.delete(key)) this.#marks.markTemplate(key);
-    this.#takeFacts(incoming, decided.isLast);
-    if (decided.isLast) this.#reach(incoming.fence);
-    if (incoming.kind === 'complete') this.#noteArrival(incoming, decided.isLast);
-    return decided;
+    this.#applyRecords(incoming, decision.isLast);
+    if (decision.isLast) this.#advanceFence(incoming.fence);
+    if (incoming.kind === 'complete') this.#trackChunk(incoming, decision.isLast);
+    return decision;
   }
 
-  /** What a complete set does not name goes with its last part. */
-  #takeFacts({ kind, part, facts = [], removedFacts = [] }: Assignments, isLast: boolean): void {
-    for (const fact of facts) {
-      const key = networkFactKey(fact);
-      if (equalCanonical(this.#facts.get(key), fact)) continue;
-      this.#facts.set(key, fact);
-      this.#noteFact(key);
+  /**
+   * Applies endpoint record changes. The last chunk of a complete set also removes the records that the set did not
+   * include.
+   */
+  #applyRecords({ kind, chunk, records = [], removedRecords = [] }: Assignments, isLast: boolean): void {
+    for (const record of records) {
+      const key = endpointRecordKey(record);
+      if (equalCanonical(this.#endpointRecords.get(key), record)) continue;
+      this.#endpointRecords.set(key, record);
+      this.#markRecordChanged(key);
     }
-    for (const key of removedFacts) this.#dropFacts([key]);
-    // With a network goes all that is in it.
-    const networks = new Set(removedFacts);
-    if (removedFacts.some((key) => !key.includes(' ')))
-      this.#dropFacts([...this.#facts].flatMap(([key, { Network }]) => (networks.has(Network) ? key : [])));
+    for (const key of removedRecords) this.#removeRecords([key]);
+    // Removing a network also removes all records on that network.
+    const networks = new Set(removedRecords);
+    if (removedRecords.some((key) => !key.includes(' ')))
+      this.#removeRecords(
+        [...this.#endpointRecords].flatMap(([key, { Network }]) => (networks.has(Network) ? key : [])),
+      );
     if (kind !== 'complete' || !isLast) return;
-    const named = new Set(facts.map(networkFactKey));
-    // A set of one part may follow one that broke off.
-    const earlier = (part?.number ?? 1) > 1 ? this.#arriving?.facts : undefined;
-    this.#dropFacts([...this.#facts.keys()].filter((key) => !named.has(key) && earlier?.has(key) !== true));
+    const referenced = new Set(records.map(endpointRecordKey));
+    // A single-chunk set may follow an interrupted set, whose records must not be counted.
+    const earlier = (chunk?.number ?? 1) > 1 ? this.#partialSet?.endpointRecords : undefined;
+    this.#removeRecords(
+      [...this.#endpointRecords.keys()].filter((key) => !referenced.has(key) && earlier?.has(key) !== true),
+    );
   }
 
-  #dropFacts(keys: readonly string[]): void {
-    for (const key of keys) if (this.#facts.delete(key)) this.#noteFact(key);
+  #removeRecords(keys: readonly string[]): void {
+    for (const key of keys) if (this.#endpointRecords.delete(key)) this.#markRecordChanged(key);
   }
 
-  #noteFact(key: string): void {
-    this.#marks.markFact(key);
-    this.#hasNews = true;
+  #markRecordChanged(key: string): void {
+    this.#marks.markEndpointRecord(key);
+    this.#recordsChanged = true;
   }
 
-  /** What is known of networks, where that changed since this was called last. */
-  takeNews(): ReadonlyMap<string, NetworkFact> | undefined {
-    const hasNews = this.#hasNews;
-    this.#hasNews = false;
-    return hasNews ? this.#facts : undefined;
+  /** Returns all endpoint records if they changed since the previous call, and otherwise `undefined`. */
+  takeChangedRecords(): ReadonlyMap<string, EndpointRecord> | undefined {
+    const hasChanged = this.#recordsChanged;
+    this.#recordsChanged = false;
+    return hasChanged ? this.#endpointRecords : undefined;
   }
 
   templateOf(task: AssignedTask): TaskTemplate | undefined {
     return this.#templates.get(templateKey(task));
   }
 
-  /** The templates that tasks name. Walks all tasks. */
-  #namedTemplates(): ReadonlyMap<string, TaskTemplate> {
-    const named = new Map<string, TaskTemplate>();
+  /** Returns the templates that tasks refer to. Scans all tasks. */
+  #referencedTemplates(): ReadonlyMap<string, TaskTemplate> {
+    const referenced = new Map<string, TaskTemplate>();
     for (const task of this.#tasks.values()) {
       const template = this.templateOf(task);
-      if (template !== undefined) named.set(templateKey(task), template);
+      if (template !== undefined) referenced.set(templateKey(task), template);
     }
-    return named;
+    return referenced;
   }
 
-  /** A new session begins with none that the manager knows of. */
-  dropIdleTemplates(): void {
-    this.#templates = new Map(this.#namedTemplates());
+  /**
+   * Drops the templates that no task refers to. In a new session, the manager assumes that the agent has no templates.
+   */
+  dropUnusedTemplates(): void {
+    this.#templates = new Map(this.#referencedTemplates());
   }
 
-  #hold(task: AssignedTask): void {
+  #putTask(task: AssignedTask): void {
     const before = this.#tasks.get(task.ID);
     this.#tasks.set(task.ID, task);
     if (before === undefined || !isSameAssignment(before, task)) this.#marks.markTask(task.ID);
   }
 
-  #holdTemplate(template: TaskTemplate): void {
+  #putTemplate(template: TaskTemplate): void {
     const key = templateKey(template);
     this.#templates.set(key, template);
     this.#marks.markTemplate(key);
   }
 
-  #reach(fence: Fence): void {
-    // The first whole set also tells that there are no networks.
-    this.#hasNews ||= this.#fence === undefined;
+  #advanceFence(fence: Fence): void {
+    // The first complete set counts as a change even without records, because it confirms that there are no networks.
+    this.#recordsChanged ||= this.#fence === undefined;
     if (this.#fence === undefined || compareFences(this.#fence, fence) !== 0) this.#marks.markHead();
     this.#fence = fence;
   }
 
-  #noteArrival({ fence, part, tasks, facts = [] }: Assignments, isLast: boolean): void {
+  #trackChunk({ fence, chunk, tasks, records = [] }: Assignments, isLast: boolean): void {
     if (isLast) {
-      this.#arriving = undefined;
+      this.#partialSet = undefined;
       return;
     }
-    if (this.#arriving === undefined || part?.number === 1)
-      this.#arriving = { fence, nextPart: 1, tasks: new Set(), facts: new Set() };
-    this.#arriving.nextPart += 1;
-    for (const { ID } of tasks) this.#arriving.tasks.add(ID);
-    for (const fact of facts) this.#arriving.facts.add(networkFactKey(fact));
+    if (this.#partialSet === undefined || chunk?.number === 1)
+      this.#partialSet = { fence, nextChunk: 1, tasks: new Set(), endpointRecords: new Set() };
+    this.#partialSet.nextChunk += 1;
+    for (const { ID } of tasks) this.#partialSet.tasks.add(ID);
+    for (const record of records) this.#partialSet.endpointRecords.add(endpointRecordKey(record));
   }
 }

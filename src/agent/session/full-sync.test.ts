@@ -2,90 +2,90 @@ import { expect, test } from 'vitest';
 import { complete, fence, increment, task, worldWith } from '../../../test/support/agent/world.ts';
 import type { Assignments } from '../../rpc/index.ts';
 
-/** How long the answer to `needComplete` may take before it is asked for again, ms. */
-const PATIENCE_MS = 10_000;
+/** How long the agent waits for a response to `needComplete` before it retries, in milliseconds. */
+const RETRY_TIMEOUT_MS = 10_000;
 
-function part(set: number, number: number, isLast: boolean, ids: readonly string[], index = 2): Assignments {
+function chunk(set: number, number: number, isLast: boolean, ids: readonly string[], index = 2): Assignments {
   const tasks = ids.map((id) => task(id));
-  return { ...complete(index, tasks), set, part: { number, isLast } };
+  return { ...complete(index, tasks), set, chunk: { number, isLast } };
 }
 
-/** A node that runs `t1` and a manager that sends nothing unless the test does. */
-async function listening() {
+/** Creates a node that runs `t1`, and a manager that sends only what the test specifies. */
+async function setUp() {
   const world = await worldWith(['t1']);
-  await world.pass(3000);
+  await world.advance(3000);
   const send = async (...all: readonly Assignments[]) => {
-    for (const one of all) {
-      world.manager.assign(one);
+    for (const message of all) {
+      world.manager.assign(message);
       world.manager.assignments = undefined;
-      await world.pass(10);
+      await world.advance(10);
     }
   };
-  return { world, send, asked: () => world.manager.kinds('needComplete') };
+  return { world, send, syncRequests: () => world.manager.messagesOfKind('needComplete') };
 }
 
-test('parts that come twice, and those of a set that is over, are no reason to ask for all', async () => {
-  const { world, send, asked } = await listening();
-  const parts = [part(1, 1, false, ['t1']), part(1, 2, false, ['t2']), part(1, 3, true, ['t3'])] as const;
-  await send(parts[0], parts[0], parts[1], parts[1], parts[0], parts[2], parts[2], parts[1]);
-  await world.pass(3 * PATIENCE_MS);
+test('does not request a full sync for duplicate chunks or chunks of a finished set', async () => {
+  const { world, send, syncRequests } = await setUp();
+  const chunks = [chunk(1, 1, false, ['t1']), chunk(1, 2, false, ['t2']), chunk(1, 3, true, ['t3'])] as const;
+  await send(chunks[0], chunks[0], chunks[1], chunks[1], chunks[0], chunks[2], chunks[2], chunks[1]);
+  await world.advance(3 * RETRY_TIMEOUT_MS);
   expect(world.running()).toEqual(['web.1.t1', 'web.1.t2', 'web.1.t3']);
-  expect(world.manager.kinds('applied').at(-1)).toMatchObject({ fence: fence(2) });
-  expect(asked()).toEqual([]);
+  expect(world.manager.messagesOfKind('applied').at(-1)).toMatchObject({ fence: fence(2) });
+  expect(syncRequests()).toEqual([]);
 });
 
-test('a set that comes again after an increment on it neither undoes that nor ends the session', async () => {
-  const { world, send } = await listening();
+test('ignores a set that is repeated after an incremental update and keeps the session', async () => {
+  const { world, send } = await setUp();
   const all = { ...complete(2, [task('t1')]), set: 1 };
   await send(all, increment(2, 3, { tasks: [task('t2')] }), all);
-  await world.pass(3000);
+  await world.advance(3000);
   expect(world.running()).toEqual(['web.1.t1', 'web.1.t2']);
   expect(world.manager.sessions).toBe(1);
 });
 
-test('parts of an older set than one that has begun are passed over', async () => {
-  const { world, send, asked } = await listening();
-  await send(part(1, 1, false, ['t1']), part(2, 1, false, ['t2'], 3), part(1, 2, true, ['t3']));
-  await send(part(2, 2, true, ['t4'], 3));
-  await world.pass(3000);
+test('ignores chunks of an older set once a newer set has started', async () => {
+  const { world, send, syncRequests } = await setUp();
+  await send(chunk(1, 1, false, ['t1']), chunk(2, 1, false, ['t2'], 3), chunk(1, 2, true, ['t3']));
+  await send(chunk(2, 2, true, ['t4'], 3));
+  await world.advance(3000);
   expect(world.running()).toEqual(['web.1.t2', 'web.1.t4']);
-  expect(asked()).toEqual([]);
+  expect(syncRequests()).toEqual([]);
 });
 
-test('a set of which a part is missing is asked for once, and stops nothing', async () => {
-  const { world, send, asked } = await listening();
-  await send(part(1, 1, false, ['t2']), part(1, 3, false, ['t3']), part(1, 4, true, ['t4']));
-  expect(asked()).toEqual([{ kind: 'needComplete', sessionId: 's1', request: 1 }]);
+test('requests a full sync once and stops no tasks when a chunk is missing', async () => {
+  const { world, send, syncRequests } = await setUp();
+  await send(chunk(1, 1, false, ['t2']), chunk(1, 3, false, ['t3']), chunk(1, 4, true, ['t4']));
+  expect(syncRequests()).toEqual([{ kind: 'needComplete', sessionId: 's1', request: 1 }]);
   expect(world.running()).toContain('web.1.t1');
-  // So is the answer when of it, too, a part is missing.
-  await send(part(2, 2, true, ['t4']), part(2, 2, true, ['t4']));
-  expect(asked()).toMatchObject([{ request: 1 }, { request: 2 }]);
-  await send(part(3, 1, false, ['t2']), part(3, 2, true, ['t3']));
-  await world.pass(3 * PATIENCE_MS);
-  expect(asked()).toHaveLength(2);
+  // The agent sends another request if the response is also missing a chunk.
+  await send(chunk(2, 2, true, ['t4']), chunk(2, 2, true, ['t4']));
+  expect(syncRequests()).toMatchObject([{ request: 1 }, { request: 2 }]);
+  await send(chunk(3, 1, false, ['t2']), chunk(3, 2, true, ['t3']));
+  await world.advance(3 * RETRY_TIMEOUT_MS);
+  expect(syncRequests()).toHaveLength(2);
   expect(world.running()).toEqual(['web.1.t2', 'web.1.t3']);
 });
 
-test('increments that do not fit lead to one question until it is answered, or for too long is not', async () => {
-  const { world, send, asked } = await listening();
+test('keeps one request outstanding for out-of-sequence updates and retries it after a timeout', async () => {
+  const { world, send, syncRequests } = await setUp();
   await send(increment(5, 6, {}), increment(6, 7, {}), increment(7, 8, {}));
-  expect(asked()).toMatchObject([{ request: 1 }]);
-  await world.pass(PATIENCE_MS);
-  expect(asked()).toMatchObject([{ request: 1 }, { request: 2 }]);
+  expect(syncRequests()).toMatchObject([{ request: 1 }]);
+  await world.advance(RETRY_TIMEOUT_MS);
+  expect(syncRequests()).toMatchObject([{ request: 1 }, { request: 2 }]);
   await send({ ...complete(9, [task('t1')]), set: 1 });
-  await world.pass(3 * PATIENCE_MS);
-  expect(asked()).toHaveLength(2);
+  await world.advance(3 * RETRY_TIMEOUT_MS);
+  expect(syncRequests()).toHaveLength(2);
   await send(increment(10, 11, {}));
-  expect(asked()).toHaveLength(3);
+  expect(syncRequests()).toHaveLength(3);
 });
 
-test('a set that does not go on is asked for again', async () => {
-  const { world, send, asked } = await listening();
-  await send(part(1, 1, false, ['t2']));
-  await world.pass(PATIENCE_MS - 1000);
-  await send(part(1, 2, false, ['t3']));
-  await world.pass(PATIENCE_MS - 1000);
-  expect(asked()).toEqual([]);
-  await world.pass(2000);
-  expect(asked()).toHaveLength(1);
+test('requests a full sync when a set stalls', async () => {
+  const { world, send, syncRequests } = await setUp();
+  await send(chunk(1, 1, false, ['t2']));
+  await world.advance(RETRY_TIMEOUT_MS - 1000);
+  await send(chunk(1, 2, false, ['t3']));
+  await world.advance(RETRY_TIMEOUT_MS - 1000);
+  expect(syncRequests()).toEqual([]);
+  await world.advance(2000);
+  expect(syncRequests()).toHaveLength(1);
 });

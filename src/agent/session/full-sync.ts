@@ -1,86 +1,93 @@
 import type { Cancel, Clock } from '../../base/index.ts';
 import type { Assignments } from '../../rpc/index.ts';
 
-/** What was asked for, or has begun and does not go on, is asked for again after so long, ms. */
-const PATIENCE_MS = 10_000;
+/**
+ * A complete set that was requested but has not arrived, or that has stalled, is requested again after this many
+ * milliseconds.
+ */
+const RETRY_TIMEOUT_MS = 10_000;
 
 /**
- * The complete sets of one session: which messages of theirs are new, and when the manager is to be asked for another set. What comes
- * twice is passed over, and no set leads to more than one question, so that messages that are doubled cost nothing but their way.
+ * Tracks the complete assignment sets of one session. It decides which chunks are new and when to request another set.
+ *
+ * Duplicate chunks are ignored and each set causes at most one request, so duplicated messages cost only bandwidth.
  */
-export class CompleteSets {
+export class FullSyncTracker {
   readonly #clock: Clock;
   readonly #send: (request: number) => void;
-  /** The newest set of which something came, the part of it that comes next, and whether nothing more of it is wanted. */
+  /** The newest set seen so far, its next expected chunk, and whether its remaining chunks are ignored. */
   #set = 0;
-  #nextPart = 1;
-  #isOver = true;
+  #nextChunk = 1;
+  #isSetClosed = true;
   #requests = 0;
-  /** The newest set when the last question was asked that waits for its answer. */
-  #askedAt: number | undefined;
-  #alarm: Cancel | undefined;
+  /** The value of `#set` when the outstanding request was sent. */
+  #requestedAtSet: number | undefined;
+  #cancelTimer: Cancel | undefined;
 
-  /** `send` asks the manager for a complete set; `request` counts the questions of the session, from 1. */
+  /** @param send Requests a complete set from the manager. `request` numbers the session's requests, starting at 1. */
   constructor(clock: Clock, send: (request: number) => void) {
     this.#clock = clock;
     this.#send = send;
   }
 
   /**
-   * Whether the message of a complete set is to be obeyed. Not when it came before, or is of an older set; nor when one before it is
-   * missing, for which the manager is asked.
+   * Returns whether a chunk of a complete set should be applied. Duplicates and chunks of older sets are skipped. If an
+   * earlier chunk is missing, this also requests a new set.
    */
-  isNext({ set, part }: Assignments): boolean {
+  isNext({ set, chunk }: Assignments): boolean {
     if (set === undefined) return true;
-    const number = part?.number ?? 1;
+    const number = chunk?.number ?? 1;
     if (set < this.#set) return false;
     if (set > this.#set) {
       this.#set = set;
-      this.#nextPart = 1;
-      this.#isOver = false;
+      this.#nextChunk = 1;
+      this.#isSetClosed = false;
     }
-    if (this.#isOver || number < this.#nextPart) return false;
-    if (number > this.#nextPart) {
-      this.#isOver = true;
-      this.need();
+    if (this.#isSetClosed || number < this.#nextChunk) return false;
+    if (number > this.#nextChunk) {
+      this.#isSetClosed = true;
+      this.requestSync();
       return false;
     }
-    this.#nextPart += 1;
+    this.#nextChunk += 1;
     return true;
   }
 
-  /** The message was obeyed, and more belongs to its set. */
-  noteMore(): void {
-    this.#wait();
+  /** Records that a chunk was applied and that more will follow. */
+  onChunkApplied(): void {
+    this.#scheduleRetry();
   }
 
-  /** The last message of a set was obeyed: nothing is asked for any more. */
-  noteWhole(): void {
-    this.#isOver = true;
-    this.#askedAt = undefined;
-    this.end();
+  /** Records that the last chunk of a set was applied, which ends any outstanding request. */
+  onSetApplied(): void {
+    this.#isSetClosed = true;
+    this.#requestedAtSet = undefined;
+    this.cancelRetry();
   }
 
-  /** Assignments do not fit what is held. Asks, unless an answer is awaited of which nothing has come. */
-  need(): void {
-    if (this.#askedAt === undefined || this.#askedAt < this.#set) this.#ask();
+  /**
+   * Requests a complete set because the assignments do not match the cache. Does nothing if a request is outstanding
+   * and none of its response has arrived.
+   */
+  requestSync(): void {
+    if (this.#requestedAtSet === undefined || this.#requestedAtSet < this.#set) this.#sendRequest();
   }
 
-  /** The session is over. */
-  end(): void {
-    this.#alarm?.();
-    this.#alarm = undefined;
+  /** Cancels the retry timer. */
+  cancelRetry(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
   }
 
-  #ask(): void {
-    this.#askedAt = this.#set;
+  #sendRequest(): void {
+    this.#requestedAtSet = this.#set;
     this.#requests += 1;
-    this.#wait();
+    this.#scheduleRetry();
     this.#send(this.#requests);
   }
 
-  #wait(): void {
-    this.end();
-    this.#alarm = this.#clock.after(PATIENCE_MS, () => this.#ask());
+  #scheduleRetry(): void {
+    this.cancelRetry();
+    this.#cancelTimer = this.#clock.after(RETRY_TIMEOUT_MS, () => this.#sendRequest());
   }
 }

@@ -2,35 +2,45 @@ import type { Payload, PayloadFile } from '../../model/index.ts';
 import type { Assignments } from '../../rpc/index.ts';
 import { agentError } from '../errors.ts';
 
-/** The secrets and configs of this node's tasks. In memory alone: each process has to be told them. */
-export class HeldPayloads {
+/**
+ * The secrets and configs of this node's tasks. They are kept only in memory, so a manager must resend them after every
+ * restart.
+ */
+export class PayloadCache {
   readonly #payloads = new Map<string, Payload>();
-  /** Those that the complete set under way has not named yet. */
-  #unnamed = new Set<string>();
-  #isWhole = false;
+  /** The cached payloads that the complete set in progress has not included yet. */
+  #unconfirmed = new Set<string>();
+  #isComplete = false;
 
-  /** A manager has told this process all there is. */
-  get isWhole(): boolean {
-    return this.#isWhole;
+  /** Whether this process has received a complete set from a manager. */
+  get isComplete(): boolean {
+    return this.#isComplete;
   }
 
-  /** Of assignments that are obeyed. `isLast`: nothing more belongs to them. */
-  take({ kind, part, payloads = [], removedPayloads = [] }: Assignments, isLast: boolean): void {
-    if (kind === 'complete' && (part?.number ?? 1) === 1) this.#unnamed = new Set(this.#payloads.keys());
+  /** Updates the cache from applied assignments. `isLast` is true for their final chunk. */
+  apply({ kind, chunk, payloads = [], removedPayloads = [] }: Assignments, isLast: boolean): void {
+    if (kind === 'complete' && (chunk?.number ?? 1) === 1) this.#unconfirmed = new Set(this.#payloads.keys());
     for (const payload of payloads) {
       this.#payloads.set(payload.ID, payload);
-      this.#unnamed.delete(payload.ID);
+      this.#unconfirmed.delete(payload.ID);
     }
     for (const id of removedPayloads) this.#payloads.delete(id);
     if (kind !== 'complete' || !isLast) return;
-    for (const id of this.#unnamed) this.#payloads.delete(id);
-    this.#isWhole = true;
+    for (const id of this.#unconfirmed) this.#payloads.delete(id);
+    this.#isComplete = true;
   }
 
-  /** Throws a retryable `RucheError` while no manager has told this process all there is, and a `RucheError` for one that is no more. */
-  of({ kind, id, name }: PayloadFile): Payload {
+  /**
+   * Returns the payload for a file.
+   *
+   * @throws {RucheError} The retryable `payload-pending` before the first complete set arrives, and `payload-not-found`
+   *   after it.
+   */
+  get({ kind, id, name }: PayloadFile): Payload {
     const payload = this.#payloads.get(id);
     if (payload !== undefined) return payload;
-    throw this.#isWhole ? agentError('payload-gone', { kind, name }) : agentError('payload-awaited', { kind, name });
+    throw this.#isComplete
+      ? agentError('payload-not-found', { kind, name })
+      : agentError('payload-pending', { kind, name });
   }
 }

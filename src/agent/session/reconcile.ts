@@ -1,34 +1,34 @@
 import { equalCanonical, type TaskId, type TaskTemplate } from '../../model/index.ts';
 import type { AssignedTask, Assignments, Fence } from '../../rpc/index.ts';
 
-/** What the agent was told to run, as of one fence. */
-export interface Held {
+/** The assignments that the agent has applied, as of one fence. */
+export interface AppliedAssignments {
   readonly fence: Fence | undefined;
   readonly tasks: ReadonlyMap<TaskId, AssignedTask>;
   readonly templates: ReadonlyMap<string, TaskTemplate>;
-  /** A complete set of which not all parts have come yet: the next part's number, and the tasks that came. */
-  readonly arriving:
-    | { readonly fence: Fence; readonly nextPart: number; readonly tasks: ReadonlySet<TaskId> }
+  /** A complete set that is still arriving: the number of the next chunk and the tasks received so far. */
+  readonly partialSet:
+    | { readonly fence: Fence; readonly nextChunk: number; readonly tasks: ReadonlySet<TaskId> }
     | undefined;
 }
 
-/** What is to be done with assignments that arrived. */
-export type Reconciled =
+/** The decision about incoming assignments. */
+export type ReconcileResult =
   | {
       readonly kind: 'apply';
-      /** No longer held after this. */
+      /** The tasks to remove from the cache. */
       readonly removed: readonly TaskId[];
-      /** Nothing more belongs to it: the fence is reached. */
+      /** True for the final chunk, which advances the fence. */
       readonly isLast: boolean;
     }
-  /** Obeyed before; only the acknowledgement may have been lost. */
+  /** Already applied. The acknowledgment may have been lost. */
   | { readonly kind: 'duplicate' }
-  /** Older than what was obeyed: nothing is stopped on its account. */
+  /** Older than the applied assignments. It must not stop any task. */
   | { readonly kind: 'stale' }
-  /** An increment on a set that the agent does not hold, or a part without those before it. */
+  /** An incremental update that does not follow the applied assignments, or a chunk whose predecessors are missing. */
   | { readonly kind: 'needComplete' };
 
-/** The key of a template, as the store has it and `removedTemplates` names it. */
+/** Returns a template's key in the format that the store and `removedTemplates` use. */
 export function templateKey({
   ServiceID,
   SpecVersion,
@@ -39,57 +39,63 @@ export function templateKey({
   return `${ServiceID}.${SpecVersion}`;
 }
 
-/** Negative when `a` is the older place in the cluster's history: epoch first, then term, then index. */
+/** Compares fences by epoch, then term, then index. The result is negative if `a` is older. */
 export function compareFences(a: Fence, b: Fence): number {
   return a.epoch - b.epoch || a.term - b.term || a.index - b.index;
 }
 
 /**
- * Decides about assignments. A complete set at the fence that is held is obeyed again: it may mend what an increment got wrong. Of
- * one in parts the tasks are obeyed as they come; what it does not name goes with the last part.
+ * Decides how to handle incoming assignments.
+ *
+ * A complete set at the current fence is applied again, because it can correct a faulty incremental update. The tasks
+ * of a chunked set are applied as they arrive, and tasks that the set omits are removed with its last chunk.
  */
-export function reconcile(held: Held, incoming: Assignments): Reconciled {
-  const age = held.fence === undefined ? 1 : compareFences(incoming.fence, held.fence);
+export function reconcile(current: AppliedAssignments, incoming: Assignments): ReconcileResult {
+  const age = current.fence === undefined ? 1 : compareFences(incoming.fence, current.fence);
   if (age < 0) return { kind: 'stale' };
-  if (incoming.kind === 'complete') return reconcileComplete(held, incoming);
+  if (incoming.kind === 'complete') return reconcileComplete(current, incoming);
   const { appliesTo } = incoming;
-  // A part of a large change leaves the fence where it is until the last one; obeying a part twice changes nothing.
-  const isPart = appliesTo !== undefined && compareFences(appliesTo, incoming.fence) === 0;
-  if (age === 0 && !isPart) return { kind: 'duplicate' };
-  const fits = held.fence !== undefined && appliesTo !== undefined && compareFences(appliesTo, held.fence) === 0;
-  if (!fits || !hasTemplates(held, incoming)) return { kind: 'needComplete' };
-  return { kind: 'apply', removed: incoming.removedTasks, isLast: !isPart };
+  // The chunks of a large update leave the fence unchanged until the last one. Applying a chunk twice is harmless.
+  const isIntermediateChunk = appliesTo !== undefined && compareFences(appliesTo, incoming.fence) === 0;
+  if (age === 0 && !isIntermediateChunk) return { kind: 'duplicate' };
+  const followsCurrent =
+    current.fence !== undefined && appliesTo !== undefined && compareFences(appliesTo, current.fence) === 0;
+  if (!followsCurrent || !hasTemplates(current, incoming)) return { kind: 'needComplete' };
+  return { kind: 'apply', removed: incoming.removedTasks, isLast: !isIntermediateChunk };
 }
 
-function reconcileComplete({ arriving, tasks }: Held, { fence, part, tasks: named }: Assignments): Reconciled {
-  const number = part?.number ?? 1;
-  const isNext = arriving?.nextPart === number && compareFences(arriving.fence, fence) === 0;
-  // The first one begins anew, whatever had come of another set.
+function reconcileComplete(
+  { partialSet, tasks }: AppliedAssignments,
+  { fence, chunk, tasks: chunkTasks }: Assignments,
+): ReconcileResult {
+  const number = chunk?.number ?? 1;
+  const isNext = partialSet?.nextChunk === number && compareFences(partialSet.fence, fence) === 0;
+  // Chunk 1 always starts a new set and discards any partial one.
   if (number !== 1 && !isNext) return { kind: 'needComplete' };
-  if (part?.isLast === false) return { kind: 'apply', removed: [], isLast: false };
-  const earlier = number === 1 ? undefined : arriving?.tasks;
-  const last = new Set(named.map(({ ID }) => ID));
+  if (chunk?.isLast === false) return { kind: 'apply', removed: [], isLast: false };
+  const earlier = number === 1 ? undefined : partialSet?.tasks;
+  const last = new Set(chunkTasks.map(({ ID }) => ID));
   const removed = [...tasks.keys()].filter((id) => !last.has(id) && earlier?.has(id) !== true);
   return { kind: 'apply', removed, isLast: true };
 }
 
-/** Whether a task that is held comes as one that was just placed, with other addresses or devices. */
-export function isPlacedAnew(held: AssignedTask, told: AssignedTask): boolean {
-  const given = ({ NetworksAttachments = [], GenericResources = [] }: AssignedTask) => [
+/** Returns whether a cached task has arrived as newly assigned, with different addresses or generic resources. */
+export function isReassigned(current: AssignedTask, incoming: AssignedTask): boolean {
+  const allocations = ({ NetworksAttachments = [], GenericResources = [] }: AssignedTask) => [
     NetworksAttachments,
     GenericResources,
   ];
   return (
-    told.Status.State === 'assigned' &&
-    told.DesiredState !== 'shutdown' &&
-    told.DesiredState !== 'remove' &&
-    !equalCanonical(given(held), given(told))
+    incoming.Status.State === 'assigned' &&
+    incoming.DesiredState !== 'shutdown' &&
+    incoming.DesiredState !== 'remove' &&
+    !equalCanonical(allocations(current), allocations(incoming))
   );
 }
 
-/** Whether the template of each task comes with it, or is held and stays. */
-function hasTemplates(held: Held, { tasks, templates, removedTemplates }: Assignments): boolean {
+/** Returns whether every task's template is either in the message, or cached and not removed by the message. */
+function hasTemplates(current: AppliedAssignments, { tasks, templates, removedTemplates }: Assignments): boolean {
   const sent = new Set(templates.map(templateKey));
-  const withdrawn = new Set(removedTemplates);
-  return tasks.map(templateKey).every((key) => sent.has(key) || (held.templates.has(key) && !withdrawn.has(key)));
+  const removed = new Set(removedTemplates);
+  return tasks.map(templateKey).every((key) => sent.has(key) || (current.templates.has(key) && !removed.has(key)));
 }

@@ -2,17 +2,17 @@ import { messageOf, sleep } from '../../base/index.ts';
 import { reconnectDelay, withDeadline } from '../deadline.ts';
 import { RPC_TIMEOUT_MS, Session, type SessionEnd, type SessionOptions } from './session.ts';
 
-/** Keeps a session with some manager: opens it, beats, takes assignments, sends statuses, and opens the next when it ends. */
-export class Sessions {
+/** Maintains a session with a manager, and reconnects with backoff whenever the session ends. */
+export class SessionLoop {
   readonly #options: SessionOptions;
   #current: Session | undefined;
-  #problem: string | undefined = 'none was opened yet';
+  #problem: string | undefined = 'no session has been opened yet';
 
   constructor(options: SessionOptions) {
     this.#options = options;
   }
 
-  /** Why there is no session, in the words of whoever ended or refused the last; `undefined` while there is one. */
+  /** The reason that the last session ended or was rejected, or `undefined` while a session is open. */
   get problem(): string | undefined {
     return this.#problem;
   }
@@ -22,7 +22,7 @@ export class Sessions {
     const { clock, log, random, onLost, onRemoved } = this.#options;
     let attempt = 0;
     while (!signal.aborted) {
-      const end = await this.#one(signal, () => {
+      const end = await this.#runSession(signal, () => {
         attempt = 0;
         this.#problem = undefined;
       });
@@ -38,12 +38,12 @@ export class Sessions {
     }
   }
 
-  /** The node is not what it was: its manager is to know now. */
+  /** Sends the node description to the manager now if it has changed. */
   checkDescription(): void {
     this.#current?.checkDescription();
   }
 
-  async #one(signal: AbortSignal, onOpened: () => void): Promise<SessionEnd> {
+  async #runSession(signal: AbortSignal, onOpened: () => void): Promise<SessionEnd> {
     const { clock, describe, transport } = this.#options;
     const limit = { what: 'connecting to a manager', timeoutMs: RPC_TIMEOUT_MS, signal };
     try {

@@ -4,12 +4,12 @@ import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import type { NodeDescription, NodeId } from '../../model/index.ts';
 import { type Assignments, type Fence, MAX_DESCRIPTION_BYTES, memoryPair, memoryTransport } from '../../rpc/index.ts';
 import type { SessionOptions } from './session.ts';
-import { Sessions } from './session-loop.ts';
+import { SessionLoop } from './session-loop.ts';
 import { StatusOutbox } from './status-outbox.ts';
 
 const log = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 
-const nothing: Assignments = {
+const emptyAssignments: Assignments = {
   kind: 'complete',
   fence: { epoch: 1, term: 1, index: 1 },
   tasks: [],
@@ -18,9 +18,9 @@ const nothing: Assignments = {
   removedTemplates: [],
 };
 
-/** Sessions of an agent that has nothing to do, but for what a test is about. */
-const sessionsWith = (own: Pick<SessionOptions, 'transport'> & Partial<SessionOptions>): Sessions =>
-  new Sessions({
+/** Creates a session loop with no-op defaults for every option that the test does not override. */
+const sessionsWith = (overrides: Pick<SessionOptions, 'transport'> & Partial<SessionOptions>): SessionLoop =>
+  new SessionLoop({
     nodeId: 'node1' as NodeId,
     bootId: 'boot',
     clock: new ManualClock(),
@@ -30,18 +30,18 @@ const sessionsWith = (own: Pick<SessionOptions, 'transport'> & Partial<SessionOp
     describe: async () => ({}),
     fence: () => undefined,
     assign: () => 'acknowledge',
-    inForce: async () => undefined,
-    onWithdrawn: () => undefined,
-    readLogs: () => expect.unreachable('nobody asked'),
-    comesBack: () => true,
+    waitForApplied: async () => undefined,
+    onDrained: () => undefined,
+    readLogs: () => expect.unreachable('no logs were requested'),
+    willRestart: () => true,
     onOpened: () => undefined,
-    onTold: () => undefined,
+    onClusterInfo: () => undefined,
     onLost: () => undefined,
     onRemoved: () => undefined,
-    ...own,
+    ...overrides,
   });
 
-/** Whether sessions end that are told to when so many microtasks have passed since their connection was made. */
+/** Returns whether the session loop ends when it is aborted this many microtasks after connecting. */
 async function endsWhenStoppedAfter(microtasks: number): Promise<boolean> {
   const stopping = new AbortController();
   const stopLater = async () => {
@@ -60,17 +60,22 @@ async function endsWhenStoppedAfter(microtasks: number): Promise<boolean> {
   void sessions.run(stopping.signal).then(() => {
     hasEnded = true;
   });
-  for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
+  for (let tick = 0; tick < 5; tick++) await new Promise((resolve) => setImmediate(resolve));
   return hasEnded;
 }
 
-test('sessions end whenever they are told to, also in the moment in which a connection was made', async () => {
+test('stops on abort at any point, including right after connecting', async () => {
   for (let microtasks = 0; microtasks < 16; microtasks++)
     expect(await endsWhenStoppedAfter(microtasks), `after ${microtasks} microtasks`).toBe(true);
 });
 
-/** What a node that obeyed a state of the cluster makes of being told that it was removed, as of another state. */
-async function afterRemoval(held: Fence, told: Fence | undefined): Promise<{ removed: boolean; tries: number }> {
+/**
+ * Sends a removal notice at fence `noticeFence` to a node whose applied fence is `applied`, and returns the outcome.
+ */
+async function afterRemoval(
+  applied: Fence,
+  noticeFence: Fence | undefined,
+): Promise<{ removed: boolean; tries: number }> {
   const stopping = new AbortController();
   const clock = new ManualClock();
   let [removed, tries] = [false, 0];
@@ -82,17 +87,17 @@ async function afterRemoval(held: Fence, told: Fence | undefined): Promise<{ rem
         kind: 'sessionEnded',
         reason: 'node1 is not part of this swarm any more',
         removed: true,
-        ...(told === undefined ? {} : { fence: told }),
+        ...(noticeFence === undefined ? {} : { fence: noticeFence }),
       });
       connection.close('removed');
     }),
-    fence: () => held,
+    fence: () => applied,
     onRemoved: () => {
       removed = true;
     },
   });
   const running = sessions.run(stopping.signal);
-  for (let turn = 0; turn < 3; turn++) {
+  for (let tick = 0; tick < 3; tick++) {
     await new Promise((resolve) => setImmediate(resolve));
     clock.advance(8_000);
   }
@@ -101,15 +106,15 @@ async function afterRemoval(held: Fence, told: Fence | undefined): Promise<{ rem
   return { removed, tries };
 }
 
-test('only a state of the cluster that is no older than what a node obeyed can remove it', async () => {
-  const held = { epoch: 2, term: 3, index: 100 };
-  expect(await afterRemoval(held, { ...held, index: 101 })).toEqual({ removed: true, tries: 1 });
-  expect(await afterRemoval(held, undefined)).toEqual({ removed: true, tries: 1 });
+test('accepts a removal only from cluster state that is at least as new as the applied assignments', async () => {
+  const applied = { epoch: 2, term: 3, index: 100 };
+  expect(await afterRemoval(applied, { ...applied, index: 101 })).toEqual({ removed: true, tries: 1 });
+  expect(await afterRemoval(applied, undefined)).toEqual({ removed: true, tries: 1 });
   for (const older of [
-    { ...held, index: 99 },
-    { ...held, epoch: 1, index: 500 },
+    { ...applied, index: 99 },
+    { ...applied, epoch: 1, index: 500 },
   ]) {
-    const { removed, tries } = await afterRemoval(held, older);
+    const { removed, tries } = await afterRemoval(applied, older);
     expect(removed).toBe(false);
     expect(tries).toBeGreaterThan(1);
   }
@@ -120,7 +125,7 @@ test.each([
   { heartbeatPeriodMs: 100, silentMs: 2_000 },
   { heartbeatPeriodMs: 2_000, silentMs: 4_000 },
   { heartbeatPeriodMs: 60_000, silentMs: 5_000 },
-])('a manager of a period of $heartbeatPeriodMs ms that falls silent is left after $silentMs ms', async (given) => {
+])('leaves an unresponsive manager after $silentMs ms when the heartbeat period is $heartbeatPeriodMs ms', async (timing) => {
   const clock = new ManualClock();
   const stopping = new AbortController();
   let lostAt: number | undefined;
@@ -128,7 +133,7 @@ test.each([
     clock,
     transport: memoryTransport((connection) => {
       connection.onMessage(({ kind }) => {
-        if (kind === 'openSession') connection.send({ kind: 'session', version: 1, sessionId: 's', ...given });
+        if (kind === 'openSession') connection.send({ kind: 'session', version: 1, sessionId: 's', ...timing });
       });
     }),
     onLost: () => {
@@ -136,22 +141,22 @@ test.each([
     },
   });
   const running = sessions.run(stopping.signal);
-  const beganAt = clock.now();
-  for (let turn = 0; lostAt === undefined && turn < 100; turn++) {
+  const startedAt = clock.now();
+  for (let tick = 0; lostAt === undefined && tick < 100; tick++) {
     for (let step = 0; step < 3; step++) await new Promise((resolve) => setImmediate(resolve));
     if (lostAt === undefined) clock.advance(100);
   }
-  expect(lostAt).toBe(beganAt + given.silentMs);
+  expect(lostAt).toBe(startedAt + timing.silentMs);
   stopping.abort();
   await running;
 });
 
-test('what can not be sent or obeyed ends the session and not the daemon; the next one is tried', async () => {
+test('ends only the session and reconnects when a message cannot be sent or applied', async () => {
   const clock = new ManualClock();
   const errors: unknown[] = [];
   const stopping = new AbortController();
   let opened = 0;
-  let described: NodeDescription = { Hostname: 'x'.repeat(MAX_DESCRIPTION_BYTES) };
+  let description: NodeDescription = { Hostname: 'x'.repeat(MAX_DESCRIPTION_BYTES) };
   const sessions = sessionsWith({
     clock,
     log: { ...log, error: (fields) => errors.push(fields) },
@@ -160,100 +165,100 @@ test('what can not be sent or obeyed ends the session and not the daemon; the ne
         if (kind !== 'openSession') return;
         opened++;
         connection.send({ kind: 'session', version: 1, sessionId: `s${opened}`, heartbeatPeriodMs: 1000 });
-        connection.send({ kind: 'assignments', assignments: nothing });
+        connection.send({ kind: 'assignments', assignments: emptyAssignments });
       });
     }),
-    describe: async () => described,
+    describe: async () => description,
     assign: () => {
       throw new Error('no such template');
     },
   });
   const run = sessions.run(stopping.signal);
-  const turns = async () => {
-    for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
+  const flush = async () => {
+    for (let tick = 0; tick < 5; tick++) await new Promise((resolve) => setImmediate(resolve));
     clock.advance(1_000);
   };
-  await turns();
+  await flush();
   expect(errors).toEqual([expect.objectContaining({ what: 'opening the session' })]);
-  described = {};
-  await turns();
-  await turns();
+  description = {};
+  await flush();
+  await flush();
   expect(opened).toBeGreaterThan(0);
-  expect(errors.at(-1)).toEqual({ what: 'a message of kind assignments', reason: 'no such template' });
+  expect(errors.at(-1)).toEqual({ what: 'handling a message of kind assignments', reason: 'no such template' });
   const before = opened;
-  for (let second = 0; second < 10; second++) await turns();
+  for (let second = 0; second < 10; second++) await flush();
   expect(opened).toBeGreaterThan(before);
   stopping.abort();
   await run;
 });
 
-test.each([true, false])('an agent that stops says so where it comes back (%s)', async (comesBack) => {
+test.each([true, false])('notifies the manager on stop only if the agent will restart (%s)', async (willRestart) => {
   const stopping = new AbortController();
-  const said: string[] = [];
+  const messageKinds: string[] = [];
   const sessions = sessionsWith({
     transport: memoryTransport((connection) => {
-      connection.onMessage(({ kind }) => said.push(kind));
+      connection.onMessage(({ kind }) => messageKinds.push(kind));
       connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 1_000 });
     }),
-    comesBack: () => comesBack,
+    willRestart: () => willRestart,
   });
   const running = sessions.run(stopping.signal);
-  const turns = async () => {
-    for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
+  const flush = async () => {
+    for (let tick = 0; tick < 5; tick++) await new Promise((resolve) => setImmediate(resolve));
   };
-  expect(sessions.problem).toBe('none was opened yet');
-  await turns();
+  expect(sessions.problem).toBe('no session has been opened yet');
+  await flush();
   expect(sessions.problem).toBeUndefined();
   stopping.abort();
   await running;
-  await turns();
+  await flush();
   expect(sessions.problem).toBe('the agent is stopping');
-  expect(said).toEqual(['openSession', 'heartbeat', ...(comesBack ? ['stopping'] : [])]);
+  expect(messageKinds).toEqual(['openSession', 'heartbeat', ...(willRestart ? ['stopping'] : [])]);
 });
 
 test.each([
   [1, []],
   [2, ['manager']],
-])('a node that obeyed epoch 2 takes from a manager of epoch %i the roles %j', async (epoch, roles) => {
+])('a node at epoch 2 accepts from a manager at epoch %i the roles %j', async (epoch, roles) => {
   const stopping = new AbortController();
-  const told: string[] = [];
+  const receivedRoles: string[] = [];
   const opening = { kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 1_000 } as const;
   const sessions = sessionsWith({
     transport: memoryTransport((connection) => connection.send({ ...opening, epoch, managers: [], role: 'manager' })),
     fence: () => ({ epoch: 2, term: 1, index: 1 }),
-    onTold: ({ role }) => told.push(role),
+    onClusterInfo: ({ role }) => receivedRoles.push(role),
   });
   const running = sessions.run(stopping.signal);
   await new Promise((resolve) => setImmediate(resolve));
   stopping.abort();
   await running;
-  expect(told).toEqual(roles);
+  expect(receivedRoles).toEqual(roles);
 });
 
-test('a session lasts, and its heart beats, as long as a large message keeps coming', async () => {
+test('keeps the session and sends heartbeats while a large message is arriving', async () => {
   const stopping = new AbortController();
   const clock = new ManualClock();
   const { manager, agent } = memoryPair();
-  const seen = { bytes: 0, beats: 0, isLost: false };
+  const seen = { bytes: 0, heartbeats: 0, isLost: false };
   manager.onMessage(({ kind }) => {
-    if (kind === 'heartbeat') seen.beats++;
+    if (kind === 'heartbeat') seen.heartbeats++;
     else manager.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 1_000 });
   });
   const running = sessionsWith({
     clock,
-    transport: { connect: async () => Object.assign(agent, { arrivedBytes: () => seen.bytes }) },
+    transport: { connect: async () => Object.assign(agent, { receivedBytes: () => seen.bytes }) },
     onLost: () => Object.assign(seen, { isLost: true }),
   }).run(stopping.signal);
-  const turn = () => new Promise((resolve) => setImmediate(resolve));
-  await turn();
+  const tick = () => new Promise((resolve) => setImmediate(resolve));
+  await tick();
   for (let second = 0; second < 10; second++) {
     seen.bytes += 16_384;
     clock.advance(1_000);
-    await turn();
+    await tick();
   }
-  expect(seen).toMatchObject({ beats: 11, isLost: false });
+  expect(seen).toMatchObject({ heartbeats: 11, isLost: false });
   clock.advance(2_000);
-  await turn();
+  await tick();
   expect(seen.isLost).toBe(true);
   stopping.abort();
   await running;

@@ -13,31 +13,33 @@ import type {
 import type { AgentLog } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import { LogPublisher, type ReadTaskLogs } from '../logs/publisher.ts';
-import { CompleteSets } from './full-sync.ts';
+import { FullSyncTracker } from './full-sync.ts';
 import { compareFences } from './reconcile.ts';
 import type { OutboxEntry, StatusOutbox } from './status-outbox.ts';
 
-/** What a manager may take to answer, ms. */
+/** Timeout for a manager's response, in milliseconds. */
 export const RPC_TIMEOUT_MS = 5000;
 /**
- * A manager that leaves a heartbeat without an answer for so many periods is gone, and the next one has the session by the time at which the
- * tasks of lost nodes are placed anew. At least so long, ms: one that stalls for a second keeps its agents.
+ * A manager is considered failed if it does not acknowledge a heartbeat within this many periods. That leaves time to
+ * open a session with another manager before the node's tasks are rescheduled.
+ *
+ * The minimum timeout, in milliseconds, ensures that a manager that stalls for one second keeps its agents.
  */
-const SILENT_PERIODS = 2;
-const MIN_SILENCE_MS = 2000;
-/** The node's description is looked at again so often, ms. */
+const HEARTBEAT_TIMEOUT_PERIODS = 2;
+const MIN_HEARTBEAT_TIMEOUT_MS = 2000;
+/** Interval between checks for a changed node description, in milliseconds. */
 const DESCRIPTION_CHECK_MS = 20_000;
-/** Statuses in one batch: with the longest errors they fit a message. */
+/** Maximum statuses per batch. A full batch fits in one message even with the longest error messages. */
 export const MAX_BATCH_STATUSES = 1024;
-/** A batch without acknowledgement is sent again after so long, ms: longer than a change of leader. */
+/** An unacknowledged batch is resent after this many milliseconds, which is longer than a leader election takes. */
 const ACK_TIMEOUT_MS = 10_000;
-/** Between tries to write what an acknowledgement promises, ms. */
+/** Delay between attempts to persist assignments before acknowledging them, in milliseconds. */
 const SAVE_RETRY_MS = 1000;
 
 export interface SessionOptions {
   readonly nodeId: NodeId;
   readonly bootId: string;
-  /** Where the node is reached, without port; absent: managers go by its connection. */
+  /** The node's advertised address, without a port. If omitted, managers use the source address of its connection. */
   readonly address?: string | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -45,31 +47,31 @@ export interface SessionOptions {
   readonly transport: Transport;
   readonly outbox: StatusOutbox;
   readonly describe: (signal: AbortSignal) => Promise<NodeDescription>;
-  /** The fence of the assignments that are held. */
+  /** Returns the fence of the applied assignments. */
   readonly fence: () => Fence | undefined;
   readonly assign: (assignments: Assignments) => 'acknowledge' | 'more' | 'needComplete' | 'stale';
-  /** Resolves when the assignments obeyed so far are durable, and the kernel has their networks. */
-  readonly inForce: (signal: AbortSignal) => Promise<void>;
-  /** Balancers leave these tasks out. */
-  readonly onWithdrawn: (tasks: readonly TaskId[]) => void;
+  /** Resolves when the assignments applied so far are durable and their networks are in the kernel. */
+  readonly waitForApplied: (signal: AbortSignal) => Promise<void>;
+  /** Called when load balancers have stopped sending traffic to these tasks. */
+  readonly onDrained: (tasks: readonly TaskId[]) => void;
   readonly readLogs: ReadTaskLogs;
-  /** Whether the agent that stops leaves its tasks running, for the next one to find. */
-  readonly comesBack: () => boolean;
-  /** With the managers that there are, where this one tells. */
+  /** Returns whether a stopping agent leaves its tasks running for the next agent process. */
+  readonly willRestart: () => boolean;
+  /** Called when a session opens, with the list of managers if the manager sent one. */
   readonly onOpened: (managers: readonly RemoteManager[] | undefined) => void;
-  readonly onTold: (told: ToldOfCluster) => void;
+  readonly onClusterInfo: (info: SessionClusterInfo) => void;
   readonly onLost: (reason: string) => void;
-  /** The cluster has removed this node: no new session is opened. */
+  /** Called when the cluster has removed this node. No further session is opened. */
   readonly onRemoved: (reason: string) => void;
 }
 
-/** What a manager tells a node of the cluster, and of its place in it. */
-export interface ToldOfCluster {
+/** The information that a manager sends a node about the cluster and the node's role. */
+export interface SessionClusterInfo {
   readonly managers: readonly RemoteManager[];
   readonly role: NodeRole;
   readonly trust?: Trust | undefined;
   readonly level?: ClusterLevel | undefined;
-  /** Of the manager that tells. */
+  /** The epoch of the manager that sent this information. */
   readonly epoch?: number | undefined;
 }
 
@@ -79,42 +81,43 @@ export interface SessionEnd {
   readonly wasOpen: boolean;
 }
 
-/** One session on one connection. */
+/** One session on one connection. It sends heartbeats, statuses and logs, and receives assignments. */
 export class Session {
   readonly #options: SessionOptions;
   readonly #connection: AgentConnection;
   readonly #onOpened: () => void;
   readonly #ended = Promise.withResolvers<SessionEnd>();
-  /** The newest assignments that are not in force yet. */
+  /** The fence of the newest assignments that have not taken effect yet. */
   #unacknowledged: Fence | undefined;
-  readonly #over = new AbortController();
-  readonly #alarms: Alarms<'beat' | 'answer' | 'ack' | 'description'>;
+  readonly #closed = new AbortController();
+  readonly #timers: Timers<'heartbeat' | 'response' | 'ack' | 'description'>;
   readonly #logs: LogPublisher;
-  readonly #sets: CompleteSets;
+  readonly #fullSync: FullSyncTracker;
   #id: string | undefined;
   #epoch: number | undefined;
   #periodMs = RPC_TIMEOUT_MS;
   #batch = 0;
-  /** The batch that waits for its acknowledgement; the next goes out after it. */
+  /** The batch that is awaiting acknowledgment. The next batch is sent only after that. */
   #sent: { readonly batch: number; readonly entries: readonly OutboxEntry[] } | undefined;
-  #isSendDue = false;
-  /** What the manager knows of this node. */
-  #described = '';
+  #isSendScheduled = false;
+  /** The serialized description that was last sent to the manager. */
+  #sentDescription = '';
 
   constructor(options: SessionOptions, connection: AgentConnection, onOpened: () => void) {
     this.#options = options;
     this.#connection = connection;
     this.#onOpened = onOpened;
-    this.#alarms = new Alarms(options.clock);
-    this.#sets = new CompleteSets(options.clock, (request) => {
+    this.#timers = new Timers(options.clock);
+    this.#fullSync = new FullSyncTracker(options.clock, (request) => {
       if (this.#id !== undefined) connection.send({ kind: 'needComplete', sessionId: this.#id, request });
     });
     this.#logs = new LogPublisher({
       clock: options.clock,
       read: options.readLogs,
-      send: (news) => {
+      send: (update) => {
         const sessionId = this.#id;
-        if (sessionId !== undefined) this.#attempt('output of a task', () => connection.send({ ...news, sessionId }));
+        if (sessionId !== undefined)
+          this.#runGuarded('sending task logs', () => connection.send({ ...update, sessionId }));
       },
     });
   }
@@ -123,276 +126,293 @@ export class Session {
     const { address, bootId, nodeId, outbox, fence } = this.#options;
     const stop = () => {
       const sessionId = this.#id;
-      if (sessionId !== undefined && this.#options.comesBack())
-        this.#attempt('the last word', () => this.#connection.send({ kind: 'stopping', sessionId }));
-      this.#end('the agent is stopping');
+      if (sessionId !== undefined && this.#options.willRestart())
+        this.#runGuarded('sending the stop notification', () => this.#connection.send({ kind: 'stopping', sessionId }));
+      this.#close('the agent is stopping');
     };
     signal.addEventListener('abort', stop, { once: true });
-    // It may have aborted since the connection was made: then nothing would ever end this.
+    // If the signal aborted after the connection was made, the listener never fires and nothing would end the session.
     if (signal.aborted) stop();
     this.#connection.onMessage((message) =>
-      this.#attempt(`a message of kind ${message.kind}`, () => this.#receive(message)),
+      this.#runGuarded(`handling a message of kind ${message.kind}`, () => this.#receive(message)),
     );
-    this.#connection.onClose((reason) => this.#end(reason));
-    outbox.onFilled(() => this.#sendSoon());
-    const holds = fence();
-    this.#described = canonical(description);
-    const described = { nodeId, description, bootId, ...(address !== undefined && { address }) };
-    const opening = { kind: 'openSession', version: 1, ...described } as const;
-    this.#attempt('opening the session', () => {
-      this.#connection.send(holds === undefined ? opening : { ...opening, holds });
-      this.#awaitAnswer('opening the session', RPC_TIMEOUT_MS);
+    this.#connection.onClose((reason) => this.#close(reason));
+    outbox.onPending(() => this.#scheduleSend());
+    const appliedFence = fence();
+    this.#sentDescription = serialize(description);
+    const nodeFields = { nodeId, description, bootId, ...(address !== undefined && { address }) };
+    const request = { kind: 'openSession', version: 1, ...nodeFields } as const;
+    this.#runGuarded('opening the session', () => {
+      this.#connection.send(appliedFence === undefined ? request : { ...request, appliedFence });
+      this.#awaitResponse('opening the session', RPC_TIMEOUT_MS);
     });
     try {
       return await this.#ended.promise;
     } finally {
       signal.removeEventListener('abort', stop);
-      outbox.onFilled(() => undefined);
+      outbox.onPending(() => undefined);
     }
   }
 
   #receive(message: ManagerMessage): void {
-    if (this.#over.signal.aborted) return;
+    if (this.#closed.signal.aborted) return;
     switch (message.kind) {
       case 'session':
-        this.#opened(message);
+        this.#handleOpened(message);
         return;
       case 'cluster':
-        this.#options.onTold({ ...message, epoch: this.#epoch });
+        this.#options.onClusterInfo({ ...message, epoch: this.#epoch });
         return;
       case 'heartbeatAck':
         this.#periodMs = message.heartbeatPeriodMs;
-        this.#alarms.disarm('answer');
-        this.#alarms.arm('beat', message.heartbeatPeriodMs, () => this.#beat());
+        this.#timers.cancel('response');
+        this.#timers.set('heartbeat', message.heartbeatPeriodMs, () => this.#sendHeartbeat());
         return;
       case 'assignments':
         this.#assign(message.assignments);
         return;
-      case 'withdrawn':
-        this.#options.onWithdrawn(message.tasks);
+      case 'drained':
+        this.#options.onDrained(message.tasks);
         return;
       case 'statusesAck':
-        this.#acknowledged(message.batch);
+        this.#handleStatusesAck(message.batch);
         return;
       case 'sessionEnded':
-        this.#end(message.reason, message.removed && !this.#isOlder(message.fence));
+        this.#close(message.reason, message.removed && !this.#isStale(message.fence));
         return;
       case 'openLogs':
         this.#logs.open(message);
         return;
       case 'moreLogs':
-        this.#logs.more(message);
+        this.#logs.grant(message);
         return;
       case 'closeLogs':
         this.#logs.close(message);
         return;
       case 'trust':
       case 'joined':
-      case 'joinRefused':
-        this.#end(`the manager answers a question that was not asked: ${message.kind}`);
+      case 'joinRejected':
+        this.#close(`unexpected message from the manager: ${message.kind}`);
         return;
     }
   }
 
-  #opened(message: Extract<ManagerMessage, { kind: 'session' }>): void {
+  #handleOpened(message: Extract<ManagerMessage, { kind: 'session' }>): void {
     if (this.#id !== undefined) return;
     const { sessionId, epoch, managers, role, trust, level } = message;
     if (epoch !== undefined && epoch < (this.#options.fence()?.epoch ?? 0)) {
-      this.#end('the manager’s epoch is older than what this node obeyed');
+      this.#close("the manager's epoch is older than this node's applied assignments");
       return;
     }
     this.#id = sessionId;
     this.#epoch = epoch;
     this.#periodMs = message.heartbeatPeriodMs;
-    this.#alarms.disarm('answer');
+    this.#timers.cancel('response');
     this.#onOpened();
     this.#options.log.info({ sessionId }, 'session opened');
     this.#options.onOpened(managers);
-    if (managers !== undefined && role !== undefined) this.#options.onTold({ managers, role, trust, level, epoch });
-    this.#beat();
+    if (managers !== undefined && role !== undefined)
+      this.#options.onClusterInfo({ managers, role, trust, level, epoch });
+    this.#sendHeartbeat();
     this.#sendStatuses();
-    this.#alarms.arm('description', DESCRIPTION_CHECK_MS, () => this.checkDescription());
+    this.#timers.set('description', DESCRIPTION_CHECK_MS, () => this.checkDescription());
   }
 
-  /** A state of the cluster from before what this node obeyed: its word that the node is none of it decides nothing. */
-  #isOlder(fence: Fence | undefined): boolean {
-    const held = this.#options.fence();
-    return fence !== undefined && held !== undefined && compareFences(fence, held) < 0;
+  /**
+   * Returns whether `fence` is older than the applied assignments. A removal notice based on such stale cluster state
+   * is ignored.
+   */
+  #isStale(fence: Fence | undefined): boolean {
+    const applied = this.#options.fence();
+    return fence !== undefined && applied !== undefined && compareFences(fence, applied) < 0;
   }
 
-  /** The first beat follows the opening at once; each answer says when the next is due. */
-  #beat(): void {
+  /**
+   * Sends a heartbeat. The first follows the session opening immediately, and each acknowledgment sets the time of the
+   * next.
+   */
+  #sendHeartbeat(): void {
     if (this.#id === undefined) return;
     this.#connection.send({ kind: 'heartbeat', sessionId: this.#id });
-    const patienceMs = Math.max(MIN_SILENCE_MS, SILENT_PERIODS * this.#periodMs);
-    this.#awaitAnswer('a heartbeat', Math.min(RPC_TIMEOUT_MS, patienceMs));
+    const timeoutMs = Math.max(MIN_HEARTBEAT_TIMEOUT_MS, HEARTBEAT_TIMEOUT_PERIODS * this.#periodMs);
+    this.#awaitResponse('a heartbeat', Math.min(RPC_TIMEOUT_MS, timeoutMs));
   }
 
   #assign(assignments: Assignments): void {
     const isComplete = assignments.kind === 'complete';
-    if (isComplete && !this.#sets.isNext(assignments)) return;
-    const answer = this.#options.assign(assignments);
-    if (answer === 'more') {
-      if (isComplete) this.#sets.noteMore();
-    } else if (answer === 'acknowledge') {
-      if (isComplete) this.#sets.noteWhole();
-      this.#acknowledgeWhenInForce(assignments.fence);
-    } else if (answer === 'needComplete') {
-      this.#sets.need();
+    if (isComplete && !this.#fullSync.isNext(assignments)) return;
+    const result = this.#options.assign(assignments);
+    if (result === 'more') {
+      if (isComplete) this.#fullSync.onChunkApplied();
+    } else if (result === 'acknowledge') {
+      if (isComplete) this.#fullSync.onSetApplied();
+      this.#acknowledgeWhenApplied(assignments.fence);
+    } else if (result === 'needComplete') {
+      this.#fullSync.requestSync();
     } else {
-      this.#options.log.warn({ fence: assignments.fence }, 'stale assignments refused');
+      this.#options.log.warn({ fence: assignments.fence }, 'rejected stale assignments');
       if (!isComplete) return;
-      // A manager that lags behind what this node obeyed, or one of a cluster that was restored from before: another may do better.
-      this.#end('the manager’s assignments are older than what this node obeyed');
+      // This manager is lagging, or its cluster was restored from an older backup. Another manager may have newer
+      // state.
+      this.#close("the manager's assignments are older than this node's applied assignments");
     }
   }
 
-  /** One wait at a time: where the kernel can't take what it is told, no more than the newest is left to be acknowledged. */
-  #acknowledgeWhenInForce(fence: Fence): void {
+  /**
+   * Acknowledges assignments once they have taken effect. Only one wait runs at a time, so if the kernel update is
+   * stuck, only the newest fence stays queued.
+   */
+  #acknowledgeWhenApplied(fence: Fence): void {
     const isWaiting = this.#unacknowledged !== undefined;
     this.#unacknowledged = fence;
-    if (!isWaiting) this.#awaitForce(fence);
+    if (!isWaiting) this.#waitAndAcknowledge(fence);
   }
 
-  #awaitForce(fence: Fence): void {
-    const { clock, inForce, log } = this.#options;
-    const { signal } = this.#over;
-    inForce(signal).then(
+  #waitAndAcknowledge(fence: Fence): void {
+    const { clock, waitForApplied, log } = this.#options;
+    const { signal } = this.#closed;
+    waitForApplied(signal).then(
       () => {
         const newest = this.#unacknowledged;
         this.#unacknowledged = undefined;
         if (this.#id === undefined || signal.aborted) return;
         this.#connection.send({ kind: 'applied', sessionId: this.#id, fence });
-        if (newest !== undefined && newest !== fence) this.#acknowledgeWhenInForce(newest);
+        if (newest !== undefined && newest !== fence) this.#acknowledgeWhenApplied(newest);
       },
       (error: unknown) => {
         if (signal.aborted) return;
-        log.error({ reason: messageOf(error) }, 'agent state not written');
-        const again = () => {
-          if (!signal.aborted) this.#awaitForce(this.#unacknowledged ?? fence);
+        log.error({ reason: messageOf(error) }, 'failed to write agent state');
+        const retry = () => {
+          if (!signal.aborted) this.#waitAndAcknowledge(this.#unacknowledged ?? fence);
         };
-        sleep(clock, SAVE_RETRY_MS, signal).then(again, () => undefined);
+        sleep(clock, SAVE_RETRY_MS, signal).then(retry, () => undefined);
       },
     );
   }
 
-  /** After this turn, so that what one message changed travels together. */
-  #sendSoon(): void {
-    if (this.#isSendDue) return;
-    this.#isSendDue = true;
+  /** Sends statuses in a microtask, so that all changes caused by one message go in one batch. */
+  #scheduleSend(): void {
+    if (this.#isSendScheduled) return;
+    this.#isSendScheduled = true;
     queueMicrotask(() => {
-      this.#isSendDue = false;
+      this.#isSendScheduled = false;
       this.#sendStatuses();
     });
   }
 
-  /** One batch at a time: what changes while it travels is collected for the next. */
+  /** Sends one batch at a time. Changes made while a batch is in flight go into the next one. */
   #sendStatuses(): void {
-    if (this.#id === undefined || this.#sent !== undefined || this.#over.signal.aborted) return;
-    const entries = this.#options.outbox.first(MAX_BATCH_STATUSES);
+    if (this.#id === undefined || this.#sent !== undefined || this.#closed.signal.aborted) return;
+    const entries = this.#options.outbox.peek(MAX_BATCH_STATUSES);
     if (entries.length === 0) return;
     this.#batch += 1;
     this.#sent = { batch: this.#batch, entries };
     const batch = { kind: 'statuses', sessionId: this.#id, batch: this.#batch, statuses: entries } as const;
-    this.#attempt('statuses of tasks', () => this.#connection.send(batch));
-    if (this.#over.signal.aborted) return;
-    this.#alarms.arm('ack', ACK_TIMEOUT_MS, () => {
+    this.#runGuarded('sending task statuses', () => this.#connection.send(batch));
+    if (this.#closed.signal.aborted) return;
+    this.#timers.set('ack', ACK_TIMEOUT_MS, () => {
       this.#sent = undefined;
       this.#sendStatuses();
     });
   }
 
-  #acknowledged(batch: number): void {
+  #handleStatusesAck(batch: number): void {
     if (this.#sent?.batch !== batch) return;
     this.#options.outbox.acknowledge(this.#sent.entries);
     this.#sent = undefined;
-    this.#alarms.disarm('ack');
+    this.#timers.cancel('ack');
     this.#sendStatuses();
   }
 
-  /** Tells the manager of the node anew where it has changed, and looks again in a while. */
+  /** Sends the node description if it has changed, and schedules the next check. */
   checkDescription(): void {
     const { describe, log } = this.#options;
     const next = () => {
-      if (!this.#over.signal.aborted)
-        this.#alarms.arm('description', DESCRIPTION_CHECK_MS, () => this.checkDescription());
+      if (!this.#closed.signal.aborted)
+        this.#timers.set('description', DESCRIPTION_CHECK_MS, () => this.checkDescription());
     };
-    describe(this.#over.signal).then(
+    describe(this.#closed.signal).then(
       (description) => {
-        const described = canonical(description);
-        if (this.#id !== undefined && !this.#over.signal.aborted && described !== this.#described) {
-          this.#described = described;
-          const news = { kind: 'description', sessionId: this.#id, description } as const;
-          this.#attempt('the node’s description', () => this.#connection.send(news));
+        const serialized = serialize(description);
+        if (this.#id !== undefined && !this.#closed.signal.aborted && serialized !== this.#sentDescription) {
+          this.#sentDescription = serialized;
+          const update = { kind: 'description', sessionId: this.#id, description } as const;
+          this.#runGuarded('sending the node description', () => this.#connection.send(update));
         }
         next();
       },
       (error: unknown) => {
-        log.debug({ reason: messageOf(error) }, 'node not described');
+        log.debug({ reason: messageOf(error) }, 'failed to describe the node');
         next();
       },
     );
   }
 
-  /** What fails here ends the session, and not the daemon with all that it serves; the next one begins from the start. */
-  #attempt(what: string, work: () => void): void {
+  /**
+   * Runs `work`. An error ends only this session instead of crashing the daemon, and the next session starts from a
+   * clean state.
+   */
+  #runGuarded(what: string, work: () => void): void {
     try {
       work();
     } catch (error) {
       this.#options.log.error({ what, reason: messageOf(error) }, 'session failed');
-      this.#end(`${what} failed: ${messageOf(error)}`);
+      this.#close(`${what} failed: ${messageOf(error)}`);
     }
   }
 
   /**
-   * In two halves: a pause of this process uses up one of them, and what came meanwhile is heard in the other. While bytes come the manager
-   * is there, and its answer stands behind a large message: it is to hear of this node all the same.
+   * Ends the session if the manager does not respond within `timeoutMs`.
+   *
+   * The timeout runs in two halves. A pause of this process uses up only one, and messages that arrived during the
+   * pause are read in the other. If bytes are still arriving, the manager is alive and its response is queued behind a
+   * large message, so the agent sends another heartbeat instead.
    */
-  #awaitAnswer(what: string, timeoutMs: number, halves = 2): void {
-    const before = this.#connection.arrivedBytes?.();
-    this.#alarms.arm('answer', timeoutMs / 2, () => {
-      if (this.#id !== undefined && this.#connection.arrivedBytes?.() !== before) this.#beat();
-      else if (halves > 1) this.#awaitAnswer(what, timeoutMs, halves - 1);
-      else this.#end(baseError('deadline-passed', { what, timeoutMs }).message);
+  #awaitResponse(what: string, timeoutMs: number, halves = 2): void {
+    const before = this.#connection.receivedBytes?.();
+    this.#timers.set('response', timeoutMs / 2, () => {
+      if (this.#id !== undefined && this.#connection.receivedBytes?.() !== before) this.#sendHeartbeat();
+      else if (halves > 1) this.#awaitResponse(what, timeoutMs, halves - 1);
+      else this.#close(baseError('deadline-exceeded', { what, timeoutMs }).message);
     });
   }
 
-  #end(reason: string, removed = false): void {
-    if (this.#over.signal.aborted) return;
-    this.#alarms.clear();
-    this.#sets.end();
-    this.#logs.end();
-    this.#over.abort(agentError('session-lost', { reason }));
+  #close(reason: string, removed = false): void {
+    if (this.#closed.signal.aborted) return;
+    this.#timers.clear();
+    this.#fullSync.cancelRetry();
+    this.#logs.closeAll();
+    this.#closed.abort(agentError('session-lost', { reason }));
     this.#connection.close(reason);
     this.#ended.resolve({ reason, removed, wasOpen: this.#id !== undefined });
   }
 }
 
-function canonical(description: NodeDescription): string {
+function serialize(description: NodeDescription): string {
   return JSON.stringify(description, (_key, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value));
 }
 
-/** Wake-ups by name: setting one replaces the one before. */
-class Alarms<Name extends string> {
+/** Named timers. Setting a timer replaces the previous one with the same name. */
+class Timers<Name extends string> {
   readonly #clock: Clock;
-  readonly #set = new Map<Name, Cancel>();
+  readonly #timers = new Map<Name, Cancel>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  arm(name: Name, delayMs: number, wake: () => void): void {
-    this.disarm(name);
-    this.#set.set(name, this.#clock.after(delayMs, wake));
+  set(name: Name, delayMs: number, wake: () => void): void {
+    this.cancel(name);
+    this.#timers.set(name, this.#clock.after(delayMs, wake));
   }
 
-  disarm(name: Name): void {
-    this.#set.get(name)?.();
-    this.#set.delete(name);
+  cancel(name: Name): void {
+    this.#timers.get(name)?.();
+    this.#timers.delete(name);
   }
 
   clear(): void {
-    for (const cancel of this.#set.values()) cancel();
-    this.#set.clear();
+    for (const cancelTimer of this.#timers.values()) cancelTimer();
+    this.#timers.clear();
   }
 }

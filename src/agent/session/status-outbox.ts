@@ -6,33 +6,33 @@ export interface OutboxEntry {
 }
 
 /**
- * Statuses that no manager has acknowledged yet: the last one of each task, at least once. Grows with the tasks of the node, not
- * with what happens to them.
+ * The latest status of each task that no manager has acknowledged yet. Each is delivered at least once. The outbox
+ * grows with the number of tasks, not with the number of status changes.
  */
 export class StatusOutbox {
   readonly #pending = new Map<TaskId, TaskStatus>();
   readonly #onAcknowledged: (taskId: TaskId) => void;
-  #onFilled: () => void = () => undefined;
+  #onPending: () => void = () => undefined;
 
-  /** `onAcknowledged`: the task's last status is in the store. */
+  /** @param onAcknowledged Called when a task's latest status has been committed to the store. */
   constructor(onAcknowledged: (taskId: TaskId) => void = () => undefined) {
     this.#onAcknowledged = onAcknowledged;
   }
 
-  /** Called, within `put`, when there is something to send. */
-  onFilled(listener: () => void): void {
-    this.#onFilled = listener;
+  /** Sets the listener that `put` calls synchronously when there is something to send. */
+  onPending(listener: () => void): void {
+    this.#onPending = listener;
   }
 
   put(taskId: TaskId, status: TaskStatus): void {
-    // Taken out first: the order is that of the last change, so that no task waits behind one that changes all the time.
+    // Delete first to move the task to the end of the queue, so that a frequently changing task cannot starve others.
     this.#pending.delete(taskId);
     this.#pending.set(taskId, status);
-    this.#onFilled();
+    this.#onPending();
   }
 
-  /** Up to `limit` of them, the longest waiting first. They stay until acknowledged. */
-  first(limit: number): readonly OutboxEntry[] {
+  /** Returns up to `limit` entries, oldest first. They stay in the outbox until they are acknowledged. */
+  peek(limit: number): readonly OutboxEntry[] {
     const entries: OutboxEntry[] = [];
     for (const [taskId, status] of this.#pending) {
       if (entries.length >= limit) break;
@@ -41,7 +41,7 @@ export class StatusOutbox {
     return entries;
   }
 
-  /** These are in the store. A task that has changed since stays. */
+  /** Removes entries that the manager has committed. A task whose status has changed since stays in the outbox. */
   acknowledge(entries: readonly OutboxEntry[]): void {
     for (const { taskId, status } of entries) {
       if (this.#pending.get(taskId) !== status) continue;
@@ -54,7 +54,7 @@ export class StatusOutbox {
     return this.#pending.has(taskId);
   }
 
-  /** The managers have forgotten the task. */
+  /** Drops the status of a task that is no longer assigned. */
   forget(taskId: TaskId): void {
     this.#pending.delete(taskId);
   }

@@ -1,84 +1,88 @@
 import { messageOf } from '../../base/index.ts';
 import { isTerminal, type TaskId, type TaskStatus } from '../../model/index.ts';
 import type { AgentLog } from '../dependencies.ts';
-import type { StateMarks } from '../state/dirty-tracker.ts';
+import type { DirtyTracker } from '../state/dirty-tracker.ts';
 import type { StatusOutbox } from './status-outbox.ts';
 
-export interface StatusReportsOptions {
+export interface StatusReporterOptions {
   readonly outbox: StatusOutbox;
   readonly log: AgentLog;
-  /** Resolves when the agent's record, with the statuses as they are now, is durable. */
+  /** Resolves when the agent's state, including the current statuses, is durable. */
   readonly save: () => Promise<void>;
-  /** The record has changed; nobody waits for it. */
+  /** Schedules a save without waiting for it. */
   readonly touch: () => void;
-  readonly marks: Pick<StateMarks, 'markStatus'>;
-  readonly isHeld: (taskId: TaskId) => boolean;
+  readonly marks: Pick<DirtyTracker, 'markStatus'>;
+  readonly isAssigned: (taskId: TaskId) => boolean;
 }
 
-/** Decides when a status may be told: an end once it is durable, the rest at once. */
-export class StatusReports {
-  readonly #options: StatusReportsOptions;
+/**
+ * Decides when to report a status. A terminal status is reported once it is durable, and any other status immediately.
+ */
+export class StatusReporter {
+  readonly #options: StatusReporterOptions;
   /**
-   * Statuses of tasks from an earlier process, until the engine was asked: that process may have told more than it had written, and
-   * a manager should not hear of a lower state again.
+   * Statuses of restored tasks, deferred until the engine's containers are listed. The previous process may have
+   * reported a later state than it persisted, and a manager must not see the state regress.
    */
-  #heldBack: Map<TaskId, TaskStatus> | undefined = new Map();
+  #deferred: Map<TaskId, TaskStatus> | undefined = new Map();
 
-  /** Ended tasks whose end is on its way to the disk: not acknowledged, though not in the outbox yet. */
+  /** Tasks whose terminal status is being persisted. They are unacknowledged but not in the outbox yet. */
   readonly #beingSaved = new Set<TaskId>();
 
-  constructor(options: StatusReportsOptions) {
+  constructor(options: StatusReporterOptions) {
     this.#options = options;
   }
 
-  /** `isRestored`: the task is known from an earlier process. */
+  /** Reports a task's status. `isRestored` is true if the task was restored from the state file. */
   report(taskId: TaskId, status: TaskStatus, isRestored: boolean): void {
-    const { isHeld, log, marks, outbox, save, touch } = this.#options;
-    if (isHeld(taskId)) marks.markStatus(taskId);
+    const { isAssigned, log, marks, outbox, save, touch } = this.#options;
+    if (isAssigned(taskId)) marks.markStatus(taskId);
     if (!isTerminal(status.State)) {
-      if (isRestored && this.#heldBack !== undefined) this.#heldBack.set(taskId, status);
+      if (isRestored && this.#deferred !== undefined) this.#deferred.set(taskId, status);
       else outbox.put(taskId, status);
       touch();
       return;
     }
-    this.#heldBack?.delete(taskId);
-    // An end that a manager has heard of must not be undone by a crash of this process: durable first.
+    this.#deferred?.delete(taskId);
+    // Persist a terminal status first, so that a crash cannot undo a status that a manager has already received.
     this.#beingSaved.add(taskId);
     const send = () => {
       this.#beingSaved.delete(taskId);
       this.#put(taskId, status);
     };
     save().then(send, (error: unknown) => {
-      // A full disk must not keep the cluster from replacing what has ended.
-      log.error({ taskId, reason: messageOf(error) }, 'agent state not written');
+      // Report it anyway, because a full disk must not prevent the cluster from replacing the task.
+      log.error({ taskId, reason: messageOf(error) }, 'failed to write agent state');
       send();
     });
   }
 
-  /** A remembered status that no manager has acknowledged. */
-  hold(taskId: TaskId, status: TaskStatus): void {
-    this.#heldBack?.set(taskId, status);
+  /** Defers a restored status that no manager has acknowledged. */
+  defer(taskId: TaskId, status: TaskStatus): void {
+    this.#deferred?.set(taskId, status);
   }
 
-  /** The engine was asked, or does not answer: what was held back is told. */
-  release(): void {
-    const heldBack = this.#heldBack;
-    this.#heldBack = undefined;
-    for (const [taskId, status] of heldBack ?? []) this.#put(taskId, status);
+  /**
+   * Reports the deferred statuses. Call this once the engine has listed its containers or is found to be unavailable.
+   */
+  flushDeferred(): void {
+    const deferred = this.#deferred;
+    this.#deferred = undefined;
+    for (const [taskId, status] of deferred ?? []) this.#put(taskId, status);
   }
 
   isPending(taskId: TaskId): boolean {
-    const isWaiting = this.#beingSaved.has(taskId) || this.#heldBack?.has(taskId) === true;
+    const isWaiting = this.#beingSaved.has(taskId) || this.#deferred?.has(taskId) === true;
     return isWaiting || this.#options.outbox.isPending(taskId);
   }
 
-  /** The managers have forgotten the task. */
+  /** Drops the status of a task that is no longer assigned. */
   forget(taskId: TaskId): void {
-    this.#heldBack?.delete(taskId);
+    this.#deferred?.delete(taskId);
     this.#options.outbox.forget(taskId);
   }
 
   #put(taskId: TaskId, status: TaskStatus): void {
-    if (this.#options.isHeld(taskId)) this.#options.outbox.put(taskId, status);
+    if (this.#options.isAssigned(taskId)) this.#options.outbox.put(taskId, status);
   }
 }

@@ -1,54 +1,54 @@
-import type { NetworkFact, TaskId } from '../../model/index.ts';
+import type { EndpointRecord, TaskId } from '../../model/index.ts';
 import type { AgentRecord, StateChange, StateHead, TaskRecord } from './state.ts';
 
-/** Tasks and templates in one frame of the file: packing one takes 1 ms. */
+/** Limits per frame of the state file, chosen so that encoding a frame takes about 1 ms. */
 const MAX_FRAME_TASKS = 250;
 const MAX_FRAME_TEMPLATES = 50;
-const MAX_FRAME_FACTS = 1_000;
+const MAX_FRAME_RECORDS = 1_000;
 
-/** What the agent remembers, as it is now. */
+/** Provides the agent's current state for persistence. */
 export interface StateSource {
   head(): StateHead;
   task(id: TaskId): TaskRecord | undefined;
   template(key: string): AgentRecord['templates'][number] | undefined;
-  fact(key: string): NetworkFact | undefined;
-  /** Everything. Walks all tasks. */
-  whole(): AgentRecord;
+  endpointRecord(key: string): EndpointRecord | undefined;
+  /** Returns the full state. Scans all tasks. */
+  snapshot(): AgentRecord;
 }
 
-/** What of a task is to be written, the least first. */
-type TaskMark = 'acknowledged' | 'status' | 'whole';
-const weight: Readonly<Record<TaskMark, number>> = { acknowledged: 0, status: 1, whole: 2 };
+/** How much of a task must be written, from least to most. */
+type TaskMark = 'acknowledged' | 'status' | 'full';
+const weight: Readonly<Record<TaskMark, number>> = { acknowledged: 0, status: 1, full: 2 };
 
-/** What changed since the last write, by name: the work of a write grows with it. */
-export class StateMarks {
+/** Tracks which keys changed since the last write, so that the cost of a write is proportional to the changes. */
+export class DirtyTracker {
   #head = false;
-  #everything = false;
+  #all = false;
   readonly #tasks = new Map<TaskId, TaskMark>();
   readonly #templates = new Set<string>();
-  readonly #facts = new Set<string>();
+  readonly #endpointRecords = new Set<string>();
 
   get isEmpty(): boolean {
-    const named = this.#tasks.size + this.#templates.size + this.#facts.size;
-    return !this.#head && !this.#everything && named === 0;
+    const dirtyCount = this.#tasks.size + this.#templates.size + this.#endpointRecords.size;
+    return !this.#head && !this.#all && dirtyCount === 0;
   }
 
-  /** More than can be named changed. */
-  get isEverything(): boolean {
-    return this.#everything;
+  /** Whether the full state must be rewritten. */
+  get isAllDirty(): boolean {
+    return this.#all;
   }
 
-  markEverything(): void {
-    this.#everything = true;
+  markAll(): void {
+    this.#all = true;
   }
 
   markHead(): void {
     this.#head = true;
   }
 
-  /** The task is new, was assigned anew, or is gone. */
+  /** Marks a task that was added, reassigned or removed. */
   markTask(id: TaskId): void {
-    this.#mark(id, 'whole');
+    this.#mark(id, 'full');
   }
 
   markStatus(id: TaskId): void {
@@ -63,19 +63,19 @@ export class StateMarks {
     this.#templates.add(key);
   }
 
-  markFact(key: string): void {
-    this.#facts.add(key);
+  markEndpointRecord(key: string): void {
+    this.#endpointRecords.add(key);
   }
 
   clear(): void {
     this.#head = false;
-    this.#everything = false;
+    this.#all = false;
     this.#tasks.clear();
     this.#templates.clear();
-    this.#facts.clear();
+    this.#endpointRecords.clear();
   }
 
-  /** What is marked, as it is now; the last one carries the head. */
+  /** Returns the current values of everything marked. The last change includes the head if it is marked. */
   changes(source: StateSource): StateChange[] {
     const tasks: TaskRecord[] = [];
     const statuses: Array<readonly [TaskId, NonNullable<TaskRecord['status']>]> = [];
@@ -84,7 +84,7 @@ export class StateMarks {
     for (const [id, mark] of this.#tasks) {
       const record = source.task(id);
       if (record === undefined) removedTasks.push(id);
-      else if (mark === 'whole' || record.status === undefined) tasks.push(record);
+      else if (mark === 'full' || record.status === undefined) tasks.push(record);
       else {
         if (mark === 'status') statuses.push([id, record.status]);
         if (record.isAcknowledged) acknowledged.push(id);
@@ -97,49 +97,49 @@ export class StateMarks {
       if (template === undefined) removedTemplates.push(key);
       else templates.push(template);
     }
-    const facts: NetworkFact[] = [];
-    const removedFacts: string[] = [];
-    for (const key of this.#facts) {
-      const fact = source.fact(key);
-      if (fact === undefined) removedFacts.push(key);
-      else facts.push(fact);
+    const endpointRecords: EndpointRecord[] = [];
+    const removedEndpointRecords: string[] = [];
+    for (const key of this.#endpointRecords) {
+      const endpointRecord = source.endpointRecord(key);
+      if (endpointRecord === undefined) removedEndpointRecords.push(key);
+      else endpointRecords.push(endpointRecord);
     }
-    const slices = sliced({ tasks, templates, facts });
-    const rest: StateChange[] = [];
+    const frames = splitIntoFrames({ tasks, templates, endpointRecords });
+    const statusFrames: StateChange[] = [];
     for (let from = 0; from < statuses.length; from += MAX_FRAME_TASKS)
-      rest.push({ statuses: statuses.slice(from, from + MAX_FRAME_TASKS) });
+      statusFrames.push({ statuses: statuses.slice(from, from + MAX_FRAME_TASKS) });
     const last = {
       acknowledged,
       removedTasks,
       removedTemplates,
-      removedFacts,
+      removedEndpointRecords,
       ...(this.#head && { head: source.head() }),
     };
-    return [...slices, ...rest, last];
+    return [...frames, ...statusFrames, last];
   }
 
   #mark(id: TaskId, mark: TaskMark): void {
-    const known = this.#tasks.get(id);
-    if (known === undefined || weight[known] < weight[mark]) this.#tasks.set(id, mark);
+    const existing = this.#tasks.get(id);
+    if (existing === undefined || weight[existing] < weight[mark]) this.#tasks.set(id, mark);
   }
 }
 
-/** A whole record as changes to nothing. */
-export function wholeChanges({ tasks, templates, facts = [], ...head }: AgentRecord): StateChange[] {
-  return [...sliced({ tasks, templates, facts }), { head }];
+/** Converts a full record into changes that rebuild it from an empty state. */
+export function snapshotChanges({ tasks, templates, endpointRecords = [], ...head }: AgentRecord): StateChange[] {
+  return [...splitIntoFrames({ tasks, templates, endpointRecords }), { head }];
 }
 
-function sliced({
+function splitIntoFrames({
   tasks,
   templates,
-  facts,
-}: Required<Pick<AgentRecord, 'tasks' | 'templates' | 'facts'>>): StateChange[] {
-  const slices: StateChange[] = [];
-  for (let from = 0; from < facts.length; from += MAX_FRAME_FACTS)
-    slices.push({ facts: facts.slice(from, from + MAX_FRAME_FACTS) });
+  endpointRecords,
+}: Required<Pick<AgentRecord, 'tasks' | 'templates' | 'endpointRecords'>>): StateChange[] {
+  const frames: StateChange[] = [];
+  for (let from = 0; from < endpointRecords.length; from += MAX_FRAME_RECORDS)
+    frames.push({ endpointRecords: endpointRecords.slice(from, from + MAX_FRAME_RECORDS) });
   for (let from = 0; from < templates.length; from += MAX_FRAME_TEMPLATES)
-    slices.push({ templates: templates.slice(from, from + MAX_FRAME_TEMPLATES) });
+    frames.push({ templates: templates.slice(from, from + MAX_FRAME_TEMPLATES) });
   for (let from = 0; from < tasks.length; from += MAX_FRAME_TASKS)
-    slices.push({ tasks: tasks.slice(from, from + MAX_FRAME_TASKS) });
-  return slices;
+    frames.push({ tasks: tasks.slice(from, from + MAX_FRAME_TASKS) });
+  return frames;
 }

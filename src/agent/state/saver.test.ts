@@ -13,15 +13,18 @@ import type { AgentRecord, TaskRecord } from './state.ts';
 
 const settled = () => new Promise((resolve) => setImmediate(resolve));
 
-/** A disk whose writes wait until they are let through; a crash leaves of the one under way whatever a disk may. */
+/**
+ * Storage whose writes block until the test finishes or fails them. A crash can leave the pending write in any state
+ * that a real disk could.
+ */
 class SlowStorage implements AgentStateStorage {
   content: Uint8Array | undefined;
   readonly writes: Array<{ readonly kind: 'replace' | 'append'; readonly bytes: Uint8Array }> = [];
   #pending: { readonly finish: () => void; readonly fail: (error: Error) => void } | undefined;
 
   read = async () => this.content;
-  replace = (parts: Iterable<Uint8Array>) => this.#write('replace', parts);
-  append = (parts: Iterable<Uint8Array>) => this.#write('append', parts);
+  replace = (chunks: Iterable<Uint8Array>) => this.#write('replace', chunks);
+  append = (chunks: Iterable<Uint8Array>) => this.#write('append', chunks);
   close = async () => undefined;
 
   get isWriting(): boolean {
@@ -38,7 +41,7 @@ class SlowStorage implements AgentStateStorage {
     await settled();
   }
 
-  /** The content that the next process may find. */
+  /** Returns content that the next process could find after a crash. */
   afterCrash(random: Random): Uint8Array | undefined {
     const write = this.#pending === undefined ? undefined : this.writes.at(-1);
     if (write === undefined) return this.content;
@@ -49,8 +52,8 @@ class SlowStorage implements AgentStateStorage {
     return Buffer.concat([this.content ?? new Uint8Array(), tail]);
   }
 
-  #write(kind: 'replace' | 'append', parts: Iterable<Uint8Array>): Promise<void> {
-    const bytes = Buffer.concat([...parts]);
+  #write(kind: 'replace' | 'append', chunks: Iterable<Uint8Array>): Promise<void> {
+    const bytes = Buffer.concat([...chunks]);
     this.writes.push({ kind, bytes });
     return new Promise((resolve, reject) => {
       const finish = () => {
@@ -60,7 +63,7 @@ class SlowStorage implements AgentStateStorage {
       };
       const fail = (error: Error) => {
         this.#pending = undefined;
-        // Half of it is on the disk, or nothing.
+        // A failed append leaves half of its data on the disk. A failed replace leaves none.
         if (kind === 'append')
           this.content = Buffer.concat([this.content ?? new Uint8Array(), bytes.subarray(0, bytes.length >> 1)]);
         reject(error);
@@ -70,21 +73,21 @@ class SlowStorage implements AgentStateStorage {
   }
 }
 
-/** What a node remembers, changed by the test. */
-class Memory implements StateSource {
-  fact = () => undefined;
+/** An in-memory state source that the test modifies. */
+class MemorySource implements StateSource {
+  endpointRecord = () => undefined;
 
   readonly tasks = new Map<TaskId, TaskRecord>();
   index = 1;
   head = () => ({ nodeId: NODE, bootId: 'b', fence: fence(this.index) });
   task = (id: TaskId) => this.tasks.get(id);
   template = () => template();
-  whole = (): AgentRecord => ({ ...this.head(), tasks: [...this.tasks.values()], templates: [template()] });
+  snapshot = (): AgentRecord => ({ ...this.head(), tasks: [...this.tasks.values()], templates: [template()] });
 }
 
-function world() {
+function setUp() {
   const storage = new SlowStorage();
-  const memory = new Memory();
+  const memory = new MemorySource();
   const clock = new ManualClock();
   const random = new SeededRandom(5);
   const saver = new StateSaver({ storage, source: () => memory, clock, random, log: silentLog });
@@ -98,8 +101,8 @@ function world() {
 }
 
 describe('saving', () => {
-  test('one write at a time, one for all who asked before it began', async () => {
-    const { saver, storage, put } = world();
+  test('runs one write at a time and coalesces the saves requested before it starts', async () => {
+    const { saver, storage, put } = setUp();
     put('a');
     const first = Promise.all([saver.save(), saver.save()]);
     await settled();
@@ -115,8 +118,8 @@ describe('saving', () => {
     expect(storage.writes).toHaveLength(2);
   });
 
-  test('nothing is written when nothing changed', async () => {
-    const { saver, storage, put } = world();
+  test('writes nothing when nothing changed', async () => {
+    const { saver, storage, put } = setUp();
     put('a');
     const first = saver.save();
     await settled();
@@ -126,8 +129,8 @@ describe('saving', () => {
     expect(storage.writes).toHaveLength(1);
   });
 
-  test('what nobody waits for is written soon, together', async () => {
-    const { saver, storage, clock } = world();
+  test('batches background saves into one delayed write', async () => {
+    const { saver, storage, clock } = setUp();
     saver.touch();
     saver.touch();
     await settled();
@@ -139,20 +142,20 @@ describe('saving', () => {
     await saver.close();
   });
 
-  test('what was to be written soon is written before the end, unless the disk refuses it', async () => {
-    for (const isRefused of [false, true]) {
-      const { saver, storage } = world();
+  test('flushes a scheduled save on close and closes even if the write fails', async () => {
+    for (const writeFails of [false, true]) {
+      const { saver, storage } = setUp();
       saver.touch();
       const closed = saver.close();
       await settled();
       expect(storage.writes).toHaveLength(1);
-      await (isRefused ? storage.fail() : storage.finish());
+      await (writeFails ? storage.fail() : storage.finish());
       await closed;
     }
   });
 
-  test('the bytes of a change do not grow with the tasks', async () => {
-    const { saver, storage, put } = world();
+  test('writes a change in a size that is independent of the number of tasks', async () => {
+    const { saver, storage, put } = setUp();
     for (let i = 0; i < 2000; i++) put(`t${i}`);
     const first = saver.save();
     await settled();
@@ -163,13 +166,13 @@ describe('saving', () => {
     await settled();
     await storage.finish();
     await second;
-    const [whole, change] = storage.writes;
-    expect(whole?.bytes.length).toBeGreaterThan(400_000);
+    const [snapshot, change] = storage.writes;
+    expect(snapshot?.bytes.length).toBeGreaterThan(400_000);
     expect(change?.bytes.length).toBeLessThan(400);
   });
 
-  test('after a failure the whole is written, in place of whatever stands there', async () => {
-    const { saver, storage, memory, put } = world();
+  test('replaces the file with a snapshot after a failed write', async () => {
+    const { saver, storage, memory, put } = setUp();
     put('a');
     const first = saver.save();
     await settled();
@@ -186,11 +189,11 @@ describe('saving', () => {
     await storage.finish();
     await third;
     expect(storage.writes.map(({ kind }) => kind)).toEqual(['replace', 'append', 'replace']);
-    expect(decodeState(storage.content ?? new Uint8Array())).toEqual({ record: memory.whole(), cutBytes: 0 });
+    expect(decodeState(storage.content ?? new Uint8Array())).toEqual({ record: memory.snapshot(), truncatedBytes: 0 });
   });
 
-  test('the file does not grow for ever', async () => {
-    const { saver, storage, put } = world();
+  test('keeps the file size bounded', async () => {
+    const { saver, storage, put } = setUp();
     let longest = 0;
     for (let i = 0; i < 6000; i++) {
       put(`t${i % 50}`, i % 100 < 50 ? 'assigned' : 'running');
@@ -205,15 +208,15 @@ describe('saving', () => {
   });
 });
 
-/** What may happen between two looks. */
+/** A change to one task's state. */
 interface Change {
   readonly kind: 'put' | 'run' | 'remove' | 'acknowledge';
   readonly id: string;
 }
-type Act = Change | { readonly kind: 'save' | 'finish' | 'fail' };
+type Action = Change | { readonly kind: 'save' | 'finish' | 'fail' };
 
 const id = fc.constantFrom('a', 'b', 'c', 'd', 'e');
-const act: fc.Arbitrary<Act> = fc.oneof(
+const action: fc.Arbitrary<Action> = fc.oneof(
   {
     weight: 4,
     arbitrary: fc.record({
@@ -225,28 +228,28 @@ const act: fc.Arbitrary<Act> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('fail' as const) }) },
 );
 
-test('after a crash at any moment there is the state of the last acknowledged save, or of one after it', async () => {
+test('recovers the last acknowledged state or a later one after a crash at any point', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(act, { maxLength: 60 }), fc.integer(), async (acts, chance) => {
-      const { saver, storage, memory, put } = world();
-      /** Every state there was, in order, and the one that the last acknowledged save was asked for. */
-      const states: AgentRecord[] = [memory.whole()];
+    fc.asyncProperty(fc.array(action, { maxLength: 60 }), fc.integer(), async (actions, seed) => {
+      const { saver, storage, memory, put } = setUp();
+      /** Every state in order. `acknowledged` is the index of the state that the last successful save covered. */
+      const states: AgentRecord[] = [memory.snapshot()];
       let acknowledged: number | undefined;
-      for (const one of acts) {
-        if ('id' in one) {
-          change(memory, saver, put, one);
-          states.push(memory.whole());
-        } else if (one.kind === 'save') {
+      for (const step of actions) {
+        if ('id' in step) {
+          change(memory, saver, put, step);
+          states.push(memory.snapshot());
+        } else if (step.kind === 'save') {
           const number = states.length - 1;
           const done = () => {
             acknowledged = Math.max(acknowledged ?? 0, number);
           };
-          saver.save().then(done, () => 'a later one writes it');
+          saver.save().then(done, () => 'a later save writes it');
           await settled();
-        } else if (one.kind === 'finish') await storage.finish();
+        } else if (step.kind === 'finish') await storage.finish();
         else await storage.fail();
       }
-      const bytes = storage.afterCrash(new SeededRandom(chance));
+      const bytes = storage.afterCrash(new SeededRandom(seed));
       const found = bytes === undefined ? undefined : sorted(decodeState(bytes).record);
       const possible = states.slice(acknowledged ?? 0).map(sorted);
       if (found === undefined) expect(acknowledged).toBeUndefined();
@@ -257,21 +260,21 @@ test('after a crash at any moment there is the state of the last acknowledged sa
 });
 
 function change(
-  memory: Memory,
+  memory: MemorySource,
   saver: StateSaver,
   put: (id: string, state: 'assigned' | 'running') => void,
   { kind, id: name }: Change,
 ): void {
   const taskId = name as TaskId;
-  const known = memory.tasks.get(taskId);
+  const existing = memory.tasks.get(taskId);
   if (kind === 'put') {
     memory.index += 1;
     saver.marks.markHead();
     put(taskId, 'assigned');
-  } else if (known === undefined) return;
+  } else if (existing === undefined) return;
   else if (kind === 'run') put(taskId, 'running');
   else if (kind === 'acknowledge') {
-    memory.tasks.set(taskId, { ...known, isAcknowledged: true });
+    memory.tasks.set(taskId, { ...existing, isAcknowledged: true });
     saver.marks.markAcknowledged(taskId);
   } else {
     memory.tasks.delete(taskId);

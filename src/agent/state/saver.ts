@@ -2,12 +2,12 @@ import { type Cancel, type Clock, messageOf, type Random } from '../../base/inde
 import { networkError } from '../../network/index.ts';
 import { withDeadline } from '../deadline.ts';
 import type { AgentLog, AgentStateStorage } from '../dependencies.ts';
-import { StateMarks, type StateSource, wholeChanges } from './dirty-tracker.ts';
+import { DirtyTracker, type StateSource, snapshotChanges } from './dirty-tracker.ts';
 import { encodeBatch, encodeStateHeader, SEED_BYTES } from './format.ts';
 
-/** Changes that nobody waits for are written together after so long, ms. */
+/** Changes that no caller waits for are batched and written after this many milliseconds. */
 const LAZY_SAVE_MS = 200;
-/** Changes are appended until they take as much as the whole, but at least this: then the whole is written anew. Bytes. */
+/** The file is rewritten once the appended changes exceed both the size of the snapshot and this many bytes. */
 const MIN_APPENDED_BYTES = 256 * 1024;
 
 export interface StateSaverOptions {
@@ -24,26 +24,27 @@ interface Waiter {
 }
 
 /**
- * Writes the agent's record: what changed is appended, and from time to time the whole is written anew. One write at a time, for all
- * who asked before it began. The first one of a process, and the one after a failure, is of the whole: what such a file ends with is
- * not known.
+ * Persists the agent's state by appending changes and periodically rewriting a full snapshot.
+ *
+ * Only one write runs at a time, and it covers all saves requested before it started. The first write of a process and
+ * the first write after a failure are snapshots, because the end of the file is unknown in those cases.
  */
 export class StateSaver {
-  readonly marks = new StateMarks();
+  readonly marks = new DirtyTracker();
   readonly #options: StateSaverOptions;
   #waiters: Waiter[] = [];
   #cancelLazy: Cancel | undefined;
   #writing: Promise<void> | undefined;
   #seed: Uint8Array | undefined;
   #batch = 0;
-  #wholeBytes = 0;
+  #snapshotBytes = 0;
   #appendedBytes = 0;
 
   constructor(options: StateSaverOptions) {
     this.#options = options;
   }
 
-  /** Resolves when the state as it is now is durable; rejects when the disk refused it. */
+  /** Resolves when the current state is durable. Rejects if the write fails. */
   save(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#waiters.push({ resolve, reject });
@@ -51,33 +52,36 @@ export class StateSaver {
     });
   }
 
-  /** Writes soon. */
+  /** Schedules a save without waiting for it. */
   touch(): void {
-    this.#cancelLazy ??= this.#options.clock.after(LAZY_SAVE_MS, () => this.#saveUnasked());
+    this.#cancelLazy ??= this.#options.clock.after(LAZY_SAVE_MS, () => this.#saveInBackground());
   }
 
-  #saveUnasked(): void {
+  #saveInBackground(): void {
     const { log } = this.#options;
     this.#cancelLazy = undefined;
-    this.save().catch((error: unknown) => log.error({ reason: messageOf(error) }, 'agent state not written'));
+    this.save().catch((error: unknown) => log.error({ reason: messageOf(error) }, 'failed to write agent state'));
   }
 
-  /** Writes what was to be written soon and lets go of the storage. A disk that refuses it now leaves the state of before, as a crash would. */
+  /**
+   * Flushes any scheduled save and closes the storage. If that write fails, the previous state remains, as it would
+   * after a crash.
+   */
   async close(): Promise<void> {
     this.#cancelLazy?.();
-    if (this.#cancelLazy !== undefined) this.#saveUnasked();
+    if (this.#cancelLazy !== undefined) this.#saveInBackground();
     await this.#writing;
     await this.#options.storage.close();
   }
 
   async #write(): Promise<void> {
     while (this.#waiters.length > 0) {
-      // All that this turn still asks for goes into the same write.
+      // Yield once, so that saves requested in the same tick share this write.
       await undefined;
       const waiters = this.#waiters;
       this.#waiters = [];
       try {
-        await this.#writeMarked();
+        await this.#writeDirty();
         for (const { resolve } of waiters) resolve();
       } catch (error) {
         this.#seed = undefined;
@@ -87,11 +91,11 @@ export class StateSaver {
     this.#writing = undefined;
   }
 
-  async #writeMarked(): Promise<void> {
+  async #writeDirty(): Promise<void> {
     const { storage, source } = this.#options;
-    const limit = Math.max(MIN_APPENDED_BYTES, this.#wholeBytes);
-    if (this.#seed === undefined || this.marks.isEverything || this.#appendedBytes > limit) {
-      await this.#writeWhole();
+    const limit = Math.max(MIN_APPENDED_BYTES, this.#snapshotBytes);
+    if (this.#seed === undefined || this.marks.isAllDirty || this.#appendedBytes > limit) {
+      await this.#writeSnapshot();
       return;
     }
     if (this.marks.isEmpty) return;
@@ -101,42 +105,42 @@ export class StateSaver {
     const count = (sizeBytes: number) => {
       this.#appendedBytes += sizeBytes;
     };
-    await storage.append(counted(encodeBatch(this.#seed, this.#batch, changes), count));
+    await storage.append(countBytes(encodeBatch(this.#seed, this.#batch, changes), count));
   }
 
-  async #writeWhole(): Promise<void> {
+  async #writeSnapshot(): Promise<void> {
     const { storage, source, random } = this.#options;
     const seed = random.bytes(SEED_BYTES);
-    const changes = wholeChanges(source().whole());
+    const changes = snapshotChanges(source().snapshot());
     this.marks.clear();
-    let wholeBytes = 0;
+    let snapshotBytes = 0;
     const count = (sizeBytes: number) => {
-      wholeBytes += sizeBytes;
+      snapshotBytes += sizeBytes;
     };
-    await storage.replace(counted(wholeFile(seed, changes), count));
+    await storage.replace(countBytes(encodeSnapshotFile(seed, changes), count));
     this.#seed = seed;
     this.#batch = 1;
-    this.#wholeBytes = wholeBytes;
+    this.#snapshotBytes = snapshotBytes;
     this.#appendedBytes = 0;
   }
 }
 
-function* wholeFile(seed: Uint8Array, changes: ReturnType<typeof wholeChanges>): Generator<Uint8Array> {
+function* encodeSnapshotFile(seed: Uint8Array, changes: ReturnType<typeof snapshotChanges>): Generator<Uint8Array> {
   yield encodeStateHeader(seed);
   yield* encodeBatch(seed, 1, changes);
 }
 
-function* counted(parts: Iterable<Uint8Array>, count: (sizeBytes: number) => void): Generator<Uint8Array> {
-  for (const part of parts) {
-    count(part.length);
-    yield part;
+function* countBytes(chunks: Iterable<Uint8Array>, count: (sizeBytes: number) => void): Generator<Uint8Array> {
+  for (const chunk of chunks) {
+    count(chunk.length);
+    yield chunk;
   }
 }
 
-/** A disk that takes longer to write some kilobytes is as good as none, ms. */
+/** A disk that takes more than this many milliseconds to write a few kilobytes is considered failed. */
 const SAVE_TIMEOUT_MS = 30_000;
 
-/** Whether the assignments that were obeyed are on the disk. */
+/** Tracks whether the applied assignments have been persisted. */
 export class Durability {
   readonly #clock: Clock;
   readonly #save: () => Promise<void>;
@@ -148,8 +152,8 @@ export class Durability {
     this.#save = save;
   }
 
-  /** The assignments have changed: begins to write them. */
-  begin(): void {
+  /** Starts persisting the assignments. Call this after they change. */
+  startSave(): void {
     this.#saved = this.#save().then(
       () => true,
       (error: unknown) => {
@@ -159,15 +163,15 @@ export class Durability {
     );
   }
 
-  /** Resolves when they are durable; tries once more when the last write failed, then `agent-state-unwritten`. */
-  async reached(signal: AbortSignal): Promise<void> {
+  /** Resolves when the assignments are durable. Retries a failed write once, then throws `agent-state-write-failed`. */
+  async waitForSave(signal: AbortSignal): Promise<void> {
     const limit = { what: 'writing the agent state', timeoutMs: SAVE_TIMEOUT_MS, signal };
     await withDeadline(this.#clock, limit, async () => {
       if (await this.#saved) return;
-      this.begin();
+      this.startSave();
       if (await this.#saved) return;
       const cause = this.#failure;
-      throw networkError('agent-state-unwritten', { reason: messageOf(cause), cause });
+      throw networkError('agent-state-write-failed', { reason: messageOf(cause), cause });
     });
   }
 }

@@ -1,7 +1,7 @@
 import {
-  type NetworkFact,
+  type EndpointRecord,
+  endpointRecordKey,
   type NodeId,
-  networkFactKey,
   type TaskId,
   type TaskStatus,
   type TaskTemplate,
@@ -11,47 +11,50 @@ import { templateKey } from '../session/reconcile.ts';
 
 export interface TaskRecord {
   readonly assigned: AssignedTask;
-  /** The agent's own last status; absent until it has one. */
+  /** The last status that the agent produced. Omitted until there is one. */
   readonly status?: TaskStatus;
-  /** A manager has confirmed that status. */
+  /** Whether a manager has acknowledged `status`. */
   readonly isAcknowledged: boolean;
 }
 
 export interface StateHead {
   readonly nodeId: NodeId;
-  /** The machine's boot in which it was written; another one means that every container has died. */
+  /** The host's boot ID at the time of the write. A different boot ID means that all containers have died. */
   readonly bootId: string;
   readonly fence?: Fence;
 }
 
-/** What the agent remembers across restarts. Registry credentials are left out: no secret reaches its file. */
+/**
+ * The state that the agent persists across restarts. It excludes registry credentials, so that no secret is written to
+ * the file.
+ */
 export interface AgentRecord extends StateHead {
   readonly tasks: readonly TaskRecord[];
   readonly templates: readonly TaskTemplate[];
-  /** Absent in files of before there were any. */
-  readonly facts?: readonly NetworkFact[];
+  /** Omitted if there are none. */
+  readonly endpointRecords?: readonly EndpointRecord[];
 }
 
-/** What changed of a record. Absent fields did not. */
+/** A delta to an `AgentRecord`. Omitted fields are unchanged. */
 export interface StateChange {
   readonly head?: StateHead;
   readonly tasks?: readonly TaskRecord[];
-  /** New statuses of known tasks; no manager has confirmed them. */
+  /** New, unacknowledged statuses of existing tasks. */
   readonly statuses?: ReadonlyArray<readonly [TaskId, TaskStatus]>;
   readonly acknowledged?: readonly TaskId[];
   readonly removedTasks?: readonly TaskId[];
   readonly templates?: readonly TaskTemplate[];
   readonly removedTemplates?: readonly string[];
-  readonly facts?: readonly NetworkFact[];
-  readonly removedFacts?: readonly string[];
+  readonly endpointRecords?: readonly EndpointRecord[];
+  readonly removedEndpointRecords?: readonly string[];
 }
 
-/** Where a record is put together again from its changes, in their order. */
+/** Rebuilds an `AgentRecord` by applying its changes in order. */
 export class StateBuilder {
   #head: StateHead | undefined;
   readonly #tasks = new Map<TaskId, TaskRecord>();
   readonly #templates = new Map<string, TaskTemplate>();
-  readonly #facts = new Map<string, NetworkFact>();
+  readonly #endpointRecords = new Map<string, EndpointRecord>();
 
   apply(change: StateChange): void {
     this.#head = change.head ?? this.#head;
@@ -61,19 +64,25 @@ export class StateBuilder {
     for (const id of change.removedTasks ?? []) this.#tasks.delete(id);
     for (const template of change.templates ?? []) this.#templates.set(templateKey(template), template);
     for (const key of change.removedTemplates ?? []) this.#templates.delete(key);
-    for (const fact of change.facts ?? []) this.#facts.set(networkFactKey(fact), fact);
-    for (const key of change.removedFacts ?? []) this.#facts.delete(key);
+    for (const endpointRecord of change.endpointRecords ?? [])
+      this.#endpointRecords.set(endpointRecordKey(endpointRecord), endpointRecord);
+    for (const key of change.removedEndpointRecords ?? []) this.#endpointRecords.delete(key);
   }
 
-  /** `undefined` when nothing said whose record it is. */
+  /** Returns the record, or `undefined` if no change included a head. */
   record(): AgentRecord | undefined {
     if (this.#head === undefined) return undefined;
     const [tasks, templates] = [[...this.#tasks.values()], [...this.#templates.values()]];
-    return { ...this.#head, tasks, templates, ...(this.#facts.size > 0 && { facts: [...this.#facts.values()] }) };
+    return {
+      ...this.#head,
+      tasks,
+      templates,
+      ...(this.#endpointRecords.size > 0 && { endpointRecords: [...this.#endpointRecords.values()] }),
+    };
   }
 
   #amend(id: TaskId, fields: Partial<TaskRecord>): void {
-    const known = this.#tasks.get(id);
-    if (known !== undefined) this.#tasks.set(id, { ...known, ...fields });
+    const existing = this.#tasks.get(id);
+    if (existing !== undefined) this.#tasks.set(id, { ...existing, ...fields });
   }
 }

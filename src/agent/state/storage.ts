@@ -2,12 +2,12 @@ import { type FileHandle, open, readFile } from 'node:fs/promises';
 import { replaceFile } from '../../os/index.ts';
 import type { AgentStateStorage } from '../dependencies.ts';
 
-/** The agent's state in one file of the node's disk, readable for its owner only. Its directory must exist. */
+/** Stores the agent's state in one file that only its owner can read. The directory must exist. */
 export function fileStateStorage(path: string): AgentStateStorage {
-  let appending: FileHandle | undefined;
+  let appendHandle: FileHandle | undefined;
   const close = async () => {
-    const file = appending;
-    appending = undefined;
+    const file = appendHandle;
+    appendHandle = undefined;
     await file?.close();
   };
   return {
@@ -19,30 +19,30 @@ export function fileStateStorage(path: string): AgentStateStorage {
         throw error;
       }
     },
-    replace: async (parts) => {
-      // The name will mean another file.
+    replace: async (chunks) => {
+      // After the replace, the open handle would refer to the old file.
       await close();
-      await replaceFile(path, parts);
+      await replaceFile(path, chunks);
     },
-    append: async (parts) => {
-      appending ??= await open(path, 'a');
-      for (const part of parts) await appending.appendFile(part);
-      await appending.datasync();
+    append: async (chunks) => {
+      appendHandle ??= await open(path, 'a');
+      for (const chunk of chunks) await appendHandle.appendFile(chunk);
+      await appendHandle.datasync();
     },
     close,
   };
 }
 
-/** A storage that forgets with the process, for tests and the simulator. */
+/** In-memory storage for tests and the simulator. */
 export function memoryStateStorage(): AgentStateStorage {
   let content: Uint8Array | undefined;
   return {
     read: async () => content,
-    replace: async (parts) => {
-      content = Buffer.concat([...parts]);
+    replace: async (chunks) => {
+      content = Buffer.concat([...chunks]);
     },
-    append: async (parts) => {
-      content = Buffer.concat([content ?? new Uint8Array(), ...parts]);
+    append: async (chunks) => {
+      content = Buffer.concat([content ?? new Uint8Array(), ...chunks]);
     },
     close: async () => undefined,
   };

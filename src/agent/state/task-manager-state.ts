@@ -1,79 +1,90 @@
 import type { Cancel } from '../../base/index.ts';
-import type { NetworkFact, NodeId, TaskId, TaskTemplate } from '../../model/index.ts';
+import type { EndpointRecord, NodeId, TaskId, TaskTemplate } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
-import type { HeldAssignments } from '../session/assignment-cache.ts';
-import { isPlacedAnew } from '../session/reconcile.ts';
+import type { AssignmentCache } from '../session/assignment-cache.ts';
+import { isReassigned } from '../session/reconcile.ts';
 import type { TaskMachine } from '../task/events.ts';
 import type { StateSource } from './dirty-tracker.ts';
 import type { AgentRecord, StateHead, TaskRecord } from './state.ts';
 
-export interface WorkerStateOptions {
+export interface TaskManagerStateOptions {
   readonly nodeId: NodeId;
-  /** The boot whose ends are all known. */
+  /** Returns the boot ID to persist: the boot for which all container exits have been accounted for. */
   readonly bootId: () => string;
-  readonly held: HeldAssignments;
-  readonly entryOf: (taskId: TaskId) => TaskEntry | undefined;
-  /** No manager has confirmed the task's status yet. */
+  readonly assignments: AssignmentCache;
+  readonly getEntry: (taskId: TaskId) => TaskEntry | undefined;
+  /** Returns whether the task's status is still unacknowledged. */
   readonly isPending: (taskId: TaskId) => boolean;
 }
 
-/** What of a worker is to be remembered: the held tasks with their statuses. */
-export class WorkerState implements StateSource {
-  readonly #options: WorkerStateOptions;
+/** The task manager's persistent state: the assigned tasks and their statuses. */
+export class TaskManagerState implements StateSource {
+  readonly #options: TaskManagerStateOptions;
 
-  constructor(options: WorkerStateOptions) {
+  constructor(options: TaskManagerStateOptions) {
     this.#options = options;
   }
 
   head(): StateHead {
-    const { nodeId, bootId, held } = this.#options;
-    return { nodeId, bootId: bootId(), ...(held.fence === undefined ? {} : { fence: held.fence }) };
+    const { nodeId, bootId, assignments } = this.#options;
+    return { nodeId, bootId: bootId(), ...(assignments.fence === undefined ? {} : { fence: assignments.fence }) };
   }
 
   task(id: TaskId): TaskRecord | undefined {
-    const { held, entryOf, isPending } = this.#options;
-    const told = held.tasks.get(id);
-    if (told === undefined) return undefined;
+    const { assignments, getEntry, isPending } = this.#options;
+    const latest = assignments.tasks.get(id);
+    if (latest === undefined) return undefined;
     const isAcknowledged = !isPending(id);
-    const entry = entryOf(id);
-    if (entry === undefined) return { assigned: told, isAcknowledged };
+    const entry = getEntry(id);
+    if (entry === undefined) return { assigned: latest, isAcknowledged };
     const { task, machine } = entry;
-    // Until the container of its former place is gone: the next process has to find the difference, too.
-    const assigned = machine.isRemoved && isPlacedAnew(task, told) ? task : told;
+    // Keep the old assignment until its container is removed, so that a restarted agent also detects the reassignment.
+    const assigned = machine.isRemoved && isReassigned(task, latest) ? task : latest;
     return { assigned, status: machine.status, isAcknowledged };
   }
 
   template(key: string): TaskTemplate | undefined {
-    return this.#options.held.templates.get(key);
+    return this.#options.assignments.templates.get(key);
   }
 
-  fact(key: string): NetworkFact | undefined {
-    return this.#options.held.facts.get(key);
+  endpointRecord(key: string): EndpointRecord | undefined {
+    return this.#options.assignments.endpointRecords.get(key);
   }
 
-  whole(): AgentRecord {
-    const { held } = this.#options;
+  snapshot(): AgentRecord {
+    const { assignments } = this.#options;
     const tasks: TaskRecord[] = [];
-    for (const id of held.tasks.keys()) {
+    for (const id of assignments.tasks.keys()) {
       const record = this.task(id);
       if (record !== undefined) tasks.push(record);
     }
-    // Also those that no task names yet: of a set that comes in parts they come first, and are not marked again for their tasks.
-    const facts = [...held.facts.values()];
-    return { ...this.head(), tasks, templates: [...held.templates.values()], ...(facts.length > 0 && { facts }) };
+    // Include templates that no task refers to yet. In a chunked set they arrive first, and they are not marked again
+    // when their tasks arrive.
+    const endpointRecords = [...assignments.endpointRecords.values()];
+    return {
+      ...this.head(),
+      tasks,
+      templates: [...assignments.templates.values()],
+      ...(endpointRecords.length > 0 && { endpointRecords }),
+    };
   }
 }
 
-/** A task's machine and what belongs to it in this process. */
+/** A task's state machine and its runtime state in this process. */
 export interface TaskEntry {
-  /** As its container was, or is being, made for it. */
+  /** The assignment that the container was, or is being, created from. */
   readonly task: AssignedTask;
-  /** Known from an earlier process, which may have told more of it than it had written. */
+  /**
+   * Whether the task was restored from the state file. The previous process may have reported a later state than it
+   * persisted.
+   */
   readonly isRestored: boolean;
-  /** Kept here too: the managers withdraw it before a removed task has stopped by it. */
+  /**
+   * Also stored here, because managers remove the template before a removed task has stopped, and stopping needs it.
+   */
   template: TaskTemplate | undefined;
   machine: TaskMachine;
-  /** Gives up the step under way. */
-  giveUp: AbortController | undefined;
-  cancelAlarm: Cancel | undefined;
+  /** Aborts the step in flight. */
+  stepAbort: AbortController | undefined;
+  cancelTimer: Cancel | undefined;
 }

@@ -1,24 +1,26 @@
 import { expect, test } from 'vitest';
-import { StopGroup } from './abort-group.ts';
+import { AbortGroup } from './abort-group.ts';
 
-/** Ends as its signal does. */
-const endless = (signal: AbortSignal) =>
+/** Stays pending until `signal` aborts. */
+const waitForAbort = (signal: AbortSignal) =>
   new Promise<never>((_resolve, reject) => {
     if (signal.aborted) reject(signal.reason);
     signal.addEventListener('abort', () => reject(signal.reason));
   });
 
-test('a stop ends all works under way and those that come later; what has ended is not touched', async () => {
-  const group = new StopGroup();
-  let ended: AbortSignal | undefined;
+test('stopping aborts running and later operations, but not finished ones', async () => {
+  const group = new AbortGroup();
+  let finishedSignal: AbortSignal | undefined;
   await group.run(async (signal) => {
-    ended = signal;
+    finishedSignal = signal;
   });
-  const works = [group.run(endless), group.run(endless)].map((work) => expect(work).rejects.toThrow('enough'));
+  const operations = [group.run(waitForAbort), group.run(waitForAbort)].map((work) =>
+    expect(work).rejects.toThrow('enough'),
+  );
   expect(group.isStopped).toBe(false);
   group.stop(new Error('enough'));
   group.stop(new Error('again'));
-  await Promise.all(works);
-  await expect(group.run(endless)).rejects.toThrow('enough');
-  expect([group.isStopped, ended?.aborted]).toEqual([true, false]);
+  await Promise.all(operations);
+  await expect(group.run(waitForAbort)).rejects.toThrow('enough');
+  expect([group.isStopped, finishedSignal?.aborted]).toEqual([true, false]);
 });

@@ -1,30 +1,34 @@
 /**
- * Ends works of which thousands may be under way, each by a signal of its own: adding a listener to a signal walks all that it has
- * (10,000 releases on one signal took 7 s of the event loop, bench `agent`).
+ * Cancels many concurrent operations together, giving each its own `AbortSignal`. A shared signal is too slow for
+ * thousands of operations, because adding a listener scans all existing listeners. In the `agent` benchmark, 10,000
+ * network releases on one signal blocked the event loop for 7 s.
  */
-export class StopGroup {
-  readonly #underWay = new Set<AbortController>();
-  #end: { readonly reason: Error } | undefined;
+export class AbortGroup {
+  readonly #inFlight = new Set<AbortController>();
+  #stopped: { readonly reason: Error } | undefined;
 
   get isStopped(): boolean {
-    return this.#end !== undefined;
+    return this.#stopped !== undefined;
   }
 
-  /** Runs `work` with a signal that aborts when the group is stopped; at once when it was. */
+  /**
+   * Runs `work` with a signal that aborts when the group is stopped. If the group is already stopped, the signal is
+   * already aborted.
+   */
   async run<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const own = new AbortController();
-    if (this.#end !== undefined) own.abort(this.#end.reason);
-    this.#underWay.add(own);
+    const controller = new AbortController();
+    if (this.#stopped !== undefined) controller.abort(this.#stopped.reason);
+    this.#inFlight.add(controller);
     try {
-      return await work(own.signal);
+      return await work(controller.signal);
     } finally {
-      this.#underWay.delete(own);
+      this.#inFlight.delete(controller);
     }
   }
 
   stop(reason: Error): void {
-    if (this.#end !== undefined) return;
-    this.#end = { reason };
-    for (const one of this.#underWay) one.abort(reason);
+    if (this.#stopped !== undefined) return;
+    this.#stopped = { reason };
+    for (const controller of this.#inFlight) controller.abort(reason);
   }
 }

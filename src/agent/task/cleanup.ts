@@ -1,55 +1,62 @@
 import { messageOf } from '../../base/index.ts';
 import type { TaskId } from '../../model/index.ts';
 import type { AgentLog, TaskFiles } from '../dependencies.ts';
-import type { StopGroup } from './abort-group.ts';
+import type { AbortGroup } from './abort-group.ts';
 import type { StepRunner } from './step-runner.ts';
 
-export interface TaskRemainsOptions {
+export interface TaskCleanupOptions {
   readonly log: AgentLog;
   readonly runner: StepRunner;
   readonly files: TaskFiles;
-  readonly stopping: StopGroup;
+  readonly stopping: AbortGroup;
 }
 
 /**
- * Takes away what tasks have on the node beside their containers: networks and files. Nobody waits for it. What fails is logged, and tried
- * again when the task is gone, then by the next process.
+ * Removes a task's network and files from the node in the background. A failure is logged. The cleanup is retried when
+ * the task is removed, and again by the next agent process.
  */
-export class TaskRemains {
-  readonly #options: TaskRemainsOptions;
+export class TaskCleanup {
+  readonly #options: TaskCleanupOptions;
 
-  constructor(options: TaskRemainsOptions) {
+  constructor(options: TaskCleanupOptions) {
     this.#options = options;
   }
 
-  /** It will not run again; its container stays to be looked at. */
-  ended(taskId: TaskId): void {
+  /** Cleans up after a task that reached a terminal state. Its container is left in place for inspection. */
+  onFinished(taskId: TaskId): void {
     this.#releaseNetwork(taskId);
-    this.endedBefore(taskId);
+    this.clearFiles(taskId);
   }
 
-  /** An earlier process saw its end, and may have died over it. */
-  endedBefore(taskId: TaskId): void {
-    this.#options.files.empty(taskId).catch(this.#warner({ taskId }, 'secrets and configs not emptied'));
+  /** Clears the secrets and configs of a finished task. A previous agent process may have crashed before doing so. */
+  clearFiles(taskId: TaskId): void {
+    this.#options.files
+      .empty(taskId)
+      .catch(this.#failureLogger({ taskId }, 'failed to clear task secrets and configs'));
   }
 
-  /** It has no container any more. */
-  gone(taskId: TaskId): void {
+  /** Cleans up after a task whose container has been removed. */
+  onRemoved(taskId: TaskId): void {
     this.#releaseNetwork(taskId);
-    this.#options.files.remove(taskId).catch(this.#warner({ taskId }, 'secrets and configs not removed'));
+    this.#options.files
+      .remove(taskId)
+      .catch(this.#failureLogger({ taskId }, 'failed to remove task secrets and configs'));
   }
 
-  /** What earlier processes left of tasks that nobody knows, and the networks of those that have ended. */
+  /**
+   * Removes the files and networks of unknown tasks, and the networks of finished tasks, that previous agent processes
+   * left behind.
+   */
   sweep(isKnown: (taskId: TaskId) => boolean, hasEnded: (taskId: TaskId) => boolean): void {
     const { log, runner, files, stopping } = this.#options;
-    files.keepOnly(isKnown).catch(this.#warner({}, 'secrets and configs of forgotten tasks not removed'));
+    files.keepOnly(isKnown).catch(this.#failureLogger({}, 'failed to remove secrets and configs of unknown tasks'));
     stopping
       .run((signal) => runner.sweepNetworks((taskId) => isKnown(taskId) && !hasEnded(taskId), signal))
       .then(
         (tasks) => {
-          if (tasks.length > 0) log.info({ tasks }, 'networks of forgotten tasks removed');
+          if (tasks.length > 0) log.info({ tasks }, 'removed orphaned task networks');
         },
-        this.#warner({}, 'networks of forgotten tasks not removed'),
+        this.#failureLogger({}, 'failed to remove orphaned task networks'),
       );
   }
 
@@ -57,10 +64,10 @@ export class TaskRemains {
     const { runner, stopping } = this.#options;
     stopping
       .run((signal) => runner.releaseNetwork(taskId, signal))
-      .catch(this.#warner({ taskId }, 'network not released'));
+      .catch(this.#failureLogger({ taskId }, 'failed to release task network'));
   }
 
-  #warner(fields: { readonly taskId?: TaskId }, event: string): (error: unknown) => void {
+  #failureLogger(fields: { readonly taskId?: TaskId }, event: string): (error: unknown) => void {
     return (error) => this.#options.log.warn({ ...fields, reason: messageOf(error) }, event);
   }
 }

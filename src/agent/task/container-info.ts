@@ -6,73 +6,73 @@ import {
   type Timestamp,
   zeroTimestamp,
 } from '../../model/index.ts';
-import { portsOf } from '../container/host-ports.ts';
-import { type HealthFacts, healthFacts } from './health.ts';
+import { publishedPorts } from '../container/host-ports.ts';
+import { type HealthInfo, toHealthInfo } from './health.ts';
 
-/** What the agent needs to know of a task's container, as of one look at it. */
-export interface ContainerFacts extends HealthFacts {
+/** The container state that the agent needs, taken from one inspect result. */
+export interface ContainerInfo extends HealthInfo {
   readonly id: ContainerId;
-  readonly phase: 'created' | 'running' | 'ended';
+  readonly phase: 'created' | 'running' | 'exited';
   readonly pid: number;
   readonly exitCode: number;
-  /** The engine's own words for why it ended; empty when it has none. */
+  /** The engine's error message for the exit, or an empty string if there is none. */
   readonly error: string;
   readonly oomKilled: boolean;
-  /** Ports of the host that lead to it; absent when none do. */
+  /** Host ports published for the container. Absent if there are none. */
   readonly ports?: readonly PortConfig[];
   readonly startedAt?: Timestamp;
   readonly finishedAt?: Timestamp;
 }
 
-/** The facts of an inspected container. */
-export function containerFacts(inspect: ContainerInspect): ContainerFacts {
+/** Extracts the agent's view of a container from an inspect result. */
+export function toContainerInfo(inspect: ContainerInspect): ContainerInfo {
   const { State } = inspect;
-  const ports = portsOf(inspect);
+  const ports = publishedPorts(inspect);
   return {
     id: inspect.Id,
     phase: phaseOf(inspect),
     pid: State.Pid,
     exitCode: State.ExitCode,
-    error: errorText(State.Error),
+    error: truncateError(State.Error),
     oomKilled: State.OOMKilled,
-    ...healthFacts(inspect),
+    ...toHealthInfo(inspect),
     ...(ports.length === 0 ? {} : { ports }),
     ...(isSet(State.StartedAt) ? { startedAt: State.StartedAt } : {}),
     ...(isSet(State.FinishedAt) ? { finishedAt: State.FinishedAt } : {}),
   };
 }
 
-/** The facts of a container that was just made and not looked at. */
-export function createdFacts(id: ContainerId): ContainerFacts {
+/** Returns the state of a newly created container without inspecting it. */
+export function createdContainerInfo(id: ContainerId): ContainerInfo {
   return { id, phase: 'created', pid: 0, exitCode: 0, error: '', oomKilled: false, health: 'none' };
 }
 
-/** The facts of a container that was stopped and not looked at: its exit code stays what was known. */
-export function stoppedFacts(known: ContainerFacts): ContainerFacts {
-  return { ...known, phase: 'ended', pid: 0 };
+/** Returns the state of a stopped container without inspecting it. The exit code keeps its previous value. */
+export function stoppedContainerInfo(cached: ContainerInfo): ContainerInfo {
+  return { ...cached, phase: 'exited', pid: 0 };
 }
 
 /**
- * What is known after a new look. Looks may arrive out of order; an older one of the same run (same container, same start) never
- * takes back that it ended, or started.
+ * Merges a new inspect result into the cached state. Results can arrive out of order, so a stale result for the same
+ * container never reverts a start, or the exit of the same run.
  */
-export function laterFacts(known: ContainerFacts | undefined, seen: ContainerFacts): ContainerFacts {
-  if (known === undefined || known.id !== seen.id) return seen;
-  if (known.phase === 'ended' && seen.phase === 'running' && known.startedAt === seen.startedAt) return known;
-  if (known.phase !== 'created' && seen.phase === 'created') return known;
-  return seen;
+export function mergeContainerInfo(cached: ContainerInfo | undefined, observed: ContainerInfo): ContainerInfo {
+  if (cached === undefined || cached.id !== observed.id) return observed;
+  if (cached.phase === 'exited' && observed.phase === 'running' && cached.startedAt === observed.startedAt)
+    return cached;
+  if (cached.phase !== 'created' && observed.phase === 'created') return cached;
+  return observed;
 }
 
-/** As the Docker API shows it in a task's status; a task without container has an empty id there. */
-export function containerStatus(facts: ContainerFacts | undefined): ContainerStatus {
-  // Brands the empty id that Swarm shows.
-  if (facts === undefined) return { ContainerID: '' as ContainerId, PID: 0, ExitCode: 0 };
-  return { ContainerID: facts.id, PID: facts.pid, ExitCode: facts.exitCode };
+/** Builds the `ContainerStatus` of a task for the Docker API. A task without a container has an empty ID. */
+export function containerStatus(info: ContainerInfo | undefined): ContainerStatus {
+  if (info === undefined) return { ContainerID: '' as ContainerId, PID: 0, ExitCode: 0 };
+  return { ContainerID: info.id, PID: info.pid, ExitCode: info.exitCode };
 }
 
-function phaseOf({ State }: ContainerInspect): ContainerFacts['phase'] {
+function phaseOf({ State }: ContainerInspect): ContainerInfo['phase'] {
   if (State.Running || State.Status === 'restarting') return 'running';
-  return State.Status === 'created' ? 'created' : 'ended';
+  return State.Status === 'created' ? 'created' : 'exited';
 }
 
 function isSet(time: string): boolean {
@@ -80,12 +80,12 @@ function isSet(time: string): boolean {
 }
 
 /**
- * Longest text of an error in a task's status, in characters. An engine may tell the whole output of a program; the status travels to
- * the managers in one message with a thousand others, and is kept with the task.
+ * Maximum length of the error in a task status, in characters. An engine error can contain a program's entire output. A
+ * status is sent to the managers in a batch with up to a thousand others and is stored with the task.
  */
 export const MAX_ERROR_CHARACTERS = 2_000;
 
-/** The text, or its beginning. */
-export function errorText(text: string): string {
+/** Truncates an error message to `MAX_ERROR_CHARACTERS`. */
+export function truncateError(text: string): string {
   return text.length <= MAX_ERROR_CHARACTERS ? text : `${text.slice(0, MAX_ERROR_CHARACTERS - 1)}…`;
 }

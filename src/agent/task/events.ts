@@ -1,82 +1,94 @@
 import type { Instant } from '../../base/index.ts';
 import type { DesiredState, TaskStatus } from '../../model/index.ts';
-import type { ContainerFacts } from './container-info.ts';
+import type { ContainerInfo } from './container-info.ts';
 
-/** Work on the engine. A machine has at most one step under way. `look` finds out what a failed step left behind. */
-export type StepKind = 'pull' | 'create' | 'start' | 'stop' | 'remove' | 'look';
+/**
+ * An engine operation. A state machine runs at most one step at a time. `inspect` determines what a failed step left
+ * behind.
+ */
+export type StepKind = 'pull' | 'create' | 'start' | 'stop' | 'remove' | 'inspect';
 
-/** What a machine learns. */
+/** An input to the task state machine. */
 export type TaskEvent =
   | { readonly kind: 'desired'; readonly state: DesiredState }
-  /** No longer assigned: stop, remove the container, forget. */
+  /** The task is no longer assigned to this node. It is stopped, its container is removed, and it is forgotten. */
   | { readonly kind: 'unassigned' }
-  /** The engine was asked which containers there are. Nothing is done before the first such answer. */
-  | { readonly kind: 'listed'; readonly container: ContainerFacts | undefined; readonly isAfterReboot: boolean }
-  /** Something happened to the container and it was looked at; `undefined` = it is gone. */
-  | { readonly kind: 'seen'; readonly container: ContainerFacts | undefined }
-  | { readonly kind: 'done'; readonly token: number; readonly container: ContainerFacts | undefined }
-  /** `temporary`: the same may succeed later. */
+  /** The engine listed its containers. No step runs before the first listing. */
+  | { readonly kind: 'listed'; readonly container: ContainerInfo | undefined; readonly isAfterReboot: boolean }
+  /** The container was inspected after an engine event. `container` is `undefined` if it no longer exists. */
+  | { readonly kind: 'inspected'; readonly container: ContainerInfo | undefined }
+  | { readonly kind: 'done'; readonly token: number; readonly container: ContainerInfo | undefined }
+  /** A step failed. `temporary` means that a retry may succeed. */
   | { readonly kind: 'failed'; readonly token: number; readonly text: string; readonly temporary: boolean }
-  /** The engine does not answer; `text` for people. */
+  /** The engine is not responding. `text` is shown to users. */
   | { readonly kind: 'engineLost'; readonly text: string }
-  /** No node sends the task new connections any more. */
-  | { readonly kind: 'withdrawn' }
-  /** A manager can be told what happened. */
+  /** The endpoint is drained: no node sends new connections to the task. */
+  | { readonly kind: 'drained' }
+  /** The agent has a session with a manager and can report statuses. */
   | { readonly kind: 'managerReached' }
-  /** The managers have told this process all that the node needs: a step that lacked a secret need not wait any longer. */
-  | { readonly kind: 'supplied' }
-  /** Time has come for what `nextDeadline` named. */
+  /** The agent has received its full assignment set, so a step that was missing a secret can be retried immediately. */
+  | { readonly kind: 'assignmentsComplete' }
+  /** The deadline returned by `nextDeadline` has passed. */
   | { readonly kind: 'wake' };
 
-/** What a machine asks for, in order. */
+/** An action that the state machine requests. Effects are performed in order. */
 export type TaskEffect =
   | { readonly kind: 'run'; readonly step: StepKind; readonly token: number }
-  /** Give the step up; it still ends with `done` or `failed`. */
+  /** Cancels the step. The step still finishes with a `done` or `failed` event. */
   | { readonly kind: 'cancel'; readonly token: number }
   | { readonly kind: 'report'; readonly status: TaskStatus }
-  /** The container has ended: its network namespace and its secrets may go. */
+  /** The task has finished, so its network namespace and secrets can be released. */
   | { readonly kind: 'release' }
-  /** Nothing of the task is left. */
+  /** The task has no resources left on the node and can be dropped. */
   | { readonly kind: 'forget' };
 
-/** What a machine knows of its task's template. */
+/** The settings from a task's template that affect its state machine. */
 export interface TaskPolicy {
-  /** Without any manager, run it again after a reboot, unless it is a job's. */
-  readonly restartsAlone: boolean;
-  /** Other tasks, or the world, reach it through balancers, which are to know before it stops. */
-  readonly isBalanced: boolean;
+  /**
+   * Whether the node restarts the task after a reboot when no manager is reachable. Job tasks are never restarted this
+   * way.
+   */
+  readonly restartsOffline: boolean;
+  /** Whether the task receives traffic through load balancers, so that its endpoint must be drained before it stops. */
+  readonly isLoadBalanced: boolean;
 }
 
-/** One task on its node: value, replaced by every event. */
+/** The state of one task on this node. It is immutable: each event produces a new value. */
 export interface TaskMachine {
   readonly policy: TaskPolicy;
   readonly status: TaskStatus;
   readonly desired: DesiredState;
   readonly isRemoved: boolean;
-  /** The engine has told what there is. */
+  /** Whether the engine has listed its containers at least once. */
   readonly isListed: boolean;
   readonly hasImage: boolean;
-  readonly container: ContainerFacts | undefined;
-  /** A step failed or was given up halfway: what it did is not known. */
-  readonly isUnsure: boolean;
-  readonly step: { readonly kind: StepKind; readonly token: number; readonly isCancelled: boolean } | undefined;
+  readonly container: ContainerInfo | undefined;
+  /** Whether a step failed or was canceled partway, leaving the container's state unknown. */
+  readonly needsInspect: boolean;
+  readonly step: { readonly kind: StepKind; readonly token: number; readonly isCanceled: boolean } | undefined;
   readonly nextToken: number;
-  /** Failures of the wanted step in a row. */
+  /** Number of consecutive step failures. */
   readonly failures: number;
-  /** Failures to stop that the engine itself spoke out; lead to removal by force. */
-  readonly stopRefusals: number;
+  /** Number of stop attempts that the engine rejected. Too many lead to a forced removal. */
+  readonly stopFailures: number;
   readonly retryAt: Instant | undefined;
-  /** What the task waits for; shown as `Err` until it goes on. */
-  readonly note: string | undefined;
-  /** Why the task can't go on at all. */
-  readonly fatal: string | undefined;
-  /** Why the container is being stopped though the task is still wanted. */
+  /** Why the task is blocked. It is reported as `Err` until the task makes progress. */
+  readonly blockedReason: string | undefined;
+  /** A permanent error that prevents the task from running. */
+  readonly fatalError: string | undefined;
+  /** Why the container is being stopped even though the task should be running. */
   readonly stopCause: string | undefined;
-  readonly healthBy: Instant | undefined;
-  /** Whether balancers still choose the task, which is to be stopped: until the managers say no, or so long at most. */
-  readonly withdrawal: { readonly until: Instant } | 'over' | undefined;
-  /** The container ended because the machine went down, as far as one can tell. */
-  readonly diedWithMachine: boolean;
-  /** Set while a task that died with the machine waits for a manager, or is started again without one. */
-  readonly alone: { readonly phase: 'waiting'; readonly until: Instant } | { readonly phase: 'starting' } | undefined;
+  readonly healthDeadline: Instant | undefined;
+  /**
+   * Progress of the endpoint drain before a stop. The drain lasts until the managers confirm it or the `until` deadline
+   * passes.
+   */
+  readonly drain: { readonly until: Instant } | 'complete' | undefined;
+  /** Whether the container appears to have exited because the host went down. */
+  readonly killedByReboot: boolean;
+  /** Set while a task that a reboot killed is waiting for a manager, or is being restarted without one. */
+  readonly offlineRestart:
+    | { readonly phase: 'waiting'; readonly until: Instant }
+    | { readonly phase: 'starting' }
+    | undefined;
 }

@@ -1,188 +1,204 @@
 import type { Instant } from '../../base/index.ts';
 import {
   compareStates,
-  instantOf,
   isTerminal,
+  parseInstant,
   type TaskState,
   type TaskStatus,
   type Timestamp,
   timestamp,
 } from '../../model/index.ts';
-import { type ContainerFacts, containerStatus } from './container-info.ts';
+import { type ContainerInfo, containerStatus } from './container-info.ts';
 import type { TaskMachine } from './events.ts';
-import { UNHEALTHY, unjudged, WAITS_FOR_HEALTH } from './health.ts';
+import { HEALTH_PENDING_MESSAGE, healthTimeoutError, UNHEALTHY } from './health.ts';
 
-/** Shown instead of Swarm's message where a reboot is the reason. By it the next process of this boot knows why a task's container has ended. */
-export const MACHINE_RESTARTED = 'the machine restarted';
-const STARTED_AGAIN = 'started again after the machine restarted';
+/**
+ * Replaces Swarm's status message when a reboot killed the container. A later agent process in the same boot uses it to
+ * recognize the cause.
+ */
+export const HOST_RESTARTED = 'the host restarted';
+const STARTED_AGAIN = 'started again after the host restarted';
 
-/** Whether the task should live: assigned, and desired no later than complete. */
-export function isWanted({ isRemoved, desired }: TaskMachine): boolean {
+/** Returns whether the task is assigned and its desired state is not past `complete`. */
+export function shouldRun({ isRemoved, desired }: TaskMachine): boolean {
   return !isRemoved && compareStates(desired, 'complete') <= 0;
 }
 
-/** Whether its container has no further use once it has ended: the managers drop the task as soon as they hear of the end. */
+/**
+ * Returns whether the container can be removed as soon as it exits, because the managers will delete the task once they
+ * learn of the exit.
+ */
 export function isToBeRemoved({ isRemoved, desired }: TaskMachine): boolean {
   return isRemoved || desired === 'remove';
 }
 
-/** Whether connections may come to it through balancers. One that nobody assigns any more is in none. */
+/**
+ * Returns whether load balancers may be sending connections to the task. An unassigned task is not in any load
+ * balancer.
+ */
 export function isServing({ policy, status, container, isRemoved }: TaskMachine): boolean {
-  return policy.isBalanced && status.State === 'running' && container?.phase === 'running' && !isRemoved;
+  return policy.isLoadBalanced && status.State === 'running' && container?.phase === 'running' && !isRemoved;
 }
 
-type Withdrawn = TaskMachine & { readonly withdrawal: { readonly until: Instant } };
+type Draining = TaskMachine & { readonly drain: { readonly until: Instant } };
 
-/** Whether the stop of its container waits for the balancers. */
-export function awaitsWithdrawal(machine: TaskMachine): machine is Withdrawn {
-  return isServing(machine) && typeof machine.withdrawal === 'object';
+/** Returns whether stopping the container is waiting for the endpoint drain. */
+export function isDraining(machine: TaskMachine): machine is Draining {
+  return isServing(machine) && typeof machine.drain === 'object';
 }
 
-/** The machine one conclusion further from what it knows; `undefined` when there is nothing to conclude. */
+/** Applies the next transition that follows from the machine's current state. Returns `undefined` if there is none. */
 export function observe(machine: TaskMachine, now: Instant): TaskMachine | undefined {
   const { State } = machine.status;
   if (isTerminal(State) || machine.isRemoved) return undefined;
-  if (compareStates(State, 'accepted') < 0) return to(machine, 'accepted', { message: 'accepted', at: now });
-  if (!machine.isListed) return noted(machine, now);
-  if (!isWanted(machine)) return observeUnwanted(machine, now) ?? noted(machine, now);
-  if (machine.fatal !== undefined) return observeFatal(machine, machine.fatal, now);
-  return observeWanted(machine, now) ?? noted(machine, now);
+  if (compareStates(State, 'accepted') < 0) return transition(machine, 'accepted', { message: 'accepted', at: now });
+  if (!machine.isListed) return syncBlockedReason(machine, now);
+  if (!shouldRun(machine)) return observeStopping(machine, now) ?? syncBlockedReason(machine, now);
+  if (machine.fatalError !== undefined) return observeFatal(machine, machine.fatalError, now);
+  return observeActive(machine, now) ?? syncBlockedReason(machine, now);
 }
 
-function observeUnwanted(machine: TaskMachine, now: Instant): TaskMachine | undefined {
-  // Until a step that may bring a container has ended, nobody knows whether there is one to stop.
-  if (machine.isUnsure || (machine.step !== undefined && machine.step.kind !== 'stop')) return undefined;
+function observeStopping(machine: TaskMachine, now: Instant): TaskMachine | undefined {
+  // Until the pending step finishes, it is unknown whether there is a container to stop.
+  if (machine.needsInspect || (machine.step !== undefined && machine.step.kind !== 'stop')) return undefined;
   if (machine.container?.phase === 'running') return undefined;
-  return to(machine, 'shutdown', { message: 'shutdown', at: now });
+  return transition(machine, 'shutdown', { message: 'shutdown', at: now });
 }
 
 function observeFatal(machine: TaskMachine, fatal: string, now: Instant): TaskMachine {
   const { State, Message } = machine.status;
-  const end = compareStates(State, 'starting') < 0 ? 'rejected' : 'failed';
-  return to(machine, end, { message: Message, error: fatal, at: now });
+  const finalState = compareStates(State, 'starting') < 0 ? 'rejected' : 'failed';
+  return transition(machine, finalState, { message: Message, error: fatal, at: now });
 }
 
-function observeWanted(machine: TaskMachine, now: Instant): TaskMachine | undefined {
+function observeActive(machine: TaskMachine, now: Instant): TaskMachine | undefined {
   const { container } = machine;
   switch (machine.status.State) {
     case 'accepted':
-      return to(machine, 'preparing', { message: 'preparing', at: now });
+      return transition(machine, 'preparing', { message: 'preparing', at: now });
     case 'preparing':
-      return container === undefined ? undefined : to(machine, 'ready', { message: 'prepared', at: now });
+      return container === undefined ? undefined : transition(machine, 'ready', { message: 'prepared', at: now });
     case 'ready':
-      // Parks here while no more than `ready` is desired: whoever holds it has a deadline for it in the store.
+      // The task stays here while its desired state is `ready`. The manager component that delays it has a deadline in
+      // the store.
       if (container === undefined || machine.desired === 'ready') return undefined;
-      return to(machine, 'starting', { message: 'starting', at: now });
+      return transition(machine, 'starting', { message: 'starting', at: now });
     case 'starting':
       if (container?.phase === 'running') return observeHealth(machine, container, now);
-      // One that ended before it was looked at had started all the same.
-      if (hasRun(machine)) return to(machine, 'running', { message: 'started', at: now });
-      return observeEnd(machine, now);
+      // A container that exited before it was inspected still counts as started.
+      if (hasRun(machine)) return transition(machine, 'running', { message: 'started', at: now });
+      return observeExit(machine, now);
     case 'running':
       if (container?.phase === 'running') return observeRunning(machine, container, now);
-      return observeEnd(machine, now);
+      return observeExit(machine, now);
     default:
       return undefined;
   }
 }
 
-function hasRun({ container, diedWithMachine, stopCause }: TaskMachine): boolean {
-  if (container === undefined || container.phase !== 'ended' || container.health !== 'none') return false;
-  return container.startedAt !== undefined && stopCause === undefined && !diedWithMachine;
+function hasRun({ container, killedByReboot, stopCause }: TaskMachine): boolean {
+  if (container === undefined || container.phase !== 'exited' || container.health !== 'none') return false;
+  return container.startedAt !== undefined && stopCause === undefined && !killedByReboot;
 }
 
-/** Whether the task's state hangs on what the health check of its container will say. */
-export function awaitsVerdict(machine: TaskMachine): boolean {
-  const { status, isListed, fatal, stopCause, container } = machine;
-  if (status.State !== 'starting' || !isListed || fatal !== undefined || stopCause !== undefined) return false;
-  return isWanted(machine) && container?.phase === 'running';
+/** Returns whether the task's next state depends on the result of its health check. */
+export function isAwaitingHealth(machine: TaskMachine): boolean {
+  const { status, isListed, fatalError, stopCause, container } = machine;
+  if (status.State !== 'starting' || !isListed || fatalError !== undefined || stopCause !== undefined) return false;
+  return shouldRun(machine) && container?.phase === 'running';
 }
 
-/** STARTING lasts until the engine calls the container healthy, or has had the time for a verdict. */
-function observeHealth(machine: TaskMachine, container: ContainerFacts, now: Instant): TaskMachine | undefined {
-  const { health, verdictMs } = container;
+/** Keeps the task in `starting` until the engine reports a health result or the health deadline passes. */
+function observeHealth(machine: TaskMachine, container: ContainerInfo, now: Instant): TaskMachine | undefined {
+  const { health, healthTimeoutMs } = container;
   if (machine.stopCause !== undefined) return undefined;
-  if (health === 'unhealthy') return { ...machine, stopCause: UNHEALTHY, healthBy: undefined };
-  if (health !== 'starting' || verdictMs === undefined)
-    return { ...to(machine, 'running', { message: 'started', at: now }), healthBy: undefined };
-  const message = container.healthReport ?? WAITS_FOR_HEALTH;
-  if (machine.status.Message !== message) return to(machine, 'starting', { message, at: now });
-  if (machine.healthBy === undefined) return { ...machine, healthBy: now + verdictMs };
-  if (now < machine.healthBy) return undefined;
-  return { ...machine, stopCause: unjudged(verdictMs), healthBy: undefined };
+  if (health === 'unhealthy') return { ...machine, stopCause: UNHEALTHY, healthDeadline: undefined };
+  if (health !== 'starting' || healthTimeoutMs === undefined)
+    return { ...transition(machine, 'running', { message: 'started', at: now }), healthDeadline: undefined };
+  const message = container.healthReport ?? HEALTH_PENDING_MESSAGE;
+  if (machine.status.Message !== message) return transition(machine, 'starting', { message, at: now });
+  if (machine.healthDeadline === undefined) return { ...machine, healthDeadline: now + healthTimeoutMs };
+  if (now < machine.healthDeadline) return undefined;
+  return { ...machine, stopCause: healthTimeoutError(healthTimeoutMs), healthDeadline: undefined };
 }
 
-function observeRunning(machine: TaskMachine, container: ContainerFacts, now: Instant): TaskMachine | undefined {
-  const { alone, status, stopCause } = machine;
-  if (alone?.phase === 'starting' || status.Message === MACHINE_RESTARTED) {
-    const again = to(machine, 'running', { message: STARTED_AGAIN, at: now });
-    return { ...again, alone: undefined, diedWithMachine: false };
+function observeRunning(machine: TaskMachine, container: ContainerInfo, now: Instant): TaskMachine | undefined {
+  const { offlineRestart, status, stopCause } = machine;
+  if (offlineRestart?.phase === 'starting' || status.Message === HOST_RESTARTED) {
+    const restarted = transition(machine, 'running', { message: STARTED_AGAIN, at: now });
+    return { ...restarted, offlineRestart: undefined, killedByReboot: false };
   }
-  // An earlier process of this agent may have taken it out of the balancers, and died before the stop.
+  // A previous agent process may have marked the task as failing, which removes it from load balancers, and crashed
+  // before stopping it.
   const isFailing = container.health === 'unhealthy' || status.IsFailing === true;
   if (!isFailing || stopCause !== undefined) return undefined;
   return { ...machine, stopCause: UNHEALTHY, status: { ...status, Timestamp: timestamp(now), IsFailing: true } };
 }
 
-function observeEnd(machine: TaskMachine, now: Instant): TaskMachine | undefined {
+function observeExit(machine: TaskMachine, now: Instant): TaskMachine | undefined {
   const { container, status } = machine;
-  if (machine.alone !== undefined && status.Message !== MACHINE_RESTARTED)
-    return { ...machine, status: { ...status, Message: MACHINE_RESTARTED } };
-  if (machine.alone !== undefined || container?.phase === 'created') return undefined;
-  const last = status.Message === MACHINE_RESTARTED ? STARTED_AGAIN : status.Message;
-  const message = machine.diedWithMachine ? MACHINE_RESTARTED : last;
+  if (machine.offlineRestart !== undefined && status.Message !== HOST_RESTARTED)
+    return { ...machine, status: { ...status, Message: HOST_RESTARTED } };
+  if (machine.offlineRestart !== undefined || container?.phase === 'created') return undefined;
+  const last = status.Message === HOST_RESTARTED ? STARTED_AGAIN : status.Message;
+  const message = machine.killedByReboot ? HOST_RESTARTED : last;
   if (container === undefined) {
     const error = machine.stopCause ?? `No such container: ${status.ContainerStatus?.ContainerID ?? 'of this task'}`;
-    return to(machine, 'failed', { message, error, at: now });
+    return transition(machine, 'failed', { message, error, at: now });
   }
-  const at = endOf(container, status, now);
-  // A reboot ends containers in any way; for a service that is never the end of its work, for a job exit 0 is.
-  const endedByReboot = machine.diedWithMachine && machine.desired !== 'complete';
+  const at = exitTime(container, status, now);
+  // A reboot can produce any exit code. Exit code 0 then means completion for a job, but never for a service.
+  const failedByReboot = machine.killedByReboot && machine.desired !== 'complete';
   const isStopped = stopCauseOf(machine, container) !== undefined;
-  if (container.exitCode === 0 && !isStopped && !endedByReboot)
-    return to(machine, 'complete', { message: 'finished', at });
-  const why = isStopped ? (container.healthReport ?? message) : message;
-  return to(machine, 'failed', { message: why, error: exitText(machine, container), at });
+  if (container.exitCode === 0 && !isStopped && !failedByReboot)
+    return transition(machine, 'complete', { message: 'finished', at });
+  const statusMessage = isStopped ? (container.healthReport ?? message) : message;
+  return transition(machine, 'failed', { message: statusMessage, error: exitError(machine, container), at });
 }
 
-/** Why we stopped the container; one that was unhealthy at its end may have been stopped by an earlier process of this agent. */
-function stopCauseOf({ stopCause }: TaskMachine, { health }: ContainerFacts): string | undefined {
+/**
+ * Returns why the agent stopped the container. A container that exited while unhealthy may have been stopped by a
+ * previous agent process.
+ */
+function stopCauseOf({ stopCause }: TaskMachine, { health }: ContainerInfo): string | undefined {
   return stopCause ?? (health === 'unhealthy' ? UNHEALTHY : undefined);
 }
 
-/** Swarm's words, which clients match: `task: non-zero exit (N)`, then the cause if there is one. */
-function exitText(machine: TaskMachine, container: ContainerFacts): string {
+/**
+ * Formats Swarm's exit error, which clients match: `task: non-zero exit (N)`, followed by the cause if there is one.
+ */
+function exitError(machine: TaskMachine, container: ContainerInfo): string {
   const { exitCode, error, oomKilled } = container;
-  if (exitCode === 0 && machine.diedWithMachine) return 'the container ended with the machine';
+  if (exitCode === 0 && machine.killedByReboot) return 'the container exited when the host shut down';
   const cause = stopCauseOf(machine, container) ?? (error !== '' ? error : oomKilled ? 'out of memory' : undefined);
   const text = `task: non-zero exit (${exitCode})`;
   return cause === undefined ? text : `${text}: ${cause}`;
 }
 
-/** The engine's time of the end, unless it can't be: then now. */
-function endOf({ finishedAt }: ContainerFacts, status: TaskStatus, now: Instant): Instant | Timestamp {
+/** Returns the exit time reported by the engine, or `now` if that is missing or earlier than the previous status. */
+function exitTime({ finishedAt }: ContainerInfo, status: TaskStatus, now: Instant): Instant | Timestamp {
   if (finishedAt === undefined) return now;
-  return (instantOf(finishedAt) ?? 0) >= (instantOf(status.Timestamp) ?? 0) ? finishedAt : now;
+  return (parseInstant(finishedAt) ?? 0) >= (parseInstant(status.Timestamp) ?? 0) ? finishedAt : now;
 }
 
-/** Shows what the task waits for, and takes it back when it goes on. */
-function noted(machine: TaskMachine, now: Instant): TaskMachine | undefined {
-  if (machine.status.Err === machine.note) return undefined;
+/** Copies `blockedReason` to the status's `Err`, and clears it when the task is no longer blocked. */
+function syncBlockedReason(machine: TaskMachine, now: Instant): TaskMachine | undefined {
+  if (machine.status.Err === machine.blockedReason) return undefined;
   const { State, Message, IsFailing } = machine.status;
-  const told = to(machine, State, { message: Message, error: machine.note, at: now });
-  return IsFailing === undefined ? told : { ...told, status: { ...told.status, IsFailing } };
+  const updated = transition(machine, State, { message: Message, error: machine.blockedReason, at: now });
+  return IsFailing === undefined ? updated : { ...updated, status: { ...updated.status, IsFailing } };
 }
 
-interface Move {
+interface Transition {
   readonly message: string;
   readonly error?: string | undefined;
   readonly at: Instant | Timestamp;
 }
 
-function to(machine: TaskMachine, state: TaskState, { message, error, at }: Move): TaskMachine {
+function transition(machine: TaskMachine, state: TaskState, { message, error, at }: Transition): TaskMachine {
   const { container, status } = machine;
-  const isShown = container !== undefined || isTerminal(state) || status.ContainerStatus !== undefined;
-  const gone =
+  const hasContainerStatus = container !== undefined || isTerminal(state) || status.ContainerStatus !== undefined;
+  const removedStatus =
     status.ContainerStatus === undefined ? containerStatus(undefined) : { ...status.ContainerStatus, PID: 0 };
   return {
     ...machine,
@@ -191,9 +207,11 @@ function to(machine: TaskMachine, state: TaskState, { message, error, at }: Move
       State: state,
       Message: message,
       ...(error === undefined ? {} : { Err: error }),
-      ...(isShown ? { ContainerStatus: container === undefined ? gone : containerStatus(container) } : {}),
+      ...(hasContainerStatus
+        ? { ContainerStatus: container === undefined ? removedStatus : containerStatus(container) }
+        : {}),
       ...(container?.ports === undefined ? {} : { PortStatus: { Ports: container.ports } }),
     },
-    note: error !== undefined && !isTerminal(state) ? error : undefined,
+    blockedReason: error !== undefined && !isTerminal(state) ? error : undefined,
   };
 }

@@ -1,30 +1,30 @@
 import { describe, expect, test } from 'vitest';
 import type { ContainerId, DesiredState, TaskState, TaskStatus } from '../../model/index.ts';
-import { type ContainerFacts, createdFacts, MAX_ERROR_CHARACTERS } from './container-info.ts';
+import { type ContainerInfo, createdContainerInfo, MAX_ERROR_CHARACTERS } from './container-info.ts';
 import type { TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts';
 import {
-  ALONE_RESTART_MS,
   advance,
+  DRAIN_TIMEOUT_MS,
+  MAX_STOP_FAILURES,
   newTask,
   nextDeadline,
+  OFFLINE_RESTART_DELAY_MS,
   STEP_BACKOFF,
-  STOP_REFUSALS_BEFORE_FORCE,
-  WITHDRAWAL_MS,
 } from './state-machine.ts';
 
 const id = 'c1' as ContainerId;
-const created = createdFacts(id);
-const running: ContainerFacts = { ...created, phase: 'running', pid: 42, startedAt: '1970-01-01T00:00:01Z' };
-const ended = (exitCode: number, more: Partial<ContainerFacts> = {}): ContainerFacts => ({
+const created = createdContainerInfo(id);
+const running: ContainerInfo = { ...created, phase: 'running', pid: 42, startedAt: '1970-01-01T00:00:01Z' };
+const exited = (exitCode: number, overrides: Partial<ContainerInfo> = {}): ContainerInfo => ({
   ...running,
-  phase: 'ended',
+  phase: 'exited',
   pid: 0,
   exitCode,
-  ...more,
+  ...overrides,
 });
 
-/** A machine and everything it has asked for so far. */
-class Play {
+/** Drives a state machine and records its effects. */
+class TaskHarness {
   machine: TaskMachine;
   now = 10_000;
   effects: readonly TaskEffect[] = [];
@@ -32,10 +32,10 @@ class Play {
 
   constructor(state: TaskState = 'assigned', desired: DesiredState = 'running', policy: Partial<TaskPolicy> = {}) {
     const status: TaskStatus = { Timestamp: '1970-01-01T00:00:00Z', State: state, Message: 'started' };
-    this.machine = newTask({ desired, status, policy: { restartsAlone: true, isBalanced: false, ...policy } });
+    this.machine = newTask({ desired, status, policy: { restartsOffline: true, isLoadBalanced: false, ...policy } });
   }
 
-  take(event: TaskEvent): this {
+  dispatch(event: TaskEvent): this {
     const { machine, effects } = advance(this.machine, event, this.now);
     this.machine = machine;
     this.effects = effects;
@@ -44,25 +44,25 @@ class Play {
     return this;
   }
 
-  listed(container?: ContainerFacts, isAfterReboot = false): this {
-    return this.take({ kind: 'listed', container, isAfterReboot });
+  listed(container?: ContainerInfo, isAfterReboot = false): this {
+    return this.dispatch({ kind: 'listed', container, isAfterReboot });
   }
 
-  done(container?: ContainerFacts): this {
-    return this.take({ kind: 'done', token: this.machine.nextToken - 1, container });
+  done(container?: ContainerInfo): this {
+    return this.dispatch({ kind: 'done', token: this.machine.nextToken - 1, container });
   }
 
   failed(text: string, temporary: boolean): this {
-    return this.take({ kind: 'failed', token: this.machine.nextToken - 1, text, temporary });
+    return this.dispatch({ kind: 'failed', token: this.machine.nextToken - 1, text, temporary });
   }
 
   wait(ms: number): this {
     this.now += ms;
-    return this.take({ kind: 'wake' });
+    return this.dispatch({ kind: 'wake' });
   }
 
-  /** Pulled, created and started. */
-  run(container: ContainerFacts = running): this {
+  /** Completes the pull, create and start steps. */
+  run(container: ContainerInfo = running): this {
     return this.listed().done().done(created).done(container);
   }
 
@@ -71,371 +71,400 @@ class Play {
   }
 }
 
-test('of an error as long as a program can tell it the status shows the beginning', () => {
-  const rejected = new Play()
+test('truncates a very long error in the status', () => {
+  const rejected = new TaskHarness()
     .listed()
     .done()
     .failed(`bad: ${'x'.repeat(100_000)}`, false);
   expect(rejected.machine.status).toMatchObject({ State: 'rejected', Err: expect.stringMatching(/^bad: x+…$/) });
   expect(rejected.machine.status.Err).toHaveLength(MAX_ERROR_CHARACTERS);
-  const lost = new Play().listed().take({ kind: 'engineLost', text: 'y'.repeat(100_000) });
+  const lost = new TaskHarness().listed().dispatch({ kind: 'engineLost', text: 'y'.repeat(100_000) });
   expect(lost.machine.status.Err).toHaveLength(MAX_ERROR_CHARACTERS);
 });
 
-describe('the way up', () => {
-  test("every state is reported with Swarm's message", () => {
-    const play = new Play().run();
-    expect(play.states).toEqual([
+describe('startup', () => {
+  test("reports every state with Swarm's message", () => {
+    const task = new TaskHarness().run();
+    expect(task.states).toEqual([
       'accepted: accepted',
       'preparing: preparing',
       'ready: prepared',
       'starting: starting',
       'running: started',
     ]);
-    expect(play.machine.status.ContainerStatus).toEqual({ ContainerID: id, PID: 42, ExitCode: 0 });
+    expect(task.machine.status.ContainerStatus).toEqual({ ContainerID: id, PID: 42, ExitCode: 0 });
   });
 
-  test('nothing is done before the engine has told what there is', () => {
-    const play = new Play().take({ kind: 'desired', state: 'running' });
-    expect(play.step).toBeUndefined();
-    expect(play.machine.status.State).toBe('accepted');
+  test('runs no step before the engine has listed its containers', () => {
+    const task = new TaskHarness().dispatch({ kind: 'desired', state: 'running' });
+    expect(task.step).toBeUndefined();
+    expect(task.machine.status.State).toBe('accepted');
   });
 
-  test('parks at ready until running is desired', () => {
-    const play = new Play('assigned', 'ready').listed().done().done(created);
-    expect([play.machine.status.State, play.step]).toEqual(['ready', undefined]);
-    play.take({ kind: 'desired', state: 'running' });
-    expect([play.machine.status.State, play.step]).toEqual(['starting', 'start']);
+  test('stays ready until the desired state is running', () => {
+    const task = new TaskHarness('assigned', 'ready').listed().done().done(created);
+    expect([task.machine.status.State, task.step]).toEqual(['ready', undefined]);
+    task.dispatch({ kind: 'desired', state: 'running' });
+    expect([task.machine.status.State, task.step]).toEqual(['starting', 'start']);
   });
 
-  test('a container that is found running is adopted', () => {
-    const play = new Play('preparing').listed(running);
-    expect([play.machine.status.State, play.step]).toEqual(['running', undefined]);
+  test('adopts a container that is already running', () => {
+    const task = new TaskHarness('preparing').listed(running);
+    expect([task.machine.status.State, task.step]).toEqual(['running', undefined]);
   });
 
-  test('a container that has ended before anybody looked was running all the same', () => {
-    const play = new Play().run(ended(3));
-    expect(play.states.slice(-2)).toEqual(['running: started', 'failed: started']);
-    expect(play.machine.status.Err).toBe('task: non-zero exit (3)');
+  test('reports running for a container that exited before it was inspected', () => {
+    const task = new TaskHarness().run(exited(3));
+    expect(task.states.slice(-2)).toEqual(['running: started', 'failed: started']);
+    expect(task.machine.status.Err).toBe('task: non-zero exit (3)');
   });
 
-  test('stays at starting until healthy', () => {
-    const play = new Play().run({ ...running, health: 'starting', verdictMs: 60_000 });
-    expect(play.machine.status.State).toBe('starting');
-    expect(nextDeadline(play.machine)).toBe(70_000);
-    expect(play.states.slice(-2)).toEqual([
+  test('stays in starting until the container is healthy', () => {
+    const task = new TaskHarness().run({ ...running, health: 'starting', healthTimeoutMs: 60_000 });
+    expect(task.machine.status.State).toBe('starting');
+    expect(nextDeadline(task.machine)).toBe(70_000);
+    expect(task.states.slice(-2)).toEqual([
       'starting: starting',
       'starting: starting: the health check has not succeeded yet',
     ]);
-    const healthReport = 'the health check failed once, at last with exit code 1: no answer';
-    play.take({ kind: 'seen', container: { ...running, health: 'starting', verdictMs: 60_000, healthReport } });
-    expect(play.machine.status).toMatchObject({ State: 'starting', Message: healthReport });
-    expect(nextDeadline(play.machine)).toBe(70_000);
-    play.take({ kind: 'seen', container: { ...running, health: 'healthy' } });
-    expect(play.machine.status.State).toBe('running');
-    expect(nextDeadline(play.machine)).toBeUndefined();
+    const healthReport = 'the health check failed once, most recently with exit code 1: no answer';
+    task.dispatch({
+      kind: 'inspected',
+      container: { ...running, health: 'starting', healthTimeoutMs: 60_000, healthReport },
+    });
+    expect(task.machine.status).toMatchObject({ State: 'starting', Message: healthReport });
+    expect(nextDeadline(task.machine)).toBe(70_000);
+    task.dispatch({ kind: 'inspected', container: { ...running, health: 'healthy' } });
+    expect(task.machine.status.State).toBe('running');
+    expect(nextDeadline(task.machine)).toBeUndefined();
   });
 });
 
-describe('the ends', () => {
+describe('termination', () => {
   test.each([
-    ['exit 0', ended(0), 'complete', 'finished', undefined],
-    ['exit 3', ended(3), 'failed', 'started', 'task: non-zero exit (3)'],
-    ['out of memory', ended(137, { oomKilled: true }), 'failed', 'started', 'task: non-zero exit (137): out of memory'],
+    ['exit 0', exited(0), 'complete', 'finished', undefined],
+    ['exit 3', exited(3), 'failed', 'started', 'task: non-zero exit (3)'],
+    [
+      'out of memory',
+      exited(137, { oomKilled: true }),
+      'failed',
+      'started',
+      'task: non-zero exit (137): out of memory',
+    ],
     [
       'engine error',
-      ended(127, { error: 'no such file' }),
+      exited(127, { error: 'no such file' }),
       'failed',
       'started',
       'task: non-zero exit (127): no such file',
     ],
-    ['gone', undefined, 'failed', 'started', `No such container: ${id}`],
-  ] as const)('running, then %s', (_name, container, state, message, error) => {
-    const play = new Play().run().take({ kind: 'seen', container });
-    expect(play.machine.status).toMatchObject({ State: state, Message: message });
-    expect(play.machine.status.Err).toBe(error);
-    expect(play.effects).toContainEqual({ kind: 'release' });
+    ['removed', undefined, 'failed', 'started', `No such container: ${id}`],
+  ] as const)('reports the final state of a running task after: %s', (_name, container, state, message, error) => {
+    const task = new TaskHarness().run().dispatch({ kind: 'inspected', container });
+    expect(task.machine.status).toMatchObject({ State: state, Message: message });
+    expect(task.machine.status.Err).toBe(error);
+    expect(task.effects).toContainEqual({ kind: 'release' });
   });
 
-  test('the time of the end is the engine’s', () => {
-    const play = new Play().run().take({ kind: 'seen', container: ended(0, { finishedAt: '1970-01-01T00:00:12.5Z' }) });
-    expect(play.machine.status.Timestamp).toBe('1970-01-01T00:00:12.5Z');
+  test('uses the exit time reported by the engine', () => {
+    const task = new TaskHarness()
+      .run()
+      .dispatch({ kind: 'inspected', container: exited(0, { finishedAt: '1970-01-01T00:00:12.5Z' }) });
+    expect(task.machine.status.Timestamp).toBe('1970-01-01T00:00:12.5Z');
   });
 
   test.each([
-    ['pull', 'rejected', (play: Play) => play.listed()],
-    ['create', 'rejected', (play: Play) => play.listed().done()],
-    ['start', 'failed', (play: Play) => play.listed().done().done(created)],
-  ] as const)('a final error of %s makes it %s with the text', (step, state, prepare) => {
-    const play = new Play();
-    prepare(play);
-    expect(play.step).toBe(step);
-    play.failed('No such image: x', false);
-    expect(play.machine.status).toMatchObject({ State: state, Err: 'No such image: x' });
-    expect(play.step).toBeUndefined();
+    ['pull', 'rejected', (task: TaskHarness) => task.listed()],
+    ['create', 'rejected', (task: TaskHarness) => task.listed().done()],
+    ['start', 'failed', (task: TaskHarness) => task.listed().done().done(created)],
+  ] as const)('a permanent %s error moves the task to %s and reports the error', (step, state, prepare) => {
+    const task = new TaskHarness();
+    prepare(task);
+    expect(task.step).toBe(step);
+    task.failed('No such image: x', false);
+    expect(task.machine.status).toMatchObject({ State: state, Err: 'No such image: x' });
+    expect(task.step).toBeUndefined();
   });
 
-  test('an unhealthy container is stopped and the task fails for it', () => {
-    const play = new Play().run().take({ kind: 'seen', container: { ...running, health: 'unhealthy' } });
-    expect(play.step).toBe('stop');
-    expect(play.machine.status).toMatchObject({ State: 'running', IsFailing: true });
-    play.done(ended(137));
-    expect(play.machine.status).not.toHaveProperty('IsFailing');
-    expect(play.machine.status).toMatchObject({
+  test('stops an unhealthy container and fails the task', () => {
+    const task = new TaskHarness()
+      .run()
+      .dispatch({ kind: 'inspected', container: { ...running, health: 'unhealthy' } });
+    expect(task.step).toBe('stop');
+    expect(task.machine.status).toMatchObject({ State: 'running', IsFailing: true });
+    task.done(exited(137));
+    expect(task.machine.status).not.toHaveProperty('IsFailing');
+    expect(task.machine.status).toMatchObject({
       State: 'failed',
       Err: 'task: non-zero exit (137): dockerexec: unhealthy container',
     });
   });
 
   // Found by the simulator, seed 6345 with three managers.
-  test('an unhealthy container that the engine fails to stop stays out of the balancers', () => {
-    const play = new Play().run().take({ kind: 'seen', container: { ...running, health: 'unhealthy' } });
-    expect(play.failed('no engine', true).machine.status).toMatchObject({
+  test('keeps an unhealthy task out of load balancers when the stop fails', () => {
+    const task = new TaskHarness()
+      .run()
+      .dispatch({ kind: 'inspected', container: { ...running, health: 'unhealthy' } });
+    expect(task.failed('no engine', true).machine.status).toMatchObject({
       Err: 'no engine (will try again)',
       IsFailing: true,
     });
   });
 
-  test('one that an earlier process called failing is stopped, whatever its check says by now', () => {
-    const play = new Play('running');
-    play.machine = { ...play.machine, status: { ...play.machine.status, IsFailing: true } };
-    expect(play.listed({ ...running, health: 'healthy' }).step).toBe('stop');
-    expect(play.done(ended(143)).machine.status.Err).toBe('task: non-zero exit (143): dockerexec: unhealthy container');
-  });
-
-  test('a health check without verdict ends the start', () => {
-    const play = new Play().run({ ...running, health: 'starting', verdictMs: 500 });
-    play.wait(500);
-    expect(play.step).toBe('stop');
-    expect(play.done(ended(143)).machine.status.Err).toBe(
-      'task: non-zero exit (143): dockerexec: unhealthy container: its health check gave no verdict within 500ms',
+  test('stops a task that a previous process marked as failing, even if it is healthy now', () => {
+    const task = new TaskHarness('running');
+    task.machine = { ...task.machine, status: { ...task.machine.status, IsFailing: true } };
+    expect(task.listed({ ...running, health: 'healthy' }).step).toBe('stop');
+    expect(task.done(exited(143)).machine.status.Err).toBe(
+      'task: non-zero exit (143): dockerexec: unhealthy container',
     );
   });
 
-  test('what is told to stop while its check has no verdict has no deadline left', () => {
-    const play = new Play().run({ ...running, health: 'starting', verdictMs: 500 });
-    expect(nextDeadline(play.machine)).toBeDefined();
-    play.take({ kind: 'desired', state: 'shutdown' });
-    expect(nextDeadline(play.machine)).toBeUndefined();
+  test('stops a starting container whose health check produces no result', () => {
+    const task = new TaskHarness().run({ ...running, health: 'starting', healthTimeoutMs: 500 });
+    task.wait(500);
+    expect(task.step).toBe('stop');
+    expect(task.done(exited(143)).machine.status.Err).toBe(
+      'task: non-zero exit (143): dockerexec: unhealthy container: the health check produced no result within 500ms',
+    );
   });
 
-  test('the status says what the check of an unhealthy container has shown', () => {
+  test('drops the health deadline when the desired state becomes shutdown', () => {
+    const task = new TaskHarness().run({ ...running, health: 'starting', healthTimeoutMs: 500 });
+    expect(nextDeadline(task.machine)).toBeDefined();
+    task.dispatch({ kind: 'desired', state: 'shutdown' });
+    expect(nextDeadline(task.machine)).toBeUndefined();
+  });
+
+  test('reports the health check output of an unhealthy container', () => {
     const unhealthy = { health: 'unhealthy', healthReport: 'the health check failed 3 times in a row: boom' } as const;
-    const play = new Play().run({ ...running, health: 'starting', verdictMs: 500 });
-    play.take({ kind: 'seen', container: { ...running, ...unhealthy } }).done(ended(143, unhealthy));
-    expect(play.machine.status).toMatchObject({
+    const task = new TaskHarness().run({ ...running, health: 'starting', healthTimeoutMs: 500 });
+    task.dispatch({ kind: 'inspected', container: { ...running, ...unhealthy } }).done(exited(143, unhealthy));
+    expect(task.machine.status).toMatchObject({
       State: 'failed',
       Message: 'the health check failed 3 times in a row: boom',
       Err: 'task: non-zero exit (143): dockerexec: unhealthy container',
     });
   });
 
-  test('an unhealthy container that stops with exit code 0 has failed all the same', () => {
-    const play = new Play()
+  test('fails an unhealthy task even if its container exits with code 0', () => {
+    const task = new TaskHarness()
       .run()
-      .take({ kind: 'seen', container: { ...running, health: 'unhealthy' } })
-      .done(ended(0));
-    expect(play.machine.status).toMatchObject({
+      .dispatch({ kind: 'inspected', container: { ...running, health: 'unhealthy' } })
+      .done(exited(0));
+    expect(task.machine.status).toMatchObject({
       State: 'failed',
       Err: 'task: non-zero exit (0): dockerexec: unhealthy container',
     });
   });
 
-  test('one that an earlier process of the agent has stopped for it failed for it', () => {
-    const play = new Play('running').listed(ended(143, { health: 'unhealthy' }));
-    expect(play.machine.status.Err).toBe('task: non-zero exit (143): dockerexec: unhealthy container');
-    expect(new Play('starting').listed({ ...running, health: 'unhealthy' }).step).toBe('stop');
+  test('reports the health failure of a container that a previous process stopped', () => {
+    const task = new TaskHarness('running').listed(exited(143, { health: 'unhealthy' }));
+    expect(task.machine.status.Err).toBe('task: non-zero exit (143): dockerexec: unhealthy container');
+    expect(new TaskHarness('starting').listed({ ...running, health: 'unhealthy' }).step).toBe('stop');
   });
 
-  test('a wished end is shutdown whatever the code, and keeps the code', () => {
-    const play = new Play().run().take({ kind: 'desired', state: 'shutdown' });
-    expect(play.step).toBe('stop');
-    play.done(ended(143));
-    expect(play.machine.status).toMatchObject({
+  test('reports a requested stop as shutdown and preserves the exit code', () => {
+    const task = new TaskHarness().run().dispatch({ kind: 'desired', state: 'shutdown' });
+    expect(task.step).toBe('stop');
+    task.done(exited(143));
+    expect(task.machine.status).toMatchObject({
       State: 'shutdown',
       Message: 'shutdown',
       ContainerStatus: { ExitCode: 143 },
     });
-    expect(play.machine.status.Err).toBeUndefined();
+    expect(task.machine.status.Err).toBeUndefined();
   });
 
-  test('what has ended is never started again', () => {
-    const play = new Play().run().take({ kind: 'seen', container: ended(1) });
-    play.take({ kind: 'desired', state: 'complete' }).listed(created).wait(100_000);
-    expect([play.machine.status.State, play.step]).toEqual(['failed', undefined]);
-  });
-});
-
-describe('changes of mind', () => {
-  test.each(['pull', 'create', 'start'] as const)('%s under way is given up when shutdown is desired', (step) => {
-    const play = new Play().listed();
-    if (step !== 'pull') play.done();
-    if (step === 'start') play.done(created);
-    expect(play.step).toBe(step);
-    play.take({ kind: 'desired', state: 'shutdown' });
-    expect(play.effects).toContainEqual({ kind: 'cancel', token: play.machine.nextToken - 1 });
-    play.failed('given up', true);
-    if (play.step === 'look') play.done(step === 'start' ? created : undefined);
-    expect(play.machine.status).toMatchObject({ State: 'shutdown', Message: 'shutdown' });
-    expect(nextDeadline(play.machine)).toBeUndefined();
-  });
-
-  test('a start that won the race against the cancellation is stopped', () => {
-    const play = new Play().listed().done().done(created).take({ kind: 'desired', state: 'shutdown' }).done(running);
-    expect([play.machine.status.State, play.step]).toEqual(['starting', 'stop']);
-  });
-
-  test('desired state never goes down', () => {
-    const play = new Play('assigned', 'shutdown').take({ kind: 'desired', state: 'running' });
-    expect(play.machine.desired).toBe('shutdown');
-  });
-
-  test('an unassigned task stops, removes its container and is forgotten', () => {
-    const play = new Play().run().take({ kind: 'unassigned' });
-    expect(play.step).toBe('stop');
-    expect(play.done(ended(143)).step).toBe('remove');
-    expect(play.done().effects).toEqual([{ kind: 'forget' }]);
-  });
-
-  test('a task that is to be removed removes its container without being told again, and stays until it is withdrawn', () => {
-    const play = new Play().run().take({ kind: 'desired', state: 'remove' });
-    expect(play.step).toBe('stop');
-    play.done({ ...running, phase: 'ended', pid: 0 });
-    expect([play.machine.status.State, play.step]).toEqual(['shutdown', 'remove']);
-    expect(play.done().effects).toEqual([]);
-    expect(play.take({ kind: 'unassigned' }).effects).toEqual([{ kind: 'forget' }]);
-  });
-
-  test('one whose managers withdraw it while its container is being removed is forgotten after that', () => {
-    const play = new Play().run().take({ kind: 'desired', state: 'remove' }).done(ended(0));
-    expect(play.take({ kind: 'unassigned' }).effects).toEqual([]);
-    expect(play.done().effects).toEqual([{ kind: 'forget' }]);
-  });
-
-  test('news out of order take back neither an end nor a start', () => {
-    const play = new Play().run().take({ kind: 'seen', container: ended(0) });
-    play.take({ kind: 'seen', container: running }).take({ kind: 'seen', container: created });
-    expect(play.machine.container?.phase).toBe('ended');
+  test('never restarts a finished task', () => {
+    const task = new TaskHarness().run().dispatch({ kind: 'inspected', container: exited(1) });
+    task.dispatch({ kind: 'desired', state: 'complete' }).listed(created).wait(100_000);
+    expect([task.machine.status.State, task.step]).toEqual(['failed', undefined]);
   });
 });
 
-describe('a task that balancers lead to', () => {
-  const play = () => new Play('assigned', 'running', { isBalanced: true }).run();
+describe('desired state changes', () => {
+  test.each([
+    'pull',
+    'create',
+    'start',
+  ] as const)('cancels an in-flight %s when the desired state becomes shutdown', (step) => {
+    const task = new TaskHarness().listed();
+    if (step !== 'pull') task.done();
+    if (step === 'start') task.done(created);
+    expect(task.step).toBe(step);
+    task.dispatch({ kind: 'desired', state: 'shutdown' });
+    expect(task.effects).toContainEqual({ kind: 'cancel', token: task.machine.nextToken - 1 });
+    task.failed('canceled', true);
+    if (task.step === 'inspect') task.done(step === 'start' ? created : undefined);
+    expect(task.machine.status).toMatchObject({ State: 'shutdown', Message: 'shutdown' });
+    expect(nextDeadline(task.machine)).toBeUndefined();
+  });
 
-  test.each(['shutdown', 'remove'] as const)('stops for %s once they leave it out', (state) => {
-    const stopping = play().take({ kind: 'desired', state });
+  test('stops a container whose start won the race against cancellation', () => {
+    const task = new TaskHarness()
+      .listed()
+      .done()
+      .done(created)
+      .dispatch({ kind: 'desired', state: 'shutdown' })
+      .done(running);
+    expect([task.machine.status.State, task.step]).toEqual(['starting', 'stop']);
+  });
+
+  test('never lowers the desired state', () => {
+    const task = new TaskHarness('assigned', 'shutdown').dispatch({ kind: 'desired', state: 'running' });
+    expect(task.machine.desired).toBe('shutdown');
+  });
+
+  test('stops, removes and forgets an unassigned task', () => {
+    const task = new TaskHarness().run().dispatch({ kind: 'unassigned' });
+    expect(task.step).toBe('stop');
+    expect(task.done(exited(143)).step).toBe('remove');
+    expect(task.done().effects).toEqual([{ kind: 'forget' }]);
+  });
+
+  test('removes the container when the desired state is remove, and keeps the task until it is unassigned', () => {
+    const task = new TaskHarness().run().dispatch({ kind: 'desired', state: 'remove' });
+    expect(task.step).toBe('stop');
+    task.done({ ...running, phase: 'exited', pid: 0 });
+    expect([task.machine.status.State, task.step]).toEqual(['shutdown', 'remove']);
+    expect(task.done().effects).toEqual([]);
+    expect(task.dispatch({ kind: 'unassigned' }).effects).toEqual([{ kind: 'forget' }]);
+  });
+
+  test('forgets a task unassigned during container removal once the removal finishes', () => {
+    const task = new TaskHarness().run().dispatch({ kind: 'desired', state: 'remove' }).done(exited(0));
+    expect(task.dispatch({ kind: 'unassigned' }).effects).toEqual([]);
+    expect(task.done().effects).toEqual([{ kind: 'forget' }]);
+  });
+
+  test('out-of-order inspect results revert neither an exit nor a start', () => {
+    const task = new TaskHarness().run().dispatch({ kind: 'inspected', container: exited(0) });
+    task.dispatch({ kind: 'inspected', container: running }).dispatch({ kind: 'inspected', container: created });
+    expect(task.machine.container?.phase).toBe('exited');
+  });
+});
+
+describe('a load-balanced task', () => {
+  const task = () => new TaskHarness('assigned', 'running', { isLoadBalanced: true }).run();
+
+  test.each([
+    'shutdown',
+    'remove',
+  ] as const)('stops for desired state %s only after its endpoint is drained', (state) => {
+    const stopping = task().dispatch({ kind: 'desired', state });
     expect([stopping.step, stopping.machine.status.State]).toEqual([undefined, 'running']);
-    expect(stopping.take({ kind: 'withdrawn' }).step).toBe('stop');
+    expect(stopping.dispatch({ kind: 'drained' }).step).toBe('stop');
   });
 
-  test('stops after a while when nobody says that they do', () => {
-    const stopping = play().take({ kind: 'desired', state: 'shutdown' });
-    expect(nextDeadline(stopping.machine)).toBe(stopping.now + WITHDRAWAL_MS);
-    expect(stopping.wait(WITHDRAWAL_MS - 1).step).toBeUndefined();
+  test('stops after a timeout if the drain is never confirmed', () => {
+    const stopping = task().dispatch({ kind: 'desired', state: 'shutdown' });
+    expect(nextDeadline(stopping.machine)).toBe(stopping.now + DRAIN_TIMEOUT_MS);
+    expect(stopping.wait(DRAIN_TIMEOUT_MS - 1).step).toBeUndefined();
     expect(stopping.wait(1).step).toBe('stop');
   });
 
-  test('stops at once where it was in none: withdrawn before, unhealthy, or assigned no more', () => {
-    expect(play().take({ kind: 'withdrawn' }).take({ kind: 'desired', state: 'shutdown' }).step).toBe('stop');
-    expect(play().take({ kind: 'seen', container: { ...running, health: 'unhealthy' } }).step).toBe('stop');
-    expect(play().take({ kind: 'unassigned' }).step).toBe('stop');
+  test('stops immediately if it is already drained, unhealthy or unassigned', () => {
+    expect(task().dispatch({ kind: 'drained' }).dispatch({ kind: 'desired', state: 'shutdown' }).step).toBe('stop');
+    expect(task().dispatch({ kind: 'inspected', container: { ...running, health: 'unhealthy' } }).step).toBe('stop');
+    expect(task().dispatch({ kind: 'unassigned' }).step).toBe('stop');
   });
 
-  test('may end by itself meanwhile', () => {
-    const stopping = play()
-      .take({ kind: 'desired', state: 'shutdown' })
-      .take({ kind: 'seen', container: ended(0) });
+  test('can exit on its own during the drain', () => {
+    const stopping = task()
+      .dispatch({ kind: 'desired', state: 'shutdown' })
+      .dispatch({ kind: 'inspected', container: exited(0) });
     expect([stopping.step, stopping.machine.status.State]).toEqual([undefined, 'shutdown']);
     expect(nextDeadline(stopping.machine)).toBeUndefined();
   });
 });
 
-describe('errors that pass', () => {
-  test('are tried again with growing pauses, and the status says why', () => {
-    const play = new Play().listed();
-    for (let pauseMs = STEP_BACKOFF.initialMs; pauseMs <= STEP_BACKOFF.maxMs * 2; pauseMs *= 2) {
-      play.failed('engine is away', true);
-      expect(play.machine.status).toMatchObject({ State: 'preparing', Err: 'engine is away (will try again)' });
-      expect(nextDeadline(play.machine)).toBe(play.now + Math.min(pauseMs, STEP_BACKOFF.maxMs));
-      play.wait(Math.min(pauseMs, STEP_BACKOFF.maxMs));
-      expect(play.step).toBe('pull');
+describe('transient errors', () => {
+  test('retries with exponential backoff and reports the error in the status', () => {
+    const task = new TaskHarness().listed();
+    for (let delayMs = STEP_BACKOFF.initialMs; delayMs <= STEP_BACKOFF.maxMs * 2; delayMs *= 2) {
+      task.failed('engine unavailable', true);
+      expect(task.machine.status).toMatchObject({ State: 'preparing', Err: 'engine unavailable (will try again)' });
+      expect(nextDeadline(task.machine)).toBe(task.now + Math.min(delayMs, STEP_BACKOFF.maxMs));
+      task.wait(Math.min(delayMs, STEP_BACKOFF.maxMs));
+      expect(task.step).toBe('pull');
     }
-    expect(play.done().machine.status.Err).toBeUndefined();
+    expect(task.done().machine.status.Err).toBeUndefined();
   });
 
-  test('an outage keeps the state and is told, its end takes that back', () => {
-    const play = new Play().run().take({ kind: 'engineLost', text: 'no engine' });
-    expect(play.machine.status).toMatchObject({ State: 'running', Err: 'no engine' });
-    play.listed(running);
-    expect(play.machine.status.State).toBe('running');
-    expect(play.machine.status.Err).toBeUndefined();
+  test('reports an engine outage without changing state, and clears the error afterward', () => {
+    const task = new TaskHarness().run().dispatch({ kind: 'engineLost', text: 'no engine' });
+    expect(task.machine.status).toMatchObject({ State: 'running', Err: 'no engine' });
+    task.listed(running);
+    expect(task.machine.status.State).toBe('running');
+    expect(task.machine.status.Err).toBeUndefined();
   });
 
-  test('a list in between tries again at once and keeps saying why it waits', () => {
-    const play = new Play().listed().failed('busy', true).listed();
-    expect([play.step, play.machine.status.Err]).toEqual(['pull', 'busy (will try again)']);
-    expect(play.done().machine.status.Err).toBeUndefined();
+  test('retries immediately after a container listing and keeps reporting the error', () => {
+    const task = new TaskHarness().listed().failed('busy', true).listed();
+    expect([task.step, task.machine.status.Err]).toEqual(['pull', 'busy (will try again)']);
+    expect(task.done().machine.status.Err).toBeUndefined();
   });
 
-  test('a container that the engine can not stop is removed by force', () => {
-    const play = new Play().run().take({ kind: 'desired', state: 'shutdown' });
-    for (let time = 1; time <= STOP_REFUSALS_BEFORE_FORCE; time++)
-      play.failed('did not exit', false).wait(STEP_BACKOFF.maxMs).done(running);
-    expect(play.step).toBe('remove');
-    expect(play.done().machine.status).toMatchObject({
+  test('force-removes a container that the engine cannot stop', () => {
+    const task = new TaskHarness().run().dispatch({ kind: 'desired', state: 'shutdown' });
+    for (let attempt = 1; attempt <= MAX_STOP_FAILURES; attempt++)
+      task.failed('did not exit', false).wait(STEP_BACKOFF.maxMs).done(running);
+    expect(task.step).toBe('remove');
+    expect(task.done().machine.status).toMatchObject({
       State: 'shutdown',
       ContainerStatus: { ContainerID: id, PID: 0 },
     });
   });
 
-  test('a start without effect does not spin', () => {
-    const play = new Play().listed().done().done(created).done(created);
-    expect([play.step, play.machine.status.Err]).toEqual([undefined, expect.stringContaining('will try again')]);
+  test('backs off after a start that had no effect', () => {
+    const task = new TaskHarness().listed().done().done(created).done(created);
+    expect([task.step, task.machine.status.Err]).toEqual([undefined, expect.stringContaining('will try again')]);
   });
 });
 
 describe('after a reboot', () => {
-  test('a manager learns what died, and that the machine restarted', () => {
-    const play = new Play('running').listed(ended(255), true);
-    expect(play.machine.status.State).toBe('running');
-    play.take({ kind: 'managerReached' });
-    expect(play.machine.status).toMatchObject({
+  test('reports the killed task and the host restart once a manager is reachable', () => {
+    const task = new TaskHarness('running').listed(exited(255), true);
+    expect(task.machine.status.State).toBe('running');
+    task.dispatch({ kind: 'managerReached' });
+    expect(task.machine.status).toMatchObject({
       State: 'failed',
-      Message: 'the machine restarted',
+      Message: 'the host restarted',
       Err: 'task: non-zero exit (255)',
     });
   });
 
-  test('without a manager the task is started again', () => {
-    const play = new Play('running').listed(ended(255), true).wait(ALONE_RESTART_MS);
-    expect(play.step).toBe('start');
-    play.done({ ...running, startedAt: '1970-01-01T00:01:00Z', pid: 7 });
-    expect(play.machine.status).toMatchObject({
+  test('restarts the task if no manager is reachable', () => {
+    const task = new TaskHarness('running').listed(exited(255), true).wait(OFFLINE_RESTART_DELAY_MS);
+    expect(task.step).toBe('start');
+    task.done({ ...running, startedAt: '1970-01-01T00:01:00Z', pid: 7 });
+    expect(task.machine.status).toMatchObject({
       State: 'running',
-      Message: 'started again after the machine restarted',
+      Message: 'started again after the host restarted',
       ContainerStatus: { PID: 7 },
     });
   });
 
-  test('one that was failing before is judged anew', () => {
-    const play = new Play('running');
-    play.machine = { ...play.machine, status: { ...play.machine.status, IsFailing: true } };
-    play.listed(ended(255), true).wait(ALONE_RESTART_MS);
-    play.done({ ...running, startedAt: '1970-01-01T00:01:00Z', health: 'starting' });
-    expect([play.step, play.machine.status.State, play.machine.status.IsFailing]).toEqual([
+  test('resets the failing flag of a restarted task', () => {
+    const task = new TaskHarness('running');
+    task.machine = { ...task.machine, status: { ...task.machine.status, IsFailing: true } };
+    task.listed(exited(255), true).wait(OFFLINE_RESTART_DELAY_MS);
+    task.done({ ...running, startedAt: '1970-01-01T00:01:00Z', health: 'starting' });
+    expect([task.step, task.machine.status.State, task.machine.status.IsFailing]).toEqual([
       undefined,
       'running',
       undefined,
     ]);
   });
 
-  test('a job that had finished is complete; one whose policy forbids it does not start again', () => {
-    expect(new Play('running', 'complete', { restartsAlone: false }).listed(ended(0), true).machine.status.State).toBe(
-      'complete',
-    );
-    const job = new Play('running', 'complete').listed(ended(255), true);
+  test('completes a finished job, and restarts neither jobs nor tasks whose policy forbids it', () => {
+    expect(
+      new TaskHarness('running', 'complete', { restartsOffline: false }).listed(exited(0), true).machine.status.State,
+    ).toBe('complete');
+    const job = new TaskHarness('running', 'complete').listed(exited(255), true);
     expect([job.machine.status.State, job.step]).toEqual(['failed', undefined]);
-    const play = new Play('running', 'running', { restartsAlone: false }).listed(ended(0), true);
-    expect(play.machine.status).toMatchObject({ State: 'failed', Err: 'the container ended with the machine' });
+    const task = new TaskHarness('running', 'running', { restartsOffline: false }).listed(exited(0), true);
+    expect(task.machine.status).toMatchObject({ State: 'failed', Err: 'the container exited when the host shut down' });
   });
 });

@@ -8,29 +8,32 @@ import {
   type TaskTemplate,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
-import { type ContainerFacts, errorText, laterFacts } from './container-info.ts';
+import { type ContainerInfo, mergeContainerInfo, truncateError } from './container-info.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts';
 import {
-  awaitsVerdict,
-  awaitsWithdrawal,
+  HOST_RESTARTED,
+  isAwaitingHealth,
+  isDraining,
   isServing,
   isToBeRemoved,
-  isWanted,
-  MACHINE_RESTARTED,
   observe,
+  shouldRun,
 } from './observe.ts';
 
 /** The backoff after a failed step. Swarm always waits 1 s. */
 export const STEP_BACKOFF = { initialMs: 1_000, maxMs: 30_000 };
-/** A task that is to be stopped goes on as long as that at most until balancers leave it out, ms; managers give up slow nodes before. */
-export const WITHDRAWAL_MS = 14_000;
-/** After a reboot: how long a died task waits for a manager to decide before the node starts it again on its own account, ms. */
-export const ALONE_RESTART_MS = 15_000;
+/**
+ * Maximum time that a stopping task waits for its endpoint drain, in milliseconds. The managers stop waiting for slow
+ * nodes sooner.
+ */
+export const DRAIN_TIMEOUT_MS = 14_000;
+/** How long a task killed by a reboot waits for a manager before the node restarts it on its own, in milliseconds. */
+export const OFFLINE_RESTART_DELAY_MS = 15_000;
 
-/** A machine of a task that was just assigned, or of one known from before. */
+/** Creates the state machine for a newly assigned or restored task. */
 export function newTask(start: {
   readonly desired: DesiredState;
-  /** The agent's own last status, else the manager's. */
+  /** The agent's own last status if it has one, otherwise the manager's. */
   readonly status: TaskStatus;
   readonly policy: TaskPolicy;
 }): TaskMachine {
@@ -42,36 +45,38 @@ export function newTask(start: {
     isListed: false,
     hasImage: false,
     container: undefined,
-    isUnsure: false,
+    needsInspect: false,
     step: undefined,
     nextToken: 1,
     failures: 0,
-    stopRefusals: 0,
+    stopFailures: 0,
     retryAt: undefined,
-    note: undefined,
-    fatal: undefined,
+    blockedReason: undefined,
+    fatalError: undefined,
     stopCause: undefined,
-    healthBy: undefined,
-    withdrawal: undefined,
-    diedWithMachine: false,
-    alone: undefined,
+    healthDeadline: undefined,
+    drain: undefined,
+    killedByReboot: false,
+    offlineRestart: undefined,
   };
 }
 
-/** When the machine has something to do without any event. */
+/** Returns the next time at which the state machine needs a `wake` event. */
 export function nextDeadline(machine: TaskMachine): Instant | undefined {
-  const { retryAt, alone } = machine;
-  const until = alone?.phase === 'waiting' ? alone.until : undefined;
-  // A deadline that nobody looks at when it has come would wake without end.
-  const verdictBy = awaitsVerdict(machine) ? machine.healthBy : undefined;
-  const withdrawnBy = awaitsWithdrawal(machine) ? machine.withdrawal.until : undefined;
-  const times = [retryAt, verdictBy, until, withdrawnBy].filter((time) => time !== undefined);
+  const { retryAt, offlineRestart } = machine;
+  const until = offlineRestart?.phase === 'waiting' ? offlineRestart.until : undefined;
+  // Include only deadlines that the current state handles. Any other would cause endless wakeups.
+  const healthDeadline = isAwaitingHealth(machine) ? machine.healthDeadline : undefined;
+  const drainDeadline = isDraining(machine) ? machine.drain.until : undefined;
+  const times = [retryAt, healthDeadline, until, drainDeadline].filter((time) => time !== undefined);
   return times.length === 0 ? undefined : Math.min(...times);
 }
 
 /**
- * The task state machine (behaviour reference 3.1, 8.3): takes one event, gives the machine after it and what is to be done, in
- * order. Observed state never goes down; a task that has ended is never started; what keeps a task waiting is in its status.
+ * Applies one event to the task state machine and returns the new state with the effects to perform, in order.
+ *
+ * As in SwarmKit, the observed state never regresses and a finished task is never started. The status reports why a
+ * task is blocked.
  */
 export function advance(
   machine: TaskMachine,
@@ -79,195 +84,200 @@ export function advance(
   now: Instant,
 ): { readonly machine: TaskMachine; readonly effects: readonly TaskEffect[] } {
   const effects: TaskEffect[] = [];
-  let next = take(machine, event, now);
-  for (let seen = observe(next, now); seen !== undefined; seen = observe(next, now)) {
-    const [from, to] = [next.status.State, seen.status.State];
-    assert(compareStates(to, from) >= 0, 'observed state went down', { from, to });
-    if (seen.status !== next.status) effects.push({ kind: 'report', status: seen.status });
-    next = seen;
+  let next = applyEvent(machine, event, now);
+  for (let observed = observe(next, now); observed !== undefined; observed = observe(next, now)) {
+    const [from, to] = [next.status.State, observed.status.State];
+    assert(compareStates(to, from) >= 0, 'observed task state regressed', { from, to });
+    if (observed.status !== next.status) effects.push({ kind: 'report', status: observed.status });
+    next = observed;
   }
   if (isTerminal(next.status.State) && !isTerminal(machine.status.State)) effects.push({ kind: 'release' });
-  if (next.withdrawal === undefined && isServing(next) && !isWanted(next))
-    next = { ...next, withdrawal: { until: now + WITHDRAWAL_MS } };
+  if (next.drain === undefined && isServing(next) && !shouldRun(next))
+    next = { ...next, drain: { until: now + DRAIN_TIMEOUT_MS } };
   const { machine: chosen, effects: steps } = chooseStep(next, now);
   effects.push(...steps);
-  if (isGone(chosen)) effects.push({ kind: 'forget' });
+  if (isCleanedUp(chosen)) effects.push({ kind: 'forget' });
   return { machine: chosen, effects };
 }
 
-/** Nothing of an unassigned task is left. */
-function isGone({ isRemoved, isListed, isUnsure, step, container }: TaskMachine): boolean {
-  return isRemoved && isListed && !isUnsure && step === undefined && container === undefined;
+/** Returns whether an unassigned task has nothing left to clean up. */
+function isCleanedUp({ isRemoved, isListed, needsInspect, step, container }: TaskMachine): boolean {
+  return isRemoved && isListed && !needsInspect && step === undefined && container === undefined;
 }
 
-/** The machine after the bare fact, before any conclusion. */
-function take(machine: TaskMachine, event: TaskEvent, now: Instant): TaskMachine {
+/** Records the event in the state. `observe` derives the resulting transitions. */
+function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskMachine {
   switch (event.kind) {
     case 'desired':
-      // Desired state never goes down; a lower one is late news.
+      // The desired state never regresses, so a lower one is a stale update.
       if (compareStates(event.state, machine.desired) <= 0) return machine;
       return { ...machine, desired: event.state, failures: 0, retryAt: undefined };
     case 'unassigned':
-      return { ...machine, isRemoved: true, failures: 0, retryAt: undefined, alone: undefined };
+      return { ...machine, isRemoved: true, failures: 0, retryAt: undefined, offlineRestart: undefined };
     case 'listed':
-      return takeListed(machine, event.container, event.isAfterReboot, now);
-    case 'seen':
-      return { ...machine, container: merged(machine, event.container) };
+      return applyListed(machine, event.container, event.isAfterReboot, now);
+    case 'inspected':
+      return { ...machine, container: mergeContainer(machine, event.container) };
     case 'done':
-      return takeDone(machine, event.token, event.container, now);
+      return applyDone(machine, event.token, event.container, now);
     case 'failed':
-      return takeFailed(machine, { ...event, text: errorText(event.text) }, now);
+      return applyFailed(machine, { ...event, text: truncateError(event.text) }, now);
     case 'engineLost':
-      return isTerminal(machine.status.State) ? machine : { ...machine, note: errorText(event.text) };
-    case 'withdrawn':
-      return { ...machine, withdrawal: 'over' };
+      return isTerminal(machine.status.State) ? machine : { ...machine, blockedReason: truncateError(event.text) };
+    case 'drained':
+      return { ...machine, drain: 'complete' };
     case 'managerReached':
-      return machine.alone?.phase === 'waiting' ? { ...machine, alone: undefined } : machine;
-    case 'supplied':
+      return machine.offlineRestart?.phase === 'waiting' ? { ...machine, offlineRestart: undefined } : machine;
+    case 'assignmentsComplete':
       return { ...machine, retryAt: undefined };
     case 'wake':
-      return takeWake(machine, now);
+      return applyWake(machine, now);
   }
 }
 
-function takeListed(
+function applyListed(
   machine: TaskMachine,
-  container: ContainerFacts | undefined,
+  container: ContainerInfo | undefined,
   isAfterReboot: boolean,
   now: Instant,
 ): TaskMachine {
-  // What a step under way has changed the list may not show yet; the step's end brings newer facts.
+  // The listing may not yet reflect a step that is in flight. The step's result will be more recent.
   const isIdle = machine.step === undefined;
-  const known = isIdle ? merged(machine, container) : machine.container;
-  const isUnsure = machine.isUnsure && !isIdle;
-  // The engine answers: what failed is tried at once, and what it failed for stands until it succeeds.
-  const note = machine.failures === 0 ? undefined : machine.note;
-  const fresh = { isListed: true, isUnsure, retryAt: undefined, note };
-  const listed = { ...machine, ...fresh, container: known };
+  const current = isIdle ? mergeContainer(machine, container) : machine.container;
+  const needsInspect = machine.needsInspect && !isIdle;
+  // The engine is responding, so a failed step is retried immediately. Its error stays visible until it succeeds.
+  const blockedReason = machine.failures === 0 ? undefined : machine.blockedReason;
+  const fresh = { isListed: true, needsInspect, retryAt: undefined, blockedReason };
+  const listed = { ...machine, ...fresh, container: current };
   const hadRun = machine.status.State === 'starting' || machine.status.State === 'running';
-  const wasRebooted = isAfterReboot || machine.status.Message === MACHINE_RESTARTED;
-  const died = wasRebooted && !machine.isListed && hadRun && isWanted(machine) && known?.phase !== 'running';
+  const wasRebooted = isAfterReboot || machine.status.Message === HOST_RESTARTED;
+  const died = wasRebooted && !machine.isListed && hadRun && shouldRun(machine) && current?.phase !== 'running';
   if (!died) return listed;
-  // A job's task counts its completions at the managers: it is theirs to repeat.
-  const mayRestart = machine.policy.restartsAlone && machine.desired !== 'complete';
-  const startsAgain = mayRestart && machine.status.State === 'running' && known?.phase === 'ended';
+  // The managers count a job's completions, so only they may rerun a job task.
+  const mayRestart = machine.policy.restartsOffline && machine.desired !== 'complete';
+  const willRestart = mayRestart && machine.status.State === 'running' && current?.phase === 'exited';
   return {
     ...listed,
-    diedWithMachine: true,
-    alone: startsAgain ? { phase: 'waiting', until: now + ALONE_RESTART_MS } : undefined,
+    killedByReboot: true,
+    offlineRestart: willRestart ? { phase: 'waiting', until: now + OFFLINE_RESTART_DELAY_MS } : undefined,
   };
 }
 
-function takeDone(
+function applyDone(
   machine: TaskMachine,
   token: number,
-  container: ContainerFacts | undefined,
+  container: ContainerInfo | undefined,
   now: Instant,
 ): TaskMachine {
   if (machine.step?.token !== token) return machine;
   const { kind } = machine.step;
-  if (kind === 'look') return { ...machine, step: undefined, isUnsure: false, container: merged(machine, container) };
-  const known = kind === 'pull' ? machine.container : merged(machine, container);
+  if (kind === 'inspect')
+    return { ...machine, step: undefined, needsInspect: false, container: mergeContainer(machine, container) };
+  const current = kind === 'pull' ? machine.container : mergeContainer(machine, container);
   const hadNoEffect =
-    (kind === 'start' && known?.phase === 'created') || (kind === 'stop' && known?.phase === 'running');
+    (kind === 'start' && current?.phase === 'created') || (kind === 'stop' && current?.phase === 'running');
   if (hadNoEffect) {
-    const text = `the engine said that it did ${kind} the container, but it is ${known.phase}`;
-    return takeFailed(machine, { token, text, temporary: true }, now);
+    const text = `the engine accepted the request to ${kind} the container, but the container is still ${current.phase}`;
+    return applyFailed(machine, { token, text, temporary: true }, now);
   }
   return {
     ...machine,
     step: undefined,
-    container: known,
+    container: current,
     hasImage: machine.hasImage || kind === 'pull',
-    // Started again after a reboot: an end from now on is its own, however soon it comes.
-    ...(kind === 'start' && { alone: undefined, diedWithMachine: false }),
+    // After a successful restart, any exit is the container's own and is no longer attributed to the reboot.
+    ...(kind === 'start' && { offlineRestart: undefined, killedByReboot: false }),
     failures: 0,
     retryAt: undefined,
-    note: undefined,
+    blockedReason: undefined,
   };
 }
 
-function takeFailed(
+function applyFailed(
   machine: TaskMachine,
   failure: { readonly token: number; readonly text: string; readonly temporary: boolean },
   now: Instant,
 ): TaskMachine {
   if (machine.step?.token !== failure.token) return machine;
-  const { kind, isCancelled } = machine.step;
-  const settled = { ...machine, step: undefined, isUnsure: kind !== 'pull' };
-  if (isCancelled) return settled;
-  // After a failed stop or removal there is nothing but another try.
+  const { kind, isCanceled } = machine.step;
+  const settled = { ...machine, step: undefined, needsInspect: kind !== 'pull' };
+  if (isCanceled) return settled;
+  // A failed stop or removal is always retried.
   const isFinal = !failure.temporary && (kind === 'pull' || kind === 'create' || kind === 'start');
-  if (isFinal) return { ...settled, isUnsure: false, fatal: failure.text };
+  if (isFinal) return { ...settled, needsInspect: false, fatalError: failure.text };
   return {
     ...settled,
     failures: machine.failures + 1,
-    stopRefusals: machine.stopRefusals + (kind === 'stop' && !failure.temporary ? 1 : 0),
+    stopFailures: machine.stopFailures + (kind === 'stop' && !failure.temporary ? 1 : 0),
     retryAt: now + backoffDelay(STEP_BACKOFF, machine.failures),
-    note: `${failure.text} (will try again)`,
+    blockedReason: `${failure.text} (will try again)`,
   };
 }
 
-function takeWake(machine: TaskMachine, now: Instant): TaskMachine {
+function applyWake(machine: TaskMachine, now: Instant): TaskMachine {
   const retryAt = machine.retryAt !== undefined && machine.retryAt <= now ? undefined : machine.retryAt;
-  const isAloneDue = machine.alone?.phase === 'waiting' && machine.alone.until <= now;
-  const isWithdrawalDue = awaitsWithdrawal(machine) && machine.withdrawal.until <= now;
-  const withdrawal = isWithdrawalDue ? 'over' : machine.withdrawal;
-  return { ...machine, retryAt, withdrawal, alone: isAloneDue ? { phase: 'starting' } : machine.alone };
+  const isRestartDue = machine.offlineRestart?.phase === 'waiting' && machine.offlineRestart.until <= now;
+  const isDrainExpired = isDraining(machine) && machine.drain.until <= now;
+  const drain = isDrainExpired ? 'complete' : machine.drain;
+  return { ...machine, retryAt, drain, offlineRestart: isRestartDue ? { phase: 'starting' } : machine.offlineRestart };
 }
 
-function merged(machine: TaskMachine, seen: ContainerFacts | undefined): ContainerFacts | undefined {
-  return seen === undefined ? undefined : laterFacts(machine.container, seen);
+function mergeContainer(machine: TaskMachine, observed: ContainerInfo | undefined): ContainerInfo | undefined {
+  return observed === undefined ? undefined : mergeContainerInfo(machine.container, observed);
 }
 
-/** What a machine must know of its task, and of its template; a task without one is only stopped and removed. */
+/**
+ * Derives the state machine's policy from a task and its template. A task without a template can only be stopped and
+ * removed.
+ */
 export function taskPolicy(
   { NetworksAttachments = [] }: AssignedTask,
   template: TaskTemplate | undefined,
-  hasBalancers: boolean,
+  hasLoadBalancers: boolean,
 ): TaskPolicy {
   return {
-    restartsAlone: template !== undefined && restartPolicy(template.Spec).condition !== 'none',
-    isBalanced: hasBalancers && NetworksAttachments.length > 0,
+    restartsOffline: template !== undefined && restartPolicy(template.Spec).condition !== 'none',
+    isLoadBalanced: hasLoadBalancers && NetworksAttachments.length > 0,
   };
 }
 
-/** The engine refused to stop a container that often: it is removed by force. */
-export const STOP_REFUSALS_BEFORE_FORCE = 3;
+/** Number of rejected stop attempts after which the container is removed by force. */
+export const MAX_STOP_FAILURES = 3;
 
-/** Starts the step that is wanted now, or gives up the one under way when the task is not wanted any more. */
+/** Starts the next step, or cancels the step in flight if the task should no longer run. */
 function chooseStep(
   machine: TaskMachine,
   now: Instant,
 ): { readonly machine: TaskMachine; readonly effects: readonly TaskEffect[] } {
   const { step } = machine;
   if (step !== undefined) {
-    const isForLife = step.kind === 'pull' || step.kind === 'create' || step.kind === 'start';
-    if (isWanted(machine) || !isForLife || step.isCancelled) return { machine, effects: [] };
-    const cancelled = { ...machine, step: { ...step, isCancelled: true } };
-    return { machine: cancelled, effects: [{ kind: 'cancel', token: step.token }] };
+    const isStartupStep = step.kind === 'pull' || step.kind === 'create' || step.kind === 'start';
+    if (shouldRun(machine) || !isStartupStep || step.isCanceled) return { machine, effects: [] };
+    const canceled = { ...machine, step: { ...step, isCanceled: true } };
+    return { machine: canceled, effects: [{ kind: 'cancel', token: step.token }] };
   }
-  const kind = wantedStep(machine);
+  const kind = nextStep(machine);
   if (kind === undefined || (machine.retryAt !== undefined && machine.retryAt > now)) return { machine, effects: [] };
   const token = machine.nextToken;
   return {
-    machine: { ...machine, step: { kind, token, isCancelled: false }, nextToken: token + 1, retryAt: undefined },
+    machine: { ...machine, step: { kind, token, isCanceled: false }, nextToken: token + 1, retryAt: undefined },
     effects: [{ kind: 'run', step: kind, token }],
   };
 }
 
-function wantedStep(machine: TaskMachine): StepKind | undefined {
+function nextStep(machine: TaskMachine): StepKind | undefined {
   const { container, status } = machine;
   if (!machine.isListed) return undefined;
-  if (machine.isUnsure) return 'look';
-  const stop = machine.stopRefusals >= STOP_REFUSALS_BEFORE_FORCE ? 'remove' : 'stop';
+  if (machine.needsInspect) return 'inspect';
+  const stop = machine.stopFailures >= MAX_STOP_FAILURES ? 'remove' : 'stop';
   const isRunning = container?.phase === 'running';
-  if (awaitsWithdrawal(machine)) return undefined;
-  // Without waiting for the managers to hear of the end, write it down and withdraw the task.
+  if (isDraining(machine)) return undefined;
+  // Remove the container without waiting for the managers to record the exit and unassign the task.
   if (isToBeRemoved(machine)) return container === undefined ? undefined : isRunning ? stop : 'remove';
-  if (isTerminal(status.State) || !isWanted(machine) || machine.stopCause !== undefined)
+  if (isTerminal(status.State) || !shouldRun(machine) || machine.stopCause !== undefined)
     return isRunning ? stop : undefined;
-  if (machine.alone !== undefined) return machine.alone.phase === 'starting' && !isRunning ? 'start' : undefined;
+  if (machine.offlineRestart !== undefined)
+    return machine.offlineRestart.phase === 'starting' && !isRunning ? 'start' : undefined;
   switch (status.State) {
     case 'preparing':
     case 'ready':

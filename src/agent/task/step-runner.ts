@@ -11,307 +11,331 @@ import {
   type TaskTemplate,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
-import { askingForServices } from '../container/dns-config.ts';
+import { withServiceDiscovery } from '../container/dns-config.ts';
 import { bindSources, networkMode } from '../container/host-config.ts';
-import { hostPorts, withPorts, withPortsNoted } from '../container/host-ports.ts';
+import { hostPorts, withPorts, withPortsLabel } from '../container/host-ports.ts';
 import { planContainer, stopGraceMs } from '../container/spec.ts';
-import { type FileSupplyOptions, supplyFiles } from '../container/task-files.ts';
+import { type PrepareFilesOptions, prepareTaskFiles } from '../container/task-files.ts';
 import { withDeadline } from '../deadline.ts';
-import type { TaskNetwork, TaskPlace } from '../dependencies.ts';
+import type { TaskNetwork, TaskSandbox } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
-import type { ImageShelf } from '../images/image-puller.ts';
-import { type ContainerFacts, containerFacts, createdFacts, stoppedFacts } from './container-info.ts';
+import type { ImagePuller } from '../images/image-puller.ts';
+import { type ContainerInfo, createdContainerInfo, stoppedContainerInfo, toContainerInfo } from './container-info.ts';
 import type { StepKind } from './events.ts';
 import type { WorkQueue } from './work-queue.ts';
 
-/** Deadlines of single engine calls, ms: far beyond what a loaded machine takes. */
+/** Timeouts for individual engine calls, in milliseconds. They are far longer than the calls take on a loaded host. */
 const CREATE_TIMEOUT_MS = 120_000;
 const START_TIMEOUT_MS = 120_000;
 const REMOVE_TIMEOUT_MS = 120_000;
-const LOOK_TIMEOUT_MS = 30_000;
+const INSPECT_TIMEOUT_MS = 30_000;
 const NETWORK_TIMEOUT_MS = 30_000;
-/** What an engine may take beyond the grace period to kill and report, ms. */
-const STOP_SLACK_MS = 30_000;
+/** Extra time after the stop grace period for the engine to kill the container and respond, in milliseconds. */
+const STOP_TIMEOUT_MARGIN_MS = 30_000;
 
-export interface StepRunnerOptions extends FileSupplyOptions {
+export interface StepRunnerOptions extends PrepareFilesOptions {
   readonly engine: Engine;
   readonly queue: WorkQueue;
-  readonly images: ImageShelf;
+  readonly images: ImagePuller;
   readonly network: TaskNetwork;
-  /** The node as templates see it. */
+  /** Returns the node description used to expand templates. */
   readonly describe: (signal: AbortSignal) => Promise<NodeDescription>;
-  /** Whether a bind mount's source exists on the node; without it the engine judges. */
+  /** Checks that a bind mount's source exists on the node. If undefined, the check is left to the engine. */
   readonly hostPathExists: ((path: string) => Promise<boolean>) | undefined;
 }
 
-/** The task that a step is for. Without template it can only be stopped and removed. */
-export interface StepSubject {
+/** The task that a step operates on. A task without a template can only be stopped and removed. */
+export interface StepTarget {
   readonly task: AssignedTask;
   readonly template: TaskTemplate | undefined;
-  readonly container: ContainerFacts | undefined;
-  /** Nobody will ask how the container ended: it goes next. */
+  readonly container: ContainerInfo | undefined;
+  /** Whether the container will be removed right after it stops, so its exit status is not needed. */
   readonly isToBeRemoved: boolean;
 }
 
-type WantedPlace = readonly [networks: readonly NetworkId[], ports: readonly PortConfig[], signal: AbortSignal];
+type SandboxRequest = readonly [networks: readonly NetworkId[], ports: readonly PortConfig[], signal: AbortSignal];
 
-/** Carries the machine's steps out on engine and network. Every step ends: by its result, its deadline or its signal. */
+/**
+ * Runs the state machine's steps against the engine and the network. Every step finishes, times out or is canceled by
+ * its signal.
+ */
 export class StepRunner {
   readonly #options: StepRunnerOptions;
-  /** Tasks whose namespace was made since this process runs, and what their containers wait for to start. */
-  readonly #prepared = new Map<TaskId, TaskPlace['linked']>();
-  /** Preparations under way; they go on when their step is given up. */
-  readonly #preparing = new Map<TaskId, Promise<TaskPlace | undefined>>();
+  /**
+   * Tasks whose network namespace this process has prepared, each with the promise that its container must await before
+   * starting.
+   */
+  readonly #prepared = new Map<TaskId, TaskSandbox['linked']>();
+  /** Network preparations in flight. They continue even if their step is canceled. */
+  readonly #preparing = new Map<TaskId, Promise<TaskSandbox | undefined>>();
   readonly #releases = new Map<TaskId, Promise<void>>();
 
   constructor(options: StepRunnerOptions) {
     this.#options = options;
   }
 
-  /** The container after the step. Rejects with `RucheError` when it can't be done, a retryable `RucheError` when it may succeed later. */
-  async run(step: StepKind, subject: StepSubject, signal: AbortSignal): Promise<ContainerFacts | undefined> {
+  /**
+   * Runs one step and returns the container's state afterward.
+   *
+   * @throws {RucheError} If the step fails. The error is retryable if the step may succeed later.
+   */
+  async run(step: StepKind, target: StepTarget, signal: AbortSignal): Promise<ContainerInfo | undefined> {
     switch (step) {
       case 'pull':
-        await this.#pull(subject, signal);
-        return subject.container;
+        await this.#pull(target, signal);
+        return target.container;
       case 'create':
-        return this.#create(subject, signal);
+        return this.#create(target, signal);
       case 'start':
-        return this.#start(subject, signal);
+        return this.#start(target, signal);
       case 'stop':
-        return this.#stop(subject, signal);
+        return this.#stop(target, signal);
       case 'remove':
-        return this.#remove(subject, signal);
-      case 'look':
-        return this.#lookFor(subject, signal);
+        return this.#remove(target, signal);
+      case 'inspect':
+        return this.#findContainer(target, signal);
     }
   }
 
-  /** Takes the task's namespace away. Who asks while that is under way waits for the same, unless it may be made once more after it. */
+  /**
+   * Removes the task's network namespace. Concurrent calls share one release, unless a pending preparation could
+   * recreate the namespace.
+   */
   releaseNetwork(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    const underWay = this.#releases.get(taskId);
-    if (underWay !== undefined && !this.#preparing.has(taskId)) return underWay;
+    const inFlight = this.#releases.get(taskId);
+    if (inFlight !== undefined && !this.#preparing.has(taskId)) return inFlight;
     const release = this.#release(taskId, signal);
     this.#releases.set(taskId, release);
-    const end = () => {
+    const untrack = () => {
       if (this.#releases.get(taskId) === release) this.#releases.delete(taskId);
     };
-    release.then(end, end);
+    release.then(untrack, untrack);
     return release;
   }
 
-  /** Takes away the namespaces of tasks that need none: a process that died before it had released them left them. */
+  /**
+   * Removes namespaces that no task needs, which a crashed agent process left behind. Returns the IDs of their tasks.
+   */
   async sweepNetworks(isNeeded: (taskId: TaskId) => boolean, signal: AbortSignal): Promise<readonly TaskId[]> {
     const { clock, network } = this.#options;
-    const limit = { what: 'listing the networks of tasks', timeoutMs: NETWORK_TIMEOUT_MS, signal };
-    const listed = await withDeadline(clock, limit, () => network.list());
-    const left = listed.filter((taskId) => !isNeeded(taskId));
-    for (const taskId of left) await this.releaseNetwork(taskId, signal);
-    return left;
+    const deadline = { what: 'listing task networks', timeoutMs: NETWORK_TIMEOUT_MS, signal };
+    const listed = await withDeadline(clock, deadline, () => network.list());
+    const orphaned = listed.filter((taskId) => !isNeeded(taskId));
+    for (const taskId of orphaned) await this.releaseNetwork(taskId, signal);
+    return orphaned;
   }
 
-  /** Resolves when no release is under way; whether one failed, its caller was told. */
-  async allReleased(): Promise<void> {
+  /** Resolves when all pending releases have settled. Failures are reported to the callers of `releaseNetwork`. */
+  async waitForReleases(): Promise<void> {
     await Promise.allSettled(this.#releases.values());
   }
 
   async #release(taskId: TaskId, signal: AbortSignal): Promise<void> {
     const { clock, network } = this.#options;
     this.#prepared.delete(taskId);
-    const limit = { what: `releasing the network of task ${taskId}`, timeoutMs: NETWORK_TIMEOUT_MS, signal };
-    const before = [this.#preparing.get(taskId), this.#releases.get(taskId)];
-    await withDeadline(clock, limit, async () => {
-      // Else a namespace whose making was given up would appear after this, for ever.
-      await Promise.allSettled(before);
+    const deadline = { what: `releasing the network of task ${taskId}`, timeoutMs: NETWORK_TIMEOUT_MS, signal };
+    const pending = [this.#preparing.get(taskId), this.#releases.get(taskId)];
+    await withDeadline(clock, deadline, async () => {
+      // Wait for a canceled preparation, which could otherwise create the namespace after this release and leak it.
+      await Promise.allSettled(pending);
       await network.release(taskId);
     });
   }
 
-  /** A container as it is now, by id or name. */
-  look(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
-    return this.#options.queue.run('look', signal, () => this.#inspect(idOrName, signal));
+  /** Inspects a container by ID or name. */
+  inspect(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
+    return this.#options.queue.run('inspect', signal, () => this.#inspectNow(idOrName, signal));
   }
 
   /** Removes a container that belongs to no task. */
-  removeStray(id: ContainerId, signal: AbortSignal): Promise<void> {
+  removeContainer(id: ContainerId, signal: AbortSignal): Promise<void> {
     const { clock, engine, queue } = this.#options;
-    const limit = { what: `removing container ${id}`, timeoutMs: REMOVE_TIMEOUT_MS, signal };
-    return queue.run('remove', signal, () => withDeadline(clock, limit, (inner) => engine.removeContainer(id, inner)));
+    const deadline = { what: `removing container ${id}`, timeoutMs: REMOVE_TIMEOUT_MS, signal };
+    return queue.run('remove', signal, () =>
+      withDeadline(clock, deadline, (inner) => engine.removeContainer(id, inner)),
+    );
   }
 
-  async #pull({ task, template }: StepSubject, signal: AbortSignal): Promise<void> {
-    const image = neededTemplate(task, template).Spec.ContainerSpec?.Image ?? '';
+  async #pull({ task, template }: StepTarget, signal: AbortSignal): Promise<void> {
+    const image = requireTemplate(task, template).Spec.ContainerSpec?.Image ?? '';
     await this.#options.images.ensure(image, template?.Credentials, signal);
   }
 
-  async #create(subject: StepSubject, signal: AbortSignal): Promise<ContainerFacts> {
+  async #create(target: StepTarget, signal: AbortSignal): Promise<ContainerInfo> {
     const { queue, describe } = this.#options;
-    const template = neededTemplate(subject.task, subject.template);
-    const plan = planContainer(subject.task, template, await describe(signal));
-    await this.#checkSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
+    const template = requireTemplate(target.task, target.template);
+    const plan = planContainer(target.task, template, await describe(signal));
+    await this.#checkBindSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
     return queue.run('create', signal, async () => {
       const mounted =
-        plan.files.length === 0 ? plan.create : await supplyFiles(this.#options, subject.task.ID, plan, signal);
-      const place = await this.#prepareNetwork(subject, signal);
-      const bound = withPorts(mounted, place?.ports ?? hostPorts(template.EndpointSpec));
-      const isBesideEngine = place !== undefined && place.path === undefined;
-      const create = isBesideEngine ? withPortsNoted(bound) : bound;
-      return this.#createIn(subject, { name: plan.name, create, place }, signal);
+        plan.files.length === 0 ? plan.create : await prepareTaskFiles(this.#options, target.task.ID, plan, signal);
+      const sandbox = await this.#prepareNetwork(target, signal);
+      const bound = withPorts(mounted, sandbox?.ports ?? hostPorts(template.EndpointSpec));
+      const isEngineNamespace = sandbox !== undefined && sandbox.path === undefined;
+      const create = isEngineNamespace ? withPortsLabel(bound) : bound;
+      return this.#createInSandbox(target, { name: plan.name, create, sandbox }, signal);
     });
   }
 
-  async #createIn(
-    subject: StepSubject,
+  async #createInSandbox(
+    target: StepTarget,
     {
       name,
       create,
-      place,
-    }: { readonly name: string; readonly create: ContainerCreate; readonly place: TaskPlace | undefined },
+      sandbox,
+    }: { readonly name: string; readonly create: ContainerCreate; readonly sandbox: TaskSandbox | undefined },
     signal: AbortSignal,
-  ): Promise<ContainerFacts> {
+  ): Promise<ContainerInfo> {
     const { clock, engine, network } = this.#options;
-    const endpoints = network.endpoints(subject.task);
+    const endpoints = network.endpoints(target.task);
     const options = {
-      ...(place?.path !== undefined && { networkNamespace: place.path }),
-      ...(place?.addresses !== undefined && { addresses: place.addresses }),
-      ...(place?.networks !== undefined && { networks: place.networks }),
+      ...(sandbox?.path !== undefined && { networkNamespace: sandbox.path }),
+      ...(sandbox?.addresses !== undefined && { addresses: sandbox.addresses }),
+      ...(sandbox?.networks !== undefined && { networks: sandbox.networks }),
       ...(endpoints.length > 0 && { endpoints }),
     };
-    const limit = { what: `creating container ${name}`, timeoutMs: CREATE_TIMEOUT_MS, signal };
+    const deadline = { what: `creating container ${name}`, timeoutMs: CREATE_TIMEOUT_MS, signal };
     try {
-      const id = await withDeadline(clock, limit, (inner) =>
-        engine.createContainer(name, this.#named(subject.task, create, place), { ...options, signal: inner }),
+      const id = await withDeadline(clock, deadline, (inner) =>
+        engine.createContainer(name, this.#withServiceDns(target.task, create, sandbox), { ...options, signal: inner }),
       );
-      return createdFacts(id);
+      return createdContainerInfo(id);
     } catch (error) {
       if (!(error instanceof RucheError) || error.code !== 'container-name-taken') throw error;
-      // Names are unique for ever: a container of this task's name was made by an earlier try.
-      const found = await this.#lookFor(subject, signal, name);
+      // Container names are never reused, so a container with this name was created by an earlier attempt for this
+      // task.
+      const found = await this.#findContainer(target, signal, name);
       if (found === undefined) throw error;
       return found;
     }
   }
 
-  #named(task: AssignedTask, create: ContainerCreate, place: TaskPlace | undefined): ContainerCreate {
+  #withServiceDns(task: AssignedTask, create: ContainerCreate, sandbox: TaskSandbox | undefined): ContainerCreate {
     const { dns } = this.#options.network;
     const { HostConfig = {} } = create;
-    // Of networks in which neither cluster nor node gave an address it knows no names, and there is no way to it.
-    const ofNode = place?.linked === undefined ? (place?.networks ?? []).flatMap(({ addresses }) => addresses) : [];
-    const addresses = [...(task.NetworksAttachments ?? []).flatMap(({ Addresses }) => Addresses), ...ofNode];
-    // Who is in no network reaches name servers of his own by himself.
-    const isAlone = place?.linked !== undefined && HostConfig.Dns === undefined;
-    if (dns === undefined || !(addresses.length > 0 || isAlone)) return create;
-    return { ...create, HostConfig: askingForServices(HostConfig, addresses, dns.address, dns.mode) };
+    // The DNS server has no records for a network in which neither the cluster nor the node assigned the address, and
+    // is unreachable from it.
+    const nodeAddresses =
+      sandbox?.linked === undefined ? (sandbox?.networks ?? []).flatMap(({ addresses }) => addresses) : [];
+    const addresses = [...(task.NetworksAttachments ?? []).flatMap(({ Addresses }) => Addresses), ...nodeAddresses];
+    // A task that is only on the default bridge queries its custom name servers directly.
+    const isDefaultBridgeOnly = sandbox?.linked !== undefined && HostConfig.Dns === undefined;
+    if (dns === undefined || !(addresses.length > 0 || isDefaultBridgeOnly)) return create;
+    return { ...create, HostConfig: withServiceDiscovery(HostConfig, addresses, dns.address, dns.mode) };
   }
 
-  #start({ task, template, container }: StepSubject, signal: AbortSignal): Promise<ContainerFacts | undefined> {
+  #start({ task, template, container }: StepTarget, signal: AbortSignal): Promise<ContainerInfo | undefined> {
     const { clock, engine, queue, describe } = this.#options;
-    const { id } = knownContainer(task, container);
-    const limit = { what: `starting container ${id}`, timeoutMs: START_TIMEOUT_MS, signal };
+    const { id } = requireContainer(task, container);
+    const deadline = { what: `starting container ${id}`, timeoutMs: START_TIMEOUT_MS, signal };
     return queue.run('start', signal, async () => {
-      // Those of an earlier boot are gone.
+      // Secret and config files do not survive a reboot, so write them again if needed.
       if (template !== undefined && payloadFiles(template.Spec.ContainerSpec ?? {}).length > 0)
-        await supplyFiles(this.#options, task.ID, planContainer(task, template, await describe(signal)), signal);
-      // A container of an earlier boot or process names a namespace that may be gone. A link that failed once is not worth a start beside it.
+        await prepareTaskFiles(this.#options, task.ID, planContainer(task, template, await describe(signal)), signal);
+      // A container created before a reboot or agent restart may refer to a namespace that no longer exists. Wait for
+      // the link before starting, rather than in parallel, because it may have failed before.
       if (!this.#prepared.has(task.ID)) {
-        const place = await this.#prepareNetwork({ task, template }, signal);
-        await withDeadline(clock, limit, async () => place?.linked);
+        const sandbox = await this.#prepareNetwork({ task, template }, signal);
+        await withDeadline(clock, deadline, async () => sandbox?.linked);
       }
-      await withDeadline(clock, limit, (inner) => engine.startContainer(id, inner, this.#prepared.get(task.ID)));
-      return this.#factsOf(id, signal);
+      await withDeadline(clock, deadline, (inner) => engine.startContainer(id, inner, this.#prepared.get(task.ID)));
+      return this.#inspectInfo(id, signal);
     });
   }
 
-  #stop(subject: StepSubject, signal: AbortSignal): Promise<ContainerFacts | undefined> {
+  #stop(target: StepTarget, signal: AbortSignal): Promise<ContainerInfo | undefined> {
     const { clock, engine, queue } = this.#options;
-    const { task, template, container, isToBeRemoved } = subject;
-    const known = knownContainer(task, container);
-    const { id } = known;
+    const { task, template, container, isToBeRemoved } = target;
+    const cached = requireContainer(task, container);
+    const { id } = cached;
     const graceMs = stopGraceMs(template);
-    const limit = { what: `stopping container ${id}`, timeoutMs: graceMs + STOP_SLACK_MS, signal };
+    const deadline = { what: `stopping container ${id}`, timeoutMs: graceMs + STOP_TIMEOUT_MARGIN_MS, signal };
     return queue.run('stop', signal, async () => {
-      await withDeadline(clock, limit, (inner) => engine.stopContainer(id, graceMs, inner));
-      return isToBeRemoved ? stoppedFacts(known) : this.#factsOf(id, signal);
+      await withDeadline(clock, deadline, (inner) => engine.stopContainer(id, graceMs, inner));
+      return isToBeRemoved ? stoppedContainerInfo(cached) : this.#inspectInfo(id, signal);
     });
   }
 
-  async #remove({ task, container }: StepSubject, signal: AbortSignal): Promise<undefined> {
-    await this.removeStray(knownContainer(task, container).id, signal);
+  async #remove({ task, container }: StepTarget, signal: AbortSignal): Promise<undefined> {
+    await this.removeContainer(requireContainer(task, container).id, signal);
     await this.releaseNetwork(task.ID, signal);
   }
 
-  async #factsOf(id: ContainerId, signal: AbortSignal): Promise<ContainerFacts | undefined> {
-    const inspect = await this.#inspect(id, signal);
-    return inspect === undefined ? undefined : containerFacts(inspect);
+  async #inspectInfo(id: ContainerId, signal: AbortSignal): Promise<ContainerInfo | undefined> {
+    const inspect = await this.#inspectNow(id, signal);
+    return inspect === undefined ? undefined : toContainerInfo(inspect);
   }
 
-  /** Only a retryable `RucheError` when it fails: a refused look is no refusal of the step before it, which had its effect. */
-  async #inspect(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
+  /**
+   * Inspects a container. A `RucheError` is always made retryable, because a failed inspect does not mean that the
+   * preceding step failed.
+   */
+  async #inspectNow(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
     const { clock, engine } = this.#options;
-    const limit = { what: `looking at container ${idOrName}`, timeoutMs: LOOK_TIMEOUT_MS, signal };
+    const deadline = { what: `inspecting container ${idOrName}`, timeoutMs: INSPECT_TIMEOUT_MS, signal };
     try {
-      return await withDeadline(clock, limit, (inner) => engine.inspectContainer(idOrName, inner));
+      return await withDeadline(clock, deadline, (inner) => engine.inspectContainer(idOrName, inner));
     } catch (error) {
       if (!(error instanceof RucheError) || isRetryable(error)) throw error;
-      throw agentError('container-not-shown', { reason: messageOf(error), cause: error });
+      throw agentError('container-inspect-failed', { reason: messageOf(error), cause: error });
     }
   }
 
-  /** The task's own container, by id or by the name that it must have. */
-  async #lookFor(
-    { task, container }: StepSubject,
+  /** Finds the task's container by ID, by name or by task label. */
+  async #findContainer(
+    { task, container }: StepTarget,
     signal: AbortSignal,
     name?: string,
-  ): Promise<ContainerFacts | undefined> {
+  ): Promise<ContainerInfo | undefined> {
     const { clock, engine } = this.#options;
-    const wanted = container?.id ?? name;
-    if (wanted !== undefined) {
-      const inspect = await this.#inspect(wanted, signal);
-      return inspect?.Config.Labels?.[TASK_ID_LABEL] === task.ID ? containerFacts(inspect) : undefined;
+    const idOrName = container?.id ?? name;
+    if (idOrName !== undefined) {
+      const inspect = await this.#inspectNow(idOrName, signal);
+      return inspect?.Config.Labels?.[TASK_ID_LABEL] === task.ID ? toContainerInfo(inspect) : undefined;
     }
     const label = `${TASK_ID_LABEL}=${task.ID}`;
-    const limit = { what: `looking for the container of task ${task.ID}`, timeoutMs: LOOK_TIMEOUT_MS, signal };
-    const [found] = await withDeadline(clock, limit, (inner) => engine.listContainers(label, inner));
-    return found === undefined ? undefined : containerFacts(found);
+    const deadline = { what: `finding the container of task ${task.ID}`, timeoutMs: INSPECT_TIMEOUT_MS, signal };
+    const [found] = await withDeadline(clock, deadline, (inner) => engine.listContainers(label, inner));
+    return found === undefined ? undefined : toContainerInfo(found);
   }
 
   async #prepareNetwork(
-    { task, template }: Pick<StepSubject, 'task' | 'template'>,
+    { task, template }: Pick<StepTarget, 'task' | 'template'>,
     signal: AbortSignal,
-  ): Promise<TaskPlace | undefined> {
+  ): Promise<TaskSandbox | undefined> {
     const { clock } = this.#options;
     const { ID: taskId, Status } = task;
-    // Without a network, or in that of the machine, there is nothing to prepare. `bridge` is what a task has that names none.
+    // The `host` and `none` modes need no preparation. A task that names no network uses `bridge`.
     const mode = template && networkMode(template.Spec);
     if (mode === 'host' || mode === 'none') return undefined;
-    const limit = { what: `preparing the network of task ${taskId}`, timeoutMs: NETWORK_TIMEOUT_MS, signal };
-    // A container that is started again was told its ports before.
+    const deadline = { what: `preparing the network of task ${taskId}`, timeoutMs: NETWORK_TIMEOUT_MS, signal };
+    // A restarted container must keep the ports that it was created with.
     const ports = Status.PortStatus?.Ports ?? hostPorts(template?.EndpointSpec);
-    const place = await withDeadline(clock, limit, (inner) =>
-      this.#preparation(taskId, networksOf(task), ports, inner),
+    const sandbox = await withDeadline(clock, deadline, (inner) =>
+      this.#trackPreparation(taskId, networksOf(task), ports, inner),
     );
-    this.#prepared.set(taskId, place?.linked);
-    // The next start tries it again.
-    place?.linked?.catch(() => this.#prepared.delete(taskId));
-    return place;
+    this.#prepared.set(taskId, sandbox?.linked);
+    // If the link fails, the next start prepares the network again.
+    sandbox?.linked?.catch(() => this.#prepared.delete(taskId));
+    return sandbox;
   }
 
-  #preparation(taskId: TaskId, ...wanted: WantedPlace): Promise<TaskPlace | undefined> {
-    const preparation = this.#prepareAfterRelease(taskId, ...wanted);
-    this.#preparing.set(taskId, preparation);
-    const end = () => {
-      if (this.#preparing.get(taskId) === preparation) this.#preparing.delete(taskId);
+  #trackPreparation(taskId: TaskId, ...request: SandboxRequest): Promise<TaskSandbox | undefined> {
+    const trackPreparation = this.#prepareAfterRelease(taskId, ...request);
+    this.#preparing.set(taskId, trackPreparation);
+    const untrack = () => {
+      if (this.#preparing.get(taskId) === trackPreparation) this.#preparing.delete(taskId);
     };
-    preparation.then(end, end);
-    return preparation;
+    trackPreparation.then(untrack, untrack);
+    return trackPreparation;
   }
 
-  async #prepareAfterRelease(taskId: TaskId, ...wanted: WantedPlace): Promise<TaskPlace | undefined> {
+  async #prepareAfterRelease(taskId: TaskId, ...request: SandboxRequest): Promise<TaskSandbox | undefined> {
     await Promise.allSettled([this.#releases.get(taskId)]);
-    return this.#options.network.prepare(taskId, ...wanted);
+    return this.#options.network.prepare(taskId, ...request);
   }
 
-  async #checkSources(sources: readonly string[]): Promise<void> {
+  async #checkBindSources(sources: readonly string[]): Promise<void> {
     const { hostPathExists } = this.#options;
     if (hostPathExists === undefined) return;
     for (const source of sources)
@@ -323,12 +347,12 @@ function networksOf({ NetworksAttachments = [] }: AssignedTask): readonly Networ
   return NetworksAttachments.map(({ Network }) => Network);
 }
 
-function neededTemplate(task: AssignedTask, template: TaskTemplate | undefined): TaskTemplate {
+function requireTemplate(task: AssignedTask, template: TaskTemplate | undefined): TaskTemplate {
   if (template !== undefined) return template;
   throw agentError('task-template-missing', { taskId: task.ID, specVersion: task.SpecVersion });
 }
 
-function knownContainer(task: AssignedTask, container: ContainerFacts | undefined): ContainerFacts {
+function requireContainer(task: AssignedTask, container: ContainerInfo | undefined): ContainerInfo {
   if (container !== undefined) return container;
-  throw agentError('task-container-gone', { taskId: task.ID });
+  throw agentError('task-container-not-found', { taskId: task.ID });
 }

@@ -2,19 +2,19 @@ import { expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { WorkQueue } from './work-queue.ts';
 
-/** Works that end when the test says so. */
-function works(queue: WorkQueue) {
-  const begun: string[] = [];
-  const ends = new Map<string, () => void>();
+/** Creates operations that finish when the test calls `finish`. */
+function manualOperations(queue: WorkQueue) {
+  const started: string[] = [];
+  const resolvers = new Map<string, () => void>();
   return {
-    begun,
+    started,
     add: (kind: Parameters<WorkQueue['run']>[0], name: string, signal = new AbortController().signal) =>
       queue.run(kind, signal, () => {
-        begun.push(name);
-        return new Promise<void>((resolve) => ends.set(name, resolve));
+        started.push(name);
+        return new Promise<void>((resolve) => resolvers.set(name, resolve));
       }),
-    end: async (name: string) => {
-      ends.get(name)?.();
+    finish: async (name: string) => {
+      resolvers.get(name)?.();
       await settled();
     },
   };
@@ -22,57 +22,57 @@ function works(queue: WorkQueue) {
 
 const settled = () => new Promise((resolve) => setImmediate(resolve));
 
-test('no more at once than the engine does well; starts before creations; stops at once', async () => {
-  const { add, begun, end } = works(new WorkQueue(1, new ManualClock()));
+test('limits concurrency, runs starts before creates, and does not queue stops behind them', async () => {
+  const { add, started, finish } = manualOperations(new WorkQueue(1, new ManualClock()));
   const all = [add('create', 'create1'), add('create', 'create2'), add('start', 'start1'), add('stop', 'stop1')];
   await settled();
-  expect(begun).toEqual(['create1', 'stop1']);
-  await end('create1');
-  expect(begun.at(-1)).toBe('start1');
-  await end('start1');
-  expect(begun.at(-1)).toBe('create2');
-  await end('create2');
-  await end('stop1');
+  expect(started).toEqual(['create1', 'stop1']);
+  await finish('create1');
+  expect(started.at(-1)).toBe('start1');
+  await finish('start1');
+  expect(started.at(-1)).toBe('create2');
+  await finish('create2');
+  await finish('stop1');
   await Promise.all(all);
 });
 
-test('what is given up while it waits never runs, and the next goes on', async () => {
-  const { add, begun, end } = works(new WorkQueue(1, new ManualClock()));
-  const giveUp = new AbortController();
+test('skips an operation that is canceled while waiting and runs the next one', async () => {
+  const { add, started, finish } = manualOperations(new WorkQueue(1, new ManualClock()));
+  const controller = new AbortController();
   const first = add('create', 'first');
-  const second = add('create', 'second', giveUp.signal);
+  const second = add('create', 'second', controller.signal);
   const third = add('create', 'third');
-  giveUp.abort(new Error('not wanted'));
+  controller.abort(new Error('canceled'));
   await expect(second).rejects.toMatchObject({ code: 'step-cancelled' });
-  await end('first');
-  await end('third');
+  await finish('first');
+  await finish('third');
   await Promise.all([first, third]);
-  expect(begun).toEqual(['first', 'third']);
+  expect(started).toEqual(['first', 'third']);
 });
 
-test('a work that fails gives its place back', async () => {
+test('releases the slot of a failed operation', async () => {
   const queue = new WorkQueue(1, new ManualClock());
   const { signal } = new AbortController();
   await expect(queue.run('start', signal, () => Promise.reject(new Error('no')))).rejects.toThrow('no');
   await expect(queue.run('start', signal, () => Promise.resolve('yes'))).resolves.toBe('yes');
 });
 
-test('a stop that waits for its process gives its place to the next, with 500 under way at most', async () => {
+test('releases the slot of a slow stop, with at most 500 stops in flight', async () => {
   const clock = new ManualClock();
-  const { add, begun, end } = works(new WorkQueue(2, clock));
+  const { add, started, finish } = manualOperations(new WorkQueue(2, clock));
   const all = Array.from({ length: 600 }, (_, index) => add('stop', `${index}`));
-  const begunAfter = async (ms: number) => {
+  const startedAfter = async (ms: number) => {
     clock.advance(ms);
     await settled();
-    return begun.length;
+    return started.length;
   };
-  expect(await begunAfter(0)).toBe(8);
-  expect(await begunAfter(499)).toBe(8);
-  expect(await begunAfter(1)).toBe(16);
-  for (let round = 0; round < 70; round += 1) await begunAfter(500);
-  expect(begun).toHaveLength(500);
-  await end('0');
-  expect(begun).toHaveLength(501);
-  for (let index = 0; index < 600; index += 1) await end(`${index}`);
+  expect(await startedAfter(0)).toBe(8);
+  expect(await startedAfter(499)).toBe(8);
+  expect(await startedAfter(1)).toBe(16);
+  for (let round = 0; round < 70; round += 1) await startedAfter(500);
+  expect(started).toHaveLength(500);
+  await finish('0');
+  expect(started).toHaveLength(501);
+  for (let index = 0; index < 600; index += 1) await finish(`${index}`);
   await Promise.all(all);
 });

@@ -1,134 +1,149 @@
 import { baseError, type Clock } from '../../base/index.ts';
 import { agentError } from '../errors.ts';
 
-/** What waits for the engine. Starting comes before creating, so that what is begun is finished first. */
-export type WorkKind = 'stop' | 'start' | 'create' | 'remove' | 'look' | 'pull';
+/** The kinds of engine operation. Starts take priority over creates, so that tasks already in progress finish first. */
+export type WorkKind = 'stop' | 'start' | 'create' | 'remove' | 'inspect' | 'pull';
 
-/** Works that wait in one lane; more are refused and tried again by their tasks. */
+/** Maximum number of operations waiting in one pool. Further operations are rejected, and their tasks retry. */
 const MAX_WAITING = 20_000;
-/** Looks are cheap reads; as many at once keep an engine's socket busy without flooding it. */
-const LOOKS_AT_ONCE = 16;
-/** Pulls share one network; each is parallel in itself. */
-const PULLS_AT_ONCE = 3;
+/** Inspects are cheap reads. This many keep the engine's socket busy without flooding it. */
+const MAX_CONCURRENT_INSPECTS = 16;
+/** Pulls share the network bandwidth, and each pull already downloads layers in parallel. */
+const MAX_CONCURRENT_PULLS = 3;
 /**
- * A stop mostly waits for its process, so that more of them go at once: so many per start that the engine does well. With twice as many a Docker
- * Engine took a fifth longer for fifty (bench `lifecycle`); with half as many those behind others' grace periods would wait long for their signal.
+ * Ratio of concurrent stops to concurrent starts. A stop mostly waits for its process, so more stops can run in
+ * parallel. With twice this ratio, Docker Engine took 20% longer to stop 50 containers (`lifecycle` benchmark). With
+ * half, stops would be delayed by the grace periods of others.
  */
 const STOPS_PER_START = 4;
-/** A stop that is not done by then, ms, waits for a process that uses its grace period, and no longer costs the engine anything. */
-const STOP_PLACE_MS = 500;
-/** Of a lane, with and without a place: half of the requests that a Docker Engine is sent at once, so that the others get through. */
-const MAX_UNDER_WAY = 500;
+/**
+ * Time after which a stop releases its slot, in milliseconds. By then it is only waiting out the grace period and puts
+ * no load on the engine.
+ */
+const STOP_SLOT_TIMEOUT_MS = 500;
+/**
+ * Maximum operations in flight per pool, with or without a slot. This is half of the limit on concurrent Docker Engine
+ * requests, which leaves capacity for other requests.
+ */
+const MAX_IN_FLIGHT = 500;
 
-interface Waiting {
-  readonly begin: () => void;
+interface Waiter {
+  readonly start: () => void;
 }
-
-/** Works are begun in the order of their coming, the urgent ones first. Sets, since any of thousands may be given up. */
-interface Lane {
-  readonly limit: number;
-  /** Those that have one of the `limit` places. */
-  running: number;
-  /** Those that gave theirs back and are not done. */
-  inGrace: number;
-  readonly urgent: Set<Waiting>;
-  readonly others: Set<Waiting>;
-}
-
-const laneOf = (limit: number): Lane => ({ limit, running: 0, inGrace: 0, urgent: new Set(), others: new Set() });
 
 /**
- * Queues work on the engine: creations, starts and removals share as many places as the engine starts containers best at once;
- * stops have places of their own and never wait behind them, nor for the grace period of others.
+ * A concurrency pool. Operations start in FIFO order, urgent ones first. The queues are sets because any of thousands
+ * of entries may be canceled.
+ */
+interface Pool {
+  readonly limit: number;
+  /** Number of operations that occupy one of the `limit` slots. */
+  running: number;
+  /** Number of stops that have released their slot but have not finished. */
+  inGrace: number;
+  readonly urgent: Set<Waiter>;
+  readonly normal: Set<Waiter>;
+}
+
+const createPool = (limit: number): Pool => ({ limit, running: 0, inGrace: 0, urgent: new Set(), normal: new Set() });
+
+/**
+ * Limits concurrent engine operations. Creates, starts and removals share a pool sized to the engine's best start
+ * parallelism. Stops have their own pool, so they wait neither for those operations nor for the grace periods of other
+ * stops.
  */
 export class WorkQueue {
-  readonly #engine: Lane;
-  readonly #stops: Lane;
-  readonly #looks = laneOf(LOOKS_AT_ONCE);
-  readonly #pulls = laneOf(PULLS_AT_ONCE);
+  readonly #engine: Pool;
+  readonly #stops: Pool;
+  readonly #inspects = createPool(MAX_CONCURRENT_INSPECTS);
+  readonly #pulls = createPool(MAX_CONCURRENT_PULLS);
   readonly #clock: Clock;
 
   constructor(startParallelism: number, clock: Clock) {
     this.#clock = clock;
     const limit = Math.max(1, startParallelism);
-    this.#engine = laneOf(limit);
-    this.#stops = laneOf(limit * STOPS_PER_START);
+    this.#engine = createPool(limit);
+    this.#stops = createPool(limit * STOPS_PER_START);
   }
 
-  /** Runs `work` when its turn has come. Given up while it waits, it never runs: `step-cancelled`. */
+  /**
+   * Runs `work` when a slot is free.
+   *
+   * @throws {RucheError} `step-cancelled` if `signal` aborts while waiting. In that case `work` never runs.
+   */
   async run<T>(kind: WorkKind, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    const lane = this.#laneOf(kind);
-    await this.#turn(lane, kind, signal);
+    const pool = this.#poolFor(kind);
+    await this.#acquireSlot(pool, kind, signal);
     if (kind === 'stop') return this.#stop(work);
     try {
       return await work();
     } finally {
-      leave(lane);
+      releaseSlot(pool);
     }
   }
 
-  /** Gives its place to the next while it waits for its process. */
+  /** Runs a stop, and releases its slot early if it is waiting for the process to exit. */
   async #stop<T>(work: () => Promise<T>): Promise<T> {
-    const lane = this.#stops;
+    const pool = this.#stops;
     let isInGrace = false;
-    const cancel = this.#clock.after(STOP_PLACE_MS, () => {
+    const cancel = this.#clock.after(STOP_SLOT_TIMEOUT_MS, () => {
       isInGrace = true;
-      lane.inGrace += 1;
-      leave(lane);
+      pool.inGrace += 1;
+      releaseSlot(pool);
     });
     try {
       return await work();
     } finally {
       cancel();
       if (isInGrace) {
-        lane.inGrace -= 1;
-        beginNext(lane);
-      } else leave(lane);
+        pool.inGrace -= 1;
+        startNext(pool);
+      } else releaseSlot(pool);
     }
   }
 
-  #laneOf(kind: WorkKind): Lane {
+  #poolFor(kind: WorkKind): Pool {
     if (kind === 'stop') return this.#stops;
-    if (kind === 'look') return this.#looks;
+    if (kind === 'inspect') return this.#inspects;
     return kind === 'pull' ? this.#pulls : this.#engine;
   }
 
-  #turn(lane: Lane, kind: WorkKind, signal: AbortSignal): Promise<void> {
+  #acquireSlot(pool: Pool, kind: WorkKind, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
-      if (lane.urgent.size + lane.others.size >= MAX_WAITING) {
+      if (pool.urgent.size + pool.normal.size >= MAX_WAITING) {
         reject(baseError('queue-full', { what: 'the container engine', limit: MAX_WAITING }));
         return;
       }
-      const queue = kind === 'start' ? lane.urgent : lane.others;
+      const queue = kind === 'start' ? pool.urgent : pool.normal;
       const onAbort = () => {
-        queue.delete(waiting);
+        queue.delete(waiter);
         reject(agentError('step-cancelled', { what: kind, cause: signal.reason }));
       };
-      const waiting: Waiting = {
-        begin: () => {
+      const waiter: Waiter = {
+        start: () => {
           signal.removeEventListener('abort', onAbort);
-          lane.running += 1;
+          pool.running += 1;
           resolve();
         },
       };
-      queue.add(waiting);
+      queue.add(waiter);
       if (signal.aborted) onAbort();
       else signal.addEventListener('abort', onAbort, { once: true });
-      beginNext(lane);
+      startNext(pool);
     });
   }
 }
 
-function leave(lane: Lane): void {
-  lane.running -= 1;
-  beginNext(lane);
+function releaseSlot(pool: Pool): void {
+  pool.running -= 1;
+  startNext(pool);
 }
 
-function beginNext(lane: Lane): void {
-  for (const queue of [lane.urgent, lane.others])
+function startNext(pool: Pool): void {
+  for (const queue of [pool.urgent, pool.normal])
     for (const next of queue) {
-      if (lane.running >= lane.limit || lane.running + lane.inGrace >= MAX_UNDER_WAY) return;
+      if (pool.running >= pool.limit || pool.running + pool.inGrace >= MAX_IN_FLIGHT) return;
       queue.delete(next);
-      next.begin();
+      next.start();
     }
 }

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
-import { areDetachKeys } from './attach.ts';
+import { isValidDetachKeys } from './attach.ts';
 
-test('keys are single characters or control keys', () => {
-  for (const keys of ['a', 'ctrl-p,ctrl-q', 'ctrl-@', 'ctrl-\\,x', 'ctrl-_']) expect(areDetachKeys(keys)).toBe(true);
-  for (const keys of ['ctrl-foo', 'ctrl-', 'ab', 'a,,b', 'ctrl-A', 'shift-a']) expect(areDetachKeys(keys)).toBe(false);
+test('accepts only single characters and control keys as detach keys', () => {
+  for (const keys of ['a', 'ctrl-p,ctrl-q', 'ctrl-@', 'ctrl-\\,x', 'ctrl-_'])
+    expect(isValidDetachKeys(keys)).toBe(true);
+  for (const keys of ['ctrl-foo', 'ctrl-', 'ab', 'a,,b', 'ctrl-A', 'shift-a'])
+    expect(isValidDetachKeys(keys)).toBe(false);
 });

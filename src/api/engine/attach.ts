@@ -6,7 +6,10 @@ import { streamContentType } from '../http/raw-stream.ts';
 import type { ApiResponse } from '../http/response.ts';
 import { hijack, processOutput } from './hijack.ts';
 
-/** Attaches as the query says. Refuses keys that are none before it looks for the container, as Docker does. */
+/**
+ * Attaches to a container with the options in the query. Like Docker, it validates the detach keys before looking up
+ * the container.
+ */
 async function attach(
   engine: LocalEngine,
   exchange: Exchange,
@@ -14,9 +17,9 @@ async function attach(
   const { query, signal } = exchange;
   const id = exchange.param('id');
   const keys = query.get('detachKeys') ?? '';
-  if (keys !== '' && !areDetachKeys(keys)) throw apiError('container-detach-keys-invalid', { keys });
-  const found = await engine.inspectContainer(id, signal);
-  if (found === undefined) throw engineError('api-no-such-container', { id });
+  if (keys !== '' && !isValidDetachKeys(keys)) throw apiError('container-detach-keys-invalid', { keys });
+  const container = await engine.inspectContainer(id, signal);
+  if (container === undefined) throw engineError('api-no-such-container', { id });
   const options = {
     stdin: flag(query, 'stdin'),
     stdout: flag(query, 'stdout'),
@@ -24,8 +27,8 @@ async function attach(
     logs: flag(query, 'logs'),
     stream: flag(query, 'stream'),
   };
-  const stream = await engine.attachContainer(found.Id, options, signal);
-  return { stream, isRaw: found.Config.Tty === true };
+  const stream = await engine.attachContainer(container.Id, options, signal);
+  return { stream, isRaw: container.Config.Tty === true };
 }
 
 /** Attaches over an upgraded connection, as the docker CLI does. */
@@ -40,20 +43,21 @@ export async function attachStreaming(engine: LocalEngine, exchange: Exchange): 
   const { stream, isRaw } = await attach(engine, exchange);
   const input = exchange.bodyStream();
   // If the process stops reading, the remaining input is discarded so that the client still receives the output.
-  if (exchange.hasBody && flag(query, 'stdin')) feed(stream, input).catch(() => input.resume());
+  if (exchange.hasBody && flag(query, 'stdin')) pipeInput(stream, input).catch(() => input.resume());
   const contentType = streamContentType(isRaw, apiMinor);
   return { kind: 'stream', status: 200, contentType, chunks: processOutput(stream, isRaw) };
 }
 
-async function feed(stream: ProcessStream, body: AsyncIterable<Uint8Array>): Promise<void> {
+async function pipeInput(stream: ProcessStream, body: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const bytes of body) await stream.write(bytes);
   stream.endInput();
 }
 
 /**
- * Whether `text` names keys as Docker's clients do: separated by commas, each one character, or `ctrl-` with a letter or one of
- * `@ [ \ ] ^ _`. Clients look for the keys themselves; of a server it is asked only that wrong ones are refused.
+ * Returns whether `text` is a valid Docker detach key sequence: a comma-separated list of single characters, or of
+ * `ctrl-` followed by a letter or one of `@ [ \ ] ^ _`. Clients detect the sequence themselves, so the server only
+ * validates it.
  */
-export function areDetachKeys(text: string): boolean {
+export function isValidDetachKeys(text: string): boolean {
   return text.split(',').every((key) => [...key].length === 1 || /^ctrl-[a-z@[\\\]^_]$/.test(key));
 }

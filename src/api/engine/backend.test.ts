@@ -24,8 +24,8 @@ let server: Server;
 let stopping: AbortController;
 const calls: string[] = [];
 
-/** A process that gives back in capitals what it reads, and ends when its input ends. */
-function shouting(tty: boolean): ExecStream {
+/** A fake process that echoes its input in uppercase and exits when the input ends. */
+function uppercaseEcho(tty: boolean): ExecStream {
   const stdin = new PassThrough();
   return {
     write: async (bytes) => {
@@ -45,7 +45,7 @@ function shouting(tty: boolean): ExecStream {
   };
 }
 
-// The routes read these fields alone.
+// The handlers read only these fields.
 const running = {
   Id: 'c1',
   Name: '/web',
@@ -53,25 +53,25 @@ const running = {
   State: { Running: true },
 } as unknown as ContainerInspect;
 
-function engine(parts: Partial<LocalEngine>): LocalEngine {
-  const twin: Partial<LocalEngine> = {
+function engine(overrides: Partial<LocalEngine>): LocalEngine {
+  const fake: Partial<LocalEngine> = {
     findContainer: (id) => {
       if (id !== 'c1') throw engineError('api-no-such-container', { id });
       return id as ContainerId;
     },
     inspectContainer: async (id) => (id === 'c1' ? running : undefined),
     keepVolumes: async () => undefined,
-    ...parts,
+    ...overrides,
   };
-  return twin as LocalEngine;
+  return fake as LocalEngine;
 }
 
-async function serve(parts: { containers?: Partial<LocalEngine>; images?: Partial<LocalImages> }): Promise<number> {
+async function serve(overrides: { containers?: Partial<LocalEngine>; images?: Partial<LocalImages> }): Promise<number> {
   const log = { warn: () => undefined, error: () => undefined };
   const configNetworks = { all: [], change: async () => undefined };
   const backend = createEmbeddedBackend(
-    engine(parts.containers ?? {}),
-    (parts.images ?? {}) as LocalImages,
+    engine(overrides.containers ?? {}),
+    (overrides.images ?? {}) as LocalImages,
     configNetworks,
   );
   const options: HttpOptions = {
@@ -130,9 +130,9 @@ async function upgrade(port: number, path: string, body: string): Promise<{ sock
   return { socket, head: String(head) };
 }
 
-describe('a process that a client is connected to', () => {
-  test('half-close ends its input, and its output still arrives, framed', async () => {
-    const port = await serve({ containers: { startExec: async () => shouting(false) } });
+describe('an attached exec process', () => {
+  test('a half-close ends the input while multiplexed output is still delivered', async () => {
+    const port = await serve({ containers: { startExec: async () => uppercaseEcho(false) } });
     const { socket, head } = await upgrade(port, '/v1.51/exec/e1/start', '{"Detach":false,"Tty":false}');
     expect(head).toContain('101 UPGRADED');
     expect(head).toContain('application/vnd.docker.multiplexed-stream');
@@ -145,9 +145,10 @@ describe('a process that a client is connected to', () => {
     expect(calls).toEqual(['closed']);
   });
 
-  test('a terminal that is gone before it got its size ends nothing: what the process wrote arrives', async () => {
-    const resize = () => Promise.reject(embeddedError('engine-tool-failed', { tool: 'stty', why: 'no such device' }));
-    const port = await serve({ containers: { startExec: async () => ({ ...shouting(true), resize }) } });
+  test('delivers the output even if the terminal closes before it is resized', async () => {
+    const resize = () =>
+      Promise.reject(embeddedError('engine-tool-failed', { tool: 'stty', reason: 'no such device' }));
+    const port = await serve({ containers: { startExec: async () => ({ ...uppercaseEcho(true), resize }) } });
     const { socket, head } = await upgrade(port, '/exec/e1/start', '{"Tty":true,"ConsoleSize":[24,80]}');
     expect(head).toContain('101 UPGRADED');
     socket.end('hi');
@@ -155,8 +156,8 @@ describe('a process that a client is connected to', () => {
     expect(calls).toEqual(['closed']);
   });
 
-  test('with a terminal its output is raw, and the size is passed on', async () => {
-    const port = await serve({ containers: { startExec: async () => shouting(true) } });
+  test('sends raw output and applies the console size when there is a TTY', async () => {
+    const port = await serve({ containers: { startExec: async () => uppercaseEcho(true) } });
     const { socket, head } = await upgrade(port, '/exec/e1/start', '{"Tty":true,"ConsoleSize":[24,80]}');
     expect(head).toContain('application/vnd.docker.raw-stream');
     socket.end('hi');
@@ -166,13 +167,13 @@ describe('a process that a client is connected to', () => {
     expect(calls).toEqual(['24x80', 'closed']);
   });
 
-  test('a client that goes away closes it', async () => {
+  test('closes the process stream when the client disconnects', async () => {
     let closed: (() => void) | undefined;
     const isClosed = new Promise<void>((resolve) => {
       closed = resolve;
     });
     const endless: ExecStream = {
-      ...shouting(false),
+      ...uppercaseEcho(false),
       output: (async function* () {
         for (;;) yield { stream: 'stdout' as const, bytes: Buffer.alloc(65_536) };
       })(),
@@ -184,40 +185,40 @@ describe('a process that a client is connected to', () => {
     await isClosed;
   });
 
-  test('what can’t be started is an error with its status, not a stream', async () => {
-    const refusal = () => Promise.reject(apiError('api-no-such-exec', { id: 'e9' }));
-    const port = await serve({ containers: { startExec: refusal } });
+  test('responds with an error status instead of a stream if the exec cannot start', async () => {
+    const fail = () => Promise.reject(apiError('api-no-such-exec', { id: 'e9' }));
+    const port = await serve({ containers: { startExec: fail } });
     const { head } = await upgrade(port, '/exec/e9/start', '{}');
     expect(head).toMatch(/^HTTP\/1\.1 404 /);
     expect(head).toContain('No such exec instance: e9');
   });
 });
 
-test('the stream of an exec ends only when the process has, though its output ended before', async () => {
-  let end: (code: number) => void = () => undefined;
+test('keeps the exec stream open until the process exits, even after its output ends', async () => {
+  let exit: (code: number) => void = () => undefined;
   const exitCode = new Promise<number>((resolve) => {
-    end = resolve;
+    exit = resolve;
   });
-  const port = await serve({ containers: { startExec: async () => ({ ...shouting(true), exitCode }) } });
+  const port = await serve({ containers: { startExec: async () => ({ ...uppercaseEcho(true), exitCode }) } });
   const { socket } = await upgrade(port, '/exec/e1/start', '{"Tty":true}');
   socket.end();
-  let isOver = false;
+  let hasEnded = false;
   socket.resume().once('end', () => {
-    isOver = true;
+    hasEnded = true;
   });
   await call(port, 'GET', '/containers/zzz/json');
-  expect(isOver).toBe(false);
-  end(7);
+  expect(hasEnded).toBe(false);
+  exit(7);
   await once(socket, 'end');
 });
 
 describe('containers', () => {
-  test('a list is asked for with the filters and limits that were sent', async () => {
-    const asked: unknown[] = [];
+  test('passes the filters and limit of a list request to the engine', async () => {
+    const requested: unknown[] = [];
     const port = await serve({
       containers: {
         listContainerSummaries: (options) => {
-          asked.push(options);
+          requested.push(options);
           return [{ Id: 'c1' }];
         },
       },
@@ -226,11 +227,11 @@ describe('containers', () => {
     expect(await call(port, 'GET', `/containers/json?all=1&limit=3&filters=${filters}`)).toMatchObject({
       text: '[{"Id":"c1"}]\n',
     });
-    expect(asked).toEqual([{ all: true, limit: 3, filters: { label: ['a=b'] } }]);
+    expect(requested).toEqual([{ all: true, limit: 3, filters: { label: ['a=b'] } }]);
   });
 
-  test('sizes are looked for only when asked for: what was written, and that with the image', async () => {
-    const asked: unknown[] = [];
+  test('computes container sizes only when requested', async () => {
+    const requested: unknown[] = [];
     const port = await serve({
       containers: {
         listContainerSummaries: () => [
@@ -239,8 +240,8 @@ describe('containers', () => {
           { Id: 'c3', ImageID: 'i1' },
         ],
         inspectContainer: async () => ({ ...running, Image: 'i1' }),
-        writtenSizes: async (ids) => {
-          asked.push(ids);
+        writableLayerSizes: async (ids) => {
+          requested.push(ids);
           return ids.map((id) => ({ c1: 5, c2: 7 })[id as string] ?? -1);
         },
       },
@@ -253,7 +254,7 @@ describe('containers', () => {
     });
     await call(port, 'GET', '/containers/json?size=0');
     await call(port, 'GET', '/containers/c1/json');
-    expect(asked).toEqual([]);
+    expect(requested).toEqual([]);
     expect(JSON.parse((await call(port, 'GET', '/containers/json?size=1')).text)).toEqual([
       { Id: 'c1', ImageID: 'i1', SizeRw: 5, SizeRootFs: 105 },
       { Id: 'c2', ImageID: 'gone', SizeRw: 7, SizeRootFs: 7 },
@@ -263,12 +264,12 @@ describe('containers', () => {
       SizeRw: 5,
       SizeRootFs: 105,
     });
-    expect(asked).toEqual([['c1', 'c2', 'c3'], ['c1']]);
+    expect(requested).toEqual([['c1', 'c2', 'c3'], ['c1']]);
     expect(await call(port, 'GET', '/containers/json?limit=x')).toMatchObject({ status: 400 });
   });
 
-  test('the container of a task is stopped by a restart and left to its service; over, it is not started again', async () => {
-    const asked: string[] = [];
+  test('restarting a task container only stops it, and a finished task container cannot be started', async () => {
+    const requested: string[] = [];
     const Labels = { 'com.docker.swarm.task.id': 't1', 'com.docker.swarm.service.name': 'web' };
     let Status: ContainerInspect['State']['Status'] = 'running';
     const port = await serve({
@@ -278,9 +279,9 @@ describe('containers', () => {
           Config: { Labels },
           State: { ...running.State, Status, Running: Status === 'running' },
         }),
-        startContainer: async () => void asked.push('start'),
+        startContainer: async () => void requested.push('start'),
         stopContainer: async () => {
-          asked.push('stop');
+          requested.push('stop');
           Status = 'exited';
         },
       },
@@ -291,15 +292,15 @@ describe('containers', () => {
         status: 409,
         text: expect.stringContaining('docker service update --force web'),
       });
-    expect(asked).toEqual(['stop']);
+    expect(requested).toEqual(['stop']);
     Status = 'created';
     expect((await call(port, 'POST', '/containers/c1/start')).status).toBe(204);
-    expect(asked).toEqual(['stop', 'start']);
+    expect(requested).toEqual(['stop', 'start']);
   });
 
-  test('counters carry those before them, from which clients take the use of processors; one shot does not wait', async () => {
-    let taken = 0;
-    const containerStats = async () => ({ read: `t${++taken}`, preread: 't0', cpu_stats: taken, precpu_stats: 0 });
+  test('stats include the previous sample for CPU usage, except in one-shot mode', async () => {
+    let samples = 0;
+    const containerStats = async () => ({ read: `t${++samples}`, preread: 't0', cpu_stats: samples, precpu_stats: 0 });
     const port = await serve({ containers: { containerStats } });
     const one = await call(port, 'GET', '/containers/c1/stats?stream=0&one-shot=1');
     expect(JSON.parse(one.text)).toEqual({ read: 't1', preread: 't0', cpu_stats: 1, precpu_stats: 0 });
@@ -307,19 +308,19 @@ describe('containers', () => {
     expect(JSON.parse(two.text)).toEqual({ read: 't3', preread: 't2', cpu_stats: 3, precpu_stats: 2 });
   });
 
-  test('a kill is answered when the container has ended, another signal when it was sent', async () => {
-    const asked: string[] = [];
+  test('kill waits for the container to exit only for SIGKILL', async () => {
+    const requested: string[] = [];
     const containers: Partial<LocalEngine> = {
-      killContainer: async (_id, signal) => void asked.push(signal),
-      waitContainer: async (_id, condition) => asked.push(condition),
+      killContainer: async (_id, signal) => void requested.push(signal),
+      waitContainer: async (_id, condition) => requested.push(condition),
     };
     const port = await serve({ containers });
     expect((await call(port, 'POST', '/containers/c1/kill')).status).toBe(204);
     expect((await call(port, 'POST', '/containers/c1/kill?signal=HUP')).status).toBe(204);
-    expect(asked).toEqual(['KILL', 'not-running', 'HUP']);
+    expect(requested).toEqual(['KILL', 'not-running', 'HUP']);
   });
 
-  test('one that is not there is 404 with Docker’s words', async () => {
+  test("returns 404 with Docker's message for an unknown container", async () => {
     const port = await serve({});
     expect(await call(port, 'GET', '/containers/zzz/json')).toMatchObject({
       status: 404,
@@ -327,7 +328,7 @@ describe('containers', () => {
     });
   });
 
-  test('stopping takes the grace that was sent, else the container’s own; starting a running one changes nothing', async () => {
+  test('stop uses the requested timeout or the container default, and starting a running container returns 304', async () => {
     const port = await serve({
       containers: {
         stopContainer: async (_id, graceMs) => {
@@ -342,7 +343,7 @@ describe('containers', () => {
     expect(calls).toEqual(['3000', '7000']);
   });
 
-  test('a running one is not removed without force', async () => {
+  test('does not remove a running container without force', async () => {
     const port = await serve({
       containers: {
         removeContainer: async (id) => {
@@ -363,16 +364,16 @@ describe('containers', () => {
     ['/containers/c1/exec', 400],
     ['/containers/c1/update', 501],
     ['/build', 501],
-  ])('POST %s without what it needs is %i and says why', async (path, status) => {
+  ])('an invalid or unsupported POST %s returns %i with a message', async (path, status) => {
     const port = await serve({});
-    const answer = await call(port, 'POST', path, '{}');
-    expect(answer.status).toBe(status);
-    expect(JSON.parse(answer.text).message).not.toBe('');
+    const response = await call(port, 'POST', path, '{}');
+    expect(response.status).toBe(status);
+    expect(JSON.parse(response.text).message).not.toBe('');
   });
 
-  test('an image for another platform than the one that is asked for makes no container', async () => {
+  test('does not create a container from an image for a different platform', async () => {
     const requirePlatform = (reference: string, platform: string) => {
-      throw imageError('image-platform-mismatch', { name: reference, wanted: platform, actual: 'linux/amd64' });
+      throw imageError('image-platform-mismatch', { name: reference, requested: platform, actual: 'linux/amd64' });
     };
     const port = await serve({ images: { requirePlatform } });
     expect(await call(port, 'POST', '/containers/create?platform=linux/arm64', '{"Image":"a"}')).toMatchObject({
@@ -381,31 +382,33 @@ describe('containers', () => {
     });
   });
 
-  test('a cut body is refused in words', async () => {
+  test('rejects a truncated JSON body with 400', async () => {
     const port = await serve({});
     expect(await call(port, 'POST', '/containers/create', '{"Image":')).toMatchObject({ status: 400 });
   });
 });
 
-test('disk usage: older clients get the virtual sizes of images and a size of the builder; trees are read once at a time', async () => {
+test('disk usage includes virtual image sizes for older clients, and concurrent requests share one scan', async () => {
   let reads = 0;
-  const over = Promise.withResolvers<void>();
+  const scanDone = Promise.withResolvers<void>();
   const usage = async () => {
     reads += 1;
-    await over.promise;
+    await scanDone.promise;
     return [];
   };
   const volumes = { usage } as unknown as LocalEngine['volumes'];
   const images = { usage: () => ({ LayersSize: 5, Images: [{ Id: 'i', Size: 5 }] }) };
   const port = await serve({ containers: { volumes, listContainerSummaries: () => [] }, images });
-  const asked = ['/v1.43/system/df?type=image', '/v1.44/system/df?type=image'].map((path) => call(port, 'GET', path));
-  const [older, newer] = await Promise.all(asked);
+  const requested = ['/v1.43/system/df?type=image', '/v1.44/system/df?type=image'].map((path) =>
+    call(port, 'GET', path),
+  );
+  const [older, newer] = await Promise.all(requested);
   expect(JSON.parse(older?.text ?? '')).toEqual({ LayersSize: 5, Images: [{ Id: 'i', Size: 5, VirtualSize: 5 }] });
   expect(JSON.parse(newer?.text ?? '')).toEqual({ LayersSize: 5, Images: [{ Id: 'i', Size: 5 }] });
   let requests = 0;
   server.on('request', () => {
     requests += 1;
-    if (requests === 2) over.resolve();
+    if (requests === 2) scanDone.resolve();
   });
   const both = ['volume', 'volume'].map((type) => call(port, 'GET', `/v1.51/system/df?type=${type}`));
   expect((await Promise.all(both)).map(({ text }) => JSON.parse(text))).toEqual([{ Volumes: [] }, { Volumes: [] }]);
@@ -420,7 +423,7 @@ describe('images', () => {
     yield { status: 'done' };
   }
 
-  test('progress comes line by line; a late failure is told in the stream, an early one by status', async () => {
+  test('streams progress, reporting a late failure in the stream and an early one as the status', async () => {
     const port = await serve({ images: { pull: (reference) => lines(reference as 'never') } });
     expect((await call(port, 'POST', '/images/create?fromImage=never')).text).toBe(
       '{"status":"Pulling"}\r\n{"status":"done"}\r\n',
@@ -429,20 +432,20 @@ describe('images', () => {
     expect(await call(port, 'POST', '/images/create?fromImage=first')).toMatchObject({ status: 404 });
   });
 
-  test('names with slashes and digests reach the engine whole', async () => {
-    const asked: string[] = [];
-    const remember = (reference: string): object => {
-      asked.push(reference);
+  test('passes references with slashes and digests to the engine intact', async () => {
+    const requested: string[] = [];
+    const record = (reference: string): object => {
+      requested.push(reference);
       return {};
     };
     const port = await serve({
       images: {
-        inspect: remember,
+        inspect: record,
         tag: async (reference, target) => {
-          remember(`${reference} → ${target}`);
+          record(`${reference} → ${target}`);
         },
         pull: (reference) => {
-          remember(reference);
+          record(reference);
           return lines('never');
         },
       },
@@ -450,10 +453,10 @@ describe('images', () => {
     await call(port, 'GET', '/v1.50/images/registry:5000/a/b:v1/json');
     await call(port, 'POST', '/images/a/b/tag?repo=registry:5000/c&tag=v2');
     await call(port, 'POST', '/images/create?fromImage=a/b&tag=sha256:abc');
-    expect(asked).toEqual(['registry:5000/a/b:v1', 'a/b → registry:5000/c:v2', 'a/b@sha256:abc']);
+    expect(requested).toEqual(['registry:5000/a/b:v1', 'a/b → registry:5000/c:v2', 'a/b@sha256:abc']);
   });
 
-  test('an import streams the body to the engine with all its changes', async () => {
+  test('streams an import to the engine with all of its changes', async () => {
     const port = await serve({
       images: {
         import: async function* (archive: Readable, options) {

@@ -11,16 +11,16 @@ import { execHandlers, startExecUpgraded } from './exec.ts';
 import { imageHandlers } from './images.ts';
 import type { LocalImages } from './local-images.ts';
 import type { ConfigNetworkStore } from './networks.ts';
-import { askLocalNetworks } from './networks.ts';
+import { handleLocalNetworkRequest } from './networks.ts';
 import { volumeHandlers } from './volumes.ts';
 
-const unsupported = (what: string) => failWith(() => apiError('engine-not-built', { what }));
+const unsupported = (what: string) => failWith(() => apiError('embedded-engine-unsupported', { what }));
 
 /** Endpoints that the embedded engine does not implement. Each one responds with 501 and names the missing feature. */
 const unsupportedHandlers: EngineHandlers = {
-  'GET /containers/{id}/changes': unsupported('showing what a container has changed (docker diff)'),
-  'GET /containers/{id}/attach/ws': unsupported('attaching to containers by websocket'),
-  'POST /containers/{id}/update': unsupported('changing the limits of containers (docker update)'),
+  'GET /containers/{id}/changes': unsupported('listing container file system changes (docker diff)'),
+  'GET /containers/{id}/attach/ws': unsupported('attaching to containers over WebSocket'),
+  'POST /containers/{id}/update': unsupported('updating container resource limits (docker update)'),
   'GET /images/search': unsupported('searching registries (docker search)'),
   'POST /images/{name:.*}/push': unsupported('pushing images (docker push)'),
   'PUT /volumes/{name:.*}': unsupported('updating cluster volumes'),
@@ -28,7 +28,7 @@ const unsupportedHandlers: EngineHandlers = {
   'POST /build/cancel': unsupported('building images (docker build)'),
   'POST /session': unsupported('building images (docker build)'),
   'POST /grpc': unsupported('building images (docker build)'),
-  'POST /commit': unsupported('making images of containers (docker commit)'),
+  'POST /commit': unsupported('creating images from containers (docker commit)'),
 };
 
 /** Serves the container, image and volume endpoints with the embedded engine. */
@@ -59,6 +59,6 @@ export function createEmbeddedBackend(
         ...(upgrade && { upgrade }),
       };
     },
-    askNetworks: (question) => askLocalNetworks({ engine, configNetworks }, question),
+    requestNetworks: (request) => handleLocalNetworkRequest({ engine, configNetworks }, request),
   };
 }

@@ -3,13 +3,13 @@ import type { ContainerListOptions, LocalEngine } from '../../engine/index.ts';
 import type { ContainerId } from '../../model/index.ts';
 import type { LocalImages } from './local-images.ts';
 
-/** Bytes that a container has written, and those together with its image's. -1: not known. */
+/** The size in bytes of a container's writable layer (-1 if unknown), and the total including its image. */
 export interface ContainerSize {
   readonly SizeRw: number;
   readonly SizeRootFs: number;
 }
 
-/** Answers how large containers are, for requests that ask with `size`: every file that they have written is looked at. */
+/** Computes container sizes for requests with the `size` parameter. This scans every file in the writable layers. */
 export class ContainerSizes {
   readonly #engine: LocalEngine;
   readonly #images: LocalImages;
@@ -19,32 +19,32 @@ export class ContainerSizes {
     this.#images = images;
   }
 
-  /** Items of `GET /containers/json` with their sizes. */
+  /** Returns the items of `GET /containers/json` with their sizes. */
   async list(options: ContainerListOptions, signal: AbortSignal): Promise<readonly object[]> {
     const summaries = this.#engine.listContainerSummaries(options);
-    const sizes = await this.of(
-      // The engine's own items: ids are texts there.
+    const sizes = await this.measure(
+      // The engine's summaries always have string IDs.
       summaries.map(({ Id, ImageID }) => ({ id: Id as ContainerId, imageId: String(ImageID) })),
       signal,
     );
-    return summaries.map((summary, at) => ({ ...summary, ...sizes[at] }));
+    return summaries.map((summary, index) => ({ ...summary, ...sizes[index] }));
   }
 
-  async of(
+  async measure(
     containers: ReadonlyArray<{ readonly id: ContainerId; readonly imageId: string }>,
     signal: AbortSignal,
   ): Promise<readonly ContainerSize[]> {
-    const written = await this.#engine.writtenSizes(
+    const layerSizes = await this.#engine.writableLayerSizes(
       containers.map(({ id }) => id),
       signal,
     );
-    return containers.map(({ imageId }, at) => {
-      const SizeRw = written[at] ?? -1;
+    return containers.map(({ imageId }, index) => {
+      const SizeRw = layerSizes[index] ?? -1;
       return { SizeRw, SizeRootFs: Math.max(0, SizeRw) + this.#imageSize(imageId) };
     });
   }
 
-  /** An image that was taken away by force is still below its containers, but nobody counts it any more. */
+  /** Returns 0 for a force-removed image, although its containers still use its layers. */
   #imageSize(imageId: string): number {
     try {
       const image = this.#images.inspect(imageId);

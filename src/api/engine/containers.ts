@@ -13,23 +13,26 @@ import { parseLogRequest } from '../swarm/logs/log-options.ts';
 import { ContainerSizes } from './container-sizes.ts';
 import type { LocalImages } from './local-images.ts';
 
-/** Of a container that names none, as Docker's. */
+/** Docker's default stop timeout, in seconds. */
 const DEFAULT_STOP_TIMEOUT_S = 10;
-/** After the grace and SIGKILL a container ends at once; what takes longer hangs. */
+/**
+ * Extra time for a stop after the grace period, in milliseconds. SIGKILL takes effect immediately, so anything slower
+ * is stuck.
+ */
 const STOP_TIMEOUT_MS = 60_000;
-/** The longest that a timer of Node's counts. */
+/** The longest delay that Node.js timers support. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
-/** Waits "as long as it takes": a day more than any client. */
+/** One year, which is used as an unlimited grace period. */
 const UNLIMITED_GRACE_MS = 365 * 24 * 3_600_000;
 
-/** Container endpoints on the daemon's own engine, but for attach and exec. */
+/** Handlers for the container endpoints of the embedded engine, except attach and exec. */
 export function containerHandlers(engine: LocalEngine, images: LocalImages): EngineHandlers {
   const sizes = new ContainerSizes(engine, images);
   return {
-    'GET /containers/json': async (exchange) => json(await listed(engine, sizes, exchange)),
+    'GET /containers/json': async (exchange) => json(await listContainers(engine, sizes, exchange)),
     'GET /containers/{id}/json': async (exchange) => json(await inspectWithSize(engine, sizes, exchange)),
     'GET /containers/{id}/top': async (exchange) =>
-      json(await engine.containerTop(idOf(engine, exchange), exchange.query.get('ps_args') ?? '')),
+      json(await engine.containerTop(resolveId(engine, exchange), exchange.query.get('ps_args') ?? '')),
     'POST /containers/create': (exchange) => create(engine, images, exchange),
     'POST /containers/{id}/start': (exchange) => start(engine, exchange),
     'POST /containers/{id}/stop': async (exchange) => ((await stop(engine, exchange)) ? empty(204) : empty(304)),
@@ -38,7 +41,7 @@ export function containerHandlers(engine: LocalEngine, images: LocalImages): Eng
     'POST /containers/{id}/pause': (exchange) => pause(engine, exchange),
     'POST /containers/{id}/unpause': (exchange) => unpause(engine, exchange),
     'POST /containers/{id}/rename': async (exchange) => {
-      await engine.renameContainer(idOf(engine, exchange), exchange.query.get('name') ?? '');
+      await engine.renameContainer(resolveId(engine, exchange), exchange.query.get('name') ?? '');
       return empty(204);
     },
     'DELETE /containers/{id}': (exchange) => remove(engine, exchange),
@@ -47,41 +50,41 @@ export function containerHandlers(engine: LocalEngine, images: LocalImages): Eng
     'GET /containers/{id}/stats': (exchange) => stats(engine, exchange),
     'POST /containers/{id}/resize': async (exchange) => {
       const { rows, columns } = terminalSize(exchange.query);
-      await engine.resizeContainer(idOf(engine, exchange), rows, columns);
+      await engine.resizeContainer(resolveId(engine, exchange), rows, columns);
       return empty();
     },
   };
 }
 
-const idOf = (engine: LocalEngine, exchange: Exchange): ContainerId => engine.findContainer(exchange.param('id'));
+const resolveId = (engine: LocalEngine, exchange: Exchange): ContainerId => engine.findContainer(exchange.param('id'));
 
-async function listed(
+async function listContainers(
   engine: LocalEngine,
   sizes: ContainerSizes,
   { query, signal }: Exchange,
 ): Promise<readonly object[]> {
-  const limit = wholeNumber(query, 'limit') ?? 0;
+  const limit = integerParam(query, 'limit') ?? 0;
   const filters = Object.fromEntries(parseFilters(query));
   const options = { all: flag(query, 'all') || limit > 0, filters, ...(limit > 0 && { limit }) };
   return flag(query, 'size') ? await sizes.list(options, signal) : engine.listContainerSummaries(options);
 }
 
 async function inspectWithSize(engine: LocalEngine, sizes: ContainerSizes, exchange: Exchange): Promise<object> {
-  const found = await inspect(engine, exchange);
-  if (!flag(exchange.query, 'size')) return found;
-  const [size] = await sizes.of([{ id: found.Id, imageId: found.Image }], exchange.signal);
-  return { ...found, ...size };
+  const container = await inspect(engine, exchange);
+  if (!flag(exchange.query, 'size')) return container;
+  const [size] = await sizes.measure([{ id: container.Id, imageId: container.Image }], exchange.signal);
+  return { ...container, ...size };
 }
 
 async function inspect(engine: LocalEngine, exchange: Exchange): Promise<ContainerInspect> {
-  const found = await engine.inspectContainer(exchange.param('id'), exchange.signal);
-  if (found === undefined) throw engineError('api-no-such-container', { id: exchange.param('id') });
-  return found;
+  const container = await engine.inspectContainer(exchange.param('id'), exchange.signal);
+  if (container === undefined) throw engineError('api-no-such-container', { id: exchange.param('id') });
+  return container;
 }
 
-/** Unlike on a Docker Engine, which connects it to a bridge. */
-const LOOPBACK_ALONE =
-  'This container reaches nothing but itself: the embedded engine connects tasks of services, not yet containers started by hand. With --network host it has the network of this machine.';
+/** The warning for a standalone container with the default network mode. Docker Engine would connect it to a bridge. */
+const LOOPBACK_ONLY_WARNING =
+  "This container has only a loopback interface: the embedded engine does not yet provide networking for standalone containers. Use --network host to share the host's network.";
 
 async function create(
   engine: LocalEngine,
@@ -92,59 +95,61 @@ async function create(
   if (Image === '') throw apiError('container-without-image');
   const platform = exchange.query.get('platform') ?? '';
   if (platform !== '') images.requirePlatform(Image, platform);
-  // What the engine can't do it refuses by name.
+  // The engine rejects unsupported fields with an error that names them.
   const request = { ...body, Image, ...(StopTimeout !== undefined && { StopTimeout: Number(StopTimeout) }) };
   const name = exchange.query.get('name') ?? '';
   const Id = await engine.createContainer(name, request, { signal: exchange.signal });
-  const hasLoopbackAlone = ['', 'default'].includes(request.HostConfig?.NetworkMode ?? '');
-  return json({ Id, Warnings: hasLoopbackAlone ? [LOOPBACK_ALONE] : [] }, 201);
+  const isLoopbackOnly = ['', 'default'].includes(request.HostConfig?.NetworkMode ?? '');
+  return json({ Id, Warnings: isLoopbackOnly ? [LOOPBACK_ONLY_WARNING] : [] }, 201);
 }
 
 async function pause(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
-  await engine.pauseContainer(idOf(engine, exchange));
+  await engine.pauseContainer(resolveId(engine, exchange));
   return empty(204);
 }
 
 async function unpause(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
-  await engine.unpauseContainer(idOf(engine, exchange));
+  await engine.unpauseContainer(resolveId(engine, exchange));
   return empty(204);
 }
 
 async function start(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
-  const found = await inspect(engine, exchange);
-  if (found.State.Paused) throw engineError('container-paused', { name: found.Name.replace(/^\//, '') });
-  if (found.State.Running) return empty(304);
-  refuseOver(found);
-  await engine.startContainer(found.Id, exchange.signal);
+  const container = await inspect(engine, exchange);
+  if (container.State.Paused) throw engineError('container-paused', { name: container.Name.replace(/^\//, '') });
+  if (container.State.Running) return empty(304);
+  rejectFinishedTask(container);
+  await engine.startContainer(container.Id, exchange.signal);
   return empty(204);
 }
 
 /**
- * A task runs once: when its container ends, the task does, and its service starts another. A restart of such a container is the end
- * of this one. Swarm starts it again all the same, beside the one that takes its place, and forgets it there.
+ * Restarts a container. A running task container is only stopped, because a task runs once and its service then creates
+ * a replacement. Docker Swarm restarts such a container anyway and leaves it running, untracked, next to the
+ * replacement.
  */
 async function restart(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
-  const found = await inspect(engine, exchange);
-  refuseOver(found);
-  const graceMs = graceOf(found, exchange);
-  if (isOfTask(found) && found.State.Running) await engine.stopContainer(found.Id, graceMs, stopDeadline(graceMs));
-  else await engine.restartContainer(found.Id, graceMs, stopDeadline(graceMs));
+  const container = await inspect(engine, exchange);
+  rejectFinishedTask(container);
+  const graceMs = stopGraceMs(container, exchange);
+  if (isTaskContainer(container) && container.State.Running)
+    await engine.stopContainer(container.Id, graceMs, stopDeadline(graceMs));
+  else await engine.restartContainer(container.Id, graceMs, stopDeadline(graceMs));
   return empty(204);
 }
 
-function isOfTask({ Config }: ContainerInspect): boolean {
+function isTaskContainer({ Config }: ContainerInspect): boolean {
   return Config.Labels?.[TASK_ID_LABEL] !== undefined;
 }
 
-function refuseOver(found: ContainerInspect): void {
-  if (!isOfTask(found) || found.State.Status !== 'exited') return;
-  const service = found.Config.Labels?.[SERVICE_NAME_LABEL] ?? '';
-  throw apiError('container-task-over', { name: found.Name.replace(/^\//, ''), service });
+function rejectFinishedTask(container: ContainerInspect): void {
+  if (!isTaskContainer(container) || container.State.Status !== 'exited') return;
+  const service = container.Config.Labels?.[SERVICE_NAME_LABEL] ?? '';
+  throw apiError('container-task-finished', { name: container.Name.replace(/^\//, ''), service });
 }
 
-/** As in Docker, who kills hears of it when the container has ended; other signals are only sent. */
+/** Sends a signal to a container. As in Docker, the response waits for the container to exit only for SIGKILL. */
 async function kill(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
-  const id = idOf(engine, exchange);
+  const id = resolveId(engine, exchange);
   const name = exchange.query.get('signal') || 'KILL';
   await engine.killContainer(id, name);
   if (['9', 'KILL', 'SIGKILL'].includes(name.toUpperCase()))
@@ -152,40 +157,43 @@ async function kill(engine: LocalEngine, exchange: Exchange): Promise<ApiRespons
   return empty(204);
 }
 
-/** False when it was stopped already. */
+/** Stops a container. Returns false if it was not running. */
 async function stop(engine: LocalEngine, exchange: Exchange): Promise<boolean> {
-  const found = await inspect(engine, exchange);
-  const graceMs = graceOf(found, exchange);
-  if (!found.State.Running) return false;
-  await engine.stopContainer(found.Id, graceMs, stopDeadline(graceMs));
+  const container = await inspect(engine, exchange);
+  const graceMs = stopGraceMs(container, exchange);
+  if (!container.State.Running) return false;
+  await engine.stopContainer(container.Id, graceMs, stopDeadline(graceMs));
   return true;
 }
 
-function graceOf({ Config }: ContainerInspect, { query }: Exchange): number {
-  return graceMsOf(wholeNumber(query, 't') ?? Config.StopTimeout ?? DEFAULT_STOP_TIMEOUT_S);
+function stopGraceMs({ Config }: ContainerInspect, { query }: Exchange): number {
+  return toGraceMs(integerParam(query, 't') ?? Config.StopTimeout ?? DEFAULT_STOP_TIMEOUT_S);
 }
 
-/** Begun, a stop goes on to its end also when the client does not wait for it: the container has its signal already. */
+/**
+ * Returns the deadline for a stop. The stop continues if the client disconnects, because the container has already been
+ * signaled.
+ */
 function stopDeadline(graceMs: number): AbortSignal {
   return AbortSignal.timeout(Math.min(graceMs + STOP_TIMEOUT_MS, MAX_TIMER_MS));
 }
 
-/** A query value that is a whole number; `undefined` when it is not there. */
-function wholeNumber(query: URLSearchParams, name: string): number | undefined {
+/** Parses an integer query parameter. Returns `undefined` if it is absent. */
+function integerParam(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name) ?? '';
   if (text === '') return undefined;
   if (!/^-?\d+$/.test(text)) throw apiError('api-invalid-number', { name, value: text });
   return Number(text);
 }
 
-/** Seconds as a client gives them; a negative number waits as long as it takes. */
-function graceMsOf(seconds: number): number {
+/** Converts a stop timeout from seconds to milliseconds. A negative value means no limit. */
+function toGraceMs(seconds: number): number {
   return seconds < 0 ? UNLIMITED_GRACE_MS : seconds * 1000;
 }
 
 async function remove(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const { Id, Name, State } = await inspect(engine, exchange);
-  if (State.Running && !flag(exchange.query, 'force')) throw apiError('container-runs', { name: Name });
+  if (State.Running && !flag(exchange.query, 'force')) throw apiError('container-running', { name: Name });
   if (!flag(exchange.query, 'v')) await engine.keepVolumes(Id);
   await engine.removeContainer(Id, exchange.signal);
   return empty(204);
@@ -196,8 +204,8 @@ async function wait(engine: LocalEngine, exchange: Exchange): Promise<ApiRespons
   if (condition !== 'not-running' && condition !== 'next-exit' && condition !== 'removed') {
     throw apiError('invalid-wait-condition', { condition });
   }
-  const status = engine.waitContainer(idOf(engine, exchange), condition, exchange.signal);
-  // The head goes out at once: a client that waits before it starts the container relies on it.
+  const status = engine.waitContainer(resolveId(engine, exchange), condition, exchange.signal);
+  // Send the headers immediately. A client that calls wait before starting the container depends on that.
   return { kind: 'stream', status: 200, contentType: 'application/json', chunks: waitBody(status) };
 }
 
@@ -222,49 +230,49 @@ async function logs(engine: LocalEngine, exchange: Exchange): Promise<ApiRespons
 type Sample = Readonly<Record<string, unknown>>;
 
 /**
- * One sample, or one a second as long as the client reads. Each carries the counters of the one before: clients take the use of
- * processors from the difference. A single one waits for that too, unless `one-shot` says not to.
+ * Returns one stats sample, or streams one per second. Each sample includes the previous CPU counters, from which
+ * clients compute CPU usage. A single sample therefore takes a second, unless `one-shot` is set.
  */
 async function stats(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const { query, signal } = exchange;
-  const id = idOf(engine, exchange);
-  const isOn = (name: string, byDefault: boolean): boolean => (query.has(name) ? flag(query, name) : byDefault);
-  if (isOn('stream', true))
+  const id = resolveId(engine, exchange);
+  const isEnabled = (name: string, byDefault: boolean): boolean => (query.has(name) ? flag(query, name) : byDefault);
+  if (isEnabled('stream', true))
     return { kind: 'stream', status: 200, contentType: 'application/json', chunks: samples(engine, id, signal) };
   const first = await engine.containerStats(id);
-  if (isOn('one-shot', false)) return json(first);
-  await everySecond(signal);
-  return json(following(first, await engine.containerStats(id)));
+  if (isEnabled('one-shot', false)) return json(first);
+  await sleepOneSecond(signal);
+  return json(withPrevious(first, await engine.containerStats(id)));
 }
 
-function following(before: Sample | undefined, sample: Sample): Sample {
-  return before === undefined ? sample : { ...sample, preread: before.read, precpu_stats: before.cpu_stats };
+function withPrevious(previous: Sample | undefined, sample: Sample): Sample {
+  return previous === undefined ? sample : { ...sample, preread: previous.read, precpu_stats: previous.cpu_stats };
 }
 
 async function* samples(engine: LocalEngine, id: ContainerId, signal: AbortSignal): AsyncGenerator<string> {
-  let before: Sample | undefined;
+  let previous: Sample | undefined;
   while (!signal.aborted) {
     const sample = await engine.containerStats(id);
-    yield `${encodeJson(following(before, sample))}\n`;
-    before = sample;
-    await everySecond(signal);
+    yield `${encodeJson(withPrevious(previous, sample))}\n`;
+    previous = sample;
+    await sleepOneSecond(signal);
   }
 }
 
-/** Resolves after a second, or at once when the client goes away. */
-function everySecond(signal: AbortSignal): Promise<void> {
+/** Resolves after one second, or as soon as the client disconnects. */
+function sleepOneSecond(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const timer = setTimeout(end, 1000);
-    signal.addEventListener('abort', end, { once: true });
-    function end(): void {
+    const timer = setTimeout(finish, 1000);
+    signal.addEventListener('abort', finish, { once: true });
+    function finish(): void {
       clearTimeout(timer);
-      signal.removeEventListener('abort', end);
+      signal.removeEventListener('abort', finish);
       resolve();
     }
   });
 }
 
-/** `h` and `w` of a resize. */
+/** Parses the `h` and `w` parameters of a resize request. */
 export function terminalSize(query: URLSearchParams): { readonly rows: number; readonly columns: number } {
   const read = (name: 'h' | 'w'): number => {
     const text = query.get(name) ?? '';
@@ -275,14 +283,14 @@ export function terminalSize(query: URLSearchParams): { readonly rows: number; r
   return { rows: read('h'), columns: read('w') };
 }
 
-/** Records as the bytes of the answer: framed, or raw with a terminal. */
+/** Encodes log records as a multiplexed stream, or as raw bytes for a container with a TTY. */
 async function* containerLogFrames(
   records: AsyncIterable<ContainerLogRecord>,
-  shown: { readonly isRaw: boolean; readonly timestamps: boolean },
+  format: { readonly isRaw: boolean; readonly timestamps: boolean },
 ): AsyncGenerator<Uint8Array> {
   for await (const record of records) {
-    const time = shown.timestamps ? Buffer.from(`${fixedNanoseconds(record.at)} `) : undefined;
+    const time = format.timestamps ? Buffer.from(`${fixedNanoseconds(record.at)} `) : undefined;
     const line = time === undefined ? record.bytes : Buffer.concat([time, record.bytes]);
-    yield shown.isRaw ? line : frame(record.stream, line);
+    yield format.isRaw ? line : frame(record.stream, line);
   }
 }

@@ -7,41 +7,41 @@ import { ContainerSizes } from './container-sizes.ts';
 import { withVirtualSize } from './images.ts';
 import type { LocalImages } from './local-images.ts';
 
-const parts = ['container', 'image', 'volume', 'build-cache'] as const;
-type Part = (typeof parts)[number];
+const usageTypes = ['container', 'image', 'volume', 'build-cache'] as const;
+type UsageType = (typeof usageTypes)[number];
 
-/** From API 1.42 on an answer has only the parts that were asked for, and no size of a builder. */
-const PARTS_BY_TYPE = 42;
+/** Since API 1.42, the response contains only the requested types and no `BuilderSize`. */
+const TYPE_FILTER_API_MINOR = 42;
 
-/** What lies on the disk, and taking away containers that have ended. */
+/** Handlers for disk usage and for pruning stopped containers. */
 export function diskUsageHandlers(engine: LocalEngine, images: LocalImages): EngineHandlers {
   const usage = new DiskUsage(engine, images);
   return {
     'GET /system/df': async ({ query, apiMinor }) =>
-      json(await usage.answer(apiMinor < PARTS_BY_TYPE ? parts : askedParts(query), apiMinor)),
+      json(await usage.report(apiMinor < TYPE_FILTER_API_MINOR ? usageTypes : requestedTypes(query), apiMinor)),
     'POST /containers/prune': async ({ query, signal }) =>
       json(await engine.pruneContainers(parseFilters(query), signal)),
-    // Nothing is built here, so that nothing is cached; `docker system prune` asks on its way.
+    // The embedded engine has no build cache, but `docker system prune` calls this endpoint.
     'POST /build/prune': () => json({ CachesDeleted: null, SpaceReclaimed: 0 }),
   };
 }
 
-function askedParts(query: URLSearchParams): readonly Part[] {
-  const asked = query.getAll('type');
-  const unknown = asked.find((type) => !parts.some((part) => part === type));
+function requestedTypes(query: URLSearchParams): readonly UsageType[] {
+  const requested = query.getAll('type');
+  const unknown = requested.find((type) => !usageTypes.some((usageType) => usageType === type));
   if (unknown !== undefined) throw apiError('disk-usage-type', { type: unknown });
-  return asked.length === 0 ? parts : parts.filter((part) => asked.includes(part));
+  return requested.length === 0 ? usageTypes : usageTypes.filter((usageType) => requested.includes(usageType));
 }
 
-/** Reads trees of the disk at most once at a time: who asks meanwhile gets the same answer. */
+/** Computes disk usage. Concurrent requests share one scan of each directory tree. */
 class DiskUsage {
   readonly #images: LocalImages;
   readonly #readers: Readonly<Record<'container' | 'volume', () => Promise<object>>>;
-  readonly #underWay = new Map<string, Promise<object>>();
+  readonly #inFlight = new Map<string, Promise<object>>();
 
   constructor(engine: LocalEngine, images: LocalImages) {
     this.#images = images;
-    // Not ended by one client's leaving: others may wait for the same.
+    // A scan is never canceled when a client disconnects, because other requests may be waiting for it.
     const { signal } = new AbortController();
     this.#readers = {
       container: async () => ({
@@ -51,14 +51,14 @@ class DiskUsage {
     };
   }
 
-  async answer(asked: readonly Part[], apiMinor: number): Promise<object> {
-    const found: object[] = [];
-    for (const part of asked) {
-      if (part === 'image') found.push(this.#imagesFor(apiMinor));
-      else if (part !== 'build-cache') found.push(await this.#once(part));
-      else found.push({ BuildCache: [], ...(apiMinor < PARTS_BY_TYPE && { BuilderSize: 0 }) });
+  async report(requested: readonly UsageType[], apiMinor: number): Promise<object> {
+    const sections: object[] = [];
+    for (const usageType of requested) {
+      if (usageType === 'image') sections.push(this.#imagesFor(apiMinor));
+      else if (usageType !== 'build-cache') sections.push(await this.#sharedScan(usageType));
+      else sections.push({ BuildCache: [], ...(apiMinor < TYPE_FILTER_API_MINOR && { BuilderSize: 0 }) });
     }
-    return Object.assign({}, ...found);
+    return Object.assign({}, ...sections);
   }
 
   #imagesFor(apiMinor: number): object {
@@ -66,11 +66,11 @@ class DiskUsage {
     return { LayersSize, Images: Images.map((image) => withVirtualSize(image, apiMinor)) };
   }
 
-  #once(part: 'container' | 'volume'): Promise<object> {
-    const underWay = this.#underWay.get(part);
-    if (underWay !== undefined) return underWay;
-    const reading = this.#readers[part]().finally(() => this.#underWay.delete(part));
-    this.#underWay.set(part, reading);
-    return reading;
+  #sharedScan(usageType: 'container' | 'volume'): Promise<object> {
+    const inFlight = this.#inFlight.get(usageType);
+    if (inFlight !== undefined) return inFlight;
+    const scan = this.#readers[usageType]().finally(() => this.#inFlight.delete(usageType));
+    this.#inFlight.set(usageType, scan);
+    return scan;
   }
 }

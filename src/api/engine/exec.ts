@@ -5,11 +5,11 @@ import { apiError } from '../errors.ts';
 import { MAX_SPEC_BYTES, readDocument, readObject } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { type ApiResponse, empty, json } from '../http/response.ts';
-import { areDetachKeys } from './attach.ts';
+import { isValidDetachKeys } from './attach.ts';
 import { terminalSize } from './containers.ts';
 import { hijack, processOutput } from './hijack.ts';
 
-/** Endpoints of processes that are started in a running container. */
+/** Handlers for the exec endpoints of the embedded engine. */
 export function execHandlers(engine: LocalEngine): EngineHandlers {
   return {
     'POST /containers/{id}/exec': async (exchange) => {
@@ -18,25 +18,28 @@ export function execHandlers(engine: LocalEngine): EngineHandlers {
       return json({ Id: await engine.createExec(container, create, exchange.signal) }, 201);
     },
     'GET /exec/{id}/json': async (exchange) => {
-      const found = engine.inspectExec(execIdOf(exchange));
-      if (found === undefined) throw apiError('api-no-such-exec', { id: exchange.param('id') });
-      return json(found);
+      const exec = engine.inspectExec(execIdParam(exchange));
+      if (exec === undefined) throw apiError('api-no-such-exec', { id: exchange.param('id') });
+      return json(exec);
     },
     'POST /exec/{id}/resize': async (exchange) => {
       const { rows, columns } = terminalSize(exchange.query);
-      await engine.resizeExec(execIdOf(exchange), rows, columns);
+      await engine.resizeExec(execIdParam(exchange), rows, columns);
       return empty();
     },
     'POST /exec/{id}/start': (exchange) => start(engine, exchange),
   };
 }
 
-const execIdOf = (exchange: Exchange): ExecId => exchange.param('id') as ExecId;
+const execIdParam = (exchange: Exchange): ExecId => exchange.param('id') as ExecId;
 
-/** A start without upgrade: detached, or with the output as the answer's body and no input. */
+/**
+ * Starts an exec without an upgrade. It either runs detached, or has no input and streams its output as the response
+ * body.
+ */
 async function start(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const options = readExecStart(readObject(await exchange.readBody(MAX_SPEC_BYTES)));
-  const id = execIdOf(exchange);
+  const id = execIdParam(exchange);
   if (options.detach) {
     await engine.startExecDetached(id, exchange.signal);
     return empty();
@@ -54,7 +57,7 @@ async function start(engine: LocalEngine, exchange: Exchange): Promise<ApiRespon
 /** Starts the process on an upgraded connection, as the docker CLI does. */
 export async function startExecUpgraded(engine: LocalEngine, exchange: Exchange, body: Buffer): Promise<ApiResponse> {
   const { size, tty } = readExecStart(readObject(body));
-  const stream = await engine.startExec(execIdOf(exchange), exchange.signal);
+  const stream = await engine.startExec(execIdParam(exchange), exchange.signal);
   try {
     if (size !== undefined) await stream.resize(size.rows, size.columns);
   } catch {
@@ -63,7 +66,7 @@ export async function startExecUpgraded(engine: LocalEngine, exchange: Exchange,
   return hijack(stream, tty, exchange.apiMinor);
 }
 
-/** What `POST /exec/{id}/start` asks for. */
+/** Parses the body of `POST /exec/{id}/start`. */
 function readExecStart(body: Record<string, unknown>): {
   readonly detach: boolean;
   readonly tty: boolean;
@@ -83,7 +86,7 @@ async function readExecCreate(exchange: Exchange): Promise<ExecCreate> {
     ...create
   } = await readDocument(exchange, execCreateSchema, MAX_SPEC_BYTES);
   if (Cmd.length === 0) throw apiError('exec-without-command');
-  if (keys !== '' && !areDetachKeys(keys)) throw apiError('exec-detach-keys-invalid', { keys });
+  if (keys !== '' && !isValidDetachKeys(keys)) throw apiError('exec-detach-keys-invalid', { keys });
   const [height = 0, width = 0] = size.map(Number);
   return { ...create, Cmd, ...(height > 0 && width > 0 && { ConsoleSize: [height, width] }) };
 }

@@ -5,26 +5,26 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { ProcessStream } from '../../engine/index.ts';
-import { joinConnection } from './hijack.ts';
+import { bridgeConnection } from './hijack.ts';
 
-/** A process that writes nothing until it is closed or told to. */
+/** A fake process that writes nothing until `outputText` is resolved or the stream is closed. */
 function silentProcess() {
-  const over = Promise.withResolvers<string>();
+  const outputText = Promise.withResolvers<string>();
   const inputEnded = Promise.withResolvers<void>();
   async function* output(): ProcessStream['output'] {
-    yield { stream: 'stdout', bytes: Buffer.from(await over.promise) };
+    yield { stream: 'stdout', bytes: Buffer.from(await outputText.promise) };
   }
   const stream: ProcessStream = {
     output: output(),
     write: () => Promise.resolve(),
     endInput: () => inputEnded.resolve(),
     resize: () => Promise.resolve(),
-    close: () => over.resolve('closed'),
+    close: () => outputText.resolve('closed'),
   };
-  return { stream, over, inputEnded: inputEnded.promise };
+  return { stream, outputText, inputEnded: inputEnded.promise };
 }
 
-describe('a connection joined with a silent process', () => {
+describe('a hijacked connection to an idle process', () => {
   let directory: string;
   let client: Socket;
   let socket: Socket;
@@ -45,45 +45,45 @@ describe('a connection joined with a silent process', () => {
     await rm(directory, { recursive: true });
   });
 
-  test('a client that closed both halves ends the process', async () => {
-    const { stream, over } = silentProcess();
-    const joined = joinConnection(stream, { socket, head: Buffer.alloc(0), isRaw: true });
+  test('closes the process stream when the client disconnects', async () => {
+    const { stream, outputText } = silentProcess();
+    const bridged = bridgeConnection(stream, { socket, head: Buffer.alloc(0), isRaw: true });
     client.destroy();
-    expect(await over.promise).toBe('closed');
-    await joined;
+    expect(await outputText.promise).toBe('closed');
+    await bridged;
   });
 
-  test('a client that went away while the process was started ends it', async () => {
-    const { stream, over } = silentProcess();
+  test('closes the process stream if the client disconnected while it was starting', async () => {
+    const { stream, outputText } = silentProcess();
     socket.destroy();
     await once(socket, 'close');
-    const joined = joinConnection(stream, { socket, head: Buffer.alloc(0), isRaw: true });
-    expect(await over.promise).toBe('closed');
-    await joined;
+    const bridged = bridgeConnection(stream, { socket, head: Buffer.alloc(0), isRaw: true });
+    expect(await outputText.promise).toBe('closed');
+    await bridged;
   });
 
-  test('a client that ended only its half still gets the output', async () => {
-    const { stream, over, inputEnded } = silentProcess();
-    const joined = joinConnection(stream, { socket, head: Buffer.alloc(0), isRaw: true });
+  test('delivers the output after the client half-closes', async () => {
+    const { stream, outputText, inputEnded } = silentProcess();
+    const bridged = bridgeConnection(stream, { socket, head: Buffer.alloc(0), isRaw: true });
     client.end();
     await inputEnded;
-    over.resolve('the answer');
+    outputText.resolve('the answer');
     const chunks = await Array.fromAsync(client as AsyncIterable<Buffer>);
     expect(Buffer.concat(chunks).toString()).toBe('the answer');
-    await joined;
+    await bridged;
   });
 
-  test('a long output leaves nothing behind on the connection for each time that the client was waited for', async () => {
+  test('does not leak socket listeners while waiting for a slow client', async () => {
     const { stream } = silentProcess();
-    let most = 0;
+    let maxListeners = 0;
     async function* output(): ProcessStream['output'] {
-      for (let at = 0; at < 64; at++) {
+      for (let index = 0; index < 64; index++) {
         yield { stream: 'stdout', bytes: Buffer.alloc(256 * 1024) };
-        most = Math.max(most, socket.listenerCount('close'), socket.listenerCount('error'));
+        maxListeners = Math.max(maxListeners, socket.listenerCount('close'), socket.listenerCount('error'));
       }
     }
     client.resume();
-    await joinConnection({ ...stream, output: output() }, { socket, head: Buffer.alloc(0), isRaw: true });
-    expect(most).toBeLessThan(8);
+    await bridgeConnection({ ...stream, output: output() }, { socket, head: Buffer.alloc(0), isRaw: true });
+    expect(maxListeners).toBeLessThan(8);
   });
 });

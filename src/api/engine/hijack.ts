@@ -2,14 +2,17 @@ import type { Duplex } from 'node:stream';
 import type { ExecStream, ProcessStream } from '../../engine/index.ts';
 import { frame, streamContentType } from '../http/raw-stream.ts';
 import type { ApiResponse } from '../http/response.ts';
-import { drained } from '../http/response-writer.ts';
-
-/** How soon a client that closed both halves at once is found gone while nothing is written to it, ms. */
-const GONE_CHECK_MS = 1000;
+import { waitForDrain } from '../http/response-writer.ts';
 
 /**
- * What a process writes, as the client reads it: framed, or raw with a terminal. Of an exec it ends only when the process has: a
- * client asks for the exit code as soon as the stream is over.
+ * How often an idle, half-closed connection is probed to detect that the client has fully disconnected, in
+ * milliseconds.
+ */
+const DISCONNECT_PROBE_MS = 1000;
+
+/**
+ * Yields a process's output as a multiplexed stream, or as raw bytes with a TTY. The stream of an exec ends only after
+ * the process exits, because clients request the exit code as soon as it ends.
  */
 export async function* processOutput(stream: ProcessStream | ExecStream, isRaw: boolean): AsyncGenerator<Uint8Array> {
   try {
@@ -27,55 +30,57 @@ export function hijack(stream: ProcessStream, isRaw: boolean, apiMinor: number):
     status: 101,
     statusText: 'UPGRADED',
     headers: { 'Content-Type': streamContentType(isRaw, apiMinor), Connection: 'Upgrade', Upgrade: 'tcp' },
-    takeOver: (socket, head) => joinConnection(stream, { socket, head, isRaw }),
+    takeOver: (socket, head) => bridgeConnection(stream, { socket, head, isRaw }),
   };
 }
 
 /**
- * Joins a process and a connection that was taken over: what the client sends goes to the input, its half-close ends the input and
- * leaves the output open; when the output ends, so does the connection. Nothing is read faster than the other side takes it. When
- * the client is gone the stream is closed, also while the process is silent.
+ * Connects a process to a hijacked connection, with backpressure in both directions.
+ *
+ * A half-close by the client ends the input and leaves the output open. The connection is closed when the output ends.
+ * If the client disconnects, the process stream is closed even if it is idle.
  */
-export async function joinConnection(
+export async function bridgeConnection(
   stream: ProcessStream,
   connection: { readonly socket: Duplex; readonly head: Buffer; readonly isRaw: boolean },
 ): Promise<void> {
   const { socket, head, isRaw } = connection;
-  // The process may end before the client has sent all: what is left goes nowhere, and the connection lives for its output.
-  const feeding = feed(stream, socket, head).catch(() => socket.resume());
-  const stopLooking = whenGone(socket, () => stream.close());
+  // If the process exits before the client has sent everything, discard the remaining input and keep delivering output.
+  const piping = pipeInput(stream, socket, head).catch(() => socket.resume());
+  const stopWatching = onDisconnect(socket, () => stream.close());
   try {
     for await (const bytes of processOutput(stream, isRaw)) {
       if (socket.destroyed) return;
-      if (!socket.write(bytes) && !(await drained(socket))) return;
+      if (!socket.write(bytes) && !(await waitForDrain(socket))) return;
     }
   } finally {
-    stopLooking();
-    // The client may keep its half open for ever; it has all there is.
+    stopWatching();
+    // All output has been sent. Destroy the socket, because the client might never close its side.
     socket.end(() => socket.destroy());
-    await feeding;
+    await piping;
   }
 }
 
 /**
- * Calls once the client has closed its socket. A reader sees the same end as of a half-close; a write of no bytes fails only when the
- * other side is closed, so a silent connection is asked that way.
+ * Calls `callback` when the client has fully closed its socket, and returns a function that stops watching. A reader
+ * cannot distinguish a full close from a half-close, so an idle connection is probed with a zero-byte write, which
+ * fails only after a full close.
  */
-function whenGone(socket: Duplex, act: () => void): () => void {
+function onDisconnect(socket: Duplex, callback: () => void): () => void {
   const timer = setInterval(() => {
     if (socket.readableEnded && socket.writable && socket.writableLength === 0) socket.write(new Uint8Array(0));
-  }, GONE_CHECK_MS);
-  // It may have gone while the process was started.
-  if (socket.destroyed) act();
-  else socket.once('close', act);
+  }, DISCONNECT_PROBE_MS);
+  // The client may have disconnected while the process was starting.
+  if (socket.destroyed) callback();
+  else socket.once('close', callback);
   return () => {
     clearInterval(timer);
-    socket.off('close', act);
+    socket.off('close', callback);
   };
 }
 
-/** Passes on what the client sends, no faster than the process reads; its half-close ends the input. */
-async function feed(stream: ProcessStream, socket: Duplex, head: Buffer): Promise<void> {
+/** Copies the client's input to the process with backpressure. A half-close ends the input. */
+async function pipeInput(stream: ProcessStream, socket: Duplex, head: Buffer): Promise<void> {
   if (head.length > 0) await stream.write(head);
   for (;;) {
     const chunk = await nextChunk(socket);
@@ -85,20 +90,23 @@ async function feed(stream: ProcessStream, socket: Duplex, head: Buffer): Promis
   stream.endInput();
 }
 
-/** What came next, or nothing once the client has ended its half or gone. Leaves the other half open, which an iterator would not. */
+/**
+ * Reads the next chunk, or `undefined` after a half-close or disconnect. Unlike an async iterator, it leaves the write
+ * side open.
+ */
 function nextChunk(socket: Duplex): Promise<Uint8Array | undefined> {
   return new Promise((resolve) => {
-    const look = (): void => {
+    const tryRead = (): void => {
       const chunk: Uint8Array | null = socket.read();
       if (chunk !== null) settle(chunk);
       else if (socket.readableEnded || socket.destroyed) settle(undefined);
     };
-    const ended = (): void => settle(undefined);
+    const onEnd = (): void => settle(undefined);
     const settle = (chunk: Uint8Array | undefined): void => {
-      socket.off('readable', look).off('end', ended).off('close', ended);
+      socket.off('readable', tryRead).off('end', onEnd).off('close', onEnd);
       resolve(chunk);
     };
-    socket.on('readable', look).on('end', ended).on('close', ended);
-    look();
+    socket.on('readable', tryRead).on('end', onEnd).on('close', onEnd);
+    tryRead();
   });
 }

@@ -4,13 +4,13 @@ import { readObject } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
-import { type ApiResponse, begun, empty, encodeJson, json } from '../http/response.ts';
+import { type ApiResponse, empty, encodeJson, json, prefetchFirst } from '../http/response.ts';
 import type { Document, LocalImages } from './local-images.ts';
 
 /** The body of `docker login` holds a user name, a password and tokens, which can be several KiB long. */
 const MAX_AUTH_BYTES = 256 * 1024;
 
-/** Image endpoints on the daemon's own engine. */
+/** Handlers for the image endpoints of the embedded engine. */
 export function imageHandlers(images: LocalImages): EngineHandlers {
   return {
     'GET /images/json': ({ query, apiMinor }) =>
@@ -41,15 +41,15 @@ export function imageHandlers(images: LocalImages): EngineHandlers {
   };
 }
 
-/** API 1.44 took `VirtualSize` away, which had long been the size itself. */
-const NO_VIRTUAL_SIZE = 44;
+/** API 1.44 removed `VirtualSize`, which had long been equal to `Size`. */
+const VIRTUAL_SIZE_REMOVED_API_MINOR = 44;
 
-/** An image as clients of this API version read it. */
+/** Adds `VirtualSize` to an image for clients older than API 1.44. */
 export function withVirtualSize(image: Document, apiMinor: number): Document {
-  return apiMinor < NO_VIRTUAL_SIZE && 'Size' in image ? { ...image, VirtualSize: image.Size } : image;
+  return apiMinor < VIRTUAL_SIZE_REMOVED_API_MINOR && 'Size' in image ? { ...image, VirtualSize: image.Size } : image;
 }
 
-/** `docker pull` with `fromImage`, `docker import` with `fromSrc=-`. */
+/** Handles `docker pull` (`fromImage`) and `docker import` (`fromSrc=-`). */
 function create(images: LocalImages, exchange: Exchange): Promise<ApiResponse> {
   const { query, signal } = exchange;
   const text = (name: string): string => query.get(name) ?? '';
@@ -61,7 +61,7 @@ function create(images: LocalImages, exchange: Exchange): Promise<ApiResponse> {
     return progress(images.pull(withTag(fromImage, text('tag')), options));
   }
   if (text('fromSrc') !== '-')
-    throw baseError('not-built-yet', { what: 'importing an image from an address (docker import URL)' });
+    throw baseError('not-implemented', { what: 'importing an image from a URL (docker import URL)' });
   const options = {
     ...platform,
     ...(text('repo') !== '' && { reference: withTag(text('repo'), text('tag')) }),
@@ -78,16 +78,21 @@ function withTag(name: string, tag: string): string {
 }
 
 /**
- * Lines of JSON as they come. What fails before the first line is an error with its status; what fails later is told in the stream,
- * where the CLI looks for it.
+ * Streams progress as JSON lines. A failure before the first line becomes an error status. A later failure is reported
+ * in the stream, where the CLI expects it.
  */
 async function progress(lines: AsyncIterable<Document>): Promise<ApiResponse> {
-  return { kind: 'stream', status: 200, contentType: 'application/json', chunks: encodeLines(await begun(lines)) };
+  return {
+    kind: 'stream',
+    status: 200,
+    contentType: 'application/json',
+    chunks: encodeLines(await prefetchFirst(lines)),
+  };
 }
 
-/** An archive as the answer's body; a name that is not there is refused before its first byte. */
+/** Streams a tar archive. An unknown image fails with an error status before the first byte is sent. */
 async function archive(bytes: AsyncIterable<Uint8Array>): Promise<ApiResponse> {
-  return { kind: 'stream', status: 200, contentType: 'application/x-tar', chunks: await begun(bytes) };
+  return { kind: 'stream', status: 200, contentType: 'application/x-tar', chunks: await prefetchFirst(bytes) };
 }
 
 async function* encodeLines(lines: AsyncIterable<Document>): AsyncGenerator<string> {

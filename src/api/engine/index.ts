@@ -1,6 +1,6 @@
 /**
- * The container and image endpoints of the Engine API on the daemon's own engine, behind the ports `LocalEngine` and `LocalImages`.
- * Knows HTTP and Docker's framing; knows nothing of how containers are run or where images come from.
+ * The Engine API's container, image and volume endpoints for the embedded engine. This package handles only HTTP and
+ * Docker's stream framing. It reaches the engine through the `LocalEngine` and `LocalImages` interfaces.
  */
 
 export { createEmbeddedBackend } from './backend.ts';

@@ -9,7 +9,7 @@ const container = (Id: string, Networks: ListedContainer['NetworkSettings']['Net
   ...{ Id, Names: [`/${Id}`], HostConfig: { NetworkMode: '' }, NetworkSettings: { Networks } },
 });
 
-test('a node has the networks that its containers are in, with these', () => {
+test('lists the networks that local containers are attached to, with their containers', () => {
   const [disco, ...others] = joinedNetworks([
     container('web', { disco: endpoint(3) }),
     container('alone', {}),

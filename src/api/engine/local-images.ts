@@ -1,24 +1,24 @@
 import type { Readable } from 'node:stream';
 import type { Filters } from '../http/filters.ts';
 
-/** A document of the Engine API, as the engine made it: shown as it is. */
+/** An Engine API document that is returned to the client unchanged. */
 export type Document = object;
 
-/** Images of the daemon's own engine. A reference is a name, digest, id or prefix of one; refusals carry Docker's texts. */
+/** The embedded engine's image store. A reference is a name, digest, ID or ID prefix. Errors use Docker's messages. */
 export interface LocalImages {
   list(filters: Filters): readonly Document[];
   inspect(reference: string): Document;
-  /** Refuses an image that is here for another platform than the one that is asked for. */
+  /** Throws if the local image is for a different platform. */
   requirePlatform(reference: string, platform: string): void;
   history(reference: string): readonly Document[];
   tag(reference: string, target: string): Promise<void>;
   remove(reference: string, options: { readonly force: boolean }): Promise<readonly Document[]>;
-  /** Lines of progress as they come, the last one says what was pulled. */
+  /** Pulls an image and streams progress messages. The last message names the pulled image. */
   pull(
     reference: string,
     options: { readonly registryAuth?: string; readonly platform?: string; readonly signal: AbortSignal },
   ): AsyncIterable<Document>;
-  /** One line: the id of the new image. */
+  /** Imports an archive and yields one message with the ID of the new image. */
   import(
     archive: Readable,
     options: {
@@ -30,14 +30,17 @@ export interface LocalImages {
     },
   ): AsyncIterable<Document>;
   load(archive: Readable, options: { readonly quiet: boolean; readonly signal: AbortSignal }): AsyncIterable<Document>;
-  /** An archive that `load` reads. */
+  /** Exports images as an archive that `load` can read. */
   save(references: readonly string[], signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Removes what nothing uses; the answer of `POST /images/prune`. */
+  /** Removes unused images and returns the response body of `POST /images/prune`. */
   prune(filters: Filters): Promise<Document>;
-  /** Images with what they share and how many containers are made of each, and the bytes of all layers: a part of `GET /system/df`. */
+  /**
+   * Returns the image section of `GET /system/df`: the total layer size in bytes, and each image's shared size and
+   * container count.
+   */
   usage(): { readonly LayersSize: number; readonly Images: readonly Document[] };
-  /** What a registry says of an image, for clients that pin digests. */
+  /** Fetches an image's descriptor from its registry, for clients that pin digests. */
   distribution(reference: string, registryAuth: string | undefined, signal: AbortSignal): Promise<Document>;
-  /** Checks credentials (the API's AuthConfig) at the registry that they name; the answer of `POST /auth`. */
+  /** Verifies an `AuthConfig` against its registry and returns the response body of `POST /auth`. */
   login(auth: Document, signal: AbortSignal): Promise<Document>;
 }

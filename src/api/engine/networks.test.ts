@@ -1,58 +1,60 @@
 import { expect, test } from 'vitest';
 import type { LocalEngine } from '../../engine/index.ts';
-import type { NetworkQuestion } from '../ports.ts';
+import type { LocalNetworkRequest } from '../ports.ts';
 import type { ConfigNetwork, ConfigNetworkStore } from './networks.ts';
-import { askLocalNetworks } from './networks.ts';
+import { handleLocalNetworkRequest } from './networks.ts';
 
-// The answers need this alone.
+// The handler uses only this method.
 const engine = { listContainerSummaries: () => [] } as unknown as LocalEngine;
 
-let made: readonly ConfigNetwork[] = [];
+let stored: readonly ConfigNetwork[] = [];
 const configNetworks: ConfigNetworkStore = {
   get all() {
-    return made;
+    return stored;
   },
   change: async (update) => {
-    made = update(made);
+    stored = update(stored);
   },
 };
 
-const ask = (method: NetworkQuestion['method'], path: string, query = '', body?: object) => {
+const request = (method: LocalNetworkRequest['method'], path: string, query = '', body?: object) => {
   const text = body === undefined ? undefined : JSON.stringify(body);
   const { signal } = new AbortController();
-  return askLocalNetworks(
+  return handleLocalNetworkRequest(
     { engine, configNetworks },
     { method, path: `/networks${path}`, query, body: text, apiMinor: 51, signal },
   );
 };
 
-test.each(['bridge', 'host', 'none'])('%s is there and can not be removed', async (name) => {
-  expect(await ask('GET', `/${name}`)).toMatchObject({ Name: name });
-  const refused = { kind: 'forbidden', message: `${name} is a pre-defined network and cannot be removed` };
-  await expect(ask('DELETE', `/${name}`)).rejects.toMatchObject(refused);
+test.each(['bridge', 'host', 'none'])('the %s network exists and cannot be removed', async (name) => {
+  expect(await request('GET', `/${name}`)).toMatchObject({ Name: name });
+  const expected = { kind: 'forbidden', message: `${name} is a pre-defined network and cannot be removed` };
+  await expect(request('DELETE', `/${name}`)).rejects.toMatchObject(expected);
 });
 
-test('networks of settings alone are kept, shown and removed', async () => {
+test('creates, inspects and removes a config-only network', async () => {
   const config = { Name: 'lan', ConfigOnly: true, Options: { parent: 'eth0' } };
   const IPAM = { Config: [{ Subnet: '192.0.2.0/24' }] };
-  await ask('POST', '/create', '', { ...config, IPAM });
-  await expect(ask('POST', '/create', '', config)).rejects.toMatchObject({ code: 'network-name-taken' });
-  await expect(ask('POST', '/create', '', { ...config, Internal: true })).rejects.toMatchObject({ kind: 'forbidden' });
-  expect(await ask('GET', '/lan')).toMatchObject({ ...config, Driver: 'null', Scope: 'local', IPAM });
-  await ask('DELETE', '/lan');
-  await expect(ask('GET', '/lan')).rejects.toMatchObject({ kind: 'notFound' });
+  await request('POST', '/create', '', { ...config, IPAM });
+  await expect(request('POST', '/create', '', config)).rejects.toMatchObject({ code: 'network-name-taken' });
+  await expect(request('POST', '/create', '', { ...config, Internal: true })).rejects.toMatchObject({
+    kind: 'forbidden',
+  });
+  expect(await request('GET', '/lan')).toMatchObject({ ...config, Driver: 'null', Scope: 'local', IPAM });
+  await request('DELETE', '/lan');
+  await expect(request('GET', '/lan')).rejects.toMatchObject({ kind: 'notFound' });
 });
 
-test('no others can be made, and of an unknown driver it is said so', async () => {
-  await expect(ask('POST', '/create', '', { Name: 'n' })).rejects.toMatchObject({ code: 'not-built-yet' });
+test('rejects other networks, unknown drivers and manual connects', async () => {
+  await expect(request('POST', '/create', '', { Name: 'n' })).rejects.toMatchObject({ code: 'not-implemented' });
   const unknown = { kind: 'notFound', message: 'plugin "nosuch" not found' };
-  await expect(ask('POST', '/create', '', { Name: 'n', Driver: 'nosuch' })).rejects.toMatchObject(unknown);
-  await expect(ask('POST', '/host/connect', '', {})).rejects.toMatchObject({ code: 'not-built-yet' });
+  await expect(request('POST', '/create', '', { Name: 'n', Driver: 'nosuch' })).rejects.toMatchObject(unknown);
+  await expect(request('POST', '/host/connect', '', {})).rejects.toMatchObject({ code: 'not-implemented' });
 });
 
-test('they are listed by filters', async () => {
+test('filters the network list', async () => {
   const names = async (filters: object) => {
-    const listed = await ask('GET', '', `?${new URLSearchParams({ filters: JSON.stringify(filters) })}`);
+    const listed = await request('GET', '', `?${new URLSearchParams({ filters: JSON.stringify(filters) })}`);
     return (listed as ReadonlyArray<{ readonly Name: string }>).map(({ Name }) => Name);
   };
   expect(await names({})).toEqual(['bridge', 'host', 'none']);

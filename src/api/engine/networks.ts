@@ -5,18 +5,18 @@ import type { LocalEngine } from '../../engine/index.ts';
 import { acceptNetworkSpec, LOCAL_BRIDGE_ID, modelError, type NetworkSpec } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 import { anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
-import type { NetworkQuestion } from '../ports.ts';
-import { givenNetwork, type ShownNetwork } from '../swarm/networks/attached-network.ts';
+import type { LocalNetworkRequest } from '../ports.ts';
+import { type ApiNetwork, syntheticNetwork } from '../swarm/networks/synthetic-network.ts';
 import { joinedNetworks, type ListedContainer } from './joined-networks.ts';
 
-/** What containers can be connected to without networks between them: a link to the machine, the machine's own, and a loopback of their own. */
-const builtIn = [
+/** The predefined networks: a link to the host, the host's own network stack, and loopback only. */
+const predefinedNetworks = [
   { Name: 'bridge', Driver: 'bridge' },
   { Name: 'host', Driver: 'host' },
   { Name: 'none', Driver: 'null' },
 ] as const;
 
-/** Drivers of networks of one machine that Docker knows; of others it says that there is no such plugin. */
+/** The network drivers built into Docker. For any other driver, Docker reports that the plugin was not found. */
 const knownDrivers = new Set(['', 'default', 'bridge', 'host', 'null', 'none', 'macvlan', 'ipvlan', 'overlay']);
 
 export interface LocalNetworkPorts {
@@ -25,28 +25,30 @@ export interface LocalNetworkPorts {
 }
 
 /**
- * Answers for the networks of the daemon's own engine: those of the swarm as long as containers here are in them. On `bridge` are the
- * tasks that name none. Those that people make have settings alone.
+ * Handles a network request for the embedded engine. It exposes the predefined networks, config-only networks, and the
+ * swarm networks that local containers are attached to. Tasks that name no network are on `bridge`. Users can create
+ * only config-only networks.
  */
-export async function askLocalNetworks(
+export async function handleLocalNetworkRequest(
   { engine, configNetworks }: LocalNetworkPorts,
-  question: NetworkQuestion,
+  request: LocalNetworkRequest,
 ): Promise<unknown> {
-  const [, , name = '', ...more] = question.path.split('/').map(decodeURIComponent);
-  const query = new URLSearchParams(question.query.slice(1));
-  if (more.length > 0) throw baseError('not-built-yet', { what: `${more[0]}ing containers by hand (docker network)` });
-  if (question.method === 'POST')
-    return name === 'prune' ? { NetworksDeleted: null } : await create(configNetworks, question);
-  // Summaries have the Engine API's shape.
+  const [, , name = '', ...extraSegments] = request.path.split('/').map(decodeURIComponent);
+  const query = new URLSearchParams(request.query.slice(1));
+  if (extraSegments.length > 0)
+    throw baseError('not-implemented', { what: `manually ${extraSegments[0]}ing containers (docker network)` });
+  if (request.method === 'POST')
+    return name === 'prune' ? { NetworksDeleted: null } : await create(configNetworks, request);
+  // The summaries are in Engine API format.
   const running = (await engine.listContainerSummaries({ all: false, filters: {} })) as readonly ListedContainer[];
   const joined = joinedNetworks(running);
-  const ofSwarm = joined.filter(({ Id }) => Id !== LOCAL_BRIDGE_ID);
-  const all = [...builtIn.map(describe), ...configNetworks.all.map(describeConfig), ...ofSwarm];
-  if (name === '') return listed(all, parseFilters(query));
+  const swarmNetworks = joined.filter(({ Id }) => Id !== LOCAL_BRIDGE_ID);
+  const all = [...predefinedNetworks.map(describe), ...configNetworks.all.map(describeConfig), ...swarmNetworks];
+  if (name === '') return applyFilters(all, parseFilters(query));
   const network = find(all, name);
   if (network === undefined) throw controlError('object-not-found', { object: 'network', id: name });
-  if (question.method === 'DELETE') {
-    if (ofSwarm.includes(network)) throw apiError('worker-not-manager');
+  if (request.method === 'DELETE') {
+    if (swarmNetworks.includes(network)) throw apiError('worker-not-manager');
     if (!network.ConfigOnly) throw apiError('network-predefined', { name: network.Name });
     return await configNetworks.change((networks) => networks.filter(({ Spec }) => Spec.Name !== network.Name));
   }
@@ -54,41 +56,50 @@ export async function askLocalNetworks(
     return { ...network, Containers: joined.find(({ Id }) => Id === LOCAL_BRIDGE_ID)?.Containers ?? {} };
   return network.Scope === 'swarm' || network.ConfigOnly
     ? network
-    : { ...network, Containers: connected(running, network.Name) };
+    : { ...network, Containers: attachedContainers(running, network.Name) };
 }
 
-async function create(configNetworks: ConfigNetworkStore, { body = '{}' }: NetworkQuestion): Promise<object> {
-  const sent = JSON.parse(body) as NetworkSpec; // written by the API
-  const { ConfigOnly, Driver = '', Name = '' } = sent;
+async function create(configNetworks: ConfigNetworkStore, { body = '{}' }: LocalNetworkRequest): Promise<object> {
+  const spec = JSON.parse(body) as NetworkSpec; // The API has already validated this body.
+  const { ConfigOnly, Driver = '', Name = '' } = spec;
   if (ConfigOnly === true) {
-    if (builtIn.some((one) => one.Name === Name)) throw apiError('network-name-taken', { name: Name });
-    await addConfigNetwork(configNetworks, sent, new Date().toISOString());
-    return { Id: idOf(Name), Warning: '' };
+    if (predefinedNetworks.some((existing) => existing.Name === Name))
+      throw apiError('network-name-taken', { name: Name });
+    await addConfigNetwork(configNetworks, spec, new Date().toISOString());
+    return { Id: networkIdFor(Name), Warning: '' };
   }
   if (!knownDrivers.has(Driver)) throw modelError('network-driver-unknown', { name: Driver });
-  const what = `creating networks of one machine (docker network create --driver ${Driver || 'bridge'})`;
-  throw baseError('not-built-yet', { what });
+  const what = `creating local networks (docker network create --driver ${Driver || 'bridge'})`;
+  throw baseError('not-implemented', { what });
 }
 
-function describe({ Name, Driver }: (typeof builtIn)[number]) {
-  return givenNetwork({ Name, Id: idOf(Name), Scope: 'local', Driver, ipamDriver: 'default', Options: {}, Labels: {} });
+function describe({ Name, Driver }: (typeof predefinedNetworks)[number]) {
+  return syntheticNetwork({
+    Name,
+    Id: networkIdFor(Name),
+    Scope: 'local',
+    Driver,
+    ipamDriver: 'default',
+    Options: {},
+    Labels: {},
+  });
 }
 
-function describeConfig({ Created, Spec }: ConfigNetwork): ShownNetwork {
+function describeConfig({ Created, Spec }: ConfigNetwork): ApiNetwork {
   const { EnableIPv6 = false, IPAM, Labels = {}, Name = '', Options = {} } = Spec;
-  const given = givenNetwork({
-    ...{ Name, Id: idOf(Name), Scope: 'local', Driver: 'null', ipamDriver: 'default' },
+  const base = syntheticNetwork({
+    ...{ Name, Id: networkIdFor(Name), Scope: 'local', Driver: 'null', ipamDriver: 'default' },
     ...{ Options, Labels },
   });
-  return { ...given, Created, EnableIPv6, IPAM: { ...given.IPAM, Config: IPAM?.Config ?? [] }, ConfigOnly: true };
+  return { ...base, Created, EnableIPv6, IPAM: { ...base.IPAM, Config: IPAM?.Config ?? [] }, ConfigOnly: true };
 }
 
-function idOf(name: string): string {
+function networkIdFor(name: string): string {
   if (name === 'bridge') return LOCAL_BRIDGE_ID;
   return createHash('sha256').update(`ruche network ${name}`).digest('hex');
 }
 
-function listed(all: readonly ShownNetwork[], filters: Filters): readonly ShownNetwork[] {
+function applyFilters(all: readonly ApiNetwork[], filters: Filters): readonly ApiNetwork[] {
   return all.filter(
     ({ Name, Id, Driver, Scope, Labels, ConfigOnly }) =>
       anyValue(filters, 'name', (value) => Name.includes(value)) &&
@@ -101,25 +112,28 @@ function listed(all: readonly ShownNetwork[], filters: Filters): readonly ShownN
   );
 }
 
-/** By name, id or the beginning of an id, in this order. */
-function find(all: readonly ShownNetwork[], text: string): ShownNetwork | undefined {
-  const exact = all.find(({ Name, Id }) => Name === text || Id === text);
-  return exact ?? (/^[0-9a-f]{4,}$/.test(text) ? all.find(({ Id }) => Id.startsWith(text)) : undefined);
+/** Finds a network by exact name or ID, and otherwise by ID prefix. */
+function find(all: readonly ApiNetwork[], nameOrId: string): ApiNetwork | undefined {
+  const exact = all.find(({ Name, Id }) => Name === nameOrId || Id === nameOrId);
+  return exact ?? (/^[0-9a-f]{4,}$/.test(nameOrId) ? all.find(({ Id }) => Id.startsWith(nameOrId)) : undefined);
 }
 
-/** Running containers on `host` or `none`: whoever is in no other network and does not ask for the machine's has its own loopback. */
-function connected(running: readonly ListedContainer[], network: string): Readonly<Record<string, object>> {
+/**
+ * Returns the running containers on `host` or `none`. A container is on `none` if it has no networks and does not use
+ * host mode.
+ */
+function attachedContainers(running: readonly ListedContainer[], network: string): Readonly<Record<string, object>> {
   const addresses = { EndpointID: '', MacAddress: '', IPv4Address: '', IPv6Address: '' };
-  const isThere = ({ HostConfig, NetworkSettings }: ListedContainer) =>
+  const isAttached = ({ HostConfig, NetworkSettings }: ListedContainer) =>
     network === 'host'
       ? HostConfig.NetworkMode === 'host'
       : HostConfig.NetworkMode !== 'host' && Object.keys(NetworkSettings.Networks).length === 0;
   return Object.fromEntries(
-    running.filter(isThere).map(({ Id, Names }) => [Id, { Name: Names[0]?.slice(1) ?? '', ...addresses }]),
+    running.filter(isAttached).map(({ Id, Names }) => [Id, { Name: Names[0]?.slice(1) ?? '', ...addresses }]),
   );
 }
 
-/** A network of settings alone, from which those take them that each node has for itself. */
+/** A config-only network, which supplies this node's settings to node-local networks. */
 export interface ConfigNetwork {
   readonly Created: string;
   readonly Spec: NetworkSpec;
@@ -127,19 +141,22 @@ export interface ConfigNetwork {
 
 export interface ConfigNetworkStore {
   readonly all: readonly ConfigNetwork[];
-  /** Makes them what `update` gives, durably, one change after the other; rejects with what that throws. */
+  /**
+   * Replaces the networks with the result of `update` and persists them. Changes are serialized. Rejects if `update`
+   * throws.
+   */
   change(update: (networks: readonly ConfigNetwork[]) => readonly ConfigNetwork[]): Promise<void>;
 }
 
-/** Refuses, in Docker's words, what is no setting of a driver. */
-async function addConfigNetwork(store: ConfigNetworkStore, sent: NetworkSpec, Created: string): Promise<void> {
-  const { Attachable, ConfigFrom, Ingress, Internal, Name, Scope = '' } = sent;
+/** Adds a config-only network. Fields other than driver settings are rejected with Docker's messages. */
+async function addConfigNetwork(store: ConfigNetworkStore, spec: NetworkSpec, Created: string): Promise<void> {
+  const { Attachable, ConfigFrom, Ingress, Internal, Name, Scope = '' } = spec;
   if (Ingress === true || Internal === true || Attachable === true || Scope !== '')
     throw modelError('network-config-operator');
   if (ConfigFrom?.Network !== undefined) throw modelError('network-config-chain');
-  const Spec = acceptNetworkSpec({ ...sent, Driver: 'null' });
+  const Spec = acceptNetworkSpec({ ...spec, Driver: 'null' });
   await store.change((all) => {
-    if (all.some((one) => one.Spec.Name === Name)) throw apiError('network-name-taken', { name: Name ?? '' });
+    if (all.some((existing) => existing.Spec.Name === Name)) throw apiError('network-name-taken', { name: Name ?? '' });
     return [...all, { Created, Spec }];
   });
 }

@@ -9,10 +9,10 @@ import { type Filters, parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
 import { type ApiResponse, empty, json } from '../http/response.ts';
 
-/** API 1.42 made `POST /volumes/prune` spare volumes with names, unless the filter `all` is set. */
-const PRUNE_SPARES_NAMED = 42;
+/** Since API 1.42, `POST /volumes/prune` skips named volumes unless the `all` filter is set. */
+const PRUNE_ANONYMOUS_API_MINOR = 42;
 
-/** Volume endpoints on the daemon's own engine. */
+/** Handlers for the volume endpoints of the embedded engine. */
 export function volumeHandlers(volumes: LocalVolumes): EngineHandlers {
   return {
     'GET /volumes': ({ query }) => json({ Volumes: volumes.list(parseFilters(query)), Warnings: null }),
@@ -27,15 +27,15 @@ export function volumeHandlers(volumes: LocalVolumes): EngineHandlers {
 }
 
 async function create(volumes: LocalVolumes, exchange: Exchange): Promise<ApiResponse> {
-  const wish = await readDocument(exchange, volumeCreateSchema, MAX_SPEC_BYTES);
-  if (wish.ClusterVolumeSpec !== undefined) throw baseError('not-built-yet', { what: 'creating cluster volumes' });
-  const { Name: name = '', Driver: driver = '', DriverOpts: options = {}, Labels: labels = {} } = wish;
+  const request = await readDocument(exchange, volumeCreateSchema, MAX_SPEC_BYTES);
+  if (request.ClusterVolumeSpec !== undefined) throw baseError('not-implemented', { what: 'creating cluster volumes' });
+  const { Name: name = '', Driver: driver = '', DriverOpts: options = {}, Labels: labels = {} } = request;
   return json(await volumes.create({ name, driver, options, labels }), 201);
 }
 
 function pruneFilters({ query, apiMinor }: Exchange): Filters {
   const filters = parseFilters(query);
-  if (apiMinor >= PRUNE_SPARES_NAMED) return filters;
+  if (apiMinor >= PRUNE_ANONYMOUS_API_MINOR) return filters;
   if (filters.has('all')) throw apiError('invalid-filter', { key: 'all' });
   return new Map([...filters, ['all', ['true']]]);
 }

@@ -14,10 +14,11 @@ export const MAX_SPEC_BYTES = 2 * 1024 * 1024;
 /** The size limit for a secret (500 KiB) or a config (1000 KiB) in base64, including its spec. */
 export const MAX_DATA_BODY_BYTES = 2 * 1024 * 1024;
 
-// As in Go, bytes that are no UTF-8 become U+FFFD; a byte order mark is no JSON there, so it is kept for the reader to refuse.
+// As in Go, invalid UTF-8 becomes U+FFFD. A byte order mark is preserved so that the JSON parser rejects it, as Go's
+// does.
 const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** Reads a request's body as Go's clients and servers do, into the shape of a schema. Whatever its content type says. */
+/** Reads a JSON body and decodes it against a schema with Go's rules. The content type is ignored. */
 export async function readDocument<T extends TSchema>(
   exchange: Exchange,
   schema: T,
@@ -26,7 +27,7 @@ export async function readDocument<T extends TSchema>(
   return decodeJson(schema, utf8.decode(await exchange.readBody(limitBytes)));
 }
 
-/** A request's body for somebody else to read; refuses what is no JSON, in Go's words. */
+/** Reads a body to be forwarded as text. Invalid JSON is rejected with Go's error message. */
 export async function readJsonText(exchange: Exchange, limitBytes: number): Promise<string> {
   const text = utf8.decode(await exchange.readBody(limitBytes));
   parseJson(text);
@@ -38,8 +39,8 @@ export function readRequestBody(request: IncomingMessage, limitBytes: number): P
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let length = 0;
-    const timer = setTimeout(() => end(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS })), BODY_TIMEOUT_MS);
-    const end = (error?: Error) => {
+    const timer = setTimeout(() => finish(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS })), BODY_TIMEOUT_MS);
+    const finish = (error?: Error) => {
       clearTimeout(timer);
       request.removeAllListeners('data');
       if (error === undefined) resolve(chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks));
@@ -47,11 +48,11 @@ export function readRequestBody(request: IncomingMessage, limitBytes: number): P
     };
     request.on('data', (chunk: Buffer) => {
       length += chunk.length;
-      if (length > limitBytes) end(apiError('body-too-large', { limitBytes }));
+      if (length > limitBytes) finish(apiError('body-too-large', { limitBytes }));
       else chunks.push(chunk);
     });
-    request.once('end', () => end());
-    request.once('error', end);
+    request.once('end', () => finish());
+    request.once('error', finish);
   });
 }
 
@@ -65,38 +66,38 @@ export async function readUpgradeBody(
   request: IncomingMessage,
   socket: Duplex,
   head: Buffer,
-): Promise<{ readonly body: Buffer; readonly rest: Buffer }> {
+): Promise<{ readonly body: Buffer; readonly remainder: Buffer }> {
   if (request.headers['transfer-encoding'] !== undefined) throw apiError('upgrade-body-chunked');
   const length = Number(request.headers['content-length'] ?? 0);
   let bytes = head;
   while (bytes.length < length) bytes = Buffer.concat([bytes, await nextChunk(socket)]);
-  return { body: bytes.subarray(0, length), rest: bytes.subarray(length) };
+  return { body: bytes.subarray(0, length), remainder: bytes.subarray(length) };
 }
 
 function nextChunk(socket: Duplex): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
-      end();
+      cleanUp();
       reject(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS }));
     }, BODY_TIMEOUT_MS);
-    const end = () => {
+    const cleanUp = () => {
       clearTimeout(timer);
       socket.off('data', onData).off('close', onClose);
       socket.pause();
     };
     const onData = (chunk: Buffer) => {
-      end();
+      cleanUp();
       resolve(chunk);
     };
     const onClose = () => {
-      end();
-      reject(new Error('the client went away within the body'));
+      cleanUp();
+      reject(new Error('the client disconnected while sending the request body'));
     };
     socket.on('data', onData).on('close', onClose);
   });
 }
 
-/** The JSON object of a body; an absent body is an empty object, as in Docker. */
+/** Parses a body as a JSON object. As in Docker, an empty body is an empty object. */
 export function readObject(body: Uint8Array): Record<string, unknown> {
   const text = Buffer.from(body).toString('utf8').trim();
   if (text === '') return {};
@@ -108,5 +109,5 @@ export function readObject(body: Uint8Array): Record<string, unknown> {
   }
   if (parsed === null) return {};
   if (typeof parsed !== 'object' || Array.isArray(parsed)) throw apiError('api-body-not-object');
-  return parsed as Record<string, unknown>; // an object that is no array has string keys
+  return parsed as Record<string, unknown>; // Checked above.
 }

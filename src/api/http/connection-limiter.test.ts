@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { expect, test } from 'vitest';
-import { Crowd } from './connection-limiter.ts';
+import { ConnectionLimiter } from './connection-limiter.ts';
 
 class FakeConnection extends EventEmitter {
   isDestroyed = false;
@@ -11,52 +11,52 @@ class FakeConnection extends EventEmitter {
   }
 }
 
-function crowdOf(limit: number, count: number): { crowd: Crowd; connections: FakeConnection[] } {
-  const crowd = new Crowd(limit);
+function createLimiter(limit: number, count: number): { limiter: ConnectionLimiter; connections: FakeConnection[] } {
+  const limiter = new ConnectionLimiter(limit);
   const connections = Array.from({ length: count }, () => new FakeConnection());
-  for (const connection of connections) crowd.admit(connection);
-  return { crowd, connections };
+  for (const connection of connections) limiter.admit(connection);
+  return { limiter, connections };
 }
 
-const survivors = (connections: readonly FakeConnection[]) =>
-  connections.flatMap(({ isDestroyed }, at) => (isDestroyed ? [] : [at]));
+const openIndexes = (connections: readonly FakeConnection[]) =>
+  connections.flatMap(({ isDestroyed }, index) => (isDestroyed ? [] : [index]));
 
-test('the newcomer takes the place of the one that has been idle longest', () => {
-  const { crowd, connections } = crowdOf(3, 5);
-  expect(survivors(connections)).toEqual([2, 3, 4]);
-  expect(crowd.size).toBe(3);
+test('evicts the longest-idle connection to admit a new one', () => {
+  const { limiter, connections } = createLimiter(3, 5);
+  expect(openIndexes(connections)).toEqual([2, 3, 4]);
+  expect(limiter.size).toBe(3);
 });
 
-test('one with a request under way stays; free again, it waits as if it had just come', () => {
-  const { crowd, connections } = crowdOf(3, 3);
+test('never evicts a busy connection, and restarts its idle time when it is done', () => {
+  const { limiter, connections } = createLimiter(3, 3);
   const [first, second, third] = connections as [FakeConnection, FakeConnection, FakeConnection];
-  crowd.engage(first);
-  crowd.engage(second);
-  crowd.free(first);
-  crowd.admit(new FakeConnection());
-  expect(survivors(connections)).toEqual([0, 1]);
-  crowd.admit(new FakeConnection());
-  expect(survivors(connections)).toEqual([1]);
+  limiter.markBusy(first);
+  limiter.markBusy(second);
+  limiter.markIdle(first);
+  limiter.admit(new FakeConnection());
+  expect(openIndexes(connections)).toEqual([0, 1]);
+  limiter.admit(new FakeConnection());
+  expect(openIndexes(connections)).toEqual([1]);
   expect(third.isDestroyed).toBe(true);
 });
 
-test('where all are at work the newcomer is closed', () => {
-  const { crowd, connections } = crowdOf(2, 2);
-  for (const connection of connections) crowd.engage(connection);
+test('closes the new connection when all others are busy', () => {
+  const { limiter, connections } = createLimiter(2, 2);
+  for (const connection of connections) limiter.markBusy(connection);
   const late = new FakeConnection();
-  crowd.admit(late);
+  limiter.admit(late);
   expect(late.isDestroyed).toBe(true);
-  expect(survivors(connections)).toEqual([0, 1]);
-  expect(crowd.size).toBe(2);
+  expect(openIndexes(connections)).toEqual([0, 1]);
+  expect(limiter.size).toBe(2);
 });
 
-test('one that went away makes room, and is not taken back by its last answer', () => {
-  const { crowd, connections } = crowdOf(2, 2);
+test('a closed connection frees its slot and is not re-added when its response finishes', () => {
+  const { limiter, connections } = createLimiter(2, 2);
   const [first] = connections as [FakeConnection, FakeConnection];
-  crowd.engage(first);
+  limiter.markBusy(first);
   first.destroy();
-  crowd.free(first);
-  crowd.admit(new FakeConnection());
-  expect(crowd.size).toBe(2);
-  expect(survivors(connections)).toEqual([1]);
+  limiter.markIdle(first);
+  limiter.admit(new FakeConnection());
+  expect(limiter.size).toBe(2);
+  expect(openIndexes(connections)).toEqual([1]);
 });

@@ -1,19 +1,20 @@
-/** What is known of a connection here; a `Socket` is one. */
+/** The subset of `Socket` that the limiter uses. */
 export interface Connection {
   once(event: 'close', listener: () => void): unknown;
   destroy(): unknown;
 }
 
 /**
- * Keeps the open connections of a listener within a limit without shutting anybody out: when there is one too many, the one that
- * has been without a request for longest gives way to the newcomer. That may be one that a client keeps for later, one that was
- * opened and never used, or one whose head is still on its way; Go's clients open another then. Where all are at work, the newcomer
- * is closed.
+ * Limits the open connections of a listener without letting idle connections lock out new clients.
+ *
+ * When the limit is exceeded, the connection that has been idle longest is closed. Idle connections include keep-alive
+ * and unused ones, and those still sending headers. Go clients reconnect in that case. If all connections are busy, the
+ * new one is closed.
  */
-export class Crowd {
+export class ConnectionLimiter {
   readonly #limit: number;
   readonly #all = new Set<Connection>();
-  /** Those without a request under way; the one that has waited longest comes first. */
+  /** Connections with no request in flight, longest idle first. */
   readonly #idle = new Set<Connection>();
 
   constructor(limit: number) {
@@ -27,26 +28,26 @@ export class Crowd {
   admit(connection: Connection): void {
     this.#all.add(connection);
     this.#idle.add(connection);
-    connection.once('close', () => this.#forget(connection));
+    connection.once('close', () => this.#remove(connection));
     if (this.#all.size <= this.#limit) return;
-    for (const longest of this.#idle) {
-      this.#forget(longest);
-      longest.destroy();
+    for (const oldest of this.#idle) {
+      this.#remove(oldest);
+      oldest.destroy();
       return;
     }
   }
 
-  /** A request has begun: it is not closed for others until `free`. */
-  engage(connection: Connection): void {
+  /** Marks a connection as busy, which protects it from eviction until `markIdle`. */
+  markBusy(connection: Connection): void {
     this.#idle.delete(connection);
   }
 
-  /** Its answer is out. */
-  free(connection: Connection): void {
+  /** Marks a connection as idle after its response has been sent. */
+  markIdle(connection: Connection): void {
     if (this.#all.has(connection)) this.#idle.add(connection);
   }
 
-  #forget(connection: Connection): void {
+  #remove(connection: Connection): void {
     this.#all.delete(connection);
     this.#idle.delete(connection);
   }

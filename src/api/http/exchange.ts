@@ -6,7 +6,7 @@ import type { Target } from './path.ts';
 import type { RouteInfo } from './route.ts';
 
 /** The reason for aborting the signal after a stream has ended. It is shared because capturing a stack trace is slow. */
-const completed = new Error('the request was answered');
+const completed = new Error('the request completed');
 
 /** How the client is connected. A task that mounts the API socket uses the node's socket, so its caller is `unix`. */
 export type Caller =
@@ -62,7 +62,7 @@ export class Exchange {
     this.#readUpgradeBody = incoming.readUpgradeBody;
   }
 
-  /** Whether the client asked to switch to a raw stream on a route that supports it. */
+  /** Whether the client requested a switch to a raw stream on a route that supports it. */
   get isUpgrade(): boolean {
     return this.#readUpgradeBody !== undefined;
   }
@@ -87,7 +87,7 @@ export class Exchange {
     if (this.#abort === undefined) {
       this.#abort = new AbortController();
       if (this.#cancelReason !== undefined) this.#abort.abort(this.#cancelReason);
-      else if (this.isClosed) this.cancel('the client went away');
+      else if (this.isClosed) this.cancel('the client disconnected');
       else this.once('close', () => this.#onClose());
     }
     return this.#abort.signal;
@@ -135,7 +135,7 @@ export class Exchange {
   }
 
   #onClose(): void {
-    if (!this.#output.writableFinished) this.cancel('the client went away');
+    if (!this.#output.writableFinished) this.cancel('the client disconnected');
     else if (!this.#isHandled) this.#abortWith(completed);
   }
 

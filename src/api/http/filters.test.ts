@@ -24,11 +24,11 @@ describe('parseFilters', () => {
     ['{"role":[1]}', 'json: cannot unmarshal array into Go value of type map[string]bool'],
     ['{"role":"manager"}', 'json: cannot unmarshal string into Go value of type map[string]bool'],
     ['{"role":{"a":1}}', 'json: cannot unmarshal number into Go value of type bool'],
-  ])('%s is refused as Go words it', (text, message) => {
+  ])("rejects %s with Go's error message", (text, message) => {
     expect(() => parse(text)).toThrow(message);
   });
 
-  test('Docker answers 400 for services and 500 elsewhere', () => {
+  test('malformed filters are a 400 for services and a 500 elsewhere, as in Docker', () => {
     const query = new URLSearchParams({ filters: 'bad' });
     expect(() => parseFilters(query)).toThrow(expect.objectContaining({ kind: 'internal' }));
     expect(() => parseFilters(query, 'malformed-service-filters')).toThrow(
@@ -37,11 +37,11 @@ describe('parseFilters', () => {
   });
 });
 
-test('an unknown key is refused', () => {
+test('rejects an unknown key', () => {
   expect(() => allowKeys(parse('{"foo":["x"]}'), 'id')).toThrow("Invalid filter 'foo'");
 });
 
-test('values of one key are alternatives, and no value passes everything', () => {
+test('a key matches if any of its values does, or if it has none', () => {
   const startsWith = (filters: string) => anyValue(parse(filters), 'name', (prefix) => 'web'.startsWith(prefix));
   expect([startsWith('{"name":["x","we"]}'), startsWith('{"name":["x"]}'), startsWith('{"name":[]}')]).toEqual([
     true,
@@ -58,6 +58,6 @@ test.each([
   ['{"label":["a=1","c"]}', false],
   ['{"label":["b=x=y"]}', true],
   ['{"label":["toString"]}', false],
-])('labels and %s', (text, expected) => {
+])('matches labels against %s', (text, expected) => {
   expect(labelsMatch(parse(text), 'label', { a: '1', b: 'x=y' })).toBe(expected);
 });

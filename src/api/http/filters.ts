@@ -2,53 +2,55 @@ import { messageOf, type RucheError } from '../../base/index.ts';
 import { type Json, parseJson } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 
-/** The values of each key of `?filters=`, in the order sent. A key with no values filters nothing. */
+/** The values of each key in `?filters=`, in the order sent. A key without values matches everything. */
 export type Filters = ReadonlyMap<string, readonly string[]>;
 
 type MalformedCode = 'malformed-filters' | 'malformed-service-filters';
 
 const none: Filters = new Map();
 
-/** Filters are a few names: a longer text is no filter that a client of Docker sends. */
+/** The size limit for `filters`, in bytes. Docker clients send far less. */
 const MAX_FILTER_BYTES = 64 * 1024;
 
 /**
- * Reads `filters`: `{"key":{"value":true}}`, or the older `{"key":["value"]}`; the booleans mean nothing, as in Docker. A malformed
- * text is refused with Go's words for the newer form, under `malformed`: Docker answers 400 for services and 500 elsewhere.
+ * Parses the `filters` parameter in the form `{"key":{"value":true}}` or the legacy form `{"key":["value"]}`. As in
+ * Docker, the booleans are ignored. Malformed input is rejected with Go's error message for the current form.
+ *
+ * @param malformed The error code for malformed input. Docker responds with 400 for services and 500 elsewhere.
  */
 export function parseFilters(query: URLSearchParams, malformed: MalformedCode = 'malformed-filters'): Filters {
   const text = query.get('filters') ?? '';
   if (text === '') return none;
   if (Buffer.byteLength(text) > MAX_FILTER_BYTES) {
-    throw apiError(malformed, { why: `filters are longer than ${MAX_FILTER_BYTES} bytes` });
+    throw apiError(malformed, { reason: `filters are longer than ${MAX_FILTER_BYTES} bytes` });
   }
   const parsed = parse(text, malformed);
   if (parsed.kind === 'null') return none;
   if (parsed.kind !== 'object') throw mismatch(malformed, parsed, 'map[string]map[string]bool');
-  const isOlderForm = parsed.members.every(([, values]) => values.kind === 'null' || isStringList(values));
-  return new Map(parsed.members.map(([key, values]) => [key, valuesOf(values, isOlderForm, malformed)]));
+  const isLegacyForm = parsed.members.every(([, values]) => values.kind === 'null' || isStringList(values));
+  return new Map(parsed.members.map(([key, values]) => [key, parseValues(values, isLegacyForm, malformed)]));
 }
 
-/** Refuses filters by keys that the list does not know. */
+/** Throws if `filters` has a key that is not in `allowed`. */
 export function allowKeys(filters: Filters, ...allowed: readonly string[]): void {
   for (const key of filters.keys()) if (!allowed.includes(key)) throw apiError('invalid-filter', { key });
 }
 
-/** A test of one text against all values of a key; passes everything when the key has none. */
+/** Returns whether any value of `key` passes `test`, or true if the key has no values. */
 export function anyValue(filters: Filters, key: string, test: (value: string) => boolean): boolean {
   const values = filters.get(key);
   return values === undefined || values.length === 0 || values.some(test);
 }
 
 /**
- * Whether labels satisfy every value of a key: `name` = present, `name=value` = equal. Two values for one name collapse into the
- * last, as in Swarm, where they become a map.
+ * Returns whether `labels` match every value of `key`. `name` requires the label to exist, and `name=value` requires
+ * that value. If a name is repeated, the last value wins, as in Swarm.
  */
 export function labelsMatch(filters: Filters, key: string, labels: Readonly<Record<string, string>> = {}): boolean {
   const values = filters.get(key);
   if (values === undefined || values.length === 0) return true;
-  const wanted = new Map(values.map((value) => splitLabel(value)));
-  for (const [name, value] of wanted) {
+  const required = new Map(values.map((value) => splitLabel(value)));
+  for (const [name, value] of required) {
     if (!Object.hasOwn(labels, name)) return false;
     if (value !== '' && labels[name] !== value) return false;
   }
@@ -56,13 +58,13 @@ export function labelsMatch(filters: Filters, key: string, labels: Readonly<Reco
 }
 
 function splitLabel(text: string): readonly [string, string] {
-  const at = text.indexOf('=');
-  return at < 0 ? [text, ''] : [text.slice(0, at), text.slice(at + 1)];
+  const index = text.indexOf('=');
+  return index < 0 ? [text, ''] : [text.slice(0, index), text.slice(index + 1)];
 }
 
-function valuesOf(values: Json, isOlderForm: boolean, malformed: MalformedCode): readonly string[] {
+function parseValues(values: Json, isLegacyForm: boolean, malformed: MalformedCode): readonly string[] {
   if (values.kind === 'null') return [];
-  if (isOlderForm && values.kind === 'array') return [...new Set(values.items.map(textOf))];
+  if (isLegacyForm && values.kind === 'array') return [...new Set(values.items.map(stringValue))];
   if (values.kind !== 'object') throw mismatch(malformed, values, 'map[string]bool');
   for (const [, value] of values.members) {
     if (value.kind !== 'bool' && value.kind !== 'null') throw mismatch(malformed, value, 'bool');
@@ -74,18 +76,18 @@ function isStringList(value: Json): boolean {
   return value.kind === 'array' && value.items.every((item) => item.kind === 'string');
 }
 
-function textOf(value: Json): string {
+function stringValue(value: Json): string {
   return value.kind === 'string' ? value.value : '';
 }
 
 function mismatch(malformed: MalformedCode, value: Json, goType: string): RucheError {
-  return apiError(malformed, { why: `json: cannot unmarshal ${value.kind} into Go value of type ${goType}` });
+  return apiError(malformed, { reason: `json: cannot unmarshal ${value.kind} into Go value of type ${goType}` });
 }
 
 function parse(text: string, malformed: MalformedCode): Json {
   try {
     return parseJson(text, 'text');
   } catch (cause) {
-    throw apiError(malformed, { why: messageOf(cause), cause });
+    throw apiError(malformed, { reason: messageOf(cause), cause });
   }
 }

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Exchange } from './exchange.ts';
-import { checkOrigin, refuseUnusable, secureListener } from './listeners.ts';
+import { checkListener, checkOrigin, secureListener } from './listeners.ts';
 import { empty } from './response.ts';
 
-test('TCP needs client certificates, or loopback and the explicit flag', () => {
+test('TCP requires client certificates, or a loopback address with insecureLoopback', () => {
   const tls = { ca: 'ca', cert: 'cert', key: 'key' };
   expect(secureListener({ kind: 'tcp', host: '0.0.0.0', port: 2376, tls })).toMatchObject({
     kind: 'tls',
@@ -15,7 +15,7 @@ test('TCP needs client certificates, or loopback and the explicit flag', () => {
   });
   expect(() => secureListener({ kind: 'tcp', host: '127.0.0.1', port: 2375 })).toThrow('tlsVerify');
   expect(() => secureListener({ kind: 'tcp', host: '0.0.0.0', port: 2375, insecureLoopback: true })).toThrow(
-    'loopback interface only',
+    'requires a loopback address',
   );
   expect(secureListener({ kind: 'tcp', host: '::1', port: 2375, insecureLoopback: true })).toEqual({ kind: 'tcp' });
 });
@@ -29,42 +29,40 @@ test.each([
   [{}, false],
   [{ host: 'localhost:2375', origin: 'https://evil.example' }, false],
   [{ host: 'localhost:2375', origin: 'null' }, false],
-])('loopback with %j', (headers, isAllowed) => {
-  const ask = () => checkOrigin({ caller: { kind: 'tcp' }, request: { headers } } as Exchange, async () => empty());
-  if (isAllowed) expect(ask).not.toThrow();
-  else expect(ask).toThrow('serves local programs only');
+])('checks the headers %j on a loopback listener', (headers, isAllowed) => {
+  const check = () => checkOrigin({ caller: { kind: 'tcp' }, request: { headers } } as Exchange, async () => empty());
+  if (isAllowed) expect(check).not.toThrow();
+  else expect(check).toThrow('serves only local clients');
 });
 
-test('a place that another server or file has, or a group that is not there, is refused, and a look at it makes and removes nothing', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'ruche-listeners-'));
-  const path = join(folder, 'api.sock');
-  await refuseUnusable({ kind: 'unix', path });
+test('rejects an unusable socket path or unknown group without creating or removing files', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'ruche-listeners-'));
+  const path = join(directory, 'api.sock');
+  await checkListener({ kind: 'unix', path });
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(path, resolve));
-  await expect(refuseUnusable({ kind: 'unix', path })).rejects.toMatchObject({ code: 'socket-taken' });
-  const file = join(folder, 'file');
+  await expect(checkListener({ kind: 'unix', path })).rejects.toMatchObject({ code: 'socket-in-use' });
+  const file = join(directory, 'file');
   await writeFile(file, '');
-  await expect(refuseUnusable({ kind: 'unix', path: file })).rejects.toMatchObject({
+  await expect(checkListener({ kind: 'unix', path: file })).rejects.toMatchObject({
     code: 'socket-path-not-a-socket',
   });
-  const long = join(folder, 'a'.repeat(100));
-  await expect(refuseUnusable({ kind: 'unix', path: long })).rejects.toMatchObject({ code: 'socket-path-long' });
-  const stranger = { kind: 'unix', path: join(folder, 'free'), group: 'no-such-group' } as const;
-  await expect(refuseUnusable(stranger)).rejects.toMatchObject({ code: 'group-unknown' });
-  expect((await readdir(folder)).sort()).toEqual(['api.sock', 'file']);
+  const long = join(directory, 'a'.repeat(100));
+  await expect(checkListener({ kind: 'unix', path: long })).rejects.toMatchObject({ code: 'socket-path-too-long' });
+  const withUnknownGroup = { kind: 'unix', path: join(directory, 'free'), group: 'no-such-group' } as const;
+  await expect(checkListener(withUnknownGroup)).rejects.toMatchObject({ code: 'group-unknown' });
+  expect((await readdir(directory)).sort()).toEqual(['api.sock', 'file']);
   await new Promise((resolve) => server.close(resolve));
-  await rm(folder, { recursive: true });
+  await rm(directory, { recursive: true });
 });
 
-test('a port that another server has is refused, a free one stays free', async () => {
+test('rejects a port that is in use and does not keep a free port bound', async () => {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const address = server.address();
   const port = typeof address === 'object' ? (address?.port ?? 0) : 0;
-  await expect(refuseUnusable({ kind: 'tcp', host: '127.0.0.1', port })).rejects.toThrow(
-    'another process listens there',
-  );
+  await expect(checkListener({ kind: 'tcp', host: '127.0.0.1', port })).rejects.toThrow('address already in use');
   await new Promise((resolve) => server.close(resolve));
-  await refuseUnusable({ kind: 'tcp', host: '127.0.0.1', port });
-  await refuseUnusable({ kind: 'tcp', host: '127.0.0.1', port });
+  await checkListener({ kind: 'tcp', host: '127.0.0.1', port });
+  await checkListener({ kind: 'tcp', host: '127.0.0.1', port });
 });

@@ -6,33 +6,36 @@ import { apiError } from '../errors.ts';
 import type { Middleware } from './pipeline.ts';
 import type { Transport } from './server.ts';
 
-/** Where the API is served. There is no TCP without TLS and client certificates but on loopback, by explicit flag. */
+/** An address on which the API is served. TCP requires mutual TLS, except on loopback with `insecureLoopback`. */
 export type ApiListener =
   | {
       readonly kind: 'unix';
       readonly path: string;
-      /** Name of the group that may use the socket besides root; absent = root's own group. */
+      /** The group that may use the socket in addition to root. Defaults to root's group. */
       readonly group?: string;
     }
   | {
       readonly kind: 'tcp';
       readonly host: string;
       readonly port: number;
-      /** PEM texts: our certificate and key, and the CA that client certificates must come from. */
+      /** The server certificate and key, and the CA for client certificates, in PEM format. */
       readonly tls?: { readonly ca: string; readonly cert: string; readonly key: string };
       readonly insecureLoopback?: boolean;
     };
 
-/** Owner and group read and write, nobody else. */
+/** Only the owner and the group can read and write. */
 const SOCKET_MODE = 0o660;
 
-/** The kernel's limit of 107 bytes for a socket's path, less `.XXXXXX/s` of the folder in which it is made. */
+/** The kernel's 107-byte limit for a socket path, minus the `.XXXXXX/s` suffix of the temporary path. */
 const MAX_PATH_BYTES = 98;
 
-/** Connections that may wait to be accepted, as many as Go's servers let wait: a client of a full unix socket fails at once. */
+/**
+ * The accept backlog, matching Go's servers. It must be large because connecting to a Unix socket with a full backlog
+ * fails immediately.
+ */
 const BACKLOG = 4096;
 
-/** How long a socket file is asked whether somebody serves it. */
+/** Timeout for checking whether another process is listening on a socket file, in milliseconds. */
 const PROBE_TIMEOUT_MS = 1_000;
 
 /** Returns the transport of a listener. Throws if the listener would accept unauthenticated remote clients. */
@@ -51,33 +54,38 @@ export function secureListener(listener: ApiListener): Transport {
 }
 
 /**
- * Refuses a listener whose place another server or file has, or whose group is not there, before anything is made for it. What
- * comes between this and `bind` is refused there.
+ * Checks that a listener's address is free and that its group exists, without creating anything. `bind` catches
+ * conflicts that arise after this check.
  */
-export async function refuseUnusable(listener: ApiListener): Promise<void> {
+export async function checkListener(listener: ApiListener): Promise<void> {
   if (listener.kind === 'unix') {
     if (listener.group !== undefined) await groupId(listener.group);
-    return refuseTakenPath(listener.path);
+    return checkSocketPath(listener.path);
   }
   const { host, port } = listener;
   const probe = createServer();
   try {
     await listen(probe, () => probe.listen({ port, host }));
   } catch (cause) {
-    throw apiError('listen-address-unusable', { address: `${host}:${port}`, reason: reasonOf(cause), cause });
+    throw apiError('listen-address-unusable', {
+      address: `${host}:${port}`,
+      reason: describeListenError(cause),
+      cause,
+    });
   }
   await new Promise((resolve) => probe.close(resolve));
 }
 
-function reasonOf(error: unknown): string {
-  const { code } = error as NodeJS.ErrnoException; // what `listen` fails with
-  if (code === 'EADDRINUSE') return 'another process listens there';
-  return code === 'EADDRNOTAVAIL' ? 'this machine does not have the address' : messageOf(error);
+function describeListenError(error: unknown): string {
+  const { code } = error as NodeJS.ErrnoException; // `listen` fails with an errno error.
+  if (code === 'EADDRINUSE') return 'address already in use';
+  return code === 'EADDRNOTAVAIL' ? 'the address is not assigned to this host' : messageOf(error);
 }
 
 /**
- * Binds a server; resolves with what removes its socket again. Replaces a socket file that nobody serves, refuses one that somebody
- * does. The socket is made in a folder of its own and moved into place with its final rights: it is never open wider.
+ * Binds a server and resolves with a function that removes its socket. A stale socket file is replaced, but one that is
+ * in use is an error. The socket is created in a private directory and renamed after its permissions are set, so it is
+ * never more accessible than intended.
  */
 export async function bind(server: Server, listener: ApiListener): Promise<() => Promise<void>> {
   if (listener.kind === 'tcp') {
@@ -86,16 +94,16 @@ export async function bind(server: Server, listener: ApiListener): Promise<() =>
   }
   const { path } = listener;
   const gid = listener.group === undefined ? undefined : await groupId(listener.group);
-  await refuseTakenPath(path);
-  const folder = await mkdtemp(`${path}.`);
+  await checkSocketPath(path);
+  const tempDir = await mkdtemp(`${path}.`);
   try {
-    const made = join(folder, 's');
-    await listen(server, () => server.listen({ path: made, backlog: BACKLOG }));
-    await chmod(made, SOCKET_MODE);
-    if (gid !== undefined) await chown(made, -1, gid);
-    await rename(made, path);
+    const tempPath = join(tempDir, 's');
+    await listen(server, () => server.listen({ path: tempPath, backlog: BACKLOG }));
+    await chmod(tempPath, SOCKET_MODE);
+    if (gid !== undefined) await chown(tempPath, -1, gid);
+    await rename(tempPath, path);
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(tempDir, { recursive: true, force: true });
   }
   const { ino } = await lstat(path);
   return () => removeOwnSocket(path, ino);
@@ -108,14 +116,14 @@ export async function bind(server: Server, listener: ApiListener): Promise<() =>
 export const checkOrigin: Middleware = ({ caller, request }, next) => {
   if (caller.kind !== 'tcp') return next();
   const { host = '', origin } = request.headers;
-  if (!isLoopback(hostOf(host))) throw apiError('origin-refused', { header: 'Host', value: host });
+  if (!isLoopback(stripPort(host))) throw apiError('origin-forbidden', { header: 'Host', value: host });
   if (origin !== undefined && URL.parse(origin)?.host !== host) {
-    throw apiError('origin-refused', { header: 'Origin', value: origin });
+    throw apiError('origin-forbidden', { header: 'Origin', value: origin });
   }
   return next();
 };
 
-function hostOf(authority: string): string {
+function stripPort(authority: string): string {
   if (authority.startsWith('[')) return authority.slice(1, authority.indexOf(']'));
   const colon = authority.indexOf(':');
   return colon < 0 ? authority : authority.slice(0, colon);
@@ -138,37 +146,37 @@ function listen(server: Server, start: () => void): Promise<void> {
   });
 }
 
-async function refuseTakenPath(path: string): Promise<void> {
-  if (Buffer.byteLength(path) > MAX_PATH_BYTES) throw apiError('socket-path-long', { path, limit: MAX_PATH_BYTES });
-  const found = await statOf(path);
-  if (found === undefined) return;
-  if (!found.isSocket()) throw apiError('socket-path-not-a-socket', { path });
-  if (await isServed(path)) throw apiError('socket-taken', { path });
+async function checkSocketPath(path: string): Promise<void> {
+  if (Buffer.byteLength(path) > MAX_PATH_BYTES) throw apiError('socket-path-too-long', { path, limit: MAX_PATH_BYTES });
+  const stats = await lstatIfExists(path);
+  if (stats === undefined) return;
+  if (!stats.isSocket()) throw apiError('socket-path-not-a-socket', { path });
+  if (await isInUse(path)) throw apiError('socket-in-use', { path });
 }
 
-/** Removes the socket unless another process has put its own there since. */
+/** Removes the socket file unless another process has replaced it. */
 async function removeOwnSocket(path: string, inode: number): Promise<void> {
-  const found = await statOf(path);
-  if (found?.ino === inode) await unlink(path);
+  const stats = await lstatIfExists(path);
+  if (stats?.ino === inode) await unlink(path);
 }
 
-async function statOf(path: string) {
+async function lstatIfExists(path: string) {
   return lstat(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
     throw error;
   });
 }
 
-function isServed(path: string): Promise<boolean> {
+function isInUse(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const probe = connect(path);
-    const end = (answer: boolean) => {
+    const finish = (result: boolean) => {
       probe.destroy();
-      resolve(answer);
+      resolve(result);
     };
-    probe.setTimeout(PROBE_TIMEOUT_MS, () => end(true));
-    probe.once('connect', () => end(true));
-    probe.once('error', () => end(false));
+    probe.setTimeout(PROBE_TIMEOUT_MS, () => finish(true));
+    probe.once('connect', () => finish(true));
+    probe.once('error', () => finish(false));
   });
 }
 

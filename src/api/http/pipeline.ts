@@ -7,7 +7,7 @@ import { baseError, type ErrorKind, messageOf, RucheError } from '../../base/ind
 import { apiError } from '../errors.ts';
 import type { ApiLog, TimeRequest } from '../ports.ts';
 import type { Exchange, ResolvedRequest } from './exchange.ts';
-import { apiMinorOf, cleanTarget, MAX_API_MINOR, parseTarget, type Target } from './path.ts';
+import { cleanTarget, MAX_API_MINOR, parseApiMinor, parseTarget, type Target } from './path.ts';
 import { type ApiResponse, empty, json } from './response.ts';
 import { failWith, type Handler, type Route } from './route.ts';
 import type { RouteMatch, Router } from './router.ts';
@@ -15,7 +15,7 @@ import type { RouteMatch, Router } from './router.ts';
 /** The deadline for a request to a bounded route. Swarm uses the same value for manager actions. */
 export const ACTION_TIMEOUT_MS = 20_000;
 
-/** The body of an upgrade request holds only the options of `exec` or `attach`. */
+/** The size limit for the body of an upgrade request, which contains only the options of `exec` or `attach`. */
 const MAX_UPGRADE_BODY_BYTES = 64 * 1024;
 
 /**
@@ -60,7 +60,7 @@ export function resolveRequest(router: Router, { method = 'GET', url = '/' }: In
   try {
     target = parseTarget(url);
     match = router.find(method, target.path);
-    if (match !== undefined) return { target, ...match, apiMinor: apiMinorOf(target.version) };
+    if (match !== undefined) return { target, ...match, apiMinor: parseApiMinor(target.version) };
     return unmatched(method === 'OPTIONS' ? () => empty() : failWith(() => apiError('page-not-found')));
   } catch (error) {
     const handle = failWith(() => error);
@@ -101,7 +101,7 @@ function withDeadline(response: Promise<ApiResponse>, exchange: Exchange): Promi
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
       const what = `${exchange.route.method} ${exchange.route.path}`;
-      const error = baseError('deadline-passed', { what, timeoutMs: ACTION_TIMEOUT_MS });
+      const error = baseError('deadline-exceeded', { what, timeoutMs: ACTION_TIMEOUT_MS });
       reject(error);
       exchange.cancel(error.message);
     }, ACTION_TIMEOUT_MS);
@@ -110,14 +110,14 @@ function withDeadline(response: Promise<ApiResponse>, exchange: Exchange): Promi
 }
 
 function cancelWhenStopping(exchange: Exchange, stopping: AbortSignal): void {
-  const stop = () => exchange.cancel('the daemon stops');
+  const stop = () => exchange.cancel('the daemon is shutting down');
   if (stopping.aborted) stop();
   if (stopping.aborted || exchange.isClosed) return;
   stopping.addEventListener('abort', stop);
   exchange.once('close', () => stopping.removeEventListener('abort', stop));
 }
 
-const statusOfKind: Readonly<Record<ErrorKind, number>> = {
+const statusByKind: Readonly<Record<ErrorKind, number>> = {
   invalid: 400,
   unauthorized: 401,
   forbidden: 403,
@@ -130,9 +130,9 @@ const statusOfKind: Readonly<Record<ErrorKind, number>> = {
 
 /** Converts an error to Docker's `{"message"}` response. An unexpected error is also logged, unless the client has disconnected. */
 function errorResponse(error: unknown, exchange: Exchange, log: ApiLog): ApiResponse {
-  if (error instanceof RucheError) return json({ message: error.message }, statusOfKind[error.kind]);
+  if (error instanceof RucheError) return json({ message: error.message }, statusByKind[error.kind]);
   const { method, url } = exchange.request;
-  if (!exchange.isClosed) log.error({ where: `${method} ${url}`, error }, 'api handler failed');
+  if (!exchange.isClosed) log.error({ where: `${method} ${url}`, error }, 'API handler failed');
   return json({ message: messageOf(error) }, 500);
 }
 

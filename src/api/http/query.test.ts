@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { flag, plainStrictFlag, strictFlag, versionOf } from './query.ts';
+import { flag, parseVersionParam, plainStrictFlag, strictFlag } from './query.ts';
 
 const query = (text: string) => new URLSearchParams(text);
 
@@ -11,7 +11,7 @@ test.each(['', 'force=', 'force=0', 'force=No', 'force=FALSE', 'force=none', 'ot
   expect(flag(query(text), 'force')).toBe(false);
 });
 
-test('strict flags take what Go takes', () => {
+test('strict flags accept the same values as Go', () => {
   expect(['1', 't', 'TRUE', 'True'].every((value) => strictFlag(query(`status=${value}`), 'status'))).toBe(true);
   expect(['', '0', 'F', 'false'].some((value) => strictFlag(query(`status=${value}`), 'status'))).toBe(false);
   expect(() => strictFlag(query('status=bad'), 'status')).toThrow(
@@ -30,10 +30,10 @@ test.each([
     'version=99999999999999999999',
     'invalid swarm version \'99999999999999999999\': strconv.ParseUint: parsing "99999999999999999999": value out of range',
   ],
-])('%s is refused', (text, message) => {
-  expect(() => versionOf(query(text), 'swarm')).toThrow(message);
+])('rejects the version in %s', (text, message) => {
+  expect(() => parseVersionParam(query(text), 'swarm')).toThrow(message);
 });
 
-test('a version is read', () => {
-  expect(versionOf(query('version=12'), 'swarm')).toBe(12);
+test('parses a valid version', () => {
+  expect(parseVersionParam(query('version=12'), 'swarm')).toBe(12);
 });

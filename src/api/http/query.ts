@@ -1,6 +1,8 @@
 import { apiError } from '../errors.ts';
 
-/** How Docker reads most flags of a query: everything but these few words is true. */
+/**
+ * Parses a boolean parameter as Docker usually does: any value other than empty, `0`, `no`, `false` or `none` is true.
+ */
 export function flag(query: URLSearchParams, name: string): boolean {
   const value = (query.get(name) ?? '').trim().toLowerCase();
   return !['', '0', 'no', 'false', 'none'].includes(value);
@@ -9,13 +11,16 @@ export function flag(query: URLSearchParams, name: string): boolean {
 const trueWords = new Set(['1', 't', 'T', 'TRUE', 'true', 'True']);
 const falseWords = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False']);
 
-/** How Go's strconv.ParseBool reads a flag; absent or empty is false. `undefined` for what is no boolean. */
+/**
+ * Parses a boolean like Go's `strconv.ParseBool`. An absent or empty value is false. Returns `undefined` for an invalid
+ * value.
+ */
 function parseBool(value: string | null): boolean | undefined {
   if (value === null || value === '' || falseWords.has(value)) return false;
   return trueWords.has(value) ? true : undefined;
 }
 
-/** A strict flag whose refusal carries Go's reason: `status`, `insertDefaults`. */
+/** Parses a strict boolean such as `status` or `insertDefaults`. The error includes Go's parse error. */
 export function strictFlag(query: URLSearchParams, name: string): boolean {
   const value = query.get(name) ?? '';
   const parsed = parseBool(value);
@@ -23,7 +28,7 @@ export function strictFlag(query: URLSearchParams, name: string): boolean {
   return parsed;
 }
 
-/** A strict flag whose refusal names only flag and value: those of `POST /swarm/update`. */
+/** Parses a strict boolean of `POST /swarm/update`. The error contains only the name and the value. */
 export function plainStrictFlag(query: URLSearchParams, name: string): boolean {
   const value = query.get(name) ?? '';
   const parsed = parseBool(value);
@@ -33,10 +38,13 @@ export function plainStrictFlag(query: URLSearchParams, name: string): boolean {
 
 const MAX_UINT64 = 2n ** 64n - 1n;
 
-/** The `version` that every update must name. A value beyond 2^53 is none that an object of ours can have. */
-export function versionOf(query: URLSearchParams, object: string): number {
+/**
+ * Parses the `version` parameter that every update requires. Precision loss above 2^53 is harmless, because no object
+ * has such a version.
+ */
+export function parseVersionParam(query: URLSearchParams, object: string): number {
   const value = query.get('version') ?? '';
-  if (!/^[0-9]+$/.test(value)) throw apiError('invalid-version', { object, value, why: 'invalid syntax' });
-  if (BigInt(value) > MAX_UINT64) throw apiError('invalid-version', { object, value, why: 'value out of range' });
+  if (!/^[0-9]+$/.test(value)) throw apiError('invalid-version', { object, value, reason: 'invalid syntax' });
+  if (BigInt(value) > MAX_UINT64) throw apiError('invalid-version', { object, value, reason: 'value out of range' });
   return Number(value);
 }

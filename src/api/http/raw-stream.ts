@@ -1,11 +1,7 @@
-/** Streams of a multiplexed answer. `systemError` carries a text that the client shows as the daemon's own. */
+/** Stream IDs in a multiplexed response. Clients report a `systemError` frame as an error from the daemon. */
 const streamNumber = { stdin: 0, stdout: 1, stderr: 2, systemError: 3 } as const;
 
-/**
- * One frame of Docker's multiplexed stream:
- *
- *     | u8 stream | 0 0 0 | u32 big-endian length | bytes |
- */
+/** Encodes one frame of Docker's multiplexed stream: `| u8 stream | 0 0 0 | u32 big-endian length | bytes |`. */
 export function frame(stream: keyof typeof streamNumber, bytes: Uint8Array): Buffer {
   const framed = Buffer.allocUnsafe(8 + bytes.length);
   framed.writeUInt32BE(streamNumber[stream] << 24, 0);
@@ -14,7 +10,10 @@ export function frame(stream: keyof typeof streamNumber, bytes: Uint8Array): Buf
   return framed;
 }
 
-/** The type of a log or attach answer: raw with a terminal, and for clients older than the name of the multiplexed one. */
+/**
+ * Returns the content type of a logs or attach response. The raw type is used with a TTY, and for API versions before
+ * 1.42.
+ */
 export function streamContentType(hasTerminal: boolean, apiMinor: number): string {
   return hasTerminal || apiMinor < 42
     ? 'application/vnd.docker.raw-stream'

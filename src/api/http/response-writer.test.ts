@@ -4,9 +4,9 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { list } from './response.ts';
 import { SLICE_BYTES, STALLED_READER_MS, writeResponse } from './response-writer.ts';
 
-/** A response whose client takes nothing until `read` is called. */
+/** A response whose client reads nothing until `read` is called. */
 class PausedResponse extends Writable {
-  readonly taken: string[] = [];
+  readonly received: string[] = [];
   #next: (() => void) | undefined;
 
   constructor() {
@@ -14,7 +14,7 @@ class PausedResponse extends Writable {
   }
 
   override _write(chunk: unknown, _encoding: string, done: () => void): void {
-    this.taken.push(String(chunk));
+    this.received.push(String(chunk));
     this.#next = done;
   }
 
@@ -33,25 +33,25 @@ class PausedResponse extends Writable {
   }
 }
 
-const asResponse = (response: PausedResponse) => response as unknown as ServerResponse; // what answers are written to
+const asResponse = (response: PausedResponse) => response as unknown as ServerResponse; // It has the methods that the writer uses.
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] }));
 afterEach(() => void vi.useRealTimers());
 
-test('a list for a client that never reads stops after one slice and is cut off', async () => {
+test('stops encoding a list after one slice and disconnects a client that never reads', async () => {
   const response = new PausedResponse();
   let encoded = 0;
-  const items = Array.from({ length: 100_000 }, (_, at) => at);
+  const items = Array.from({ length: 100_000 }, (_, index) => index);
   const written = writeResponse(
     asResponse(response),
-    list(items, (at) => {
+    list(items, (index) => {
       encoded += 1;
-      return { at, padding: 'x'.repeat(100) };
+      return { index, padding: 'x'.repeat(100) };
     }),
     {},
   );
-  // The first write comes after a few turns of the loop: encoding pauses every few milliseconds.
-  await vi.waitUntil(() => response.taken.length === 1);
+  // The first write may take several event loop iterations, because encoding yields every few milliseconds.
+  await vi.waitUntil(() => response.received.length === 1);
   expect(encoded * 100).toBeLessThan(2 * SLICE_BYTES);
   vi.advanceTimersByTime(STALLED_READER_MS);
   await written;
@@ -59,7 +59,7 @@ test('a list for a client that never reads stops after one slice and is cut off'
   expect(encoded * 100).toBeLessThan(2 * SLICE_BYTES);
 });
 
-test('a finished answer that nobody takes is cut off', () => {
+test('disconnects a client that does not read a complete response', () => {
   const response = new PausedResponse();
   writeResponse(asResponse(response), { kind: 'text', status: 200, text: 'x'.repeat(10_000) }, {});
   vi.advanceTimersByTime(STALLED_READER_MS - 1);
@@ -68,14 +68,14 @@ test('a finished answer that nobody takes is cut off', () => {
   expect(response.destroyed).toBe(true);
 });
 
-test('a stream asks its source for no more than its reader takes, for as long as that lasts', async () => {
+test('applies backpressure to a stream for as long as the client is paused', async () => {
   const response = new PausedResponse();
-  let asked = 0;
+  let produced = 0;
   let isReleased = false;
   async function* endless() {
     try {
       for (;;) {
-        asked += 1;
+        produced += 1;
         yield 'x'.repeat(2_000);
       }
     } finally {
@@ -87,11 +87,11 @@ test('a stream asks its source for no more than its reader takes, for as long as
     { kind: 'stream', status: 200, contentType: 'text/plain', chunks: endless() },
     {},
   );
-  await vi.waitUntil(() => response.taken.length === 1);
+  await vi.waitUntil(() => response.received.length === 1);
   vi.advanceTimersByTime(10 * STALLED_READER_MS);
-  expect([asked, response.destroyed]).toEqual([1, false]);
+  expect([produced, response.destroyed]).toEqual([1, false]);
   response.read();
-  await vi.waitUntil(() => asked === 2);
+  await vi.waitUntil(() => produced === 2);
   response.destroy();
   await written;
   expect(isReleased).toBe(true);

@@ -5,16 +5,22 @@ import { encodeJson } from '../../model/index.ts';
 import { MAX_API_VERSION } from './path.ts';
 import type { ApiResponse, ListResponse, ResponseHeaders } from './response.ts';
 
-/** A client that takes nothing of a finished answer for this long is cut off: its bytes are held in memory. */
+/**
+ * A client that stops reading a complete response is disconnected after this many milliseconds, because the response is
+ * buffered in memory.
+ */
 export const STALLED_READER_MS = 60_000;
 
-/** Encoding of a list pauses after this long, so that no request holds up the process (rule: no step above 20 ms). */
+/**
+ * List encoding yields to the event loop after this many milliseconds, to stay within the 20 ms budget for a
+ * synchronous step.
+ */
 const SLICE_MS = 5;
 
-/** A slice is also written out when it has grown to this, which bounds what one slow reader makes us hold. */
+/** Encoded list output is flushed at this size, which bounds the memory that a slow client can use. */
 export const SLICE_BYTES = 64 * 1024;
 
-/** Headers of every answer. */
+/** Returns the headers that are sent with every response. */
 export function standardHeaders(version: string): ResponseHeaders {
   return {
     'Api-Version': MAX_API_VERSION,
@@ -24,15 +30,18 @@ export function standardHeaders(version: string): ResponseHeaders {
   };
 }
 
-/** Writes an answer; resolves when the response is ended, rejects when an answer's own source failed before the first byte. */
+/**
+ * Writes a response. For lists and streams, it returns a promise that resolves when the response ends and rejects if
+ * its source fails.
+ */
 export function writeResponse(
   response: ServerResponse,
-  answer: ApiResponse,
+  result: ApiResponse,
   standard: ResponseHeaders,
 ): Promise<void> | undefined {
-  if (answer.kind === 'list') return writeList(response, answer, standard);
-  if (answer.kind === 'stream') return writeStream(response, answer, standard);
-  return writeSerialized(response, serialize(answer, standard));
+  if (result.kind === 'list') return writeList(response, result, standard);
+  if (result.kind === 'stream') return writeStream(response, result, standard);
+  return writeSerialized(response, serialize(result, standard));
 }
 
 export interface SerializedResponse {
@@ -75,17 +84,17 @@ function withLength(status: number, body: string, headers: ResponseHeaders): Ser
 function writeSerialized(response: ServerResponse, { status, headers, body }: SerializedResponse): undefined {
   response.writeHead(status, headers);
   response.end(body);
-  if (response.writableLength > 0) cutWhenStalled(response);
+  if (response.writableLength > 0) closeIfStalled(response);
   return undefined;
 }
 
-async function writeList(response: ServerResponse, answer: ListResponse, standard: ResponseHeaders): Promise<void> {
+async function writeList(response: ServerResponse, result: ListResponse, standard: ResponseHeaders): Promise<void> {
   const headers = { ...standard, 'Content-Type': 'application/json' };
   let text = '[';
   let isFirst = true;
-  let isBegun = false;
+  let hasSentHeaders = false;
   let sliceStart = performance.now();
-  for (const element of answer.elements) {
+  for (const element of result.elements) {
     if (element !== undefined) {
       text += isFirst ? encodeJson(element) : `,${encodeJson(element)}`;
       isFirst = false;
@@ -93,9 +102,9 @@ async function writeList(response: ServerResponse, answer: ListResponse, standar
     const isFull = text.length >= SLICE_BYTES;
     if (!isFull && performance.now() - sliceStart < SLICE_MS) continue;
     if (isFull) {
-      if (!isBegun) response.writeHead(200, headers);
-      isBegun = true;
-      if (!response.write(text) && !(await drained(response, STALLED_READER_MS))) return;
+      if (!hasSentHeaders) response.writeHead(200, headers);
+      hasSentHeaders = true;
+      if (!response.write(text) && !(await waitForDrain(response, STALLED_READER_MS))) return;
       text = '';
     }
     if (performance.now() - sliceStart >= SLICE_MS) {
@@ -103,47 +112,47 @@ async function writeList(response: ServerResponse, answer: ListResponse, standar
       sliceStart = performance.now();
     }
   }
-  if (!isBegun) return writeSerialized(response, withLength(200, `${text}]\n`, headers));
+  if (!hasSentHeaders) return writeSerialized(response, withLength(200, `${text}]\n`, headers));
   response.end(`${text}]\n`);
-  if (response.writableLength > 0) cutWhenStalled(response);
+  if (response.writableLength > 0) closeIfStalled(response);
 }
 
 async function writeStream(
   response: ServerResponse,
-  answer: Extract<ApiResponse, { kind: 'stream' }>,
+  result: Extract<ApiResponse, { kind: 'stream' }>,
   standard: ResponseHeaders,
 ): Promise<void> {
-  const { status, contentType, headers } = answer;
+  const { status, contentType, headers } = result;
   response.writeHead(status, { ...standard, ...(contentType && { 'Content-Type': contentType }), ...headers });
   response.flushHeaders();
-  for await (const chunk of answer.chunks) {
-    // One that follows may pause its reader as long as it likes: the source is not asked for more meanwhile.
-    if (!response.write(chunk) && !(await drained(response))) return;
+  for await (const chunk of result.chunks) {
+    // A client that follows a stream may pause indefinitely. The source is not read in the meantime.
+    if (!response.write(chunk) && !(await waitForDrain(response))) return;
   }
   response.end();
-  if (response.writableLength > 0) cutWhenStalled(response);
+  if (response.writableLength > 0) closeIfStalled(response);
 }
 
 /**
- * True when the client has taken what was written, false when it went away or, with a limit, stalled and was cut off. Call it after a
- * `write` that was false.
+ * Waits for the client to drain after a `write` that returned false. Resolves with false if the client disconnects, or
+ * if it stalls for `limitMs` and is disconnected.
  */
-export function drained(client: Writable, limitMs?: number): Promise<boolean> {
+export function waitForDrain(client: Writable, limitMs?: number): Promise<boolean> {
   if (client.destroyed) return Promise.resolve(false);
   return new Promise((resolve) => {
     const timer = limitMs === undefined ? undefined : setTimeout(() => client.destroy(), limitMs);
-    const end = (isOpen: boolean) => {
+    const finish = (isOpen: boolean) => {
       clearTimeout(timer);
       client.off('drain', onDrain).off('close', onClose);
       resolve(isOpen);
     };
-    const onDrain = () => end(true);
-    const onClose = () => end(false);
+    const onDrain = () => finish(true);
+    const onClose = () => finish(false);
     client.on('drain', onDrain).on('close', onClose);
   });
 }
 
-function cutWhenStalled(response: ServerResponse): void {
+function closeIfStalled(response: ServerResponse): void {
   const timer = setTimeout(() => response.destroy(), STALLED_READER_MS);
   timer.unref();
   response.once('close', () => clearTimeout(timer)).once('finish', () => clearTimeout(timer));

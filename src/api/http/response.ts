@@ -2,11 +2,11 @@ import type { Duplex } from 'node:stream';
 
 export { encodeJson } from '../../model/index.ts';
 
-/** What a handler answers. The server writes it; handlers never touch the socket. */
+/** The result of a handler. The server writes it, and handlers never access the socket. */
 export type ApiResponse =
   | { readonly kind: 'json'; readonly status: number; readonly body: unknown; readonly headers?: ResponseHeaders }
   | { readonly kind: 'text'; readonly status: number; readonly text: string; readonly headers?: ResponseHeaders }
-  /** No body and no content type, as Docker answers updates and deletions. */
+  /** A response with no body or content type, which Docker sends for updates and deletions. */
   | { readonly kind: 'empty'; readonly status: number; readonly headers?: ResponseHeaders }
   /** A complete body that is sent unchanged. `headers` must describe it. */
   | { readonly kind: 'bytes'; readonly status: number; readonly body: Buffer; readonly headers: ResponseHeaders }
@@ -17,15 +17,15 @@ export type ApiResponse =
       readonly status: number;
       readonly contentType?: string;
       readonly headers?: ResponseHeaders;
-      /** Taken one by one, the next only when the client has read what came before. */
+      /** Chunks are pulled one at a time, only as fast as the client reads. */
       readonly chunks: AsyncIterable<Uint8Array | string>;
     };
 
-/** A JSON array that is encoded in slices, so that a large one does not hold up the process. */
+/** A JSON array that is encoded in slices, so that a large one does not block the event loop. */
 export interface ListResponse {
   readonly kind: 'list';
   readonly status: 200;
-  /** The API representations, computed lazily. `undefined` stands for an object that was filtered out. */
+  /** The API representations, computed lazily. An element is `undefined` if its object was filtered out. */
   readonly elements: Iterable<unknown>;
 }
 
@@ -44,30 +44,30 @@ export type ResponseHeaders = Readonly<Record<string, string | string[]>>;
 export const json = (body: unknown, status = 200): ApiResponse => ({ kind: 'json', status, body });
 export const empty = (status = 200): ApiResponse => ({ kind: 'empty', status });
 
-/** A list of what `show` makes of each object; objects for which it gives `undefined` are left out. */
-export function list<T>(objects: Iterable<T>, show: (object: T) => unknown): ApiResponse {
-  // The references are copied at once: the store's live indexes may change between slices.
+/** Returns a list response that maps each object with `toApi`. Objects that map to `undefined` are omitted. */
+export function list<T>(objects: Iterable<T>, toApi: (object: T) => unknown): ApiResponse {
+  // Copy the references now, because the store's live indexes may change between slices.
   const copied = Array.from(objects);
-  return { kind: 'list', status: 200, elements: mapLazily(copied, show) };
+  return { kind: 'list', status: 200, elements: mapLazily(copied, toApi) };
 }
 
-function* mapLazily<T>(objects: readonly T[], show: (object: T) => unknown): Generator<unknown> {
-  for (const object of objects) yield show(object);
+function* mapLazily<T>(objects: readonly T[], toApi: (object: T) => unknown): Generator<unknown> {
+  for (const object of objects) yield toApi(object);
 }
 
 /**
- * The same stream with its first item taken: what fails before it is an error with a status of its own, and a stream that was begun is
- * ended by whoever reads it.
+ * Fetches the first item of a stream and returns an equivalent stream. An early failure is thrown here, where it can
+ * still become an error status. The consumer is responsible for ending the returned stream.
  */
-export async function begun<T>(stream: AsyncIterable<T>): Promise<AsyncIterable<T>> {
+export async function prefetchFirst<T>(stream: AsyncIterable<T>): Promise<AsyncIterable<T>> {
   const iterator = stream[Symbol.asyncIterator]();
-  return continued(await iterator.next(), iterator);
+  return resume(await iterator.next(), iterator);
 }
 
-async function* continued<T>(first: IteratorResult<T>, rest: AsyncIterator<T>): AsyncGenerator<T> {
+async function* resume<T>(first: IteratorResult<T>, iterator: AsyncIterator<T>): AsyncGenerator<T> {
   try {
-    for (let next = first; next.done !== true; next = await rest.next()) yield next.value;
+    for (let next = first; next.done !== true; next = await iterator.next()) yield next.value;
   } finally {
-    await rest.return?.();
+    await iterator.return?.();
   }
 }

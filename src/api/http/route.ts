@@ -2,7 +2,7 @@ import type { WritableTable } from '../../store/index.ts';
 import type { Exchange } from './exchange.ts';
 import type { ApiResponse } from './response.ts';
 
-/** The type of object that a route acts on. Every stored kind is a resource, so a new kind needs no entry here. */
+/** The type of object that a route operates on. Every stored kind is a resource, so a new kind needs no entry here. */
 export type Resource =
   | WritableTable
   | 'container'

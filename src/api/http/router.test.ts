@@ -23,10 +23,10 @@ test.each([
   ['GET', '/images/json', '/images/json', {}],
   ['GET', '/images/host:5000/a/b/json', '/images/{name:.*}/json', { name: 'host:5000/a/b' }],
   ['GET', '/_ping', '/_ping', {}],
-])('%s %s goes to %s', (method, path, expected, params) => {
-  const found = router.find(method, path);
-  expect(found?.route.path).toBe(expected);
-  expect(found?.params).toEqual(params);
+])('%s %s matches %s', (method, path, expected, params) => {
+  const match = router.find(method, path);
+  expect(match?.route.path).toBe(expected);
+  expect(match?.params).toEqual(params);
 });
 
 test.each([
@@ -37,6 +37,6 @@ test.each([
   ['HEAD', '/services'],
   ['GET', '/service'],
   ['GET', '/_pingx'],
-])('%s %s goes nowhere', (method, path) => {
+])('%s %s matches no route', (method, path) => {
   expect(router.find(method, path)).toBeUndefined();
 });

@@ -6,22 +6,23 @@ export interface RouteMatch {
   readonly params: Readonly<Record<string, string>>;
 }
 
-interface Compiled {
+interface CompiledRoute {
   readonly route: Route;
   readonly pattern: RegExp;
   readonly names: readonly string[];
 }
 
 /**
- * Finds the route of a path. Routes are kept by method and first segment, so that a look-up tries a handful of patterns; among
- * these the first of the table wins, as in Go's mux: `GET /services/create` is the service named `create`.
+ * Matches a request to a route. Routes are indexed by method and first path segment, so a lookup tries only a few
+ * patterns. As in Go's mux, the first match in the table wins: `GET /services/create` inspects the service named
+ * `create`.
  */
 export class Router {
-  readonly #routes = new Map<string, Compiled[]>();
+  readonly #routes = new Map<string, CompiledRoute[]>();
 
   constructor(routes: readonly Route[]) {
     for (const route of routes) {
-      const key = keyOf(route.method, route.path);
+      const key = bucketKey(route.method, route.path);
       const bucket = this.#routes.get(key) ?? [];
       bucket.push(compile(route));
       this.#routes.set(key, bucket);
@@ -29,11 +30,11 @@ export class Router {
   }
 
   find(method: string, path: string): RouteMatch | undefined {
-    for (const { route, pattern, names } of this.#routes.get(keyOf(method, path)) ?? []) {
+    for (const { route, pattern, names } of this.#routes.get(bucketKey(method, path)) ?? []) {
       const match = pattern.exec(path);
       if (match === null) continue;
       if (names.length === 0) return { route, params: noParams };
-      return { route, params: Object.fromEntries(names.map((name, at) => [name, match[at + 1] ?? ''])) };
+      return { route, params: Object.fromEntries(names.map((name, index) => [name, match[index + 1] ?? ''])) };
     }
     return undefined;
   }
@@ -41,18 +42,21 @@ export class Router {
 
 const noParams: Readonly<Record<string, string>> = Object.freeze({});
 
-function keyOf(method: string, path: string): string {
+function bucketKey(method: string, path: string): string {
   const end = path.indexOf('/', 1);
   return `${method} ${end < 0 ? path : path.slice(0, end)}`;
 }
 
-function compile(route: Route): Compiled {
-  assert(!route.path.startsWith('/{'), 'a route begins with a literal segment', { path: route.path });
+function compile(route: Route): CompiledRoute {
+  assert(!route.path.startsWith('/{'), 'a route must start with a literal segment', { path: route.path });
   const names: string[] = [];
-  const source = route.path.replace(/\{(\w+)(:\.\*)?\}|[.*+?^${}()|[\]\\]/g, (found, name?: string, many?: string) => {
-    if (name === undefined) return `\\${found}`;
-    names.push(name);
-    return many === undefined ? '([^/]+)' : '(.*)';
-  });
+  const source = route.path.replace(
+    /\{(\w+)(:\.\*)?\}|[.*+?^${}()|[\]\\]/g,
+    (token, name?: string, wildcard?: string) => {
+      if (name === undefined) return `\\${token}`;
+      names.push(name);
+      return wildcard === undefined ? '([^/]+)' : '(.*)';
+    },
+  );
   return { route, pattern: new RegExp(`^${source}$`, 's'), names };
 }

@@ -16,25 +16,25 @@ import { Router } from './router.ts';
 import { createHttpServer, type HttpOptions } from './server.ts';
 import { LINGER_MS } from './socket-errors.ts';
 
-let folder = '';
+let directory = '';
 let path = '';
 let server: Server | undefined;
-const noted: string[] = [];
+const logged: string[] = [];
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'ruche-api-'));
-  path = join(folder, 'api.sock');
-  noted.length = 0;
+  directory = await mkdtemp(join(tmpdir(), 'ruche-api-'));
+  path = join(directory, 'api.sock');
+  logged.length = 0;
 });
 
 afterEach(async () => {
   server?.closeAllConnections();
   server?.close();
   server = undefined;
-  await rm(folder, { recursive: true });
+  await rm(directory, { recursive: true });
 });
 
-const note = (_facts: unknown, event: string) => void noted.push(event);
+const recordLog = (_fields: unknown, event: string) => void logged.push(event);
 
 const router = new Router([
   route('GET /echo/{id}', 'system', 'read', (exchange) => json({ id: exchange.param('id'), minor: exchange.apiMinor })),
@@ -51,12 +51,12 @@ const router = new Router([
       (at) => ({ at, padding: 'x'.repeat(100) }),
     ),
   ),
-  route('GET /asks-late', 'system', 'read', async (exchange) => {
-    await held.promise;
+  route('GET /late-signal', 'system', 'read', async (exchange) => {
+    await release.promise;
     abortedWith = String(exchange.signal.reason);
     return json({});
   }),
-  route('GET /never', 'system', 'read', (exchange) => new Promise(() => untilAborted(exchange.signal))),
+  route('GET /never', 'system', 'read', (exchange) => new Promise(() => recordAbort(exchange.signal))),
   unboundedRoute('GET /cut', 'system', 'read', () => ({
     kind: 'stream',
     status: 200,
@@ -66,9 +66,9 @@ const router = new Router([
 ]);
 
 let abortedWith = '';
-const held = Promise.withResolvers<void>();
+const release = Promise.withResolvers<void>();
 
-function untilAborted(signal: AbortSignal): void {
+function recordAbort(signal: AbortSignal): void {
   signal.addEventListener('abort', () => {
     abortedWith = String(signal.reason);
   });
@@ -83,53 +83,58 @@ async function* failAfterOne() {
   throw new Error('source gone');
 }
 
-async function start(more: Partial<HttpOptions> = {}): Promise<void> {
+async function start(overrides: Partial<HttpOptions> = {}): Promise<void> {
   server = createHttpServer({
     router,
     middleware: [],
     transport: { kind: 'unix' },
-    log: { warn: note, error: note },
+    log: { warn: recordLog, error: recordLog },
     standard: standardHeaders('0.0.0'),
     stopping: new AbortController().signal,
-    ...more,
+    ...overrides,
   });
   await bind(server, { kind: 'unix', path });
 }
 
-interface Got {
+interface TestResponse {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
   readonly text: string;
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
-function call(method: string, target: string, body?: string, headers: Record<string, string> = {}): Promise<Got> {
+function call(
+  method: string,
+  target: string,
+  body?: string,
+  headers: Record<string, string> = {},
+): Promise<TestResponse> {
   return new Promise((resolve, reject) => {
     const request = http.request({ socketPath: path, method, path: target, headers }, (response) => {
       let text = '';
-      const end = (isCut: boolean) =>
-        resolve({ status: response.statusCode ?? 0, headers: response.headers, text, isCut });
-      response.setEncoding('utf8').on('data', (part: string) => {
-        text += part;
+      const finish = (isTruncated: boolean) =>
+        resolve({ status: response.statusCode ?? 0, headers: response.headers, text, isTruncated });
+      response.setEncoding('utf8').on('data', (chunk: string) => {
+        text += chunk;
       });
-      response.once('end', () => end(false)).once('error', () => end(true));
+      response.once('end', () => finish(false)).once('error', () => finish(true));
     });
     request.once('error', reject).end(body);
   });
 }
 
 describe('routing and errors', () => {
-  test('a route is served bare and under every version that we speak', async () => {
+  test('serves a route with and without a version prefix', async () => {
     await start();
-    const answer = await call('GET', '/v1.24/echo/a%20b');
-    expect(answer).toMatchObject({ status: 200, text: '{"id":"a b","minor":24}\n' });
-    expect(answer.headers).toMatchObject({
+    const reply = await call('GET', '/v1.24/echo/a%20b');
+    expect(reply).toMatchObject({ status: 200, text: '{"id":"a b","minor":24}\n' });
+    expect(reply.headers).toMatchObject({
       'api-version': '1.51',
       'docker-experimental': 'false',
       ostype: 'linux',
       server: 'Ruche/0.0.0 (linux)',
       'content-type': 'application/json',
-      'content-length': String(answer.text.length),
+      'content-length': String(reply.text.length),
     });
     expect((await call('GET', '/echo/x')).text).toContain('51');
   });
@@ -141,20 +146,20 @@ describe('routing and errors', () => {
     ['GET', '/vx.y/echo/x'],
     ['GET', '/v1.99/nosuch'],
     ['POST', '/_ping'],
-  ])('%s %s is no page', async (method, target) => {
+  ])('%s %s returns 404', async (method, target) => {
     await start();
-    const answer = await call(method, target);
-    expect([answer.status, answer.text]).toEqual([404, '{"message":"page not found"}\n']);
-    expect(answer.headers['content-type']).toBe('application/json');
+    const reply = await call(method, target);
+    expect([reply.status, reply.text]).toEqual([404, '{"message":"page not found"}\n']);
+    expect(reply.headers['content-type']).toBe('application/json');
   });
 
-  test('a known route under a version out of range says so', async () => {
+  test('rejects an unsupported API version on a known route', async () => {
     await start();
     expect(await call('GET', '/v1.99/echo/x')).toMatchObject({ status: 400 });
     expect((await call('GET', '/v1.23/echo/x')).text).toContain('client version 1.23 is too old');
   });
 
-  test('OPTIONS is empty, HEAD of a GET route is none, an unclean path moves', async () => {
+  test('returns an empty response for OPTIONS, 404 for HEAD on a GET route, and a redirect for an unclean path', async () => {
     await start();
     expect(await call('OPTIONS', '/v1.41/echo/x')).toMatchObject({ status: 200, text: '' });
     expect(await call('HEAD', '/v1.41/echo/x')).toMatchObject({ status: 404, text: '' });
@@ -162,57 +167,57 @@ describe('routing and errors', () => {
     expect([moved.status, moved.headers.location]).toEqual([301, '/v1.41/echo/x?a=b']);
   });
 
-  test('refusals answer by their kind; a fault of ours is 500 and noted', async () => {
+  test('maps error kinds to statuses, and logs an unexpected error as a 500', async () => {
     await start();
     expect(await call('GET', '/refused')).toMatchObject({ status: 409, text: '{"message":"swarm is not locked"}\n' });
-    expect(noted).toEqual([]);
+    expect(logged).toEqual([]);
     expect(await call('GET', '/broken')).toMatchObject({ status: 500, text: '{"message":"not on purpose"}\n' });
-    expect(noted).toEqual(['api handler failed']);
+    expect(logged).toEqual(['API handler failed']);
   });
 });
 
 describe('bodies', () => {
-  test('a body within the limit is read, whatever its content type', async () => {
+  test('reads a body within the limit regardless of its content type', async () => {
     await start();
     expect((await call('POST', '/length', '12345', { 'content-type': 'nonsense' })).text).toBe('{"length":5}\n');
     expect((await call('POST', '/length')).text).toBe('{"length":0}\n');
   });
 
-  test('a body above the limit is refused, stated or not', async () => {
+  test('rejects a body above the limit, with or without Content-Length', async () => {
     await start();
     expect(await call('POST', '/length', 'x'.repeat(11))).toMatchObject({ status: 400 });
     const chunked = await call('POST', '/length', 'x'.repeat(11), { 'transfer-encoding': 'chunked' });
     expect(chunked.text).toContain('http: request body too large');
   });
 
-  test('a client that goes on sending what was refused is cut off after a while; one that comes to its end is not', async () => {
+  test('disconnects a client that does not finish a rejected body in time, but not one that does', async () => {
     await start();
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     try {
-      const refused = async (body: string) => {
+      const rejected = async (body: string) => {
         const socket = connect(path);
-        const answered = new Promise((resolve) => socket.once('data', resolve));
+        const responded = new Promise((resolve) => socket.once('data', resolve));
         socket.write(`POST /length HTTP/1.1\r\nHost: d\r\nContent-Length: 11\r\n\r\n${body}`);
-        expect(String(await answered)).toMatch(/^HTTP\/1.1 400 /);
+        expect(String(await responded)).toMatch(/^HTTP\/1.1 400 /);
         return socket;
       };
-      const dripping = await refused('abc');
-      const closed = new Promise((resolve) => dripping.once('close', resolve));
-      const patient = await refused('abc');
-      patient.write('defghijk');
-      patient.write('GET /echo/x HTTP/1.1\r\nHost: d\r\n\r\n');
-      expect(String(await new Promise((resolve) => patient.once('data', resolve)))).toMatch(/^HTTP\/1.1 200 /);
+      const slowClient = await rejected('abc');
+      const closed = new Promise((resolve) => slowClient.once('close', resolve));
+      const finishingClient = await rejected('abc');
+      finishingClient.write('defghijk');
+      finishingClient.write('GET /echo/x HTTP/1.1\r\nHost: d\r\n\r\n');
+      expect(String(await new Promise((resolve) => finishingClient.once('data', resolve)))).toMatch(/^HTTP\/1.1 200 /);
       vi.advanceTimersByTime(LINGER_MS);
       await closed;
-      patient.write('GET /echo/x HTTP/1.1\r\nHost: d\r\n\r\n');
-      expect(String(await new Promise((resolve) => patient.once('data', resolve)))).toMatch(/^HTTP\/1.1 200 /);
-      patient.destroy();
+      finishingClient.write('GET /echo/x HTTP/1.1\r\nHost: d\r\n\r\n');
+      expect(String(await new Promise((resolve) => finishingClient.once('data', resolve)))).toMatch(/^HTTP\/1.1 200 /);
+      finishingClient.destroy();
     } finally {
       vi.useRealTimers();
     }
   });
 
-  test('a client that goes away within its body leaves the server well', async () => {
+  test('keeps serving after a client disconnects in the middle of its body', async () => {
     await start();
     const socket = connect(path);
     socket.write('POST /length HTTP/1.1\r\nHost: d\r\nContent-Length: 9\r\n\r\nab');
@@ -223,60 +228,60 @@ describe('bodies', () => {
     socket.destroy();
     await closed;
     expect((await call('GET', '/echo/x')).status).toBe(200);
-    expect(noted).toEqual([]);
+    expect(logged).toEqual([]);
   });
 });
 
 describe('answers', () => {
-  test('a handler that does not answer in time is told to stop, and the client so', async () => {
+  test('aborts a handler that misses its deadline and responds with 503', async () => {
     await start();
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     try {
-      const asked = new Promise((resolve) => server?.once('request', resolve));
-      const answer = call('GET', '/never');
-      await asked;
+      const received = new Promise((resolve) => server?.once('request', resolve));
+      const reply = call('GET', '/never');
+      await received;
       vi.advanceTimersByTime(ACTION_TIMEOUT_MS);
-      expect(await answer).toMatchObject({ status: 503, text: expect.stringContaining('took longer than 20000 ms') });
+      expect(await reply).toMatchObject({ status: 503, text: expect.stringContaining('took longer than 20000 ms') });
       expect(abortedWith).toContain('GET /never took longer');
     } finally {
       vi.useRealTimers();
     }
   });
 
-  test('a handler that asks for its signal after the deadline finds it aborted, and commits nothing', async () => {
+  test('gives a handler an aborted signal if it first reads the signal after the deadline', async () => {
     await start();
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     try {
-      const asked = new Promise((resolve) => server?.once('request', resolve));
-      const answer = call('GET', '/asks-late');
-      await asked;
+      const received = new Promise((resolve) => server?.once('request', resolve));
+      const reply = call('GET', '/late-signal');
+      await received;
       vi.advanceTimersByTime(ACTION_TIMEOUT_MS);
-      expect((await answer).status).toBe(503);
-      held.resolve();
-      await expect.poll(() => abortedWith).toContain('GET /asks-late took longer');
+      expect((await reply).status).toBe(503);
+      release.resolve();
+      await expect.poll(() => abortedWith).toContain('GET /late-signal took longer');
     } finally {
       vi.useRealTimers();
     }
   });
 
-  test('the signal of a request ends with what works for it: not by a whole answer, but by the end of a stream', async () => {
+  test('aborts the request signal after a stream ends, but not after a buffered response', async () => {
     const signals: AbortSignal[] = [];
-    const ofKind = (kind: 'whole' | 'stream') =>
+    const routeFor = (kind: 'buffered' | 'stream') =>
       route(`GET /${kind}`, 'system', 'read', async (exchange: Exchange): Promise<ApiResponse> => {
         signals.push(exchange.signal);
-        if (kind === 'whole') return json({});
+        if (kind === 'buffered') return json({});
         return { kind, status: 200, contentType: 'text/plain', chunks: oneChunk() };
       });
-    await start({ router: new Router([ofKind('whole'), ofKind('stream')]) });
+    await start({ router: new Router([routeFor('buffered'), routeFor('stream')]) });
     const closed: Promise<unknown>[] = [];
     server?.on('request', (_request, response) => closed.push(once(response, 'close')));
-    await call('GET', '/whole');
+    await call('GET', '/buffered');
     await call('GET', '/stream');
     await Promise.all(closed);
     expect(signals.map((signal) => signal.aborted)).toEqual([false, true]);
   });
 
-  test('the stop of the server ends what has no deadline, and keeps nothing of what was answered', async () => {
+  test('cancels unbounded requests when the server stops, and leaks no listeners for finished ones', async () => {
     const stopping = new AbortController();
     const signals: AbortSignal[] = [];
     const handle = async (exchange: Exchange): Promise<ApiResponse> => {
@@ -291,89 +296,89 @@ describe('answers', () => {
     await call('GET', '/endless');
     await closed;
     expect(getEventListeners(stopping.signal, 'abort')).toHaveLength(0);
-    const asked = once(server ?? new EventEmitter(), 'request');
-    const unanswered = call('GET', '/endless').catch((error: Error) => error.message);
-    await asked;
+    const received = once(server ?? new EventEmitter(), 'request');
+    const pending = call('GET', '/endless').catch((error: Error) => error.message);
+    await received;
     expect(getEventListeners(stopping.signal, 'abort')).toHaveLength(1);
     stopping.abort();
-    expect(String(signals[1]?.reason)).toContain('the daemon stops');
+    expect(String(signals[1]?.reason)).toContain('the daemon is shutting down');
     server?.closeAllConnections();
-    expect(await unanswered).toContain('socket hang up');
+    expect(await pending).toContain('socket hang up');
   });
 
-  test('a long list arrives whole', async () => {
+  test('delivers a long list completely', async () => {
     await start();
-    const answer = await call('GET', '/many');
-    const all = JSON.parse(answer.text);
+    const reply = await call('GET', '/many');
+    const all = JSON.parse(reply.text);
     expect([all.length, all[0].at, all.at(-1).at]).toEqual([5_000, 0, 4_999]);
-    expect(answer.headers['transfer-encoding']).toBe('chunked');
+    expect(reply.headers['transfer-encoding']).toBe('chunked');
   });
 
-  test('a stream whose source fails is cut off, so that nobody takes it for whole', async () => {
+  test('aborts the connection when a stream fails, so that the response does not look complete', async () => {
     await start();
-    const answer = await call('GET', '/cut');
-    expect(answer).toMatchObject({ status: 200, isCut: true });
-    expect(noted).toEqual(['api answer cut off']);
+    const reply = await call('GET', '/cut');
+    expect(reply).toMatchObject({ status: 200, isTruncated: true });
+    expect(logged).toEqual(['API response aborted']);
   });
 });
 
-describe('what is no request', () => {
+describe('malformed requests', () => {
   test.each([
-    ['no HTTP at all', 'hello\r\n\r\n', 400, 'malformed HTTP request: '],
-    ['headers without end', `GET / HTTP/1.1\r\nX: ${'x'.repeat(4_000_000)}\r\n\r\n`, 431, 'the headers are too large'],
-  ])('%s is answered in words, also to a client that goes on sending', async (_what, text, status, words) => {
+    ['input that is not HTTP', 'hello\r\n\r\n', 400, 'malformed HTTP request: '],
+    ['an oversized header', `GET / HTTP/1.1\r\nX: ${'x'.repeat(4_000_000)}\r\n\r\n`, 431, 'the headers are too large'],
+  ])('%s gets a JSON error, even if the client keeps sending', async (_what, text, status, message) => {
     await start();
     const socket = connect(path);
-    let answer = '';
-    socket.setEncoding('utf8').on('data', (part) => {
-      answer += part;
+    let reply = '';
+    socket.setEncoding('utf8').on('data', (chunk) => {
+      reply += chunk;
     });
     const ended = new Promise((resolve, reject) => socket.once('end', resolve).once('error', reject));
     socket.write(text);
     await ended;
-    expect(answer).toMatch(new RegExp(`^HTTP/1.1 ${status} [\\s\\S]*\\{"message":"${words}[^]*"\\}\n$`));
+    expect(reply).toMatch(new RegExp(`^HTTP/1.1 ${status} [\\s\\S]*\\{"message":"${message}[^]*"\\}\n$`));
     expect((await call('GET', '/echo/x')).status).toBe(200);
     socket.destroy();
   });
 
   test.each([
-    ['a body of a stated length', 'Content-Length: 9\r\n\r\n{"a'],
-    ['a body in chunks', 'Transfer-Encoding: chunked\r\n\r\n5\r\n{"a'],
+    ['a body with Content-Length', 'Content-Length: 9\r\n\r\n{"a'],
+    ['a chunked body', 'Transfer-Encoding: chunked\r\n\r\n5\r\n{"a'],
     ['the headers', 'Content-'],
-  ])('a client that ends its half within %s is told that the request ended early', async (_what, rest) => {
+  ])('a half-close in the middle of %s gets an unexpected EOF error', async (_what, rest) => {
     await start();
     const socket = connect({ path, allowHalfOpen: true });
-    let answer = '';
-    socket.setEncoding('utf8').on('data', (part) => {
-      answer += part;
+    let reply = '';
+    socket.setEncoding('utf8').on('data', (chunk) => {
+      reply += chunk;
     });
     const ended = new Promise((resolve, reject) => socket.once('end', resolve).once('error', reject));
     socket.end(`POST /length HTTP/1.1\r\nHost: d\r\n${rest}`);
     await ended;
-    expect(answer).toMatch(/^HTTP\/1.1 400 [\s\S]*\{"message":"the request ended early: unexpected EOF"\}\n$/);
-    expect(noted).toEqual([]);
+    expect(reply).toMatch(/^HTTP\/1.1 400 [\s\S]*\{"message":"the request ended early: unexpected EOF"\}\n$/);
+    expect(logged).toEqual([]);
   });
 
-  test('nothing is written into an answer that has begun: it is cut off', async () => {
+  test('closes the connection instead of writing an error into a response in progress', async () => {
     await start();
     const socket = connect(path);
-    socket.on('error', () => undefined); // being cut is what is looked for
-    const begun = new Promise((resolve) => socket.once('readable', resolve));
+    socket.on('error', () => undefined); // The reset is expected.
+    const started = new Promise((resolve) => socket.once('readable', resolve));
     socket.write('GET /many HTTP/1.1\r\nHost: d\r\n\r\n');
-    await begun;
-    // Nobody has read more than its beginning, so that the answer can't have ended.
-    const refused = new Promise((resolve) => server?.once('clientError', resolve));
+    await started;
+    // The client has read only the beginning, so the response is still in progress.
+    const rejected = new Promise((resolve) => server?.once('clientError', resolve));
     socket.write('garbage\r\n\r\n');
-    await refused;
-    let answer = '';
+    await rejected;
+    let reply = '';
     const closed = new Promise((resolve) => socket.once('close', resolve));
-    socket.setEncoding('utf8').on('data', (part) => {
-      answer += part;
+    socket.setEncoding('utf8').on('data', (chunk) => {
+      reply += chunk;
     });
     await closed;
-    expect(answer).toMatch(/^HTTP\/1.1 200 OK\r\n/);
-    expect(answer).not.toContain('malformed');
-    expect(answer.endsWith('0\r\n\r\n')).toBe(false);
+    expect(reply).toMatch(/^HTTP\/1.1 200 OK\r\n/);
+    expect(reply).not.toContain('malformed');
+    expect(reply.endsWith('0\r\n\r\n')).toBe(false);
   });
 });
 
@@ -401,70 +406,70 @@ describe('engine routes', () => {
 
   test('a handler sees the raw path, and its response gets the standard headers', async () => {
     await start({ router });
-    const answer = await call('GET', '/v1.40/containers/a%2Fb?x=1');
-    expect([answer.text, answer.headers['api-version']]).toEqual(['40 /containers/a%2Fb?x=1', '1.51']);
+    const reply = await call('GET', '/v1.40/containers/a%2Fb?x=1');
+    expect([reply.text, reply.headers['api-version']]).toEqual(['40 /containers/a%2Fb?x=1', '1.51']);
     expect((await call('GET', '/other')).status).toBe(404);
   });
 
-  test('takes over upgraded connections with their bodies', async () => {
+  test('hands an upgraded connection and its body to the handler', async () => {
     await start({ router, standard: {} });
-    expect(await raw('POST /exec/1/start HTTP/1.1', 'Upgrade', '{"a":1}rest')).toBe(
+    expect(await rawRequest('POST /exec/1/start HTTP/1.1', 'Upgrade', '{"a":1}rest')).toBe(
       'HTTP/1.1 101 UPGRADED\r\n\r\n{"a":1}|rest',
     );
   });
 
-  test('an upgrade that is none of its routes is an ordinary request', async () => {
+  test('treats an upgrade on a route without an upgrade handler as an ordinary request', async () => {
     await start({ router });
-    expect(await raw('GET /echo/x HTTP/1.1', 'Upgrade, close', '{"a":1}')).toContain('"id":"x"');
+    expect(await rawRequest('GET /echo/x HTTP/1.1', 'Upgrade, close', '{"a":1}')).toContain('"id":"x"');
   });
 
-  test('an upgrade with a bad version is refused in HTTP', async () => {
+  test('rejects an upgrade with an unsupported API version with an HTTP error', async () => {
     await start({ router });
-    expect(await raw('POST /v1.99/exec/1/start HTTP/1.1', 'Upgrade', '{"a":1}')).toContain('is too new');
+    expect(await rawRequest('POST /v1.99/exec/1/start HTTP/1.1', 'Upgrade', '{"a":1}')).toContain('is too new');
   });
 });
 
-/** One raw request with a body of seven bytes; the whole answer. */
-function raw(first: string, connection: string, body: string): Promise<string> {
+/** Sends one raw upgrade request with a 7-byte body and returns the full response. */
+function rawRequest(requestLine: string, connection: string, body: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect(path);
     let text = '';
-    socket.setEncoding('utf8').on('data', (part) => {
-      text += part;
+    socket.setEncoding('utf8').on('data', (chunk) => {
+      text += chunk;
     });
     socket.once('end', () => resolve(text)).once('error', reject);
     socket.write(
-      `${first}\r\nHost: d\r\nConnection: ${connection}\r\nUpgrade: tcp\r\nContent-Length: 7\r\n\r\n${body}`,
+      `${requestLine}\r\nHost: d\r\nConnection: ${connection}\r\nUpgrade: tcp\r\nContent-Length: 7\r\n\r\n${body}`,
     );
   });
 }
 
 describe('listeners', () => {
-  test('the socket is for owner and group only', async () => {
+  test('restricts the socket to its owner and group', async () => {
     await start();
     expect((await stat(path)).mode & 0o777).toBe(0o660);
   });
 
-  test('a socket that nobody serves is replaced, one that somebody serves is not', async () => {
+  test('replaces a stale socket but not one that is in use', async () => {
     const stale = createNetServer().listen(path);
     await new Promise((resolve) => stale.once('listening', resolve));
-    await expect(start()).rejects.toThrow('is served by another process already');
+    await expect(start()).rejects.toThrow('is already in use by another process');
     await new Promise((resolve) => stale.close(resolve));
     await start();
     expect((await call('GET', '/echo/x')).status).toBe(200);
   });
 
-  test('a file in the way is not removed', async () => {
+  test('does not remove a regular file at the socket path', async () => {
     await writeFile(path, 'precious');
     await expect(start()).rejects.toThrow('is not a socket');
   });
 
-  test('an unknown group is refused with the way out', async () => {
+  test('rejects an unknown group and explains how to create it', async () => {
     const fresh = createHttpServer({
       router,
       middleware: [],
       transport: { kind: 'unix' },
-      log: { warn: note, error: note },
+      log: { warn: recordLog, error: recordLog },
       standard: {},
       stopping: new AbortController().signal,
     });

@@ -5,23 +5,25 @@ import type { Duplex } from 'node:stream';
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import { RucheError } from '../../base/index.ts';
 import { readUpgradeBody } from './body.ts';
-import { Crowd } from './connection-limiter.ts';
+import { ConnectionLimiter } from './connection-limiter.ts';
 import { type Caller, Exchange, type Incoming } from './exchange.ts';
 import { type Pipeline, resolveRequest, runPipeline } from './pipeline.ts';
 import type { ApiResponse, ResponseHeaders } from './response.ts';
 import { serialize, writeResponse } from './response-writer.ts';
-import { answerClientError, destroyAfterLinger, endWithResponse, formatHead } from './socket-errors.ts';
+import { destroyAfterLinger, endWithResponse, formatHead, handleClientError } from './socket-errors.ts';
 
-/** Connections that one listener keeps open, since each holds memory and a descriptor; see `Crowd` for what happens beyond. */
+/**
+ * Maximum open connections per listener, since each uses memory and a file descriptor. `ConnectionLimiter` enforces it.
+ */
 export const MAX_CONNECTIONS = 4096;
 
-/** Those that are still closing, or in a TLS handshake, hold descriptors too. */
+/** The hard limit on sockets. It also counts those that are closing or still in a TLS handshake. */
 const MAX_SOCKETS = 2 * MAX_CONNECTIONS;
 
 /** A client that opens a connection must send its headers within this time. */
 const HEADERS_TIMEOUT_MS = 10_000;
 
-/** How often it is looked whose headers are late. */
+/** How often connections are checked against the headers timeout, in milliseconds. */
 const HEADERS_CHECK_MS = 5_000;
 
 const MAX_HEADER_BYTES = 64 * 1024;
@@ -42,21 +44,21 @@ export function createHttpServer(options: HttpOptions): Server {
     maxHeaderSize: MAX_HEADER_BYTES,
     headersTimeout: HEADERS_TIMEOUT_MS,
     connectionsCheckingInterval: HEADERS_CHECK_MS,
-    // Bodies are limited by those who read them: an image may take an hour to load.
+    // Each handler limits its own body. Loading an image may take an hour.
     requestTimeout: 0,
-    // Go's clients reuse connections at any time and fail a POST on one that closes at that moment.
+    // Never close idle connections on a timer. Go clients fail a POST if the connection closes just as they reuse it.
     keepAliveTimeout: 0,
     shouldUpgradeCallback: (request: IncomingMessage) => resolveRequest(router, request).route.upgrade !== undefined,
   };
-  const crowd = new Crowd(MAX_CONNECTIONS);
-  const answering = new WeakMap<Duplex, ServerResponse>();
+  const limiter = new ConnectionLimiter(MAX_CONNECTIONS);
+  const activeResponses = new WeakMap<Duplex, ServerResponse>();
   const listener = (request: IncomingMessage, response: ServerResponse) => {
     const { socket } = request;
-    crowd.engage(socket);
-    answering.set(socket, response);
+    limiter.markBusy(socket);
+    activeResponses.set(socket, response);
     response.once('close', () => {
-      crowd.free(socket);
-      // The rest of a body that was refused is read and dropped, but not for ever.
+      limiter.markIdle(socket);
+      // The remainder of a rejected body is read and discarded, but only for a limited time.
       if (!request.complete && !socket.destroyed) request.once('close', destroyAfterLinger(socket));
     });
     void serve(options, request, response);
@@ -66,14 +68,14 @@ export function createHttpServer(options: HttpOptions): Server {
       ? https.createServer({ ...settings, handshakeTimeout: HEADERS_TIMEOUT_MS, ...transport.tls }, listener)
       : http.createServer(settings, listener);
   server.maxConnections = MAX_SOCKETS;
-  server.on(transport.kind === 'tls' ? 'secureConnection' : 'connection', (socket: Duplex) => crowd.admit(socket));
+  server.on(transport.kind === 'tls' ? 'secureConnection' : 'connection', (socket: Duplex) => limiter.admit(socket));
   server.on('clientError', (error: Error, socket: Duplex) => {
-    const response = answering.get(socket);
-    const isAnswered = response?.headersSent === true && !response.writableFinished;
-    answerClientError(error, socket, { isAnswered, standard: options.standard });
+    const response = activeResponses.get(socket);
+    const isResponding = response?.headersSent === true && !response.writableFinished;
+    handleClientError(error, socket, { isResponding, standard: options.standard });
   });
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    crowd.engage(socket);
+    limiter.markBusy(socket);
     void serveUpgrade(options, request, socket, head);
   });
   return server;
@@ -82,26 +84,29 @@ export function createHttpServer(options: HttpOptions): Server {
 /** Callers are cached per connection, because reading the peer certificate is slow. */
 const callers = new WeakMap<Socket, Caller>();
 
-/** The kind comes from the listener. A closed TCP socket has no remote address and must not be mistaken for a unix socket. */
-function callerOf({ kind }: Transport, socket: Socket): Caller {
+/**
+ * Identifies the caller. The kind comes from the listener, because a closed TCP socket has no remote address and must
+ * not be mistaken for a Unix socket.
+ */
+function identifyCaller({ kind }: Transport, socket: Socket): Caller {
   if (kind === 'unix') return { kind };
   let caller = callers.get(socket);
   if (caller === undefined) {
     const address = socket.remoteAddress ?? '';
-    caller = kind === 'tcp' ? { kind, address } : { kind, address, subject: subjectOf(socket as TLSSocket) };
+    caller = kind === 'tcp' ? { kind, address } : { kind, address, subject: peerSubject(socket as TLSSocket) };
     callers.set(socket, caller);
   }
   return caller;
 }
 
-function subjectOf(socket: TLSSocket): string {
+function peerSubject(socket: TLSSocket): string {
   return socket.getPeerX509Certificate()?.subject?.replaceAll('\n', ', ') ?? '';
 }
 
 function handle(options: HttpOptions, incoming: Omit<Incoming, 'caller'>): Promise<ApiResponse> {
   const { request } = incoming;
   const resolved = resolveRequest(options.router, request);
-  const exchange = new Exchange({ ...incoming, caller: callerOf(options.transport, request.socket) }, resolved);
+  const exchange = new Exchange({ ...incoming, caller: identifyCaller(options.transport, request.socket) }, resolved);
   return runPipeline(options, resolved.route, exchange);
 }
 
@@ -112,7 +117,7 @@ async function serve(options: HttpOptions, request: IncomingMessage, output: Ser
   } catch (error) {
     if (output.destroyed) return;
     // The status may have been sent already. Closing the connection keeps the client from treating a partial body as complete.
-    options.log.warn({ method: request.method, url: request.url, error }, 'api answer cut off');
+    options.log.warn({ method: request.method, url: request.url, error }, 'API response aborted');
     output.destroy();
   }
 }
@@ -126,23 +131,23 @@ async function serveUpgrade(
 ): Promise<void> {
   // A connection reset is a normal way for a raw stream to end. The `close` event that follows aborts the exchange.
   socket.on('error', () => socket.destroy());
-  let rest = head;
+  let remainder = head;
   const readBody = async () => {
     const read = await readUpgradeBody(request, socket, head);
-    rest = read.rest;
+    remainder = read.remainder;
     return read.body;
   };
   try {
     const response = await handle(options, { request, output: socket, readUpgradeBody: readBody });
     if (response.kind === 'upgrade') {
       socket.write(formatHead(response.status, response.statusText, { ...options.standard, ...response.headers }));
-      await response.takeOver(socket, rest);
+      await response.takeOver(socket, remainder);
     } else if (!socket.destroyed) {
       // Unread input is discarded, so that the server notices when the client closes the connection.
       endWithResponse(socket.resume(), serialize(response, options.standard));
     }
   } catch (error) {
-    if (!(error instanceof RucheError)) options.log.error({ url: request.url, error }, 'api stream failed');
+    if (!(error instanceof RucheError)) options.log.error({ url: request.url, error }, 'API stream failed');
     socket.destroy();
   }
 }

@@ -3,37 +3,42 @@ import type { Duplex } from 'node:stream';
 import { json, type ResponseHeaders } from './response.ts';
 import { type SerializedResponse, serialize } from './response-writer.ts';
 
-/** A client that has its answer may go on sending what nobody reads for this long, ms: cut at once, it would not see the answer. */
+/**
+ * How long unread input is discarded after a response, in milliseconds. Closing immediately could keep the client from
+ * seeing the response.
+ */
 export const LINGER_MS = 5_000;
 
-/** An error as it stands in an answer. */
-interface Words {
+/** The status and message of an error response. */
+interface ClientError {
   readonly status: number;
   readonly message: string;
 }
 
-/** What the parser reports, by its code. */
-const wordsOf: Readonly<Record<string, Words>> = {
+/** Responses for HTTP parser errors, by error code. */
+const errorsByCode: Readonly<Record<string, ClientError>> = {
   ERR_HTTP_REQUEST_TIMEOUT: { status: 408, message: 'the request did not arrive in time' },
   HPE_HEADER_OVERFLOW: { status: 431, message: 'the headers are too large' },
-  // Go's words for a connection that closed within what it had announced: Docker answers a cut body so.
+  // Docker responds to a truncated body with Go's "unexpected EOF".
   HPE_INVALID_EOF_STATE: { status: 400, message: 'the request ended early: unexpected EOF' },
   HPE_CHUNK_EXTENSIONS_OVERFLOW: { status: 413, message: 'the chunk extensions are too large' },
 };
 
 /**
- * Answers what is no HTTP request, in JSON as every error, and ends the connection. `isAnswered` says that an answer to an earlier
- * request of this connection has begun, into which nothing may be written: it is cut off.
+ * Responds to a malformed HTTP request with a JSON error and closes the connection.
+ *
+ * If `isResponding` is true, a response to an earlier request is in progress. The connection is then destroyed so as
+ * not to corrupt it.
  */
-export function answerClientError(
+export function handleClientError(
   error: Error & { readonly code?: string },
   socket: Duplex,
-  { isAnswered, standard }: { readonly isAnswered: boolean; readonly standard: ResponseHeaders },
+  { isResponding, standard }: { readonly isResponding: boolean; readonly standard: ResponseHeaders },
 ): void {
-  // The parser reports again whatever comes after its first report.
+  // The parser reports another error for any data that follows the first one.
   if (socket.writableEnded) return;
-  if (isAnswered || !socket.writable || error.code === 'ECONNRESET') return void socket.destroy();
-  const { status, message } = wordsOf[error.code ?? ''] ?? {
+  if (isResponding || !socket.writable || error.code === 'ECONNRESET') return void socket.destroy();
+  const { status, message } = errorsByCode[error.code ?? ''] ?? {
     status: 400,
     message: `malformed HTTP request: ${error.message}`,
   };
@@ -55,7 +60,10 @@ export function endWithResponse(socket: Duplex, { status, headers, body }: Seria
   destroyAfterLinger(socket);
 }
 
-/** Closes a connection whose client has its answer, after the time to see it, unless the result is called before. */
+/**
+ * Destroys the socket after `LINGER_MS`, which gives the client time to read the response. Returns a function that
+ * cancels this.
+ */
 export function destroyAfterLinger(socket: Duplex): () => void {
   const timer = setTimeout(() => socket.destroy(), LINGER_MS);
   timer.unref();

@@ -2,53 +2,57 @@ import { baseError } from '../../base/index.ts';
 import {
   containerCreateFields,
   type FieldRule,
+  findKey,
+  formatApiVersion,
+  getField,
   isZero,
-  memberKey,
-  memberOf,
   parseExact,
-  refuseNewerFields,
-  versionText,
+  rejectUnsupportedFields,
 } from '../../engine/docker/index.ts';
 import { engineError } from '../../engine/index.ts';
 import { encodeJson } from '../../model/index.ts';
-import { type Crossing, clientAloneHas, isNewerClient } from './translation.ts';
+import { isNewerClient, onlyClientHas, type Translation } from './translation.ts';
 
-/** Fields of bodies that older engines would ignore, by route. `ConsoleSize` of exec is bridged in its own place. */
+/**
+ * Body fields that older engines would silently ignore, by endpoint. The `ConsoleSize` of an exec is handled in
+ * `stream-rules.ts`.
+ */
 const bodyRules: Readonly<Record<string, readonly FieldRule[]>> = {
   'POST /containers/create': containerCreateFields,
-  'POST /commit': [{ path: 'Healthcheck.StartInterval', needs: 44 }],
+  'POST /commit': [{ path: 'Healthcheck.StartInterval', minApiMinor: 44 }],
 };
 
 /** API 1.44 moved the MAC address from the container to its endpoints. */
 const ENDPOINT_MAC_ADDRESS = 44;
 
-/** Whether a request's body must be read before it can cross. */
-export function hasBodyRules(crossing: Crossing): boolean {
+/** Returns whether the request body must be read and translated before it is forwarded. */
+export function hasBodyRules(translation: Translation): boolean {
   return (
-    isVolumeCreate(crossing) ||
-    isContainerCreate(crossing) ||
-    (isNewerClient(crossing) && bodyRules[crossing.endpoint] !== undefined)
+    isVolumeCreate(translation) ||
+    isContainerCreate(translation) ||
+    (isNewerClient(translation) && bodyRules[translation.endpoint] !== undefined)
   );
 }
 
-/** The body for the engine; refuses fields that it is too old for, by name. */
-export function crossBody(crossing: Crossing, body: Buffer): Buffer {
+/** Translates a request body for the engine. Throws an error that names any field the engine is too old for. */
+export function translateBody(translation: Translation, body: Buffer): Buffer {
   const parsed = parseDocument(body);
-  // No JSON: the engine says so in its own words.
+  // Invalid JSON is left for the engine to reject.
   if (parsed === undefined) return body;
-  // Those are the swarm's, and the engine is in none.
-  if (isVolumeCreate(crossing) && !isZero(memberOf(parsed, 'ClusterVolumeSpec')))
-    throw baseError('not-built-yet', { what: 'creating cluster volumes' });
-  if (!isNewerClient(crossing)) return body;
-  refuseNewerFields(parsed, bodyRules[crossing.endpoint] ?? [], crossing.engine);
-  if (crossing.endpoint !== 'POST /containers/create' || !clientAloneHas(crossing, ENDPOINT_MAC_ADDRESS)) return body;
-  return withContainerMacAddress(parsed, crossing) ?? body;
+  // Cluster volumes need a swarm, and the Docker Engine is not in one.
+  if (isVolumeCreate(translation) && !isZero(getField(parsed, 'ClusterVolumeSpec')))
+    throw baseError('not-implemented', { what: 'creating cluster volumes' });
+  if (!isNewerClient(translation)) return body;
+  rejectUnsupportedFields(parsed, bodyRules[translation.endpoint] ?? [], translation.engine);
+  if (translation.endpoint !== 'POST /containers/create' || !onlyClientHas(translation, ENDPOINT_MAC_ADDRESS))
+    return body;
+  return withContainerMacAddress(parsed, translation) ?? body;
 }
 
-export const isContainerCreate = (crossing: Crossing) => crossing.endpoint === 'POST /containers/create';
-const isVolumeCreate = (crossing: Crossing) => crossing.endpoint === 'POST /volumes/create';
+export const isContainerCreate = (translation: Translation) => translation.endpoint === 'POST /containers/create';
+const isVolumeCreate = (translation: Translation) => translation.endpoint === 'POST /volumes/create';
 
-/** A JSON document, or `undefined` where the bytes are none. */
+/** Parses a JSON body. Returns `undefined` if it is invalid. */
 export function parseDocument(body: Buffer): unknown {
   try {
     return parseExact(body.toString('utf8'));
@@ -58,21 +62,24 @@ export function parseDocument(body: Buffer): unknown {
   }
 }
 
-/** Moves the one endpoint's MAC address to where the older engine reads it. Older engines know one for all endpoints only. */
-function withContainerMacAddress(parsed: unknown, crossing: Crossing): Buffer | undefined {
-  const endpoints = memberOf(memberOf(parsed, 'NetworkingConfig'), 'EndpointsConfig');
+/**
+ * Moves an endpoint's MAC address to the container-level field that older engines read. That works only with a single
+ * endpoint.
+ */
+function withContainerMacAddress(parsed: unknown, translation: Translation): Buffer | undefined {
+  const endpoints = getField(getField(parsed, 'NetworkingConfig'), 'EndpointsConfig');
   if (typeof endpoints !== 'object' || endpoints === null) return undefined;
-  const addressed = Object.values(endpoints).filter((endpoint) => !isZero(memberOf(endpoint, 'MacAddress')));
+  const addressed = Object.values(endpoints).filter((endpoint) => !isZero(getField(endpoint, 'MacAddress')));
   if (addressed.length === 0) return undefined;
   if (addressed.length > 1 || Object.keys(endpoints).length > 1) {
     throw engineError('engine-field-too-old', {
-      field: 'NetworkingConfig.EndpointsConfig{}.MacAddress of one of several endpoints',
-      needs: versionText(ENDPOINT_MAC_ADDRESS),
-      has: versionText(crossing.engine),
+      field: 'NetworkingConfig.EndpointsConfig{}.MacAddress with multiple endpoints',
+      required: formatApiVersion(ENDPOINT_MAC_ADDRESS),
+      supported: formatApiVersion(translation.engine),
     });
   }
   const [endpoint] = addressed;
-  const key = memberKey(parsed, 'MacAddress') ?? 'MacAddress';
-  // `parsed` has a member, so that it is an object.
-  return Buffer.from(encodeJson({ ...(parsed as object), [key]: memberOf(endpoint, 'MacAddress') }));
+  const key = findKey(parsed, 'MacAddress') ?? 'MacAddress';
+  // `parsed` has a member, so it is an object.
+  return Buffer.from(encodeJson({ ...(parsed as object), [key]: getField(endpoint, 'MacAddress') }));
 }

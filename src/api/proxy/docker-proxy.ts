@@ -1,27 +1,27 @@
 import { addAbortSignal, type Readable } from 'node:stream';
 import { baseError, isRetryable } from '../../base/index.ts';
 import {
-  defaultProbing,
+  defaultLivenessOptions,
   type EngineConnection,
-  type Probing,
+  formatApiVersion,
+  type LivenessOptions,
   type RawRequest,
-  readWhole,
-  versionText,
-  whileAlive,
+  readText,
+  withLivenessCheck,
 } from '../../engine/docker/index.ts';
 import { engineError } from '../../engine/index.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { ApiResponse } from '../http/response.ts';
 import { failWith } from '../http/route.ts';
 import type { EngineBackend } from '../ports.ts';
-import { crossBody, hasBodyRules } from './body-rules.ts';
-import { answerHeaders, requestHeaders, upgradeHeaders } from './headers.ts';
-import { askNetworks, type NameServerFor, onNetworks } from './networks.ts';
-import { crossQuery } from './query-rules.ts';
+import { hasBodyRules, translateBody } from './body-rules.ts';
+import { requestHeaders, responseHeaders, upgradeHeaders } from './headers.ts';
+import { forwardNetworkRequest, type NameServerFor, withClusterDns } from './networks.ts';
+import { translateQuery } from './query-rules.ts';
 import { relay } from './relay.ts';
-import { crossAnswer, hasAnswerRules } from './response-rules.ts';
-import { bridgedStreamType, resize, resizeAfterStart } from './stream-rules.ts';
-import { type Crossing, engineMinorFor } from './translation.ts';
+import { hasResponseRules, translateResponse } from './response-rules.ts';
+import { resize, resizeAfterStart, translatedStreamType } from './stream-rules.ts';
+import { engineMinorFor, type Translation } from './translation.ts';
 
 /** The limit for a request body that must be read before it can be translated. Docker's own limit is 4 MiB of JSON. */
 const MAX_OPTIONS_BYTES = 4 * 1024 * 1024;
@@ -30,14 +30,14 @@ const MAX_OPTIONS_BYTES = 4 * 1024 * 1024;
 const MAX_DECLINED_BYTES = 1024 * 1024;
 
 export interface ProxyOptions {
-  readonly probing?: Probing;
-  /** Creates the given cluster networks in the engine, and returns the DNS server for containers on them. */
+  readonly probing?: LivenessOptions;
+  /** Creates the named cluster networks in the engine, and returns the DNS server for containers on them. */
   readonly nameServerFor?: NameServerFor | undefined;
 }
 
 interface Upstream {
   readonly connection: EngineConnection;
-  readonly probing: Probing;
+  readonly probing: LivenessOptions;
   readonly nameServerFor: NameServerFor | undefined;
 }
 
@@ -51,35 +51,36 @@ interface Upstream {
  */
 export function createDockerProxy(
   connection: EngineConnection,
-  { probing = defaultProbing, nameServerFor }: ProxyOptions = {},
+  { probing = defaultLivenessOptions, nameServerFor }: ProxyOptions = {},
 ): EngineBackend {
   const upstream = { connection, probing, nameServerFor };
   return {
     handlersFor(endpoint, { verb, response }) {
       if (verb === 'unknown') return undefined;
       if (endpoint === 'PUT /volumes/{name:.*}') {
-        return { handle: failWith(() => baseError('not-built-yet', { what: 'updating cluster volumes' })) };
+        return { handle: failWith(() => baseError('not-implemented', { what: 'updating cluster volumes' })) };
       }
-      const negotiate = async ({ apiMinor, signal }: Exchange): Promise<Crossing> => {
+      const negotiate = async ({ apiMinor, signal }: Exchange): Promise<Translation> => {
         return { endpoint, client: apiMinor, engine: engineMinorFor(apiMinor, await connection.versions(signal)) };
       };
       const proxy = response === undefined ? proxyDocument : proxyStream;
       const handle = (exchange: Exchange) =>
-        forgettingVersions(connection, async () => proxy(upstream, await negotiate(exchange), exchange));
+        withVersionReset(connection, async () => proxy(upstream, await negotiate(exchange), exchange));
       const upgrade = (exchange: Exchange, body: Buffer) =>
-        forgettingVersions(connection, async () => proxyUpgrade(upstream, await negotiate(exchange), exchange, body));
+        withVersionReset(connection, async () => proxyUpgrade(upstream, await negotiate(exchange), exchange, body));
       return response === 'upgrade' ? { handle, upgrade } : { handle };
     },
-    askNetworks: (question) => forgettingVersions(connection, () => askNetworks(connection, question, nameServerFor)),
+    requestNetworks: (request) =>
+      withVersionReset(connection, () => forwardNetworkRequest(connection, request, nameServerFor)),
   };
 }
 
 /** Drops the cached API versions when the engine is unavailable, because it may come back as a different version. */
-async function forgettingVersions<T>(connection: EngineConnection, work: () => Promise<T>): Promise<T> {
+async function withVersionReset<T>(connection: EngineConnection, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
-    if (isRetryable(error)) connection.forgetVersions();
+    if (isRetryable(error)) connection.invalidateVersions();
     throw error;
   }
 }
@@ -87,14 +88,14 @@ async function forgettingVersions<T>(connection: EngineConnection, work: () => P
 /** Builds the request to the engine. `options` is the request body if it had to be read for translation. */
 async function translateRequest(
   { nameServerFor }: Upstream,
-  crossing: Crossing,
+  translation: Translation,
   exchange: Exchange,
 ): Promise<{ readonly request: Omit<RawRequest, 'signal'>; readonly options: Buffer | undefined }> {
-  const path = enginePath(crossing, exchange);
-  const translated = hasBodyRules(crossing)
-    ? crossBody(crossing, await exchange.readBody(MAX_OPTIONS_BYTES))
+  const path = enginePath(translation, exchange);
+  const translated = hasBodyRules(translation)
+    ? translateBody(translation, await exchange.readBody(MAX_OPTIONS_BYTES))
     : undefined;
-  const options = translated && (await onNetworks(crossing, translated, nameServerFor));
+  const options = translated && (await withClusterDns(translation, translated, nameServerFor));
   const isStreamed = options === undefined && exchange.hasBody;
   const body = isStreamed ? exchange.bodyStream() : (options ?? null);
   const headers = requestHeaders(exchange.request.headers, isStreamed);
@@ -102,29 +103,33 @@ async function translateRequest(
 }
 
 /** Buffers the whole response, so that the client gets a proper error if the engine hangs or exits in the middle of it. */
-async function proxyDocument(upstream: Upstream, crossing: Crossing, exchange: Exchange): Promise<ApiResponse> {
+async function proxyDocument(upstream: Upstream, translation: Translation, exchange: Exchange): Promise<ApiResponse> {
   const { connection, probing } = upstream;
-  const { request } = await translateRequest(upstream, crossing, exchange);
-  const reply = await whileAlive(connection, probing, exchange.signal, (signal) =>
-    connection.forwardWhole({ ...request, signal }),
+  const { request } = await translateRequest(upstream, translation, exchange);
+  const reply = await withLivenessCheck(connection, probing, exchange.signal, (signal) =>
+    connection.forwardBuffered({ ...request, signal }),
   );
-  const headers = answerHeaders(reply.headers);
-  if (reply.statusCode !== 200 || !hasAnswerRules(crossing)) {
+  const headers = responseHeaders(reply.headers);
+  if (reply.statusCode !== 200 || !hasResponseRules(translation)) {
     return { kind: 'bytes', status: reply.statusCode, headers, body: reply.body };
   }
-  const body = Buffer.from(crossAnswer(crossing, reply.body.toString('utf8')));
+  const body = Buffer.from(translateResponse(translation, reply.body.toString('utf8')));
   return { kind: 'bytes', status: 200, headers: { ...headers, 'content-length': String(body.length) }, body };
 }
 
 /** Probes the engine only until the response starts, so that a pause of a few seconds does not abort a long build. */
-async function proxyStream(upstream: Upstream, crossing: Crossing, exchange: Exchange): Promise<ApiResponse> {
+async function proxyStream(upstream: Upstream, translation: Translation, exchange: Exchange): Promise<ApiResponse> {
   const { connection, probing } = upstream;
-  const { request, options } = await translateRequest(upstream, crossing, exchange);
-  const { streamType, reply } = await whileAlive(connection, probing, exchange.signal, async (signal) => ({
-    streamType: await bridgedStreamType(crossing, { path: exchange.target.path, body: options, signal }, connection),
+  const { request, options } = await translateRequest(upstream, translation, exchange);
+  const { streamType, reply } = await withLivenessCheck(connection, probing, exchange.signal, async (signal) => ({
+    streamType: await translatedStreamType(
+      translation,
+      { path: exchange.target.path, body: options, signal },
+      connection,
+    ),
     reply: await connection.forward({ ...request, signal }),
   }));
-  const headers = answerHeaders(reply.headers);
+  const headers = responseHeaders(reply.headers);
   if (streamType !== undefined && reply.statusCode === 200) headers['content-type'] = streamType;
   return {
     kind: 'stream',
@@ -139,33 +144,34 @@ async function* streamBody(connection: EngineConnection, body: Readable, signal:
     yield* body;
   } catch (cause) {
     if (signal.aborted) throw cause;
-    connection.forgetVersions();
-    throw engineError('engine-connection-lost', { address: connection.address, why: 'within an answer', cause });
+    connection.invalidateVersions();
+    throw engineError('engine-connection-lost', { address: connection.address, reason: 'during a response', cause });
   }
 }
 
 async function proxyUpgrade(
   { connection, probing }: Upstream,
-  crossing: Crossing,
+  translation: Translation,
   exchange: Exchange,
   body: Buffer,
 ): Promise<ApiResponse> {
   const { route, target, signal } = exchange;
   const request = {
     method: route.method,
-    path: enginePath(crossing, exchange),
+    path: enginePath(translation, exchange),
     headers: upgradeHeaders(exchange.request.headers),
     body,
   };
-  const { streamType, reply } = await whileAlive(connection, probing, signal, async (until) => ({
-    streamType: await bridgedStreamType(crossing, { path: target.path, body, signal: until }, connection),
-    reply: await connection.upgrade({ ...request, signal: until }),
+  const { streamType, reply } = await withLivenessCheck(connection, probing, signal, async (attemptSignal) => ({
+    streamType: await translatedStreamType(translation, { path: target.path, body, signal: attemptSignal }, connection),
+    reply: await connection.upgrade({ ...request, signal: attemptSignal }),
   }));
-  if (reply.kind === 'answered') {
+  if (reply.kind === 'response') {
     // The engine did not take over the connection. It returned an error or started the process detached.
-    const read = (until: AbortSignal) => readWhole(addAbortSignal(until, reply.response), MAX_DECLINED_BYTES);
-    const text = Buffer.from(await whileAlive(connection, probing, signal, read));
-    const headers = { ...answerHeaders(reply.response.headers), 'content-length': String(text.length) };
+    const read = (attemptSignal: AbortSignal) =>
+      readText(addAbortSignal(attemptSignal, reply.response), MAX_DECLINED_BYTES);
+    const text = Buffer.from(await withLivenessCheck(connection, probing, signal, read));
+    const headers = { ...responseHeaders(reply.response.headers), 'content-length': String(text.length) };
     return { kind: 'bytes', status: reply.response.statusCode ?? 500, headers, body: text };
   }
   // This also closes the engine's side if the connection is never handed to the client.
@@ -173,15 +179,17 @@ async function proxyUpgrade(
     signal,
     reply.socket.on('error', () => reply.socket.destroy()),
   );
-  const resizePath = resizeAfterStart(crossing, target.path, body);
+  const resizePath = resizeAfterStart(translation, target.path, body);
   if (resizePath !== undefined)
-    await whileAlive(connection, probing, signal, (until) => resize(connection, resizePath, until));
+    await withLivenessCheck(connection, probing, signal, (attemptSignal) =>
+      resize(connection, resizePath, attemptSignal),
+    );
   return {
     kind: 'upgrade',
     status: reply.status,
     statusText: reply.statusText,
     headers: {
-      ...answerHeaders(reply.headers),
+      ...responseHeaders(reply.headers),
       ...(streamType !== undefined && { 'content-type': streamType }),
       Connection: 'Upgrade',
       Upgrade: reply.headers.upgrade ?? 'tcp',
@@ -194,7 +202,7 @@ async function proxyUpgrade(
   };
 }
 
-function enginePath(crossing: Crossing, { target }: Exchange): string {
-  const query = crossQuery(crossing, target.query);
-  return `/v${versionText(crossing.engine)}${target.rawPath}${query === '' ? '' : `?${query}`}`;
+function enginePath(translation: Translation, { target }: Exchange): string {
+  const query = translateQuery(translation, target.query);
+  return `/v${formatApiVersion(translation.engine)}${target.rawPath}${query === '' ? '' : `?${query}`}`;
 }

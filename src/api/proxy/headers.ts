@@ -1,14 +1,14 @@
 import type { IncomingHttpHeaders } from 'node:http';
 
-export type SentHeaders = Record<string, string | string[]>;
+export type ForwardedHeaders = Record<string, string | string[]>;
 
-/** Headers of one connection, not of the message (RFC 9110, 7.6.1), and those that the sender makes itself. */
+/** Hop-by-hop headers (RFC 9110, section 7.6.1), and headers that the HTTP client sets itself. */
 const hopHeaders = new Set([
   ...['connection', 'keep-alive', 'proxy-authenticate', 'proxy-authorization', 'proxy-connection', 'te', 'trailer'],
   ...['transfer-encoding', 'upgrade', 'host', 'expect'],
 ]);
 
-/** What the engine says of itself in every answer; ours says it of us. */
+/** Response headers that describe the engine. The proxy drops them, and the API server sends its own. */
 const engineHeaders = new Set([
   'api-version',
   'docker-experimental',
@@ -19,13 +19,13 @@ const engineHeaders = new Set([
   'builder-version',
 ]);
 
-/** A client's headers for the engine. Without `hasBody` also the body's length goes. */
-export function requestHeaders(headers: IncomingHttpHeaders, hasBody: boolean): SentHeaders {
-  return filtered(headers, (name) => !hopHeaders.has(name) && (hasBody || name !== 'content-length'));
+/** Returns the client's headers to forward to the engine. `Content-Length` is dropped unless `hasBody` is true. */
+export function requestHeaders(headers: IncomingHttpHeaders, hasBody: boolean): ForwardedHeaders {
+  return filterHeaders(headers, (name) => !hopHeaders.has(name) && (hasBody || name !== 'content-length'));
 }
 
-/** The headers of a request for a raw stream: as others, with the protocol that is asked for. */
-export function upgradeHeaders(headers: IncomingHttpHeaders): SentHeaders {
+/** Returns the headers for an upgrade request to the engine, including the protocol that the client requested. */
+export function upgradeHeaders(headers: IncomingHttpHeaders): ForwardedHeaders {
   return {
     ...requestHeaders(headers, false),
     host: 'docker',
@@ -34,18 +34,18 @@ export function upgradeHeaders(headers: IncomingHttpHeaders): SentHeaders {
   };
 }
 
-/** The engine's headers for the client, without those that every answer of ours has already. */
-export function answerHeaders(headers: Readonly<Record<string, string | string[] | undefined>>): SentHeaders {
-  return filtered(headers, (name) => !hopHeaders.has(name) && !engineHeaders.has(name));
+/** Returns the engine's response headers to forward to the client, without those that the API server sets itself. */
+export function responseHeaders(headers: Readonly<Record<string, string | string[] | undefined>>): ForwardedHeaders {
+  return filterHeaders(headers, (name) => !hopHeaders.has(name) && !engineHeaders.has(name));
 }
 
-function filtered(
+function filterHeaders(
   headers: Readonly<Record<string, string | string[] | undefined>>,
-  isKept: (name: string) => boolean,
-): SentHeaders {
-  const kept: SentHeaders = {};
+  shouldForward: (name: string) => boolean,
+): ForwardedHeaders {
+  const forwarded: ForwardedHeaders = {};
   for (const [name, value] of Object.entries(headers)) {
-    if (value !== undefined && isKept(name.toLowerCase())) kept[name] = value;
+    if (value !== undefined && shouldForward(name.toLowerCase())) forwarded[name] = value;
   }
-  return kept;
+  return forwarded;
 }

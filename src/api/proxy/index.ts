@@ -1,8 +1,10 @@
 /**
- * Hand-over of container, image, exec, volume and build endpoints to a Docker Engine.
- * - Clients see our API version whatever the engine's: requests, answers and raw streams are bridged between the two.
- * - What an engine is too old for is refused by name, never dropped; rules stand in tables by route and version.
- * - Nothing is held but options and the few answers whose fields differ: all else streams, with back-pressure.
+ * Proxies the container, image, exec, volume and build endpoints to a Docker Engine.
+ * - Clients see Ruche's API version regardless of the engine's. Requests, responses and raw streams are translated
+ *   between the two.
+ * - A feature that the engine is too old for is rejected by name and never silently dropped. The rules are tables by
+ *   endpoint and version.
+ * - Only request options and single-document responses are buffered. Everything else is streamed with backpressure.
  */
 
 export { createDockerProxy } from './docker-proxy.ts';

@@ -1,28 +1,31 @@
 import { expect, test } from 'vitest';
-import { onNetworks } from './networks.ts';
-import type { Crossing } from './translation.ts';
+import { withClusterDns } from './networks.ts';
+import type { Translation } from './translation.ts';
 
-const create: Crossing = {
+const create: Translation = {
   endpoint: 'POST /containers/create',
   client: 51,
   engine: 51,
 };
-const ours = '169.254.255.53';
+const embeddedDns = '169.254.255.53';
 
-/** The name servers of a container that is made on a network of the cluster. */
-async function serversOf(Dns: readonly string[] | undefined): Promise<unknown> {
+/** Returns the DNS servers of a container created on a cluster network. */
+async function dnsServersFor(Dns: readonly string[] | undefined): Promise<unknown> {
   const body = Buffer.from(JSON.stringify({ Image: 'web', HostConfig: { NetworkMode: 'disco', Dns } }));
-  const sent = await onNetworks(create, body, async () => ({ nameServer: ours, subnets: ['10.0.1.0/24'] }));
-  return JSON.parse(sent.toString()).HostConfig.Dns;
+  const translated = await withClusterDns(create, body, async () => ({
+    nameServer: embeddedDns,
+    subnets: ['10.0.1.0/24'],
+  }));
+  return JSON.parse(translated.toString()).HostConfig.Dns;
 }
 
-test('a container on a network of the cluster asks there first, also one that is made anew as it was inspected', async () => {
-  expect(await serversOf(undefined)).toEqual([ours]);
-  expect(await serversOf(['192.0.2.1'])).toEqual([ours, '192.0.2.1']);
-  expect(await serversOf([ours, '192.0.2.1'])).toEqual([ours, '192.0.2.1']);
+test('puts the embedded DNS server first, without duplicating it for a recreated container', async () => {
+  expect(await dnsServersFor(undefined)).toEqual([embeddedDns]);
+  expect(await dnsServersFor(['192.0.2.1'])).toEqual([embeddedDns, '192.0.2.1']);
+  expect(await dnsServersFor([embeddedDns, '192.0.2.1'])).toEqual([embeddedDns, '192.0.2.1']);
 });
 
-test('but all by itself where one of its name servers is there as well, for nobody else reaches that', async () => {
-  expect(await serversOf(['10.0.1.53'])).toEqual(['10.0.1.53']);
-  expect(await serversOf([ours, '192.0.2.1', '10.0.1.53'])).toEqual(['192.0.2.1', '10.0.1.53']);
+test('omits the embedded DNS server if a custom server is on the same network, which only the container can reach', async () => {
+  expect(await dnsServersFor(['10.0.1.53'])).toEqual(['10.0.1.53']);
+  expect(await dnsServersFor([embeddedDns, '192.0.2.1', '10.0.1.53'])).toEqual(['192.0.2.1', '10.0.1.53']);
 });

@@ -1,78 +1,88 @@
 import {
   type EngineConnection,
   type FieldRule,
+  getField,
   isZero,
-  memberOf,
   parseExact,
-  refuseNewerFields,
+  rejectUnsupportedFields,
 } from '../../engine/docker/index.ts';
-import { encodeJson, hasOwnNameServer } from '../../model/index.ts';
-import type { NetworkQuestion } from '../ports.ts';
+import { encodeJson, hasNameServerInSubnets } from '../../model/index.ts';
+import type { LocalNetworkRequest } from '../ports.ts';
 import { isContainerCreate, parseDocument } from './body-rules.ts';
-import type { Crossing } from './translation.ts';
+import type { Translation } from './translation.ts';
 
-/** A driver takes seconds to make or remove a network on a busy machine. */
+/** Timeout for changing a network, in milliseconds. A driver can take many seconds on a busy host. */
 const TIMEOUT_MS = 60_000;
 
-/** To tell what there is takes it no time; one that is silent for so long hangs. */
+/** Timeout for reads, in milliseconds. Reads are fast, so an engine that takes this long is unresponsive. */
 const READ_TIMEOUT_MS = 10_000;
 
-/** The body of `POST /networks/create`. From the Engine API's version history. */
-const createFields: readonly FieldRule[] = [{ path: 'EnableIPv4', needs: 48, values: [false] }];
+/** Fields of `POST /networks/create` that need a newer engine, from the Engine API version history. */
+const createFields: readonly FieldRule[] = [{ path: 'EnableIPv4', minApiMinor: 48, values: [false] }];
 
-/** Asks the Docker Engine about its own networks, in the newest version that both of us speak. */
-export async function askNetworks(
+/** Forwards a request for local networks to the Docker Engine, using the newest API version that both sides support. */
+export async function forwardNetworkRequest(
   connection: EngineConnection,
-  question: NetworkQuestion,
+  request: LocalNetworkRequest,
   nameServerFor?: NameServerFor,
 ): Promise<unknown> {
-  const { method, path, query, body, signal } = question;
+  const { method, path, query, body, signal } = request;
   const parsed: unknown = body === undefined ? undefined : parseExact(body);
   if (path === '/networks/create') {
-    const { spoken } = await connection.versions(signal);
-    refuseNewerFields(parsed, createFields, spoken);
+    const { negotiated } = await connection.versions(signal);
+    rejectUnsupportedFields(parsed, createFields, negotiated);
   }
-  const joined = /^\/networks\/([^/]+)\/connect$/.exec(path)?.[1];
-  if (joined !== undefined) {
-    // Refuses as Docker does: what is wrong with the container comes before what is wrong with the network.
-    const container = encodeURIComponent(String(memberOf(parsed, 'Container') ?? ''));
+  const connectedNetwork = /^\/networks\/([^/]+)\/connect$/.exec(path)?.[1];
+  if (connectedNetwork !== undefined) {
+    // Inspect the container first, because Docker reports container errors before network errors.
+    const container = encodeURIComponent(String(getField(parsed, 'Container') ?? ''));
     await connection.call({ method: 'GET', path: `/containers/${container}/json`, timeoutMs: READ_TIMEOUT_MS, signal });
-    await nameServerFor?.([decodeURIComponent(joined)]);
+    await nameServerFor?.([decodeURIComponent(connectedNetwork)]);
   }
-  const sent = parsed === undefined ? {} : { body: parsed };
+  const payload = parsed === undefined ? {} : { body: parsed };
   const timeoutMs = method === 'GET' ? READ_TIMEOUT_MS : TIMEOUT_MS;
-  return await connection.call({ method, path: `${path}${query}`, ...sent, timeoutMs, signal });
+  return await connection.call({ method, path: `${path}${query}`, ...payload, timeoutMs, signal });
 }
 
-/** Where containers on networks of the cluster ask for names, and the subnets of these networks. */
-export interface NamesOnNetworks {
+/** The DNS server for containers on cluster networks, and the subnets of those networks. */
+export interface NetworkDnsConfig {
   readonly nameServer: string;
   readonly subnets: readonly string[];
 }
 
-/** Makes the cluster's networks among these known to the engine; nothing where none is. */
-export type NameServerFor = (networks: readonly string[]) => Promise<NamesOnNetworks | undefined>;
+/**
+ * Creates the cluster networks among `networks` in the engine. Resolves with `undefined` if none of them is a cluster
+ * network.
+ */
+export type NameServerFor = (networks: readonly string[]) => Promise<NetworkDnsConfig | undefined>;
 
-/** Modes that are no network of their own. */
-const MODES = new Set(['', 'default', 'bridge', 'host', 'none']);
+/** Network modes that do not name a user-defined network. */
+const BUILT_IN_MODES = new Set(['', 'default', 'bridge', 'host', 'none']);
 
-/** The options of a container that somebody starts by hand: on a network of the cluster it asks for names as tasks do. */
-export async function onNetworks(crossing: Crossing, body: Buffer, nameServerFor?: NameServerFor): Promise<Buffer> {
-  const document = isContainerCreate(crossing) && nameServerFor !== undefined ? parseDocument(body) : undefined;
+/**
+ * Adds the embedded DNS server to the create request of a standalone container on a cluster network, so that it
+ * resolves names as tasks do.
+ */
+export async function withClusterDns(
+  translation: Translation,
+  body: Buffer,
+  nameServerFor?: NameServerFor,
+): Promise<Buffer> {
+  const document = isContainerCreate(translation) && nameServerFor !== undefined ? parseDocument(body) : undefined;
   if (document === undefined) return body;
-  const hostConfig = memberOf(document, 'HostConfig');
-  const endpoints = memberOf(memberOf(document, 'NetworkingConfig'), 'EndpointsConfig');
-  const named = [String(memberOf(hostConfig, 'NetworkMode') ?? ''), ...Object.keys(endpoints ?? {})];
-  const networks = [...new Set(named)].filter((name) => !MODES.has(name) && !name.startsWith('container:'));
-  const names = networks.length === 0 ? undefined : await nameServerFor?.(networks);
-  if (names === undefined) return body;
-  const { nameServer, subnets } = names;
-  const given = memberOf(hostConfig, 'Dns');
-  // What is no list the engine refuses by itself.
-  if (!isZero(given) && !Array.isArray(given)) return body;
-  // Who makes a container anew as an inspected one was sends ours as well.
-  const others = Array.isArray(given) ? given.filter((server) => server !== nameServer) : [];
-  const Dns = hasOwnNameServer(others.map(String), subnets) ? others : [nameServer, ...others];
-  // Both have members, so that they are objects.
+  const hostConfig = getField(document, 'HostConfig');
+  const endpoints = getField(getField(document, 'NetworkingConfig'), 'EndpointsConfig');
+  const named = [String(getField(hostConfig, 'NetworkMode') ?? ''), ...Object.keys(endpoints ?? {})];
+  const networks = [...new Set(named)].filter((name) => !BUILT_IN_MODES.has(name) && !name.startsWith('container:'));
+  const dnsConfig = networks.length === 0 ? undefined : await nameServerFor?.(networks);
+  if (dnsConfig === undefined) return body;
+  const { nameServer, subnets } = dnsConfig;
+  const requestedDns = getField(hostConfig, 'Dns');
+  // A value that is not a list is left for the engine to reject.
+  if (!isZero(requestedDns) && !Array.isArray(requestedDns)) return body;
+  // A client that recreates a container from its inspect output already includes the embedded DNS server.
+  const others = Array.isArray(requestedDns) ? requestedDns.filter((server) => server !== nameServer) : [];
+  const Dns = hasNameServerInSubnets(others.map(String), subnets) ? others : [nameServer, ...others];
+  // Both have members, so they are objects.
   return Buffer.from(encodeJson({ ...(document as object), HostConfig: { ...(hostConfig as object), Dns } }));
 }

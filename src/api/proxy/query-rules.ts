@@ -1,90 +1,95 @@
 import type { RucheError } from '../../base/index.ts';
-import { versionText } from '../../engine/docker/index.ts';
+import { formatApiVersion } from '../../engine/docker/index.ts';
 import { engineError } from '../../engine/index.ts';
 import { apiError } from '../errors.ts';
-import { type Crossing, clientAloneHas, engineAloneHas } from './translation.ts';
+import { onlyClientHas, onlyEngineHas, type Translation } from './translation.ts';
 
-/** Parameters of queries that engines below `needs` would ignore. From the Engine API's version history. */
+/**
+ * Query parameters that engines older than `minApiMinor` would silently ignore, from the Engine API version history.
+ */
 const newerParameters: ReadonlyArray<{
-  readonly route: Crossing['endpoint'];
+  readonly route: Translation['endpoint'];
   readonly name: string;
-  readonly needs: number;
+  readonly minApiMinor: number;
 }> = [
-  { route: 'POST /containers/create', name: 'platform', needs: 41 },
-  { route: 'POST /containers/{id}/stop', name: 'signal', needs: 42 },
-  { route: 'POST /containers/{id}/restart', name: 'signal', needs: 42 },
-  { route: 'GET /images/json', name: 'shared-size', needs: 42 },
-  { route: 'GET /system/df', name: 'type', needs: 42 },
-  { route: 'POST /images/{name:.*}/push', name: 'platform', needs: 46 },
-  { route: 'GET /images/json', name: 'manifests', needs: 47 },
-  { route: 'GET /images/{name:.*}/json', name: 'manifests', needs: 48 },
-  { route: 'GET /images/{name:.*}/history', name: 'platform', needs: 48 },
-  { route: 'GET /images/{name:.*}/get', name: 'platform', needs: 48 },
-  { route: 'GET /images/get', name: 'platform', needs: 48 },
-  { route: 'POST /images/load', name: 'platform', needs: 48 },
-  { route: 'POST /build/prune', name: 'max-used-space', needs: 48 },
-  { route: 'POST /build/prune', name: 'min-free-space', needs: 48 },
-  { route: 'GET /images/{name:.*}/json', name: 'platform', needs: 49 },
-  { route: 'DELETE /images/{name:.*}', name: 'platforms', needs: 50 },
+  { route: 'POST /containers/create', name: 'platform', minApiMinor: 41 },
+  { route: 'POST /containers/{id}/stop', name: 'signal', minApiMinor: 42 },
+  { route: 'POST /containers/{id}/restart', name: 'signal', minApiMinor: 42 },
+  { route: 'GET /images/json', name: 'shared-size', minApiMinor: 42 },
+  { route: 'GET /system/df', name: 'type', minApiMinor: 42 },
+  { route: 'POST /images/{name:.*}/push', name: 'platform', minApiMinor: 46 },
+  { route: 'GET /images/json', name: 'manifests', minApiMinor: 47 },
+  { route: 'GET /images/{name:.*}/json', name: 'manifests', minApiMinor: 48 },
+  { route: 'GET /images/{name:.*}/history', name: 'platform', minApiMinor: 48 },
+  { route: 'GET /images/{name:.*}/get', name: 'platform', minApiMinor: 48 },
+  { route: 'GET /images/get', name: 'platform', minApiMinor: 48 },
+  { route: 'POST /images/load', name: 'platform', minApiMinor: 48 },
+  { route: 'POST /build/prune', name: 'max-used-space', minApiMinor: 48 },
+  { route: 'POST /build/prune', name: 'min-free-space', minApiMinor: 48 },
+  { route: 'GET /images/{name:.*}/json', name: 'platform', minApiMinor: 49 },
+  { route: 'DELETE /images/{name:.*}', name: 'platforms', minApiMinor: 50 },
 ];
 
-/** API 1.42 made `POST /volumes/prune` spare volumes with names, unless the filter `all` is set. */
-const PRUNE_SPARES_NAMED = 42;
+/** Since API 1.42, `POST /volumes/prune` skips named volumes unless the `all` filter is set. */
+const PRUNE_ANONYMOUS_API_MINOR = 42;
 
-/** API 1.48 renamed `keep-storage` of `POST /build/prune`. */
-const RESERVED_SPACE = 48;
+/** API 1.48 renamed the `keep-storage` parameter of `POST /build/prune` to `reserved-space`. */
+const RESERVED_SPACE_API_MINOR = 48;
 
-/** Words that Docker reads as an absent flag. */
+/** Values that Docker treats as an unset flag. */
 const falseWords = new Set(['', '0', 'false', 'no', 'none']);
 
-/** The query for the engine; refuses what it is too old for, by name. */
-export function crossQuery(crossing: Crossing, query: string): string {
-  const route = crossing.endpoint;
-  const sent = new URLSearchParams(query);
+/** Translates a query string for the engine. Throws an error that names any parameter the engine is too old for. */
+export function translateQuery(translation: Translation, query: string): string {
+  const route = translation.endpoint;
+  const params = new URLSearchParams(query);
   for (const rule of newerParameters) {
-    if (rule.route !== route || !clientAloneHas(crossing, rule.needs)) continue;
-    const isUsed = sent.getAll(rule.name).some((value) => !falseWords.has(value.trim().toLowerCase()));
-    if (isUsed) throw tooOld(`the parameter "${rule.name}" of ${route}`, rule.needs, crossing);
+    if (rule.route !== route || !onlyClientHas(translation, rule.minApiMinor)) continue;
+    const isUsed = params.getAll(rule.name).some((value) => !falseWords.has(value.trim().toLowerCase()));
+    if (isUsed) throw engineTooOldError(`the parameter "${rule.name}" of ${route}`, rule.minApiMinor, translation);
   }
-  if (route === 'POST /volumes/prune') return crossVolumePrune(crossing, sent, query);
-  if (route === 'POST /build/prune' && clientAloneHas(crossing, RESERVED_SPACE)) {
-    const reserved = sent.get('reserved-space');
+  if (route === 'POST /volumes/prune') return translateVolumePrune(translation, params, query);
+  if (route === 'POST /build/prune' && onlyClientHas(translation, RESERVED_SPACE_API_MINOR)) {
+    const reserved = params.get('reserved-space');
     if (reserved === null) return query;
-    sent.delete('reserved-space');
-    sent.set('keep-storage', reserved);
-    return sent.toString();
+    params.delete('reserved-space');
+    params.set('keep-storage', reserved);
+    return params.toString();
   }
   return query;
 }
 
-/** Of volumes with names a wrong word here would take the data: an older engine prunes them all. */
-function crossVolumePrune(crossing: Crossing, sent: URLSearchParams, query: string): string {
-  const isNewerClient = clientAloneHas(crossing, PRUNE_SPARES_NAMED);
-  const isOlderClient = engineAloneHas(crossing, PRUNE_SPARES_NAMED);
+/**
+ * Translates the `all` filter of a volume prune. A mistake here would lose data, because older engines also prune named
+ * volumes.
+ */
+function translateVolumePrune(translation: Translation, params: URLSearchParams, query: string): string {
+  const isNewerClient = onlyClientHas(translation, PRUNE_ANONYMOUS_API_MINOR);
+  const isOlderClient = onlyEngineHas(translation, PRUNE_ANONYMOUS_API_MINOR);
   if (!isNewerClient && !isOlderClient) return query;
-  const filters = parseFilters(sent.get('filters'));
-  // Not readable: the engine refuses it in its own words before it prunes anything.
+  const filters = parseFilters(params.get('filters'));
+  // The engine rejects malformed filters before it prunes anything.
   if (filters === undefined) return query;
   if (isOlderClient) {
-    sent.set('filters', JSON.stringify({ ...filters, all: ['1'] }));
-    return sent.toString();
+    params.set('filters', JSON.stringify({ ...filters, all: ['1'] }));
+    return params.toString();
   }
   const { all, ...others } = filters;
-  if (!valuesOf(all).some((value) => ['1', 'true', 't', 'T', 'TRUE', 'True'].includes(value))) {
+  if (!filterValues(all).some((value) => ['1', 'true', 't', 'T', 'TRUE', 'True'].includes(value))) {
     throw apiError('engine-volume-prune-anonymous', {
-      needs: versionText(PRUNE_SPARES_NAMED),
-      has: versionText(crossing.engine),
+      required: formatApiVersion(PRUNE_ANONYMOUS_API_MINOR),
+      actual: formatApiVersion(translation.engine),
     });
   }
-  sent.set('filters', JSON.stringify(others));
-  return sent.toString();
+  params.set('filters', JSON.stringify(others));
+  return params.toString();
 }
 
 function parseFilters(text: string | null): Readonly<Record<string, unknown>> | undefined {
   if (text === null || text === '') return {};
   try {
     const parsed: unknown = JSON.parse(text);
-    // An object that is no list has string keys.
+    // A non-array object has string keys.
     return typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed)
       ? (parsed as Record<string, unknown>)
       : undefined;
@@ -94,12 +99,16 @@ function parseFilters(text: string | null): Readonly<Record<string, unknown>> | 
   }
 }
 
-/** The values of a filter: a list, or, as older clients send it, an object whose keys they are. */
-function valuesOf(filter: unknown): readonly string[] {
+/** Returns a filter's values, which clients send either as a list or as the keys of an object. */
+function filterValues(filter: unknown): readonly string[] {
   if (Array.isArray(filter)) return filter.map(String);
   return typeof filter === 'object' && filter !== null ? Object.keys(filter) : [];
 }
 
-function tooOld(field: string, needs: number, { engine }: Crossing): RucheError {
-  return engineError('engine-field-too-old', { field, needs: versionText(needs), has: versionText(engine) });
+function engineTooOldError(field: string, minApiMinor: number, { engine }: Translation): RucheError {
+  return engineError('engine-field-too-old', {
+    field,
+    required: formatApiVersion(minApiMinor),
+    supported: formatApiVersion(engine),
+  });
 }

@@ -1,12 +1,13 @@
 import type { Duplex } from 'node:stream';
 
-/** Once one side is gone, the other has this long to take what is left for it. */
+/** After one side closes, the other has this many milliseconds to read its remaining data. */
 const LINGER_MS = 30_000;
 
 /**
- * Joins two sockets: what one sends goes to the other, as fast as that takes it. An end of one direction is passed on and the other
- * direction goes on (`echo x | docker run -i`); when one is gone the other still gets what is left, then goes too; an error of
- * one closes the other. Resolves when both are closed.
+ * Relays data between two sockets with backpressure, and resolves when both are closed.
+ *
+ * A half-close is forwarded while the other direction stays open, as `echo x | docker run -i` requires. When one socket
+ * closes, the other is flushed and then closed. An error on one socket closes the other immediately.
  */
 export function relay(client: Duplex, engine: Duplex, signal: AbortSignal): Promise<void> {
   const closeBoth = () => {
@@ -17,28 +18,28 @@ export function relay(client: Duplex, engine: Duplex, signal: AbortSignal): Prom
   else signal.addEventListener('abort', closeBoth, { once: true });
   client.pipe(engine);
   engine.pipe(client);
-  return Promise.all([gone(client, engine), gone(engine, client)]).then(() =>
+  return Promise.all([propagateClose(client, engine), propagateClose(engine, client)]).then(() =>
     signal.removeEventListener('abort', closeBoth),
   );
 }
 
-/** Resolves when `socket` is closed, having told `other`. */
-function gone(socket: Duplex, other: Duplex): Promise<void> {
+/** Waits for `socket` to close, and then closes `other`. */
+function propagateClose(socket: Duplex, other: Duplex): Promise<void> {
   return new Promise((resolve) => {
-    const closed = () => {
+    const onClose = () => {
       if (socket.errored !== null && !socket.readableEnded) other.destroy();
-      else finish(other);
+      else closeGracefully(other);
       resolve();
     };
-    // A reset by a peer that went away is how these streams may end; `close` follows.
+    // A connection reset is a normal way for a raw stream to end. A `close` event follows.
     socket.on('error', () => socket.destroy());
-    if (socket.closed) closed();
-    else socket.once('close', closed);
+    if (socket.closed) onClose();
+    else socket.once('close', onClose);
   });
 }
 
-/** Lets a socket send what it holds and its peer close; what the peer still says goes nowhere. */
-function finish(socket: Duplex): void {
+/** Flushes and ends a socket, and discards any further input until the peer closes. */
+function closeGracefully(socket: Duplex): void {
   if (socket.destroyed) return;
   const timer = setTimeout(() => socket.destroy(), LINGER_MS);
   socket.once('close', () => clearTimeout(timer));

@@ -1,63 +1,65 @@
 import { parseExact } from '../../engine/docker/index.ts';
 import { encodeJson } from '../../model/index.ts';
-import { type Crossing, clientAloneHas, engineAloneHas } from './translation.ts';
+import { onlyClientHas, onlyEngineHas, type Translation } from './translation.ts';
 
 type Document = Readonly<Record<string, unknown>>;
-type Bridge = (crossing: Crossing, document: unknown) => unknown;
+type Translator = (translation: Translation, document: unknown) => unknown;
 
-/** Answers whose fields differ by version in ways that clients see, by route. */
-const bridges: Readonly<Record<string, Bridge>> = {
-  'GET /images/json': (crossing, document) => eachObject(document, (image) => bridgeSize(crossing, image)),
-  'GET /images/{name:.*}/json': (crossing, document) => eachObject(document, (image) => bridgeImage(crossing, image)),
-  'GET /containers/{id}/json': (crossing, document) =>
-    eachObject(document, (container) => bridgeContainer(crossing, container)),
-  'GET /system/df': (crossing, document) => eachObject(document, (usage) => bridgeUsage(crossing, usage)),
+/** Translators for responses whose fields differ between API versions, by endpoint. */
+const translators: Readonly<Record<string, Translator>> = {
+  'GET /images/json': (translation, document) => eachObject(document, (image) => translateSize(translation, image)),
+  'GET /images/{name:.*}/json': (translation, document) =>
+    eachObject(document, (image) => translateImage(translation, image)),
+  'GET /containers/{id}/json': (translation, document) =>
+    eachObject(document, (container) => translateContainer(translation, container)),
+  'GET /system/df': (translation, document) => eachObject(document, (usage) => translateUsage(translation, usage)),
 };
 
-/** Fields that API 1.50 took out of an image's configuration: they belong to containers. */
+/** Container-only fields that API 1.50 removed from image configurations. */
 const containerOnlyFields = [
   ...['Hostname', 'Domainname', 'AttachStdin', 'AttachStdout', 'AttachStderr', 'Tty', 'OpenStdin', 'StdinOnce'],
   ...['Image', 'MacAddress', 'NetworkDisabled', 'StopTimeout'],
 ];
 
-const VIRTUAL_SIZE_GONE = 44;
-const IMAGE_CONTAINER_GONE = 45;
+const VIRTUAL_SIZE_REMOVED = 44;
+const IMAGE_CONTAINER_REMOVED = 45;
 const IMAGE_CONFIG_TRIMMED = 50;
-/** Also `BuilderSize` of `GET /system/df`. */
-const KERNEL_MEMORY_GONE = 42;
+/** API 1.42 also removed `BuilderSize` from `GET /system/df`. */
+const KERNEL_MEMORY_REMOVED = 42;
 
-/** Whether the engine's answer must be read and rewritten before the client gets it. */
-export function hasAnswerRules(crossing: Crossing): boolean {
-  return crossing.client !== crossing.engine && bridges[crossing.endpoint] !== undefined;
+/** Returns whether the engine's response must be translated for the client. */
+export function hasResponseRules(translation: Translation): boolean {
+  return translation.client !== translation.engine && translators[translation.endpoint] !== undefined;
 }
 
-/** The answer's JSON as an engine of the client's version would have written it. */
-export function crossAnswer(crossing: Crossing, text: string): string {
-  const bridge = bridges[crossing.endpoint];
-  return bridge === undefined ? text : `${encodeJson(bridge(crossing, parseExact(text)))}\n`;
+/** Rewrites a JSON response to match the client's API version. */
+export function translateResponse(translation: Translation, text: string): string {
+  const translate = translators[translation.endpoint];
+  return translate === undefined ? text : `${encodeJson(translate(translation, parseExact(text)))}\n`;
 }
 
-function eachObject(document: unknown, bridge: (object: Document) => Document): unknown {
-  if (Array.isArray(document)) return document.map((item) => eachObject(item, bridge));
-  // An object that is no list has string keys.
-  return typeof document === 'object' && document !== null ? bridge(document as Document) : document;
+function eachObject(document: unknown, translate: (object: Document) => Document): unknown {
+  if (Array.isArray(document)) return document.map((item) => eachObject(item, translate));
+  // A non-array object has string keys.
+  return typeof document === 'object' && document !== null ? translate(document as Document) : document;
 }
 
-function bridgeSize(crossing: Crossing, image: Document): Document {
-  if (clientAloneHas(crossing, VIRTUAL_SIZE_GONE)) return without(image, ['VirtualSize']);
-  if (engineAloneHas(crossing, VIRTUAL_SIZE_GONE)) return { ...image, VirtualSize: image.Size };
+function translateSize(translation: Translation, image: Document): Document {
+  if (onlyClientHas(translation, VIRTUAL_SIZE_REMOVED)) return without(image, ['VirtualSize']);
+  if (onlyEngineHas(translation, VIRTUAL_SIZE_REMOVED)) return { ...image, VirtualSize: image.Size };
   return image;
 }
 
-function bridgeImage(crossing: Crossing, image: Document): Document {
-  let bridged = bridgeSize(crossing, image);
-  if (clientAloneHas(crossing, IMAGE_CONTAINER_GONE)) bridged = without(bridged, ['Container', 'ContainerConfig']);
-  if (!clientAloneHas(crossing, IMAGE_CONFIG_TRIMMED)) return bridged;
-  return { ...bridged, Config: eachObject(bridged.Config, (config) => without(config, containerOnlyFields)) };
+function translateImage(translation: Translation, image: Document): Document {
+  let translated = translateSize(translation, image);
+  if (onlyClientHas(translation, IMAGE_CONTAINER_REMOVED))
+    translated = without(translated, ['Container', 'ContainerConfig']);
+  if (!onlyClientHas(translation, IMAGE_CONFIG_TRIMMED)) return translated;
+  return { ...translated, Config: eachObject(translated.Config, (config) => without(config, containerOnlyFields)) };
 }
 
-function bridgeContainer(crossing: Crossing, container: Document): Document {
-  if (!clientAloneHas(crossing, KERNEL_MEMORY_GONE)) return container;
+function translateContainer(translation: Translation, container: Document): Document {
+  if (!onlyClientHas(translation, KERNEL_MEMORY_REMOVED)) return container;
   const HostConfig = eachObject(container.HostConfig, (config) =>
     without(
       config,
@@ -67,10 +69,10 @@ function bridgeContainer(crossing: Crossing, container: Document): Document {
   return { ...container, HostConfig };
 }
 
-function bridgeUsage(crossing: Crossing, usage: Document): Document {
-  const Images = eachObject(usage.Images, (image) => bridgeSize(crossing, image));
-  const bridged = 'Images' in usage ? { ...usage, Images } : usage;
-  return clientAloneHas(crossing, KERNEL_MEMORY_GONE) ? without(bridged, ['BuilderSize']) : bridged;
+function translateUsage(translation: Translation, usage: Document): Document {
+  const Images = eachObject(usage.Images, (image) => translateSize(translation, image));
+  const translated = 'Images' in usage ? { ...usage, Images } : usage;
+  return onlyClientHas(translation, KERNEL_MEMORY_REMOVED) ? without(translated, ['BuilderSize']) : translated;
 }
 
 function without(object: Document, names: readonly string[]): Document {

@@ -1,9 +1,12 @@
-import { type EngineConnection, memberOf, parseExact, versionText } from '../../engine/docker/index.ts';
+import { type EngineConnection, formatApiVersion, getField, parseExact } from '../../engine/docker/index.ts';
 import { streamContentType } from '../http/raw-stream.ts';
 import { parseDocument } from './body-rules.ts';
-import { type Crossing, clientAloneHas, engineAloneHas } from './translation.ts';
+import { onlyClientHas, onlyEngineHas, type Translation } from './translation.ts';
 
-/** API 1.42 gave the framed stream a content type of its own; clients of it tell frames from raw bytes by that. */
+/**
+ * API 1.42 introduced a separate content type for multiplexed streams, which newer clients use to distinguish them from
+ * raw ones.
+ */
 const MULTIPLEXED_TYPE = 42;
 
 const containerStreams = new Set([
@@ -13,23 +16,23 @@ const containerStreams = new Set([
 ]);
 const EXEC_START = 'POST /exec/{id}/start';
 
-/** The content type of a stream of output where the client's version names it otherwise than the engine; else `undefined`. */
-export async function bridgedStreamType(
-  crossing: Crossing,
-  passed: { readonly path: string; readonly body: Buffer | undefined; readonly signal: AbortSignal },
+/** Returns the stream content type that the client expects, or `undefined` if the engine's needs no translation. */
+export async function translatedStreamType(
+  translation: Translation,
+  request: { readonly path: string; readonly body: Buffer | undefined; readonly signal: AbortSignal },
   connection: EngineConnection,
 ): Promise<string | undefined> {
-  const { endpoint: name, client, engine } = crossing;
+  const { endpoint: name, client, engine } = translation;
   if (name !== EXEC_START && !containerStreams.has(name)) return undefined;
-  if (engineAloneHas(crossing, MULTIPLEXED_TYPE)) return streamContentType(true, client);
-  if (!clientAloneHas(crossing, MULTIPLEXED_TYPE)) return undefined;
+  if (onlyEngineHas(translation, MULTIPLEXED_TYPE)) return streamContentType(true, client);
+  if (!onlyClientHas(translation, MULTIPLEXED_TYPE)) return undefined;
   if (name === EXEC_START)
-    return streamContentType(memberOf(parseDocument(passed.body ?? Buffer.alloc(0)), 'Tty') === true, client);
-  const [, , id = ''] = passed.path.split('/');
+    return streamContentType(getField(parseDocument(request.body ?? Buffer.alloc(0)), 'Tty') === true, client);
+  const [, , id = ''] = request.path.split('/');
   const hasTerminal = await hasContainerTerminal(
     connection,
-    `/v${versionText(engine)}/containers/${encodeURIComponent(id)}/json`,
-    passed.signal,
+    `/v${formatApiVersion(engine)}/containers/${encodeURIComponent(id)}/json`,
+    request.signal,
   );
   return hasTerminal === undefined ? undefined : streamContentType(hasTerminal, client);
 }
@@ -39,29 +42,40 @@ async function hasContainerTerminal(
   path: string,
   signal: AbortSignal,
 ): Promise<boolean | undefined> {
-  const { statusCode, body } = await connection.forwardWhole({ method: 'GET', path, headers: {}, body: null, signal });
-  // The answer to the request itself will say what is wrong.
+  const { statusCode, body } = await connection.forwardBuffered({
+    method: 'GET',
+    path,
+    headers: {},
+    body: null,
+    signal,
+  });
+  // If the inspect fails, the proxied request reports the error.
   return statusCode === 200
-    ? memberOf(memberOf(parseExact(body.toString('utf8')), 'Config'), 'Tty') === true
+    ? getField(getField(parseExact(body.toString('utf8')), 'Config'), 'Tty') === true
     : undefined;
 }
 
-/** API 1.42 lets `exec` begin with the size of the client's terminal; an older engine is told right after the start. */
+/**
+ * API 1.42 added the initial terminal size to `exec`. With an older engine, the proxy resizes right after the start.
+ */
 const CONSOLE_SIZE = 42;
 
-/** The call that gives a started exec its terminal's size, where the engine did not take it from the body. */
-export function resizeAfterStart(crossing: Crossing, path: string, body: Buffer): string | undefined {
-  if (crossing.endpoint !== 'POST /exec/{id}/start' || !clientAloneHas(crossing, CONSOLE_SIZE)) return undefined;
+/** Returns the path of the resize request to send after an exec starts, or `undefined` if none is needed. */
+export function resizeAfterStart(translation: Translation, path: string, body: Buffer): string | undefined {
+  if (translation.endpoint !== 'POST /exec/{id}/start' || !onlyClientHas(translation, CONSOLE_SIZE)) return undefined;
   const parsed = parseDocument(body);
-  const size = memberOf(parsed, 'ConsoleSize');
-  if (memberOf(parsed, 'Tty') !== true || !Array.isArray(size)) return undefined;
+  const size = getField(parsed, 'ConsoleSize');
+  if (getField(parsed, 'Tty') !== true || !Array.isArray(size)) return undefined;
   const [height, width] = size.map(Number);
   if (!(Number(height) > 0 && Number(width) > 0)) return undefined;
   const [, , id = ''] = path.split('/');
-  return `/v${versionText(crossing.engine)}/exec/${encodeURIComponent(id)}/resize?h=${height}&w=${width}`;
+  return `/v${formatApiVersion(translation.engine)}/exec/${encodeURIComponent(id)}/resize?h=${height}&w=${width}`;
 }
 
-/** Resizes. That it failed is no reason to end a stream that runs: the program may have ended already. */
+/**
+ * Sends a resize request and returns whether it succeeded. A failure must not end the stream, because the process may
+ * simply have exited.
+ */
 export async function resize(connection: EngineConnection, path: string, signal: AbortSignal): Promise<boolean> {
   try {
     const reply = await connection.forward({ method: 'POST', path, headers: {}, body: null, signal });

@@ -1,30 +1,30 @@
 import type { ApiVersions } from '../../engine/docker/index.ts';
 import type { EngineEndpoint } from '../engine-routes.ts';
 
-/** A request on its way from a client of one API version to an engine of another. */
-export interface Crossing {
+/** The endpoint and the two API versions between which a proxied request is translated. */
+export interface Translation {
   readonly endpoint: EngineEndpoint;
-  /** Minor of the version that the client speaks. */
+  /** The client's minor API version. */
   readonly client: number;
-  /** Minor of the version in which the engine is asked. */
+  /** The minor API version used with the engine. */
   readonly engine: number;
 }
 
 /**
- * The engine is asked in the client's own version where it speaks that, since nobody translates better than the engine itself; else
- * in the nearest that it speaks, and the difference is ours to bridge.
+ * Chooses the minor API version to use with the engine. It is the client's version if the engine supports it, because
+ * the engine handles compatibility best. Otherwise it is the nearest supported version, and the proxy translates.
  */
 export function engineMinorFor(client: number, versions: ApiVersions): number {
   return Math.max(versions.oldest, Math.min(client, versions.newest));
 }
 
-export const isNewerClient = ({ client, engine }: Crossing): boolean => client > engine;
-export const isOlderClient = ({ client, engine }: Crossing): boolean => client < engine;
+export const isNewerClient = ({ client, engine }: Translation): boolean => client > engine;
+export const isOlderClient = ({ client, engine }: Translation): boolean => client < engine;
 
-/** Whether a change of this version lies between a newer client and an older engine. */
-export const clientAloneHas = ({ client, engine }: Crossing, minor: number): boolean =>
+/** Returns whether the client's version includes a change made in `minor` and the engine's does not. */
+export const onlyClientHas = ({ client, engine }: Translation, minor: number): boolean =>
   client >= minor && engine < minor;
 
-/** Whether a change of this version lies between an older client and a newer engine. */
-export const engineAloneHas = ({ client, engine }: Crossing, minor: number): boolean =>
+/** Returns whether the engine's version includes a change made in `minor` and the client's does not. */
+export const onlyEngineHas = ({ client, engine }: Translation, minor: number): boolean =>
   client < minor && engine >= minor;

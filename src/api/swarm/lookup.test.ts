@@ -4,7 +4,7 @@ import { type Change, Store } from '../../store/index.ts';
 import { findObject, taskName } from './lookup.ts';
 
 const meta = { Version: { Index: 0 }, CreatedAt: '', UpdatedAt: '' };
-const id = (start: string) => start.padEnd(25, '0');
+const id = (prefix: string) => prefix.padEnd(25, '0');
 
 let store = new Store();
 
@@ -17,7 +17,7 @@ const put = (...changes: readonly Change[]) =>
   });
 
 const service = (ID: string, Name: string) =>
-  ({ ...meta, ID, Spec: { Name, TaskTemplate: {} }, Internal: { Revision: 0, SpecVersion: 0 } }) as unknown as Service; // an id of the test's
+  ({ ...meta, ID, Spec: { Name, TaskTemplate: {} }, Internal: { Revision: 0, SpecVersion: 0 } }) as unknown as Service; // Partial fixture with a fake ID.
 const node = (ID: string, Hostname: string) =>
   ({
     ...meta,
@@ -26,9 +26,9 @@ const node = (ID: string, Hostname: string) =>
     Description: { Hostname },
     Status: { State: 'ready' },
     Internal: { Revision: 0 },
-  }) as unknown as Node; // as above
+  }) as unknown as Node; // Partial fixture with a fake ID.
 const config = (ID: string, Name: string) =>
-  ({ ...meta, ID, Spec: { Name }, Internal: { Revision: 0 } }) as unknown as Config; // as above
+  ({ ...meta, ID, Spec: { Name }, Internal: { Revision: 0 } }) as unknown as Config; // Partial fixture with a fake ID.
 
 beforeEach(() => {
   store = new Store();
@@ -42,26 +42,26 @@ beforeEach(() => {
 });
 
 describe('findObject', () => {
-  test('takes the full id, then the full name, then a prefix of the id', () => {
+  test('matches by full ID, then by full name, then by ID prefix', () => {
     expect(findObject(store, 'service', id('aaa1')).ID).toBe(id('aaa1'));
     expect(findObject(store, 'service', 'web').ID).toBe(id('aaa1'));
     expect(findObject(store, 'service', 'aaa1').ID).toBe(id('aaa2'));
     expect(findObject(store, 'service', 'aaa10').ID).toBe(id('aaa1'));
   });
 
-  test('names keep their case, but those of configs and secrets', () => {
+  test('matches names case-sensitively, except for configs and secrets', () => {
     expect(() => findObject(store, 'service', 'WEB')).toThrow('service WEB not found');
     expect(findObject(store, 'config', 'SETTINGS').ID).toBe(id('c1'));
   });
 
-  test('none is 404, several are 400', () => {
+  test('fails with 404 for no match and 400 for several matches', () => {
     expect(() => findObject(store, 'service', 'we')).toThrow(expect.objectContaining({ kind: 'notFound' }));
     expect(() => findObject(store, 'service', '')).toThrow('service  not found');
     expect(() => findObject(store, 'service', 'aaa')).toThrow('service aaa is ambiguous (2 matches found)');
     expect(() => findObject(store, 'node', 'twin')).toThrow('node twin is ambiguous (2 matches found)');
   });
 
-  test('a task answers to its display name, also after its service is gone', () => {
+  test('finds a task by its display name, and keeps the name after the service is removed', () => {
     const task = {
       ...meta,
       ID: id('t1'),
@@ -70,7 +70,7 @@ describe('findObject', () => {
       Status: { Timestamp: '', State: 'new', Message: 'created' },
       DesiredState: 'running',
       Internal: { Revision: 0, SpecVersion: 1, AppliedAt: 0 },
-    } as unknown as Task; // an id of the test's
+    } as unknown as Task; // Partial fixture with a fake ID.
     put({ kind: 'put', table: 'task', object: task });
     expect(findObject(store, 'task', `web.3.${id('t1')}`).ID).toBe(id('t1'));
     expect(() => findObject(store, 'task', 'web.3')).toThrow('task web.3 not found');

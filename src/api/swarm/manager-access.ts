@@ -4,11 +4,13 @@ import { type Outcome, storeError, type Transaction, type View } from '../../sto
 import { apiError } from '../errors.ts';
 import type { ManagerPort, SwarmControl } from '../ports.ts';
 
-/** A write that lost against another one is decided again on the new state this often before the client is told. */
+/** Maximum number of attempts at a write that conflicts with concurrent writes, before the client receives an error. */
 const MAX_ATTEMPTS = 10;
 
-/** The cluster's state, or the reason why this node can't show it (behaviour reference 2.2). */
-export function managerOf(swarm: SwarmControl): ManagerPort {
+/**
+ * Returns the local manager. If this node is not an active manager, throws the error that Docker returns in that state.
+ */
+export function requireManager(swarm: SwarmControl): ManagerPort {
   const manager = swarm.manager();
   if (manager !== undefined) return manager;
   const membership = swarm.membership();
@@ -18,7 +20,7 @@ export function managerOf(swarm: SwarmControl): ManagerPort {
     case 'locked':
       throw modelError('swarm-locked');
     case 'pending':
-      // A worker that looks for its managers is no manager that is being prepared.
+      // A worker that is still connecting to its managers must not report "manager is being prepared".
       throw apiError(membership.isManager === false ? 'worker-not-manager' : 'manager-not-ready');
     case 'error':
       if (membership.certificatesExpired === true) throw apiError('swarm-certificates-expired');
@@ -28,30 +30,33 @@ export function managerOf(swarm: SwarmControl): ManagerPort {
   }
 }
 
-/** A view that holds everything committed before the call. */
-export async function freshView(swarm: SwarmControl, signal: AbortSignal): Promise<View> {
-  const manager = managerOf(swarm);
+/** Returns a view that includes everything committed before the call (a linearizable read). */
+export async function consistentView(swarm: SwarmControl, signal: AbortSignal): Promise<View> {
+  const manager = requireManager(swarm);
   await manager.readBarrier(signal);
   return manager.view();
 }
 
 /**
- * Commits what `build` makes of the view. A lost `version` precondition is the client's stale version (Swarm's `update out of
- * sequence`); any other is decided again on what is there now, where `build` finds the true reason or none.
+ * Commits the transaction that `build` creates from the current view.
+ *
+ * A failed `version` precondition means that the client's version is stale, and is reported as Swarm's `update out of
+ * sequence`. After any other failed precondition, `build` runs again on the new state, where it either succeeds or
+ * throws a specific error.
  */
 export async function commit(
   swarm: SwarmControl,
   signal: AbortSignal,
-  what: string,
+  objectLabel: string,
   build: (view: View, now: Instant) => Transaction,
 ): Promise<Extract<Outcome, { applied: true }>> {
-  const manager = managerOf(swarm);
-  // What the client was told by another manager need not be here yet.
+  const manager = requireManager(swarm);
+  // The client may have read newer state from another manager, so catch up first.
   await manager.readBarrier(signal);
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
     const outcome = await manager.update(build, signal);
     if (outcome.applied) return outcome;
     if (outcome.failed.kind === 'version') throw apiError('update-out-of-sequence');
   }
-  throw storeError('changed-meanwhile', { object: what });
+  throw storeError('concurrent-update', { object: objectLabel });
 }

@@ -1,18 +1,19 @@
-import { demotionConditions, nodeRemoval } from '../../control/index.ts';
+import { demotionPreconditions, nodeRemoval } from '../../control/index.ts';
 import { acceptNodeSpec, type Node, type NodeSpec, nameOf, nodeSpecSchema } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
-import { flag, versionOf } from '../http/query.ts';
+import { flag, parseVersionParam } from '../http/query.ts';
 import { type ApiResponse, empty, json, list } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { findObject } from './lookup.ts';
-import { commit, freshView, managerOf } from './manager-access.ts';
-import { showNode } from './representation.ts';
+import { commit, consistentView, requireManager } from './manager-access.ts';
+import { toApiNode } from './representation.ts';
 
+/** Routes for `docker node`. */
 export function nodeRoutes(ports: ApiPorts): readonly Route[] {
   return [
     route('GET /nodes', 'node', 'list', (exchange) => listNodes(ports, exchange)),
@@ -24,24 +25,24 @@ export function nodeRoutes(ports: ApiPorts): readonly Route[] {
 
 async function listNodes(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const filters = parseFilters(exchange.query);
-  const view = await freshView(ports.swarm, exchange.signal);
+  const view = await consistentView(ports.swarm, exchange.signal);
   const matches = nodeFilter(filters);
-  const manager = managerOf(ports.swarm);
-  return list(view.list('node'), (node) => (matches(node) ? showNode(manager, node, exchange.apiMinor) : undefined));
+  const manager = requireManager(ports.swarm);
+  return list(view.list('node'), (node) => (matches(node) ? toApiNode(manager, node, exchange.apiMinor) : undefined));
 }
 
 async function inspectNode(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  const view = await freshView(ports.swarm, exchange.signal);
+  const view = await consistentView(ports.swarm, exchange.signal);
   const node = findObject(view, 'node', exchange.param('id'));
-  return json(showNode(managerOf(ports.swarm), node, exchange.apiMinor));
+  return json(toApiNode(requireManager(ports.swarm), node, exchange.apiMinor));
 }
 
 async function updateNode(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  const sent = await readDocument(exchange, nodeSpecSchema, MAX_SPEC_BYTES);
-  const version = versionOf(exchange.query, 'node');
+  const requested = await readDocument(exchange, nodeSpecSchema, MAX_SPEC_BYTES);
+  const version = parseVersionParam(exchange.query, 'node');
   await commit(ports.swarm, exchange.signal, 'the node', (view) => {
     const node = findObject(view, 'node', exchange.param('id'));
-    return nodeUpdate(view, node, sent as NodeSpec, version); // decoded by the schema that NodeSpec derives from
+    return buildNodeUpdate(view, node, requested as NodeSpec, version); // NodeSpec is derived from the schema that decoded the body.
   });
   return empty();
 }
@@ -58,8 +59,8 @@ const filterKeys = ['id', 'name', 'label', 'node.label', 'role', 'membership'];
 
 function nodeFilter(filters: Filters): (node: Node) => boolean {
   allowKeys(filters, ...filterKeys);
-  requireWords(filters, 'role', ['worker', 'manager']);
-  requireWords(filters, 'membership', ['accepted', 'pending']);
+  checkFilterValues(filters, 'role', ['worker', 'manager']);
+  checkFilterValues(filters, 'membership', ['accepted', 'pending']);
   return (node) =>
     anyValue(filters, 'id', (prefix) => node.ID.startsWith(prefix)) &&
     anyValue(filters, 'name', (prefix) => nameOf('node', node).startsWith(prefix)) &&
@@ -69,20 +70,23 @@ function nodeFilter(filters: Filters): (node: Node) => boolean {
     anyValue(filters, 'membership', (membership) => node.Internal.Membership === membership.toLowerCase());
 }
 
-function requireWords(filters: Filters, key: string, words: readonly string[]): void {
+function checkFilterValues(filters: Filters, key: string, allowed: readonly string[]): void {
   for (const value of filters.get(key) ?? []) {
-    if (!words.includes(value.toLowerCase())) throw apiError('invalid-filter-value', { key, value });
+    if (!allowed.includes(value.toLowerCase())) throw apiError('invalid-filter-value', { key, value });
   }
 }
 
 /**
- * What an update of a node's spec writes. `version` is the client's: the store refuses it when it is not the node's. Swarm resets
- * the membership to `pending` on every update through its API; kept, since filters show it (behaviour reference 1.5).
+ * Builds the transaction that updates a node's spec. The store rejects it if the client's `version` is not the node's
+ * current version.
+ *
+ * Swarm resets the membership to `pending` on every update through its API. Ruche does the same, because the
+ * `membership` filter makes it visible.
  */
-function nodeUpdate(view: View, node: Node, sent: NodeSpec, version: number): Transaction {
-  const spec = acceptNodeSpec(sent);
+function buildNodeUpdate(view: View, node: Node, requested: NodeSpec, version: number): Transaction {
+  const spec = acceptNodeSpec(requested);
   if (version !== node.Version.Index) throw apiError('update-out-of-sequence');
-  const conditions = node.Spec.Role === 'manager' && spec.Role === 'worker' ? demotionConditions(view, node) : [];
+  const conditions = node.Spec.Role === 'manager' && spec.Role === 'worker' ? demotionPreconditions(view, node) : [];
   const Internal = { ...node.Internal, Membership: 'pending' as const };
   return {
     preconditions: [

@@ -3,7 +3,7 @@ import { apiError } from '../errors.ts';
 import { json } from '../http/response.ts';
 import { failWith, type Route, route } from '../http/route.ts';
 
-const unsupported = failWith(() => baseError('not-built-yet', { what: 'managing plugins (docker plugin)' }));
+const unsupported = failWith(() => baseError('not-implemented', { what: 'managing plugins (docker plugin)' }));
 
 /** Plugins cannot be installed. Lookups return 404 instead of 501, because `docker inspect` tries plugins after all other types. */
 export const pluginRoutes: readonly Route[] = [

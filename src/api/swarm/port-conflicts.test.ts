@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { cluster, put, write } from '../../../test/support/store/fixtures.ts';
 import type { Node } from '../../model/index.ts';
-import { keptPorts, withKeptPorts, withOwnPorts } from './port-conflicts.ts';
+import { findPortConflicts, statusWithPortConflicts, withPortConflicts } from './port-conflicts.ts';
 
-/** Two tasks of a service that publishes two ports, on the first of three nodes. */
-function world() {
+/** Creates three nodes and a service with published ports. Both of its tasks are on the first node. */
+function setup() {
   const store = cluster({
     nodes: [{ hostname: 'a' }, { hostname: 'b' }, { hostname: 'c' }],
     service: {},
@@ -21,28 +21,33 @@ function world() {
     { PublishedPort: 80, TargetPort: 80, PublishMode: 'host' },
   ] as const;
   write(store, [put('service', { ...service, Endpoint: { Ports } })]);
-  const keep = (id: string, KeptPorts: readonly string[], State: Node['Status']['State'] = 'ready') => {
+  const reportConflicts = (
+    id: string,
+    ConflictingPorts: readonly string[],
+    State: Node['Status']['State'] = 'ready',
+  ) => {
     const node = store.get('node', id);
     if (node === undefined) throw new Error('no such node');
-    const Description = { ...node.Description, Internal: { KeptPorts } };
+    const Description = { ...node.Description, Internal: { ConflictingPorts } };
     write(store, [put('node', { ...node, Description, Status: { State } })]);
-    return withOwnPorts({ ...node, Description, Status: { State } }).Message;
+    return statusWithPortConflicts({ ...node, Description, Status: { State } }).Message;
   };
-  /** What its tasks say, in order. */
-  const said = () => [...store.list('task')].map((task) => withKeptPorts(store, task, keptPorts(store)).Status.Err);
-  return { keep, said };
+  /** Returns the error field of each task, in order. */
+  const taskErrors = () =>
+    [...store.list('task')].map((task) => withPortConflicts(store, task, findPortConflicts(store)).Status.Err);
+  return { reportConflicts, taskErrors };
 }
 
-test('a task that runs says which ports of its service nodes leave to their programs, as long as they do', () => {
-  const { keep, said } = world();
-  expect(said()).toEqual([undefined, undefined]);
-  expect(keep('node2', ['tcp/22', 'tcp/80'])).toContain('tcp/22, tcp/80');
-  expect(said()).toEqual(['port 22/tcp is taken on b: a program listens there', undefined]);
-  keep('node3', ['tcp/22', 'udp/53']);
-  expect(said()[0]).toBe(
-    'port 22/tcp is taken on b and 1 more: a program listens there; port 53/udp is taken on c: a program listens there',
+test('reports port conflicts on a running task for as long as nodes report them', () => {
+  const { reportConflicts, taskErrors } = setup();
+  expect(taskErrors()).toEqual([undefined, undefined]);
+  expect(reportConflicts('node2', ['tcp/22', 'tcp/80'])).toContain('tcp/22, tcp/80');
+  expect(taskErrors()).toEqual(['port 22/tcp is taken on b: a host process is listening on it', undefined]);
+  reportConflicts('node3', ['tcp/22', 'udp/53']);
+  expect(taskErrors()[0]).toBe(
+    'port 22/tcp is taken on b and 1 more: a host process is listening on it; port 53/udp is taken on c: a host process is listening on it',
   );
-  expect(keep('node3', ['udp/53'], 'down')).toBeUndefined();
-  expect(keep('node2', [])).toBeUndefined();
-  expect(said()).toEqual([undefined, undefined]);
+  expect(reportConflicts('node3', ['udp/53'], 'down')).toBeUndefined();
+  expect(reportConflicts('node2', [])).toBeUndefined();
+  expect(taskErrors()).toEqual([undefined, undefined]);
 });

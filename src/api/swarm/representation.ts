@@ -11,49 +11,52 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { ManagerPort } from '../ports.ts';
-import { withOwnPorts } from './port-conflicts.ts';
+import { statusWithPortConflicts } from './port-conflicts.ts';
 
-/** Objects as a client of some API version sees them: `present` of the model is the only way out; this joins what it needs. */
-export type Shown = Readonly<Record<string, unknown>>;
+/**
+ * An object as the API returns it to a client of a particular API version. The model's `present` does the conversion;
+ * the functions in this file supply the related data that it needs.
+ */
+export type ApiObject = Readonly<Record<string, unknown>>;
 
-export function showService(service: Service, apiMinor: number): Shown {
+export function toApiService(service: Service, apiMinor: number): ApiObject {
   return present('service', service, apiMinor);
 }
 
-/** A task with the spec of its template, which lives as long as the task. */
-export function showTask(view: View, task: Task, apiMinor: number): Shown {
+/** Converts a task, adding the spec from its template. The template is retained for as long as the task exists. */
+export function toApiTask(view: View, task: Task, apiMinor: number): ApiObject {
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
   return present('task', task, apiMinor, { template, networkOf: (id) => view.get('network', id) });
 }
 
-/** A node with its place among the managers, and the published ports that it keeps to itself. */
-export function showNode(manager: ManagerPort, node: Node, apiMinor: number): Shown {
-  const Status = withOwnPorts(node);
+/** Converts a node, adding the leader flag and any port conflicts. */
+export function toApiNode(manager: ManagerPort, node: Node, apiMinor: number): ApiObject {
+  const Status = statusWithPortConflicts(node);
   if (node.ManagerStatus === undefined) return present('node', { ...node, Status }, apiMinor);
   const { Leader: _, ...status } = node.ManagerStatus;
   const ManagerStatus = manager.leader() === node.ID ? { Leader: true, ...status } : status;
   return present('node', { ...node, Status, ManagerStatus }, apiMinor);
 }
 
-/** Without join tokens, which only `GET /swarm` tells. */
-export function showCluster(cluster: Cluster, apiMinor: number): Shown {
+/** Converts the cluster without its join tokens, which only `GET /swarm` returns. */
+export function toApiCluster(cluster: Cluster, apiMinor: number): ApiObject {
   return present('cluster', cluster, apiMinor);
 }
 
-/** With join tokens. */
-export function showSwarm(cluster: Cluster, apiMinor: number): Shown {
+/** Converts the cluster, including its join tokens. */
+export function toApiSwarm(cluster: Cluster, apiMinor: number): ApiObject {
   return presentSwarm(cluster, apiMinor);
 }
 
-export function showNetwork(network: Network, apiMinor: number): Shown {
+export function toApiNetwork(network: Network, apiMinor: number): ApiObject {
   return present('network', network, apiMinor);
 }
 
-/** A secret without its data, or a config with it. */
-export function showSecret(secret: Secret, apiMinor: number): Shown {
+/** Converts a secret, omitting its data. */
+export function toApiSecret(secret: Secret, apiMinor: number): ApiObject {
   return present('secret', secret, apiMinor);
 }
 
-export function showConfig(config: Config, apiMinor: number): Shown {
+export function toApiConfig(config: Config, apiMinor: number): ApiObject {
   return present('config', config, apiMinor);
 }

@@ -21,16 +21,16 @@ import { apiError } from '../errors.ts';
 import { MAX_DATA_BODY_BYTES, readDocument } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { allowKeys, anyValue, labelsMatch, parseFilters } from '../http/filters.ts';
-import { versionOf } from '../http/query.ts';
+import { parseVersionParam } from '../http/query.ts';
 import { type ApiResponse, empty, json, list } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { findObject } from './lookup.ts';
-import { commit, freshView, managerOf } from './manager-access.ts';
-import { type Shown, showConfig, showSecret } from './representation.ts';
+import { commit, consistentView, requireManager } from './manager-access.ts';
+import { type ApiObject, toApiConfig, toApiSecret } from './representation.ts';
 
-/** Secrets and configs: made once, and changed in their labels alone. The data of a secret is never shown. */
-export function storedDataRoutes(ports: ApiPorts): readonly Route[] {
+/** Routes for secrets and configs. Only their labels can be updated, and a secret's data is never returned. */
+export function secretAndConfigRoutes(ports: ApiPorts): readonly Route[] {
   return (['secret', 'config'] as const).flatMap((table): Route[] => [
     route(`GET /${table}s`, table, 'list', (exchange) => listData(ports, exchange, table)),
     route(`GET /${table}s/{id}`, table, 'read', (exchange) => inspectData(ports, exchange, table)),
@@ -42,28 +42,31 @@ export function storedDataRoutes(ports: ApiPorts): readonly Route[] {
 
 async function listData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const filters = parseFilters(exchange.query);
-  const view = await freshView(ports.swarm, exchange.signal);
+  const view = await consistentView(ports.swarm, exchange.signal);
   allowKeys(filters, 'id', 'name', 'label', ...(table === 'secret' ? ['names'] : []));
   return list(view.list(table), (object) => {
     const name = object.Spec.Name ?? '';
-    const isWanted =
+    const isMatch =
       anyValue(filters, 'id', (prefix) => object.ID.startsWith(prefix)) &&
       anyValue(filters, 'name', (prefix) => name.toLowerCase().startsWith(prefix.toLowerCase())) &&
-      anyValue(filters, 'names', (wanted) => name === wanted) &&
+      anyValue(filters, 'names', (exactName) => name === exactName) &&
       labelsMatch(filters, 'label', object.Spec.Labels);
-    return isWanted ? showData(table, object, exchange.apiMinor) : undefined;
+    return isMatch ? toApiObject(table, object, exchange.apiMinor) : undefined;
   });
 }
 
 async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
-  const view = await freshView(ports.swarm, exchange.signal);
-  return json(showData(table, findObject(view, table, exchange.param('id')), exchange.apiMinor));
+  const view = await consistentView(ports.swarm, exchange.signal);
+  return json(toApiObject(table, findObject(view, table, exchange.param('id')), exchange.apiMinor));
 }
 
 async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
-  const sent = await readSpec(exchange, table);
-  managerOf(ports.swarm);
-  const { Data = '', ...Spec } = (table === 'secret' ? acceptSecretSpec : acceptConfigSpec)(sent, exchange.apiMinor);
+  const requested = await readSpec(exchange, table);
+  requireManager(ports.swarm);
+  const { Data = '', ...Spec } = (table === 'secret' ? acceptSecretSpec : acceptConfigSpec)(
+    requested,
+    exchange.apiMinor,
+  );
   const { Name: name = '' } = Spec;
   const id = newId(ports.random);
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view, now) => {
@@ -78,24 +81,24 @@ async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
         { kind: 'absent', table, id },
         { kind: 'nameFree', table, name },
       ],
-      changes: [written(table, object)],
+      changes: [putChange(table, object)],
     };
   });
   return json({ ID: id }, 201);
 }
 
 async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
-  const sent = canonicalSecretSpec(await readSpec(exchange, table), exchange.apiMinor);
-  const index = versionOf(exchange.query, table);
+  const requested = canonicalSecretSpec(await readSpec(exchange, table), exchange.apiMinor);
+  const index = parseVersionParam(exchange.query, table);
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
     const stored = findObject(view, table, exchange.param('id'));
-    checkOnlyLabels({ ...stored.Spec, Data: payloadOf(stored).Data }, sent);
+    checkOnlyLabels({ ...stored.Spec, Data: payloadOf(stored).Data }, requested);
     if (index !== stored.Version.Index) throw apiError('update-out-of-sequence');
-    const { Labels: _before, ...kept } = stored.Spec;
-    const Spec = { ...kept, ...(sent.Labels && { Labels: sent.Labels }) };
+    const { Labels: _before, ...unchanged } = stored.Spec;
+    const Spec = { ...unchanged, ...(requested.Labels && { Labels: requested.Labels }) };
     return {
       preconditions: [{ kind: 'version', table, id: stored.ID, index }],
-      changes: [written(table, { ...stored, Spec })],
+      changes: [putChange(table, { ...stored, Spec })],
     };
   });
   return empty();
@@ -116,16 +119,16 @@ async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
   return empty(204);
 }
 
-/** That of a config is that of a secret without a driver. */
+/** A config spec is a secret spec without a driver, so one return type covers both. */
 function readSpec(exchange: Exchange, table: PayloadKind): Promise<SecretSpec> {
   return readDocument(exchange, table === 'secret' ? secretSpecSchema : configSpecSchema, MAX_DATA_BODY_BYTES);
 }
 
-function written(table: PayloadKind, object: Secret | Config): Change {
-  return { kind: 'put', table, object, newVersion: true } as Change; // the object is of the table
+function putChange(table: PayloadKind, object: Secret | Config): Change {
+  return { kind: 'put', table, object, newVersion: true } as Change; // Callers pass an object that belongs to `table`.
 }
 
-function showData(table: PayloadKind, object: Secret | Config, apiMinor: number): Shown {
-  // The object is of the table.
-  return table === 'secret' ? showSecret(object as Secret, apiMinor) : showConfig(object as Config, apiMinor);
+function toApiObject(table: PayloadKind, object: Secret | Config, apiMinor: number): ApiObject {
+  // Callers pass an object that belongs to `table`.
+  return table === 'secret' ? toApiSecret(object as Secret, apiMinor) : toApiConfig(object as Config, apiMinor);
 }

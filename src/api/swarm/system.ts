@@ -6,16 +6,17 @@ import { MAX_API_VERSION, MIN_API_VERSION } from '../http/path.ts';
 import { type ApiResponse, json } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts, SwarmMembership } from '../ports.ts';
-import { type Shown, showCluster } from './representation.ts';
+import { type ApiObject, toApiCluster } from './representation.ts';
 
-const twoManagers =
+const twoManagersWarning =
   'WARNING: Running Swarm in a two-manager configuration. This configuration provides\n' +
   '         no fault tolerance, and poses a high risk to lose control over the cluster.\n' +
   '         Refer to https://docs.docker.com/engine/swarm/admin_guide/ to configure the\n' +
   '         Swarm for fault-tolerance.';
 
-type SwarmInfo = Shown & { readonly Managers?: number };
+type SwarmInfo = ApiObject & { readonly Managers?: number };
 
+/** Routes for ping, version and system information. */
 export function systemRoutes(ports: ApiPorts): readonly Route[] {
   return [
     route('GET /_ping', 'system', 'read', () => pong(ports, 'OK')),
@@ -25,13 +26,14 @@ export function systemRoutes(ports: ApiPorts): readonly Route[] {
   ];
 }
 
-/** `GET /info`: this machine, its engine, and where it stands in the swarm. */
+/** `GET /info`: describes the host, its engine, and its swarm membership. */
 async function info(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const engine = await ports.engineInfo.info(exchange.signal);
   const { Managers, ...Swarm } = swarmInfo(ports, exchange.apiMinor);
   const manager = ports.swarm.manager();
-  const held = manager === undefined ? [] : brakeWarnings(manager.view().cluster(), manager.storeNow());
-  const warnings = [...(engine.Warnings ?? []), ...(Managers === 2 ? [twoManagers] : []), ...held];
+  const pauseWarnings =
+    manager === undefined ? [] : evictionPauseWarnings(manager.view().cluster(), manager.storeNow());
+  const warnings = [...(engine.Warnings ?? []), ...(Managers === 2 ? [twoManagersWarning] : []), ...pauseWarnings];
   return json({
     ...engine,
     Swarm: { ...Swarm, ...(Managers !== undefined && { Managers }) },
@@ -39,7 +41,10 @@ async function info(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   });
 }
 
-/** The `Swarm` part (behaviour reference 2.5): the same fields with their zeroes outside of a swarm, more on a manager. */
+/**
+ * Builds the `Swarm` section. As in Docker, the common fields have zero values outside a swarm, and managers return
+ * extra fields.
+ */
 function swarmInfo(ports: ApiPorts, apiMinor: number): SwarmInfo {
   const membership = ports.swarm.membership();
   const common = {
@@ -70,31 +75,31 @@ function activeInfo(
   apiMinor: number,
 ): SwarmInfo {
   const { nodeId, nodeAddr, remoteManagers } = membership;
-  const own = { NodeID: nodeId, NodeAddr: nodeAddr, RemoteManagers: remoteManagers };
+  const nodeInfo = { NodeID: nodeId, NodeAddr: nodeAddr, RemoteManagers: remoteManagers };
   const manager = ports.swarm.manager();
-  if (manager === undefined) return own;
+  if (manager === undefined) return nodeInfo;
   const view = manager.view();
   let managers = 0;
   for (const node of view.list('node')) if (node.ManagerStatus !== undefined) managers += 1;
   const cluster = view.cluster();
   return {
-    ...own,
+    ...nodeInfo,
     ControlAvailable: true,
-    // What is told of the swarm is as this manager knew it last.
+    // Without a leader, the swarm information is this manager's last known state.
     ...(manager.leader() === undefined && { Error: storeError('no-leader').message }),
     Nodes: view.count('node'),
     Managers: managers,
-    ...(cluster && { Cluster: showCluster(cluster, apiMinor) }),
+    ...(cluster && { Cluster: toApiCluster(cluster, apiMinor) }),
   };
 }
 
-/** Says why nothing takes the place of what ran on nodes that are down, as long as that is so. */
-export function brakeWarnings(cluster: Cluster | undefined, now: Instant): readonly string[] {
-  const brake = cluster?.Internal.Brake;
-  if (brake === undefined || now >= brake.Until) return [];
-  const seconds = Math.ceil((brake.Until - now) / 1_000);
+/** Returns a warning while eviction is paused, to explain why tasks on down nodes are not being replaced. */
+export function evictionPauseWarnings(cluster: Cluster | undefined, now: Instant): readonly string[] {
+  const pause = cluster?.Internal.EvictionPause;
+  if (pause === undefined || now >= pause.Until) return [];
+  const seconds = Math.ceil((pause.Until - now) / 1_000);
   return [
-    `WARNING: ${brake.Lost} of ${brake.Of} nodes were lost at once: their tasks are replaced in ${seconds} s unless they are back`,
+    `WARNING: ${pause.Lost} of ${pause.Total} nodes went down at the same time. Their tasks will be replaced in ${seconds} s unless the nodes recover.`,
   ];
 }
 
@@ -108,38 +113,38 @@ function pong(ports: ApiPorts, text: string): ApiResponse {
       'Cache-Control': 'no-cache, no-store, must-revalidate',
       Pragma: 'no-cache',
       'Builder-Version': '2',
-      Swarm: swarmWord(ports.swarm.membership(), ports.swarm.manager() !== undefined),
+      Swarm: swarmHeader(ports.swarm.membership(), ports.swarm.manager() !== undefined),
     },
   };
 }
 
-/** The six values of the `Swarm` header. */
-function swarmWord(membership: SwarmMembership, isManager: boolean): string {
+/** Returns the value of the `Swarm` header, which is one of six states. */
+function swarmHeader(membership: SwarmMembership, isManager: boolean): string {
   if (membership.kind !== 'active') return membership.kind;
   return isManager ? 'active/manager' : 'active/worker';
 }
 
-/** `GET /version`: ours first among the components, then what we stand on. */
+/** `GET /version`: lists Ruche as the first component, followed by the components that it depends on. */
 function versionDocument(ports: ApiPorts): Readonly<Record<string, unknown>> {
-  const own = ports.engineInfo.version();
+  const build = ports.engineInfo.version();
   const common = {
     ApiVersion: MAX_API_VERSION,
-    Arch: own.arch,
-    BuildTime: own.buildTime,
-    GitCommit: own.gitCommit,
-    // Clients print this field; it names what runs us.
-    GoVersion: own.runtime,
-    KernelVersion: own.kernelVersion,
+    Arch: build.arch,
+    BuildTime: build.buildTime,
+    GitCommit: build.gitCommit,
+    // Clients always print this field, so it reports the JavaScript runtime.
+    GoVersion: build.runtime,
+    KernelVersion: build.kernelVersion,
     MinAPIVersion: MIN_API_VERSION,
     Os: 'linux',
   };
   return {
     Platform: { Name: 'Ruche' },
     Components: [
-      { Name: 'Engine', Version: own.version, Details: { ...common, Experimental: 'false' } },
-      ...own.components,
+      { Name: 'Engine', Version: build.version, Details: { ...common, Experimental: 'false' } },
+      ...build.components,
     ],
-    Version: own.version,
+    Version: build.version,
     ...common,
   };
 }

@@ -5,7 +5,7 @@ import { sleep } from './sleep.ts';
 test('resolves after the delay', async () => {
   const clock = new ManualClock();
   const slept = sleep(clock, 100);
-  expect(clock.nextAlarm()).toBe(100);
+  expect(clock.nextTimer()).toBe(100);
   clock.advance(100);
   await slept;
 });
@@ -17,5 +17,5 @@ test('resolves early and leaves no timer when the signal aborts', async () => {
   controller.abort();
   await slept;
   await sleep(clock, 100, controller.signal);
-  expect(clock.nextAlarm()).toBeUndefined();
+  expect(clock.nextTimer()).toBeUndefined();
 });

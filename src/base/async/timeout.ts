@@ -3,7 +3,9 @@ import { baseError } from '../errors.ts';
 
 export interface TimeoutOptions {
   readonly timeoutMs: number;
-  /** The name of the operation for the default `deadline-passed` error, or a function that creates a different error. */
+  /**
+   * The name of the operation for the default `deadline-exceeded` error, or a function that creates a different error.
+   */
   readonly what: string | (() => Error);
   /** Cancels the operation before the timeout. */
   readonly signal?: AbortSignal | undefined;
@@ -71,7 +73,7 @@ function startDeadline(
   };
   const forwardAbort = (): void => abort(abortError === undefined ? signal?.reason : abortError(signal?.reason));
   const cancelTimer = clock.after(timeoutMs, () =>
-    abort(typeof what === 'string' ? baseError('deadline-passed', { what, timeoutMs }) : what()),
+    abort(typeof what === 'string' ? baseError('deadline-exceeded', { what, timeoutMs }) : what()),
   );
   if (signal?.aborted) forwardAbort();
   else signal?.addEventListener('abort', forwardAbort, { once: true });

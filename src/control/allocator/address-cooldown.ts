@@ -1,25 +1,29 @@
 import type { Instant } from '../../base/index.ts';
-import { type Network, type NetworkAttachment, type NetworkId, restsUntil } from '../../model/index.ts';
+import { cooldownEnd, type Network, type NetworkAttachment, type NetworkId } from '../../model/index.ts';
 import type { Change, Precondition, View } from '../../store/index.ts';
 
-/** Writes that go into one transaction. */
+/** Preconditions and changes to merge into one transaction. */
 export interface Writes {
   readonly preconditions: readonly Precondition[];
   readonly changes: readonly Change[];
 }
 
-/** Networks as they were written to let addresses rest, by decisions on one view that are to be applied together. */
-export type Rested = Map<NetworkId, Network>;
+/**
+ * Networks already modified with new cooldowns by earlier decisions that use the same view and are applied together.
+ */
+export type StagedNetworks = Map<NetworkId, Network>;
 
 /**
- * Lets addresses rest whose owner is deleted with this very transaction, so that nothing else would say that they were in use a
- * moment ago. Written into their networks: a new leader finds it there. What `rested` has of a network is built upon.
+ * Starts the reuse cooldown for IP addresses whose owner this transaction deletes.
+ *
+ * The cooldown is stored on the network, because the owner will no longer exist and a new leader must still honor it.
+ * If `stagedNetworks` has a newer copy of a network, the write builds on that copy.
  */
-export function restOf(
+export function cooldownWrites(
   view: View,
   attachments: Iterable<NetworkAttachment>,
   now: Instant,
-  rested: Rested = new Map(),
+  stagedNetworks: StagedNetworks = new Map(),
 ): Writes {
   const byNetwork = new Map<NetworkId, string[]>();
   for (const { Network: id, Addresses } of attachments) {
@@ -30,18 +34,18 @@ export function restOf(
   const preconditions: Precondition[] = [];
   const changes: Change[] = [];
   for (const [id, addresses] of byNetwork) {
-    const network = rested.get(id) ?? view.get('network', id);
+    const network = stagedNetworks.get(id) ?? view.get('network', id);
     if (network === undefined || addresses.length === 0) continue;
-    const object = withResting(network, addresses, now);
-    rested.set(id, object);
+    const object = withCooldowns(network, addresses, now);
+    stagedNetworks.set(id, object);
     preconditions.push({ kind: 'revision', table: 'network', id, revision: network.Internal.Revision });
     changes.push({ kind: 'put', table: 'network', object });
   }
   return { preconditions, changes };
 }
 
-function withResting(network: Network, addresses: readonly string[], now: Instant): Network {
-  const old = (network.Internal.Resting ?? []).filter(({ Until }) => Until > now);
-  const fresh = addresses.map((Address) => ({ Address, Until: restsUntil(now) }));
-  return { ...network, Internal: { ...network.Internal, Resting: [...old, ...fresh] } };
+function withCooldowns(network: Network, addresses: readonly string[], now: Instant): Network {
+  const unexpired = (network.Internal.Cooldowns ?? []).filter(({ Until }) => Until > now);
+  const added = addresses.map((Address) => ({ Address, Until: cooldownEnd(now) }));
+  return { ...network, Internal: { ...network.Internal, Cooldowns: [...unexpired, ...added] } };
 }

@@ -3,60 +3,68 @@ import { formatAddress, type NetworkAttachment, parseAddress, type Task } from '
 import type { Change, Precondition, View } from '../../store/index.ts';
 import { put, taskUnchanged } from '../tasks/index.ts';
 import type { Writes } from './address-cooldown.ts';
-import { heldBy } from './task-addresses.ts';
+import { ownedAddresses } from './task-addresses.ts';
 
-/** Addresses that still rest, and may have their next owner at once. */
-export interface Inheritance {
-  /** With the prefix length of their subnets. */
+/** Addresses that are still in cooldown but may be reused immediately by a particular task. */
+export interface AddressReuse {
+  /** The addresses in CIDR notation. */
   readonly addresses: readonly string[];
-  /** Whose they were. */
+  /** The tasks that previously owned the addresses. */
   readonly from: readonly Task[];
 }
 
-const nothing: Inheritance = { addresses: [], from: [] };
+const noReuse: AddressReuse = { addresses: [], from: [] };
 
 /**
- * What a container that was started by hand wants of those that ended on its node a moment ago: as a rule it is the same one, restarted. Whoever
- * still sends to that address means this node. Walks the node's tasks.
+ * Finds addresses that a standalone container requests and that belong to containers that recently exited on the same
+ * node.
+ *
+ * This is usually the same container being restarted. Skipping the cooldown is safe, because traffic for the address
+ * still goes to the same node. Scans the node's tasks.
  */
-export function inheritanceOf(view: View, { NodeID, Internal }: Task, now: Instant): Inheritance {
+export function findReusableAddresses(view: View, { NodeID, Internal }: Task, now: Instant): AddressReuse {
   const { Addresses = [], Network } = Internal.Attachment ?? {};
-  if (Addresses.length === 0 || NodeID === undefined) return nothing;
-  const wanted = new Set(Addresses.map(canonical));
+  if (Addresses.length === 0 || NodeID === undefined) return noReuse;
+  const requested = new Set(Addresses.map(canonical));
   const addresses: string[] = [];
   const from: Task[] = [];
   for (const task of view.tasksOfNode(NodeID)) {
     if (task.Internal.Attachment?.Network !== Network) continue;
-    const { attachments, until } = heldBy(task, now);
+    const { attachments, until } = ownedAddresses(task, now);
     if (until === undefined) continue;
-    const found = attachments.flatMap((one) => one.Addresses).filter((address) => wanted.has(canonical(address)));
+    const found = attachments
+      .flatMap((attachment) => attachment.Addresses)
+      .filter((address) => requested.has(canonical(address)));
     if (found.length > 0) from.push(task);
     addresses.push(...found);
   }
-  return from.length === 0 ? nothing : { addresses, from };
+  return from.length === 0 ? noReuse : { addresses, from };
 }
 
-/** Takes from those who ended what the next owner has, in the transaction that gives it: what else they had rests on. */
-export function bequeath({ addresses, from }: Inheritance): Writes {
+/**
+ * Removes the reused addresses from their previous owners, in the transaction that assigns them. Their other addresses
+ * stay in cooldown.
+ */
+export function transferAddresses({ addresses, from }: AddressReuse): Writes {
   const preconditions: Precondition[] = [];
   const changes: Change[] = [];
   for (const task of from) {
     preconditions.push(taskUnchanged(task));
-    changes.push(put(without(task, new Set(addresses))));
+    changes.push(put(withoutAddresses(task, new Set(addresses))));
   }
   return { preconditions, changes };
 }
 
-function without(task: Task, given: ReadonlySet<string>): Task {
+function withoutAddresses(task: Task, removed: ReadonlySet<string>): Task {
   const { NetworksAttachments = [], ...rest } = task;
-  const left: readonly NetworkAttachment[] = NetworksAttachments.map((one) => ({
-    ...one,
-    Addresses: one.Addresses.filter((address) => !given.has(address)),
+  const remaining: readonly NetworkAttachment[] = NetworksAttachments.map((attachment) => ({
+    ...attachment,
+    Addresses: attachment.Addresses.filter((address) => !removed.has(address)),
   })).filter(({ Addresses }) => Addresses.length > 0);
-  return left.length === 0 ? rest : { ...rest, NetworksAttachments: left };
+  return remaining.length === 0 ? rest : { ...rest, NetworksAttachments: remaining };
 }
 
-/** Of one address there are several spellings; people use any. */
+/** Normalizes an address, because users can write the same address in several forms. */
 function canonical(address: string): string {
   const parsed = parseAddress(address.split('/')[0] ?? '');
   return parsed === undefined ? address : formatAddress(parsed);

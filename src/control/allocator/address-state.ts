@@ -3,28 +3,30 @@ import type { Network, NetworkAttachment, NetworkId } from '../../model/index.ts
 import { Deadlines } from '../runtime/deadlines.ts';
 import { NetworkPool } from './network-pool.ts';
 
-const nothing: readonly NetworkAttachment[] = [];
+const noAttachments: readonly NetworkAttachment[] = [];
 
 /**
- * Who has which address. Kept owner by owner: reading an owner again replaces its entry, so it may be read as often as one likes.
- * What an owner that ended still rests on is its own until the rest is over.
+ * Tracks the owner of every IP address.
+ *
+ * State is keyed by owner and each update replaces the owner's entry, so updates are idempotent. A terminated owner
+ * keeps its addresses until their cooldown expires.
  */
-export class AddressBooks {
+export class AddressState {
   readonly #pools = new Map<NetworkId, NetworkPool>();
-  readonly #held = new Map<string, readonly NetworkAttachment[]>();
-  readonly #rests = new Deadlines<string>();
-  /** Networks in which an address became free since they were last asked for, and how many. */
+  readonly #byOwner = new Map<string, readonly NetworkAttachment[]>();
+  readonly #cooldowns = new Deadlines<string>();
+  /** Number of addresses freed in each network since the last call to `takeFreed`. */
   #freed = new Map<NetworkId, number>();
 
   clear(): void {
     this.#pools.clear();
-    this.#held.clear();
-    this.#rests.clear();
+    this.#byOwner.clear();
+    this.#cooldowns.clear();
     this.#freed.clear();
   }
 
-  /** A network as it is now. Addresses are the same as long as it lives: they are laid down once. */
-  readNetwork(network: Network | undefined, id: NetworkId): void {
+  /** Creates or drops a network's pool. The subnets of a network never change once they are allocated. */
+  syncNetwork(network: Network | undefined, id: NetworkId): void {
     if (network === undefined) this.#pools.delete(id);
     else if (network.Allocated !== undefined && !this.#pools.has(id)) this.#pools.set(id, new NetworkPool(network));
   }
@@ -33,67 +35,73 @@ export class AddressBooks {
     return this.#pools.has(id);
   }
 
-  /** What an owner has now; with `until` it gives all of it back then. `isFirstReading`: see `NumberSpace.restore`. */
-  hold(owner: string, attachments: readonly NetworkAttachment[], until?: Instant, isFirstReading = false): void {
-    const before = this.#held.get(owner) ?? nothing;
-    if (before !== attachments && isSame(before, attachments)) {
-      // Other objects that say the same: what was meant to be written, and what was.
-      this.#held.set(owner, attachments);
+  /**
+   * Sets an owner's addresses. If `until` is set, they are released at that time. See `NumberSpace.restore` for
+   * `isInitialLoad`.
+   */
+  setOwned(owner: string, attachments: readonly NetworkAttachment[], until?: Instant, isInitialLoad = false): void {
+    const before = this.#byOwner.get(owner) ?? noAttachments;
+    if (before !== attachments && haveSameAddresses(before, attachments)) {
+      // The committed object has the same addresses as the proposed one. Keep the new reference.
+      this.#byOwner.set(owner, attachments);
     } else if (before !== attachments) {
-      for (const one of attachments) this.#claim(one, isFirstReading);
-      for (const one of before) this.#release(one);
-      if (attachments.length === 0) this.#held.delete(owner);
-      else this.#held.set(owner, attachments);
+      for (const attachment of attachments) this.#claim(attachment, isInitialLoad);
+      for (const attachment of before) this.#release(attachment);
+      if (attachments.length === 0) this.#byOwner.delete(owner);
+      else this.#byOwner.set(owner, attachments);
     }
-    if (until === undefined || attachments.length === 0) this.#rests.delete(owner);
-    else this.#rests.set(owner, until);
+    if (until === undefined || attachments.length === 0) this.#cooldowns.delete(owner);
+    else this.#cooldowns.set(owner, until);
   }
 
-  /** Keeps an address that nobody has any more from new owners until then. */
-  rest(id: NetworkId, address: string, until: Instant): void {
-    this.hold(`rest ${id} ${address}`, [{ Network: id, Addresses: [address] }], until);
+  /** Prevents an address that has no owner from being allocated before `until`. */
+  startCooldown(id: NetworkId, address: string, until: Instant): void {
+    this.setOwned(`cooldown ${id} ${address}`, [{ Network: id, Addresses: [address] }], until);
   }
 
-  /** Addresses in one network for a new owner, noted under its name by `hold` later; `undefined` when there are none. See `NetworkPool.take`. */
-  take(id: NetworkId, wanted?: readonly string[], inherited?: readonly string[]): readonly string[] | undefined {
-    return this.#pools.get(id)?.take(wanted, inherited);
+  /**
+   * Allocates addresses in a network, or returns `undefined` if none are available. The caller records the owner
+   * afterward. See `NetworkPool.allocate`.
+   */
+  allocate(id: NetworkId, requested?: readonly string[], reusable?: readonly string[]): readonly string[] | undefined {
+    return this.#pools.get(id)?.allocate(requested, reusable);
   }
 
-  /** For how many more owners a network has addresses. */
-  freeIn(id: NetworkId): number {
+  /** Returns how many more owners the network has addresses for. */
+  freeCount(id: NetworkId): number {
     return this.#pools.get(id)?.free ?? 0;
   }
 
-  /** Gives back what `take` gave and nobody got. */
-  untake(attachments: readonly NetworkAttachment[]): void {
+  /** Releases addresses from `allocate` that were not assigned to an owner. */
+  deallocate(attachments: readonly NetworkAttachment[]): void {
     for (const { Network: id, Addresses } of attachments)
       for (const address of Addresses) this.#pools.get(id)?.release(address);
   }
 
-  /** As `hold`, for addresses that `take` gave for this owner, which has nothing yet. */
-  enter(owner: string, attachments: readonly NetworkAttachment[]): void {
-    if (attachments.length > 0) this.#held.set(owner, attachments);
+  /** Records the owner of addresses from `allocate`. The owner must not have any addresses yet. */
+  recordOwner(owner: string, attachments: readonly NetworkAttachment[]): void {
+    if (attachments.length > 0) this.#byOwner.set(owner, attachments);
   }
 
-  /** Lets go of what has rested. */
-  endRests(now: Instant): void {
-    for (const owner of this.#rests.takeDue(now)) this.hold(owner, nothing);
+  /** Releases the addresses whose cooldown has expired. */
+  expireCooldowns(now: Instant): void {
+    for (const owner of this.#cooldowns.takeDue(now)) this.setOwned(owner, noAttachments);
   }
 
-  nextRest(): Instant | undefined {
-    return this.#rests.next();
+  nextCooldownExpiry(): Instant | undefined {
+    return this.#cooldowns.next();
   }
 
-  /** How many addresses became free in each network since the last call. */
+  /** Returns the number of addresses freed in each network since the last call. */
   takeFreed(): ReadonlyMap<NetworkId, number> {
     const freed = this.#freed;
     this.#freed = new Map();
     return freed;
   }
 
-  #claim({ Network: id, Addresses }: NetworkAttachment, isFirstReading: boolean): void {
+  #claim({ Network: id, Addresses }: NetworkAttachment, isInitialLoad: boolean): void {
     const pool = this.#pools.get(id);
-    if (pool !== undefined) for (const address of Addresses) pool.claim(address, isFirstReading);
+    if (pool !== undefined) for (const address of Addresses) pool.claim(address, isInitialLoad);
   }
 
   #release({ Network: id, Addresses }: NetworkAttachment): void {
@@ -104,16 +112,16 @@ export class AddressBooks {
   }
 }
 
-function isSame(a: readonly NetworkAttachment[], b: readonly NetworkAttachment[]): boolean {
+function haveSameAddresses(a: readonly NetworkAttachment[], b: readonly NetworkAttachment[]): boolean {
   return (
     a.length === b.length &&
     a.length > 0 &&
-    a.every((one, at) => {
-      const other = b[at];
+    a.every((attachment, index) => {
+      const other = b[index];
       return (
-        one.Network === other?.Network &&
-        one.Addresses.length === other.Addresses.length &&
-        one.Addresses.every((address, place) => address === other.Addresses[place])
+        attachment.Network === other?.Network &&
+        attachment.Addresses.length === other.Addresses.length &&
+        attachment.Addresses.every((address, addressIndex) => address === other.Addresses[addressIndex])
       );
     })
   );

@@ -2,11 +2,11 @@ import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { globalWeb, toImage, toReplicas, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
-import { ADDRESS_REST_MS, type NetworkId, type ServiceSpec, type Task } from '../../model/index.ts';
+import { ADDRESS_COOLDOWN_MS, type NetworkId, type ServiceSpec, type Task } from '../../model/index.ts';
 
-const on = (networks: readonly string[], more: Partial<ServiceSpec> = {}): Partial<ServiceSpec> => ({
-  ...more,
-  TaskTemplate: { ...more.TaskTemplate, Networks: networks.map((Target) => ({ Target })) },
+const inNetworks = (networks: readonly string[], overrides: Partial<ServiceSpec> = {}): Partial<ServiceSpec> => ({
+  ...overrides,
+  TaskTemplate: { ...overrides.TaskTemplate, Networks: networks.map((Target) => ({ Target })) },
 });
 const subnet = (...texts: readonly string[]) => ({ IPAM: { Config: texts.map((Subnet) => ({ Subnet })) } });
 const publish = (...ports: ReadonlyArray<readonly [target: number, published?: number]>): Partial<ServiceSpec> => ({
@@ -24,7 +24,7 @@ const addressesOf = (tasks: readonly Task[]) =>
   tasks.flatMap(({ NetworksAttachments = [] }) => NetworksAttachments.flatMap(({ Addresses }) => Addresses));
 
 describe('networks', () => {
-  test('get no subnet that a bridge was given', () => {
+  test('skip a subnet that a bridge network uses', () => {
     const world = new World();
     world.createNetwork({ Name: 'lan', Driver: 'bridge', ...subnet('10.0.0.0/24') });
     world.settle();
@@ -33,7 +33,7 @@ describe('networks', () => {
     expect(world.network(ID).Allocated?.IPAM.Config?.[0]?.Subnet).toBe('10.0.1.0/24');
   });
 
-  test('get subnets from the pool, gateways and VXLAN ids, in order', () => {
+  test('get subnets from the pool, gateways and VXLAN IDs in order', () => {
     const world = new World();
     const [a, b, c] = [
       world.createNetwork({ Name: 'ingress', Ingress: true }),
@@ -63,20 +63,20 @@ describe('networks', () => {
     ]);
   });
 
-  test('a subnet that is taken waits until it is free, and says for what', () => {
+  test('wait for a subnet that is in use and report the conflict', () => {
     const world = new World();
     const first = world.createNetwork({ Name: 'a', ...subnet('10.50.0.0/24') });
     world.settle();
     const second = world.createNetwork({ Name: 'b', ...subnet('10.50.0.0/25') });
     world.settle();
-    expect(world.network(second.ID).Internal.Waiting).toBe('subnet 10.50.0.0/25 overlaps that of network a');
+    expect(world.network(second.ID).Internal.PendingReason).toBe('subnet 10.50.0.0/25 overlaps a subnet of network a');
     world.removeNetwork(first.ID);
     world.settle();
     expect(world.network(second.ID).Allocated?.IPAM.Config).toHaveLength(1);
-    expect(world.network(second.ID).Internal.Waiting).toBeUndefined();
+    expect(world.network(second.ID).Internal.PendingReason).toBeUndefined();
   });
 
-  test('what a node has or reaches by itself is skipped, or told where it was asked for', () => {
+  test("skip subnets that overlap a node's addresses or routes, and report the overlap if the subnet was requested", () => {
     const world = new World();
     const node = world.addNode();
     const Ranges = [
@@ -85,16 +85,16 @@ describe('networks', () => {
     ] as const;
     world.changeNode(node.ID, (old) => ({ ...old, Description: { ...old.Description, Internal: { Ranges } } }));
     const own = world.createNetwork({ Name: 'a' });
-    const asked = world.createNetwork({ Name: 'b', ...subnet('10.0.3.0/24') });
+    const requested = world.createNetwork({ Name: 'b', ...subnet('10.0.3.0/24') });
     const next = world.createNetwork({ Name: 'c' });
     world.settle();
     const subnetOf = (id: NetworkId) => world.network(id).Allocated?.IPAM.Config?.[0]?.Subnet;
-    expect([subnetOf(own.ID), subnetOf(asked.ID), subnetOf(next.ID)]).toEqual([
+    expect([subnetOf(own.ID), subnetOf(requested.ID), subnetOf(next.ID)]).toEqual([
       '10.0.2.0/24',
       undefined,
       '10.0.4.0/24',
     ]);
-    expect(world.network(asked.ID).Internal.Waiting).toBe(
+    expect(world.network(requested.ID).Internal.PendingReason).toBe(
       'subnet 10.0.3.0/24 overlaps address 10.0.3.7/32 of eth0 on node host1',
     );
     world.changeNode(node.ID, ({ Description: { Internal: _, ...Description } = {}, ...old }) => ({
@@ -102,50 +102,52 @@ describe('networks', () => {
       Description,
     }));
     world.settle();
-    expect(subnetOf(asked.ID)).toBe('10.0.3.0/24');
+    expect(subnetOf(requested.ID)).toBe('10.0.3.0/24');
   });
 
-  test('have IPv4, IPv6 or both', () => {
+  test('support IPv4, IPv6 and dual stack', () => {
     const world = new World();
     world.addNode();
     const both = world.createNetwork({ Name: 'both', EnableIPv6: true });
-    const six = world.createNetwork({ Name: 'six', EnableIPv6: true, ...subnet('fd00:1::/64') });
-    const { ID } = world.createService(web(2, on([both.ID, six.ID])));
+    const ipv6Only = world.createNetwork({ Name: 'six', EnableIPv6: true, ...subnet('fd00:1::/64') });
+    const { ID } = world.createService(web(2, inNetworks([both.ID, ipv6Only.ID])));
     world.run(5);
-    const [four = {}, own = {}] = world.network(both.ID).Allocated?.IPAM.Config ?? [];
-    expect([four.Subnet, own.Gateway]).toEqual(['10.0.0.0/24', expect.stringMatching(/^fd[0-9a-f:]+::1$/)]);
-    expect(world.network(six.ID).Allocated?.IPAM.Config).toEqual([{ Subnet: 'fd00:1::/64', Gateway: 'fd00:1::1' }]);
+    const [ipv4 = {}, own = {}] = world.network(both.ID).Allocated?.IPAM.Config ?? [];
+    expect([ipv4.Subnet, own.Gateway]).toEqual(['10.0.0.0/24', expect.stringMatching(/^fd[0-9a-f:]+::1$/)]);
+    expect(world.network(ipv6Only.ID).Allocated?.IPAM.Config).toEqual([
+      { Subnet: 'fd00:1::/64', Gateway: 'fd00:1::1' },
+    ]);
     expect(world.service(ID).Endpoint?.VirtualIPs).toEqual([
       { NetworkID: both.ID, Addr: '10.0.0.2/24' },
       { NetworkID: both.ID, Addr: expect.stringMatching(/^fd[0-9a-f:]+::2\/64$/) },
-      { NetworkID: six.ID, Addr: 'fd00:1::2/64' },
+      { NetworkID: ipv6Only.ID, Addr: 'fd00:1::2/64' },
     ]);
     const [task] = world.running(ID);
     expect(task?.NetworksAttachments).toEqual([
       { Network: both.ID, Addresses: ['10.0.0.3/24', expect.stringMatching(/^fd[0-9a-f:]+::3\/64$/)] },
-      { Network: six.ID, Addresses: ['fd00:1::3/64'] },
+      { Network: ipv6Only.ID, Addresses: ['fd00:1::3/64'] },
     ]);
   });
 });
 
 describe('tasks', () => {
-  test('get an address in each network, their nodes one too', () => {
+  test('get an address in each network, as do their nodes', () => {
     const world = new World();
     const node = world.addNode();
     const network = world.createNetwork({ Name: 'net' });
-    const { ID } = world.createService(web(3, on([network.ID])));
+    const { ID } = world.createService(web(3, inNetworks([network.ID])));
     world.run(5);
     expect(world.service(ID).Endpoint?.VirtualIPs).toEqual([{ NetworkID: network.ID, Addr: '10.0.0.2/24' }]);
     expect(addressesOf(world.running(ID))).toEqual(['10.0.0.3/24', '10.0.0.4/24', '10.0.0.5/24']);
     expect(world.node(node.ID).Internal.Attachments).toEqual([{ Network: network.ID, Addresses: ['10.0.0.6/24'] }]);
   });
 
-  test('wait in state new until there is an address, and say so; what is given back goes to those who wait longest', () => {
+  test('stay in state new with a reason until an address is released', () => {
     const world = new World();
     world.addNode();
     const network = world.createNetwork({ Name: 'small', ...subnet('10.1.0.0/29') });
-    // Gateway, virtual address, the node's own: three are left.
-    const { ID } = world.createService(web(3, on([network.ID])));
+    // Three addresses remain after the gateway, the VIP and the node's address.
+    const { ID } = world.createService(web(3, inNetworks([network.ID])));
     world.run(5);
     expect(world.running(ID)).toHaveLength(3);
     world.updateService(ID, toReplicas(5));
@@ -157,13 +159,13 @@ describe('tasks', () => {
         State: 'new',
         Message: 'waiting for addresses and ports',
         Err:
-          'no address is free in network small (10.1.0.0/29): the next one that is given back is used; ' +
-          'a network with a larger subnet has more',
+          'no available IP addresses in network small (10.1.0.0/29): wait for an address to be released, ' +
+          'or use a network with a larger subnet',
       })),
     );
     expect(waiting).toHaveLength(2);
     const [first] = world.running(ID);
-    if (first !== undefined) world.agents.end(first, 1);
+    if (first !== undefined) world.agents.exit(first, 1);
     world.run(4);
     expect(world.running(ID)).toHaveLength(2);
     world.run(10);
@@ -171,24 +173,24 @@ describe('tasks', () => {
     expect(world.running(ID).map(({ Status }) => Status.Err)).toEqual([undefined, undefined, undefined]);
   });
 
-  test('wait for a network that has no subnet, with its reason', () => {
+  test('wait for a network that has no subnet and report its reason', () => {
     const world = new World();
     world.addNode();
     const taken = world.createNetwork({ Name: 'a', ...subnet('10.50.0.0/24') });
     world.settle();
     const network = world.createNetwork({ Name: 'b', ...subnet('10.50.0.0/24') });
-    const { ID } = world.createService(web(1, on([network.ID])));
+    const { ID } = world.createService(web(1, inNetworks([network.ID])));
     world.run(5);
     expect(world.tasks(ID)[0]?.Status).toMatchObject({
       State: 'new',
-      Err: 'network b has no subnet: subnet 10.50.0.0/24 overlaps that of network a',
+      Err: 'network b has no subnet: subnet 10.50.0.0/24 overlaps a subnet of network a',
     });
     world.removeNetwork(taken.ID);
     world.run(5);
     expect(world.running(ID)).toHaveLength(1);
   });
 
-  test('without networks and ports wait for nothing', () => {
+  test('are allocated immediately if they need no networks or ports', () => {
     const world = new World();
     world.addNode();
     world.createNetwork({ Name: 'net' });
@@ -198,11 +200,11 @@ describe('tasks', () => {
     expect(world.tasks(ID).map(({ NetworksAttachments }) => NetworksAttachments)).toEqual([undefined, undefined]);
   });
 
-  test('in a network that each node has for itself get no address, and their service none', () => {
+  test('get no address or service VIP in a node-local network', () => {
     const world = new World();
     world.addNode();
     const network = world.createNetwork({ Name: 'mac', Driver: 'macvlan' });
-    const { ID } = world.createService(web(1, on([network.ID])));
+    const { ID } = world.createService(web(1, inNetworks([network.ID])));
     world.run(5);
     expect(world.running(ID).map(({ NetworksAttachments }) => NetworksAttachments)).toEqual([
       [{ Network: network.ID, Addresses: [] }],
@@ -210,27 +212,27 @@ describe('tasks', () => {
     expect(world.service(ID).Endpoint?.VirtualIPs).toBeUndefined();
   });
 
-  test('an address rests after its task, then serves again', () => {
+  test('release their addresses for reuse after the cooldown', () => {
     const world = new World();
     world.addNode();
     const network = world.createNetwork({ Name: 'small', ...subnet('10.1.0.0/29') });
-    const { ID } = world.createService(web(3, on([network.ID])));
+    const { ID } = world.createService(web(3, inNetworks([network.ID])));
     world.run(5);
     const before = new Set(addressesOf(world.running(ID)));
     world.removeService(ID);
     world.run(1);
-    const other = world.createService({ ...web(3, on([network.ID])), Name: 'other' });
-    // The invariants of the world see that nothing is given before its time.
-    world.run(ADDRESS_REST_MS / 1000 + 2);
+    const other = world.createService({ ...web(3, inNetworks([network.ID])), Name: 'other' });
+    // The invariant checks fail if an address is reused too early.
+    world.run(ADDRESS_COOLDOWN_MS / 1000 + 2);
     expect(world.running(other.ID)).toHaveLength(3);
     expect(addressesOf(world.running(other.ID)).some((address) => before.has(address))).toBe(true);
   });
 
-  test('a node gives its own address back when it runs nothing there any more', () => {
+  test('cause their node to release its address when the last one in a network stops', () => {
     const world = new World();
     const node = world.addNode();
     const network = world.createNetwork({ Name: 'net' });
-    const { ID } = world.createService(web(1, on([network.ID])));
+    const { ID } = world.createService(web(1, inNetworks([network.ID])));
     world.run(5);
     world.updateService(ID, toReplicas(0));
     world.run(3);
@@ -244,7 +246,7 @@ describe('tasks', () => {
 });
 
 describe('services', () => {
-  test('get dynamic ports one after the other and keep them over updates; a host port is the node’s', () => {
+  test('get sequential dynamic ports and keep them across updates', () => {
     const world = new World();
     world.addNode();
     world.createNetwork({ Name: 'ingress', Ingress: true });
@@ -262,7 +264,7 @@ describe('services', () => {
     expect(portsOf(b.ID)).toEqual([30_002, 30_004]);
   });
 
-  test('with ports are in the ingress network, and so are their tasks and all nodes', () => {
+  test('that publish ports join the ingress network, along with their tasks and all nodes', () => {
     const world = new World();
     const nodes = world.addNodes(2);
     const ingress = world.createNetwork({ Name: 'ingress', Ingress: true });
@@ -277,7 +279,7 @@ describe('services', () => {
     expect(nodes.map((node) => world.node(node.ID).Internal.Attachments?.length)).toEqual([1, 1]);
   });
 
-  test('wait for a port that another has, and for an ingress network, and their tasks say so', () => {
+  test('wait for a port that is in use or a missing ingress network, and their tasks report the reason', () => {
     const world = new World();
     world.addNode();
     const a = world.createService({ ...web(1, publish([80, 8080])), Name: 'a' });
@@ -294,11 +296,11 @@ describe('services', () => {
     expect(world.running(b.ID)).toHaveLength(1);
   });
 
-  test('of mode dnsrr have no virtual address; a network that is taken off gives it back', () => {
+  test('have no VIP in dnsrr mode, and lose their endpoint when the network is detached', () => {
     const world = new World();
     world.addNode();
     const network = world.createNetwork({ Name: 'net' });
-    const { ID } = world.createService(web(1, on([network.ID])));
+    const { ID } = world.createService(web(1, inNetworks([network.ID])));
     world.run(5);
     world.updateService(ID, (spec) => ({ ...spec, EndpointSpec: { Mode: 'dnsrr' } }));
     world.run(5);
@@ -315,25 +317,28 @@ describe('services', () => {
 
 describe('a new leader', () => {
   // Found by the simulator, seed 32.
-  test('gives a virtual address that it takes back to nobody before it has rested', () => {
+  test('does not reuse a released VIP before its cooldown expires', () => {
     const world = new World();
     world.addNode();
     const network = world.createNetwork({ Name: 'small', ...subnet('10.1.0.0/29') });
-    const { ID } = world.createService(web(5, on([network.ID])));
+    const { ID } = world.createService(web(5, inNetworks([network.ID])));
     world.run(5);
     expect(world.live(ID).filter(({ Status }) => Status.State === 'new')).not.toEqual([]);
     world.updateService(ID, (spec) => ({ ...spec, EndpointSpec: { Mode: 'dnsrr' } }));
     world.changeLeader();
-    // The world asserts it of every commit.
+    // The invariant checks verify this on every commit.
     world.run(2);
   });
 
-  test('gives nothing that is in use or rests', () => {
-    for (let seed = 1; seed <= 12; seed++) playWithLeaders(seed);
+  test('does not allocate addresses that are in use or in cooldown', () => {
+    for (let seed = 1; seed <= 12; seed++) runWithLeaderChanges(seed);
   });
 
-  /** Services come, change and go in two small networks while leaders change and decisions are lost; the world checks owners. */
-  function playWithLeaders(seed: number): void {
+  /**
+   * Creates, updates and removes services in two small networks while leaders change and transactions are dropped. The
+   * invariant checks detect double allocation.
+   */
+  function runWithLeaderChanges(seed: number): void {
     const random = new SeededRandom(seed);
     const world = new World(seed);
     world.addNodes(3);
@@ -342,34 +347,40 @@ describe('a new leader', () => {
       world.createNetwork({ Name: 'a', ...subnet('10.1.0.0/27') }),
       world.createNetwork({ Name: 'b', ...subnet('10.2.0.0/28'), EnableIPv6: true }),
     ].map(({ ID }) => ID);
-    world.loses = () => random.below(8) === 0;
+    world.shouldDrop = () => random.below(8) === 0;
     for (let step = 0; step < 40; step++) {
       const services = [...world.view.list('service')];
       const service = services[random.below(services.length)];
-      const dice = random.below(12);
-      if (service === undefined || dice < 3) {
+      const roll = random.below(12);
+      if (service === undefined || roll < 3) {
         const spec = random.below(4) === 0 ? globalWeb() : web(1 + random.below(6));
         const named = { ...spec, Name: `s${step}` };
         const chosen = networks.slice(1).filter(() => random.below(2) === 0);
         const ports = random.below(2) === 0 ? publish([80], [81 + step, 9000 + step]) : {};
-        world.createService({ ...named, ...ports, TaskTemplate: { ...spec.TaskTemplate, ...on(chosen).TaskTemplate } });
-      } else if (dice < 5) world.removeService(service.ID);
-      else if (dice < 7) world.updateService(service.ID, toImage(`web:${step}`));
-      else if (dice < 9 && service.Spec.Mode?.Replicated !== undefined)
+        world.createService({
+          ...named,
+          ...ports,
+          TaskTemplate: { ...spec.TaskTemplate, ...inNetworks(chosen).TaskTemplate },
+        });
+      } else if (roll < 5) world.removeService(service.ID);
+      else if (roll < 7) world.updateService(service.ID, toImage(`web:${step}`));
+      else if (roll < 9 && service.Spec.Mode?.Replicated !== undefined)
         world.updateService(service.ID, toReplicas(random.below(8)));
-      else if (dice < 11) world.changeLeader();
-      else for (const task of world.running(service.ID).slice(0, 2)) world.agents.end(task, 1);
+      else if (roll < 11) world.changeLeader();
+      else for (const task of world.running(service.ID).slice(0, 2)) world.agents.exit(task, 1);
       world.run(random.below(4));
     }
-    world.loses = () => false;
+    world.shouldDrop = () => false;
     for (const service of world.view.list('service')) {
       if (service.Spec.Mode?.Replicated !== undefined) world.updateService(service.ID, toReplicas(1));
     }
     world.run(60);
     for (const service of world.view.list('service')) {
-      const wanted = service.Spec.Mode?.Replicated === undefined ? 3 : 1;
-      const waiting = world.live(service.ID).filter(({ Status }) => Status.Err?.startsWith('no address is free'));
-      expect(world.running(service.ID).length + waiting.length).toBe(wanted);
+      const expected = service.Spec.Mode?.Replicated === undefined ? 3 : 1;
+      const waiting = world
+        .live(service.ID)
+        .filter(({ Status }) => Status.Err?.startsWith('no available IP addresses'));
+      expect(world.running(service.ID).length + waiting.length).toBe(expected);
     }
   }
 });

@@ -14,203 +14,215 @@ import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps, type Steps } from '../runtime/steps.ts';
 import { type Decision, earliest, settled, Worklist } from '../runtime/worklist.ts';
 import { isLive } from '../tasks/index.ts';
-import { inheritanceOf } from './address-reuse.ts';
+import { findReusableAddresses } from './address-reuse.ts';
 import { allocateEndpoint, type EndpointDecision } from './endpoints.ts';
-import { Accounts } from './ipam-state.ts';
+import { IpamState } from './ipam-state.ts';
 import { allocateNetwork } from './networks.ts';
 import { allocateNode } from './node-attachments.ts';
 import { NodeReserve } from './node-reserve.ts';
-import { holdChanged, usesNetworks } from './task-addresses.ts';
-import { attachTask, keyOfChosen, pending, waiting } from './tasks.ts';
-import { endVxlanRests } from './vxlan-cooldown.ts';
+import { allocationChanged, networksInUse } from './task-addresses.ts';
+import { attachTask, markAllocated, markWaiting, staticAddressKey } from './tasks.ts';
+import { expireVxlanCooldowns } from './vxlan-cooldown.ts';
 import { Waiters } from './waiters.ts';
 
-/** Tasks that wait for the ingress network while there is none. */
+/** Wait key for tasks that need the ingress network while it does not exist. */
 const INGRESS = 'ingress';
 
-/** The cluster is one. */
+/** Worklist key for the cluster object, which is a singleton. */
 const CLUSTER = 'cluster';
 
 /**
- * The allocator. A task costs what it is given; what waits is looked at when what it waits for changes, as many as were freed.
- * A network and a new leader walk all nodes, a leader all tasks, once.
+ * Allocates subnets, VXLAN IDs, IP addresses and published ports.
+ *
+ * The cost per task is proportional to the addresses it needs. Blocked objects are retried only when the resource they
+ * wait for changes, and only as many as there are freed addresses. Allocating a network scans all nodes. A new leader
+ * scans all nodes and tasks once.
  */
 class Allocator implements Loop {
   readonly name = 'allocate';
-  readonly #accounts = new Accounts();
+  readonly #ipam = new IpamState();
   readonly #networks = new Worklist<NetworkId>('allocate');
   readonly #services = new Worklist<ServiceId>('allocate');
   readonly #tasks = new Worklist<TaskId>('allocate');
   readonly #nodes = new Worklist<NodeId>('allocate');
-  /** What of removed networks rests. */
-  readonly #rests = new Worklist<typeof CLUSTER>('allocate');
+  /** Drives the expiry of the VXLAN ID cooldowns of removed networks. */
+  readonly #vxlanCooldowns = new Worklist<typeof CLUSTER>('allocate');
   readonly #waitingTasks = new Waiters((id) => this.#tasks.mark(id));
   readonly #reserve = new NodeReserve();
   readonly #waitingNetworks = new Set<NetworkId>();
   readonly #waitingServices = new Map<ServiceId, NonNullable<EndpointDecision['waiting']>>();
-  /** Nodes without an address in a network. */
+  /** Nodes that are waiting for an address, by network. */
   readonly #waitingNodes = new Map<NetworkId, Set<NodeId>>();
-  /** Networks in which a task came to a node. */
-  readonly #arrived = new Map<NodeId, Set<NetworkId>>();
-  /** Nodes that a task with addresses left. */
-  readonly #lost = new Set<NodeId>();
+  /** For each node, the networks of tasks that were recently assigned to it. */
+  readonly #addedNetworks = new Map<NodeId, Set<NetworkId>>();
+  /** Nodes that may have lost their last task in a network. */
+  readonly #nodesToRescan = new Set<NodeId>();
 
   start(view: View): Steps {
     this.#clear();
-    this.#rests.mark(CLUSTER);
-    return this.#begin(view);
+    this.#vxlanCooldowns.mark(CLUSTER);
+    return this.#markAll(view);
   }
 
   mark(commit: Pick<Commit, 'changes'>): void {
-    for (const changed of commit.changes) this.#note(changed);
+    for (const changed of commit.changes) this.#onChange(changed);
   }
 
-  act(view: View, context: LoopContext): readonly Transaction[] {
+  reconcile(view: View, context: LoopContext): readonly Transaction[] {
     const out: Transaction[] = [];
-    const { addresses } = this.#accounts;
-    addresses.endRests(context.now);
-    this.#follow(view, context);
-    // Nothing is given out on accounts that are not whole.
-    if (!this.#accounts.isRead) return out;
+    const { addresses } = this.#ipam;
+    addresses.expireCooldowns(context.now);
+    this.#sync(view, context);
+    // Allocating from partially loaded state could assign a resource twice.
+    if (!this.#ipam.isSynced) return out;
     this.#wakeForFreed();
-    this.#rests.decide(context, out, () => endVxlanRests(view, context.now));
+    this.#vxlanCooldowns.decide(context, out, () => expireVxlanCooldowns(view, context.now));
     this.#networks.decide(context, out, (id) => this.#decideNetwork(view, id));
-    const act = { now: context.now, rested: new Map() };
-    this.#services.decide(context, out, (id) => this.#decideService(view, id, act));
+    const pass = { now: context.now, stagedNetworks: new Map() };
+    this.#services.decide(context, out, (id) => this.#decideService(view, id, pass));
     this.#nodes.decide(context, out, (id) => this.#decideNode(view, id, context.now));
-    // A task may not be ahead of its service, nor take what was kept for a node.
+    // Services and nodes go first: a task must not precede its service or take an address that is reserved for a node.
     if (earliest(this.#services.nextDeadline(), this.#nodes.nextDeadline()) !== Number.NEGATIVE_INFINITY)
       this.#tasks.decide(context, out, (id) => this.#decideTask(view, id, context));
     return out;
   }
 
   nextDeadline(): Instant | undefined {
-    const unread = this.#accounts.isRead ? undefined : Number.NEGATIVE_INFINITY;
-    const worklists = [this.#rests, this.#networks, this.#services, this.#tasks, this.#nodes];
-    // What rests is let go of in passing, unless somebody waits for it.
-    const rest = this.#isAnyWaiting() ? this.#accounts.addresses.nextRest() : undefined;
-    return earliest(unread, rest, this.#accounts.nextTry(), ...worklists.map((worklist) => worklist.nextDeadline()));
+    const syncDeadline = this.#ipam.isSynced ? undefined : Number.NEGATIVE_INFINITY;
+    const worklists = [this.#vxlanCooldowns, this.#networks, this.#services, this.#tasks, this.#nodes];
+    // Cooldowns expire lazily. They need a wakeup only if an object is waiting.
+    const cooldownExpiry = this.#isAnyWaiting() ? this.#ipam.addresses.nextCooldownExpiry() : undefined;
+    return earliest(
+      syncDeadline,
+      cooldownExpiry,
+      this.#ipam.nextRetry(),
+      ...worklists.map((worklist) => worklist.nextDeadline()),
+    );
   }
 
-  /** Once a leadership: all is noted. */
-  *#begin(view: View) {
-    yield* eachInSteps(view.list('network'), ({ ID }) => this.#accounts.noteNetwork(ID));
-    yield* eachInSteps(view.list('service'), (service) => this.#noteService(undefined, service, service.ID));
+  /** Marks every object. Runs once per leadership term. */
+  *#markAll(view: View) {
+    yield* eachInSteps(view.list('network'), ({ ID }) => this.#ipam.markNetwork(ID));
+    yield* eachInSteps(view.list('service'), (service) => this.#onServiceChange(undefined, service, service.ID));
     yield* eachInSteps(view.list('node'), ({ ID, Internal }) => {
-      this.#accounts.noteNode(ID);
-      if (Internal.Attachments !== undefined) this.#lost.add(ID);
+      this.#ipam.markNode(ID);
+      if (Internal.Attachments !== undefined) this.#nodesToRescan.add(ID);
     });
-    yield* eachInSteps(view.list('task'), (task) => this.#noteTask(undefined, task));
+    yield* eachInSteps(view.list('task'), (task) => this.#onTaskChange(undefined, task));
   }
 
   #clear(): void {
-    this.#accounts.clear();
-    for (const worklist of [this.#rests, this.#networks, this.#services, this.#tasks, this.#nodes]) worklist.clear();
+    this.#ipam.clear();
+    for (const worklist of [this.#vxlanCooldowns, this.#networks, this.#services, this.#tasks, this.#nodes])
+      worklist.clear();
     for (const waiting of [this.#waitingTasks, this.#waitingNetworks, this.#waitingServices, this.#waitingNodes])
       waiting.clear();
     this.#reserve.clear();
-    this.#arrived.clear();
-    this.#lost.clear();
+    this.#addedNetworks.clear();
+    this.#nodesToRescan.clear();
   }
 
   #isAnyWaiting(): boolean {
     return !this.#waitingTasks.isEmpty || this.#waitingServices.size > 0 || this.#waitingNodes.size > 0;
   }
 
-  #note(changed: Changed): void {
+  #onChange(changed: Changed): void {
     switch (changed.table) {
       case 'network':
-        this.#accounts.noteNetwork(changed.id as NetworkId);
+        this.#ipam.markNetwork(changed.id as NetworkId);
         if (changed.after === undefined) for (const id of this.#waitingNetworks) this.#networks.mark(id);
         return;
       case 'service':
-        this.#noteService(changed.before, changed.after, changed.id as ServiceId);
+        this.#onServiceChange(changed.before, changed.after, changed.id as ServiceId);
         return;
       case 'node':
-        this.#noteNode(changed.before, changed.after, changed.id as NodeId);
+        this.#onNodeChange(changed.before, changed.after, changed.id as NodeId);
         return;
       case 'task':
-        this.#noteTask(changed.before, changed.after);
+        this.#onTaskChange(changed.before, changed.after);
         return;
       case 'cluster':
-        this.#accounts.noteCluster();
-        this.#rests.mark(CLUSTER);
+        this.#ipam.markCluster();
+        this.#vxlanCooldowns.mark(CLUSTER);
         for (const id of this.#waitingNetworks) this.#networks.mark(id);
     }
   }
 
-  #noteService(before: Service | undefined, after: Service | undefined, id: ServiceId): void {
+  #onServiceChange(before: Service | undefined, after: Service | undefined, id: ServiceId): void {
     if (before?.Spec === after?.Spec && before?.Endpoint === after?.Endpoint) return;
     if (!hasEndpoint(before) && !hasEndpoint(after)) return;
-    this.#accounts.noteService(id);
-    // Its ports may be what another service waits for.
+    this.#ipam.markService(id);
+    // Another service may be waiting for the ports of this one.
     for (const other of this.#waitingServices.keys()) this.#services.mark(other);
   }
 
-  #noteNode(before: Node | undefined, after: Node | undefined, id: NodeId): void {
+  #onNodeChange(before: Node | undefined, after: Node | undefined, id: NodeId): void {
     if (before?.Internal.Attachments !== after?.Internal.Attachments || before === undefined || after === undefined) {
-      this.#accounts.noteNode(id);
-      // Also where it lost what it was meant to have: its tasks say what it needs.
-      this.#lost.add(id);
-      this.#reserve.noteNode();
+      this.#ipam.markNode(id);
+      // This also covers a dropped write of the node's attachments. They are recomputed from its tasks.
+      this.#nodesToRescan.add(id);
+      this.#reserve.onNodeChange();
     }
-    if (after === undefined) this.#waitingTasks.callAllFirst();
+    if (after === undefined) this.#waitingTasks.wakeAllQueues();
     if (before?.Description?.Internal !== after?.Description?.Internal || after === undefined)
       for (const network of this.#waitingNetworks) this.#networks.mark(network);
   }
 
-  #noteTask(before: Task | undefined, after: Task | undefined): void {
+  #onTaskChange(before: Task | undefined, after: Task | undefined): void {
     const id = (after ?? before)?.ID;
     if (id === undefined) return;
     if (after?.Status.State === 'new' && isLive(after)) this.#tasks.mark(id);
     else this.#waitingTasks.delete(id);
-    for (const { Network } of this.#reserve.noteTask(id, after)) {
-      this.#waitingTasks.callFirst(Network);
-      for (const chooser of this.#waitingTasks.of(keyOfChosen(Network))) this.#tasks.mark(chooser);
+    for (const { Network } of this.#reserve.onTaskChange(id, after)) {
+      this.#waitingTasks.wakeFirst(Network);
+      for (const waiter of this.#waitingTasks.waitingFor(staticAddressKey(Network))) this.#tasks.mark(waiter);
     }
-    if (!holdChanged(before, after)) return;
-    this.#accounts.noteTask(id);
-    const left = new Set(usesNetworks(before));
-    for (const network of usesNetworks(after)) if (!left.delete(network)) this.#noteArrival(after?.NodeID, network);
-    if (left.size > 0 && before?.NodeID !== undefined) {
-      this.#lost.add(before.NodeID);
+    if (!allocationChanged(before, after)) return;
+    this.#ipam.markTask(id);
+    const removed = new Set(networksInUse(before));
+    for (const network of networksInUse(after))
+      if (!removed.delete(network)) this.#onTaskAssigned(after?.NodeID, network);
+    if (removed.size > 0 && before?.NodeID !== undefined) {
+      this.#nodesToRescan.add(before.NodeID);
       this.#nodes.mark(before.NodeID);
     }
   }
 
-  #noteArrival(id: NodeId | undefined, network: NetworkId): void {
+  #onTaskAssigned(id: NodeId | undefined, network: NetworkId): void {
     if (id === undefined) return;
-    const networks = this.#arrived.get(id);
-    if (networks === undefined) this.#arrived.set(id, new Set([network]));
+    const networks = this.#addedNetworks.get(id);
+    if (networks === undefined) this.#addedNetworks.set(id, new Set([network]));
     else networks.add(network);
     this.#nodes.mark(id);
   }
 
-  /** Reads what changed and marks who is to be looked at for it. */
-  #follow(view: View, context: LoopContext): void {
+  /** Syncs the IPAM state with the store and marks the objects that the changes affect. */
+  #sync(view: View, context: LoopContext): void {
     const hadIngress = this.#hasIngress();
-    const read = this.#accounts.read(view, context);
-    for (const id of read.networks) this.#followNetwork(view, id);
-    for (const id of read.services) this.#services.mark(id);
-    for (const id of read.nodes) this.#nodes.mark(id);
+    const synced = this.#ipam.sync(view, context);
+    for (const id of synced.networks) this.#onNetworkSynced(view, id);
+    for (const id of synced.services) this.#services.mark(id);
+    for (const id of synced.nodes) this.#nodes.mark(id);
     if (this.#hasIngress() && !hadIngress) {
       for (const { ID } of view.list('node')) this.#nodes.mark(ID);
-      for (const id of this.#waitingTasks.of(INGRESS)) this.#tasks.mark(id);
+      for (const id of this.#waitingTasks.waitingFor(INGRESS)) this.#tasks.mark(id);
       for (const id of this.#waitingServices.keys()) this.#services.mark(id);
     }
   }
 
   #hasIngress(): boolean {
-    const { ingress, addresses } = this.#accounts;
+    const { ingress, addresses } = this.#ipam;
     return ingress !== undefined && addresses.isAllocated(ingress);
   }
 
-  #followNetwork(view: View, id: NetworkId): void {
+  #onNetworkSynced(view: View, id: NetworkId): void {
     const network = view.get('network', id);
     if (network !== undefined && network.Allocated === undefined) this.#networks.mark(id);
     else this.#waitingNetworks.delete(id);
-    for (const key of [id, keyOfChosen(id)]) for (const task of this.#waitingTasks.of(key)) this.#tasks.mark(task);
-    for (const [service, { network: wanted }] of this.#waitingServices) if (wanted === id) this.#services.mark(service);
+    for (const key of [id, staticAddressKey(id)])
+      for (const task of this.#waitingTasks.waitingFor(key)) this.#tasks.mark(task);
+    for (const [service, { network: awaited }] of this.#waitingServices)
+      if (awaited === id) this.#services.mark(service);
     if (network !== undefined) return;
     this.#waitingNodes.delete(id);
     for (const { ID, Internal } of view.list('node'))
@@ -218,12 +230,12 @@ class Allocator implements Loop {
   }
 
   #wakeForFreed(): void {
-    for (const [id, count] of this.#accounts.addresses.takeFreed()) {
+    for (const [id, count] of this.#ipam.addresses.takeFreed()) {
       for (const [service, { network }] of this.#waitingServices) if (network === id) this.#services.mark(service);
-      for (const task of this.#waitingTasks.of(id, count)) this.#tasks.mark(task);
-      for (const task of this.#waitingTasks.of(keyOfChosen(id))) this.#tasks.mark(task);
-      let left = count;
-      for (const node of this.#waitingNodes.get(id) ?? []) if (left-- > 0) this.#nodes.mark(node);
+      for (const task of this.#waitingTasks.waitingFor(id, count)) this.#tasks.mark(task);
+      for (const task of this.#waitingTasks.waitingFor(staticAddressKey(id))) this.#tasks.mark(task);
+      let remaining = count;
+      for (const node of this.#waitingNodes.get(id) ?? []) if (remaining-- > 0) this.#nodes.mark(node);
     }
   }
 
@@ -231,18 +243,18 @@ class Allocator implements Loop {
     const network = view.get('network', id);
     if (network === undefined || network.Allocated !== undefined) return settled;
     this.#waitingNetworks.add(id);
-    return { transactions: allocateNetwork(view, network, this.#accounts.networks), walked: view.count('node') };
+    return { transactions: allocateNetwork(view, network, this.#ipam.networks), scanned: view.count('node') };
   }
 
-  #decideService(view: View, id: ServiceId, act: Parameters<typeof allocateEndpoint>[3]): Decision {
+  #decideService(view: View, id: ServiceId, pass: Parameters<typeof allocateEndpoint>[3]): Decision {
     const service = view.get('service', id);
     const before = this.#waitingServices.get(id);
-    const decided = service && allocateEndpoint(view, service, this.#accounts, act);
+    const decided = service && allocateEndpoint(view, service, this.#ipam, pass);
     if (decided?.waiting === undefined) this.#waitingServices.delete(id);
     else this.#waitingServices.set(id, decided.waiting);
-    // They go on, or are told what else they wait for.
+    // The service's tasks can now proceed, or need a new reason in their status.
     if (before?.reason !== decided?.waiting?.reason)
-      for (const task of this.#waitingTasks.of(id)) this.#tasks.mark(task);
+      for (const task of this.#waitingTasks.waitingFor(id)) this.#tasks.mark(task);
     return { transactions: decided?.transactions ?? [] };
   }
 
@@ -252,34 +264,37 @@ class Allocator implements Loop {
       this.#waitingTasks.delete(id);
       return settled;
     }
-    const ofService = this.#waitingServices.get(task.ServiceID);
-    const { addresses, ingress } = this.#accounts;
-    const inheritance = inheritanceOf(view, task, context.now);
+    const serviceWait = this.#waitingServices.get(task.ServiceID);
+    const { addresses, ingress } = this.#ipam;
+    const reuse = findReusableAddresses(view, task, context.now);
     const result =
-      ofService === undefined
-        ? attachTask(view, task, { addresses, ingress, reserve: this.#reserve }, inheritance.addresses)
-        : { reason: ofService.reason, key: task.ServiceID as string };
+      serviceWait === undefined
+        ? attachTask(view, task, { addresses, ingress, reserve: this.#reserve }, reuse.addresses)
+        : { reason: serviceWait.reason, key: task.ServiceID as string };
     if ('reason' in result) {
       this.#waitingTasks.add(result.key, id);
-      return { transactions: waiting(task, result.reason, context) };
+      return { transactions: markWaiting(task, result.reason, context) };
     }
     this.#waitingTasks.delete(id);
-    addresses.enter(id, result.attachments);
-    this.#reserve.enter(id, result.attachments);
-    return { transactions: [pending(task, result.attachments, inheritance, context)] };
+    addresses.recordOwner(id, result.attachments);
+    this.#reserve.setAttachments(id, result.attachments);
+    return { transactions: [markAllocated(task, result.attachments, reuse, context)] };
   }
 
   #decideNode(view: View, id: NodeId, now: Instant): Decision {
     const node = view.get('node', id);
-    const news = { arrived: this.#arrived.get(id) ?? new Set<NetworkId>(), hasLost: this.#lost.delete(id) };
-    this.#arrived.delete(id);
+    const changes = {
+      addedNetworks: this.#addedNetworks.get(id) ?? new Set<NetworkId>(),
+      needsRescan: this.#nodesToRescan.delete(id),
+    };
+    this.#addedNetworks.delete(id);
     for (const [network, nodes] of this.#waitingNodes) {
-      if (nodes.delete(id) && node !== undefined) news.arrived.add(network);
+      if (nodes.delete(id) && node !== undefined) changes.addedNetworks.add(network);
       if (nodes.size === 0) this.#waitingNodes.delete(network);
     }
     if (node === undefined) return settled;
-    const { without, ...decision } = allocateNode(view, node, news, this.#accounts, now);
-    for (const network of without) {
+    const { exhaustedNetworks, ...decision } = allocateNode(view, node, changes, this.#ipam, now);
+    for (const network of exhaustedNetworks) {
       const nodes = this.#waitingNodes.get(network);
       if (nodes === undefined) this.#waitingNodes.set(network, new Set([id]));
       else nodes.add(id);
@@ -288,14 +303,17 @@ class Allocator implements Loop {
   }
 }
 
-/** Whether a service has, or is to have, anything that the allocator gives. */
+/** Returns whether a service has or needs published ports or virtual IPs. */
 function hasEndpoint(service: Service | undefined): boolean {
   if (service === undefined) return false;
   const { Endpoint, Spec } = service;
   return Endpoint !== undefined || (Spec.EndpointSpec?.Ports ?? []).length > 0 || taskNetworks(Spec).length > 0;
 }
 
-/** Gives networks their subnets, services their ports and addresses, tasks and nodes their addresses; then tasks can be placed. */
+/**
+ * Creates the loop that allocates subnets to networks, ports and VIPs to services, and addresses to tasks and nodes. A
+ * task can be scheduled only after allocation.
+ */
 export function allocateLoop(): Loop {
   return new Allocator();
 }

@@ -1,53 +1,56 @@
 import type { Instant } from '../../base/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
-import type { Quarantined, Work } from '../runtime/loop.ts';
+import type { QuarantineReport, WorkBudget } from '../runtime/loop.ts';
 import { QUARANTINE_MS } from '../runtime/worklist.ts';
 
-/** Objects of one table that changed and were not read yet. One that can't be read rests, and keeps no other from being read. */
-export class Unread<K extends string> {
+/**
+ * The IDs of changed objects of one table that have not been synced yet. An object that fails to sync is quarantined,
+ * so that it does not block the others.
+ */
+export class DirtySet<K extends string> {
   readonly #ids = new Set<K>();
-  readonly #resting = new Deadlines<K>();
+  readonly #quarantine = new Deadlines<K>();
 
   clear(): void {
     this.#ids.clear();
-    this.#resting.clear();
+    this.#quarantine.clear();
   }
 
   add(id: K): void {
     this.#ids.add(id);
   }
 
-  /** Nothing is to be read but what rests. */
+  /** Whether all objects are synced, not counting quarantined ones. */
   get isEmpty(): boolean {
     return this.#ids.size === 0;
   }
 
-  nextTry(): Instant | undefined {
-    return this.#resting.next();
+  nextRetry(): Instant | undefined {
+    return this.#quarantine.next();
   }
 
-  /** Reads as far as the work allows; returns what was read. */
+  /** Syncs objects until the work budget is spent and returns the IDs that succeeded. */
   drain(
-    { now, work }: { readonly now: Instant; readonly work: Work },
-    read: (id: K) => void,
-    failed: (report: Omit<Quarantined, 'loop'>) => void,
+    { now, work }: { readonly now: Instant; readonly work: WorkBudget },
+    sync: (id: K) => void,
+    onError: (report: Omit<QuarantineReport, 'loop'>) => void,
   ): K[] {
-    for (const id of this.#resting.takeDue(now)) this.#ids.add(id);
-    const done: K[] = [];
+    for (const id of this.#quarantine.takeDue(now)) this.#ids.add(id);
+    const synced: K[] = [];
     for (const id of this.#ids) {
       if (work.objectsLeft <= 0) break;
       work.objectsLeft--;
       this.#ids.delete(id);
-      if (this.#resting.has(id)) continue;
+      if (this.#quarantine.has(id)) continue;
       try {
-        read(id);
-        done.push(id);
+        sync(id);
+        synced.push(id);
       } catch (error) {
         const until = now + QUARANTINE_MS;
-        this.#resting.set(id, until);
-        failed({ key: id, error, until });
+        this.#quarantine.set(id, until);
+        onError({ key: id, error, until });
       }
     }
-    return done;
+    return synced;
   }
 }

@@ -1,19 +1,21 @@
 /**
- * Allocation: what networks, services, tasks and nodes are given by the cluster before they can work: subnets, VXLAN ids, virtual
- * addresses, published ports, addresses. Tasks wait in state `new`, with the reason in their status, until all is there; then they
- * are `pending`.
- * - Every address, port, subnet and VXLAN id has one owner. An address rests before it has another (`ADDRESS_REST_MS`), a VXLAN id
- *   until no task of the network that had it is left. A port does not: who removes a service and makes another may have its port at once.
- * - What is taken stands in the store alone: a new leader reads it all before it gives anything out.
+ * The allocator assigns cluster-wide resources to networks, services, tasks and nodes: subnets, VXLAN IDs, VIPs,
+ * published ports and IP addresses. A task stays in state `new`, with the reason in its status, until it has everything
+ * it needs. It then becomes `pending`.
+ *
+ * - Every address, port, subnet and VXLAN ID has one owner.
+ * - A released address can be reused after a cooldown, and a VXLAN ID after the last task of its network has stopped.
+ *   Ports have no cooldown, so a recreated service gets its port immediately.
+ * - The store is the only record of allocations. A new leader loads all of them before it allocates anything.
  */
 
-export { restOf, type Writes } from './address-cooldown.ts';
+export { cooldownWrites, type Writes } from './address-cooldown.ts';
 export { allocateLoop } from './allocator.ts';
 export { WAITING_MESSAGE } from './messages.ts';
-export { newOverlaps, type Overlap, overlapsOf } from './overlap.ts';
-export { blockOver, type NodeBlock, nodeBlocks } from './subnet-choice.ts';
+export { describeOverlaps, newOverlaps, type Overlap } from './overlap.ts';
+export { findOverlappingBlock, type NodeBlock, nodeBlocks } from './subnet-choice.ts';
 export type { SubnetUsage } from './subnet-pool.ts';
-export { restingUntil } from './task-addresses.ts';
+export { taskCooldownEnd } from './task-addresses.ts';
 export { PENDING_MESSAGE } from './tasks.ts';
-export { attachedTo, networkUsage, taskInTheWay, tasksInNetwork } from './usage.ts';
+export { findBlockingTask, networkUsage, standaloneAttachments, tasksInNetwork } from './usage.ts';
 export { networkRemoval } from './vxlan-cooldown.ts';

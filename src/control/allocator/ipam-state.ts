@@ -1,153 +1,158 @@
 import type { Instant } from '../../base/index.ts';
 import {
+  type AddressCooldown,
+  cooldownEnd,
   type Network,
   type NetworkId,
   type Node,
   type NodeId,
-  type RestingAddress,
-  restsUntil,
   type Service,
   type ServiceId,
   type Task,
   type TaskId,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { type LoopContext, MAX_OBJECTS_PER_ACT, type Quarantined } from '../runtime/loop.ts';
+import { type LoopContext, MAX_OBJECTS_PER_PASS, type QuarantineReport } from '../runtime/loop.ts';
 import { earliest } from '../runtime/worklist.ts';
-import { AddressBooks } from './address-state.ts';
-import { attachmentsOf } from './endpoints.ts';
-import { NetworkBooks } from './network-state.ts';
-import { PortBooks } from './port-state.ts';
-import { heldBy } from './task-addresses.ts';
-import { Unread } from './dirty-set.ts';
+import { AddressState } from './address-state.ts';
+import { DirtySet } from './dirty-set.ts';
+import { groupVipsByNetwork } from './endpoints.ts';
+import { NetworkState } from './network-state.ts';
+import { PortState } from './port-state.ts';
+import { ownedAddresses } from './task-addresses.ts';
 
-/** What changed on reading: who may be given something now. */
-export interface Read {
+/** The objects that a sync loaded, which may now need allocation. */
+export interface SyncResult {
   readonly networks: readonly NetworkId[];
   readonly services: readonly ServiceId[];
   readonly nodes: readonly NodeId[];
 }
 
 /**
- * What the store says of who has what: every address, port, subnet and VXLAN id. Objects are noted as changed and read before anything
- * is given out, so that what is given never depends on what was meant to be written and was not.
+ * An in-memory index of all allocated addresses, ports, subnets and VXLAN IDs.
+ *
+ * Changed objects are marked dirty and reloaded from the store before anything is allocated, so an allocation never
+ * depends on a write that failed to commit.
  */
-export class Accounts {
-  readonly addresses = new AddressBooks();
-  readonly ports = new PortBooks();
-  readonly networks = new NetworkBooks();
-  /** The network of published ports, allocated or not. */
+export class IpamState {
+  readonly addresses = new AddressState();
+  readonly ports = new PortState();
+  readonly networks = new NetworkState();
+  /** The ingress network, even if it is not allocated yet. */
   ingress: NetworkId | undefined;
-  readonly #unread = {
-    networks: new Unread<NetworkId>(),
-    services: new Unread<ServiceId>(),
-    nodes: new Unread<NodeId>(),
-    tasks: new Unread<TaskId>(),
+  readonly #dirty = {
+    networks: new DirtySet<NetworkId>(),
+    services: new DirtySet<ServiceId>(),
+    nodes: new DirtySet<NodeId>(),
+    tasks: new DirtySet<TaskId>(),
   };
-  /** As they were read last. */
-  readonly #resting = new Map<NetworkId, readonly RestingAddress[]>();
-  #isClusterRead = false;
-  #isFirstReading = true;
+  /** The cooldown entries of each network as of the last sync. */
+  readonly #cooldowns = new Map<NetworkId, readonly AddressCooldown[]>();
+  #isClusterSynced = false;
+  #isInitialLoad = true;
 
   clear(): void {
     this.addresses.clear();
     this.ports.clear();
     this.networks.clear();
     this.ingress = undefined;
-    this.#resting.clear();
-    this.#isClusterRead = false;
-    for (const unread of Object.values(this.#unread)) unread.clear();
-    this.#isFirstReading = true;
+    this.#cooldowns.clear();
+    this.#isClusterSynced = false;
+    for (const dirty of Object.values(this.#dirty)) dirty.clear();
+    this.#isInitialLoad = true;
   }
 
-  noteCluster(): void {
-    this.#isClusterRead = false;
+  markCluster(): void {
+    this.#isClusterSynced = false;
   }
 
-  noteNetwork(id: NetworkId): void {
-    this.#unread.networks.add(id);
+  markNetwork(id: NetworkId): void {
+    this.#dirty.networks.add(id);
   }
 
-  noteService(id: ServiceId): void {
-    this.#unread.services.add(id);
+  markService(id: ServiceId): void {
+    this.#dirty.services.add(id);
   }
 
-  noteNode(id: NodeId): void {
-    this.#unread.nodes.add(id);
+  markNode(id: NodeId): void {
+    this.#dirty.nodes.add(id);
   }
 
-  noteTask(id: TaskId): void {
-    this.#unread.tasks.add(id);
+  markTask(id: TaskId): void {
+    this.#dirty.tasks.add(id);
   }
 
-  get isRead(): boolean {
-    return this.#isClusterRead && Object.values(this.#unread).every(({ isEmpty }) => isEmpty);
+  get isSynced(): boolean {
+    return this.#isClusterSynced && Object.values(this.#dirty).every(({ isEmpty }) => isEmpty);
   }
 
-  /** When what could not be read is tried again. */
-  nextTry(): Instant | undefined {
-    return earliest(...Object.values(this.#unread).map((unread) => unread.nextTry()));
+  /** Returns when the next object that failed to sync is retried. */
+  nextRetry(): Instant | undefined {
+    return earliest(...Object.values(this.#dirty).map((dirty) => dirty.nextRetry()));
   }
 
   /**
-   * Reads what changed, networks first, as far as the act's work allows. What was told as read is to be decided about; what can't be read
-   * has nothing by these accounts until it can.
+   * Loads dirty objects, networks first, until the work budget is spent, and returns the objects to reconcile. An
+   * object that fails to load has no allocations recorded until a retry succeeds.
    */
-  read(view: View, { now, work = { objectsLeft: MAX_OBJECTS_PER_ACT }, quarantined }: LoopContext): Read {
-    const act = { now, work };
-    const failed = (report: Omit<Quarantined, 'loop'>) => quarantined?.({ loop: 'allocate', ...report });
-    if (!this.#isClusterRead)
-      this.networks.readResting(view.cluster()?.Internal.RestingVxlanIds ?? [], this.#isFirstReading);
-    this.#isClusterRead = true;
-    const { networks, services, nodes, tasks } = this.#unread;
-    const read = {
-      networks: networks.drain(act, (id) => this.#readNetwork(view.get('network', id), id, now), failed),
-      services: services.drain(act, (id) => this.#readService(view.get('service', id), id), failed),
-      nodes: nodes.drain(act, (id) => this.#readNode(view.get('node', id), id), failed),
+  sync(view: View, { now, work = { objectsLeft: MAX_OBJECTS_PER_PASS }, onQuarantined }: LoopContext): SyncResult {
+    const pass = { now, work };
+    const onError = (report: Omit<QuarantineReport, 'loop'>) => onQuarantined?.({ loop: 'allocate', ...report });
+    if (!this.#isClusterSynced)
+      this.networks.syncCooldowns(view.cluster()?.Internal.VxlanIdCooldowns ?? [], this.#isInitialLoad);
+    this.#isClusterSynced = true;
+    const { networks, services, nodes, tasks } = this.#dirty;
+    const synced = {
+      networks: networks.drain(pass, (id) => this.#syncNetwork(view.get('network', id), id, now), onError),
+      services: services.drain(pass, (id) => this.#syncService(view.get('service', id), id), onError),
+      nodes: nodes.drain(pass, (id) => this.#syncNode(view.get('node', id), id), onError),
     };
-    tasks.drain(act, (id) => this.#readTask(view.get('task', id), id, now), failed);
-    if (this.isRead) this.#isFirstReading = false;
-    return read;
+    tasks.drain(pass, (id) => this.#syncTask(view.get('task', id), id, now), onError);
+    if (this.isSynced) this.#isInitialLoad = false;
+    return synced;
   }
 
-  #readNetwork(network: Network | undefined, id: NetworkId, now: Instant): void {
-    this.networks.read(network, id, this.#isFirstReading);
-    this.addresses.readNetwork(network, id);
+  #syncNetwork(network: Network | undefined, id: NetworkId, now: Instant): void {
+    this.networks.sync(network, id, this.#isInitialLoad);
+    this.addresses.syncNetwork(network, id);
     if (network?.Spec.Ingress === true) this.ingress = id;
     else if (this.ingress === id) this.ingress = undefined;
-    this.#readResting(network?.Internal.Resting ?? [], id, now);
+    this.#syncCooldowns(network?.Internal.Cooldowns ?? [], id, now);
   }
 
-  /** Each entry once, since it outlives its rest. One that is new rests from now on: it may have waited for the log. */
-  #readResting(resting: readonly RestingAddress[], id: NetworkId, now: Instant): void {
-    const before = new Set((this.#resting.get(id) ?? []).map(keyOf));
-    for (const entry of resting) {
+  /**
+   * Processes each entry once, because entries stay in the store after they expire. The cooldown of a new entry starts
+   * now, because its write may have taken long to commit.
+   */
+  #syncCooldowns(cooldowns: readonly AddressCooldown[], id: NetworkId, now: Instant): void {
+    const before = new Set((this.#cooldowns.get(id) ?? []).map(keyOf));
+    for (const entry of cooldowns) {
       if (before.has(keyOf(entry))) continue;
-      const until = this.#isFirstReading ? entry.Until : Math.max(entry.Until, restsUntil(now));
-      if (until > now) this.addresses.rest(id, entry.Address, until);
+      const until = this.#isInitialLoad ? entry.Until : Math.max(entry.Until, cooldownEnd(now));
+      if (until > now) this.addresses.startCooldown(id, entry.Address, until);
     }
-    if (resting.length === 0) this.#resting.delete(id);
-    else this.#resting.set(id, resting);
+    if (cooldowns.length === 0) this.#cooldowns.delete(id);
+    else this.#cooldowns.set(id, cooldowns);
   }
 
-  #readService(service: Service | undefined, id: ServiceId): void {
+  #syncService(service: Service | undefined, id: ServiceId): void {
     const { Ports = [], VirtualIPs = [] } = service?.Endpoint ?? {};
-    // Host ports stand in the spec alone until the service has an endpoint.
-    const wanted = service?.Spec.EndpointSpec?.Ports ?? [];
-    this.ports.hold(id, Ports.length > 0 ? Ports : wanted, this.#isFirstReading);
-    this.addresses.hold(id, attachmentsOf(VirtualIPs), undefined, this.#isFirstReading);
+    // Host ports appear only in the spec until the service has an endpoint.
+    const specPorts = service?.Spec.EndpointSpec?.Ports ?? [];
+    this.ports.setOwned(id, Ports.length > 0 ? Ports : specPorts, this.#isInitialLoad);
+    this.addresses.setOwned(id, groupVipsByNetwork(VirtualIPs), undefined, this.#isInitialLoad);
   }
 
-  #readTask(task: Task | undefined, id: TaskId, now: Instant): void {
-    const { attachments, until } = heldBy(task, now);
-    this.addresses.hold(id, attachments, until, this.#isFirstReading);
+  #syncTask(task: Task | undefined, id: TaskId, now: Instant): void {
+    const { attachments, until } = ownedAddresses(task, now);
+    this.addresses.setOwned(id, attachments, until, this.#isInitialLoad);
   }
 
-  #readNode(node: Node | undefined, id: NodeId): void {
-    this.addresses.hold(id, node?.Internal.Attachments ?? [], undefined, this.#isFirstReading);
+  #syncNode(node: Node | undefined, id: NodeId): void {
+    this.addresses.setOwned(id, node?.Internal.Attachments ?? [], undefined, this.#isInitialLoad);
   }
 }
 
-function keyOf({ Address, Until }: RestingAddress): string {
+function keyOf({ Address, Until }: AddressCooldown): string {
   return `${Address} ${Until}`;
 }

@@ -2,7 +2,7 @@ import { assert } from '../../base/index.ts';
 import { type Network, parsePrefix } from '../../model/index.ts';
 import { SubnetPool, type SubnetUsage } from './subnet-pool.ts';
 
-/** The addresses of one allocated network: of each family that it has, everyone gets one. */
+/** The address pool of an allocated network. Each owner gets one address for every IP family that the network has. */
 export class NetworkPool {
   readonly #families: ReadonlyArray<readonly SubnetPool[]>;
 
@@ -10,47 +10,48 @@ export class NetworkPool {
     const pools = (network.Allocated?.IPAM.Config ?? []).map(
       ({ Subnet = '', IPRange = '', Gateway = '', AuxiliaryAddresses = {} }) => {
         const subnet = parsePrefix(Subnet);
-        assert(subnet !== undefined, 'a network was allocated with subnets', { network: network.ID, Subnet });
+        assert(subnet !== undefined, 'an allocated network must have valid subnets', { network: network.ID, Subnet });
         const reserved = [Gateway, ...Object.values(AuxiliaryAddresses)];
         return new SubnetPool({ name: Subnet, subnet, range: parsePrefix(IPRange), reserved });
       },
     );
-    const ofFamily = (family: 4 | 6) => pools.filter(({ subnet }) => subnet.family === family);
-    this.#families = [ofFamily(4), ofFamily(6)].filter((family) => family.length > 0);
+    const poolsInFamily = (family: 4 | 6) => pools.filter(({ subnet }) => subnet.family === family);
+    this.#families = [poolsInFamily(4), poolsInFamily(6)].filter((family) => family.length > 0);
   }
 
   /**
-   * Addresses for one owner, IPv4 before IPv6; `undefined`, and none taken, when a family has none left, or somebody has a wanted one. Of those that
-   * are wanted, `inherited` may be taken although they rest.
+   * Allocates addresses for one owner, IPv4 first. Returns `undefined` and allocates nothing if a family is exhausted
+   * or a requested address is in use. Requested addresses that are listed in `reusable` are allocated even though they
+   * are in cooldown.
    */
-  take(wanted: readonly string[] = [], inherited: readonly string[] = []): readonly string[] | undefined {
-    if (wanted.length > 0) return this.#takeThese(wanted, inherited);
-    // Asked for all families first, so that nothing has to be given back.
-    for (const family of this.#families) if (!family.some((pool) => pool.hasRoom())) return undefined;
+  allocate(requested: readonly string[] = [], reusable: readonly string[] = []): readonly string[] | undefined {
+    if (requested.length > 0) return this.#allocateRequested(requested, reusable);
+    // Check every family first, so that nothing has to be rolled back.
+    for (const family of this.#families) if (!family.some((pool) => pool.hasFree())) return undefined;
     return this.#families.map((family) => {
-      const address = firstOf(family);
-      assert(address !== undefined, 'a family with room gives an address');
+      const address = allocateAny(family);
+      assert(address !== undefined, 'a family with free addresses must yield an address');
       return address;
     });
   }
 
-  #takeThese(wanted: readonly string[], inherited: readonly string[]): readonly string[] | undefined {
-    const taken: string[] = [];
+  #allocateRequested(requested: readonly string[], reusable: readonly string[]): readonly string[] | undefined {
+    const allocated: string[] = [];
     for (const family of this.#families) {
-      const first = wanted.find((address) => family.some(({ subnet }) => isOf(subnet.family, address)));
-      const resting = inherited.find((address) => family.some(({ subnet }) => isOf(subnet.family, address)));
-      if (resting !== undefined) this.claim(resting, false);
-      const given = resting ?? (first === undefined ? firstOf(family) : thisOf(family, first));
-      if (given !== undefined) taken.push(given);
+      const first = requested.find((address) => family.some(({ subnet }) => isInFamily(subnet.family, address)));
+      const reused = reusable.find((address) => family.some(({ subnet }) => isInFamily(subnet.family, address)));
+      if (reused !== undefined) this.claim(reused, false);
+      const assigned = reused ?? (first === undefined ? allocateAny(family) : allocateSpecific(family, first));
+      if (assigned !== undefined) allocated.push(assigned);
       else {
-        for (const address of taken) this.release(address);
+        for (const address of allocated) this.release(address);
         return undefined;
       }
     }
-    return taken;
+    return allocated;
   }
 
-  /** Addresses that are left of the family that has the fewest. */
+  /** Number of free addresses in the family that has the fewest. */
   get free(): number {
     let fewest = Number.POSITIVE_INFINITY;
     for (const family of this.#families)
@@ -61,13 +62,13 @@ export class NetworkPool {
     return fewest;
   }
 
-  /** By subnet, as the network names it. */
+  /** Returns the usage of each subnet, keyed by the subnet as written in the network's configuration. */
   usage(): ReadonlyMap<string, SubnetUsage> {
     return new Map(this.#families.flat().map((pool) => [pool.name, pool.usage]));
   }
 
-  claim(address: string, isFirstReading: boolean): void {
-    for (const family of this.#families) for (const pool of family) if (pool.claim(address, isFirstReading)) return;
+  claim(address: string, isInitialLoad: boolean): void {
+    for (const family of this.#families) for (const pool of family) if (pool.claim(address, isInitialLoad)) return;
   }
 
   release(address: string): void {
@@ -75,22 +76,22 @@ export class NetworkPool {
   }
 }
 
-function firstOf(family: readonly SubnetPool[]): string | undefined {
+function allocateAny(family: readonly SubnetPool[]): string | undefined {
   for (const pool of family) {
-    const address = pool.take();
+    const address = pool.allocate();
     if (address !== undefined) return address;
   }
   return undefined;
 }
 
-function thisOf(family: readonly SubnetPool[], address: string): string | undefined {
+function allocateSpecific(family: readonly SubnetPool[], address: string): string | undefined {
   for (const pool of family) {
-    const given = pool.takeThis(address);
-    if (given !== undefined) return given;
+    const assigned = pool.allocateSpecific(address);
+    if (assigned !== undefined) return assigned;
   }
   return undefined;
 }
 
-function isOf(family: 4 | 6, address: string): boolean {
+function isInFamily(family: 4 | 6, address: string): boolean {
   return address.includes(':') === (family === 6);
 }

@@ -1,5 +1,4 @@
 import {
-  chosenVxlanIds,
   FIRST_VXLAN_ID,
   LAST_VXLAN_ID,
   type Network,
@@ -7,57 +6,62 @@ import {
   overlaps,
   type Prefix,
   parsePrefix,
-  type RestingVxlanIds,
+  requestedVxlanIds,
+  type VxlanIdCooldown,
 } from '../../model/index.ts';
 import { NumberSpace } from './number-space.ts';
 
-interface Holding {
+interface NetworkResources {
   readonly subnets: readonly Prefix[];
   readonly vxlanIds: readonly number[];
 }
 
-const nothing: Holding = { subnets: [], vxlanIds: [] };
+const noResources: NetworkResources = { subnets: [], vxlanIds: [] };
 
-/** Which network has which subnets and VXLAN ids. Kept network by network: reading one again replaces its entry. */
-export class NetworkBooks {
-  readonly #held = new Map<NetworkId, Holding>();
+/** Tracks the subnets and VXLAN IDs of each network. Syncing a network replaces its entry. */
+export class NetworkState {
+  readonly #byNetwork = new Map<NetworkId, NetworkResources>();
   #vxlanIds = new NumberSpace(FIRST_VXLAN_ID, LAST_VXLAN_ID);
-  /** Of networks that were removed. */
-  #resting: ReadonlySet<number> = new Set();
+  /** VXLAN IDs of removed networks that are in cooldown. */
+  #vxlanIdsInCooldown: ReadonlySet<number> = new Set();
 
   clear(): void {
-    this.#held.clear();
+    this.#byNetwork.clear();
     this.#vxlanIds = new NumberSpace(FIRST_VXLAN_ID, LAST_VXLAN_ID);
-    this.#resting = new Set();
+    this.#vxlanIdsInCooldown = new Set();
   }
 
-  read(network: Network | undefined, id: NetworkId, isFirstReading: boolean): void {
-    const before = this.#held.get(id) ?? nothing;
-    const holding = network?.Allocated === undefined ? nothing : holdingOf(network);
-    this.#exchange(before.vxlanIds, holding.vxlanIds, isFirstReading);
-    if (holding === nothing) this.#held.delete(id);
-    else this.#held.set(id, holding);
+  sync(network: Network | undefined, id: NetworkId, isInitialLoad: boolean): void {
+    const before = this.#byNetwork.get(id) ?? noResources;
+    const resources = network?.Allocated === undefined ? noResources : networkResources(network);
+    this.#replaceVxlanIds(before.vxlanIds, resources.vxlanIds, isInitialLoad);
+    if (resources === noResources) this.#byNetwork.delete(id);
+    else this.#byNetwork.set(id, resources);
   }
 
-  /** VXLAN ids of removed networks that no other may have yet, all of them. */
-  readResting(resting: readonly RestingVxlanIds[], isFirstReading: boolean): void {
-    const before = this.#resting;
-    this.#resting = new Set(resting.flatMap(({ Ids }) => Ids));
-    this.#exchange(before, this.#resting, isFirstReading);
+  /** Replaces the full set of VXLAN IDs that are in cooldown. */
+  syncCooldowns(cooldowns: readonly VxlanIdCooldown[], isInitialLoad: boolean): void {
+    const before = this.#vxlanIdsInCooldown;
+    this.#vxlanIdsInCooldown = new Set(cooldowns.flatMap(({ Ids }) => Ids));
+    this.#replaceVxlanIds(before, this.#vxlanIdsInCooldown, isInitialLoad);
   }
 
-  /** Notes what was decided for a network, so that no other gets it in the same act. Reading the network again settles it. */
-  enter(network: Network): void {
-    this.read(network, network.ID, false);
+  /**
+   * Records a proposed allocation, so that no other network gets it in the same pass. The next sync of the network
+   * confirms or reverts it.
+   */
+  reserve(network: Network): void {
+    this.sync(network, network.ID, false);
   }
 
   subnets(): Iterable<Prefix> {
-    return [...this.#held.values()].flatMap(({ subnets }) => subnets);
+    return [...this.#byNetwork.values()].flatMap(({ subnets }) => subnets);
   }
 
-  /** The network that has a subnet overlapping this one. */
+  /** Returns the network that has a subnet overlapping `subnet`. */
   ownerOf(subnet: Prefix): NetworkId | undefined {
-    for (const [id, { subnets }] of this.#held) if (subnets.some((one) => overlaps(one, subnet))) return id;
+    for (const [id, { subnets }] of this.#byNetwork)
+      if (subnets.some((existing) => overlaps(existing, subnet))) return id;
     return undefined;
   }
 
@@ -65,15 +69,18 @@ export class NetworkBooks {
     return this.#vxlanIds.has(id);
   }
 
-  isVxlanIdResting(id: number): boolean {
-    return this.#resting.has(id);
+  isVxlanIdInCooldown(id: number): boolean {
+    return this.#vxlanIdsInCooldown.has(id);
   }
 
-  /** The next ids, not noted as taken until `enter`; `undefined` when fewer are left. */
+  /**
+   * Returns the next `count` free IDs, or `undefined` if there are too few. The IDs are not claimed until `reserve` is
+   * called.
+   */
   freeVxlanIds(count: number): readonly number[] | undefined {
     const ids: number[] = [];
-    for (let left = count; left > 0; left--) {
-      const id = this.#vxlanIds.take();
+    for (let remaining = count; remaining > 0; remaining--) {
+      const id = this.#vxlanIds.allocate();
       if (id === undefined) break;
       ids.push(id);
     }
@@ -81,18 +88,21 @@ export class NetworkBooks {
     return ids.length === count ? ids : undefined;
   }
 
-  #exchange(before: Iterable<number>, after: Iterable<number>, isFirstReading: boolean): void {
+  #replaceVxlanIds(before: Iterable<number>, after: Iterable<number>, isInitialLoad: boolean): void {
     for (const id of after) {
-      if (isFirstReading) this.#vxlanIds.restore(id);
+      if (isInitialLoad) this.#vxlanIds.restore(id);
       else this.#vxlanIds.claim(id);
     }
     for (const id of before) this.#vxlanIds.release(id);
   }
 }
 
-/** A bridge has its subnets on each node for itself, where no network of the cluster could have the same. */
-function holdingOf({ Spec, Allocated }: Network): Holding {
+/**
+ * Bridge networks are node-local, but their subnets count too, because a cluster network could not use the same subnet
+ * on those nodes.
+ */
+function networkResources({ Spec, Allocated }: Network): NetworkResources {
   const { IPAM } = Spec.Driver === 'bridge' ? Spec : (Allocated ?? {});
   const subnets = (IPAM?.Config ?? []).flatMap(({ Subnet = '' }) => parsePrefix(Subnet) ?? []);
-  return { subnets, vxlanIds: chosenVxlanIds(Allocated?.Options) };
+  return { subnets, vxlanIds: requestedVxlanIds(Allocated?.Options) };
 }

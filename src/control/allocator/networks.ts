@@ -1,5 +1,4 @@
 import {
-  chosenVxlanIds,
   type Family,
   formatPrefix,
   isClusterWide,
@@ -7,62 +6,75 @@ import {
   type NetworkInternal,
   type NetworkSpec,
   parsePrefix,
-  segmentsOf,
+  requestedVxlanIds,
+  segmentCount,
   VXLAN_OPTION,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
-import type { NetworkBooks } from './network-state.ts';
-import { blockOver, freeSubnet, type NodeBlock, nodeBlocks, poolsExhausted, poolsOf } from './subnet-choice.ts';
+import type { NetworkState } from './network-state.ts';
+import {
+  addressPools,
+  findOverlappingBlock,
+  freeSubnet,
+  type NodeBlock,
+  nodeBlocks,
+  poolsExhaustedReason,
+} from './subnet-choice.ts';
 import { SubnetPool } from './subnet-pool.ts';
 
 type Allocation = NonNullable<Network['Allocated']>;
 type SubnetConfig = NonNullable<Allocation['IPAM']['Config']>[number];
 
-/** What a network can have, or why it has to wait. */
+/** A network's allocation, or the reason why it must wait. */
 type Result = { readonly allocated: Allocation } | { readonly waiting: string };
 
-/** Gives a network its subnets, gateways and VXLAN ids, or says in it why that has to wait. Walks all nodes. */
-export function allocateNetwork(view: View, network: Network, books: NetworkBooks): readonly Transaction[] {
-  const result = isClusterWide(network.Spec) ? allocationOf(view, network, books) : nodeLocal;
-  const { Waiting: before, ...internal } = network.Internal;
+/**
+ * Allocates a network's subnets, gateways and VXLAN IDs, or records on the network why it must wait. Scans all nodes.
+ */
+export function allocateNetwork(view: View, network: Network, state: NetworkState): readonly Transaction[] {
+  const result = isClusterWide(network.Spec) ? planAllocation(view, network, state) : nodeLocal;
+  const { PendingReason: before, ...internal } = network.Internal;
   if ('waiting' in result) {
     if (before === result.waiting) return [];
-    return [replace(network, { ...network, Internal: { ...internal, Waiting: result.waiting } })];
+    return [replaceNetwork(network, { ...network, Internal: { ...internal, PendingReason: result.waiting } })];
   }
   const allocated: Network = { ...network, Allocated: result.allocated, Internal: internal };
-  books.enter(allocated);
-  return [replace(network, allocated)];
+  state.reserve(allocated);
+  return [replaceNetwork(network, allocated)];
 }
 
-/** Drivers of nodes give addresses by themselves. */
+/** Node-local drivers do their own address management. */
 const nodeLocal: Result = { allocated: { IPAM: { Config: [] } } };
 
-export function replace(network: Network, by: Network & { readonly Internal: NetworkInternal }): Transaction {
+export function replaceNetwork(
+  network: Network,
+  updated: Network & { readonly Internal: NetworkInternal },
+): Transaction {
   const { ID: id, Internal } = network;
   return {
     preconditions: [{ kind: 'revision', table: 'network', id, revision: Internal.Revision }],
-    changes: [{ kind: 'put', table: 'network', object: by }],
+    changes: [{ kind: 'put', table: 'network', object: updated }],
   };
 }
 
-function allocationOf(view: View, { Spec }: Network, books: NetworkBooks): Result {
+function planAllocation(view: View, { Spec }: Network, state: NetworkState): Result {
   const blocks = nodeBlocks(view.list('node'));
   const config: SubnetConfig[] = [];
-  for (const wanted of wantedSubnets(Spec)) {
-    if (typeof wanted === 'number') {
-      const pools = poolsOf(view, wanted);
+  for (const requested of requestedSubnets(Spec)) {
+    if (typeof requested === 'number') {
+      const pools = addressPools(view, requested);
       const own = config.flatMap(({ Subnet = '' }) => parsePrefix(Subnet) ?? []);
-      const subnet = freeSubnet(pools, [...books.subnets(), ...own, ...blocks.map(({ prefix }) => prefix)]);
-      if (subnet === undefined) return { waiting: poolsExhausted(pools, wanted, blocks) };
-      config.push({ Subnet: formatPrefix(subnet), Gateway: SubnetPool.gatewayOf({ subnet }) });
+      const subnet = freeSubnet(pools, [...state.subnets(), ...own, ...blocks.map(({ prefix }) => prefix)]);
+      if (subnet === undefined) return { waiting: poolsExhaustedReason(pools, requested, blocks) };
+      config.push({ Subnet: formatPrefix(subnet), Gateway: SubnetPool.defaultGateway({ subnet }) });
     } else {
-      const inTheWay = whyNot(view, wanted, books, blocks);
-      if (inTheWay !== undefined) return { waiting: inTheWay };
-      config.push(withGateway(wanted));
+      const conflict = subnetConflict(view, requested, state, blocks);
+      if (conflict !== undefined) return { waiting: conflict };
+      config.push(withGateway(requested));
     }
   }
   const subnets = config.flatMap(({ Subnet = '' }) => parsePrefix(Subnet) ?? []);
-  const ids = vxlanIds(Spec, segmentsOf(subnets), books);
+  const ids = vxlanIds(Spec, segmentCount(subnets), state);
   if (typeof ids === 'string') return { waiting: ids };
   const Options = { ...Spec.Options, [VXLAN_OPTION]: ids.join(',') };
   const driverOptions = Spec.IPAM?.Options;
@@ -74,45 +86,47 @@ function allocationOf(view: View, { Spec }: Network, books: NetworkBooks): Resul
   };
 }
 
-/** The subnets as the user names them, and a family for each that the cluster is to choose. */
-function wantedSubnets(spec: NetworkSpec): ReadonlyArray<SubnetConfig | Family> {
-  const named = (spec.IPAM?.Config ?? []).filter(({ Subnet = '' }) => Subnet !== '');
-  const hasSix = named.some(({ Subnet = '' }) => parsePrefix(Subnet)?.family === 6);
-  const four = named.length === 0 && spec.EnableIPv4 !== false ? ([4] as const) : [];
-  const six = spec.EnableIPv6 === true && !hasSix ? ([6] as const) : [];
-  return [...named, ...four, ...six];
+/**
+ * Returns the subnets that the user specified, followed by each IP family for which the allocator must choose a subnet.
+ */
+function requestedSubnets(spec: NetworkSpec): ReadonlyArray<SubnetConfig | Family> {
+  const specified = (spec.IPAM?.Config ?? []).filter(({ Subnet = '' }) => Subnet !== '');
+  const hasIpv6 = specified.some(({ Subnet = '' }) => parsePrefix(Subnet)?.family === 6);
+  const ipv4 = specified.length === 0 && spec.EnableIPv4 !== false ? ([4] as const) : [];
+  const ipv6 = spec.EnableIPv6 === true && !hasIpv6 ? ([6] as const) : [];
+  return [...specified, ...ipv4, ...ipv6];
 }
 
-function whyNot(
+function subnetConflict(
   view: View,
   { Subnet: text = '' }: SubnetConfig,
-  books: NetworkBooks,
+  state: NetworkState,
   blocks: readonly NodeBlock[],
 ): string | undefined {
   const subnet = parsePrefix(text);
-  if (subnet === undefined) return `${text} is no subnet`;
-  const owner = books.ownerOf(subnet);
-  if (owner !== undefined) return `subnet ${text} overlaps that of network ${nameOf(view, owner)}`;
-  const block = blockOver(subnet, blocks);
-  return block === undefined ? undefined : `subnet ${text} overlaps ${block.what} on node ${block.node}`;
+  if (subnet === undefined) return `${text} is not a valid subnet`;
+  const owner = state.ownerOf(subnet);
+  if (owner !== undefined) return `subnet ${text} overlaps a subnet of network ${networkName(view, owner)}`;
+  const block = findOverlappingBlock(subnet, blocks);
+  return block === undefined ? undefined : `subnet ${text} overlaps ${block.description} on node ${block.node}`;
 }
 
-function nameOf(view: View, id: string): string {
+function networkName(view: View, id: string): string {
   return view.get('network', id)?.Spec.Name ?? id;
 }
 
 function withGateway(config: SubnetConfig): SubnetConfig {
   const subnet = parsePrefix(config.Subnet ?? '');
   if (subnet === undefined || (config.Gateway ?? '') !== '') return config;
-  return { ...config, Gateway: SubnetPool.gatewayOf({ subnet, range: parsePrefix(config.IPRange ?? '') }) };
+  return { ...config, Gateway: SubnetPool.defaultGateway({ subnet, range: parsePrefix(config.IPRange ?? '') }) };
 }
 
-function vxlanIds(spec: NetworkSpec, count: number, books: NetworkBooks): readonly number[] | string {
-  const chosen = chosenVxlanIds(spec.Options);
-  const taken = chosen.find((id) => books.hasVxlanId(id));
-  if (taken !== undefined && books.isVxlanIdResting(taken))
-    return `VXLAN id ${taken} was that of a network that was removed, and some of its tasks may still run`;
-  if (taken !== undefined) return `VXLAN id ${taken} is taken by another network`;
+function vxlanIds(spec: NetworkSpec, count: number, state: NetworkState): readonly number[] | string {
+  const chosen = requestedVxlanIds(spec.Options);
+  const inUse = chosen.find((id) => state.hasVxlanId(id));
+  if (inUse !== undefined && state.isVxlanIdInCooldown(inUse))
+    return `VXLAN ID ${inUse} belonged to a removed network whose tasks may still be running`;
+  if (inUse !== undefined) return `VXLAN ID ${inUse} is in use by another network`;
   if (chosen.length > 0) return chosen;
-  return books.freeVxlanIds(count) ?? 'all VXLAN ids are taken';
+  return state.freeVxlanIds(count) ?? 'all VXLAN IDs are in use';
 }

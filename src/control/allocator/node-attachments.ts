@@ -1,80 +1,82 @@
 import type { Instant } from '../../base/index.ts';
-import { type NetworkId, type Node, type NodeAttachment, type NodeId, restsUntil } from '../../model/index.ts';
+import { cooldownEnd, type NetworkId, type Node, type NodeAttachment, type NodeId } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { Decision } from '../runtime/worklist.ts';
-import type { AddressBooks } from './address-state.ts';
-import { usesNetworks } from './task-addresses.ts';
+import type { AddressState } from './address-state.ts';
+import { networksInUse } from './task-addresses.ts';
 
-/** What is to be looked at on a node. */
-export interface NodeNews {
-  /** Networks in which a task came to it. */
-  readonly arrived: ReadonlySet<NetworkId>;
-  /** A task went: networks in which it was may have no other. */
-  readonly hasLost: boolean;
+/** The task changes on a node since it was last reconciled. */
+export interface NodeTaskChanges {
+  /** The networks of tasks that were assigned to the node. */
+  readonly addedNetworks: ReadonlySet<NetworkId>;
+  /** Whether a task left the node, so that some of its networks may now be unused. */
+  readonly needsRescan: boolean;
 }
 
 export interface NodeDecision extends Decision {
-  /** Networks that had no address for the node. */
-  readonly without: readonly NetworkId[];
+  /** The networks that had no free address for the node. */
+  readonly exhaustedNetworks: readonly NetworkId[];
 }
 
 /**
- * The node's own addresses: one in each network of which it runs a task, and in the ingress network, from the coming of the first
- * task to the rest after the last. Walks the node's tasks when one went.
+ * Allocates a node's own addresses: one in the ingress network, and one in each network in which the node runs a task.
+ * An address is held from the assignment of the first task until the cooldown after the last one. Scans the node's
+ * tasks if one of them left.
  */
 export function allocateNode(
   view: View,
   node: Node,
-  news: NodeNews,
-  { addresses, ingress }: { readonly addresses: AddressBooks; readonly ingress: NetworkId | undefined },
+  changes: NodeTaskChanges,
+  { addresses, ingress }: { readonly addresses: AddressState; readonly ingress: NetworkId | undefined },
   now: Instant,
 ): NodeDecision {
   const before = node.Internal.Attachments ?? [];
   const hasIdle = before.some(({ IdleSince }) => IdleSince !== undefined);
-  const walks = news.hasLost || hasIdle;
+  const shouldScan = changes.needsRescan || hasIdle;
   const used = new Set<NetworkId>();
-  const walked = walks ? noteNetworksOn(view, node.ID, used) : 0;
+  const scanned = shouldScan ? collectTaskNetworks(view, node.ID, used) : 0;
   if (ingress !== undefined) used.add(ingress);
-  for (const id of news.arrived) used.add(id);
+  for (const id of changes.addedNetworks) used.add(id);
   const next: NodeAttachment[] = [];
-  let again: Instant | undefined;
+  let recheckAt: Instant | undefined;
   for (const attachment of before) {
     const { IdleSince, ...busy } = attachment;
-    // One whose network is gone holds nothing any more.
+    // Drop attachments to deleted networks.
     if (!addresses.isAllocated(attachment.Network)) continue;
-    if (used.delete(attachment.Network) || !walks) next.push(IdleSince === undefined ? attachment : busy);
+    if (used.delete(attachment.Network) || !shouldScan) next.push(IdleSince === undefined ? attachment : busy);
     else if (IdleSince === undefined) next.push({ ...attachment, IdleSince: now });
-    else if (restsUntil(IdleSince) > now) next.push(attachment);
+    else if (cooldownEnd(IdleSince) > now) next.push(attachment);
     const idle = next.at(-1)?.IdleSince;
-    if (idle !== undefined) again = Math.min(again ?? Number.POSITIVE_INFINITY, restsUntil(idle));
+    if (idle !== undefined) recheckAt = Math.min(recheckAt ?? Number.POSITIVE_INFINITY, cooldownEnd(idle));
   }
-  const without: NetworkId[] = [];
+  const exhaustedNetworks: NetworkId[] = [];
   for (const id of used) {
     if (!addresses.isAllocated(id)) continue;
-    const given = addresses.take(id);
-    if (given === undefined) without.push(id);
-    else next.push({ Network: id, Addresses: given });
+    const allocated = addresses.allocate(id);
+    if (allocated === undefined) exhaustedNetworks.push(id);
+    else next.push({ Network: id, Addresses: allocated });
   }
-  if (isSame(before, next)) return { transactions: [], again, without, walked };
-  const given = next.filter((one) => !before.some(({ Network }) => Network === one.Network));
-  addresses.untake(given);
-  // What it gives back stays its own until that is read in the store: whoever got it before would have it even if this is not applied.
-  addresses.hold(node.ID, [...before, ...given]);
-  return { transactions: [write(node, next)], again, without, walked };
+  if (isSame(before, next)) return { transactions: [], recheckAt, exhaustedNetworks, scanned };
+  const allocated = next.filter((entry) => !before.some(({ Network }) => Network === entry.Network));
+  addresses.deallocate(allocated);
+  // The node keeps released addresses until the release is committed. Otherwise a dropped write would leave them with
+  // two owners.
+  addresses.setOwned(node.ID, [...before, ...allocated]);
+  return { transactions: [write(node, next)], recheckAt, exhaustedNetworks, scanned };
 }
 
-/** Notes the networks of a node's tasks; returns how many tasks it looked at. */
-function noteNetworksOn(view: View, id: NodeId, used: Set<NetworkId>): number {
-  let walked = 0;
+/** Adds the networks of a node's tasks to `used` and returns the number of tasks scanned. */
+function collectTaskNetworks(view: View, id: NodeId, used: Set<NetworkId>): number {
+  let scanned = 0;
   for (const task of view.tasksOfNode(id)) {
-    walked++;
-    for (const network of usesNetworks(task)) used.add(network);
+    scanned++;
+    for (const network of networksInUse(task)) used.add(network);
   }
-  return walked;
+  return scanned;
 }
 
 function isSame(before: readonly NodeAttachment[], next: readonly NodeAttachment[]): boolean {
-  return before.length === next.length && before.every((one, at) => one === next[at]);
+  return before.length === next.length && before.every((entry, index) => entry === next[index]);
 }
 
 function write(node: Node, attachments: readonly NodeAttachment[]): Transaction {

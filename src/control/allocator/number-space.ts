@@ -1,15 +1,15 @@
 import { OffsetSet } from '../runtime/offset-set.ts';
 
-/** Numbers, each with one owner, given one after the other: a number that is given back is the last to be given again. */
+/** Allocates numbers from a range in round-robin order, which delays the reuse of a released number. */
 export class NumberSpace {
   readonly #first: number;
   readonly #last: number;
-  readonly #taken = new OffsetSet();
-  /** Claims of a number beyond the first: only where the store has two owners of one. */
-  readonly #doubles = new Map<number, number>();
+  readonly #allocated = new OffsetSet();
+  /** Extra claims per number. These occur only if the store has several owners for one number. */
+  readonly #extraClaims = new Map<number, number>();
   #next: number;
 
-  /** What is given lies between `first` and `last`, both included; others can be claimed too. */
+  /** Allocates from `first` to `last` inclusive. Numbers outside this range can still be claimed. */
   constructor(first: number, last: number) {
     this.#first = first;
     this.#last = last;
@@ -17,41 +17,44 @@ export class NumberSpace {
   }
 
   get size(): number {
-    return this.#taken.size;
+    return this.#allocated.size;
   }
 
   has(number: number): boolean {
-    return this.#taken.has(number);
+    return this.#allocated.has(number);
   }
 
-  /** The next free number; `undefined` when there is none. Nothing is taken by asking. */
+  /** Returns the next free number without allocating it, or `undefined` if there is none. */
   peek(): number | undefined {
-    return this.#taken.firstFree(this.#next, this.#last) ?? this.#taken.firstFree(this.#first, this.#next - 1);
+    return this.#allocated.firstFree(this.#next, this.#last) ?? this.#allocated.firstFree(this.#first, this.#next - 1);
   }
 
-  take(): number | undefined {
+  allocate(): number | undefined {
     const number = this.peek();
     if (number === undefined) return undefined;
-    this.#taken.add(number);
+    this.#allocated.add(number);
     this.#next = number === this.#last ? this.#first : number + 1;
     return number;
   }
 
-  /** A number that the store gives an owner to. */
+  /** Marks a number as in use because the store records an owner for it. */
   claim(number: number): void {
-    if (!this.#taken.add(number)) this.#doubles.set(number, (this.#doubles.get(number) ?? 0) + 1);
+    if (!this.#allocated.add(number)) this.#extraClaims.set(number, (this.#extraClaims.get(number) ?? 0) + 1);
   }
 
-  /** As `claim`, while what is there is read for the first time: what is given later comes after all of it. */
+  /**
+   * Like `claim`, for the initial load. It also advances the cursor, so that allocation continues after the highest
+   * restored number.
+   */
   restore(number: number): void {
     this.claim(number);
     if (number >= this.#next && number < this.#last) this.#next = number + 1;
   }
 
   release(number: number): void {
-    const doubles = this.#doubles.get(number) ?? 0;
-    if (doubles === 0) this.#taken.delete(number);
-    else if (doubles === 1) this.#doubles.delete(number);
-    else this.#doubles.set(number, doubles - 1);
+    const extraClaims = this.#extraClaims.get(number) ?? 0;
+    if (extraClaims === 0) this.#allocated.delete(number);
+    else if (extraClaims === 1) this.#extraClaims.delete(number);
+    else this.#extraClaims.set(number, extraClaims - 1);
   }
 }

@@ -8,13 +8,13 @@ import { SubnetPool } from './subnet-pool.ts';
 
 const prefix = (text: string): Prefix => {
   const parsed = parsePrefix(text);
-  if (parsed === undefined) throw new Error(`${text} is a prefix`);
+  if (parsed === undefined) throw new Error(`${text} is not a valid prefix`);
   return parsed;
 };
-const poolOf = (subnet: string, range?: string, ...reserved: string[]) =>
+const createPool = (subnet: string, range?: string, ...reserved: string[]) =>
   new SubnetPool({ subnet: prefix(subnet), range: range === undefined ? undefined : prefix(range), reserved });
 
-test('a set of offsets is as one that looks at each', () => {
+test('OffsetSet behaves like a plain set with a linear search', () => {
   const random = new SeededRandom(3);
   const set = new OffsetSet();
   const plain = new Set<number>();
@@ -33,63 +33,63 @@ test('a set of offsets is as one that looks at each', () => {
 });
 
 describe('numbers', () => {
-  test('are given one after the other, those given back last', () => {
+  test('are allocated in order, and released ones are reused last', () => {
     const space = new NumberSpace(1, 4);
-    expect([space.take(), space.take(), space.take()]).toEqual([1, 2, 3]);
+    expect([space.allocate(), space.allocate(), space.allocate()]).toEqual([1, 2, 3]);
     space.release(1);
-    expect([space.take(), space.take(), space.take()]).toEqual([4, 1, undefined]);
+    expect([space.allocate(), space.allocate(), space.allocate()]).toEqual([4, 1, undefined]);
   });
 
-  test('with two owners are free when both gave them back', () => {
+  test('claimed twice become free after two releases', () => {
     const space = new NumberSpace(1, 1);
     space.claim(1);
     space.claim(1);
     space.release(1);
-    expect(space.take()).toBeUndefined();
+    expect(space.allocate()).toBeUndefined();
     space.release(1);
-    expect(space.take()).toBe(1);
+    expect(space.allocate()).toBe(1);
   });
 
-  test('go on after those that were found', () => {
+  test('are allocated after the highest restored number', () => {
     const space = new NumberSpace(1, 9);
     space.restore(5);
-    expect(space.take()).toBe(6);
+    expect(space.allocate()).toBe(6);
   });
 });
 
 describe('a subnet', () => {
-  test('gives all addresses but its own, the broadcast, the gateway and those that are kept, each once', () => {
-    const pool = poolOf('10.0.1.0/28', undefined, '10.0.1.1', '10.0.1.7');
-    const given = Array.from({ length: 13 }, () => pool.take());
-    expect(given.slice(0, 7)).toEqual([2, 3, 4, 5, 6, 8, 9].map((host) => `10.0.1.${host}/28`));
-    expect(given.slice(-2)).toEqual(['10.0.1.14/28', undefined]);
+  test('allocates each address once, except the network, broadcast, gateway and reserved addresses', () => {
+    const pool = createPool('10.0.1.0/28', undefined, '10.0.1.1', '10.0.1.7');
+    const allocated = Array.from({ length: 13 }, () => pool.allocate());
+    expect(allocated.slice(0, 7)).toEqual([2, 3, 4, 5, 6, 8, 9].map((host) => `10.0.1.${host}/28`));
+    expect(allocated.slice(-2)).toEqual(['10.0.1.14/28', undefined]);
     expect(pool.usage).toEqual({ inUse: 16, free: 0 });
   });
 
-  test('gives from its range alone', () => {
-    const pool = poolOf('10.53.0.0/24', '10.53.0.128/30', '10.53.0.128');
-    expect([pool.take(), pool.take(), pool.take(), pool.take()]).toEqual([
+  test('allocates only from its IP range', () => {
+    const pool = createPool('10.53.0.0/24', '10.53.0.128/30', '10.53.0.128');
+    expect([pool.allocate(), pool.allocate(), pool.allocate(), pool.allocate()]).toEqual([
       ...['10.53.0.129/24', '10.53.0.130/24', '10.53.0.131/24'],
       undefined,
     ]);
-    expect(SubnetPool.gatewayOf({ subnet: prefix('10.53.0.0/24'), range: prefix('10.53.0.128/25') })).toBe(
+    expect(SubnetPool.defaultGateway({ subnet: prefix('10.53.0.0/24'), range: prefix('10.53.0.128/25') })).toBe(
       '10.53.0.128',
     );
   });
 
-  test('of IPv6 gives addresses too', () => {
-    const pool = poolOf('fd00:1::/64', undefined, 'fd00:1::1');
-    expect([pool.take(), pool.take()]).toEqual(['fd00:1::2/64', 'fd00:1::3/64']);
+  test('allocates IPv6 addresses', () => {
+    const pool = createPool('fd00:1::/64', undefined, 'fd00:1::1');
+    expect([pool.allocate(), pool.allocate()]).toEqual(['fd00:1::2/64', 'fd00:1::3/64']);
     expect([pool.release('fd00:1::2/64'), pool.release('fd00:2::2/64'), pool.claim('fd00:1::9', false)]).toEqual([
       ...[true, false, true],
     ]);
     expect(pool.usage).toEqual({ inUse: 4, free: 2 ** 24 - 4 });
   });
 
-  test('what is claimed is not given', () => {
-    const pool = poolOf('10.0.1.0/29', undefined, '10.0.1.1');
+  test('does not allocate a claimed address', () => {
+    const pool = createPool('10.0.1.0/29', undefined, '10.0.1.1');
     expect([pool.claim('10.0.1.2/29', false), pool.claim('10.0.2.2/29', false)]).toEqual([true, false]);
-    expect(pool.take()).toBe('10.0.1.3/29');
+    expect(pool.allocate()).toBe('10.0.1.3/29');
   });
 });
 
@@ -104,12 +104,12 @@ describe('free subnets', () => {
     [['10.0.0.0/8'], ['0.0.0.0/1'], undefined],
     [['10.0.0.0/24', '10.9.0.0/23'], ['10.0.0.7/32', '10.9.0.0/24'], '10.9.1.0/24'],
     [['10.0.0.0/8'], ['fd00::/8'], '10.0.0.0/24'],
-  ])('of %j without %j: %s', (pools, taken, expected) => {
+  ])('in %j excluding %j start at %s', (pools, taken, expected) => {
     const found = free(pools, taken);
     expect(found).toEqual(expected === undefined ? undefined : prefix(expected));
   });
 
-  test('overlap nothing that is taken, and are found while there are any', () => {
+  test('never overlap a used subnet, and are found until the pool is exhausted', () => {
     const random = new SeededRandom(5);
     for (let round = 0; round < 50; round++) {
       const taken: Prefix[] = Array.from({ length: 6 }, () =>
@@ -118,11 +118,11 @@ describe('free subnets', () => {
       for (;;) {
         const found = freeSubnet({ pools: [prefix('10.0.0.0/20')], length: 24 }, taken);
         if (found === undefined) break;
-        expect(taken.some((one) => overlaps(one, found))).toBe(false);
+        expect(taken.some((used) => overlaps(used, found))).toBe(false);
         taken.push(found);
       }
       for (let third = 0; third < 16; third++)
-        expect(taken.some((one) => overlaps(one, prefix(`10.0.${third}.0/24`)))).toBe(true);
+        expect(taken.some((used) => overlaps(used, prefix(`10.0.${third}.0/24`)))).toBe(true);
     }
   });
 });

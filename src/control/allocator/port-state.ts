@@ -2,61 +2,67 @@ import type { PortConfig, ServiceId } from '../../model/index.ts';
 import { portKey } from '../../model/index.ts';
 import { NumberSpace } from './number-space.ts';
 
-/** Ports that the cluster chooses by itself, as Swarm. */
+/** Start of the range for dynamically published ports, as in SwarmKit. */
 const FIRST_DYNAMIC_PORT = 30_000;
 const LAST_DYNAMIC_PORT = 32_767;
 
 type Protocol = NonNullable<PortConfig['Protocol']>;
 const protocols: readonly Protocol[] = ['tcp', 'udp', 'sctp'];
 
-/** A service's hold on ports: those on every node are its alone; those of single nodes only keep the cluster from choosing them. */
-interface Holding {
+/**
+ * The ports that a service uses. Ingress ports are exclusive to it. Host ports are only excluded from dynamic
+ * allocation.
+ */
+interface ServicePorts {
   readonly ingress: readonly string[];
   readonly numbers: ReadonlyArray<readonly [Protocol, number]>;
 }
 
-const nothing: Holding = { ingress: [], numbers: [] };
+const noPorts: ServicePorts = { ingress: [], numbers: [] };
 
-/** Which service has which published ports, each protocol for itself. Reading a service again replaces its entry. */
-export class PortBooks {
-  readonly #held = new Map<ServiceId, Holding>();
+/** Tracks the published ports of each service, per protocol. Updating a service replaces its entry. */
+export class PortState {
+  readonly #byService = new Map<ServiceId, ServicePorts>();
   readonly #owners = new Map<string, ServiceId>();
   #spaces = newSpaces();
 
   clear(): void {
-    this.#held.clear();
+    this.#byService.clear();
     this.#owners.clear();
     this.#spaces = newSpaces();
   }
 
-  /** What a service has now. */
-  hold(id: ServiceId, ports: readonly PortConfig[], isFirstReading = false): void {
-    const before = this.#held.get(id) ?? nothing;
-    if (before === nothing && ports.length === 0) return;
-    const holding = holdingOf(ports);
-    for (const [protocol, number] of holding.numbers) {
-      if (isFirstReading) this.#spaces[protocol].restore(number);
+  /** Sets the ports that a service owns. */
+  setOwned(id: ServiceId, ports: readonly PortConfig[], isInitialLoad = false): void {
+    const before = this.#byService.get(id) ?? noPorts;
+    if (before === noPorts && ports.length === 0) return;
+    const owned = servicePorts(ports);
+    for (const [protocol, number] of owned.numbers) {
+      if (isInitialLoad) this.#spaces[protocol].restore(number);
       else this.#spaces[protocol].claim(number);
     }
     for (const [protocol, number] of before.numbers) this.#spaces[protocol].release(number);
     for (const key of before.ingress) if (this.#owners.get(key) === id) this.#owners.delete(key);
-    for (const key of holding.ingress) if (!this.#owners.has(key)) this.#owners.set(key, id);
-    if (ports.length === 0) this.#held.delete(id);
-    else this.#held.set(id, holding);
+    for (const key of owned.ingress) if (!this.#owners.has(key)) this.#owners.set(key, id);
+    if (ports.length === 0) this.#byService.delete(id);
+    else this.#byService.set(id, owned);
   }
 
-  /** The service that has a port on every node. */
+  /** Returns the service that publishes a port in ingress mode. */
   ownerOf(port: PortConfig): ServiceId | undefined {
     return this.#owners.get(portKey(port));
   }
 
-  /** A port that nobody has, not noted as taken beyond this call's caller until `hold`; `undefined` when all are taken. */
-  choose(protocol: Protocol): number | undefined {
-    return this.#spaces[protocol].take();
+  /**
+   * Allocates a dynamic port, or returns `undefined` if all are in use. The port has no owner until `setOwned` is
+   * called.
+   */
+  allocate(protocol: Protocol): number | undefined {
+    return this.#spaces[protocol].allocate();
   }
 
-  /** Gives back what `choose` gave. */
-  unchoose(protocol: Protocol, number: number): void {
+  /** Releases a port returned by `allocate`. */
+  deallocate(protocol: Protocol, number: number): void {
     this.#spaces[protocol].release(number);
   }
 }
@@ -66,12 +72,12 @@ function newSpaces(): Readonly<Record<Protocol, NumberSpace>> {
   return { tcp: space(), udp: space(), sctp: space() };
 }
 
-function holdingOf(ports: readonly PortConfig[]): Holding {
+function servicePorts(ports: readonly PortConfig[]): ServicePorts {
   const fixed = ports.filter(({ PublishedPort = 0 }) => PublishedPort !== 0);
   return {
     ingress: fixed.filter(({ PublishMode }) => PublishMode !== 'host').map(portKey),
     numbers: fixed.map(({ Protocol: protocol, PublishedPort = 0 }) => [
-      protocols.find((known) => known === protocol) ?? 'tcp',
+      protocols.find((candidate) => candidate === protocol) ?? 'tcp',
       PublishedPort,
     ]),
   };

@@ -1,54 +1,56 @@
 import type { PortConfig, Service } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import type { PortBooks } from './port-state.ts';
+import type { PortState } from './port-state.ts';
 
-/** The ports that a service publishes with their numbers, or why it can't have them. */
+/** A service's published ports with their numbers, or the reason why it must wait. */
 export type PublishedPorts = { readonly ports: readonly PortConfig[] } | { readonly waiting: string };
 
 /**
- * The published ports of a service: fixed ones as they are; a dynamic one keeps the number it had, as long as its name, protocol and
- * target stay, or gets the next free one. Host ports are the nodes'.
+ * Resolves the published ports of a service.
+ *
+ * Fixed ports and host-mode ports are used as specified. A dynamic port keeps its number while its name, protocol and
+ * target port are unchanged, and otherwise gets the next free number.
  */
-export function publishedPorts(view: View, service: Service, books: PortBooks): PublishedPorts {
-  const wanted = service.Spec.EndpointSpec?.Ports ?? [];
-  const kept = [...(service.Endpoint?.Ports ?? [])];
+export function publishedPorts(view: View, service: Service, state: PortState): PublishedPorts {
+  const requested = service.Spec.EndpointSpec?.Ports ?? [];
+  const existingPorts = [...(service.Endpoint?.Ports ?? [])];
   const chosen: PortConfig[] = [];
   const ports: PortConfig[] = [];
   const wait = (waiting: string) => {
-    for (const { Protocol: protocol = 'tcp', PublishedPort = 0 } of chosen) books.unchoose(protocol, PublishedPort);
+    for (const { Protocol: protocol = 'tcp', PublishedPort = 0 } of chosen) state.deallocate(protocol, PublishedPort);
     return { waiting };
   };
-  for (const port of wanted) {
+  for (const port of requested) {
     if (port.PublishMode === 'host') {
       ports.push(port);
     } else if ((port.PublishedPort ?? 0) !== 0) {
-      const owner = books.ownerOf(port);
+      const owner = state.ownerOf(port);
       if (owner !== undefined && owner !== service.ID) {
         const name = view.get('service', owner)?.Spec.Name ?? owner;
         return wait(`port ${port.PublishedPort}/${port.Protocol ?? 'tcp'} is published by service ${name}`);
       }
       ports.push(port);
     } else {
-      const before = kept.findIndex((one) => isSamePort(one, port));
-      const earlier = before < 0 ? undefined : kept.splice(before, 1)[0]?.PublishedPort;
-      const number = earlier ?? books.choose(port.Protocol ?? 'tcp');
-      if (number === undefined) return wait(`all ports that the cluster may choose for ${port.Protocol} are taken`);
+      const index = existingPorts.findIndex((existing) => isSamePort(existing, port));
+      const previous = index < 0 ? undefined : existingPorts.splice(index, 1)[0]?.PublishedPort;
+      const number = previous ?? state.allocate(port.Protocol ?? 'tcp');
+      if (number === undefined) return wait(`all dynamic ${port.Protocol} ports are in use`);
       const published = { ...port, PublishedPort: number };
-      if (earlier === undefined) chosen.push(published);
+      if (previous === undefined) chosen.push(published);
       ports.push(published);
     }
   }
-  // Noted by `hold` from here on.
-  for (const { Protocol: protocol = 'tcp', PublishedPort = 0 } of chosen) books.unchoose(protocol, PublishedPort);
+  // The caller claims these ports again with `setOwned`.
+  for (const { Protocol: protocol = 'tcp', PublishedPort = 0 } of chosen) state.deallocate(protocol, PublishedPort);
   return { ports };
 }
 
-function isSamePort(had: PortConfig, wanted: PortConfig): boolean {
+function isSamePort(existing: PortConfig, requested: PortConfig): boolean {
   return (
-    (had.PublishedPort ?? 0) !== 0 &&
-    had.PublishMode !== 'host' &&
-    (had.Name ?? '') === (wanted.Name ?? '') &&
-    (had.Protocol ?? 'tcp') === (wanted.Protocol ?? 'tcp') &&
-    had.TargetPort === wanted.TargetPort
+    (existing.PublishedPort ?? 0) !== 0 &&
+    existing.PublishMode !== 'host' &&
+    (existing.Name ?? '') === (requested.Name ?? '') &&
+    (existing.Protocol ?? 'tcp') === (requested.Protocol ?? 'tcp') &&
+    existing.TargetPort === requested.TargetPort
   );
 }

@@ -3,12 +3,15 @@ import { toReplicas, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
 import type { NetworkId, ServiceId, ServiceSpec } from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
-import { restOf } from './address-cooldown.ts';
+import { cooldownWrites } from './address-cooldown.ts';
 
-/** Six addresses, of which one is the gateway's. The world asserts of every commit that nothing has two owners. */
+/**
+ * A network with six usable addresses, one of which is the gateway. The invariant checks verify on every commit that no
+ * address has two owners.
+ */
 const small = { Name: 'small', IPAM: { Config: [{ Subnet: '10.1.0.0/29' }] } };
 
-function on(network: NetworkId, replicas: number, Name: string, host: string): ServiceSpec {
+function pinnedService(network: NetworkId, replicas: number, Name: string, host: string): ServiceSpec {
   const Placement = { Constraints: [`node.hostname==${host}`] };
   const spec = web(replicas, { TaskTemplate: { Networks: [{ Target: network }], Placement } });
   return { ...spec, Name, EndpointSpec: { Mode: 'dnsrr' } };
@@ -16,26 +19,26 @@ function on(network: NetworkId, replicas: number, Name: string, host: string): S
 
 const newTasks = (world: World, id: ServiceId) => world.live(id).filter(({ Status }) => Status.State === 'new');
 
-/** Lets transactions with such a change come to nothing three times, as when somebody else writes the object meanwhile. */
-function loseThrice(world: World, isMeant: (change: Transaction['changes'][number]) => boolean): { lost: number } {
+/** Drops the first three transactions that contain a matching change, as a concurrent write to the object would. */
+function dropThreeTimes(world: World, matches: (change: Transaction['changes'][number]) => boolean): { lost: number } {
   const count = { lost: 0 };
-  world.loses = ({ changes }) => changes.some(isMeant) && count.lost++ < 3;
+  world.shouldDrop = ({ changes }) => changes.some(matches) && count.lost++ < 3;
   return count;
 }
 
 // Found by the simulator, seed 191.
-test('the address of a node goes to another one only once it is given back in the store', () => {
+test("reuses a node's address only after its release is committed", () => {
   const world = new World();
   const from = world.addNode().ID;
   const { ID: network } = world.createNetwork(small);
-  const leaving = world.createService(on(network, 1, 'leaving', 'host1'));
+  const leaving = world.createService(pinnedService(network, 1, 'leaving', 'host1'));
   world.run(2);
   const TaskTemplate = { Networks: [{ Target: network }] };
   const waiting = ['a', 'b', 'c', 'd', 'e'].map((Name) => world.createService({ ...web(0, { TaskTemplate }), Name }));
   const served = () => waiting.filter(({ ID }) => world.service(ID).Endpoint?.VirtualIPs?.length === 1);
   world.run(5);
   expect(served()).toHaveLength(3);
-  const count = loseThrice(world, (change) => {
+  const count = dropThreeTimes(world, (change) => {
     const node = change.kind === 'put' && change.table === 'node' ? change.object : undefined;
     return node?.ID === from && node.Internal.Attachments === undefined;
   });
@@ -46,55 +49,55 @@ test('the address of a node goes to another one only once it is given back in th
   expect(served()).toHaveLength(5);
 });
 
-test('the address of a task that came to no node goes to another one only once the task is deleted in the store', () => {
+test("reuses an unassigned task's address only after the task's deletion is committed", () => {
   const world = new World();
   world.addNode();
   const { ID: network } = world.createNetwork(small);
-  const leaving = world.createService(on(network, 4, 'leaving', 'nowhere'));
-  const waiting = world.createService(on(network, 1, 'waiting', 'nowhere'));
+  const leaving = world.createService(pinnedService(network, 4, 'leaving', 'nowhere'));
+  const waiting = world.createService(pinnedService(network, 1, 'waiting', 'nowhere'));
   world.run(2);
   expect(newTasks(world, waiting.ID)).toHaveLength(1);
-  const count = loseThrice(world, (change) => change.kind === 'remove' && change.table === 'task');
+  const count = dropThreeTimes(world, (change) => change.kind === 'remove' && change.table === 'task');
   world.updateService(leaving.ID, toReplicas(3));
   world.run(1);
   expect(count.lost).toBeGreaterThan(3);
   expect(newTasks(world, waiting.ID)).toEqual([]);
 });
 
-test('virtual addresses that two services give up at once rest both, also for a new leader', () => {
+test('stores a cooldown for both VIPs when two services release them in the same pass', () => {
   const world = new World();
   const { ID: network } = world.createNetwork(small);
   const services = ['a', 'b'].map((name) => {
-    const { EndpointSpec: _, ...spec } = on(network, 0, name, 'nowhere');
+    const { EndpointSpec: _, ...spec } = pinnedService(network, 0, name, 'nowhere');
     return world.createService(spec).ID;
   });
   world.run(1);
-  const had = services.flatMap((id) => world.service(id).Endpoint?.VirtualIPs?.map(({ Addr }) => Addr) ?? []);
-  expect(had).toHaveLength(2);
+  const vips = services.flatMap((id) => world.service(id).Endpoint?.VirtualIPs?.map(({ Addr }) => Addr) ?? []);
+  expect(vips).toHaveLength(2);
   for (const id of services) world.updateService(id, (spec) => ({ ...spec, EndpointSpec: { Mode: 'dnsrr' } }));
   world.settle();
-  expect(world.network(network).Internal.Resting?.map(({ Address }) => Address)).toEqual(had);
+  expect(world.network(network).Internal.Cooldowns?.map(({ Address }) => Address)).toEqual(vips);
 });
 
-test('an address whose giving back waited long for the log rests from when that is written', () => {
+test("starts an address's cooldown when its release commits, even if the commit was delayed", () => {
   const world = new World();
   const { ID: network } = world.createNetwork(small);
-  const { EndpointSpec: _, ...spec } = on(network, 0, 'leaving', 'nowhere');
+  const { EndpointSpec: _, ...spec } = pinnedService(network, 0, 'leaving', 'nowhere');
   const { ID } = world.createService(spec);
   world.run(1);
   const [ip] = world.service(ID).Endpoint?.VirtualIPs ?? [];
-  const rests = restOf(world.view, [{ Network: network, Addresses: [ip?.Addr ?? ''] }], world.clock.now());
-  const waiting = world.createService(on(network, 5, 'waiting', 'nowhere'));
+  const cooldowns = cooldownWrites(world.view, [{ Network: network, Addresses: [ip?.Addr ?? ''] }], world.clock.now());
+  const waiting = world.createService(pinnedService(network, 5, 'waiting', 'nowhere'));
   world.run(15);
   expect(newTasks(world, waiting.ID)).toHaveLength(1);
-  world.apply([{ preconditions: [], changes: [{ kind: 'remove', table: 'service', id: ID }, ...rests.changes] }]);
+  world.apply([{ preconditions: [], changes: [{ kind: 'remove', table: 'service', id: ID }, ...cooldowns.changes] }]);
   world.run(4);
   expect(newTasks(world, waiting.ID)).toHaveLength(1);
   world.run(2);
   expect(newTasks(world, waiting.ID)).toEqual([]);
 });
 
-test('tasks leave addresses to the nodes that they come to, and take those that no node needs', () => {
+test('reserves addresses for the nodes that tasks will be assigned to, and gives the rest to tasks', () => {
   const world = new World();
   const nodes = world.addNodes(2);
   const { ID: network } = world.createNetwork(small);
@@ -108,23 +111,23 @@ test('tasks leave addresses to the nodes that they come to, and take those that 
   world.removeService(spread.ID);
   world.run(30);
   world.addNodes(5);
-  const pinned = world.createService(on(network, 6, 'pinned', 'host1'));
+  const pinned = world.createService(pinnedService(network, 6, 'pinned', 'host1'));
   world.run(10);
   expect([addressed(), world.running(pinned.ID).length]).toEqual([1, 3]);
 });
 
-test('an address that the first in line can not use goes to the next', () => {
+test('gives a freed address to the next waiter if the first cannot use it', () => {
   const world = new World();
   world.addNode();
   const { ID: one } = world.createNetwork(small);
   const { ID: other } = world.createNetwork({ Name: 'other', IPAM: { Config: [{ Subnet: '10.2.0.0/29' }] } });
-  const leaving = world.createService(on(one, 4, 'leaving', 'host1'));
-  world.createService(on(other, 4, 'staying', 'host1'));
+  const leaving = world.createService(pinnedService(one, 4, 'leaving', 'host1'));
+  world.createService(pinnedService(other, 4, 'staying', 'host1'));
   world.run(10);
   const Networks = [{ Target: one }, { Target: other }];
   world.createService({ ...web(1, { TaskTemplate: { Networks } }), Name: 'both', EndpointSpec: { Mode: 'dnsrr' } });
   world.run(1);
-  const next = world.createService(on(one, 1, 'next', 'host1'));
+  const next = world.createService(pinnedService(one, 1, 'next', 'host1'));
   world.run(10);
   expect(world.running(next.ID)).toEqual([]);
   world.updateService(leaving.ID, toReplicas(3));
@@ -132,13 +135,13 @@ test('an address that the first in line can not use goes to the next', () => {
   expect(world.running(next.ID)).toHaveLength(1);
 });
 
-test('a task that comes with its node takes the last address where that node has its own', () => {
+test('gives the last address to a preassigned task whose node already has an address', () => {
   const world = new World();
   world.addNodes(3);
   const { ID: network } = world.createNetwork(small);
-  world.createService(on(network, 3, 'pinned', 'host1'));
+  world.createService(pinnedService(network, 3, 'pinned', 'host1'));
   world.run(10);
-  const everywhere = world.createService({ ...on(network, 1, 'everywhere', 'host1'), Mode: { Global: {} } });
+  const everywhere = world.createService({ ...pinnedService(network, 1, 'everywhere', 'host1'), Mode: { Global: {} } });
   world.run(10);
   expect(world.running(everywhere.ID)).toHaveLength(1);
 });

@@ -1,23 +1,26 @@
 import type { ClusterId, Node, NodeRange } from '../../model/index.ts';
-import { type Family, formatPrefix, overlaps, type Prefix, parsePrefix, sizeOf } from '../../model/index.ts';
+import { type Family, formatPrefix, overlaps, type Prefix, parsePrefix, prefixSize } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
-/** Swarm's, where init names none. */
+/** Swarm's default address pool, used if `swarm init` specifies none. */
 const DEFAULT_POOL = '10.0.0.0/8';
 const DEFAULT_SUBNET_LENGTH = 24;
 
-/** As RFC 4291 has subnets, and as every host expects them. */
+/** The standard IPv6 subnet size (RFC 4291), which hosts expect. */
 const IPV6_SUBNET_LENGTH = 64;
 
-/** Addresses that a node has or reaches by itself. */
+/** An address range that a node has on an interface or reaches through one of its own routes. */
 export interface NodeBlock {
   readonly prefix: Prefix;
   readonly node: string;
-  /** As of `rangeText`. */
-  readonly what: string;
+  /** The range as formatted by `formatRange`. */
+  readonly description: string;
 }
 
-/** What all nodes say of their own addresses and routes. Walks all nodes: 10 ms at 10,000; asked for when a network is made. */
+/**
+ * Collects the addresses and routes that nodes report. Scans all nodes (10 ms for 10,000) and is called when a network
+ * is created.
+ */
 export function nodeBlocks(nodes: Iterable<Node>): readonly NodeBlock[] {
   const blocks: NodeBlock[] = [];
   const seen = new Set<string>();
@@ -25,82 +28,89 @@ export function nodeBlocks(nodes: Iterable<Node>): readonly NodeBlock[] {
     for (const range of Description?.Internal?.Ranges ?? []) {
       const text = range.Prefix;
       const prefix = seen.has(text) ? undefined : parsePrefix(text);
-      // The same of two nodes says nothing new, and most nodes of a cluster have the same routes.
+      // Skip duplicates, because most nodes of a cluster have the same routes.
       seen.add(text);
       if (prefix === undefined) continue;
-      blocks.push({ prefix, node: Description?.Hostname ?? ID, what: rangeText(range) });
+      blocks.push({ prefix, node: Description?.Hostname ?? ID, description: formatRange(range) });
     }
   }
   return blocks;
 }
 
-/** For people, e.g. `route 10.1.0.0/16 of eth0`. */
-export function rangeText({ Prefix, Kind, Interface }: NodeRange): string {
+/** Formats a range for messages, for example `route 10.1.0.0/16 of eth0`. */
+export function formatRange({ Prefix, Kind, Interface }: NodeRange): string {
   return `${Kind} ${Prefix}${Interface === '' ? '' : ` of ${Interface}`}`;
 }
 
-/** The first block of a node that a subnet overlaps. */
-export function blockOver(subnet: Prefix, blocks: readonly NodeBlock[]): NodeBlock | undefined {
+/** Returns the first node range that overlaps a subnet. */
+export function findOverlappingBlock(subnet: Prefix, blocks: readonly NodeBlock[]): NodeBlock | undefined {
   return blocks.find(({ prefix }) => overlaps(prefix, subnet));
 }
 
-/** Where the cluster's own subnets come from, and how large they are. */
+/** The pools from which subnets are allocated automatically, and the size of those subnets. */
 export interface AddressPools {
   readonly pools: readonly Prefix[];
   /** Prefix length of each subnet. */
   readonly length: number;
 }
 
-export function poolsOf(view: View, family: Family): AddressPools {
+export function addressPools(view: View, family: Family): AddressPools {
   const cluster = view.cluster();
-  const named = (cluster?.DefaultAddrPool ?? []).flatMap((text) => parsePrefix(text) ?? []);
-  const pools = named.filter((pool) => pool.family === family);
+  const configured = (cluster?.DefaultAddrPool ?? []).flatMap((text) => parsePrefix(text) ?? []);
+  const pools = configured.filter((pool) => pool.family === family);
   if (family === 4) {
     const fallback = parsePrefix(DEFAULT_POOL);
-    const own = pools.length > 0 || named.length > 0 || fallback === undefined ? pools : [fallback];
-    return { pools: own, length: cluster?.SubnetSize || DEFAULT_SUBNET_LENGTH };
+    const effective = pools.length > 0 || configured.length > 0 || fallback === undefined ? pools : [fallback];
+    return { pools: effective, length: cluster?.SubnetSize || DEFAULT_SUBNET_LENGTH };
   }
   if (pools.length > 0 || cluster === undefined) return { pools, length: IPV6_SUBNET_LENGTH };
   return { pools: [uniqueLocalPool(cluster.ID)], length: IPV6_SUBNET_LENGTH };
 }
 
-/** The cluster's own IPv6 addresses (RFC 4193): fd, 40 bits that no other cluster has, and room for 65,536 subnets. */
+/**
+ * Derives a unique local IPv6 prefix (RFC 4193) from the cluster ID: `fd` followed by 40 cluster-specific bits. It
+ * holds 65,536 subnets.
+ */
 function uniqueLocalPool(id: ClusterId): Prefix {
   let bits = 0n;
   for (const digit of id) bits = (bits * 36n + BigInt(Number.parseInt(digit, 36) || 0)) & 0xff_ffff_ffffn;
   return { family: 6, base: ((0xfdn << 40n) | bits) << 80n, length: 48 };
 }
 
-/** The lowest subnet of the pools that overlaps nothing in `taken`; `undefined` when there is none. */
-export function freeSubnet({ pools, length }: AddressPools, taken: Iterable<Prefix>): Prefix | undefined {
-  const sorted = [...taken].sort((a, b) => (a.base < b.base ? -1 : a.base > b.base ? 1 : 0));
+/** Returns the lowest subnet in the pools that overlaps nothing in `inUse`, or `undefined` if there is none. */
+export function freeSubnet({ pools, length }: AddressPools, inUse: Iterable<Prefix>): Prefix | undefined {
+  const sorted = [...inUse].sort((a, b) => (a.base < b.base ? -1 : a.base > b.base ? 1 : 0));
   for (const pool of pools) {
-    const found = freeIn(pool, Math.max(length, pool.length), sorted);
+    const found = firstFreeSubnet(pool, Math.max(length, pool.length), sorted);
     if (found !== undefined) return found;
   }
   return undefined;
 }
 
-function freeIn(pool: Prefix, length: number, sorted: readonly Prefix[]): Prefix | undefined {
+function firstFreeSubnet(pool: Prefix, length: number, sorted: readonly Prefix[]): Prefix | undefined {
   const { family } = pool;
-  const size = sizeOf({ family, base: 0n, length });
+  const size = prefixSize({ family, base: 0n, length });
   let base = pool.base;
-  for (const one of sorted) {
-    if (one.family !== family) continue;
-    const end = one.base + sizeOf(one);
+  for (const used of sorted) {
+    if (used.family !== family) continue;
+    const end = used.base + prefixSize(used);
     if (end <= base) continue;
-    if (one.base >= base + size) break;
+    if (used.base >= base + size) break;
     base = ((end + size - 1n) / size) * size;
   }
-  return base + size <= pool.base + sizeOf(pool) ? { family, base, length } : undefined;
+  return base + size <= pool.base + prefixSize(pool) ? { family, base, length } : undefined;
 }
 
-/** Why no subnet is left, for people. */
-export function poolsExhausted({ pools, length }: AddressPools, family: Family, blocks: readonly NodeBlock[]): string {
+/** Explains why no subnet is available and how to fix it. */
+export function poolsExhaustedReason(
+  { pools, length }: AddressPools,
+  family: Family,
+  blocks: readonly NodeBlock[],
+): string {
   const names = pools.map(formatPrefix).join(', ');
-  const way = `make the network with a --subnet of its own, or the swarm with other pools (--default-addr-pool)`;
-  if (pools.length === 0) return `the cluster has no pool of IPv${family} addresses: ${way}`;
-  const inTheWay = pools.map((pool) => blockOver(pool, blocks)).find((block) => block !== undefined);
-  const also = inTheWay === undefined ? '' : `; node ${inTheWay.node} has ${inTheWay.what}`;
-  return `no subnet of /${length} is left in the address pool ${names}${also}: ${way}`;
+  const advice = `create the network with an explicit --subnet, or initialize the swarm with a different --default-addr-pool`;
+  if (pools.length === 0) return `the cluster has no IPv${family} address pool: ${advice}`;
+  const conflict = pools.map((pool) => findOverlappingBlock(pool, blocks)).find((block) => block !== undefined);
+  const detail = conflict === undefined ? '' : `; node ${conflict.node} has ${conflict.description}`;
+  return `no /${length} subnet is available in the address pool ${names}${detail}: ${advice}`;
 }

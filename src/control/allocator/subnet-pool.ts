@@ -1,56 +1,56 @@
 import { assert } from '../../base/index.ts';
-import { formatAddress, formatIpv4, formatPrefix, type Prefix, parseAddress, sizeOf } from '../../model/index.ts';
+import { formatAddress, formatIpv4, formatPrefix, type Prefix, parseAddress, prefixSize } from '../../model/index.ts';
 import { NumberSpace } from './number-space.ts';
 
 /**
- * Addresses of one subnet that are given at most: a 10.0.0.0/8 whole. Of an IPv6 subnet these are the first ones; no network has as
- * many tasks.
+ * Maximum number of addresses managed per subnet, which covers a full /8. An IPv6 subnet uses only its first addresses;
+ * no network has that many tasks.
  */
 const MAX_OFFSETS = 2 ** 24;
 
-/** Addresses of a subnet that can be given, and of all how many can't be now. */
+/** Address counts of a subnet. */
 export interface SubnetUsage {
-  /** Taken and resting ones, and those that are nobody's: the network's own, its gateway. */
+  /** Includes addresses in cooldown and reserved ones, such as the network address and the gateway. */
   readonly inUse: number;
   readonly free: number;
 }
 
-export interface SubnetPlan {
-  /** As the user wrote it, with bits of a host that it may name. */
+export interface SubnetPoolOptions {
+  /** The subnet as the user wrote it, which may include host bits. */
   readonly name?: string;
   readonly subnet: Prefix;
-  /** The part of the subnet that addresses are given from; the whole of it where absent. */
+  /** The part of the subnet to allocate from. Defaults to the entire subnet. */
   readonly range?: Prefix | undefined;
-  /** Addresses that are nobody's to be given: the gateway and those that the user keeps for other things. */
+  /** Addresses that are never allocated: the gateway and the auxiliary addresses. */
   readonly reserved: readonly string[];
 }
 
-/** The addresses of one subnet and which of them are taken, by their distance from the first that can be given. */
+/** Allocates the addresses of one subnet. Addresses are tracked as offsets from the start of the range. */
 export class SubnetPool {
   readonly subnet: Prefix;
   readonly name: string;
   readonly #base: bigint;
-  /** `#base` of an IPv4 subnet as a number: bench `control`. */
+  /** `#base` as a number, which is faster for IPv4 (see the `control` benchmark). */
   readonly #base4: number;
   readonly #last: number;
   readonly #space: NumberSpace;
   readonly #suffix: string;
 
-  constructor({ name, subnet, range, reserved }: SubnetPlan) {
+  constructor({ name, subnet, range, reserved }: SubnetPoolOptions) {
     this.name = name ?? formatPrefix(subnet);
     this.subnet = subnet;
     const span = range ?? subnet;
     this.#base = span.base;
     this.#base4 = subnet.family === 4 ? Number(span.base) : 0;
-    const size = sizeOf(span);
+    const size = prefixSize(span);
     this.#last = Number(size < MAX_OFFSETS ? size : BigInt(MAX_OFFSETS)) - 1;
     this.#space = new NumberSpace(0, this.#last);
     this.#suffix = `/${subnet.length}`;
-    this.#keep(subnet.base);
-    if (subnet.family === 4) this.#keep(subnet.base + sizeOf(subnet) - 1n);
+    this.#reserve(subnet.base);
+    if (subnet.family === 4) this.#reserve(subnet.base + prefixSize(subnet) - 1n);
     for (const text of reserved) {
       const address = parseAddress(text);
-      if (address !== undefined) this.#keep(address.value);
+      if (address !== undefined) this.#reserve(address.value);
     }
   }
 
@@ -58,40 +58,46 @@ export class SubnetPool {
     return { inUse: this.#space.size, free: this.#last + 1 - this.#space.size };
   }
 
-  /** The first address that a gateway can have: not that of the network itself. */
-  static gatewayOf({ subnet, range }: Pick<SubnetPlan, 'subnet' | 'range'>): string {
+  /** Returns the default gateway: the first address of the range that is not the network address. */
+  static defaultGateway({ subnet, range }: Pick<SubnetPoolOptions, 'subnet' | 'range'>): string {
     const value = range === undefined || range.base === subnet.base ? subnet.base + 1n : range.base;
     return formatAddress({ family: subnet.family, value });
   }
 
-  /** Gives an address, as `10.0.1.2/24`; the one that was given or given back longest ago. `undefined` when all are taken. */
-  take(): string | undefined {
-    const offset = this.#space.take();
-    return offset === undefined ? undefined : this.#textOf(offset);
+  /**
+   * Allocates the next free address in round-robin order, in the form `10.0.1.2/24`. Returns `undefined` if the pool is
+   * exhausted.
+   */
+  allocate(): string | undefined {
+    const offset = this.#space.allocate();
+    return offset === undefined ? undefined : this.#format(offset);
   }
 
-  /** Gives this address, with its prefix length; `undefined` when somebody has it, or it is none that can be given. */
-  takeThis(address: string): string | undefined {
+  /**
+   * Allocates a specific address and returns it in CIDR notation. Returns `undefined` if it is in use or outside the
+   * range.
+   */
+  allocateSpecific(address: string): string | undefined {
     const offset = this.#offsetOf(address);
     if (offset === undefined || this.#space.has(offset)) return undefined;
     this.#space.claim(offset);
-    return this.#textOf(offset);
+    return this.#format(offset);
   }
 
-  hasRoom(): boolean {
+  hasFree(): boolean {
     return this.#space.peek() !== undefined;
   }
 
-  /** Notes the owner's address. False when it is not of this subnet. */
-  claim(address: string, isFirstReading: boolean): boolean {
+  /** Marks an address as in use. Returns false if it is not in this pool. */
+  claim(address: string, isInitialLoad: boolean): boolean {
     const offset = this.#offsetOf(address);
     if (offset === undefined) return false;
-    if (isFirstReading) this.#space.restore(offset);
+    if (isInitialLoad) this.#space.restore(offset);
     else this.#space.claim(offset);
     return true;
   }
 
-  /** False when it is not of this subnet. */
+  /** Releases an address. Returns false if it is not in this pool. */
   release(address: string): boolean {
     const offset = this.#offsetOf(address);
     if (offset === undefined) return false;
@@ -99,24 +105,24 @@ export class SubnetPool {
     return true;
   }
 
-  #keep(value: bigint): void {
+  #reserve(value: bigint): void {
     const offset = value - this.#base;
     if (offset >= 0n && offset <= BigInt(this.#last) && !this.#space.has(Number(offset)))
       this.#space.claim(Number(offset));
   }
 
-  #textOf(offset: number): string {
+  #format(offset: number): string {
     const { family } = this.subnet;
     if (family === 4) return formatIpv4(this.#base4 + offset) + this.#suffix;
     return formatAddress({ family, value: this.#base + BigInt(offset) }) + this.#suffix;
   }
 
   #offsetOf(address: string): number | undefined {
-    const isOfFour = !address.includes(':');
-    if (isOfFour !== (this.subnet.family === 4)) return undefined;
-    const mark = address.indexOf('/');
-    const text = mark < 0 ? address : address.slice(0, mark);
-    const offset = isOfFour ? ipv4Value(text) - this.#base4 : this.#offsetOf6(text);
+    const isIpv4 = !address.includes(':');
+    if (isIpv4 !== (this.subnet.family === 4)) return undefined;
+    const slash = address.indexOf('/');
+    const text = slash < 0 ? address : address.slice(0, slash);
+    const offset = isIpv4 ? ipv4Value(text) - this.#base4 : this.#offsetOf6(text);
     return offset >= 0 && offset <= this.#last ? offset : undefined;
   }
 
@@ -127,19 +133,19 @@ export class SubnetPool {
   }
 }
 
-/** Of an address that was written by `formatIpv4`. Hot path: bench `control`. */
+/** Parses an address produced by `formatIpv4`. This is a hot path (see the `control` benchmark). */
 function ipv4Value(text: string): number {
   let value = 0;
-  let part = 0;
-  for (let at = 0; at < text.length; at++) {
-    const digit = text.charCodeAt(at) - 48;
+  let octet = 0;
+  for (let index = 0; index < text.length; index++) {
+    const digit = text.charCodeAt(index) - 48;
     if (digit === -2) {
-      value = value * 256 + part;
-      part = 0;
+      value = value * 256 + octet;
+      octet = 0;
     } else {
-      assert(digit >= 0 && digit <= 9, 'an address was written by the allocator', { text });
-      part = part * 10 + digit;
+      assert(digit >= 0 && digit <= 9, 'an allocated address must be a valid IPv4 address', { text });
+      octet = octet * 10 + digit;
     }
   }
-  return value * 256 + part;
+  return value * 256 + octet;
 }

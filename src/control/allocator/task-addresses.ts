@@ -1,46 +1,51 @@
 import type { Instant } from '../../base/index.ts';
-import { isTerminal, type NetworkAttachment, type NetworkId, restsUntil, type Task } from '../../model/index.ts';
+import { cooldownEnd, isTerminal, type NetworkAttachment, type NetworkId, type Task } from '../../model/index.ts';
 import { isAssigned } from '../tasks/index.ts';
 
-const nothing: readonly NetworkAttachment[] = [];
+const noAttachments: readonly NetworkAttachment[] = [];
 
-/** The addresses that a task has: live, stopping, or ended a moment ago; `until` says when it gives them back. */
-export function heldBy(
+/**
+ * Returns the addresses that a task owns. A terminated task owns them until the cooldown ends, which `until` reports.
+ */
+export function ownedAddresses(
   task: Task | undefined,
   now: Instant,
 ): {
   readonly attachments: readonly NetworkAttachment[];
   readonly until?: Instant;
 } {
-  const attachments = task?.NetworksAttachments ?? nothing;
+  const attachments = task?.NetworksAttachments ?? noAttachments;
   if (task === undefined || attachments.length === 0 || !isTerminal(task.Status.State)) return { attachments };
-  const until = restsUntil(task.Internal.AppliedAt);
-  return until <= now ? { attachments: nothing } : { attachments, until };
+  const until = cooldownEnd(task.Internal.AppliedAt);
+  return until <= now ? { attachments: noAttachments } : { attachments, until };
 }
 
-/** Store time until which an ended task must stay in the store, since it is what says that its addresses rest. */
-export function restingUntil(task: Task): Instant | undefined {
-  const has = (task.NetworksAttachments ?? nothing).length > 0;
-  return has && isTerminal(task.Status.State) ? restsUntil(task.Internal.AppliedAt) : undefined;
+/**
+ * Returns the store time until which a terminated task must be kept, because the task is the only record of its
+ * addresses' cooldown.
+ */
+export function taskCooldownEnd(task: Task): Instant | undefined {
+  const hasAddresses = (task.NetworksAttachments ?? noAttachments).length > 0;
+  return hasAddresses && isTerminal(task.Status.State) ? cooldownEnd(task.Internal.AppliedAt) : undefined;
 }
 
-/** Networks that a task has a part in on its node, from its placing to its end. */
-export function usesNetworks(task: Task | undefined): readonly NetworkId[] {
+/** Returns the networks that a task uses on its node, from its assignment until it terminates. */
+export function networksInUse(task: Task | undefined): readonly NetworkId[] {
   if (task?.NodeID === undefined || !isAssigned(task) || isTerminal(task.Status.State)) return [];
-  return (task.NetworksAttachments ?? nothing).map(({ Network }) => Network);
+  return (task.NetworksAttachments ?? noAttachments).map(({ Network }) => Network);
 }
 
-/** Whether anything changed about a task that the allocator keeps account of. */
-export function holdChanged(before: Task | undefined, after: Task | undefined): boolean {
+/** Returns whether a task changed in a way that affects the allocator. */
+export function allocationChanged(before: Task | undefined, after: Task | undefined): boolean {
   if (before?.NetworksAttachments === undefined && after?.NetworksAttachments === undefined) return false;
   return (
     before?.NetworksAttachments !== after?.NetworksAttachments ||
     before?.NodeID !== after?.NodeID ||
-    stageOf(before) !== stageOf(after)
+    lifecycleStage(before) !== lifecycleStage(after)
   );
 }
 
-function stageOf(task: Task | undefined): number {
+function lifecycleStage(task: Task | undefined): number {
   if (task === undefined) return 0;
   if (isTerminal(task.Status.State)) return 3;
   return isAssigned(task) ? 2 : 1;

@@ -9,116 +9,130 @@ import {
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
-import { observe, replaceTask } from '../tasks/index.ts';
-import { bequeath, type Inheritance } from './address-reuse.ts';
-import type { AddressBooks } from './address-state.ts';
-import { WAITING_MESSAGE, whyNoAddress, whyNotAllocated } from './messages.ts';
+import { replaceTask, withObservedStatus } from '../tasks/index.ts';
+import { type AddressReuse, transferAddresses } from './address-reuse.ts';
+import type { AddressState } from './address-state.ts';
+import { networkExhaustedReason, networkUnallocatedReason, WAITING_MESSAGE } from './messages.ts';
 import type { NodeReserve } from './node-reserve.ts';
 
-/** Message of a task that has all it needs, as Swarm's. */
+/** Status message of an allocated task, as in SwarmKit. */
 export const PENDING_MESSAGE = 'pending task scheduling';
 
 const attached = { State: 'running', Message: 'attached' } as const;
 
-/** What a task lacks, and whose change may bring it. */
-export interface Lack {
+/** The reason why a task cannot be allocated, and the object that it waits for. */
+export interface Blocker {
   readonly reason: string;
-  /** A network's id, a service's, or `ingress`. */
+  /** The wait key: a network ID, a service ID, or `ingress`. */
   readonly key: string;
 }
 
-interface Stock {
-  readonly addresses: AddressBooks;
+interface TaskAllocationState {
+  readonly addresses: AddressState;
   readonly ingress: NetworkId | undefined;
   readonly reserve: NodeReserve;
 }
 
-/** Addresses for a task in all its networks, or the first lack. Nothing is taken when something lacks. */
+/**
+ * Allocates addresses for a task in all its networks. If that is not possible, allocates nothing and returns the first
+ * blocker.
+ */
 export function attachTask(
   view: View,
   task: Task,
-  { addresses, ingress, reserve }: Stock,
-  inherited: readonly string[],
-): { readonly attachments: readonly NetworkAttachment[] } | Lack {
+  { addresses, ingress, reserve }: TaskAllocationState,
+  reusable: readonly string[],
+): { readonly attachments: readonly NetworkAttachment[] } | Blocker {
   const { Attachment } = task.Internal;
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
-  const needs = Attachment === undefined ? template && needsOf(template) : needsOfAttachment(Attachment);
-  if (needs === undefined || needs.isNothing) return { attachments: [] };
+  const needs = Attachment === undefined ? template && templateNeeds(template) : attachmentNeeds(Attachment);
+  if (needs === undefined || needs.isEmpty) return { attachments: [] };
   if (needs.ingress && ingress === undefined) return { reason: 'there is no ingress network', key: 'ingress' };
   const networks = needs.ingress && ingress !== undefined ? [ingress, ...needs.networks] : needs.networks;
   const missing = networks.find((id) => !addresses.isAllocated(id));
-  if (missing !== undefined) return { reason: whyNotAllocated(view, missing), key: missing };
+  if (missing !== undefined) return { reason: networkUnallocatedReason(view, missing), key: missing };
   const attachments: NetworkAttachment[] = [];
   for (const id of networks) {
-    // Who had an address takes none of those that are free.
-    const isKept = inherited.length === 0 && !reserve.allows(view, id, addresses.freeIn(id), task.NodeID);
-    const given = isKept ? undefined : addresses.take(id, Attachment?.Addresses, inherited);
-    if (given === undefined) {
-      addresses.untake(attachments);
-      return { reason: whyNoAddress(view, id), key: Attachment?.Addresses === undefined ? id : keyOfChosen(id) };
+    // Reusing an address does not consume a free one, so the node reserve does not apply.
+    const isReserved = reusable.length === 0 && !reserve.allows(view, id, addresses.freeCount(id), task.NodeID);
+    const allocated = isReserved ? undefined : addresses.allocate(id, Attachment?.Addresses, reusable);
+    if (allocated === undefined) {
+      addresses.deallocate(attachments);
+      return {
+        reason: networkExhaustedReason(view, id),
+        key: Attachment?.Addresses === undefined ? id : staticAddressKey(id),
+      };
     }
-    // The very id that the store holds: a million tasks share it.
-    attachments.push({ Network: view.get('network', id)?.ID ?? id, Addresses: given });
+    // Reuse the store's ID string, so that a million tasks can share it.
+    attachments.push({ Network: view.get('network', id)?.ID ?? id, Addresses: allocated });
   }
   return { attachments };
 }
 
-/** By which tasks wait that want one address of a network and no other: any that is given back may be theirs. */
-export function keyOfChosen(network: string): string {
-  return `${network} chosen`;
+/**
+ * Returns the wait key for tasks that request a specific address in a network. Any released address may be the one that
+ * they need.
+ */
+export function staticAddressKey(network: string): string {
+  return `${network} static`;
 }
 
-/** The task with all it needs: it can be placed. */
-export function pending(
+/** Returns the transaction that stores a task's addresses and makes it ready for scheduling. */
+export function markAllocated(
   task: Task,
   attachments: readonly NetworkAttachment[],
-  inheritance: Inheritance,
+  reuse: AddressReuse,
   context: LoopContext,
 ): Transaction {
-  // A container that was started by hand is where it is, and waits for nothing but its address.
-  const isThere = task.Internal.Attachment !== undefined;
-  const status = isThere ? attached : ({ State: 'pending', Message: PENDING_MESSAGE } as const);
-  const ready = observe(task, status, context);
-  const given = replaceTask(task, attachments.length === 0 ? ready : { ...ready, NetworksAttachments: attachments });
-  if (inheritance.from.length === 0) return given;
-  const { preconditions, changes } = bequeath(inheritance);
+  // A standalone container is already on its node and only needs its address.
+  const isStandalone = task.Internal.Attachment !== undefined;
+  const status = isStandalone ? attached : ({ State: 'pending', Message: PENDING_MESSAGE } as const);
+  const ready = withObservedStatus(task, status, context);
+  const allocated = replaceTask(
+    task,
+    attachments.length === 0 ? ready : { ...ready, NetworksAttachments: attachments },
+  );
+  if (reuse.from.length === 0) return allocated;
+  const { preconditions, changes } = transferAddresses(reuse);
   return {
-    preconditions: [...preconditions, ...given.preconditions],
-    changes: [...changes, ...given.changes],
+    preconditions: [...preconditions, ...allocated.preconditions],
+    changes: [...changes, ...allocated.changes],
   };
 }
 
-/** Says on the task what it waits for, unless it says so already. */
-export function waiting(task: Task, reason: string, context: LoopContext): readonly Transaction[] {
+/** Records in a task's status why it is waiting, unless the status already has that reason. */
+export function markWaiting(task: Task, reason: string, context: LoopContext): readonly Transaction[] {
   if (task.Status.Message === WAITING_MESSAGE && task.Status.Err === reason) return [];
-  return [replaceTask(task, observe(task, { State: 'new', Message: WAITING_MESSAGE, Err: reason }, context))];
+  return [
+    replaceTask(task, withObservedStatus(task, { State: 'new', Message: WAITING_MESSAGE, Err: reason }, context)),
+  ];
 }
 
-/** In which networks a task of a template has addresses. Made once a template. */
+/** The networks in which the tasks of a template need addresses. Computed once per template. */
 export interface TaskNeeds {
   readonly networks: readonly NetworkId[];
-  /** Also in the network of published ports. */
+  /** Whether the tasks also need an address in the ingress network. */
   readonly ingress: boolean;
-  /** Whether anything of the cluster is needed at all, be it only a host port. */
-  readonly isNothing: boolean;
+  /** Whether the tasks need no addresses at all. */
+  readonly isEmpty: boolean;
 }
 
-const known = new WeakMap<TaskTemplate, TaskNeeds>();
+const needsCache = new WeakMap<TaskTemplate, TaskNeeds>();
 
-function needsOf(template: TaskTemplate): TaskNeeds {
-  const before = known.get(template);
-  if (before !== undefined) return before;
+function templateNeeds(template: TaskTemplate): TaskNeeds {
+  const cached = needsCache.get(template);
+  if (cached !== undefined) return cached;
   const targets = (template.Spec.Networks ?? []).flatMap(({ Target = '' }) =>
     isPredefinedNetwork(Target) ? [] : [Target],
   );
   const ingress = usesIngress(template);
-  // A target was resolved to the network's id when the spec was accepted.
+  // The API resolved each target to a network ID when it accepted the spec.
   const networks = [...new Set(targets)] as readonly string[] as readonly NetworkId[];
-  const needs: TaskNeeds = { networks, ingress, isNothing: networks.length === 0 && !ingress };
-  known.set(template, needs);
+  const needs: TaskNeeds = { networks, ingress, isEmpty: networks.length === 0 && !ingress };
+  needsCache.set(template, needs);
   return needs;
 }
 
-function needsOfAttachment({ Network }: TaskAttachment): TaskNeeds {
-  return { networks: [Network], ingress: false, isNothing: false };
+function attachmentNeeds({ Network }: TaskAttachment): TaskNeeds {
+  return { networks: [Network], ingress: false, isEmpty: false };
 }

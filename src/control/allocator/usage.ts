@@ -3,9 +3,12 @@ import { INGRESS, isTerminal, type Network, type NetworkId, NO_SERVICE, type Tas
 import type { View } from '../../store/index.ts';
 import { NetworkPool } from './network-pool.ts';
 import type { SubnetUsage } from './subnet-pool.ts';
-import { heldBy } from './task-addresses.ts';
+import { ownedAddresses } from './task-addresses.ts';
 
-/** Tasks that are or were in a network, whatever made them. Walks the tasks of the services that use it, and containers started by hand. */
+/**
+ * Yields the current and past tasks of a network. Scans the tasks of the services that use it, and all standalone
+ * containers.
+ */
 export function* tasksInNetwork(view: View, network: Network): Iterable<Task> {
   for (const { ServiceID, SpecVersion } of view.find(
     'template',
@@ -13,15 +16,21 @@ export function* tasksInNetwork(view: View, network: Network): Iterable<Task> {
     network.Spec.Ingress === true ? INGRESS : network.ID,
   ))
     for (const task of view.tasksOfService(ServiceID)) if (task.Internal.SpecVersion === SpecVersion) yield task;
-  yield* attachedTo(view, network.ID);
+  yield* standaloneAttachments(view, network.ID);
 }
 
-/** Containers on a network that somebody started by hand. Walks all of the cluster. */
-export function* attachedTo(view: View, network: NetworkId): Iterable<Task> {
+/**
+ * Yields the attachment tasks of the standalone containers in a network. Scans all standalone containers in the
+ * cluster.
+ */
+export function* standaloneAttachments(view: View, network: NetworkId): Iterable<Task> {
   for (const task of view.tasksOfService(NO_SERVICE)) if (task.Internal.Attachment?.Network === network) yield task;
 }
 
-/** How many addresses of each subnet are in use or rest, and how many are free. Walks the network's tasks and all nodes. */
+/**
+ * Counts the used and free addresses of each subnet; addresses in cooldown count as used. Scans the network's tasks and
+ * all nodes.
+ */
 export function networkUsage(view: View, network: Network, now: Instant): ReadonlyMap<string, SubnetUsage> {
   const pool = new NetworkPool(network);
   const claim = (addresses: readonly string[]) => {
@@ -30,7 +39,8 @@ export function networkUsage(view: View, network: Network, now: Instant): Readon
   const services = new Set<string>();
   for (const task of tasksInNetwork(view, network)) {
     services.add(task.ServiceID);
-    for (const { Network: id, Addresses } of heldBy(task, now).attachments) if (id === network.ID) claim(Addresses);
+    for (const { Network: id, Addresses } of ownedAddresses(task, now).attachments)
+      if (id === network.ID) claim(Addresses);
   }
   for (const { ID } of view.find('service', 'network', network.ID)) services.add(ID);
   if (network.Spec.Ingress === true)
@@ -40,20 +50,22 @@ export function networkUsage(view: View, network: Network, now: Instant): Readon
       if (NetworkID === network.ID) claim([Addr]);
   for (const { Internal } of view.list('node'))
     for (const { Network: id, Addresses } of Internal.Attachments ?? []) if (id === network.ID) claim(Addresses);
-  for (const { Address, Until } of network.Internal.Resting ?? []) if (Until > now) claim([Address]);
+  for (const { Address, Until } of network.Internal.Cooldowns ?? []) if (Until > now) claim([Address]);
   return pool.usage();
 }
 
 /**
- * A task that wants to be in a network, and can be: it stands in the way of the network's removal. One whose service was removed does
- * not, though it may not have been told so yet: who removes a stack removes services first and networks then.
+ * Returns a live task that prevents the removal of a network.
+ *
+ * Tasks of removed services are ignored even if they have not been shut down yet, because `docker stack rm` removes the
+ * networks right after the services.
  */
-export function taskInTheWay(view: View, network: Network): Task | undefined {
+export function findBlockingTask(view: View, network: Network): Task | undefined {
   for (const task of tasksInNetwork(view, network)) {
     if (view.get('service', task.ServiceID) === undefined && task.Internal.Attachment === undefined) continue;
-    const isWanted =
+    const shouldRun =
       task.DesiredState === 'ready' || task.DesiredState === 'running' || task.DesiredState === 'complete';
-    if (isWanted && !isTerminal(task.Status.State)) return task;
+    if (shouldRun && !isTerminal(task.Status.State)) return task;
   }
   return undefined;
 }

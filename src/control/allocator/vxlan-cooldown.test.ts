@@ -1,63 +1,63 @@
 import { expect, test } from 'vitest';
 import { web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
-import { chosenVxlanIds, type NetworkId, VXLAN_OPTION } from '../../model/index.ts';
+import { type NetworkId, requestedVxlanIds, VXLAN_OPTION } from '../../model/index.ts';
 
 const STOP_MS = 30_000;
 
-/** A network that was removed together with its service, whose tasks need half a minute to stop. */
-function scene(Options: Readonly<Record<string, string>> = {}) {
+/** Removes a network together with its service, whose tasks take 30 seconds to stop. */
+function setup(Options: Readonly<Record<string, string>> = {}) {
   const world = new World();
   world.addNodes(2);
-  world.agents.behave('web:1', { stopMs: STOP_MS });
+  world.agents.setBehavior('web:1', { stopMs: STOP_MS });
   const { ID: network } = world.createNetwork({ Name: 'gone', Options });
   const { ID } = world.createService(web(2, { TaskTemplate: { Networks: [{ Target: network }] } }));
   world.run(5);
-  const ids = idsOf(world, network);
+  const ids = vxlanIdsOf(world, network);
   world.removeService(ID);
   world.run(1);
   world.removeNetwork(network);
   return { world, ids };
 }
 
-const idsOf = (world: World, id: NetworkId) => chosenVxlanIds(world.network(id).Allocated?.Options);
-const resting = (world: World) => world.view.cluster()?.Internal.RestingVxlanIds;
+const vxlanIdsOf = (world: World, id: NetworkId) => requestedVxlanIds(world.network(id).Allocated?.Options);
+const cooldowns = (world: World) => world.view.cluster()?.Internal.VxlanIdCooldowns;
 
-test('a new leader gives the VXLAN id of a removed network to no other one while tasks of that may still run', () => {
-  const { world, ids } = scene();
+test('a new leader does not reuse the VXLAN ID of a removed network while its tasks may still be running', () => {
+  const { world, ids } = setup();
   world.changeLeader();
   const { ID } = world.createNetwork({ Name: 'next' });
   world.run(1);
   expect(ids).toEqual([4096]);
-  expect(idsOf(world, ID)).toEqual([4097]);
+  expect(vxlanIdsOf(world, ID)).toEqual([4097]);
 });
 
-test('nor to one that asks for it: that waits and says for what', () => {
-  const { world, ids } = scene({ [VXLAN_OPTION]: '5000' });
+test('a network that requests a VXLAN ID in cooldown waits and reports the reason', () => {
+  const { world, ids } = setup({ [VXLAN_OPTION]: '5000' });
   expect(ids).toEqual([5000]);
   const { ID } = world.createNetwork({ Name: 'again', Options: { [VXLAN_OPTION]: '5000' } });
   for (let second = 0; second < STOP_MS / 1000; second++) {
     world.run(1);
     world.changeLeader();
   }
-  expect(world.network(ID).Internal.Waiting).toBe(
-    'VXLAN id 5000 was that of a network that was removed, and some of its tasks may still run',
+  expect(world.network(ID).Internal.PendingReason).toBe(
+    'VXLAN ID 5000 belonged to a removed network whose tasks may still be running',
   );
   world.run(15);
-  expect(idsOf(world, ID)).toEqual([5000]);
-  expect(resting(world)).toBeUndefined();
+  expect(vxlanIdsOf(world, ID)).toEqual([5000]);
+  expect(cooldowns(world)).toBeUndefined();
 });
 
-test('what was removed with nobody in it is free after a short rest, and nothing of it is kept', () => {
+test('frees the VXLAN IDs of an empty network after a short cooldown and deletes the record', () => {
   const world = new World();
   const { ID } = world.createNetwork({ Name: 'gone', Options: { [VXLAN_OPTION]: '5000,5001' } });
   world.createNetwork({ Name: 'other', Options: { [VXLAN_OPTION]: '5002' } });
   const local = world.createNetwork({ Name: 'local', Driver: 'bridge' });
   world.settle();
   world.removeNetwork(local.ID);
-  expect(resting(world)).toBeUndefined();
+  expect(cooldowns(world)).toBeUndefined();
   world.removeNetwork(ID);
-  expect(resting(world)).toMatchObject([{ Network: ID, Ids: [5000, 5001] }]);
+  expect(cooldowns(world)).toMatchObject([{ Network: ID, Ids: [5000, 5001] }]);
   world.run(10);
-  expect(resting(world)).toBeUndefined();
+  expect(cooldowns(world)).toBeUndefined();
 });

@@ -1,24 +1,26 @@
 import type { Instant } from '../../base/index.ts';
 import {
-  ADDRESS_REST_MS,
+  ADDRESS_COOLDOWN_MS,
   type Cluster,
-  chosenVxlanIds,
+  cooldownEnd,
   INGRESS,
   type Network,
-  type RestingVxlanIds,
-  restsUntil,
+  requestedVxlanIds,
+  type VxlanIdCooldown,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { type Decision, settled } from '../runtime/worklist.ts';
-import { heldBy } from './task-addresses.ts';
+import { ownedAddresses } from './task-addresses.ts';
 
 /**
- * The removal of a network that no service uses. Tasks of removed services may run on in it for as long as they take to stop, or their
- * node to be reached: its VXLAN ids rest until then, for with them another network's traffic would come to these tasks, and theirs to it.
+ * Returns the transaction that removes an unused network and starts the cooldown of its VXLAN IDs.
+ *
+ * Tasks of removed services may keep running until they stop or their node is reachable again. Reusing the IDs before
+ * then would mix their traffic with that of another network.
  */
 export function networkRemoval(view: View, network: Network, now: Instant): Transaction {
   const { ID: id, Allocated, Spec } = network;
-  const Ids = chosenVxlanIds(Allocated?.Options);
+  const Ids = requestedVxlanIds(Allocated?.Options);
   const cluster = view.cluster();
   const removal: Transaction = {
     preconditions: [
@@ -31,52 +33,55 @@ export function networkRemoval(view: View, network: Network, now: Instant): Tran
   const entry = {
     Network: id,
     Ids,
-    Until: restsUntil(now),
+    Until: cooldownEnd(now),
     ...(Spec.Ingress === true && { IsIngress: true as const }),
   };
-  const write = withResting(cluster, [...(cluster.Internal.RestingVxlanIds ?? []), entry]);
+  const write = withCooldowns(cluster, [...(cluster.Internal.VxlanIdCooldowns ?? []), entry]);
   return {
     preconditions: [...removal.preconditions, ...write.preconditions],
     changes: [...removal.changes, ...write.changes],
   };
 }
 
-/** Lets go of VXLAN ids of which no task is left. Looks every few seconds while there is one, up to the first that it finds. */
-export function endVxlanRests(view: View, now: Instant): Decision {
+/**
+ * Releases the VXLAN IDs of removed networks that have no tasks left. Otherwise it checks again every few seconds; each
+ * scan stops at the first remaining task.
+ */
+export function expireVxlanCooldowns(view: View, now: Instant): Decision {
   const cluster = view.cluster();
-  const resting = cluster?.Internal.RestingVxlanIds ?? [];
-  if (cluster === undefined || resting.length === 0) return settled;
-  const work = { walked: 0 };
-  let again = Number.POSITIVE_INFINITY;
-  const kept = resting.filter((entry) => {
+  const cooldowns = cluster?.Internal.VxlanIdCooldowns ?? [];
+  if (cluster === undefined || cooldowns.length === 0) return settled;
+  const work = { scanned: 0 };
+  let recheckAt = Number.POSITIVE_INFINITY;
+  const remaining = cooldowns.filter((entry) => {
     if (entry.Until <= now && !isUsed(view, entry, now, work)) return false;
-    again = Math.min(again, entry.Until > now ? entry.Until : now + ADDRESS_REST_MS);
+    recheckAt = Math.min(recheckAt, entry.Until > now ? entry.Until : now + ADDRESS_COOLDOWN_MS);
     return true;
   });
-  const transactions = kept.length === resting.length ? [] : [withResting(cluster, kept)];
-  return { transactions, walked: work.walked, again: kept.length === 0 ? undefined : again };
+  const transactions = remaining.length === cooldowns.length ? [] : [withCooldowns(cluster, remaining)];
+  return { transactions, scanned: work.scanned, recheckAt: remaining.length === 0 ? undefined : recheckAt };
 }
 
-/** Whether a task is left that has an address in the network: one that has not ended, or did so a moment ago. */
+/** Returns whether any task still owns an address in the network, including addresses in cooldown. */
 function isUsed(
   view: View,
-  { Network: id, IsIngress }: RestingVxlanIds,
+  { Network: id, IsIngress }: VxlanIdCooldown,
   now: Instant,
-  work: { walked: number },
+  work: { scanned: number },
 ): boolean {
   for (const { ServiceID, SpecVersion } of view.find('template', 'network', IsIngress === true ? INGRESS : id)) {
     for (const task of view.tasksOfService(ServiceID)) {
-      work.walked++;
+      work.scanned++;
       if (task.Internal.SpecVersion !== SpecVersion) continue;
-      if (heldBy(task, now).attachments.some(({ Network: held }) => held === id)) return true;
+      if (ownedAddresses(task, now).attachments.some(({ Network: networkId }) => networkId === id)) return true;
     }
   }
   return false;
 }
 
-function withResting(cluster: Cluster, resting: readonly RestingVxlanIds[]): Transaction {
-  const { RestingVxlanIds: _before, ...internal } = cluster.Internal;
-  const Internal = resting.length === 0 ? internal : { ...internal, RestingVxlanIds: resting };
+function withCooldowns(cluster: Cluster, cooldowns: readonly VxlanIdCooldown[]): Transaction {
+  const { VxlanIdCooldowns: _before, ...internal } = cluster.Internal;
+  const Internal = cooldowns.length === 0 ? internal : { ...internal, VxlanIdCooldowns: cooldowns };
   return {
     preconditions: [{ kind: 'revision', table: 'cluster', id: cluster.ID, revision: cluster.Internal.Revision }],
     changes: [{ kind: 'put', table: 'cluster', object: { ...cluster, Internal } }],

@@ -1,59 +1,62 @@
 import type { TaskId } from '../../model/index.ts';
 
-/** Tasks by what they wait for, a network or their service, in the order of their coming. */
+/** FIFO queues of blocked tasks, keyed by the network or service that they wait for. */
 export class Waiters {
   readonly #tasks = new Map<string, Set<TaskId>>();
-  readonly #keyOf = new Map<TaskId, string>();
+  readonly #keyByTask = new Map<TaskId, string>();
   readonly #onFirst: (id: TaskId) => void;
 
-  /** `onFirst` is told who is first once another has left the line: that one may have been called for something that it did not take. */
+  /**
+   * `onFirst` is called with the new head of a queue whenever a task leaves it, because that task may have been woken
+   * for an address that it did not use.
+   */
   constructor(onFirst: (id: TaskId) => void) {
     this.#onFirst = onFirst;
   }
 
   clear(): void {
     this.#tasks.clear();
-    this.#keyOf.clear();
+    this.#keyByTask.clear();
   }
 
   add(key: string, id: TaskId): void {
-    if (this.#keyOf.get(id) === key) return;
+    if (this.#keyByTask.get(id) === key) return;
     this.delete(id);
-    this.#keyOf.set(id, key);
+    this.#keyByTask.set(id, key);
     const tasks = this.#tasks.get(key);
     if (tasks === undefined) this.#tasks.set(key, new Set([id]));
     else tasks.add(id);
   }
 
   delete(id: TaskId): void {
-    const key = this.#keyOf.get(id);
+    const key = this.#keyByTask.get(id);
     if (key === undefined) return;
-    this.#keyOf.delete(id);
+    this.#keyByTask.delete(id);
     const tasks = this.#tasks.get(key);
     tasks?.delete(id);
     if (tasks?.size === 0) this.#tasks.delete(key);
-    this.callFirst(key);
+    this.wakeFirst(key);
   }
 
-  /** Where it gets what it waits for, the next one is called, and so on. */
-  callFirst(key: string): void {
-    for (const id of this.of(key, 1)) this.#onFirst(id);
+  /** Wakes the head of a queue. If that task is allocated, it leaves the queue and wakes the next one. */
+  wakeFirst(key: string): void {
+    for (const id of this.waitingFor(key, 1)) this.#onFirst(id);
   }
 
-  /** The same in every line. */
-  callAllFirst(): void {
-    for (const key of this.#tasks.keys()) this.callFirst(key);
+  /** Wakes the head of every queue. */
+  wakeAllQueues(): void {
+    for (const key of this.#tasks.keys()) this.wakeFirst(key);
   }
 
-  /** The first `most` of those that wait for something; they wait on until they are deleted. */
-  *of(key: string, most = Number.POSITIVE_INFINITY): Iterable<TaskId> {
-    let left = most;
+  /** Yields the first `limit` tasks in a queue without removing them. */
+  *waitingFor(key: string, limit = Number.POSITIVE_INFINITY): Iterable<TaskId> {
+    let remaining = limit;
     for (const id of this.#tasks.get(key) ?? [])
-      if (left-- > 0) yield id;
+      if (remaining-- > 0) yield id;
       else return;
   }
 
   get isEmpty(): boolean {
-    return this.#keyOf.size === 0;
+    return this.#keyByTask.size === 0;
   }
 }

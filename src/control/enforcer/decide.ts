@@ -1,93 +1,95 @@
 import { compareStates, type GenericResource, matchesConstraints, type Node, type Task } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
-import { isAssigned, isLive, observe, replaceTask } from '../tasks/index.ts';
-import type { Demand, Demands } from './requirements.ts';
+import { isAssigned, isLive, replaceTask, withObservedStatus } from '../tasks/index.ts';
+import type { RequirementsCache, TaskRequirements } from './requirements.ts';
 
-interface Held {
+interface Reservation {
   readonly task: Task;
-  readonly demand: Demand;
+  readonly requirements: TaskRequirements;
 }
 
 /**
- * The tasks that the node may keep no longer. Of those that no longer fit its resources the largest go first, so that as few as
- * possible move, and of equal ones the youngest. Walks the node's tasks.
+ * Rejects the tasks that no longer satisfy their node's constraints or fit its resources. Scans the node's tasks.
+ *
+ * The largest tasks are evicted first, so that as few as possible move. Among tasks of equal size, the newest goes
+ * first.
  */
 export function decideEnforcement(
   view: View,
   node: Node,
-  demands: Demands,
+  requirementsCache: RequirementsCache,
   context: LoopContext,
-): { readonly transactions: readonly Transaction[]; readonly walked: number } {
+): { readonly transactions: readonly Transaction[]; readonly scanned: number } {
   if (node.Status.State === 'down' || (node.Spec.Availability ?? 'active') !== 'active')
-    return { transactions: [], walked: 0 };
+    return { transactions: [], scanned: 0 };
   const evicted: Task[] = [];
-  const kept: Held[] = [];
-  let walked = 0;
+  const reserving: Reservation[] = [];
+  let scanned = 0;
   for (const task of view.tasksOfNode(node.ID)) {
-    walked++;
+    scanned++;
     if (!isEnforced(task)) continue;
-    const demand = demands.of(task);
-    if (!matchesConstraints(demand.constraints, node)) evicted.push(task);
-    else if (holdsAnything(task, demand)) kept.push({ task, demand });
+    const requirements = requirementsCache.get(task);
+    if (!matchesConstraints(requirements.constraints, node)) evicted.push(task);
+    else if (reservesResources(task, requirements)) reserving.push({ task, requirements });
   }
-  evicted.push(...overflow(kept, node));
+  evicted.push(...tasksOverCapacity(reserving, node));
   const status = {
     State: 'rejected',
     Message: 'task rejected by constraint enforcer',
     Err: 'assigned node no longer meets constraints',
   } as const;
-  return { transactions: evicted.map((task) => replaceTask(task, observe(task, status, context))), walked };
+  return { transactions: evicted.map((task) => replaceTask(task, withObservedStatus(task, status, context))), scanned };
 }
 
-/** Whether a task has to meet what is asked for where it is: it runs, or is about to. */
+/** Returns whether a task is subject to enforcement: it is assigned, and running or about to run. */
 export function isEnforced(task: Task): boolean {
   return isLive(task) && isAssigned(task) && compareStates(task.Status.State, 'complete') < 0;
 }
 
-function holdsAnything({ GenericResources }: Task, { nanoCpus, memoryBytes }: Demand): boolean {
+function reservesResources({ GenericResources }: Task, { nanoCpus, memoryBytes }: TaskRequirements): boolean {
   return nanoCpus > 0 || memoryBytes > 0 || (GenericResources !== undefined && GenericResources.length > 0);
 }
 
-/** Those that do not fit when the smallest come first. */
-function overflow(held: readonly Held[], node: Node): readonly Task[] {
+/** Fits tasks onto the node, smallest first, and returns those that do not fit. */
+function tasksOverCapacity(reservations: readonly Reservation[], node: Node): readonly Task[] {
   const resources = node.Description?.Resources;
   let nanoCpus = Number(resources?.NanoCPUs ?? 0);
   let memoryBytes = Number(resources?.MemoryBytes ?? 0);
   const generic = amounts(resources?.GenericResources);
   const evicted: Task[] = [];
-  for (const { task, demand } of held.toSorted(smallestFirst)) {
-    const wanted = amounts(task.GenericResources);
+  for (const { task, requirements } of reservations.toSorted(smallestFirst)) {
+    const required = amounts(task.GenericResources);
     const fits =
-      (demand.nanoCpus === 0 || demand.nanoCpus <= nanoCpus) &&
-      (demand.memoryBytes === 0 || demand.memoryBytes <= memoryBytes) &&
-      [...wanted].every(([what, amount]) => amount <= (generic.get(what) ?? 0));
+      (requirements.nanoCpus === 0 || requirements.nanoCpus <= nanoCpus) &&
+      (requirements.memoryBytes === 0 || requirements.memoryBytes <= memoryBytes) &&
+      [...required].every(([key, amount]) => amount <= (generic.get(key) ?? 0));
     if (!fits) {
       evicted.push(task);
       continue;
     }
-    nanoCpus -= demand.nanoCpus;
-    memoryBytes -= demand.memoryBytes;
-    for (const [what, amount] of wanted) generic.set(what, (generic.get(what) ?? 0) - amount);
+    nanoCpus -= requirements.nanoCpus;
+    memoryBytes -= requirements.memoryBytes;
+    for (const [key, amount] of required) generic.set(key, (generic.get(key) ?? 0) - amount);
   }
   return evicted;
 }
 
-/** Counts by kind; a named resource is there once, under its own name. */
+/** Sums generic resources by kind. A named resource has its own key and counts as one. */
 function amounts(resources: readonly GenericResource[] | undefined): Map<string, number> {
-  const found = new Map<string, number>();
+  const totals = new Map<string, number>();
   for (const { DiscreteResourceSpec: discrete, NamedResourceSpec: named } of resources ?? []) {
-    const what = named === undefined ? (discrete?.Kind ?? '') : `${named.Kind ?? ''}/${named.Value ?? ''}`;
-    found.set(what, (found.get(what) ?? 0) + (named === undefined ? Number(discrete?.Value ?? 0) : 1));
+    const key = named === undefined ? (discrete?.Kind ?? '') : `${named.Kind ?? ''}/${named.Value ?? ''}`;
+    totals.set(key, (totals.get(key) ?? 0) + (named === undefined ? Number(discrete?.Value ?? 0) : 1));
   }
-  return found;
+  return totals;
 }
 
-/** In an order that every leader finds, whatever its store's indexes give first. */
-function smallestFirst(a: Held, b: Held): number {
+/** Orders tasks deterministically, so that every leader picks the same ones regardless of its index order. */
+function smallestFirst(a: Reservation, b: Reservation): number {
   return (
-    a.demand.memoryBytes - b.demand.memoryBytes ||
-    a.demand.nanoCpus - b.demand.nanoCpus ||
+    a.requirements.memoryBytes - b.requirements.memoryBytes ||
+    a.requirements.nanoCpus - b.requirements.nanoCpus ||
     a.task.Version.Index - b.task.Version.Index ||
     (a.task.ID < b.task.ID ? -1 : 1)
   );

@@ -6,12 +6,12 @@ import { cluster, put, write } from '../../../test/support/store/fixtures.ts';
 import { assert } from '../../base/index.ts';
 import type { Node, NodeId, ServiceId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { takeAll } from '../runtime/steps.ts';
+import { runSteps } from '../runtime/steps.ts';
 import { enforceLoop } from './index.ts';
 
 const delayed = { RestartPolicy: { Delay: seconds(1) } };
 
-test('a label that a constraint needs goes, and so do the tasks', () => {
+test('evicts tasks when a label that their constraint requires is removed', () => {
   const world = new World();
   const [a, b] = world.addNodes(2, { labels: { disk: 'ssd' } }) as [Node, Node];
   const Placement = { Constraints: ['node.labels.disk==ssd'] };
@@ -28,7 +28,7 @@ test('a label that a constraint needs goes, and so do the tasks', () => {
   expect(world.running(ID).map(({ NodeID }) => NodeID)).toEqual([b.ID, b.ID]);
 });
 
-test('a paused node keeps what it has', () => {
+test('does not evict tasks from a paused node', () => {
   const world = new World();
   const node = world.addNode({ labels: { disk: 'ssd' } });
   const Placement = { Constraints: ['node.labels.disk==ssd'] };
@@ -40,7 +40,7 @@ test('a paused node keeps what it has', () => {
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('of a node that shrank the largest tasks go, and of equal ones the youngest', () => {
+test("evicts the largest and then the newest tasks when a node's resources shrink", () => {
   const world = new World();
   const node = world.addNode({ cpus: 8 });
   const reserving = (Name: string, cpus: number) => ({
@@ -62,11 +62,11 @@ test('of a node that shrank the largest tasks go, and of equal ones the youngest
   expect([rejected(small.ID), rejected(late.ID), rejected(large.ID)]).toEqual([0, 1, 1]);
 });
 
-test('a task whose named resource the node has no longer goes', () => {
+test('evicts a task whose named resource the node no longer has', () => {
   const world = new World();
   const gpus = (...names: readonly string[]) => names.map((Value) => ({ NamedResourceSpec: { Kind: 'gpu', Value } }));
   const node = world.addNode();
-  const having = (...names: readonly string[]) =>
+  const setGpus = (...names: readonly string[]) =>
     world.changeNode(node.ID, (before) => ({
       ...before,
       Description: {
@@ -74,18 +74,18 @@ test('a task whose named resource the node has no longer goes', () => {
         Resources: { ...before.Description?.Resources, GenericResources: gpus(...names) },
       },
     }));
-  having('one', 'two');
+  setGpus('one', 'two');
   const GenericResources = [{ DiscreteResourceSpec: { Kind: 'gpu', Value: 1 } }];
   const { ID } = world.createService(web(1, { TaskTemplate: { Resources: { Reservations: { GenericResources } } } }));
   world.run(5);
-  having('two', 'three');
+  setGpus('two', 'three');
   world.settle();
   expect(world.tasks(ID).map(({ Status }) => Status.State)).toContain('rejected');
   world.run(10);
   expect(world.running(ID)[0]?.GenericResources).toEqual(gpus('two'));
 });
 
-test('a new leader finds the tasks that their nodes may not keep, and asks no node that has none for its tasks', () => {
+test('a new leader evicts tasks that do not fit, and scans only the nodes that have such tasks', () => {
   const store = cluster({
     nodes: [{ nanoCpus: 2e9 }, { nanoCpus: 1e9 }, {}, { labels: { disk: 'ssd' } }],
     services: [
@@ -97,35 +97,35 @@ test('a new leader finds the tasks that their nodes may not keep, and asks no no
       ...['node3', 'node4'].map((node) => ({ service: 'service2', node, state: 'running' as const })),
     ],
   });
-  const asked: string[] = [];
+  const scannedNodes: string[] = [];
   const view = new Proxy<View>(store, {
     get(target, name) {
-      if (name === 'tasksOfNode') return (id: NodeId) => asked.push(id) && target.tasksOfNode(id);
+      if (name === 'tasksOfNode') return (id: NodeId) => scannedNodes.push(id) && target.tasksOfNode(id);
       const member: unknown = Reflect.get(target, name, target);
       return typeof member === 'function' ? member.bind(target) : member;
     },
   });
   const loop = enforceLoop();
-  takeAll(loop.start(view));
-  const rejected = loop.act(view, { now: 0, random: new SeededRandom(1) }).flatMap(({ changes }) => changes);
-  expect(asked).toEqual(['node2', 'node3']);
+  runSteps(loop.start(view));
+  const rejected = loop.reconcile(view, { now: 0, random: new SeededRandom(1) }).flatMap(({ changes }) => changes);
+  expect(scannedNodes).toEqual(['node2', 'node3']);
   expect(rejected).toMatchObject([{ object: { ID: 'task4' } }, { object: { ID: 'task5' } }]);
 });
 
-test('a task that comes to a node while a leadership begins is looked at as well', () => {
+test('checks a task that is assigned while the loop is starting', () => {
   const store = cluster({
     nodes: 1,
     service: { spec: { TaskTemplate: { Placement: { Constraints: ['node.labels.disk==ssd'] } } } },
-    // As many as one step looks at.
+    // This fills exactly one step.
     tasks: Array.from({ length: 64 }, () => ({ state: 'pending' as const })),
   });
   const loop = enforceLoop();
   const steps = loop.start(store)?.[Symbol.iterator]();
   const [task] = store.list('task');
-  assert(steps !== undefined && task !== undefined, 'there is something to begin with');
+  assert(steps !== undefined && task !== undefined, 'the loop must return steps and the store must have a task');
   expect(steps.next().done).toBe(false);
   const placed = { ...task, NodeID: 'node1' as NodeId, Status: { ...task.Status, State: 'assigned' as const } };
   loop.mark(write(store, [put('task', placed)]));
   while (steps.next().done !== true);
-  expect(loop.act(store, { now: 0, random: new SeededRandom(1) })).toHaveLength(1);
+  expect(loop.reconcile(store, { now: 0, random: new SeededRandom(1) })).toHaveLength(1);
 });

@@ -1,5 +1,6 @@
 /**
- * Constraints after the fact: a node whose labels, role or resources changed gives up the tasks that it could not be given now. They
- * are marked rejected; the restart policy moves them. Paused, drained and down nodes are left to others.
+ * The constraint enforcer evicts tasks that a node no longer qualifies for after its labels, role or resources change.
+ * It marks them as rejected, and the restart policy reschedules them. Other loops handle paused, drained and down
+ * nodes.
  */
 export { enforceLoop } from './loop.ts';

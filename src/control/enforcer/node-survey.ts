@@ -1,51 +1,51 @@
 import { type GenericResource, matchesConstraints, type Node, type NodeId, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isEnforced } from './decide.ts';
-import { Demands } from './requirements.ts';
+import { RequirementsCache } from './requirements.ts';
 
-interface Held {
+interface NodeTotals {
   nanoCpus: number;
   memoryBytes: number;
-  /** A constraint that the node does not meet, or resources that have to be looked at one by one. */
-  isDoubtful: boolean;
+  /** Whether the node violates a constraint or has generic resource reservations, which need a per-task check. */
+  needsCheck: boolean;
 }
 
 /**
- * What one walk over all tasks tells of the nodes: where they all fit, nobody has to look for them node by node (bench `scheduler`, cold
- * start). Kept only for that walk.
+ * Per-node totals from a single scan of all tasks. A new leader uses them to skip the nodes whose tasks all fit (see
+ * cold start in the `scheduler` benchmark). Valid only for that scan.
  */
 export class NodeSurvey {
   readonly #view: View;
-  readonly #demands: Demands;
-  readonly #held = new Map<NodeId, Held>();
+  readonly #requirements: RequirementsCache;
+  readonly #totals = new Map<NodeId, NodeTotals>();
 
   constructor(view: View) {
     this.#view = view;
-    this.#demands = new Demands(view);
+    this.#requirements = new RequirementsCache(view);
   }
 
-  note(task: Task): void {
+  add(task: Task): void {
     if (task.NodeID === undefined || !isEnforced(task)) return;
-    const { constraints, nanoCpus, memoryBytes } = this.#demands.of(task);
+    const { constraints, nanoCpus, memoryBytes } = this.#requirements.get(task);
     const isGeneric = hasAny(task.GenericResources);
     if (constraints.length === 0 && nanoCpus === 0 && memoryBytes === 0 && !isGeneric) return;
-    let held = this.#held.get(task.NodeID);
-    if (held === undefined) {
-      held = { nanoCpus: 0, memoryBytes: 0, isDoubtful: false };
-      this.#held.set(task.NodeID, held);
+    let totals = this.#totals.get(task.NodeID);
+    if (totals === undefined) {
+      totals = { nanoCpus: 0, memoryBytes: 0, needsCheck: false };
+      this.#totals.set(task.NodeID, totals);
     }
-    held.nanoCpus += nanoCpus;
-    held.memoryBytes += memoryBytes;
+    totals.nanoCpus += nanoCpus;
+    totals.memoryBytes += memoryBytes;
     const node = constraints.length === 0 ? undefined : this.#view.get('node', task.NodeID);
-    if (isGeneric || (node !== undefined && !matchesConstraints(constraints, node))) held.isDoubtful = true;
+    if (isGeneric || (node !== undefined && !matchesConstraints(constraints, node))) totals.needsCheck = true;
   }
 
-  /** Whether the node surely may keep all its tasks. */
-  isAtRest({ ID, Description }: Node): boolean {
-    const held = this.#held.get(ID);
-    if (held === undefined) return true;
+  /** Returns true if all of the node's tasks are known to fit. */
+  allTasksFit({ ID, Description }: Node): boolean {
+    const totals = this.#totals.get(ID);
+    if (totals === undefined) return true;
     const { NanoCPUs = 0, MemoryBytes = 0 } = Description?.Resources ?? {};
-    return !held.isDoubtful && held.nanoCpus <= Number(NanoCPUs) && held.memoryBytes <= Number(MemoryBytes);
+    return !totals.needsCheck && totals.nanoCpus <= Number(NanoCPUs) && totals.memoryBytes <= Number(MemoryBytes);
   }
 }
 

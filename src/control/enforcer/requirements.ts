@@ -2,33 +2,36 @@ import { type Constraint, reservations, type ServiceId, type Task } from '../../
 import type { View } from '../../store/index.ts';
 import { constraintsOf } from '../tasks/index.ts';
 
-/** What tasks of one spec demand of the node they are on. */
-export interface Demand {
+/** What the tasks of one spec version require of their node. */
+export interface TaskRequirements {
   readonly specVersion: number;
   readonly constraints: readonly Constraint[];
   readonly nanoCpus: number;
   readonly memoryBytes: number;
 }
 
-/** Demands by service, for one act: tasks of a few services stand on many nodes. */
-export class Demands {
+/** Caches requirements by service for one pass, because a few services usually have tasks on many nodes. */
+export class RequirementsCache {
   readonly #view: View;
-  readonly #ofService = new Map<ServiceId, Demand>();
+  readonly #byService = new Map<ServiceId, TaskRequirements>();
 
   constructor(view: View) {
     this.#view = view;
   }
 
-  /** The service's constraints of today count; the task's own when the service is gone. Reservations are the task's. */
-  of({ ServiceID, Internal }: Task): Demand {
-    const known = this.#ofService.get(ServiceID);
-    if (known?.specVersion === Internal.SpecVersion) return known;
-    const own = this.#view.template(ServiceID, Internal.SpecVersion)?.Spec ?? {};
+  /**
+   * Uses the service's current constraints, or the task's own if the service was removed. Reservations always come from
+   * the task's spec.
+   */
+  get({ ServiceID, Internal }: Task): TaskRequirements {
+    const cached = this.#byService.get(ServiceID);
+    if (cached?.specVersion === Internal.SpecVersion) return cached;
+    const taskSpec = this.#view.template(ServiceID, Internal.SpecVersion)?.Spec ?? {};
     const service = this.#view.get('service', ServiceID);
-    const { nanoCpus, memoryBytes } = reservations(own);
-    const constraints = constraintsOf(service === undefined ? own : service.Spec.TaskTemplate);
-    const demand = { specVersion: Internal.SpecVersion, constraints, nanoCpus, memoryBytes };
-    this.#ofService.set(ServiceID, demand);
-    return demand;
+    const { nanoCpus, memoryBytes } = reservations(taskSpec);
+    const constraints = constraintsOf(service === undefined ? taskSpec : service.Spec.TaskTemplate);
+    const requirements = { specVersion: Internal.SpecVersion, constraints, nanoCpus, memoryBytes };
+    this.#byService.set(ServiceID, requirements);
+    return requirements;
   }
 }

@@ -2,56 +2,62 @@ import type { Instant } from '../../base/index.ts';
 import { type Node, type NodeId, type Service, type Task, unreachableTimeoutMs } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
-/** The nodes that are down. Those that have been so for long stand apart: what vanished together is found without a look at them. */
+/**
+ * Tracks the nodes that are down. Nodes that have been down for long are kept separately, so that detecting a mass
+ * failure does not scan them.
+ */
 export class DownNodes {
-  readonly #lately = new Set<NodeId>();
-  readonly #forLong = new Set<NodeId>();
+  readonly #recent = new Set<NodeId>();
+  readonly #longDown = new Set<NodeId>();
 
   clear(): void {
-    this.#lately.clear();
-    this.#forLong.clear();
+    this.#recent.clear();
+    this.#longDown.clear();
   }
 
-  /** Whether it went down just now. */
-  note({ before, after }: { readonly before?: Node | undefined; readonly after?: Node | undefined }): boolean {
+  /** Records a node change and returns whether the node just went down. */
+  update({ before, after }: { readonly before?: Node | undefined; readonly after?: Node | undefined }): boolean {
     const id = (after ?? before)?.ID;
     const isDown = after?.Status.State === 'down';
     if (id === undefined || isDown === (before?.Status.State === 'down')) return false;
-    if (isDown) this.#lately.add(id);
-    else if (!this.#lately.delete(id)) this.#forLong.delete(id);
+    if (isDown) this.#recent.add(id);
+    else if (!this.#recent.delete(id)) this.#longDown.delete(id);
     return isDown;
   }
 
-  /** Those that went down since then, and how many were there. To be asked for later and later times: it forgets who went down before. */
-  lostSince(view: View, since: Instant): { readonly lost: readonly Node[]; readonly all: number } {
+  /**
+   * Returns the nodes that went down at or after `since`, and the node count excluding earlier failures. `since` must
+   * not decrease between calls, because earlier failures are moved out of the recent set.
+   */
+  lostSince(view: View, since: Instant): { readonly lost: readonly Node[]; readonly total: number } {
     const lost: Node[] = [];
-    for (const id of this.#lately) {
+    for (const id of this.#recent) {
       const node = view.get('node', id);
       if (node === undefined || node.Status.State !== 'down') continue;
       if (downSince(node) >= since) lost.push(node);
       else {
-        this.#lately.delete(id);
-        this.#forLong.add(id);
+        this.#recent.delete(id);
+        this.#longDown.add(id);
       }
     }
-    return { lost, all: view.count('node') - this.#forLong.size };
+    return { lost, total: view.count('node') - this.#longDown.size };
   }
 }
 
-/** Store time. */
+/** Returns the store time at which a node went down. */
 export function downSince({ Internal }: Node): Instant {
   return Internal.DownSince ?? 0;
 }
 
 /**
- * Store time until which a task is left on its node, which is down: back by then, the node still runs it. 0 where nobody waits for that, as for
- * one that did not run yet.
+ * Returns the store time until which a task stays on its down node. If the node returns by then, it keeps the task.
+ * Returns 0 if there is no grace period, as for a task that is not running yet.
  */
-export function staysUntil(view: View, service: Service, node: Node, task: Task): Instant {
+export function evictionTime(view: View, service: Service, node: Node, task: Task): Instant {
   const { DownSince: since } = node.Internal;
   if (node.Status.State !== 'down' || since === undefined || node.Spec.Availability === 'drain') return 0;
   if (task.Status.State !== 'running') return 0;
-  const brake = view.cluster()?.Internal.Brake;
-  const isHeld = brake !== undefined && brake.Since <= since && since < brake.Until;
-  return Math.max(isHeld ? brake.Until : 0, since + unreachableTimeoutMs(service.Spec));
+  const pause = view.cluster()?.Internal.EvictionPause;
+  const isPaused = pause !== undefined && pause.Since <= since && since < pause.Until;
+  return Math.max(isPaused ? pause.Until : 0, since + unreachableTimeoutMs(service.Spec));
 }

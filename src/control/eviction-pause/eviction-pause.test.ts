@@ -3,43 +3,46 @@ import { globalWeb, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
 import { acceptSwarmSpec, type NodeId } from '../../model/index.ts';
 
-/** Nodes with a task each; the first so many vanish at once, as their managers tell with the first of them. */
-function vanishing(nodes: number, gone: number, world = new World()) {
+/**
+ * Creates nodes with one task each and powers off the first `lostCount`. The manager reports that count with each node
+ * that it marks down.
+ */
+function setupNodeLoss(nodes: number, lostCount: number, world = new World()) {
   const ids = world.addNodes(nodes).map(({ ID }) => ID);
   const { ID } = world.createService({ ...web(nodes), Labels: {} });
   world.run(10);
-  const lost = ids.slice(0, gone);
+  const lost = ids.slice(0, lostCount);
   for (const id of lost) world.agents.powerOff(id);
   world.transcript();
   const lose = (id: NodeId | undefined) => {
-    if (id !== undefined) world.setState(id, 'down', { By: 'manager' as NodeId, With: gone });
+    if (id !== undefined) world.setState(id, 'down', { By: 'manager' as NodeId, LostCount: lostCount });
   };
   return { world, lost, lose, service: ID };
 }
 
-test('one node of many is replaced at once', () => {
-  const { world, lost, lose } = vanishing(9, 1);
+test('replaces the task of a single lost node immediately', () => {
+  const { world, lost, lose } = setupNodeLoss(9, 1);
   lose(lost[0]);
   world.run(1);
   expect(world.transcript()).toContainEqual(expect.stringMatching(/created/));
 });
 
-test('of more than a third that vanish together nothing is replaced for half a minute, from the first on', () => {
-  const { world, lost, lose, service } = vanishing(9, 4);
+test('pauses eviction for 30 s from the first failure when more than a third of the nodes are lost together', () => {
+  const { world, lost, lose, service } = setupNodeLoss(9, 4);
   lose(lost[0]);
   world.run(1);
   for (const id of lost.slice(1)) lose(id);
   world.run(28);
   expect(world.transcript()).toEqual([]);
-  expect(world.view.cluster()?.Internal.Brake).toMatchObject({ Lost: 4, Of: 9 });
+  expect(world.view.cluster()?.Internal.EvictionPause).toMatchObject({ Lost: 4, Total: 9 });
   world.run(10);
   expect(world.running(service).filter(({ NodeID }) => NodeID === undefined || !lost.includes(NodeID))).toHaveLength(9);
 });
 
-test.each([0, 5, 120])('the settings of the swarm say for how long: %i s', (seconds) => {
+test.each([0, 5, 120])('takes the pause duration from the swarm settings: %i s', (seconds) => {
   const world = new World();
   world.changeSettings({ Labels: { 'ruche.eviction.pause': `${seconds}s` } });
-  const { lost, lose } = vanishing(9, 4, world);
+  const { lost, lose } = setupNodeLoss(9, 4, world);
   for (const id of lost) lose(id);
   world.run(Math.max(0, seconds - 1));
   if (seconds > 0) expect(world.transcript()).toEqual([]);
@@ -50,12 +53,12 @@ test.each([0, 5, 120])('the settings of the swarm say for how long: %i s', (seco
 test.each([
   [{ 'ruche.eviction.pause': 'a while' }, 'ruche.eviction.pause'],
   [{ 'ruche.break.hold': '5s' }, 'ruche.break.hold'],
-])('settings with the labels %j are refused', (Labels, named) => {
+])('rejects swarm settings with the labels %j', (Labels, named) => {
   expect(() => acceptSwarmSpec({ Name: 'default', Labels })).toThrow(named);
 });
 
-test('nodes that are back in time run on what they had', () => {
-  const { world, lost, lose } = vanishing(9, 4);
+test('nodes that return during the pause keep their tasks', () => {
+  const { world, lost, lose } = setupNodeLoss(9, 4);
   for (const id of lost) lose(id);
   world.run(20);
   for (const id of lost) {
@@ -66,31 +69,31 @@ test('nodes that are back in time run on what they had', () => {
   expect(world.transcript().filter((line) => line.includes('created'))).toEqual([]);
 });
 
-test('what vanishes again after the brake was on is held again, the same is not', () => {
-  const { world, lost, lose } = vanishing(9, 4);
+test('does not pause again for the same lost nodes', () => {
+  const { world, lost, lose } = setupNodeLoss(9, 4);
   for (const id of lost) lose(id);
   world.run(31);
-  const first = world.view.cluster()?.Internal.Brake;
+  const first = world.view.cluster()?.Internal.EvictionPause;
   expect(world.transcript()).not.toEqual([]);
   world.run(60);
-  expect(world.view.cluster()?.Internal.Brake).toEqual(first);
+  expect(world.view.cluster()?.Internal.EvictionPause).toEqual(first);
 });
 
-test('two of three nodes are replaced at once, and three of ten', () => {
-  for (const [nodes, gone] of [
+test('does not pause for two of three nodes, or for three of ten', () => {
+  for (const [nodes, lostCount] of [
     [3, 2],
     [10, 3],
   ] as const) {
-    const { world, lost, lose } = vanishing(nodes, gone);
+    const { world, lost, lose } = setupNodeLoss(nodes, lostCount);
     for (const id of lost) lose(id);
     world.run(1);
-    expect(world.view.cluster()?.Internal.Brake).toBeUndefined();
+    expect(world.view.cluster()?.Internal.EvictionPause).toBeUndefined();
   }
 });
 
-test('a task that did not run yet when its node was lost is replaced at once', () => {
+test('immediately replaces a task that was not running yet when its node was lost', () => {
   const world = new World();
-  world.agents.behave('web:1', { prepareMs: 60_000 });
+  world.agents.setBehavior('web:1', { prepareMs: 60_000 });
   const [node] = world.addNodes(1);
   world.createService({ ...web(1), Labels: { 'ruche.unreachable.timeout': '20s' } });
   world.run(5);
@@ -103,7 +106,7 @@ test('a task that did not run yet when its node was lost is replaced at once', (
 test.each([
   ['replicated', web(1)],
   ['global', globalWeb()],
-])('a task of a %s service that may be unreachable for a while is left that long', (_mode, spec) => {
+])('keeps a task of a %s service on a down node until its unreachable timeout expires', (_mode, spec) => {
   const world = new World();
   const [node] = world.addNodes(1);
   const id = node?.ID ?? ('' as NodeId);

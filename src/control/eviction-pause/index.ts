@@ -1,7 +1,7 @@
 /**
- * What is not replaced at once though its node is down: the service asks for patience, or so many nodes vanished together that the network is
- * more likely to blame than the machines.
+ * Delays the eviction of tasks from down nodes in two cases: the service sets an unreachable timeout, or so many nodes
+ * were lost together that a network partition is more likely than host failures.
  */
 
-export { staysUntil } from './down-nodes.ts';
-export { type Brake, brakeLoop } from './loop.ts';
+export { evictionTime } from './down-nodes.ts';
+export { type EvictionPauseState, evictionPauseLoop } from './loop.ts';

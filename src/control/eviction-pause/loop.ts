@@ -1,74 +1,91 @@
 import type { Instant } from '../../base/index.ts';
-import { brakeHoldMs, type Cluster } from '../../model/index.ts';
+import { type Cluster, evictionPauseMs } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { Loop } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
 import { DownNodes, downSince } from './down-nodes.ts';
 
-/** Nodes that are lost within so long of each other vanished together, ms of store time: managers notice it within one heartbeat period. */
-const TOGETHER_MS = 10_000;
+/**
+ * Nodes lost within this window count as one event, in milliseconds of store time. Managers notice all of them within
+ * one heartbeat period.
+ */
+const LOSS_WINDOW_MS = 10_000;
 
-/** Fewer are machines that broke, however small the cluster. */
-const FEWEST = 3;
-
-/** Of all nodes that were there: as many, and more, don't break at the same time. */
-const SHARE = 1 / 3;
-
-export type Brake = NonNullable<Cluster['Internal']['Brake']>;
+/** Fewer lost nodes than this count as ordinary host failures, however small the cluster is. */
+const MIN_LOST_NODES = 3;
 
 /**
- * Holds re-scheduling when more than a third of the nodes, and at least three, vanish together: to start all that they ran on those that are
- * left would overload these, and most of such nodes are back soon. It stands in front of the loops that would replace the tasks.
+ * Eviction pauses if more than this fraction of the nodes is lost. That many hosts are unlikely to fail at the same
+ * time.
  */
-export function brakeLoop(): Loop {
+const LOST_FRACTION_THRESHOLD = 1 / 3;
+
+export type EvictionPauseState = NonNullable<Cluster['Internal']['EvictionPause']>;
+
+/**
+ * Creates the loop that pauses eviction when more than a third of the nodes, and at least three, are lost together.
+ *
+ * Rescheduling all their tasks would overload the remaining nodes, and most such nodes return soon. This loop runs
+ * before the loops that would replace the tasks.
+ */
+export function evictionPauseLoop(): Loop {
   const down = new DownNodes();
   let isMarked = false;
   return {
-    name: 'brake',
+    name: 'eviction-pause',
     start(view) {
       isMarked = true;
       down.clear();
-      return eachInSteps(view.list('node'), (after) => down.note({ after }));
+      return eachInSteps(view.list('node'), (after) => down.update({ after }));
     },
     mark({ changes }) {
-      for (const changed of changes) if (changed.table === 'node' && down.note(changed)) isMarked = true;
+      for (const changed of changes) if (changed.table === 'node' && down.update(changed)) isMarked = true;
     },
-    act(view, { now }) {
+    reconcile(view, { now }) {
       if (!isMarked) return [];
       isMarked = false;
-      return brakeOn(view, down, now);
+      return decidePause(view, down, now);
     },
     nextDeadline: () => undefined,
   };
 }
 
-function brakeOn(view: View, down: DownNodes, now: Instant): readonly Transaction[] {
+function decidePause(view: View, down: DownNodes, now: Instant): readonly Transaction[] {
   const cluster = view.cluster();
-  const holdMs = cluster === undefined ? 0 : brakeHoldMs(cluster.Spec);
-  if (cluster === undefined || holdMs === 0) return [];
-  const { Brake: before, Revision } = cluster.Internal;
-  // It holds what vanishes meanwhile, too, and no longer: what it held once is not held again.
+  const pauseMs = cluster === undefined ? 0 : evictionPauseMs(cluster.Spec);
+  if (cluster === undefined || pauseMs === 0) return [];
+  const { EvictionPause: before, Revision } = cluster.Internal;
+  // An active pause also covers nodes that are lost during it, but is not extended. Those nodes do not trigger another
+  // pause.
   if (before !== undefined && now < before.Until) return [];
-  const vanished = vanishedOf(down.lostSince(view, Math.max(now - TOGETHER_MS, before?.Until ?? 0)));
-  if (vanished === undefined || vanished.Lost < FEWEST || vanished.Lost <= vanished.Of * SHARE) return [];
-  const Brake: Brake = { ...vanished, Until: now + holdMs };
+  const loss = summarizeLoss(down.lostSince(view, Math.max(now - LOSS_WINDOW_MS, before?.Until ?? 0)));
+  if (loss === undefined || loss.Lost < MIN_LOST_NODES || loss.Lost <= loss.Total * LOST_FRACTION_THRESHOLD) return [];
+  const EvictionPause: EvictionPauseState = { ...loss, Until: now + pauseMs };
   return [
     {
       preconditions: [{ kind: 'revision', table: 'cluster', id: cluster.ID, revision: Revision }],
-      changes: [{ kind: 'put', table: 'cluster', object: { ...cluster, Internal: { ...cluster.Internal, Brake } } }],
+      changes: [
+        { kind: 'put', table: 'cluster', object: { ...cluster, Internal: { ...cluster.Internal, EvictionPause } } },
+      ],
     },
   ];
 }
 
-/** How many nodes vanished, of how many, and when the first did. Each manager tells with the first how many more it misses. */
-function vanishedOf({ lost, all }: ReturnType<DownNodes['lostSince']>): Omit<Brake, 'Until'> | undefined {
+/**
+ * Returns how many nodes were lost, out of how many, and when the first was lost. With the first node that it marks
+ * down, each manager reports how many it is missing.
+ */
+function summarizeLoss({
+  lost,
+  total,
+}: ReturnType<DownNodes['lostSince']>): Omit<EvictionPauseState, 'Until'> | undefined {
   if (lost.length === 0) return undefined;
-  const lostBy = new Map<string, { count: number; told: number }>();
+  const lostBy = new Map<string, { count: number; reported: number }>();
   for (const { Internal } of lost) {
-    const { By = '', With = 1 } = Internal.Lost ?? {};
-    const { count, told } = lostBy.get(By) ?? { count: 0, told: 0 };
-    lostBy.set(By, { count: count + 1, told: Math.max(told, With) });
+    const { By = '', LostCount = 1 } = Internal.MarkedDown ?? {};
+    const { count, reported } = lostBy.get(By) ?? { count: 0, reported: 0 };
+    lostBy.set(By, { count: count + 1, reported: Math.max(reported, LostCount) });
   }
-  const Lost = [...lostBy.values()].reduce((sum, { count, told }) => sum + Math.max(count, told), 0);
-  return { Since: Math.min(...lost.map(downSince)), Lost: Math.min(Lost, all), Of: all };
+  const Lost = [...lostBy.values()].reduce((sum, { count, reported }) => sum + Math.max(count, reported), 0);
+  return { Since: Math.min(...lost.map(downSince)), Lost: Math.min(Lost, total), Total: total };
 }

@@ -1,2 +1,2 @@
-/** Raises what the cluster may use when all who take part in it can do more. */
+/** Raises the cluster's feature level once all participating nodes support a newer one. */
 export { featureLevelLoop } from './loop.ts';

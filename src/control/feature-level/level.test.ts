@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { World } from '../../../test/support/control/world.ts';
 import type { Node, NodeId } from '../../model/index.ts';
 
-/** A node that runs a version which can take part in these levels. */
+/** Makes a node report a version that supports the given range of feature levels. */
 function install(
   world: World,
   { ID }: { readonly ID: NodeId },
@@ -22,7 +22,7 @@ const levelOf = (world: World) => {
   return [FeatureLevel, FeatureVersion];
 };
 
-function clusterOf(
+function createCluster(
   managers: number,
   workers: number,
 ): { world: World; managers: readonly Node[]; workers: readonly Node[] } {
@@ -30,16 +30,16 @@ function clusterOf(
   return { world, managers: world.addNodes(managers, { role: 'manager' }), workers: world.addNodes(workers) };
 }
 
-test('the level rises once the last node runs a version that can do more, and says which one that is', () => {
-  const { world, managers, workers } = clusterOf(3, 2);
+test('raises the level when the last node is upgraded, and records the version that supports it', () => {
+  const { world, managers, workers } = createCluster(3, 2);
   for (const node of [...managers, ...workers].slice(0, -1)) install(world, node, '0.2.0', [1, 2]);
   expect(levelOf(world)).toEqual([1, undefined]);
   install(world, workers[1] as Node, '0.2.1', [1, 2]);
   expect(levelOf(world)).toEqual([2, '0.2.0']);
 });
 
-test('a manager that is down holds the level back, a worker that is down does not', () => {
-  const { world, managers, workers } = clusterOf(3, 1);
+test('a down manager blocks the level from rising, but a down worker does not', () => {
+  const { world, managers, workers } = createCluster(3, 1);
   const [first, second, third] = managers as [Node, Node, Node];
   const [worker] = workers as [Node];
   for (const node of [first, second]) install(world, node, '0.2.0', [1, 2]);
@@ -51,8 +51,8 @@ test('a manager that is down holds the level back, a worker that is down does no
   expect(levelOf(world)).toEqual([2, '0.2.0']);
 });
 
-test('it goes as far as all can, and never back', () => {
-  const { world, managers } = clusterOf(2, 0);
+test('raises the level to the highest that all nodes support, and never lowers it', () => {
+  const { world, managers } = createCluster(2, 0);
   const [first, second] = managers as [Node, Node];
   install(world, first, '0.5.0', [2, 5]);
   install(world, second, '0.3.0', [1, 3]);
@@ -61,8 +61,8 @@ test('it goes as far as all can, and never back', () => {
   expect(levelOf(world)).toEqual([3, '0.3.0']);
 });
 
-test('a new leader knows by the store alone who can do what', () => {
-  const { world, managers } = clusterOf(2, 0);
+test('a new leader determines the supported levels from the store', () => {
+  const { world, managers } = createCluster(2, 0);
   const [first, second] = managers as [Node, Node];
   install(world, first, '0.2.0', [1, 2]);
   world.changeLeader();
@@ -70,8 +70,8 @@ test('a new leader knows by the store alone who can do what', () => {
   expect(levelOf(world)).toEqual([2, '0.2.0']);
 });
 
-test('a manager that is started with an older version in that moment keeps the level from rising', () => {
-  const { world, managers } = clusterOf(2, 0);
+test('does not raise the level if a manager is downgraded concurrently', () => {
+  const { world, managers } = createCluster(2, 0);
   const [first, second] = managers as [Node, Node];
   install(world, first, '0.2.0', [1, 2]);
   const node = world.node(second.ID);
@@ -79,7 +79,7 @@ test('a manager that is started with an older version in that moment keeps the l
   world.changeNode(second.ID, () => ({ ...node, Description: { Internal: { Ruche } } }));
   const decided = world.decide();
   expect(decided).toHaveLength(1);
-  // Its own word comes first in the log.
+  // The manager's own version report commits first.
   world.changeNode(second.ID, () => node);
   world.apply(decided);
   expect(world.dropped).toBe(1);

@@ -1,18 +1,20 @@
 import { type Cluster, type Node, type NodeId, type RucheVersion, rucheVersionOf } from '../../model/index.ts';
 import type { Changed, Precondition, Transaction, View } from '../../store/index.ts';
-import { type Loop, MAX_OBJECTS_PER_ACT } from '../runtime/loop.ts';
+import { type Loop, MAX_OBJECTS_PER_PASS } from '../runtime/loop.ts';
 
 /**
- * Raises the cluster's feature level to the newest that all managers can take part in, whether they are there or not, and all workers that are not
- * down: a worker that comes back with an older version is refused until it is upgraded. Looks at all nodes when a leadership begins; else only at
- * those that change.
+ * Creates the loop that raises the cluster's feature level to the newest one supported by all managers, reachable or
+ * not, and all workers that are not down.
+ *
+ * A worker that returns with an older version is rejected until it is upgraded. The loop scans all nodes at the start
+ * of a leadership term, and afterward only those that change.
  */
 export function featureLevelLoop(): Loop {
   const marked = new Set<NodeId>();
-  /** What those can do that count. */
-  const counting = new Map<NodeId, RucheVersion>();
+  /** The versions of the nodes that count toward the level. */
+  const versions = new Map<NodeId, RucheVersion>();
   const managers = new Set<NodeId>();
-  /** How many of those that count have a level as their newest: there are never more than a few. */
+  /** Number of counted nodes by their newest supported level. There are only ever a few distinct levels. */
   const newest = new Map<number, number>();
   let isStarting = false;
 
@@ -22,36 +24,36 @@ export function featureLevelLoop(): Loop {
     else newest.set(NewestLevel, total);
   };
 
-  const look = (id: NodeId, node: Node | undefined) => {
-    const before = counting.get(id);
+  const updateNode = (id: NodeId, node: Node | undefined) => {
+    const before = versions.get(id);
     if (before !== undefined) count(before, -1);
-    counting.delete(id);
+    versions.delete(id);
     managers.delete(id);
     if (node === undefined) return;
     if (isManager(node)) managers.add(id);
     else if (node.Status.State === 'down') return;
     const version = rucheVersionOf(node.Description);
-    counting.set(id, version);
+    versions.set(id, version);
     count(version, 1);
   };
 
   return {
     name: 'feature-level',
     start() {
-      for (const known of [marked, counting, managers, newest]) known.clear();
+      for (const collection of [marked, versions, managers, newest]) collection.clear();
       isStarting = true;
       return undefined;
     },
     mark(commit) {
-      for (const changed of commit.changes) if (concerns(changed)) marked.add(changed.id as NodeId);
+      for (const changed of commit.changes) if (affectsLevel(changed)) marked.add(changed.id as NodeId);
     },
-    act(view, { work = { objectsLeft: MAX_OBJECTS_PER_ACT } }) {
+    reconcile(view, { work = { objectsLeft: MAX_OBJECTS_PER_PASS } }) {
       if (isStarting) for (const { ID } of view.list('node')) marked.add(ID);
       isStarting = false;
       for (const id of marked) {
         if (work.objectsLeft-- <= 0) return [];
         marked.delete(id);
-        look(id, view.get('node', id));
+        updateNode(id, view.get('node', id));
       }
       const cluster = view.cluster();
       const level = Math.min(...newest.keys());
@@ -62,13 +64,16 @@ export function featureLevelLoop(): Loop {
   };
 }
 
-/** By its role, by the wish for one, or by its place in the log, which it has for some time before and after. */
+/**
+ * A node counts as a manager by its desired role, its current role or its Raft membership. These differ during
+ * promotion and demotion.
+ */
 function isManager({ Spec, Internal, ManagerStatus }: Node): boolean {
   return Spec.Role === 'manager' || Internal.Role === 'manager' || ManagerStatus !== undefined;
 }
 
-/** Most writes of a node are of none of these. */
-function concerns({ table, before, after }: Changed): boolean {
+/** Most node writes change none of these fields. */
+function affectsLevel({ table, before, after }: Changed): boolean {
   if (table !== 'node') return false;
   if (before === undefined || after === undefined) return true;
   return (
@@ -78,15 +83,18 @@ function concerns({ table, before, after }: Changed): boolean {
   );
 }
 
-/** A manager that is started with another version meanwhile says so before it takes part: then this comes to nothing. */
+/**
+ * A manager that restarts with another version reports it before it participates, which makes the preconditions fail.
+ */
 function raise(view: View, cluster: Cluster, FeatureLevel: number, managers: readonly NodeId[]): Transaction {
-  const found = managers.map((id) => view.get('node', id)).filter((node) => node !== undefined);
-  const able = found.map(({ Description }) => rucheVersionOf(Description));
-  const FeatureVersion = able.find(({ NewestLevel }) => NewestLevel === FeatureLevel)?.Version ?? able[0]?.Version;
+  const managerNodes = managers.map((id) => view.get('node', id)).filter((node) => node !== undefined);
+  const versions = managerNodes.map(({ Description }) => rucheVersionOf(Description));
+  const FeatureVersion =
+    versions.find(({ NewestLevel }) => NewestLevel === FeatureLevel)?.Version ?? versions[0]?.Version;
   const Internal = { ...cluster.Internal, FeatureLevel, ...(FeatureVersion !== undefined && { FeatureVersion }) };
   const preconditions = [
     { kind: 'revision', table: 'cluster', id: cluster.ID, revision: cluster.Internal.Revision } as const,
-    ...found.map(
+    ...managerNodes.map(
       ({ ID: id, Internal: { Revision } }): Precondition => ({
         kind: 'revision',
         table: 'node',

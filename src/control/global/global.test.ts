@@ -5,7 +5,7 @@ import type { NodeId, ServiceId, ServiceSpec } from '../../model/index.ts';
 
 const onSsd: Partial<ServiceSpec> = { TaskTemplate: { Placement: { Constraints: ['node.labels.disk==ssd'] } } };
 
-test('one task on each node, placed in the entry that creates them', () => {
+test('creates and assigns one task per node in a single Raft entry', () => {
   const world = new World();
   const ids = world.addNodes(3).map(({ ID }) => ID);
   const { ID } = world.createService(globalWeb());
@@ -18,7 +18,7 @@ test('one task on each node, placed in the entry that creates them', () => {
   });
 });
 
-test('a node that joins gets its task, a paused one only when it is active', () => {
+test('creates a task on a joining node, and on a paused node only once it is active', () => {
   const world = new World();
   const { ID } = world.createService(globalWeb());
   const node = world.addNode();
@@ -33,7 +33,7 @@ test('a node that joins gets its task, a paused one only when it is active', () 
   expect(world.running(ID)).toHaveLength(2);
 });
 
-test('drain stops its task without replacement; active again brings it back', () => {
+test('stops the task of a drained node and recreates it when the node is active again', () => {
   const world = new World();
   const [a] = world.addNodes(2);
   const id = a?.ID ?? ('' as NodeId);
@@ -48,10 +48,10 @@ test('drain stops its task without replacement; active again brings it back', ()
   expect(world.running(ID).map(({ NodeID }) => NodeID)).toContain(id);
 });
 
-test('back before the old task stopped: the new one waits for it', () => {
+test('a new task waits for the old one to stop if the node is reactivated early', () => {
   const world = new World();
   const node = world.addNode();
-  world.agents.behave('web:1', { stopMs: 10_000 });
+  world.agents.setBehavior('web:1', { stopMs: 10_000 });
   world.createService(globalWeb());
   world.run(5);
   world.transcript();
@@ -68,7 +68,7 @@ test('back before the old task stopped: the new one waits for it', () => {
   ]);
 });
 
-test('constraints decide which nodes take part, and a changed label moves the border', () => {
+test('runs only on nodes that match the constraints, and follows label changes', () => {
   const world = new World();
   const ssd = world.addNode({ labels: { disk: 'ssd' } });
   const hdd = world.addNode({ labels: { disk: 'hdd' } });
@@ -88,13 +88,13 @@ test('a failed task is restarted on its node after the delay', () => {
   world.run(5);
   world.transcript();
   const [task] = world.running(ID);
-  if (task !== undefined) world.agents.end(task, 1);
+  if (task !== undefined) world.agents.exit(task, 1);
   world.run(10);
   expect(world.transcript().slice(-1)).toEqual(['10.5 web.host1.b running']);
   expect(world.running(ID)[0]?.NodeID).toBe(task?.NodeID);
 });
 
-test('a removed node takes its tasks with it', () => {
+test('deletes the tasks of a removed node', () => {
   const world = new World();
   const [a] = world.addNodes(2);
   const { ID } = world.createService(globalWeb());
@@ -105,7 +105,7 @@ test('a removed node takes its tasks with it', () => {
   expect(world.tasks(ID).map(({ Status }) => Status.State)).toEqual(['running']);
 });
 
-test('also one that was removed while nobody led, with all that had ended there', () => {
+test('deletes the task history of a node that was removed while there was no leader', () => {
   const world = new World();
   const [a] = world.addNodes(2);
   const id = a?.ID ?? ('' as NodeId);
@@ -120,7 +120,7 @@ test('also one that was removed while nobody led, with all that had ended there'
   expect(world.tasks(ID).map(({ Status }) => Status.State)).toEqual(['running']);
 });
 
-test('what was lost of that is done again, for history as well', () => {
+test("retries a dropped deletion of a removed node's task history", () => {
   const world = new World();
   const [a] = world.addNodes(2);
   const id = a?.ID ?? ('' as NodeId);
@@ -129,16 +129,16 @@ test('what was lost of that is done again, for history as well', () => {
   world.setAvailability(id, 'drain');
   world.run(5);
   const [ended] = world.tasks(ID).filter(({ NodeID }) => NodeID === id);
-  let left = 3;
-  world.loses = ({ changes }) =>
-    changes.some((change) => change.kind === 'remove' && change.id === ended?.ID) && left-- > 0;
+  let remaining = 3;
+  world.shouldDrop = ({ changes }) =>
+    changes.some((change) => change.kind === 'remove' && change.id === ended?.ID) && remaining-- > 0;
   world.removeNode(id);
   world.run(5);
-  expect(left).toBe(-1);
+  expect(remaining).toBe(-1);
   expect(world.tasks(ID).map(({ Status }) => Status.State)).toEqual(['running']);
 });
 
-test('a node that is drained again and again uses up no attempt; failures there do', () => {
+test('failures count toward MaxAttempts, but draining a node does not', () => {
   const world = new World();
   const { ID: id } = world.addNode();
   const RestartPolicy = { MaxAttempts: 2, Delay: 0 };
@@ -152,21 +152,21 @@ test('a node that is drained again and again uses up no attempt; failures there 
     expect(world.running(ID)).toHaveLength(1);
   }
   for (let failure = 0; failure < 3; failure++) {
-    for (const task of world.running(ID)) world.agents.end(task, 1);
+    for (const task of world.running(ID)) world.agents.exit(task, 1);
     world.run(5);
   }
   expect(world.live(ID)).toEqual([]);
 });
 
 test.each([
-  ['whose attempts are used up', { MaxAttempts: 1, Delay: 0 }],
-  ['that nothing restarts', { Condition: 'none' }],
-] as const)('a node gives up the task it ran when it was drained, also one %s: another comes with its return', (_which, RestartPolicy) => {
+  ['exhausted restart attempts', { MaxAttempts: 1, Delay: 0 }],
+  ['restart condition none', { Condition: 'none' }],
+] as const)('replaces a drained task when its node returns, even with %s', (_which, RestartPolicy) => {
   const world = new World();
   const { ID: id } = world.addNode();
   const { ID } = world.createService(globalWeb({ TaskTemplate: { RestartPolicy } }));
   world.run(5);
-  if ('MaxAttempts' in RestartPolicy) for (const task of world.running(ID)) world.agents.end(task, 1);
+  if ('MaxAttempts' in RestartPolicy) for (const task of world.running(ID)) world.agents.exit(task, 1);
   world.run(5);
   world.setAvailability(id, 'drain');
   world.run(5);
@@ -176,7 +176,7 @@ test.each([
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('what ended for good while a roll-back is under way stays so when its node comes back', () => {
+test('does not replace a task that stopped permanently during a rollback when its node returns', () => {
   const world = new World();
   world.addNodes(3);
   const RestartPolicy = { Condition: 'none' } as const;
@@ -191,7 +191,7 @@ test('what ended for good while a roll-back is under way stays so when its node 
     .running(ID)
     .filter(({ Internal: { SpecVersion } }) => SpecVersion === versionOf(world, ID));
   const id = rolledBack?.NodeID ?? ('' as NodeId);
-  if (rolledBack !== undefined) world.agents.end(rolledBack, 1);
+  if (rolledBack !== undefined) world.agents.exit(rolledBack, 1);
   world.setState(id, 'unknown');
   world.run(5);
   world.setState(id, 'ready');
@@ -200,21 +200,21 @@ test('what ended for good while a roll-back is under way stays so when its node 
   expect(world.live(ID).map(({ NodeID }) => NodeID)).not.toContain(id);
 });
 
-test('one that outlived the roll-out that was to replace it stays what its node has, once it has ended for good', () => {
+test('does not replace a task that survived a rolled-back update and then stopped permanently', () => {
   const world = new World();
   const node = world.addNode();
   const order = { Order: 'start-first', Monitor: seconds(60), FailureAction: 'rollback' } as const;
   const TaskTemplate = { RestartPolicy: { Condition: 'none' } } as const;
   const { ID } = world.createService(globalWeb({ TaskTemplate, UpdateConfig: order, RollbackConfig: order }));
   world.run(5);
-  world.agents.behave('web:2', { startMs: 10_000 });
+  world.agents.setBehavior('web:2', { startMs: 10_000 });
   world.updateService(ID, toImage('web:2'));
   world.run(5);
   world.rollBackService(ID);
   world.run(5);
-  const kept = world.running(ID);
-  expect(kept).toHaveLength(1);
-  for (const task of kept) world.agents.end(task, 1);
+  const running = world.running(ID);
+  expect(running).toHaveLength(1);
+  for (const task of running) world.agents.exit(task, 1);
   world.run(5);
   world.setState(node.ID, 'unknown');
   world.run(5);

@@ -1,6 +1,10 @@
 /**
- * Global services: one task on each node that is up, not drained and meets the constraints; the node is the slot. Tasks come with
- * their node and the scheduler only confirms it. Ends tasks on nodes that no longer fit; restarts and roll-outs are others'.
+ * Runs one task of each global service on every node that is up, is not drained and meets the constraints. The node
+ * acts as the slot.
+ *
+ * Tasks are preassigned to their node, and the scheduler only confirms the assignment. This loop also stops tasks on
+ * nodes that no longer qualify. Other loops handle restarts and rolling updates.
  */
-export { everyNodeLoop } from './every-node.ts';
+
 export { globalLoop } from './loop.ts';
+export { perNodeLoop } from './per-node-loop.ts';

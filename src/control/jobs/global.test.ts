@@ -7,42 +7,42 @@ import type { Node, RestartPolicy, ServiceId, ServiceSpec } from '../../model/in
 const policy = (RestartPolicy: RestartPolicy) => ({ TaskTemplate: { RestartPolicy } });
 const relabel = (spec: ServiceSpec): ServiceSpec => ({ ...spec, Labels: { ...spec.Labels, n: `${spec.Labels?.n}+` } });
 
-function ending(exitCode = 0, endsAfterMs = 1_000): World {
+function worldWithExitingTasks(exitCode = 0, exitsAfterMs = 1_000): World {
   const world = new World();
-  world.agents.behave('web:1', { endsAfterMs, exitCode });
+  world.agents.setBehavior('web:1', { exitsAfterMs, exitCode });
   return world;
 }
 
-const onNodes = (world: World, id: ServiceId) =>
+const taskStates = (world: World, id: ServiceId) =>
   world.tasks(id).map(({ NodeID, Status, DesiredState }) => {
     const host = world.view.get('node', NodeID ?? '')?.Description?.Hostname;
     return `${host} ${DesiredState} ${Status.State}`;
   });
 
-test('one completion on each node', () => {
-  const world = ending();
+test('completes once on each node', () => {
+  const world = worldWithExitingTasks();
   world.addNodes(3);
   const { ID } = world.createService(globalJob());
   world.run(60);
-  expect(onNodes(world, ID).sort()).toEqual(['host1', 'host2', 'host3'].map((host) => `${host} complete complete`));
+  expect(taskStates(world, ID).sort()).toEqual(['host1', 'host2', 'host3'].map((host) => `${host} complete complete`));
   expect(world.tasks(ID).every(({ Slot }) => Slot === 0)).toBe(true);
   world.changeLeader();
   world.run(60);
   expect(world.tasks(ID)).toHaveLength(3);
 });
 
-test('a node that comes later gets its task at once', () => {
-  const world = ending();
+test('immediately creates a task on a node that joins later', () => {
+  const world = worldWithExitingTasks();
   world.addNode();
   const { ID } = world.createService(globalJob());
   world.run(60);
   world.addNode();
   world.settle();
-  expect(onNodes(world, ID)).toEqual(['host1 complete complete', 'host2 complete assigned']);
+  expect(taskStates(world, ID)).toEqual(['host1 complete complete', 'host2 complete assigned']);
 });
 
-test('nodes that do not meet the constraints, are paused or drained get none until they do', () => {
-  const world = ending();
+test('skips paused, drained and non-matching nodes until they become eligible', () => {
+  const world = worldWithExitingTasks();
   const [a, b, c] = world.addNodes(3) as [Node, Node, Node];
   world.setAvailability(a.ID, 'pause');
   world.setAvailability(b.ID, 'drain');
@@ -54,23 +54,23 @@ test('nodes that do not meet the constraints, are paused or drained get none unt
   for (const { ID: id } of [a, b, c])
     world.changeNode(id, (node) => ({ ...node, Spec: { ...node.Spec, Labels: { on: 'yes' } } }));
   world.run(10);
-  expect(onNodes(world, ID)).toEqual(['host3 complete complete']);
+  expect(taskStates(world, ID)).toEqual(['host3 complete complete']);
   world.setAvailability(a.ID, 'active');
   world.setAvailability(b.ID, 'active');
   world.run(10);
-  expect(onNodes(world, ID).sort()).toEqual(['host1', 'host2', 'host3'].map((host) => `${host} complete complete`));
+  expect(taskStates(world, ID).sort()).toEqual(['host1', 'host2', 'host3'].map((host) => `${host} complete complete`));
 });
 
-test('a failure is repeated on its node, no more often than MaxAttempts', () => {
-  const world = ending(1);
+test('retries a failure on the same node up to MaxAttempts times', () => {
+  const world = worldWithExitingTasks(1);
   world.addNode();
   const { ID } = world.createService(globalJob(policy({ Delay: seconds(1), MaxAttempts: 2 })));
   world.run(60);
-  expect(onNodes(world, ID)).toEqual(Array(3).fill('host1 shutdown failed'));
+  expect(taskStates(world, ID)).toEqual(Array(3).fill('host1 shutdown failed'));
 });
 
-test('each run has all its attempts', () => {
-  const world = ending(1);
+test('resets the restart attempts for each run', () => {
+  const world = worldWithExitingTasks(1);
   world.addNode();
   const { ID } = world.createService(globalJob(policy({ Delay: seconds(1), MaxAttempts: 2 })));
   for (let run = 0; run < 3; run++) {
@@ -81,40 +81,40 @@ test('each run has all its attempts', () => {
   }
 });
 
-test('a drained node gives its task up and begins anew when it is back', () => {
-  const world = ending(0, 20_000);
+test('stops the task of a drained node and starts over when the node returns', () => {
+  const world = worldWithExitingTasks(0, 20_000);
   const node = world.addNode();
   const { ID } = world.createService(globalJob());
   world.run(5);
   world.setAvailability(node.ID, 'drain');
   world.run(30);
-  expect(onNodes(world, ID)).toEqual(['host1 shutdown shutdown']);
+  expect(taskStates(world, ID)).toEqual(['host1 shutdown shutdown']);
   world.setAvailability(node.ID, 'active');
   world.run(30);
-  expect(onNodes(world, ID)).toEqual(['host1 shutdown shutdown', 'host1 complete complete']);
+  expect(taskStates(world, ID)).toEqual(['host1 shutdown shutdown', 'host1 complete complete']);
 });
 
-test('any accepted spec runs it again everywhere, after what still runs of the run before', () => {
-  const world = ending(0, 20_000);
+test("reruns the job after any spec update, once the previous run's task has stopped", () => {
+  const world = worldWithExitingTasks(0, 20_000);
   world.addNode();
   const { ID } = world.createService(globalJob());
   world.run(5);
   const [before] = world.running(ID);
-  assert(before !== undefined, 'the first run is under way');
+  assert(before !== undefined, 'the first run must be in progress');
   world.updateService(ID, relabel);
   world.run(0.5);
-  expect(onNodes(world, ID)).toEqual(['host1 remove running', 'host1 ready ready']);
+  expect(taskStates(world, ID)).toEqual(['host1 remove running', 'host1 ready ready']);
   world.run(40);
-  expect(onNodes(world, ID)).toEqual(['host1 complete complete']);
-  for (let again = 0; again < 10; again++) {
+  expect(taskStates(world, ID)).toEqual(['host1 complete complete']);
+  for (let round = 0; round < 10; round++) {
     world.updateService(ID, relabel);
     world.run(30);
   }
   expect(world.tasks(ID)).toHaveLength(5);
 });
 
-test('a node that is removed takes its tasks with it', () => {
-  const world = ending();
+test('deletes the tasks of a removed node', () => {
+  const world = worldWithExitingTasks();
   const node = world.addNode();
   const { ID } = world.createService(globalJob());
   world.run(10);
@@ -123,23 +123,23 @@ test('a node that is removed takes its tasks with it', () => {
   expect(world.tasks(ID)).toEqual([]);
 });
 
-test('a task that comes to its end after it was told to stop is not repeated', () => {
-  const world = ending(0, 60_000);
+test('does not repeat a task that completes after it was asked to stop', () => {
+  const world = worldWithExitingTasks(0, 60_000);
   const node = world.addNode();
   const { ID } = world.createService(globalJob());
   world.run(5);
   const [task] = world.running(ID);
-  assert(task !== undefined, 'it runs');
+  assert(task !== undefined, 'the task must be running');
   world.setAvailability(node.ID, 'drain');
   world.settle();
-  world.agents.end(task, 0);
+  world.agents.exit(task, 0);
   world.setAvailability(node.ID, 'active');
   world.run(60);
-  expect(onNodes(world, ID)).toEqual(['host1 shutdown complete']);
+  expect(taskStates(world, ID)).toEqual(['host1 shutdown complete']);
 });
 
-test('a completion that its drained node gave up is begun anew there, though nothing restarts it', () => {
-  const world = ending(0, 10_000);
+test('reruns a drained task when its node returns, even with restart condition none', () => {
+  const world = worldWithExitingTasks(0, 10_000);
   const node = world.addNode();
   const { ID } = world.createService(globalJob({ TaskTemplate: { RestartPolicy: { Condition: 'none' } } }));
   world.run(5);
@@ -147,5 +147,5 @@ test('a completion that its drained node gave up is begun anew there, though not
   world.run(5);
   world.setAvailability(node.ID, 'active');
   world.run(20);
-  expect(onNodes(world, ID)).toEqual(['host1 shutdown shutdown', 'host1 complete complete']);
+  expect(taskStates(world, ID)).toEqual(['host1 shutdown shutdown', 'host1 complete complete']);
 });

@@ -1,9 +1,12 @@
 /**
- * Jobs: tasks that run to their end. A replicated job is done after so many completions, a global one after one on each node; every
- * accepted spec begins a new run (`JobStatus.JobIteration`) and removes what the run before still had.
- * - A slot, or a node of a global job, comes to one completion in a run. What fails is the restart policy's to repeat; what that gives
- *   up keeps its slot, so that a job that can't succeed comes to rest.
- * - Never more than `MaxConcurrent` tasks of a run are wanted at once.
+ * Jobs run tasks to completion. A replicated job finishes after a number of completions, and a global job after one
+ * completion on each node. Every accepted spec starts a new run (`JobStatus.JobIteration`) and removes the unfinished
+ * tasks of the previous run.
+ *
+ * - Each slot, or node for a global job, completes at most once per run.
+ * - The restart policy retries failures. A task that it gives up on keeps its slot, so a job that cannot succeed
+ *   eventually stops.
+ * - At most `MaxConcurrent` tasks of a run are live at a time.
  */
 export { globalJobLoop } from './global.ts';
 export { replicatedJobLoop } from './replicated.ts';

@@ -7,36 +7,36 @@ import type { Node, RestartPolicy, Service, ServiceId, ServiceSpec, Task } from 
 const policy = (RestartPolicy: RestartPolicy) => ({ TaskTemplate: { RestartPolicy } });
 const relabel = (spec: ServiceSpec): ServiceSpec => ({ ...spec, Labels: { ...spec.Labels, n: `${spec.Labels?.n}+` } });
 
-/** A world of two nodes whose containers end with success after a second. */
-function ending(exitCode = 0): World {
+/** Creates two nodes whose containers exit with `exitCode` after one second. */
+function worldWithExitingTasks(exitCode = 0): World {
   const world = new World();
   world.addNodes(2);
-  world.agents.behave('web:1', { endsAfterMs: 1_000, exitCode });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000, exitCode });
   return world;
 }
 
 const statesOf = (world: World, id: ServiceId) =>
   world.tasks(id).map(({ Slot, DesiredState, Status }) => [Slot, DesiredState, Status.State]);
 
-test('five completions, two at a time', () => {
-  const world = ending();
+test('runs five completions, two at a time', () => {
+  const world = worldWithExitingTasks();
   const { ID, JobStatus } = world.createService(job(5, 2));
   expect(JobStatus?.JobIteration).toEqual({ Index: 0 });
   world.run(0.1);
   expect(world.entries).toBe(1);
-  let most = 0;
+  let maxLive = 0;
   for (let step = 0; step < 100; step++) {
     world.run(0.1);
-    most = Math.max(most, world.live(ID).length);
+    maxLive = Math.max(maxLive, world.live(ID).length);
   }
-  expect(most).toBe(2);
+  expect(maxLive).toBe(2);
   expect(statesOf(world, ID)).toEqual([0, 1, 2, 3, 4].map((slot) => [slot, 'complete', 'complete']));
   expect(world.tasks(ID).map(({ JobIteration }) => JobIteration)).toEqual(Array(5).fill({ Index: 0 }));
   expect(world.service(ID).UpdateStatus).toBeUndefined();
 });
 
-test('what is done stays done, also for a new leader', () => {
-  const world = ending();
+test('a new leader does not repeat completed tasks', () => {
+  const world = worldWithExitingTasks();
   const { ID } = world.createService(job(3, 3));
   world.run(10);
   world.changeLeader();
@@ -44,8 +44,8 @@ test('what is done stays done, also for a new leader', () => {
   expect(world.tasks(ID)).toHaveLength(3);
 });
 
-test('a new leader goes on where the last one was', () => {
-  const world = ending();
+test('a new leader resumes a partly completed job', () => {
+  const world = worldWithExitingTasks();
   const { ID } = world.createService(job(5, 2));
   world.run(3);
   world.changeLeader();
@@ -53,8 +53,8 @@ test('a new leader goes on where the last one was', () => {
   expect(statesOf(world, ID)).toEqual([0, 1, 2, 3, 4].map((slot) => [slot, 'complete', 'complete']));
 });
 
-test('none of none, and none at once, run nothing', () => {
-  const world = ending();
+test('creates no tasks if TotalCompletions or MaxConcurrent is zero', () => {
+  const world = worldWithExitingTasks();
   const none = world.createService(job(0, 0));
   const never = world.createService({ ...job(5, 0), Name: 'never' });
   world.run(10);
@@ -64,13 +64,13 @@ test('none of none, and none at once, run nothing', () => {
 test.each([
   'any',
   'on-failure',
-] as const)('with condition %s a failure is repeated in its slot, a success is not', (Condition) => {
-  const world = ending();
+] as const)('retries a failure in its slot but does not repeat a success, with condition %s', (Condition) => {
+  const world = worldWithExitingTasks();
   const { ID } = world.createService(job(2, 2, policy({ Condition, Delay: seconds(1) })));
   world.run(1.5);
   const [first] = world.running(ID);
-  assert(first?.Slot === 0, 'the first slot runs');
-  world.agents.end(first, 1);
+  assert(first?.Slot === 0, 'the first slot must be running');
+  world.agents.exit(first, 1);
   world.run(10);
   expect(statesOf(world, ID)).toEqual([
     [0, 'shutdown', 'failed'],
@@ -79,8 +79,8 @@ test.each([
   ]);
 });
 
-test('a failed task waits for its delay and counts as running meanwhile', () => {
-  const world = ending(1);
+test('counts a task that waits for its restart delay toward the concurrency limit', () => {
+  const world = worldWithExitingTasks(1);
   const { ID } = world.createService(job(9, 1, policy({ Condition: 'on-failure', Delay: seconds(30) })));
   world.run(20);
   expect(statesOf(world, ID)).toEqual([
@@ -89,28 +89,28 @@ test('a failed task waits for its delay and counts as running meanwhile', () => 
   ]);
 });
 
-test('condition none: what fails is not repeated, nor replaced by another completion', () => {
-  const world = ending(1);
+test('neither retries a failed task nor adds a slot for it, with condition none', () => {
+  const world = worldWithExitingTasks(1);
   const { ID } = world.createService(job(3, 1, policy({ Condition: 'none' })));
   world.run(60);
   expect(statesOf(world, ID)).toEqual([0, 1, 2].map((slot) => [slot, 'shutdown', 'failed']));
 });
 
-test('the next completion is not begun before it is written that one is given up', () => {
-  const world = ending(1);
+test('does not start the next task until the shutdown of a failed one is committed', () => {
+  const world = worldWithExitingTasks(1);
   const { ID } = world.createService(job(3, 1, policy({ Condition: 'none' })));
-  let left = 3;
-  world.loses = ({ changes }) =>
+  let remaining = 3;
+  world.shouldDrop = ({ changes }) =>
     changes.some(
       (change) => change.kind === 'put' && change.table === 'task' && change.object.DesiredState === 'shutdown',
-    ) && left-- > 0;
+    ) && remaining-- > 0;
   world.run(60);
-  expect(left).toBeLessThan(0);
+  expect(remaining).toBeLessThan(0);
   expect(statesOf(world, ID)).toEqual([0, 1, 2].map((slot) => [slot, 'shutdown', 'failed']));
 });
 
-test('no more attempts than MaxAttempts allows', () => {
-  const world = ending(1);
+test('retries at most MaxAttempts times per run', () => {
+  const world = worldWithExitingTasks(1);
   const { ID } = world.createService(job(2, 2, policy({ MaxAttempts: 2, Delay: 0 })));
   world.run(60);
   expect(statesOf(world, ID)).toEqual([0, 0, 0, 1, 1, 1].map((slot) => [slot, 'shutdown', 'failed']));
@@ -123,8 +123,8 @@ test('no more attempts than MaxAttempts allows', () => {
   expect(world.transcript().filter((line) => line.includes('created'))).toHaveLength(6);
 });
 
-test('any accepted spec runs the job again; what still ran is removed, and nothing of it overlaps in a slot', () => {
-  const world = ending();
+test('reruns the job after any spec update and removes the unfinished tasks of the previous run', () => {
+  const world = worldWithExitingTasks();
   const { ID } = world.createService(job(4, 2));
   world.run(3);
   const done = world.tasks(ID).filter(({ Status }) => Status.State === 'complete');
@@ -140,10 +140,10 @@ test('any accepted spec runs the job again; what still ran is removed, and nothi
   );
 });
 
-test('a new run of a slot starts once the container of the run before has stopped', () => {
+test("starts a new run in a slot only after the previous run's container has stopped", () => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:1', { endsAfterMs: 60_000, stopMs: 3_000 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 60_000, stopMs: 3_000 });
   const { ID } = world.createService(job(1, 1));
   world.run(5);
   world.transcript();
@@ -159,8 +159,8 @@ test('a new run of a slot starts once the container of the run before has stoppe
   ]);
 });
 
-test('fewer completions leave nothing behind, however many runs there were', () => {
-  const world = ending();
+test('deletes surplus slots when completions are reduced, and bounds history across runs', () => {
+  const world = worldWithExitingTasks();
   const { ID } = world.createService(job(6, 6));
   world.run(5);
   const toCompletions = (completions: number) => (spec: ServiceSpec) => ({
@@ -175,11 +175,11 @@ test('fewer completions leave nothing behind, however many runs there were', () 
     [1, 0],
     [1, 1],
   ]);
-  for (let again = 0; again < 10; again++) {
+  for (let round = 0; round < 10; round++) {
     world.updateService(ID, relabel);
     world.run(5);
   }
-  // Five a slot: the limit of history.
+  // The history limit is five tasks per slot.
   expect(world.tasks(ID)).toHaveLength(10);
 });
 
@@ -187,10 +187,10 @@ test.each([
   ['drained', (world: World, node: Node) => world.setAvailability(node.ID, 'drain')],
   ['down', (world: World, node: Node) => world.setState(node.ID, 'down')],
   ['removed', (world: World, node: Node) => world.removeNode(node.ID)],
-] as const)('what ran on a node that is %s runs elsewhere', (_how, lose) => {
+] as const)('reschedules the tasks of a node that is %s', (_how, lose) => {
   const world = new World();
   const [a, b] = world.addNodes(2) as [Node, Node];
-  world.agents.behave('web:1', { endsAfterMs: 30_000 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 30_000 });
   const { ID } = world.createService(job(4, 4, policy({ Delay: seconds(1) })));
   world.run(5);
   lose(world, a);
@@ -206,10 +206,10 @@ test.each([
   expect(done.map(({ Slot }) => Slot)).toEqual([0, 1, 2, 3]);
 });
 
-test('without room tasks wait and say why, and the job goes on when there is some', () => {
+test('keeps tasks pending while there is no capacity, and continues when there is', () => {
   const world = new World();
   const node = world.addNode({ cpus: 1 });
-  world.agents.behave('web:1', { endsAfterMs: 1_000 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000 });
   const Resources = { Reservations: { NanoCPUs: 1_000_000_000 } };
   const { ID } = world.createService(job(3, 3, { TaskTemplate: { Resources } }));
   world.run(0.2);
@@ -219,8 +219,8 @@ test('without room tasks wait and say why, and the job goes on when there is som
   expect(world.tasks(ID).every(({ NodeID }) => NodeID === node.ID)).toBe(true);
 });
 
-test('a removed job takes its tasks with it, done or not', () => {
-  const world = ending();
+test('deletes all tasks of a removed job', () => {
+  const world = worldWithExitingTasks();
   const { ID } = world.createService(job(5, 2));
   world.run(3);
   world.removeService(ID);
@@ -228,19 +228,19 @@ test('a removed job takes its tasks with it, done or not', () => {
   expect(world.tasks(ID)).toEqual([]);
 });
 
-test('tasks that were not written are created anew', () => {
-  const world = ending();
+test('recreates tasks whose creation was dropped', () => {
+  const world = worldWithExitingTasks();
   let lost = 0;
-  world.loses = () => lost++ === 0;
+  world.shouldDrop = () => lost++ === 0;
   const { ID } = world.createService(job(2, 2));
   world.run(10);
   expect(statesOf(world, ID)).toEqual([0, 1].map((slot) => [slot, 'complete', 'complete']));
 });
 
-test('a task object that vanishes is made anew', () => {
+test('recreates a deleted task', () => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:1', { endsAfterMs: 30_000 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 30_000 });
   const { ID } = world.createService(job(2, 2));
   world.run(5);
   const [, second] = world.tasks(ID);
@@ -249,10 +249,10 @@ test('a task object that vanishes is made anew', () => {
   expect(world.running(ID).map(({ Slot }) => Slot)).toEqual([0, 1]);
 });
 
-test('jobs of thousands come and go in acts of bounded size, and read their tasks once', () => {
+test('completes a job with more than a thousand concurrent tasks', () => {
   const world = new World();
   world.addNodes(3, { cpus: 1_000, memoryMiB: 1_000_000 });
-  world.agents.behave('web:1', { endsAfterMs: 1_000 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000 });
   const { ID } = world.createService(job(1_300, 1_200));
   world.settle();
   expect(world.live(ID)).toHaveLength(1_200);
@@ -262,17 +262,17 @@ test('jobs of thousands come and go in acts of bounded size, and read their task
   expect(done(world.service(ID))).toHaveLength(1_300);
 });
 
-test('a task that comes to its end after it was told to stop has done its slot’s work', () => {
+test("counts a task that completes after it was asked to stop as its slot's completion", () => {
   const world = new World();
   world.addNodes(2);
-  world.agents.behave('web:1', { endsAfterMs: 60_000, stopMs: 5_000 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 60_000, stopMs: 5_000 });
   const { ID } = world.createService(job(1, 1));
   world.run(5);
   const [task] = world.running(ID);
-  assert(task?.NodeID !== undefined, 'it runs');
+  assert(task?.NodeID !== undefined, 'the task must be running');
   world.setAvailability(task.NodeID, 'drain');
   world.run(2);
-  world.agents.end(task, 0);
+  world.agents.exit(task, 0);
   world.run(60);
   expect(statesOf(world, ID)).toEqual([
     [0, 'shutdown', 'complete'],

@@ -3,44 +3,44 @@ import type { Change, Changed, Transaction, View } from '../../store/index.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
-import { type Decision, MAX_CHANGES_PER_ACT, settled, shareOfWork, Worklist } from '../runtime/worklist.ts';
+import { budgetShare, type Decision, MAX_CHANGES_PER_PASS, settled, Worklist } from '../runtime/worklist.ts';
 import {
+  batchCreations,
   createTask,
-  createTogether,
-  holdForLast,
-  isOrderLost,
   isReplicatedJob,
-  type Place,
-  tasksOfPlace,
+  isShutdownReverted,
+  type SlotRef,
+  startDelayForSlot,
+  tasksInSlot,
 } from '../tasks/index.ts';
-import { JobRun, leaveRun } from './run.ts';
+import { JobRun, retireTask } from './run.ts';
 
-/** Gives up what earlier runs left, then begins as many completions as may run at once. */
+/** Removes the leftover tasks of earlier runs, then starts as many tasks as the concurrency limit allows. */
 function decideReplicatedJob(view: View, service: Service, run: JobRun, context: LoopContext): Decision {
   const transactions: Transaction[] = [];
   const completions = desiredReplicas(service.Spec);
-  while (run.leftovers.length > 0 && transactions.length < MAX_CHANGES_PER_ACT) {
+  while (run.leftovers.length > 0 && transactions.length < MAX_CHANGES_PER_PASS) {
     const id = run.leftovers.pop();
     const task = id === undefined ? undefined : view.get('task', id);
-    if (task !== undefined) transactions.push(...leaveRun(task, task.Slot < completions));
+    if (task !== undefined) transactions.push(...retireTask(task, task.Slot < completions));
   }
-  const room = MAX_CHANGES_PER_ACT - transactions.length;
-  const slots = run.slotsToBegin(room);
-  const creations = slots.map((slot) => begin(view, service, slot, context));
-  transactions.push(...createTogether(service, creations));
-  return { transactions, more: slots.length === room };
+  const capacity = MAX_CHANGES_PER_PASS - transactions.length;
+  const slots = run.slotsToStart(capacity);
+  const creations = slots.map((slot) => createSlotTask(view, service, slot, context));
+  transactions.push(...batchCreations(service, creations));
+  return { transactions, more: slots.length === capacity };
 }
 
-function begin(view: View, service: Service, slot: number, context: LoopContext): Change {
-  const place: Place = { kind: 'slot', slot };
-  // Not two at once in a slot: the first task of a run waits for what an earlier run still has there.
-  const hold = holdForLast(view, tasksOfPlace(view, service.ID, place), context.now);
-  return createTask(service, { place, hold }, context);
+function createSlotTask(view: View, service: Service, slot: number, context: LoopContext): Change {
+  const slotRef: SlotRef = { kind: 'slot', slot };
+  // The first task of a run waits for the earlier run's task in its slot, so that they never overlap.
+  const startDelay = startDelayForSlot(view, tasksInSlot(view, service.ID, slotRef), context.now);
+  return createTask(service, { slotRef, startDelay }, context);
 }
 
 /**
- * Brings replicated jobs to their number of completions. All tasks of a job are read when a run begins, and once a leadership; then
- * only its tasks that changed.
+ * Creates the loop that runs replicated jobs to their number of completions. It loads all tasks of a job when a run
+ * starts and once per leadership term, and afterward tracks only changes.
  */
 export function replicatedJobLoop(): Loop {
   const services = new Worklist<ServiceId>('job');
@@ -53,31 +53,31 @@ export function replicatedJobLoop(): Loop {
     const run = task === undefined ? undefined : runs.get(task.ServiceID);
     if (task === undefined || run === undefined) return;
     if (!run.has(task)) {
-      if (!isOrderLost(changed.before, changed.after)) return;
+      if (!isShutdownReverted(changed.before, changed.after)) return;
       run.leftovers.push(task.ID);
       services.mark(task.ServiceID);
       return;
     }
-    const makesRoom = changed.after === undefined ? run.noteGone(task) : run.note(changed.after);
-    if (makesRoom || run.isStale) services.mark(task.ServiceID);
+    const freesCapacity = changed.after === undefined ? run.onTaskDeleted(task) : run.update(changed.after);
+    if (freesCapacity || run.isStale) services.mark(task.ServiceID);
   };
 
-  const runOf = (known: JobRun | undefined, view: View, service: Service): JobRun => {
-    if (known !== undefined && known.version === service.Version.Index && !known.isStale) return known;
+  const getRun = (cached: JobRun | undefined, view: View, service: Service): JobRun => {
+    if (cached !== undefined && cached.version === service.Version.Index && !cached.isStale) return cached;
     return new JobRun(view, service);
   };
 
   const decide = (view: View, id: ServiceId, context: LoopContext): Decision => {
     const service = view.get('service', id);
-    const known = runs.get(id);
-    // Should deciding fail half-way, all is read anew.
+    const cached = runs.get(id);
+    // Drop the cached run first, so that it is reloaded if reconciling throws.
     runs.delete(id);
     if (service === undefined || !isReplicatedJob(service)) return settled;
-    const run = runOf(known, view, service);
-    const walked = run.readOn(view, shareOfWork(context));
-    const decision = run.isRead ? decideReplicatedJob(view, service, run, context) : { transactions: [], more: true };
+    const run = getRun(cached, view, service);
+    const scanned = run.loadMore(view, budgetShare(context));
+    const decision = run.isLoaded ? decideReplicatedJob(view, service, run, context) : { transactions: [], more: true };
     runs.set(service.ID, run);
-    return { ...decision, walked };
+    return { ...decision, scanned };
   };
 
   return keyedLoop({

@@ -1,69 +1,71 @@
 import { desiredReplicas, isTerminal, maxConcurrent, type Service, type Task, type TaskId } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
-import { isLive, isOfRun, stopTask } from '../tasks/index.ts';
+import { isInCurrentIteration, isLive, stopTask } from '../tasks/index.ts';
 
 /**
- * What is known of the present run of a replicated job: read once from its tasks, part by part, then kept by their changes, which may be told twice.
- * 40 bytes a completion.
+ * The cached state of a replicated job's current run. It is loaded incrementally from the job's tasks and then updated
+ * from their changes, which may be delivered twice. Uses about 40 bytes per completion.
  */
 export class JobRun {
-  /** `Version.Index` of the service whose spec began the run. */
+  /** `Version.Index` of the service whose spec started the run. */
   readonly version: number;
-  /** Tasks of earlier runs that are to be given up; taken out as that is decided. */
+  /** Tasks of earlier runs that must be stopped or removed. The loop pops them as it handles them. */
   readonly leftovers: TaskId[] = [];
-  /** Something is not as it was noted: to be read again. */
+  /** Whether the cache no longer matches the store and must be reloaded. */
   isStale = false;
   readonly #service: Service;
   readonly #concurrent: number;
   readonly #completions: number;
-  /** Slots that have a task of this run: to come, done or given up. */
+  /** Slots that have a task of this run, whether it is live, complete or permanently failed. */
   readonly #used = new Set<number>();
-  /** By the revision at which it was seen last. */
+  /** Live tasks and the revision at which each was last seen. */
   readonly #live = new Map<TaskId, number>();
-  /** Slots whose tasks were not read yet. */
-  readonly #unread: number[];
-  /** All slots below are used. */
+  /** Slots whose tasks have not been loaded yet. */
+  readonly #unloadedSlots: number[];
+  /** Every slot below this one is used. */
   #lowest = 0;
 
   constructor(view: View, service: Service) {
-    this.#unread = [...view.slotsOfService(service.ID)];
+    this.#unloadedSlots = [...view.slotsOfService(service.ID)];
     this.version = service.Version.Index;
     this.#service = service;
     this.#concurrent = maxConcurrent(service.Spec);
     this.#completions = desiredReplicas(service.Spec);
   }
 
-  /** Whether all tasks were read, which happens once a run, and once a leadership. */
-  get isRead(): boolean {
-    return this.#unread.length === 0;
+  /** Whether all tasks are loaded. Loading happens once per run and once per leadership term. */
+  get isLoaded(): boolean {
+    return this.#unloadedSlots.length === 0;
   }
 
-  /** Reads on until some `limit` tasks were looked at; how many it were. */
-  readOn(view: View, limit: number): number {
-    let walked = 0;
-    while (walked < limit) {
-      const slot = this.#unread.pop();
+  /** Loads more slots until about `limit` tasks have been scanned, and returns that count. */
+  loadMore(view: View, limit: number): number {
+    let scanned = 0;
+    while (scanned < limit) {
+      const slot = this.#unloadedSlots.pop();
       if (slot === undefined) break;
       for (const task of view.tasksOfSlot(this.#service.ID, slot)) {
-        walked++;
-        if (this.has(task)) this.note(task);
-        // Nothing of earlier runs runs on, and the history of slots that the job has no more goes.
+        scanned++;
+        if (this.has(task)) this.update(task);
+        // Stop the tasks of earlier runs, and delete the history of slots that the job no longer has.
         else if (isLeftover(task) || task.Slot >= this.#completions) this.leftovers.push(task.ID);
       }
     }
-    return walked;
+    return scanned;
   }
 
-  /** Whether the task belongs to this run. */
+  /** Returns whether the task belongs to this run. */
   has(task: Task): boolean {
-    return isOfRun(this.#service, task);
+    return isInCurrentIteration(this.#service, task);
   }
 
   /**
-   * Takes a task of this run as it is now. Whether that may make room for another: an order to give it up does once it is committed,
-   * since it may come to nothing while what was begun in its place does not.
+   * Records the current state of a task of this run and returns whether that may free capacity for another.
+   *
+   * A shutdown frees capacity only after it commits. Otherwise it could be dropped while the next task's creation
+   * succeeds.
    */
-  note(task: Task): boolean {
+  update(task: Task): boolean {
     const { ID, Internal } = task;
     this.#used.add(task.Slot);
     if (!isLive(task)) return this.#live.get(ID) !== Internal.Revision && this.#live.delete(ID);
@@ -71,28 +73,36 @@ export class JobRun {
     return false;
   }
 
-  /** A task of this run is gone: ended attempts go as history, others were never committed. Whether that may make room for another. */
-  noteGone(task: Task): boolean {
+  /**
+   * Records the deletion of a task of this run and returns whether that may free capacity. Failed attempts are deleted
+   * as history; other tasks disappear because they were never committed.
+   */
+  onTaskDeleted(task: Task): boolean {
     this.isStale ||= task.Status.State === 'complete' || (isLive(task) && this.#live.has(task.ID));
     return this.#live.delete(task.ID);
   }
 
-  /** The slots to begin now, `limit` at most, lowest first. Nothing is noted of them: their tasks will be. */
-  slotsToBegin(limit: number): number[] {
-    const left = Math.min(this.#concurrent - this.#live.size, this.#completions - this.#used.size, limit);
+  /**
+   * Returns up to `limit` slots to start now, lowest first. They are marked as used only when their tasks are recorded.
+   */
+  slotsToStart(limit: number): number[] {
+    const count = Math.min(this.#concurrent - this.#live.size, this.#completions - this.#used.size, limit);
     while (this.#used.has(this.#lowest)) this.#lowest++;
     const slots: number[] = [];
-    for (let slot = this.#lowest; slots.length < left; slot++) if (!this.#used.has(slot)) slots.push(slot);
+    for (let slot = this.#lowest; slots.length < count; slot++) if (!this.#used.has(slot)) slots.push(slot);
     return slots;
   }
 }
 
-/** Whether a task of an earlier run is still to be given up: it is wanted, or something of it may run. */
+/** Returns whether a task of an earlier run still has to be stopped, because it is live or may be running. */
 export function isLeftover(task: Task): boolean {
   return task.DesiredState !== 'remove' && (isLive(task) || !isTerminal(task.Status.State));
 }
 
-/** What becomes of a task when a new run of its job begins: it is removed, or, having ended in a place that stays, it is history. */
-export function leaveRun(task: Task, isPlaceKept: boolean): readonly Transaction[] {
-  return stopTask(task, isTerminal(task.Status.State) && isPlaceKept ? 'shutdown' : 'remove');
+/**
+ * Retires a task when a new run starts. A terminated task in a slot that still exists is kept as history; any other
+ * task is removed.
+ */
+export function retireTask(task: Task, keepsSlot: boolean): readonly Transaction[] {
+  return stopTask(task, isTerminal(task.Status.State) && keepsSlot ? 'shutdown' : 'remove');
 }

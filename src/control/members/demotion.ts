@@ -3,13 +3,14 @@ import type { Precondition, Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
 
 /**
- * What must hold for a manager to become a worker: the managers that the others rest on are what they are now. Refuses for the last one, and
- * where too few of the others can be reached to go on without it, as Swarm does. Walks all nodes.
+ * Checks that a manager can be demoted, and returns preconditions that the other voters are unchanged. Scans all nodes.
+ *
+ * @throws If it is the last manager or the remaining managers would lose quorum, as in Swarm.
  */
-export function demotionConditions(view: View, node: Node): readonly Precondition[] {
+export function demotionPreconditions(view: View, node: Node): readonly Precondition[] {
   const others = [...view.list('node')].filter(({ ID, Spec }) => ID !== node.ID && Spec.Role === 'manager');
   if (others.length === 0) throw controlError('node-demote-last-manager');
-  // Who joins has no say yet.
+  // A manager that is still joining is not a voter yet.
   const voters = others.filter(({ ManagerStatus }) => (ManagerStatus?.Reachability ?? 'unknown') !== 'unknown');
   const reachable = voters.filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable').length;
   if (reachable < Math.floor(voters.length / 2) + 1) throw controlError('node-demote-loses-quorum');
@@ -21,11 +22,14 @@ export function demotionConditions(view: View, node: Node): readonly Preconditio
   }));
 }
 
-/** Makes a manager a worker, as a client would. Nothing where it is one, or is gone. */
-export function demotion(view: View, id: NodeId): Transaction {
+/**
+ * Returns the transaction that demotes a manager, as an API client would. It is empty if the node is already a worker
+ * or does not exist.
+ */
+export function demoteNode(view: View, id: NodeId): Transaction {
   const node = view.get('node', id);
   if (node === undefined || node.Spec.Role !== 'manager') return { preconditions: [], changes: [] };
-  const conditions = demotionConditions(view, node);
+  const conditions = demotionPreconditions(view, node);
   return {
     preconditions: [{ kind: 'revision', table: 'node', id, revision: node.Internal.Revision }, ...conditions],
     changes: [

@@ -1,4 +1,7 @@
-/** Makes the managers' log follow the roles that nodes should have: who joins it, who leaves it, and when neither may be. */
-export { concernsMembers, type LogMembers, type MemberChange, type MemberPlan, planMembers } from './plan.ts';
-export { demotion, demotionConditions } from './demotion.ts';
+/**
+ * Reconciles Raft membership with the desired node roles: which nodes join, which leave, and when a change is unsafe.
+ */
+
+export { demoteNode, demotionPreconditions } from './demotion.ts';
+export { affectsMembership, type MemberChange, type MemberPlan, type MembershipView, planMembers } from './plan.ts';
 export { nodeRemoval } from './removal.ts';

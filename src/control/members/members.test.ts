@@ -1,21 +1,24 @@
 import { expect, test } from 'vitest';
 import { cluster, type NodeInput } from '../../../test/support/store/fixtures.ts';
 import type { Node, NodeId } from '../../model/index.ts';
-import { demotion, demotionConditions } from './demotion.ts';
-import { type LogMembers, planMembers } from './plan.ts';
+import { demoteNode, demotionPreconditions } from './demotion.ts';
+import { type MembershipView, planMembers } from './plan.ts';
 
-type Reach = 'reachable' | 'unreachable' | 'unknown';
+type Reachability = 'reachable' | 'unreachable' | 'unknown';
 
-/** `a`, `b`, … by what a manager's status says; those without one are workers. */
-function view(reaches: readonly (Reach | undefined)[], roles: Readonly<Record<string, Node['Spec']['Role']>> = {}) {
-  const nodes = reaches.map((reach, at): NodeInput => {
-    const id = 'abcde'[at] ?? '';
-    const role = reach === undefined ? 'worker' : 'manager';
+/** Builds nodes `a`, `b` and so on with the given manager reachability. Nodes without one are workers. */
+function view(
+  reachabilities: readonly (Reachability | undefined)[],
+  roles: Readonly<Record<string, Node['Spec']['Role']>> = {},
+) {
+  const nodes = reachabilities.map((reachability, index): NodeInput => {
+    const id = 'abcde'[index] ?? '';
+    const role = reachability === undefined ? 'worker' : 'manager';
     return { id, role, spec: { Role: roles[id] ?? role } };
   });
   const store = cluster({ nodes });
-  const found = [...store.list('node')].map((node, at): Node => {
-    const Reachability = reaches[at];
+  const found = [...store.list('node')].map((node, index): Node => {
+    const Reachability = reachabilities[index];
     if (Reachability === undefined) return node;
     const Leader = node.ID === 'a' ? { Leader: true } : {};
     return { ...node, ManagerStatus: { ...Leader, Reachability, Addr: '127.0.0.1:2377' } };
@@ -23,44 +26,48 @@ function view(reaches: readonly (Reach | undefined)[], roles: Readonly<Record<st
   return { nodes: found, list: () => found, get: (_table: string, id: string) => found.find(({ ID }) => ID === id) };
 }
 
-const log = (voters: string, { learners = '', silent = '' } = {}): LogMembers => ({
+const raftMembers = (voters: string, { learners = '', silent: unreachable = '' } = {}): MembershipView => ({
   leader: 'a',
   voters: [...voters],
   learners: [...learners],
-  reachable: new Set([...voters].filter((id) => !silent.includes(id))),
+  reachable: new Set([...voters].filter((id) => !unreachable.includes(id))),
 });
 
-function planOf({ nodes }: ReturnType<typeof view>, members: LogMembers): string[] {
-  const { writes, changes, handsOver } = planMembers(nodes, members);
+function planOf({ nodes }: ReturnType<typeof view>, members: MembershipView): string[] {
+  const { writes, changes, transferLeadership } = planMembers(nodes, members);
   const written = writes.map(({ changes: [change] }) => {
     if (change?.kind !== 'put' || change.table !== 'node') return 'no node';
     const { ID, Internal, ManagerStatus } = change.object;
-    return `${ID}: ${Internal.Role} ${ManagerStatus?.Reachability ?? ''}${ManagerStatus?.Leader ? ' leads' : ''}`.trim();
+    return `${ID}: ${Internal.Role} ${ManagerStatus?.Reachability ?? ''}${ManagerStatus?.Leader ? ' leader' : ''}`.trim();
   });
-  return [...written, ...changes.map(({ member, part }) => `${member} ${part}`), ...(handsOver ? ['hands over'] : [])];
+  return [
+    ...written,
+    ...changes.map(({ member, membership }) => `${member} ${membership}`),
+    ...(transferLeadership ? ['transfer leadership'] : []),
+  ];
 }
 
-test('members that are as their roles say stay as they are', () => {
-  expect(planOf(view(['reachable', 'reachable', undefined]), log('ab'))).toEqual([]);
+test('plans nothing when membership matches the roles', () => {
+  expect(planOf(view(['reachable', 'reachable', undefined]), raftMembers('ab'))).toEqual([]);
 });
 
-test('a worker that is to be a manager gets its role, then the log, then a say in it', () => {
+test('a promoted worker gets the manager role, joins as a learner, and then becomes a voter', () => {
   const before = view(['reachable', undefined], { b: 'manager' });
-  expect(planOf(before, log('a'))).toEqual(['b: manager unknown', 'b learner']);
-  expect(planOf(view(['reachable', 'unknown']), log('a', { learners: 'b' }))).toEqual(['b voter']);
-  expect(planOf(view(['reachable', 'unknown']), log('ab'))).toEqual(['b: manager reachable']);
+  expect(planOf(before, raftMembers('a'))).toEqual(['b: manager unknown', 'b learner']);
+  expect(planOf(view(['reachable', 'unknown']), raftMembers('a', { learners: 'b' }))).toEqual(['b voter']);
+  expect(planOf(view(['reachable', 'unknown']), raftMembers('ab'))).toEqual(['b: manager reachable']);
 });
 
-test('a manager that is to be a worker leaves the log first, and one that leads hands over', () => {
+test('a demoted manager leaves Raft before it loses its role, and a demoted leader transfers leadership', () => {
   const before = view(['reachable', 'reachable', 'reachable'], { b: 'worker' });
-  expect(planOf(before, log('abc'))).toEqual(['b none']);
-  expect(planOf(before, log('ac'))).toEqual(['b: worker']);
-  expect(planOf(view(['reachable', 'reachable'], { a: 'worker' }), log('ab'))).toEqual(['hands over']);
+  expect(planOf(before, raftMembers('abc'))).toEqual(['b none']);
+  expect(planOf(before, raftMembers('ac'))).toEqual(['b: worker']);
+  expect(planOf(view(['reachable', 'reachable'], { a: 'worker' }), raftMembers('ab'))).toEqual(['transfer leadership']);
 });
 
-test('who is silent shows so, and leaves before others come or go; whose node is gone leaves', () => {
+test('marks unreachable managers, and removes unreachable and deleted members before other changes', () => {
   const nodes = view(['reachable', 'reachable', 'reachable', undefined], { b: 'worker', c: 'worker', d: 'manager' });
-  expect(planOf(nodes, log('abcx', { silent: 'cx' }))).toEqual([
+  expect(planOf(nodes, raftMembers('abcx', { unreachable: 'cx' }))).toEqual([
     'c: manager unreachable',
     'd: manager unknown',
     'c none',
@@ -70,27 +77,32 @@ test('who is silent shows so, and leaves before others come or go; whose node is
   ]);
 });
 
-test('an address that a manager tells is its address from then on', () => {
+test('uses the address that a manager reports', () => {
   const { nodes } = view(['reachable']);
   const moved = nodes.map((node) => ({ ...node, Description: { Internal: { ManagerAddr: '[2001:db8::1]:4789' } } }));
-  const [write] = planMembers(moved, log('a')).writes;
+  const [write] = planMembers(moved, raftMembers('a')).writes;
   expect(write?.changes[0]).toMatchObject({ object: { ManagerStatus: { Addr: '[2001:db8::1]:4789' } } });
 });
 
-test.each<[string, readonly Reach[], string, string | undefined]>([
+test.each<[string, readonly Reachability[], string, string | undefined]>([
   ['the last manager', ['reachable'], 'a', 'node-demote-last-manager'],
-  ['the last but one that joins', ['reachable', 'unknown'], 'a', 'node-demote-loses-quorum'],
-  ['one of three of which another is dead', ['reachable', 'reachable', 'unreachable'], 'b', 'node-demote-loses-quorum'],
-  ['the dead one of three', ['reachable', 'reachable', 'unreachable'], 'c', undefined],
+  ['the only voter while another manager is joining', ['reachable', 'unknown'], 'a', 'node-demote-loses-quorum'],
+  [
+    'one of three while another is unreachable',
+    ['reachable', 'reachable', 'unreachable'],
+    'b',
+    'node-demote-loses-quorum',
+  ],
+  ['the unreachable one of three', ['reachable', 'reachable', 'unreachable'], 'c', undefined],
   ['one of three', ['reachable', 'reachable', 'reachable'], 'a', undefined],
-])('%s: whether it can become a worker', (_name, reaches, id, code) => {
-  const nodes = view(reaches);
+])('allows demotion only if quorum is preserved: %s', (_name, reachabilities, id, code) => {
+  const nodes = view(reachabilities);
   const node = nodes.get('node', id) as Node;
-  const demote = () => demotionConditions(nodes as never, node);
+  const demote = () => demotionPreconditions(nodes as never, node);
   if (code === undefined) expect(demote()).toHaveLength(2);
   else expect(demote).toThrow(expect.objectContaining({ code }));
 });
 
-test('who is a worker already is left alone', () => {
-  expect(demotion(view([undefined]) as never, 'a' as NodeId).changes).toEqual([]);
+test('demoting a worker changes nothing', () => {
+  expect(demoteNode(view([undefined]) as never, 'a' as NodeId).changes).toEqual([]);
 });

@@ -1,69 +1,79 @@
 import { equalCanonical, type Node } from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
 
-/** Where a manager listens that has told no other address. */
+/** Default port of a manager that has not reported an address. */
 const MANAGER_PORT = 2377;
 
-/** The managers' log as its leader sees it. Members have the ids of their nodes. */
-export interface LogMembers {
+/** Raft membership as the leader sees it. Member IDs are node IDs. */
+export interface MembershipView {
   readonly leader: string;
   readonly voters: readonly string[];
-  /** They get the log, and have no say yet. */
+  /** Non-voting members that receive the Raft log. */
   readonly learners: readonly string[];
-  /** Heard of lately, and storing what they are sent; the leader itself included. */
+  /** Members that responded recently and are persisting entries, including the leader. */
   readonly reachable: ReadonlySet<string>;
 }
 
 export interface MemberChange {
   readonly member: string;
-  readonly part: 'voter' | 'learner' | 'none';
+  readonly membership: 'voter' | 'learner' | 'none';
 }
 
 export interface MemberPlan {
-  /** What nodes are to show, each on its own. */
+  /** Node status updates, as independent transactions. */
   readonly writes: readonly Transaction[];
-  /** In the order in which to try them: one is made at a time, and one that can't be made now keeps none behind it. */
+  /**
+   * Membership changes in the order to try them. Only one is applied at a time, and a blocked change does not block
+   * later ones.
+   */
   readonly changes: readonly MemberChange[];
-  /** The leader is to be no manager any more: another one takes it out. */
-  readonly handsOver: boolean;
+  /** Whether the leader is being demoted. It must transfer leadership, so that the next leader can remove it. */
+  readonly transferLeadership: boolean;
 }
 
 /**
- * What brings the members of the log to the roles of `nodes`, which are all that are managers or should be, and some others. A node has a
- * manager's role from before it joins the log until it is out of it: others listen to it meanwhile.
+ * Plans the changes that make Raft membership match the node roles. `nodes` must include all current and desired
+ * managers, and may include others.
+ *
+ * A node has the manager role from before it joins Raft until after it leaves, so that its peers accept its messages
+ * throughout.
  */
-export function planMembers(nodes: Iterable<Node>, log: LogMembers): MemberPlan {
+export function planMembers(nodes: Iterable<Node>, members: MembershipView): MemberPlan {
   const writes: Transaction[] = [];
   const ids = new Set<string>();
   const changes: MemberChange[] = [];
-  let handsOver = false;
+  let transferLeadership = false;
   for (const node of nodes) {
     const { ID, Spec } = node;
     ids.add(ID);
-    const isMember = log.voters.includes(ID) || log.learners.includes(ID);
-    const wanted = Spec.Role === 'manager' || isMember ? asManager(node, log) : asWorker(node);
-    if (!equalCanonical(wanted, node)) writes.push(writeOf(wanted));
-    if (Spec.Role === 'manager' && !log.voters.includes(ID))
-      changes.push({ member: ID, part: isMember ? 'voter' : 'learner' });
-    else if (Spec.Role !== 'manager' && ID === log.leader) handsOver = true;
-    else if (Spec.Role !== 'manager' && isMember) changes.push({ member: ID, part: 'none' });
+    const isMember = members.voters.includes(ID) || members.learners.includes(ID);
+    const desired = Spec.Role === 'manager' || isMember ? asManager(node, members) : asWorker(node);
+    if (!equalCanonical(desired, node)) writes.push(putNode(desired));
+    if (Spec.Role === 'manager' && !members.voters.includes(ID))
+      changes.push({ member: ID, membership: isMember ? 'voter' : 'learner' });
+    else if (Spec.Role !== 'manager' && ID === members.leader) transferLeadership = true;
+    else if (Spec.Role !== 'manager' && isMember) changes.push({ member: ID, membership: 'none' });
   }
-  for (const member of [...log.voters, ...log.learners]) if (!ids.has(member)) changes.push({ member, part: 'none' });
-  return { writes, changes: changes.sort((a, b) => rank(a, log) - rank(b, log)), handsOver };
+  for (const member of [...members.voters, ...members.learners])
+    if (!ids.has(member)) changes.push({ member, membership: 'none' });
+  return { writes, changes: changes.sort((a, b) => rank(a, members) - rank(b, members)), transferLeadership };
 }
 
-/** Who is gone leaves first, for it counts against the others; who leaves them fewer goes last. */
-function rank({ member, part }: MemberChange, { reachable }: LogMembers): number {
-  if (part !== 'none') return 1;
+/**
+ * Unreachable members are removed first, because they count against quorum. Reachable members are removed last, because
+ * that weakens quorum.
+ */
+function rank({ member, membership }: MemberChange, { reachable }: MembershipView): number {
+  if (membership !== 'none') return 1;
   return reachable.has(member) ? 2 : 0;
 }
 
-function asManager(node: Node, { leader, voters, reachable }: LogMembers): Node {
+function asManager(node: Node, { leader, voters, reachable }: MembershipView): Node {
   const { ID, Description, Status, ManagerStatus, Internal } = node;
   const isVoter = voters.includes(ID);
   const Reachability = !isVoter ? 'unknown' : reachable.has(ID) ? 'reachable' : 'unreachable';
-  const told = Description?.Internal?.ManagerAddr ?? ManagerStatus?.Addr;
-  const Addr = told ?? withPort(Status.Addr ?? '');
+  const reported = Description?.Internal?.ManagerAddr ?? ManagerStatus?.Addr;
+  const Addr = reported ?? withPort(Status.Addr ?? '');
   return {
     ...node,
     ManagerStatus: { ...(ID === leader ? { Leader: true } : {}), Reachability, Addr },
@@ -71,7 +81,7 @@ function asManager(node: Node, { leader, voters, reachable }: LogMembers): Node 
   };
 }
 
-function asWorker({ ManagerStatus: _over, ...node }: Node): Node {
+function asWorker({ ManagerStatus: _status, ...node }: Node): Node {
   return { ...node, Internal: { ...node.Internal, Role: 'worker' } };
 }
 
@@ -79,7 +89,7 @@ function withPort(host: string): string {
   return host.includes(':') ? `[${host}]:${MANAGER_PORT}` : `${host}:${MANAGER_PORT}`;
 }
 
-function writeOf(node: Node): Transaction {
+function putNode(node: Node): Transaction {
   const { ID, Internal } = node;
   return {
     preconditions: [{ kind: 'revision', table: 'node', id: ID, revision: Internal.Revision }],
@@ -87,7 +97,7 @@ function writeOf(node: Node): Transaction {
   };
 }
 
-/** Whether a node has to do with the managers' log. */
-export function concernsMembers({ Spec, Internal, ManagerStatus }: Node): boolean {
+/** Returns whether a node is a current or desired Raft member. */
+export function affectsMembership({ Spec, Internal, ManagerStatus }: Node): boolean {
   return Spec.Role === 'manager' || Internal.Role === 'manager' || ManagerStatus !== undefined;
 }

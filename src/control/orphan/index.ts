@@ -1,2 +1,2 @@
-/** Tasks of a node that has been down for a day: nobody will know what became of them. */
+/** Marks the tasks of a node that has been down for 24 hours as orphaned, because their real state is unknown. */
 export { orphanLoop } from './loop.ts';

@@ -5,7 +5,7 @@ import type { NodeId } from '../../model/index.ts';
 
 const HOURS = 3_600;
 
-/** A service of one, and the node that its task runs on: lost at once, as the dispatcher writes it. */
+/** Creates a service with one replica and marks its node as down, as the dispatcher would. */
 function lostNode() {
   const world = new World();
   world.addNodes(2);
@@ -19,16 +19,16 @@ function lostNode() {
     Status: { State: 'down' },
     Internal: { ...node.Internal, DownSince: world.clock.now() },
   }));
-  const stateOf = () => world.tasks(ID).find(({ ID: id }) => id === task?.ID)?.Status;
-  return { world, ID, nodeId, stateOf };
+  const taskStatus = () => world.tasks(ID).find(({ ID: id }) => id === task?.ID)?.Status;
+  return { world, ID, nodeId, taskStatus };
 }
 
-test('tasks of a node that is down for a day are given up, with a message', () => {
-  const { world, ID, nodeId, stateOf } = lostNode();
+test('orphans the tasks of a node that has been down for 24 hours', () => {
+  const { world, ID, nodeId, taskStatus } = lostNode();
   world.run(24 * HOURS - 1);
-  expect(stateOf()?.State).toBe('running');
+  expect(taskStatus()?.State).toBe('running');
   world.run(1);
-  expect(stateOf()).toMatchObject({
+  expect(taskStatus()).toMatchObject({
     State: 'orphaned',
     Message: 'the node of this task has been down for 24 hours',
   });
@@ -36,33 +36,33 @@ test('tasks of a node that is down for a day are given up, with a message', () =
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('what came to nothing beside another write is decided again', () => {
-  const { world, stateOf } = lostNode();
-  let left = 2;
-  world.loses = ({ changes }) =>
+test('retries a dropped write', () => {
+  const { world, taskStatus } = lostNode();
+  let remaining = 2;
+  world.shouldDrop = ({ changes }) =>
     changes.some(
       (change) => change.kind === 'put' && change.table === 'task' && change.object.Status.State === 'orphaned',
-    ) && left-- > 0;
+    ) && remaining-- > 0;
   world.run(24 * HOURS + 1);
-  expect(left).toBe(-1);
-  expect(stateOf()?.State).toBe('orphaned');
+  expect(remaining).toBe(-1);
+  expect(taskStatus()?.State).toBe('orphaned');
 });
 
-test('a new leader goes on with the time that is left', () => {
-  const { world, stateOf } = lostNode();
+test('a new leader continues the countdown', () => {
+  const { world, taskStatus } = lostNode();
   world.run(20 * HOURS);
   world.changeLeader();
   world.run(4 * HOURS - 1);
-  expect(stateOf()?.State).toBe('running');
+  expect(taskStatus()?.State).toBe('running');
   world.run(1);
-  expect(stateOf()?.State).toBe('orphaned');
+  expect(taskStatus()?.State).toBe('orphaned');
 });
 
-test('a node that is back keeps its tasks', () => {
-  const { world, nodeId, stateOf } = lostNode();
+test('does not orphan the tasks of a node that returns', () => {
+  const { world, nodeId, taskStatus } = lostNode();
   world.run(20 * HOURS);
   world.setState(nodeId, 'ready');
   world.agents.powerOn(nodeId);
   world.run(20 * HOURS);
-  expect(stateOf()?.State).not.toBe('orphaned');
+  expect(taskStatus()?.State).not.toBe('orphaned');
 });

@@ -1,22 +1,24 @@
 import { isTerminal, type Service, type ServiceId, type Task, type TaskId } from '../../model/index.ts';
 import type { Changed, Transaction } from '../../store/index.ts';
-import { restingUntil } from '../allocator/index.ts';
+import { taskCooldownEnd } from '../allocator/index.ts';
 import type { Loop } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
+import { earliest, settled, Worklist } from '../runtime/worklist.ts';
 import { isLive, parseSlotKey, type SlotKey, slotKeyOf } from '../tasks/index.ts';
 import { isRolling } from '../update/index.ts';
-import { earliest, settled, Worklist } from '../runtime/worklist.ts';
-import { isUnwanted, remove, surplusHistory } from './decide.ts';
+import { deleteTask, shouldDelete, surplusHistory } from './decide.ts';
 
 /**
- * Deletes tasks: unwanted ones once they ended, history beyond the limit. Looks only at slots that got a task or lost one, and at those of a
- * roll-out when it ends. A task whose addresses rest stays until they have: it is what says so.
+ * Creates the loop that deletes removed tasks after they terminate, and history beyond the retention limit.
+ *
+ * It checks only slots that gained or lost a task, and the slots of a rolling update when the update ends. A task is
+ * kept while its addresses are in cooldown, because it is the only record of that cooldown.
  */
 export function reapLoop(): Loop {
   const slots = new Worklist<SlotKey>('reap');
   const tasks = new Worklist<TaskId>('reap');
 
-  /** Slots that were looked at during a roll-out, which may have needed more of their history than the limit. */
+  /** Slots that were checked during a rolling update, which may have kept more history than the limit allows. */
   const duringRollout = new Map<ServiceId, Set<SlotKey>>();
 
   const markService = (id: ServiceId, service: Service | undefined) => {
@@ -43,31 +45,33 @@ export function reapLoop(): Loop {
       tasks.clear();
       slots.clear();
       duringRollout.clear();
-      // Once a leadership: history that the last leader did not come to.
+      // Pick up any history that the previous leader did not prune.
       return eachInSteps(view.list('task'), markTask);
     },
     mark(commit) {
       commit.changes.forEach(markChanged);
     },
-    act(view, context) {
+    reconcile(view, context) {
       const out: Transaction[] = [];
       tasks.decide(context, out, (id) => {
         const task = view.get('task', id);
-        if (task === undefined || !isUnwanted(view, task)) return settled;
-        const until = restingUntil(task) ?? context.now;
-        return until > context.now ? { transactions: [], again: until } : { transactions: [remove(task)] };
+        if (task === undefined || !shouldDelete(view, task)) return settled;
+        const until = taskCooldownEnd(task) ?? context.now;
+        return until > context.now ? { transactions: [], recheckAt: until } : { transactions: [deleteTask(task)] };
       });
-      const gone = new Set(out.flatMap(({ changes }) => changes.flatMap((c) => (c.kind === 'remove' ? [c.id] : []))));
+      const deleted = new Set(
+        out.flatMap(({ changes }) => changes.flatMap((c) => (c.kind === 'remove' ? [c.id] : []))),
+      );
       slots.decide(context, out, (key) => {
-        const { serviceId, place } = parseSlotKey(key);
+        const { serviceId, slotRef } = parseSlotKey(key);
         const service = view.get('service', serviceId);
         if (service === undefined) return settled;
         if (isRolling(service))
           duringRollout.set(serviceId, (duringRollout.get(serviceId) ?? new Set<SlotKey>()).add(key));
-        const surplus = surplusHistory(view, service, place).filter((task) => !gone.has(task.ID));
-        const resting = surplus.map(restingUntil).filter((until) => until !== undefined && until > context.now);
-        const rested = surplus.filter((task) => (restingUntil(task) ?? context.now) <= context.now);
-        return { transactions: rested.map(remove), again: earliest(...resting) };
+        const surplus = surplusHistory(view, service, slotRef).filter((task) => !deleted.has(task.ID));
+        const cooldownEnds = surplus.map(taskCooldownEnd).filter((until) => until !== undefined && until > context.now);
+        const deletable = surplus.filter((task) => (taskCooldownEnd(task) ?? context.now) <= context.now);
+        return { transactions: deletable.map(deleteTask), recheckAt: earliest(...cooldownEnds) };
       });
       return out;
     },

@@ -3,10 +3,10 @@ import { globalWeb, seconds, toImage, web } from '../../../test/support/control/
 import { World } from '../../../test/support/control/world.ts';
 import { assert } from '../../base/index.ts';
 
-test('a slot keeps as many tasks as the limit says, the live one among them, the youngest first', () => {
+test('keeps the newest tasks of a slot up to the limit, including the live one', () => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:1', { endsAfterMs: 1_000, exitCode: 1 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000, exitCode: 1 });
   const { ID } = world.createService(web(1, { TaskTemplate: { RestartPolicy: { Delay: seconds(1) } } }));
   world.run(60);
   const tasks = world.tasks(ID);
@@ -14,23 +14,23 @@ test('a slot keeps as many tasks as the limit says, the live one among them, the
   expect(world.live(ID)).toEqual(tasks.slice(-1));
 });
 
-test('with MaxAttempts the history is long enough to count them', () => {
+test('keeps enough history to count MaxAttempts', () => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:1', { endsAfterMs: 100, exitCode: 1 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 100, exitCode: 1 });
   const RestartPolicy = { Delay: 0, MaxAttempts: 2 };
   const { ID } = world.createService(web(1, { TaskTemplate: { RestartPolicy } }));
   world.run(60);
   expect(world.tasks(ID)).toHaveLength(3);
 });
 
-test('so it is while an old task runs on beside the attempts', () => {
+test('keeps enough history for MaxAttempts while an old task is still running', () => {
   const world = new World();
   world.addNode();
   const RestartPolicy = { Delay: seconds(1), MaxAttempts: 2 };
   const { ID } = world.createService(web(1, { TaskTemplate: { RestartPolicy } }));
   world.run(10);
-  world.agents.behave('web:2', { missing: true });
+  world.agents.setBehavior('web:2', { missing: true });
   const UpdateConfig = { Order: 'start-first', FailureAction: 'pause' } as const;
   world.updateService(ID, (spec) => ({
     ...spec,
@@ -44,30 +44,30 @@ test('so it is while an old task runs on beside the attempts', () => {
 });
 
 test.each([
-  ['runs on beside them', 60],
-  ['ends after some of them', 3],
-])('so it is while a task that was told to stop %s', (_what, stopSeconds) => {
+  ['is still running', 60],
+  ['exits after some attempts', 3],
+])('keeps enough history for MaxAttempts when a stopping task %s', (_name, stopSeconds) => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:1', { stopMs: stopSeconds * 1_000 });
+  world.agents.setBehavior('web:1', { stopMs: stopSeconds * 1_000 });
   const RestartPolicy = { Delay: seconds(1), MaxAttempts: 2 };
   const { ID } = world.createService(web(1, { TaskTemplate: { RestartPolicy } }));
   world.run(10);
-  world.agents.behave('web:2', { missing: true });
+  world.agents.setBehavior('web:2', { missing: true });
   world.updateService(ID, toImage('web:2'));
   world.transcript();
   world.run(55);
   expect(world.transcript().filter((line) => line.includes('created'))).toHaveLength(3);
 });
 
-test('so it is on a node of a global service that goes and comes back', () => {
+test('keeps enough history for MaxAttempts on a repeatedly drained node of a global service', () => {
   const world = new World();
   const node = world.addNode();
   const RestartPolicy = { Delay: seconds(1), MaxAttempts: 2 };
   const { ID } = world.createService(globalWeb({ TaskTemplate: { RestartPolicy } }));
   const fail = () => {
     world.run(10);
-    for (const task of world.running(ID)) world.agents.end(task, 1);
+    for (const task of world.running(ID)) world.agents.exit(task, 1);
     world.run(10);
   };
   fail();
@@ -85,12 +85,12 @@ test('so it is on a node of a global service that goes and comes back', () => {
   expect(world.live(ID)).toEqual([]);
 });
 
-/** A swarm whose operator asks for another history. */
+/** Creates a swarm with the given task history retention limit. */
 function worldWithHistory(limit: number): World {
   const world = new World();
   world.addNode();
   const cluster = world.view.cluster();
-  assert(cluster !== undefined, 'a swarm');
+  assert(cluster !== undefined, 'the cluster must exist');
   const Spec = { ...cluster.Spec, Orchestration: { TaskHistoryRetentionLimit: limit } };
   world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object: { ...cluster, Spec } }] }]);
   return world;
@@ -100,26 +100,26 @@ test.each([
   [0, 1],
   [1, 1],
   [2, 2],
-])('a limit of %i leaves %i, of which one is live', (limit, left) => {
+])('a limit of %i keeps %i tasks, one of which is live', (limit, expected) => {
   const world = worldWithHistory(limit);
-  world.agents.behave('web:1', { endsAfterMs: 1_000, exitCode: 1 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000, exitCode: 1 });
   const { ID } = world.createService(web(1, { TaskTemplate: { RestartPolicy: { Delay: seconds(1) } } }));
   world.run(20);
-  expect(world.tasks(ID)).toHaveLength(left);
+  expect(world.tasks(ID)).toHaveLength(expected);
   expect(world.live(ID)).toHaveLength(1);
 });
 
-test('a negative limit keeps all', () => {
+test('a negative limit keeps all tasks', () => {
   const world = worldWithHistory(-1);
-  world.agents.behave('web:1', { endsAfterMs: 1_000, exitCode: 1 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 1_000, exitCode: 1 });
   const { ID } = world.createService(web(1, { TaskTemplate: { RestartPolicy: { Delay: seconds(1) } } }));
   world.run(40);
-  const made = world.events.filter((event) => event.includes('created')).length;
-  expect(made).toBeGreaterThan(10);
-  expect(world.tasks(ID)).toHaveLength(made);
+  const created = world.events.filter((event) => event.includes('created')).length;
+  expect(created).toBeGreaterThan(10);
+  expect(world.tasks(ID)).toHaveLength(created);
 });
 
-test('what may still run is not deleted, however long the history is', () => {
+test('never deletes a task that may still be running', () => {
   const world = worldWithHistory(1);
   const other = world.addNode();
   const { ID } = world.createService(web(2));
@@ -127,8 +127,8 @@ test('what may still run is not deleted, however long the history is', () => {
   world.agents.powerOff(other.ID);
   world.setState(other.ID, 'down');
   world.run(20);
-  const away = world.tasks(ID).filter(({ NodeID }) => NodeID === other.ID);
-  expect(away.map(({ DesiredState, Status }) => [DesiredState, Status.State])).toEqual([['shutdown', 'running']]);
+  const onDownNode = world.tasks(ID).filter(({ NodeID }) => NodeID === other.ID);
+  expect(onDownNode.map(({ DesiredState, Status }) => [DesiredState, Status.State])).toEqual([['shutdown', 'running']]);
   world.setState(other.ID, 'ready');
   world.agents.powerOn(other.ID);
   world.run(20);

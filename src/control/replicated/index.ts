@@ -1,5 +1,6 @@
 /**
- * Replicated services: as many slots as the spec asks for. Creates what is missing in the lowest free slots, gives up surplus ones in
- * Swarm's order, and takes down the tasks of removed services. Never touches a slot that is right: roll-outs and restarts are others'.
+ * Keeps each replicated service at its replica count. The loop creates missing tasks in the lowest free slots, removes
+ * surplus slots in SwarmKit's order, and removes the tasks of deleted services. Other loops handle rolling updates and
+ * restarts.
  */
 export { replicateLoop } from './loop.ts';

@@ -3,29 +3,31 @@ import type { Changed, View } from '../../store/index.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
-import { type Decision, settled, shareOfWork, Worklist } from '../runtime/worklist.ts';
+import { budgetShare, type Decision, settled, Worklist } from '../runtime/worklist.ts';
 import {
+  desiredStateChanged,
   isLarge,
   isLive,
-  isOrderLost,
   isReplicated,
-  LARGE_SERVICE,
+  isShutdownReverted,
+  LARGE_SERVICE_REPLICAS,
   ServiceSurvey,
-  wishChanged,
 } from '../tasks/index.ts';
-import { followPlan, type Plan, Planning, planRemoval } from './decide.ts';
-import { SlotBook } from './occupied-slots.ts';
+import { executePlan, type Plan, Planner, planRemoval } from './decide.ts';
+import { SlotIndex } from './occupied-slots.ts';
 
 /**
- * Keeps replicated services at their number of slots, and takes down the tasks of services that are gone, of whatever mode. What
- * takes several acts is planned once and made anew when something changed that may change the plan.
+ * Creates the loop that keeps replicated services at their replica count and removes the tasks of deleted services of
+ * any mode.
+ *
+ * Work that spans several passes is planned once, and planned again only after a change that could affect the plan.
  */
 export function replicateLoop(): Loop {
   const services = new Worklist<ServiceId>('replicate');
-  const plans = new Map<ServiceId, Plan | Planning>();
-  /** Of large services, and of those that are being looked at. */
-  const books = new Map<ServiceId, SlotBook>();
-  /** As long as a leadership begins. */
+  const plans = new Map<ServiceId, Plan | Planner>();
+  /** Slot indexes of large services and of services that are being planned. */
+  const slotIndexes = new Map<ServiceId, SlotIndex>();
+  /** Set only during the initial scan of a leadership term. */
   let survey: ServiceSurvey | undefined;
 
   const markService = (id: ServiceId) => {
@@ -34,66 +36,67 @@ export function replicateLoop(): Loop {
   };
 
   const markChanged = (changed: Changed) => {
-    if (changed.table === 'service' && wishChanged(changed.before, changed.after)) markService(changed.id as ServiceId);
-    // A live task that vanished leaves its slot empty; a live one without service has to go.
+    if (changed.table === 'service' && desiredStateChanged(changed.before, changed.after))
+      markService(changed.id as ServiceId);
+    // Deleting a live task leaves its slot empty, and a live task without a service must be removed.
     if (changed.table !== 'task') return;
     const { before, after } = changed;
     const task = after ?? before;
     if (task !== undefined) {
-      survey?.doubt(task.ServiceID);
-      books.get(task.ServiceID)?.note(before, after);
+      survey?.invalidate(task.ServiceID);
+      slotIndexes.get(task.ServiceID)?.update(before, after);
     }
     if (after === undefined && before !== undefined && isLive(before)) markService(before.ServiceID);
-    if (isOrderLost(before, after)) markService(after.ServiceID);
+    if (isShutdownReverted(before, after)) markService(after.ServiceID);
   };
 
-  /** The plan for a service, unless more has to be looked at, and how much was. */
-  const makePlan = (view: View, service: Service, known: Planning | undefined, context: LoopContext) => {
+  /** Advances the planning for a service. Returns the plan if it is complete, and the number of tasks scanned. */
+  const advancePlan = (view: View, service: Service, existing: Planner | undefined, context: LoopContext) => {
     const { ID } = service;
-    const book = books.get(ID) ?? new SlotBook(view.slotsOfService(ID));
-    // Should it fail half-way, all is read anew.
-    books.delete(ID);
-    const planning = known ?? new Planning(view, service, book);
-    const { plan, walked } = planning.goOn(view, shareOfWork(context));
-    if (plan === undefined) plans.set(ID, planning);
-    // What gives up many slots leaves more to look at again than to know.
-    const isWorthIt = isLarge(service) && (plan?.empty.length ?? 0) < LARGE_SERVICE;
-    if (plan === undefined || isWorthIt) books.set(ID, book);
-    return { plan, walked };
+    const index = slotIndexes.get(ID) ?? new SlotIndex(view.slotsOfService(ID));
+    // Drop the index first, so that it is rebuilt if planning throws.
+    slotIndexes.delete(ID);
+    const planner = existing ?? new Planner(view, service, index);
+    const { plan, scanned } = planner.advance(view, budgetShare(context));
+    if (plan === undefined) plans.set(ID, planner);
+    // After a large scale-down, rebuilding the index is cheaper than updating it.
+    const keepsIndex = isLarge(service) && (plan?.empty.length ?? 0) < LARGE_SERVICE_REPLICAS;
+    if (plan === undefined || keepsIndex) slotIndexes.set(ID, index);
+    return { plan, scanned };
   };
 
   const planFor = (view: View, id: ServiceId, service: Service | undefined, context: LoopContext) => {
-    const known = plans.get(id);
+    const existing = plans.get(id);
     plans.delete(id);
-    if (known !== undefined && !(known instanceof Planning)) return { plan: known, walked: 0 };
-    if (service !== undefined) return makePlan(view, service, known, context);
-    books.delete(id);
+    if (existing !== undefined && !(existing instanceof Planner)) return { plan: existing, scanned: 0 };
+    if (service !== undefined) return advancePlan(view, service, existing, context);
+    slotIndexes.delete(id);
     const plan = planRemoval(view, id);
-    return { plan, walked: plan.stop.length };
+    return { plan, scanned: plan.stop.length };
   };
 
   const decide = (view: View, id: ServiceId, context: LoopContext): Decision => {
     const service = view.get('service', id);
-    // Containers that were started by hand never had a service.
+    // Standalone containers have no service.
     if (id === NO_SERVICE || (service !== undefined && !isReplicated(service))) return settled;
-    const { plan, walked } = planFor(view, id, service, context);
-    if (plan === undefined) return { transactions: [], more: true, walked };
-    const decision = followPlan(view, id, service, plan, context);
+    const { plan, scanned } = planFor(view, id, service, context);
+    if (plan === undefined) return { transactions: [], more: true, scanned };
+    const decision = executePlan(view, id, service, plan, context);
     if (decision.more === true) plans.set(id, plan);
-    return { ...decision, walked };
+    return { ...decision, scanned };
   };
 
-  function* begin(view: View) {
-    const found = new ServiceSurvey();
-    survey = found;
-    yield* eachInSteps(view.list('task'), (task) => found.note(task));
+  function* initialScan(view: View) {
+    const initialSurvey = new ServiceSurvey();
+    survey = initialSurvey;
+    yield* eachInSteps(view.list('task'), (task) => initialSurvey.record(task));
     yield* eachInSteps(view.list('service'), (service) => {
       if (!isReplicated(service)) return;
-      if (!found.isAtRest(service)) services.mark(service.ID);
-      else if (isLarge(service)) books.set(service.ID, new SlotBook([], found.liveSlots(service.ID)));
+      if (!initialSurvey.isConverged(service)) services.mark(service.ID);
+      else if (isLarge(service)) slotIndexes.set(service.ID, new SlotIndex([], initialSurvey.liveSlots(service.ID)));
     });
-    // Those that went away while nobody led.
-    yield* eachInSteps(found.services(), (id) => {
+    // Find services that were deleted while there was no leader.
+    yield* eachInSteps(initialSurvey.services(), (id) => {
       if (view.get('service', id) === undefined) services.mark(id);
     });
     survey = undefined;
@@ -104,9 +107,9 @@ export function replicateLoop(): Loop {
     keys: services,
     start(view) {
       plans.clear();
-      books.clear();
+      slotIndexes.clear();
       survey = undefined;
-      return begin(view);
+      return initialScan(view);
     },
     mark: markChanged,
     decide,

@@ -1,72 +1,77 @@
 import type { Service, ServiceId, Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { resultOf } from '../restart/index.ts';
+import { finalTask } from '../restart/index.ts';
 import { OffsetSet } from '../runtime/offset-set.ts';
 import { eachInSteps } from '../runtime/steps.ts';
 import { isLive } from '../tasks/index.ts';
 
 /**
- * Which slots of a replicated service are occupied: read once, then known from what is told of its tasks. Only slots without live task
- * are looked at again, for a new spec may fill them. A bit a slot, and some 30 bytes for each without live task.
+ * Tracks the occupied slots of a replicated service. It is loaded once and then updated from task changes.
+ *
+ * Only slots without a live task are read again, because a new spec may refill them. Uses one bit per slot, plus about
+ * 30 bytes per slot without a live task.
  */
-export class SlotBook {
-  /** Slots that have a live task, or keep what became of their last one. */
+export class SlotIndex {
+  /** Slots that have a live task, or a final task that must not be replaced. */
   readonly occupied = new OffsetSet();
-  readonly #unread: number[];
-  /** Slots known to have had a live task when the book was begun; each is taken over once. */
+  readonly #unloaded: number[];
+  /** Slots known to have had a live task when the index was created. Each is consumed once. */
   readonly #live: Iterator<number>;
-  /** Slots that have no live task, or were told to have lost one. */
-  readonly #open = new Set<number>();
+  /** Slots that have no live task, or that lost one. */
+  readonly #withoutLiveTask = new Set<number>();
 
-  /** `slots` are those in which the service has tasks, as far as they are not `live`. */
+  /** `slots` lists the slots in which the service has tasks, except for those in `live`. */
   constructor(slots: Iterable<number>, live: Iterable<number> = []) {
-    this.#unread = [...slots];
+    this.#unloaded = [...slots];
     this.#live = live[Symbol.iterator]();
   }
 
-  /** Takes a change of one of the service's tasks, which may be told twice. */
-  note(before: Task | undefined, after: Task | undefined): void {
+  /** Records a change to one of the service's tasks. A change may be delivered twice. */
+  update(before: Task | undefined, after: Task | undefined): void {
     const slot = (after ?? before)?.Slot ?? 0;
     if (after !== undefined && isLive(after)) {
       this.occupied.add(slot);
-      this.#open.delete(slot);
-    } else if (before === undefined || isLive(before)) this.#open.add(slot);
+      this.#withoutLiveTask.delete(slot);
+    } else if (before === undefined || isLive(before)) this.#withoutLiveTask.add(slot);
   }
 
-  /** Looks at the slots that are not known, a few dozen a step. Returns those in which there is only history, to be removed. */
-  *read(reader: Reader, service: Service): Generator<undefined, number[]> {
-    yield* eachInSteps(rest(this.#live), (slot) => this.occupied.add(slot));
-    yield* eachInSteps(taken(this.#unread), (slot) => {
+  /** Reads the slots whose state is unknown, in steps. Returns the unoccupied slots whose history must be removed. */
+  *refresh(reader: SlotReader, service: Service): Generator<undefined, number[]> {
+    yield* eachInSteps(remaining(this.#live), (slot) => this.occupied.add(slot));
+    yield* eachInSteps(drain(this.#unloaded), (slot) => {
       if (reader.tasksOf(slot).some(isLive)) this.occupied.add(slot);
-      else this.#open.add(slot);
+      else this.#withoutLiveTask.add(slot);
     });
-    const past: number[] = [];
-    yield* eachInSteps(this.#open, (slot) => {
+    const obsolete: number[] = [];
+    yield* eachInSteps(this.#withoutLiveTask, (slot) => {
       const tasks = reader.tasksOf(slot);
       const hasLive = tasks.some(isLive);
-      if (hasLive || tasks.length === 0) this.#open.delete(slot);
-      if (hasLive || resultOf(reader.view, service, tasks) !== undefined) this.occupied.add(slot);
+      if (hasLive || tasks.length === 0) this.#withoutLiveTask.delete(slot);
+      if (hasLive || finalTask(reader.view, service, tasks) !== undefined) this.occupied.add(slot);
       else this.occupied.delete(slot);
-      if (!this.occupied.has(slot) && tasks.some(({ DesiredState }) => DesiredState !== 'remove')) past.push(slot);
+      if (!this.occupied.has(slot) && tasks.some(({ DesiredState }) => DesiredState !== 'remove')) obsolete.push(slot);
     });
-    return past;
+    return obsolete;
   }
 }
 
-/** What an iterator has left, also when whoever asked before did not come to the end. */
-function* rest<T>(left: Iterator<T>): Iterable<T> {
-  for (let next = left.next(); next.done !== true; next = left.next()) yield next.value;
+/** Yields the remaining items of an iterator, and leaves it open if the consumer stops early. */
+function* remaining<T>(iterator: Iterator<T>): Iterable<T> {
+  for (let next = iterator.next(); next.done !== true; next = iterator.next()) yield next.value;
 }
 
-function* taken<T>(list: T[]): Iterable<T> {
-  for (let one = list.pop(); one !== undefined; one = list.pop()) yield one;
+function* drain<T>(list: T[]): Iterable<T> {
+  for (let item = list.pop(); item !== undefined; item = list.pop()) yield item;
 }
 
-/** Reads the slots of a service over several acts, in each on the view that there is then, and counts what it looks at. */
-export class Reader {
+/**
+ * Reads the slots of a service across several passes, using the current view of each pass, and counts the objects
+ * scanned.
+ */
+export class SlotReader {
   view: View;
-  /** Tasks and slots that were looked at: what it took. */
-  looked = 0;
+  /** Number of tasks and slots scanned. */
+  scanned = 0;
   readonly #service: ServiceId;
 
   constructor(view: View, service: ServiceId) {
@@ -74,10 +79,10 @@ export class Reader {
     this.#service = service;
   }
 
-  /** The tasks of a slot, live and history. */
+  /** Returns all tasks of a slot, including history. */
   tasksOf(slot: number): readonly Task[] {
     const tasks = [...this.view.tasksOfSlot(this.#service, slot)];
-    this.looked += Math.max(1, tasks.length);
+    this.scanned += Math.max(1, tasks.length);
     return tasks;
   }
 }

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { toReplicas, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
 import { encodeTransaction } from '../../store/index.ts';
-import { MAX_CHANGES_PER_ACT } from '../runtime/worklist.ts';
+import { MAX_CHANGES_PER_PASS } from '../runtime/worklist.ts';
 
-test('a new service has its tasks created and placed in one log entry', () => {
+test('creates and assigns the tasks of a new service in one Raft entry', () => {
   const world = new World();
   world.addNodes(2);
   const { ID } = world.createService(web(3));
@@ -18,7 +18,7 @@ test('a new service has its tasks created and placed in one log entry', () => {
   ]);
 });
 
-test('more replicas take the lowest free slots', () => {
+test('scales up into the lowest free slots', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(2));
@@ -34,19 +34,19 @@ test('more replicas take the lowest free slots', () => {
   ]);
 });
 
-test('however many replicas are asked for, one act creates no more than it may', () => {
+test('limits the tasks created per pass, whatever the replica count', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(2));
   world.settle();
   world.updateService(ID, toReplicas(Number.MAX_SAFE_INTEGER));
   const created = world.decide().flatMap(({ changes }) => changes);
-  expect(created).toHaveLength(MAX_CHANGES_PER_ACT);
+  expect(created).toHaveLength(MAX_CHANGES_PER_PASS);
   const slots = created.map((change) => (change.kind === 'put' && change.table === 'task' ? change.object.Slot : 0));
-  expect([slots[0], slots.at(-1)]).toEqual([3, MAX_CHANGES_PER_ACT + 2]);
+  expect([slots[0], slots.at(-1)]).toEqual([3, MAX_CHANGES_PER_PASS + 2]);
 });
 
-test('fewer replicas leave one a node, and the removed tasks vanish once they stopped', () => {
+test('scales down to one task per node and deletes the removed tasks after they stop', () => {
   const world = new World();
   world.addNodes(2);
   const { ID } = world.createService(web(5));
@@ -58,13 +58,13 @@ test('fewer replicas leave one a node, and the removed tasks vanish once they st
   expect(world.service(ID).UpdateStatus).toBeUndefined();
 });
 
-test('what does not run is given up before what runs', () => {
+test('scales down tasks that are not running first', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(3));
   world.run(5);
   const [first] = world.running(ID);
-  if (first !== undefined) world.agents.end(first, 1);
+  if (first !== undefined) world.agents.exit(first, 1);
   world.settle();
   world.updateService(ID, toReplicas(2));
   world.run(10);
@@ -74,7 +74,7 @@ test('what does not run is given up before what runs', () => {
   ]);
 });
 
-test('tasks of a removed service are stopped and deleted', () => {
+test('stops and deletes the tasks of a removed service', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(2));
@@ -92,7 +92,7 @@ test('tasks of a removed service are stopped and deleted', () => {
   ]);
 });
 
-test('a new leader takes down the tasks of a service that went while nobody led', () => {
+test('a new leader removes the tasks of a service that was deleted while there was no leader', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(2));
@@ -103,7 +103,7 @@ test('a new leader takes down the tasks of a service that went while nobody led'
   expect(world.tasks(ID)).toEqual([]);
 });
 
-test('a task object that vanishes is made anew', () => {
+test('recreates a deleted task', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(2));
@@ -114,17 +114,17 @@ test('a task object that vanishes is made anew', () => {
   expect(world.running(ID).map(({ Slot }) => Slot)).toEqual([1, 2]);
 });
 
-test('thousands of tasks come and go in acts of bounded size, and the number is right at the end', () => {
+test('scales to more than a thousand tasks and back in passes of bounded size', () => {
   const world = new World();
   world.addNodes(3, { cpus: 1_000, memoryMiB: 1_000_000 });
   const { ID } = world.createService(web(0));
   const sizes: number[] = [];
   const scale = (replicas: number) => {
     world.updateService(ID, toReplicas(replicas));
-    for (let quiet = 0; quiet < 2; ) {
+    for (let idlePasses = 0; idlePasses < 2; ) {
       const decided = world.decide();
       sizes.push(decided.reduce((sum, { changes }) => sum + changes.length, 0));
-      quiet = decided.length === 0 ? quiet + 1 : 0;
+      idlePasses = decided.length === 0 ? idlePasses + 1 : 0;
       world.apply(decided);
     }
   };
@@ -135,15 +135,15 @@ test('thousands of tasks come and go in acts of bounded size, and the number is 
   world.removeService(ID);
   world.run(20);
   expect(world.tasks(ID)).toEqual([]);
-  expect(Math.max(...sizes)).toBeLessThanOrEqual(2 * MAX_CHANGES_PER_ACT);
+  expect(Math.max(...sizes)).toBeLessThanOrEqual(2 * MAX_CHANGES_PER_PASS);
 });
 
-test('tasks with addresses in many networks are created in parts that the log can hold', () => {
+test('creates tasks with many networks in batches that fit in a Raft entry', () => {
   const world = new World(1, { isBare: true });
   world.addNode({ cpus: 1_000, memoryMiB: 1_000_000 });
-  const Networks = Array.from({ length: 150 }, (_, at) => {
-    const IPAM = { Config: [{ Subnet: `10.${at}.0.0/16` }] };
-    return { Target: world.createNetwork({ Name: `net${at}`, IPAM }).ID };
+  const Networks = Array.from({ length: 150 }, (_, index) => {
+    const IPAM = { Config: [{ Subnet: `10.${index}.0.0/16` }] };
+    return { Target: world.createNetwork({ Name: `net${index}`, IPAM }).ID };
   });
   world.settle();
   const { ID } = world.createService(web(200, { TaskTemplate: { Networks } }));
@@ -154,21 +154,21 @@ test('tasks with addresses in many networks are created in parts that the log ca
   expect(world.live(ID).filter(({ Status }) => Status.State === 'assigned')).toHaveLength(200);
 });
 
-test('a plan that takes several acts gives way to a newer wish', () => {
+test('abandons a multi-pass plan when the replica count changes', () => {
   const world = new World();
   world.addNode({ cpus: 10_000, memoryMiB: 10_000_000 });
   const { ID } = world.createService(web(1_500));
   world.settle();
   world.updateService(ID, toReplicas(0));
   world.apply(world.decide());
-  const left = world.live(ID).length;
-  expect(left).toBeGreaterThan(0);
+  const remaining = world.live(ID).length;
+  expect(remaining).toBeGreaterThan(0);
   world.updateService(ID, toReplicas(1_400));
   world.settle();
   expect(world.live(ID)).toHaveLength(1_400);
 });
 
-test('a slot that is given up goes with the task that it has by then', () => {
+test('removes the current task of a surplus slot, even if it was replaced after planning', () => {
   const world = new World(1, { isBare: true });
   const nodes = world.addNodes(3, { cpus: 10_000, memoryMiB: 10_000_000 });
   const { ID } = world.createService(web(1_200));

@@ -2,45 +2,51 @@ import type { NodeId } from '../../model/index.ts';
 import type { OffsetSet } from '../runtime/offset-set.ts';
 import { eachInSteps } from '../runtime/steps.ts';
 import { isLive } from '../tasks/index.ts';
-import type { Reader } from './occupied-slots.ts';
+import type { SlotReader } from './occupied-slots.ts';
 
-interface Copy {
+interface Replica {
   readonly slot: number;
-  /** Where the slot's one live task is; none while it is not placed, or being replaced. */
+  /** The node of the slot's only live task. Undefined if the task is unassigned or being replaced. */
   readonly nodeId: NodeId | undefined;
 }
 
 /**
- * The `surplus` slots to give up, the first to go last, in Swarm's order: what is not placed or being replaced, then from the nodes with
- * most copies, there what is not running first, then the highest numbers. So one replica a node stays as long as possible. It reads
- * all slots, a few dozen a step.
+ * Chooses `surplus` slots to remove and returns them in reverse order of removal. Reads all slots, in steps.
+ *
+ * The order is SwarmKit's: slots that are unassigned or being replaced, then slots on the nodes with the most replicas.
+ * Within a node, tasks that are not running go first, then the highest slot numbers. This keeps one replica per node
+ * for as long as possible.
  */
-export function* surplusSlots(reader: Reader, occupied: OffsetSet, surplus: number): Generator<undefined, number[]> {
-  const running: Copy[] = [];
-  const others: Copy[] = [];
+export function* surplusSlots(
+  reader: SlotReader,
+  occupied: OffsetSet,
+  surplus: number,
+): Generator<undefined, number[]> {
+  const running: Replica[] = [];
+  const others: Replica[] = [];
   yield* eachInSteps(occupied.values(), (slot) => {
-    const [only, ...more] = reader.tasksOf(slot).filter(isLive);
-    const runs = [only, ...more].some((task) => task?.Status.State === 'running');
-    (runs ? running : others).push({ slot, nodeId: more.length === 0 ? only?.NodeID : undefined });
+    const [only, ...additional] = reader.tasksOf(slot).filter(isLive);
+    const isRunning = [only, ...additional].some((task) => task?.Status.State === 'running');
+    (isRunning ? running : others).push({ slot, nodeId: additional.length === 0 ? only?.NodeID : undefined });
   });
-  const unplaced: number[] = [];
-  /** Slots by how many copies their node has that come before them. */
+  const unassigned: number[] = [];
+  /** Slots grouped by the number of replicas that precede them on their node. */
   const ranks: number[][] = [];
-  const copies = new Map<NodeId, number>();
+  const replicasByNode = new Map<NodeId, number>();
   yield* eachInSteps([...running, ...others], ({ slot, nodeId }) => {
-    reader.looked++;
+    reader.scanned++;
     if (nodeId === undefined) {
-      unplaced.push(slot);
+      unassigned.push(slot);
       return;
     }
-    const before = copies.get(nodeId) ?? 0;
-    copies.set(nodeId, before + 1);
+    const before = replicasByNode.get(nodeId) ?? 0;
+    replicasByNode.set(nodeId, before + 1);
     const rank = ranks[before];
     if (rank === undefined) ranks[before] = [slot];
     else rank.push(slot);
   });
-  const given: number[] = [];
-  for (const rank of [unplaced, ...ranks.reverse()])
-    while (rank.length > 0 && given.length < surplus) given.push(rank.pop() ?? 0);
-  return given.reverse();
+  const selected: number[] = [];
+  for (const rank of [unassigned, ...ranks.reverse()])
+    while (rank.length > 0 && selected.length < surplus) selected.push(rank.pop() ?? 0);
+  return selected.reverse();
 }

@@ -8,131 +8,150 @@ import {
   type Task,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
-import { staysUntil } from '../eviction-pause/index.ts';
+import { evictionTime } from '../eviction-pause/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, settled } from '../runtime/worklist.ts';
 import {
+  canMigrateStartFirst,
+  checkStartDelay,
   constraintsOf,
   createTask,
-  desire,
-  type Hold,
-  holdFor,
-  holdOver,
-  isLeaving,
+  desiredStateAfterStart,
+  isInCurrentIteration,
   isLive,
-  isOfRun,
-  mayLeaveLater,
+  isMigrating,
   newestOf,
   nodeUnchanged,
-  placeOf,
-  provided,
   put,
   replaceTask,
+  type StartDelay,
+  slotRefOf,
   specUnchanged,
-  startedState,
+  startDelayFor,
   stopTask,
-  tasksOfPlace,
+  tasksInSlot,
   taskUnchanged,
+  withDesiredState,
+  withPrecondition,
 } from '../tasks/index.ts';
-import { decideLeaving, decideStaying, hasSuccessor } from './migration.ts';
-import { completionOf, specOf, wantsRestart } from './policy.ts';
-
-/** Least delay after the second rejection in a row, ms: a person does not notice it, the log does. */
-const REJECTED_AGAIN_DELAY_MS = 1_000;
+import { decideCanceledMigration, decideMigration, hasSuccessor } from './migration.ts';
+import { findCompletion, shouldRestart, taskSpec } from './policy.ts';
 
 /**
- * What becomes of one task that is wanted: replaced when it ended or its node is gone, down or drained; started when its hold is
- * over. One on a drained node may run on until its replacement does. The order to stop the old one and its replacement are one
- * transaction, so that a slot is never left empty or doubled.
+ * Minimum restart delay after two consecutive rejections, in milliseconds. Users do not notice it, but it protects the
+ * Raft log.
+ */
+const REJECTION_BACKOFF_MS = 1_000;
+
+/**
+ * Reconciles one live task. It is replaced if it has terminated or its node is deleted, down or drained, and it is
+ * started when its start delay ends. A task on a drained node may keep running until its replacement does.
+ *
+ * The shutdown and the replacement share one transaction, so a slot is never left empty or duplicated.
  */
 export function decideRestart(view: View, task: Task, context: LoopContext): Decision {
   const service = view.get('service', task.ServiceID);
-  // The tasks of a job's earlier runs are the job's to remove.
-  if (service === undefined || !isLive(task) || !isOfRun(service, task)) return settled;
+  // The job loop removes the tasks of earlier runs.
+  if (service === undefined || !isLive(task) || !isInCurrentIteration(service, task)) return settled;
   const node = task.NodeID === undefined ? undefined : view.get('node', task.NodeID);
-  const ended = isTerminal(task.Status.State);
-  const lostNode = task.NodeID !== undefined && isLost(node);
-  if (!ended && !lostNode && isLeaving(task)) return decideStaying(view, service, task, context);
-  if (!ended && !lostNode) return startHeld(view, service, task, context);
+  const isTerminated = isTerminal(task.Status.State);
+  const lostNode = task.NodeID !== undefined && isInvalidNode(node);
+  if (!isTerminated && !lostNode && isMigrating(task)) return decideCanceledMigration(view, service, task, context);
+  if (!isTerminated && !lostNode) return startDelayedTask(view, service, task, context);
   const isDown = node?.Status.State === 'down';
-  const staysOn = node === undefined ? 0 : staysUntil(view, service, node, task);
-  if (context.now < staysOn) return { transactions: [], again: staysOn };
-  if (!isDown && mayLeaveLater(service, task, node))
-    return decideLeaving(view, service, task, context) ?? decideGone(view, service, task, context);
-  const decision = decideGone(view, service, task, context);
-  if (!isDown || ended || !(isLeaving(task) || mayLeaveLater(service, task, node))) return decision;
-  // Back in the moment in which this was decided, the node still runs the task: then that stops once it is replaced.
-  const transactions = decision.transactions.map((transaction) => provided(transaction, nodeUnchanged(node)));
+  const evictAt = node === undefined ? 0 : evictionTime(view, service, node, task);
+  if (context.now < evictAt) return { transactions: [], recheckAt: evictAt };
+  if (!isDown && canMigrateStartFirst(service, task, node))
+    return decideMigration(view, service, task, context) ?? decideReplacement(view, service, task, context);
+  const decision = decideReplacement(view, service, task, context);
+  if (!isDown || isTerminated || !(isMigrating(task) || canMigrateStartFirst(service, task, node))) return decision;
+  // If the node returns before this commits, it still runs the task, which must then stop only after its replacement
+  // runs.
+  const transactions = decision.transactions.map((transaction) => withPrecondition(transaction, nodeUnchanged(node)));
   return { ...decision, transactions };
 }
 
-/** What follows a task that ended or can't stay where it is. */
-function decideGone(view: View, service: Service, task: Task, context: LoopContext): Decision {
+/** Decides whether to replace a task that has terminated or must leave its node. */
+function decideReplacement(view: View, service: Service, task: Task, context: LoopContext): Decision {
   const node = task.NodeID === undefined ? undefined : view.get('node', task.NodeID);
-  const ended = isTerminal(task.Status.State);
-  if (placeOf(task).kind === 'node' && !mayRunGlobal(service, node))
+  const isTerminated = isTerminal(task.Status.State);
+  if (slotRefOf(task).kind === 'node' && !mayRunGlobal(service, node))
     return { transactions: stopTask(task, 'shutdown') };
-  // A replacement that failed while it was held is followed no sooner than it would have started: no tight loop of bad pulls.
-  const heldUntil = task.DesiredState === 'ready' ? task.Internal.StartAt : undefined;
-  if (ended && heldUntil !== undefined && context.now < heldUntil) return { transactions: [], again: heldUntil };
-  if (hasSuccessor(view, task) || !wantsRestart(view, service, task))
+  // If a replacement fails during its start delay, wait out the delay. This prevents a tight loop of failing image
+  // pulls.
+  const delayedUntil = task.DesiredState === 'ready' ? task.Internal.StartAt : undefined;
+  if (isTerminated && delayedUntil !== undefined && context.now < delayedUntil)
+    return { transactions: [], recheckAt: delayedUntil };
+  if (hasSuccessor(view, task) || !shouldRestart(view, service, task))
     return { transactions: stopTask(task, 'shutdown') };
   return { transactions: [replace(view, service, task, node, context)] };
 }
 
-/** Swarm's invalid node: deleted, down or drained. */
-export function isLost(node: Node | undefined): boolean {
+/** Returns whether a node is deleted, down or drained. SwarmKit calls this an invalid node. */
+export function isInvalidNode(node: Node | undefined): boolean {
   return node === undefined || node.Status.State === 'down' || node.Spec.Availability === 'drain';
 }
 
 function replace(view: View, service: Service, task: Task, node: Node | undefined, context: LoopContext): Transaction {
   const drained = node?.Spec.Availability === 'drain';
-  const delayMs = drained ? 0 : Math.max(restartPolicy(specOf(view, service, task)).delayMs, breathMs(view, task));
-  const hold = notBefore(holdFor(view, task, context.now, delayMs), task, context);
+  const delayMs = drained
+    ? 0
+    : Math.max(restartPolicy(taskSpec(view, service, task)).delayMs, rejectionBackoffMs(view, task));
+  const delay = inheritStartDelay(startDelayFor(view, task, context.now, delayMs), task, context);
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
-    changes: [put(desire(task, 'shutdown')), createTask(service, { place: placeOf(task), hold }, context)],
+    changes: [
+      put(withDesiredState(task, 'shutdown')),
+      createTask(service, { slotRef: slotRefOf(task), startDelay: delay }, context),
+    ],
   };
 }
 
-/** Without a delay of its own, a slot whose task was turned down twice in a row would fill the log at the speed of its node. */
-function breathMs(view: View, task: Task): number {
+/**
+ * Returns a minimum delay for a slot whose task was rejected twice in a row. Without a restart delay, the slot would
+ * otherwise fill the Raft log as fast as its node can reject tasks.
+ */
+function rejectionBackoffMs(view: View, task: Task): number {
   if (task.Status.State !== 'rejected') return 0;
-  const before = newestOf(tasksOfPlace(view, task.ServiceID, placeOf(task)).filter(({ ID }) => ID !== task.ID));
-  return before?.Status.State === 'rejected' ? REJECTED_AGAIN_DELAY_MS : 0;
+  const before = newestOf(tasksInSlot(view, task.ServiceID, slotRefOf(task)).filter(({ ID }) => ID !== task.ID));
+  return before?.Status.State === 'rejected' ? REJECTION_BACKOFF_MS : 0;
 }
 
-/** A held task's delay goes on in its replacement. */
-function notBefore(hold: Hold | undefined, task: Task, { now }: LoopContext): Hold | undefined {
+/** Carries a task's remaining start delay over to its replacement. */
+function inheritStartDelay(delay: StartDelay | undefined, task: Task, { now }: LoopContext): StartDelay | undefined {
   const startAt = task.DesiredState === 'ready' ? task.Internal.StartAt : undefined;
-  if (startAt === undefined || startAt <= Math.max(now, hold?.startAt ?? now)) return hold;
-  return { ...hold, startAt };
+  if (startAt === undefined || startAt <= Math.max(now, delay?.startAt ?? now)) return delay;
+  return { ...delay, startAt };
 }
 
-/** Whether a task that this one was to repeat came to its end after all, when it had been told to stop already: a job counts it. */
-function isDoneBefore(view: View, service: Service, task: Task): boolean {
-  return isJob(service.Spec) && completionOf(service, tasksOfPlace(view, service.ID, placeOf(task))) !== undefined;
+/** Returns whether an earlier job task in this slot completed after it was asked to stop. That completion counts. */
+function isAlreadyCompleted(view: View, service: Service, task: Task): boolean {
+  return isJob(service.Spec) && findCompletion(service, tasksInSlot(view, service.ID, slotRefOf(task))) !== undefined;
 }
 
-function startHeld(view: View, service: Service, task: Task, { now }: LoopContext): Decision {
+function startDelayedTask(view: View, service: Service, task: Task, { now }: LoopContext): Decision {
   if (task.DesiredState !== 'ready') return settled;
-  const over = holdOver(view, task, now);
-  if (!over.due) return { transactions: [], again: over.until };
-  if (isDoneBefore(view, service, task)) return { transactions: stopTask(task, 'shutdown') };
-  const start = replaceTask(task, desire(task, startedState(service)));
-  const { lost } = over;
-  if (lost === undefined) return { transactions: [start] };
-  // Back in the moment in which this was decided, the node still runs the task before: that one's end is waited for then.
-  return { transactions: [provided(start, nodeUnchanged(lost))] };
+  const delayState = checkStartDelay(view, task, now);
+  if (!delayState.due) return { transactions: [], recheckAt: delayState.until };
+  if (isAlreadyCompleted(view, service, task)) return { transactions: stopTask(task, 'shutdown') };
+  const start = replaceTask(task, withDesiredState(task, desiredStateAfterStart(service)));
+  const { downNode } = delayState;
+  if (downNode === undefined) return { transactions: [start] };
+  // If the node returns before this commits, it still runs the previous task, and the new one must wait for that to
+  // stop.
+  return { transactions: [withPrecondition(start, nodeUnchanged(downNode))] };
 }
 
-/** Whether a global service belongs on this node: it is there, up, not drained, and meets the constraints. A paused one keeps its task. */
-export function belongsOn(service: Service, node: Node): boolean {
+/**
+ * Returns whether a node is eligible for a global service: it is up, is not drained and meets the constraints. A paused
+ * node is eligible, so it keeps its task.
+ */
+export function isEligibleForGlobal(service: Service, node: Node): boolean {
   if (node.Status.State === 'down' || node.Spec.Availability === 'drain') return false;
   return matchesConstraints(constraintsOf(service.Spec.TaskTemplate), node);
 }
 
-/** Whether a global service may begin a task on this node. */
+/** Returns whether a global service may start a new task on this node. */
 export function mayRunGlobal(service: Service, node: Node | undefined): boolean {
-  return node !== undefined && node.Spec.Availability !== 'pause' && belongsOn(service, node);
+  return node !== undefined && node.Spec.Availability !== 'pause' && isEligibleForGlobal(service, node);
 }

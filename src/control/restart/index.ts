@@ -1,8 +1,18 @@
 /**
- * Restarts: what follows a task that ended or whose node is lost, by its restart policy, and the end of holds.
- * - At most one replacement a task, made in the same transaction that gives up the old one.
- * - All that a decision needs (attempts, deadlines) is in the store.
+ * The restart supervisor replaces tasks that have terminated or lost their node, according to their restart policy, and
+ * starts tasks whose start delay has ended.
+ *
+ * - A task gets at most one replacement, created in the transaction that shuts it down.
+ * - All state that a decision needs, such as attempts and deadlines, is in the store.
  */
-export { belongsOn, decideRestart, isLost, mayRunGlobal } from './decide.ts';
+export { decideRestart, isEligibleForGlobal, isInvalidNode, mayRunGlobal } from './decide.ts';
 export { restartLoop } from './loop.ts';
-export { completionOf, countedAttempts, isResult, lastOf, resultOf, specOf, wantsRestart } from './policy.ts';
+export {
+  countedAttempts,
+  finalTask,
+  findCompletion,
+  isFinalTask,
+  lastTask,
+  shouldRestart,
+  taskSpec,
+} from './policy.ts';

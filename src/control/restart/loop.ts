@@ -11,105 +11,106 @@ import {
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
-import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled, Worklist } from '../runtime/worklist.ts';
+import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled, Worklist } from '../runtime/worklist.ts';
 import {
-  isAliveAgain,
-  isLeaving,
+  isFinished,
   isLive,
-  isOrderLost,
-  isOver,
-  observe,
+  isMigrating,
+  isShutdownReverted,
+  isTerminationReverted,
   replaceTask,
   type SlotKey,
   slotKeyOf,
+  withObservedStatus,
 } from '../tasks/index.ts';
-import { decideRestart, isLost } from './decide.ts';
+import { decideRestart, isInvalidNode } from './decide.ts';
 
 /**
- * Follows up on tasks that ended or lost their node, and starts held ones. Deadlines stand on the tasks themselves (`StartAt`,
- * `StartBy`), so a new leader goes on with the remaining time.
+ * Creates the loop that replaces tasks that have terminated or lost their node, and starts delayed tasks. Deadlines are
+ * stored on the tasks (`StartAt`, `StartBy`), so a new leader continues with the remaining time.
  */
 export function restartLoop(): Loop {
   const tasks = new Worklist<TaskId>('restart');
-  /** Tasks whose end others may wait for. */
-  const ended = new Worklist<TaskId>('restart');
+  /** Stopped tasks that other tasks may be waiting for. */
+  const stopped = new Worklist<TaskId>('restart');
   const nodes = new Worklist<NodeId>('restart');
-  /** Services that wait for their unreachable tasks less long than they did. */
-  const impatient = new Worklist<ServiceId>('restart');
-  /** Tasks that wait for another of their slot before they leave their drained node. */
-  const leaving = new Map<SlotKey, Task>();
+  /** Services whose unreachable timeout was shortened. */
+  const shortenedTimeouts = new Worklist<ServiceId>('restart');
+  /** Tasks on drained nodes that are waiting for their replacement to run. */
+  const migrating = new Map<SlotKey, Task>();
 
-  /** What happens in its slot, to its service or to its node is a leaving task's concern. */
-  const markLeaving = (changed: Changed) => {
+  /** Marks a migrating task when its slot, service or node changes. */
+  const markMigrating = (changed: Changed) => {
     if (changed.table === 'task') {
       const task = changed.after ?? changed.before;
       if (task === undefined) return;
       const key = slotKeyOf(task);
-      if (changed.after !== undefined && isLeaving(changed.after)) leaving.set(key, changed.after);
-      else if (leaving.get(key)?.ID === task.ID) leaving.delete(key);
-      const waiting = leaving.get(key);
+      if (changed.after !== undefined && isMigrating(changed.after)) migrating.set(key, changed.after);
+      else if (migrating.get(key)?.ID === task.ID) migrating.delete(key);
+      const waiting = migrating.get(key);
       if (waiting !== undefined) tasks.mark(waiting.ID);
     } else if (changed.table === 'service' || changed.table === 'node') {
-      for (const { ID, NodeID, ServiceID } of leaving.values())
+      for (const { ID, NodeID, ServiceID } of migrating.values())
         if (NodeID === changed.id || ServiceID === changed.id) tasks.mark(ID);
     }
   };
 
   const markTask = (task: Task) => {
     if (isLive(task) && (task.DesiredState === 'ready' || isTerminal(task.Status.State))) tasks.mark(task.ID);
-    if (isOver(task)) ended.mark(task.ID);
+    if (isFinished(task)) stopped.mark(task.ID);
   };
 
   const markChanged = (changed: Changed) => {
-    if (leaving.size > 0 || (changed.table === 'task' && changed.after?.Internal.LeaveBy !== undefined))
-      markLeaving(changed);
-    if (changed.table === 'node' && isLost(changed.after) && becameLost(changed.before, changed.after))
+    if (migrating.size > 0 || (changed.table === 'task' && changed.after?.Internal.LeaveBy !== undefined))
+      markMigrating(changed);
+    if (changed.table === 'node' && isInvalidNode(changed.after) && becameInvalid(changed.before, changed.after))
       nodes.mark(changed.id as NodeId);
-    if (changed.table === 'service' && losesPatience(changed.before, changed.after))
-      impatient.mark(changed.id as ServiceId);
+    if (changed.table === 'service' && isTimeoutShortened(changed.before, changed.after))
+      shortenedTimeouts.mark(changed.id as ServiceId);
     if (changed.table !== 'task') return;
-    if (changed.after === undefined) ended.mark(changed.id as TaskId);
+    if (changed.after === undefined) stopped.mark(changed.id as TaskId);
     else markTask(changed.after);
-    if (isOrderLost(changed.before, changed.after)) tasks.mark(changed.after.ID);
-    if (isAliveAgain(changed.before, changed.after) && changed.after.NodeID !== undefined)
+    if (isShutdownReverted(changed.before, changed.after)) tasks.mark(changed.after.ID);
+    if (isTerminationReverted(changed.before, changed.after) && changed.after.NodeID !== undefined)
       nodes.mark(changed.after.NodeID);
-    // A task that came to a node in the moment when the node was lost.
+    // The task may have been assigned just as its node was lost.
     if (changed.after?.NodeID !== undefined && changed.after.NodeID !== changed.before?.NodeID)
       tasks.mark(changed.after.ID);
   };
 
-  const followUp = (view: View, id: TaskId): Decision => {
+  const wakeDependents = (view: View, id: TaskId): Decision => {
     for (const waiting of view.find('task', 'startAfter', id))
       if (waiting.DesiredState === 'ready') tasks.mark(waiting.ID);
     return settled;
   };
 
   const markUnreachable = (view: View, id: ServiceId): Decision => {
-    let walked = 0;
+    let scanned = 0;
     for (const task of view.tasksOfService(id)) {
-      walked++;
-      if (isLive(task) && task.NodeID !== undefined && isLost(view.get('node', task.NodeID))) tasks.mark(task.ID);
+      scanned++;
+      if (isLive(task) && task.NodeID !== undefined && isInvalidNode(view.get('node', task.NodeID)))
+        tasks.mark(task.ID);
     }
-    return { transactions: [], walked };
+    return { transactions: [], scanned };
   };
 
-  const loseNode = (view: View, id: NodeId, context: LoopContext): Decision => {
+  const decideInvalidNode = (view: View, id: NodeId, context: LoopContext): Decision => {
     const node = view.get('node', id);
-    if (!isLost(node)) return settled;
+    if (!isInvalidNode(node)) return settled;
     const orphaned: Transaction[] = [];
-    let walked = 0;
+    let scanned = 0;
     for (const task of view.tasksOfNode(id)) {
-      walked++;
-      // What is orphaned now is not looked at again by the act that follows.
-      if (orphaned.length >= MAX_CHANGES_PER_ACT) return { transactions: orphaned, more: true, walked };
+      scanned++;
+      // The next pass skips the tasks that are orphaned now.
+      if (orphaned.length >= MAX_CHANGES_PER_PASS) return { transactions: orphaned, more: true, scanned };
       if (node === undefined && !isTerminal(task.Status.State)) orphaned.push(orphan(task, context));
       if (isLive(task)) tasks.mark(task.ID);
-      else ended.mark(task.ID);
+      else stopped.mark(task.ID);
     }
-    return { transactions: orphaned, walked };
+    return { transactions: orphaned, scanned };
   };
 
-  /** Two decisions on one view about tasks of one slot may contradict each other: the second waits for what comes of the first. */
+  /** Decides at most one change per slot per pass, because two decisions based on the same view could conflict. */
   const decide = (view: View, id: TaskId, context: LoopContext, decided: Set<SlotKey>): Decision => {
     const task = view.get('task', id);
     if (task === undefined) return settled;
@@ -120,15 +121,15 @@ export function restartLoop(): Loop {
     return decision;
   };
 
-  function* begin(view: View) {
+  function* initialScan(view: View) {
     yield* eachInSteps(view.list('node'), (node) => {
-      if (isLost(node)) nodes.mark(node.ID);
+      if (isInvalidNode(node)) nodes.mark(node.ID);
     });
-    // Once a leadership, all tasks: those that ended, are held, or whose node is gone.
+    // Find the tasks that have terminated, are delayed, or whose node was deleted.
     yield* eachInSteps(view.list('task'), (task) => {
       if (isLive(task)) markTask(task);
-      if (isLeaving(task)) {
-        leaving.set(slotKeyOf(task), task);
+      if (isMigrating(task)) {
+        migrating.set(slotKeyOf(task), task);
         tasks.mark(task.ID);
       }
       if (task.NodeID !== undefined && view.get('node', task.NodeID) === undefined) nodes.mark(task.NodeID);
@@ -138,41 +139,41 @@ export function restartLoop(): Loop {
   return {
     name: 'restart',
     start(view) {
-      for (const list of [tasks, ended, nodes, impatient, leaving]) list.clear();
-      return begin(view);
+      for (const list of [tasks, stopped, nodes, shortenedTimeouts, migrating]) list.clear();
+      return initialScan(view);
     },
     mark(commit) {
       commit.changes.forEach(markChanged);
     },
-    act(view, context) {
+    reconcile(view, context) {
       const out: Transaction[] = [];
-      nodes.decide(context, out, (id) => loseNode(view, id, context));
+      nodes.decide(context, out, (id) => decideInvalidNode(view, id, context));
       if (out.length > 0) return out;
-      ended.decide(context, out, (id) => followUp(view, id));
-      impatient.decide(context, out, (id) => markUnreachable(view, id));
+      stopped.decide(context, out, (id) => wakeDependents(view, id));
+      shortenedTimeouts.decide(context, out, (id) => markUnreachable(view, id));
       const decided = new Set<SlotKey>();
       tasks.decide(context, out, (id) => decide(view, id, context, decided));
       return out;
     },
-    nextDeadline: () => earliest(...[tasks, ended, nodes, impatient].map((list) => list.nextDeadline())),
+    nextDeadline: () => earliest(...[tasks, stopped, nodes, shortenedTimeouts].map((list) => list.nextDeadline())),
   };
 }
 
-function losesPatience(before: Service | undefined, after: Service | undefined): boolean {
+function isTimeoutShortened(before: Service | undefined, after: Service | undefined): boolean {
   if (before === undefined || after === undefined || before.Spec.Labels === after.Spec.Labels) return false;
   return unreachableTimeoutMs(after.Spec) < unreachableTimeoutMs(before.Spec);
 }
 
-function becameLost(before: Node | undefined, after: Node | undefined): boolean {
+function becameInvalid(before: Node | undefined, after: Node | undefined): boolean {
   return (
-    !isLost(before) ||
+    !isInvalidNode(before) ||
     before?.Status.State !== after?.Status.State ||
     before?.Spec.Availability !== after?.Spec.Availability
   );
 }
 
-/** Nobody will ever report of it again. */
+/** Orphans a task whose node was deleted, because no agent will report its status again. */
 function orphan(task: Task, context: LoopContext): Transaction {
   const status = { State: 'orphaned', Message: 'Task belonged to a node that has been deleted' } as const;
-  return replaceTask(task, observe(task, status, context));
+  return replaceTask(task, withObservedStatus(task, status, context));
 }

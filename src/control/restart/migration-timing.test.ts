@@ -1,5 +1,10 @@
 import { expect, test } from 'vitest';
-import { handedOver, later, only, scene } from '../../../test/support/control/drain-scenario.ts';
+import {
+  drainScenario,
+  migrationTranscript,
+  only,
+  startFirstDrain,
+} from '../../../test/support/control/drain-scenario.ts';
 import { toImageWith, web } from '../../../test/support/control/specs.ts';
 import { assert } from '../../base/index.ts';
 
@@ -7,9 +12,9 @@ import { assert } from '../../base/index.ts';
 test.each([
   'with',
   'without',
-])('its node back in the moment it was lost, %s a replacement under way, it runs on', (has) => {
-  const { world, from } = scene(web(1, later()));
-  if (has === 'with') {
+])('keeps a draining task running if its down node returns before the decision commits, %s a replacement starting', (variant) => {
+  const { world, from } = drainScenario(web(1, startFirstDrain()));
+  if (variant === 'with') {
     world.setAvailability(from, 'drain');
     world.run(0.5);
   }
@@ -19,12 +24,12 @@ test.each([
   world.setState(from, 'ready');
   world.apply(decidedWhenLost);
   world.run(10);
-  expect(world.transcript()).toEqual(handedOver);
+  expect(world.transcript()).toEqual(migrationTranscript);
 });
 
 // Found by the simulator, seed 611.
-test('taken back while it was lost, and there again in that moment, its node keeps the task', () => {
-  const { world, ID, from } = scene(web(1, later()));
+test('keeps the task if its node is reactivated while down and returns before the decision commits', () => {
+  const { world, ID, from } = drainScenario(web(1, startFirstDrain()));
   world.setAvailability(from, 'drain');
   world.settle();
   world.setState(from, 'down');
@@ -44,14 +49,14 @@ test('taken back while it was lost, and there again in that moment, its node kee
 test.each([
   'drained',
   'lost',
-])('when the node of the replacement is %s as soon as that runs, one of the slot stays', (how) => {
-  const { world, ID, from } = scene(web(1, later()));
+])("keeps one task running if the replacement's node is %s as soon as the replacement runs", (how) => {
+  const { world, ID, from } = drainScenario(web(1, startFirstDrain()));
   const nodes = [...world.view.list('node'), world.addNode()].map((node) => node.ID);
   world.setAvailability(from, 'drain');
   world.run(0.9);
   world.clock.advance(200);
   const next = world.running(ID).find(({ NodeID }) => NodeID !== from)?.NodeID;
-  assert(next !== undefined, 'the replacement runs and nobody has acted on it');
+  assert(next !== undefined, 'the replacement must be running and not yet reconciled');
   if (how === 'drained') world.setAvailability(next, 'drain');
   else world.setState(next, 'down');
   const lost = how === 'lost' ? next : undefined;
@@ -63,9 +68,9 @@ test.each([
   expect(nodes.filter((id) => id !== from && id !== next)).toEqual([only(world.live(ID)).NodeID]);
 });
 
-test('a task whose slot was in another hand-over when its node was drained leaves when its time is over', () => {
-  const { world, ID, from } = scene(web(1, later({ Labels: { 'ruche.drain.timeout': '20s' } })));
-  world.agents.behave('web:2', { prepareMs: 1_000_000 });
+test('stops a drained task at the drain timeout even if its slot is in a start-first update', () => {
+  const { world, ID, from } = drainScenario(web(1, startFirstDrain({ Labels: { 'ruche.drain.timeout': '20s' } })));
+  world.agents.setBehavior('web:2', { prepareMs: 1_000_000 });
   world.updateService(ID, toImageWith('web:2', { Order: 'start-first' }));
   world.run(5);
   expect(world.live(ID)).toHaveLength(2);
@@ -78,13 +83,13 @@ test('a task whose slot was in another hand-over when its node was drained leave
   expect(world.transcript()).toEqual(['30 web.1.a desired shutdown', '31 web.1.a shutdown']);
 });
 
-test('when its node is taken back in the moment in which that of its replacement is lost, one of the slot stays', () => {
-  const { world, ID, from } = scene(web(1, later()));
+test("keeps one task if its node is reactivated just as the replacement's node is lost", () => {
+  const { world, ID, from } = drainScenario(web(1, startFirstDrain()));
   world.addNode();
   world.setAvailability(from, 'drain');
   world.run(0.5);
   const next = world.live(ID).find(({ NodeID }) => NodeID !== from)?.NodeID;
-  assert(next !== undefined, 'the replacement is on its way');
+  assert(next !== undefined, 'the replacement must be starting');
   world.setAvailability(from, 'active');
   world.setState(next, 'down');
   world.run(20);

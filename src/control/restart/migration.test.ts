@@ -1,49 +1,54 @@
 import { expect, test } from 'vitest';
-import { handedOver, later, only, scene } from '../../../test/support/control/drain-scenario.ts';
+import {
+  drainScenario,
+  migrationTranscript,
+  only,
+  startFirstDrain,
+} from '../../../test/support/control/drain-scenario.ts';
 import { toImage, toImageWith, toReplicas, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
 import type { Node, ServiceSpec } from '../../model/index.ts';
 
 test.each([
-  ['its label', web(1, later())],
-  ['the order of its updates', web(1, { UpdateConfig: { Order: 'start-first' } })],
-])('a task leaves a drained node once its replacement runs, by %s, and no roll-out is seen', (_by, spec) => {
-  const { world, ID, from } = scene(spec);
+  ['the drain order label', web(1, startFirstDrain())],
+  ['the update order', web(1, { UpdateConfig: { Order: 'start-first' } })],
+])('stops a drained task only after its replacement runs when %s is start-first, without an update status', (_name, spec) => {
+  const { world, ID, from } = drainScenario(spec);
   world.setAvailability(from, 'drain');
   world.run(10);
-  expect(world.transcript()).toEqual(handedOver);
+  expect(world.transcript()).toEqual(migrationTranscript);
   expect(world.service(ID).UpdateStatus).toBeUndefined();
 });
 
-test('the label speaks before the order of updates', () => {
+test('the drain order label overrides the update order', () => {
   const Labels = { 'ruche.drain.order': 'stop-first' };
-  const { world, from } = scene(web(1, { UpdateConfig: { Order: 'start-first' }, Labels }));
+  const { world, from } = drainScenario(web(1, { UpdateConfig: { Order: 'start-first' }, Labels }));
   world.setAvailability(from, 'drain');
   world.run(10);
   expect(world.transcript()[0]).toBe('5 web.1.a desired shutdown');
 });
 
-test('a new leader at each step changes nothing', () => {
-  const { world, from } = scene(web(1, later()));
+test('migrates the same way when the leader changes at every step', () => {
+  const { world, from } = drainScenario(web(1, startFirstDrain()));
   world.setAvailability(from, 'drain');
   for (let step = 0; step < 100; step++) {
     world.changeLeader();
     world.run(0.1);
   }
-  expect(world.transcript()).toEqual(handedOver);
+  expect(world.transcript()).toEqual(migrationTranscript);
 });
 
-test('while there is no place it runs on and says what it waits for; with one it goes on', () => {
+test('keeps the task running and reports why while its replacement is unschedulable, then migrates it', () => {
   const Resources = { Reservations: { NanoCPUs: 3e9 } };
-  const { world, ID, from, to } = scene(web(2, later({ TaskTemplate: { Resources } })));
+  const { world, ID, from, to } = drainScenario(web(2, startFirstDrain({ TaskTemplate: { Resources } })));
   world.setAvailability(from, 'drain');
   world.run(60);
   const old = only(world.running(ID).filter(({ NodeID }) => NodeID === from));
   const waiting = only(world.live(ID).filter(({ NodeID }) => NodeID === undefined));
   expect(old.Status).toMatchObject({
     State: 'running',
-    Message: 'draining: stops once its replacement runs',
-    Err: `drain waits: task ${waiting.ID}: ${waiting.Status.Err}`,
+    Message: 'draining: stopping once the replacement task is running',
+    Err: `drain is blocked: task ${waiting.ID}: ${waiting.Status.Err}`,
   });
   expect(waiting.Status.Err).toContain('insufficient resources on 1 node');
   expect(old.Internal.AppliedAt).toBe(world.tasks(ID)[0]?.Internal.AppliedAt);
@@ -55,12 +60,12 @@ test('while there is no place it runs on and says what it waits for; with one it
 });
 
 test.each([
-  ['ten minutes', later(), 605],
-  ['as long as its label says', later({ Labels: { 'ruche.drain.timeout': '20s' } }), 25],
-  ['not at all, if that is the label', later({ Labels: { 'ruche.drain.timeout': '0' } }), 5],
-])('it waits %s', (_long, more, end) => {
-  const { world, ID, from } = scene(
-    web(2, { ...more, TaskTemplate: { Resources: { Reservations: { NanoCPUs: 3e9 } } } }),
+  ['ten minutes by default', startFirstDrain(), 605],
+  ['for the duration in the label', startFirstDrain({ Labels: { 'ruche.drain.timeout': '20s' } }), 25],
+  ['no time if the label is 0', startFirstDrain({ Labels: { 'ruche.drain.timeout': '0' } }), 5],
+])('a drain waits %s', (_name, overrides, end) => {
+  const { world, ID, from } = drainScenario(
+    web(2, { ...overrides, TaskTemplate: { Resources: { Reservations: { NanoCPUs: 3e9 } } } }),
   );
   world.setAvailability(from, 'drain');
   for (let second = 5; second < end - 1; second++) {
@@ -78,17 +83,17 @@ test.each([
 
 const pinned: ReadonlyArray<readonly [string, (node: Node) => Partial<ServiceSpec>]> = [
   [
-    'a fixed port of its host',
+    'a fixed host port',
     () => ({ EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' }] } }),
   ],
-  ['its node by id', ({ ID }) => ({ TaskTemplate: { Placement: { Constraints: [`node.id == ${ID}`] } } })],
-  ['its node by name', () => ({ TaskTemplate: { Placement: { Constraints: ['node.hostname==host1'] } } })],
+  ['its node by ID', ({ ID }) => ({ TaskTemplate: { Placement: { Constraints: [`node.id == ${ID}`] } } })],
+  ['its node by hostname', () => ({ TaskTemplate: { Placement: { Constraints: ['node.hostname==host1'] } } })],
 ];
 
-test.each(pinned)('a task that needs %s stops first', (_what, more) => {
+test.each(pinned)('uses stop-first for a task that requires %s', (_name, overrides) => {
   const world = new World();
   const node = world.addNode();
-  const { ID } = world.createService(web(1, later(more(node))));
+  const { ID } = world.createService(web(1, startFirstDrain(overrides(node))));
   world.run(5);
   world.addNode();
   world.transcript();
@@ -102,9 +107,9 @@ test.each(pinned)('a task that needs %s stops first', (_what, more) => {
   expect(world.live(ID)).toHaveLength(1);
 });
 
-test('a task that does not run yet has nothing to keep up', () => {
-  const { world, ID, from } = scene(web(1, later()));
-  world.agents.behave('web:2', { prepareMs: 60_000 });
+test('uses stop-first for a task that is not running yet', () => {
+  const { world, ID, from } = drainScenario(web(1, startFirstDrain()));
+  world.agents.setBehavior('web:2', { prepareMs: 60_000 });
   world.updateService(ID, toImageWith('web:2', { Parallelism: 1 }));
   world.run(5);
   const preparing = only(world.live(ID));
@@ -114,8 +119,8 @@ test('a task that does not run yet has nothing to keep up', () => {
   expect(world.transcript()[0]).toMatch(/ web\.1\.b desired shutdown$/);
 });
 
-test('back in time it stays where it is, and its replacement goes', () => {
-  const { world, ID, from } = scene(web(1, later()));
+test('keeps the task and stops its replacement if the node is reactivated in time', () => {
+  const { world, ID, from } = drainScenario(web(1, startFirstDrain()));
   world.setAvailability(from, 'drain');
   world.run(0.5);
   world.setAvailability(from, 'active');
@@ -129,8 +134,8 @@ test('back in time it stays where it is, and its replacement goes', () => {
   expect(world.live(ID)).toHaveLength(1);
 });
 
-test('when its node is lost meanwhile, the replacement that is on its way has the slot', () => {
-  const { world, ID, from } = scene(web(1, later()));
+test('gives the slot to the starting replacement if the drained node is lost', () => {
+  const { world, ID, from } = drainScenario(web(1, startFirstDrain()));
   world.setAvailability(from, 'drain');
   world.run(0.5);
   world.agents.powerOff(from);
@@ -140,31 +145,31 @@ test('when its node is lost meanwhile, the replacement that is on its way has th
   expect(world.live(ID)).toHaveLength(1);
 });
 
-test('when it ends by itself meanwhile, no third task is made', () => {
-  const { world, ID, from } = scene(web(1, later()));
+test('creates no third task if the migrating task fails', () => {
+  const { world, ID, from } = drainScenario(web(1, startFirstDrain()));
   world.setAvailability(from, 'drain');
   world.run(0.5);
-  world.agents.end(only(world.running(ID)), 1);
+  world.agents.exit(only(world.running(ID)), 1);
   world.run(10);
   expect(world.tasks(ID).map(({ Status }) => Status.State)).toEqual(['failed', 'running']);
 });
 
-test('a replacement that fails is tried again at the pace of the restart policy, and costs nothing', () => {
-  const { world, ID, from } = scene(web(1, later()));
-  world.agents.behave('web:1', { missing: true });
+test('retries a failing replacement according to the restart policy while the old task keeps running', () => {
+  const { world, ID, from } = drainScenario(web(1, startFirstDrain()));
+  world.agents.setBehavior('web:1', { missing: true });
   world.setAvailability(from, 'drain');
   world.run(20);
   expect(world.running(ID)).toHaveLength(1);
   const created = world.transcript().filter((line) => line.includes('created'));
   expect(created.length).toBeGreaterThan(2);
   expect(created.length).toBeLessThan(6);
-  world.agents.behave('web:1', {});
+  world.agents.setBehavior('web:1', {});
   world.run(20);
   expect(only(world.live(ID)).NodeID).not.toBe(from);
 });
 
-test('two nodes are drained one after the other: the slot is never empty', () => {
-  const { world, ID, from, to } = scene(web(1, later()));
+test('never leaves the slot empty when two nodes are drained in sequence', () => {
+  const { world, ID, from, to } = drainScenario(web(1, startFirstDrain()));
   const third = world.addNode();
   world.setAvailability(from, 'drain');
   world.run(0.7);
@@ -176,9 +181,9 @@ test('two nodes are drained one after the other: the slot is never empty', () =>
   expect(only(world.live(ID)).NodeID).toBe(third.ID);
 });
 
-test('an update in the middle of a drain leaves one task of the new spec', () => {
+test('an update during a drain leaves one up-to-date task per slot', () => {
   for (const order of ['stop-first', 'start-first'] as const) {
-    const { world, ID, from } = scene(web(2, later({ UpdateConfig: { Order: order } })));
+    const { world, ID, from } = drainScenario(web(2, startFirstDrain({ UpdateConfig: { Order: order } })));
     world.setAvailability(from, 'drain');
     world.run(0.5);
     world.updateService(ID, toImageWith('web:2', { Order: order, Parallelism: 1 }));
@@ -193,8 +198,8 @@ test('an update in the middle of a drain leaves one task of the new spec', () =>
   }
 });
 
-test('a drain in the middle of an update, and back again, leaves one task of the new spec in each slot', () => {
-  const { world, ID, from } = scene(web(3, later()));
+test('a canceled drain during an update leaves one up-to-date task per slot', () => {
+  const { world, ID, from } = drainScenario(web(3, startFirstDrain()));
   world.updateService(ID, toImage('web:2'));
   world.run(1.2);
   world.setAvailability(from, 'drain');
@@ -210,8 +215,8 @@ test('a drain in the middle of an update, and back again, leaves one task of the
   expect(world.live(ID).every(({ Internal }) => Internal.LeaveBy === undefined)).toBe(true);
 });
 
-test('fewer replicas, or none, in the middle of a drain', () => {
-  const { world, ID, from } = scene(web(2, later()));
+test('handles scaling down during a drain, and then service removal', () => {
+  const { world, ID, from } = drainScenario(web(2, startFirstDrain()));
   world.setAvailability(from, 'drain');
   world.run(0.5);
   world.updateService(ID, toReplicas(1));
@@ -224,8 +229,10 @@ test('fewer replicas, or none, in the middle of a drain', () => {
   expect(world.tasks(ID)).toEqual([]);
 });
 
-test('a policy that allows no further attempt lets it go without replacement, as any drain', () => {
-  const { world, ID, from } = scene(web(1, later({ TaskTemplate: { RestartPolicy: { Condition: 'none' } } })));
+test('stops the task without a replacement if the restart policy allows none', () => {
+  const { world, ID, from } = drainScenario(
+    web(1, startFirstDrain({ TaskTemplate: { RestartPolicy: { Condition: 'none' } } })),
+  );
   world.setAvailability(from, 'drain');
   world.run(5);
   expect(world.live(ID)).toEqual([]);

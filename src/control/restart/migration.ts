@@ -2,80 +2,85 @@ import type { Instant } from '../../base/index.ts';
 import { drainPolicy, isTerminal, type Service, type Task } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
+import { type Decision, settled } from '../runtime/worklist.ts';
 import {
   createTask,
-  desire,
   isDirty,
-  isLeaving,
   isLive,
-  isYounger,
+  isMigrating,
+  isNewer,
   newestOf,
-  placeOf,
   put,
   replaceTask,
+  slotRefOf,
   specUnchanged,
   stopTask,
-  tasksOfPlace,
+  tasksInSlot,
   taskUnchanged,
+  withDesiredState,
 } from '../tasks/index.ts';
-import { type Decision, settled } from '../runtime/worklist.ts';
-import { wantsRestart } from './policy.ts';
+import { shouldRestart } from './policy.ts';
 
-const LEAVING_MESSAGE = 'draining: stops once its replacement runs';
-/** As the agent says of a task that runs. */
+const MIGRATING_MESSAGE = 'draining: stopping once the replacement task is running';
+/** The message that the agent reports for a running task. */
 const RUNNING_MESSAGE = 'started';
 
 /**
- * The next step of a task that runs on a drained node and stops only once its replacement runs: make that, wait for it and say what
- * it lacks, stop. `undefined` when its time is over: then it leaves as any other. The time stands on the task, so a new leader goes on.
+ * Advances the start-first migration of a task from a drained node: create the replacement, wait for it and report what
+ * blocks it, then stop the task.
+ *
+ * The deadline is stored on the task, so a new leader continues it.
+ *
+ * @returns `undefined` if the deadline has passed or no replacement may be created. The task is then handled like any
+ *   other drained task.
  */
-export function decideLeaving(view: View, service: Service, task: Task, context: LoopContext): Decision | undefined {
-  const slot = tasksOfPlace(view, task.ServiceID, placeOf(task));
+export function decideMigration(view: View, service: Service, task: Task, context: LoopContext): Decision | undefined {
+  const slot = tasksInSlot(view, task.ServiceID, slotRefOf(task));
   const others = slot.filter((other) => other.ID !== task.ID && isLive(other));
-  // Of two that both have to leave, the younger is replaced last.
-  const runs = others.find((other) => isUp(view, other) && (!isOnDrained(view, other) || isYounger(other, task)));
-  if (runs !== undefined) return { transactions: [leave(task, runs)] };
+  // If both tasks are on drained nodes, the newer one is replaced last.
+  const replacement = others.find((other) => isUp(view, other) && (!isOnDrained(view, other) || isNewer(other, task)));
+  if (replacement !== undefined) return { transactions: [finishMigration(task, replacement)] };
   const leaveBy = task.Internal.LeaveBy ?? context.now + drainPolicy(service.Spec).timeoutMs;
   if (context.now >= leaveBy) return undefined;
-  if (others.length > 0) return wait(task, leaveBy, reasonOf(slot, task, others));
-  if (wantsRestart(view, service, task))
-    return { transactions: [begin(service, task, leaveBy, context)], again: leaveBy };
+  if (others.length > 0) return waitForReplacement(task, leaveBy, blockedReason(slot, task, others));
+  if (shouldRestart(view, service, task))
+    return { transactions: [startMigration(service, task, leaveBy, context)], recheckAt: leaveBy };
   if (task.Internal.LeaveBy === undefined) return undefined;
-  return wait(task, leaveBy, reasonOf(slot, task, []) ?? 'no attempt is left');
+  return waitForReplacement(task, leaveBy, blockedReason(slot, task, []) ?? 'no restart attempts remain');
 }
 
 /**
- * What becomes of a task that was about to leave when its node was taken back: it stays and its replacement goes, unless that runs
- * already or the task is of an older spec, which has to go in any case.
+ * Handles a migrating task whose node is no longer drained. The task stays and its replacement is shut down, unless the
+ * replacement is already running or the task has an outdated spec.
  */
-export function decideStaying(view: View, service: Service, task: Task, context: LoopContext): Decision {
-  const others = tasksOfPlace(view, task.ServiceID, placeOf(task)).filter(
+export function decideCanceledMigration(view: View, service: Service, task: Task, context: LoopContext): Decision {
+  const others = tasksInSlot(view, task.ServiceID, slotRefOf(task)).filter(
     (other) => other.ID !== task.ID && isLive(other),
   );
   const isReplaced = others.some((other) => isUp(view, other) && !isOnDrained(view, other));
-  const isOver = context.now >= (task.Internal.LeaveBy ?? context.now);
-  if (isReplaced || (isOver && others.length > 0)) return { transactions: stopTask(task, 'shutdown') };
-  if (others.length > 0 && isDirty(view, service, task)) return { transactions: [], again: task.Internal.LeaveBy };
-  const { LeaveBy: _over, ...internal } = task.Internal;
-  const stays = { ...saying(task, RUNNING_MESSAGE, undefined), Internal: internal };
+  const isExpired = context.now >= (task.Internal.LeaveBy ?? context.now);
+  if (isReplaced || (isExpired && others.length > 0)) return { transactions: stopTask(task, 'shutdown') };
+  if (others.length > 0 && isDirty(view, service, task)) return { transactions: [], recheckAt: task.Internal.LeaveBy };
+  const { LeaveBy: _deadline, ...internal } = task.Internal;
+  const restored = { ...withStatusMessage(task, RUNNING_MESSAGE, undefined), Internal: internal };
   return {
     transactions: [
       {
         preconditions: [taskUnchanged(task), ...others.map(taskUnchanged)],
-        changes: [put(stays), ...others.map((other) => put(desire(other, 'shutdown')))],
+        changes: [put(restored), ...others.map((other) => put(withDesiredState(other, 'shutdown')))],
       },
     ],
   };
 }
 
-/** Whether a younger task has the place already: one that ended beside it is not followed by another. */
+/** Returns whether a newer live task already occupies the slot, in which case this task needs no replacement. */
 export function hasSuccessor(view: View, task: Task): boolean {
-  return tasksOfPlace(view, task.ServiceID, placeOf(task)).some(
-    (other) => isLive(other) && !isTerminal(other.Status.State) && isYounger(other, task),
+  return tasksInSlot(view, task.ServiceID, slotRefOf(task)).some(
+    (other) => isLive(other) && !isTerminal(other.Status.State) && isNewer(other, task),
   );
 }
 
-/** Whether a task runs, on a node that is there. */
+/** Returns whether a task is running on a node that exists and is not down. */
 function isUp(view: View, { NodeID, Status }: Task): boolean {
   const node = view.get('node', NodeID ?? '');
   return Status.State === 'running' && node !== undefined && node.Status.State !== 'down';
@@ -85,38 +90,51 @@ function isOnDrained(view: View, { NodeID }: Task): boolean {
   return view.get('node', NodeID ?? '')?.Spec.Availability === 'drain';
 }
 
-function begin(service: Service, task: Task, leaveBy: Instant, context: LoopContext): Transaction {
-  const said = saying(task, LEAVING_MESSAGE, undefined);
-  const leaving = { ...said, Internal: { ...task.Internal, LeaveBy: leaveBy } };
+function startMigration(service: Service, task: Task, leaveBy: Instant, context: LoopContext): Transaction {
+  const updated = withStatusMessage(task, MIGRATING_MESSAGE, undefined);
+  const migrating = { ...updated, Internal: { ...task.Internal, LeaveBy: leaveBy } };
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
-    changes: [put(leaving), createTask(service, { place: placeOf(task) }, context)],
+    changes: [put(migrating), createTask(service, { slotRef: slotRefOf(task) }, context)],
   };
 }
 
-/** Not when the other ended meanwhile. */
-function leave(task: Task, runs: Task): Transaction {
-  return { preconditions: [taskUnchanged(task), taskUnchanged(runs)], changes: [put(desire(task, 'shutdown'))] };
+/** Shuts down the old task, provided that its replacement has not changed in the meantime. */
+function finishMigration(task: Task, replacement: Task): Transaction {
+  return {
+    preconditions: [taskUnchanged(task), taskUnchanged(replacement)],
+    changes: [put(withDesiredState(task, 'shutdown'))],
+  };
 }
 
-/** Also for one whose slot was in another hand-over already when its node was drained. */
-function wait(task: Task, leaveBy: Instant, reason: string | undefined): Decision {
-  const said = saying(task, LEAVING_MESSAGE, reason === undefined ? undefined : `drain waits: ${reason}`);
-  const waits =
-    task.Internal.LeaveBy === leaveBy ? said : { ...said, Internal: { ...task.Internal, LeaveBy: leaveBy } };
-  return { transactions: waits === task ? settled.transactions : [replaceTask(task, waits)], again: leaveBy };
+/**
+ * Records why the migration is waiting. It also sets the deadline, which is missing if the slot was already in a
+ * start-first update when the node was drained.
+ */
+function waitForReplacement(task: Task, leaveBy: Instant, reason: string | undefined): Decision {
+  const updated = withStatusMessage(
+    task,
+    MIGRATING_MESSAGE,
+    reason === undefined ? undefined : `drain is blocked: ${reason}`,
+  );
+  const waiting =
+    task.Internal.LeaveBy === leaveBy ? updated : { ...updated, Internal: { ...task.Internal, LeaveBy: leaveBy } };
+  return { transactions: waiting === task ? settled.transactions : [replaceTask(task, waiting)], recheckAt: leaveBy };
 }
 
-/** What keeps the replacement from running: what it says itself, else what the one before it ended of. */
-function reasonOf(slot: readonly Task[], task: Task, others: readonly Task[]): string | undefined {
+/** Returns why the replacement is not running: its own error, or else the error of the previous attempt. */
+function blockedReason(slot: readonly Task[], task: Task, others: readonly Task[]): string | undefined {
   const last = newestOf(others);
-  if (last?.Status.Err !== undefined && !isLeaving(last)) return `task ${last.ID}: ${last.Status.Err}`;
-  const ended = newestOf(slot.filter((other) => isTerminal(other.Status.State) && isYounger(other, task)));
-  return ended?.Status.Err === undefined ? undefined : `task ${ended.ID}: ${ended.Status.Err}`;
+  if (last?.Status.Err !== undefined && !isMigrating(last)) return `task ${last.ID}: ${last.Status.Err}`;
+  const lastFailed = newestOf(slot.filter((other) => isTerminal(other.Status.State) && isNewer(other, task)));
+  return lastFailed?.Status.Err === undefined ? undefined : `task ${lastFailed.ID}: ${lastFailed.Status.Err}`;
 }
 
-/** The task with other words of ours; since when it runs stays. The same object when they are its own. */
-function saying(task: Task, message: string, error: string | undefined): Task {
+/**
+ * Returns the task with a new status message and error, keeping its timestamp. Returns the same object if nothing
+ * changes.
+ */
+function withStatusMessage(task: Task, message: string, error: string | undefined): Task {
   if (task.Status.Message === message && task.Status.Err === error) return task;
   const { Err: _old, ...status } = task.Status;
   return { ...task, Status: { ...status, Message: message, ...(error === undefined ? {} : { Err: error }) } };

@@ -8,11 +8,11 @@ const policy = (RestartPolicy: RestartPolicy) => ({ TaskTemplate: { RestartPolic
 
 function only(tasks: readonly Task[]): Task {
   const [task] = tasks;
-  assert(task !== undefined && tasks.length === 1, 'one task', { tasks: tasks.length });
+  assert(task !== undefined && tasks.length === 1, 'expected exactly one task', { tasks: tasks.length });
   return task;
 }
 
-test('drain: replacements start when the old ones stopped, without the delay', () => {
+test('starts the replacement of a drained task as soon as the old one stops, without the restart delay', () => {
   const world = new World();
   const [a] = world.addNodes(2);
   const { ID } = world.createService(web(2));
@@ -30,10 +30,10 @@ test('drain: replacements start when the old ones stopped, without the delay', (
   expect(world.running(ID).every(({ NodeID }) => NodeID !== a?.ID)).toBe(true);
 });
 
-test('a task that does not stop is waited for one minute', () => {
+test('waits one minute for a task that does not stop', () => {
   const world = new World();
   const [a] = world.addNodes(2);
-  world.agents.behave('web:1', { stopMs: 300_000 });
+  world.agents.setBehavior('web:1', { stopMs: 300_000 });
   world.createService(web(1));
   world.run(5);
   world.transcript();
@@ -47,7 +47,7 @@ test('a task that does not stop is waited for one minute', () => {
   ]);
 });
 
-test('a worker loses power: whole again after the delay, and nothing moves back when it returns', () => {
+test('replaces the tasks of a down node after the restart delay, and does not move them back when it returns', () => {
   const world = new World();
   const [a] = world.addNodes(2);
   const id = a?.ID ?? ('' as never);
@@ -71,7 +71,7 @@ test('a worker loses power: whole again after the delay, and nothing moves back 
   expect(world.transcript()).toEqual(['26 web.1.a shutdown']);
 });
 
-test('a node that is removed leaves its tasks orphaned and their slots to others', () => {
+test('orphans and replaces the tasks of a removed node', () => {
   const world = new World();
   const [a] = world.addNodes(2);
   const { ID } = world.createService(web(2));
@@ -86,7 +86,7 @@ test('a node that is removed leaves its tasks orphaned and their slots to others
   ]);
 });
 
-test('a task that fails on a paused node is followed on another', () => {
+test('replaces a task that fails on a paused node on another node', () => {
   const world = new World();
   const [a, b] = world.addNodes(2);
   const { ID } = world.createService(web(2));
@@ -95,19 +95,19 @@ test('a task that fails on a paused node is followed on another', () => {
   world.run(5);
   expect(world.running(ID)).toHaveLength(2);
   const failing = world.running(ID).find(({ NodeID }) => NodeID === a?.ID);
-  assert(failing !== undefined, 'a task on the paused node');
-  world.agents.end(failing, 1);
+  assert(failing !== undefined, 'the paused node must have a task');
+  world.agents.exit(failing, 1);
   world.run(10);
   expect(world.running(ID).map(({ NodeID }) => NodeID)).toEqual([b?.ID, b?.ID]);
 });
 
-test('a task that fails on a paused node of a global service ends there, and is back with the node', () => {
+test('replaces a global task that fails on a paused node only when the node is active again', () => {
   const world = new World();
   const node = world.addNode();
   const { ID } = world.createService(globalWeb());
   world.run(5);
   world.setAvailability(node.ID, 'pause');
-  world.agents.end(only(world.running(ID)), 1);
+  world.agents.exit(only(world.running(ID)), 1);
   world.run(20);
   expect(world.live(ID)).toEqual([]);
   world.setAvailability(node.ID, 'active');
@@ -115,30 +115,30 @@ test('a task that fails on a paused node of a global service ends there, and is 
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('a task whose node was removed is given up also when its agent said one last thing meanwhile', () => {
+test('orphans a task of a removed node even if a final status update conflicts with the write', () => {
   const world = new World();
   const [a, b] = world.addNodes(2);
   const { ID } = world.createService(web(2));
   world.run(5);
   const task = world.running(ID).find(({ NodeID }) => NodeID === a?.ID);
-  assert(task !== undefined && a !== undefined, 'a task runs there');
+  assert(task !== undefined && a !== undefined, 'the node must have a running task');
   world.agents.powerOff(a.ID);
   world.removeNode(a.ID);
   const decided = world.decide();
-  const said: Task = { ...task, Status: { ...task.Status, Message: 'still running' } };
-  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object: said }] }]);
+  const updated: Task = { ...task, Status: { ...task.Status, Message: 'still running' } };
+  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object: updated }] }]);
   world.apply(decided);
   world.run(20);
   expect(world.view.get('task', task.ID)?.Status.State).toBe('orphaned');
   expect(world.running(ID).map(({ NodeID }) => NodeID)).toEqual([b?.ID, b?.ID]);
 });
 
-test('attempts of long ago do not keep a drained task from its replacement', () => {
+test('replaces a drained task if its earlier attempts are outside the restart window', () => {
   const world = new World();
   const [a, b] = world.addNodes(2);
   const { ID } = world.createService(web(1, policy({ MaxAttempts: 1, Delay: 0, Window: seconds(30) })));
   world.run(5);
-  world.agents.end(only(world.running(ID)), 1);
+  world.agents.exit(only(world.running(ID)), 1);
   world.run(60);
   const node = only(world.running(ID)).NodeID;
   world.setAvailability(node ?? ('' as never), 'drain');

@@ -1,7 +1,7 @@
 import {
-  instantOf,
   isJob,
   isTerminal,
+  parseInstant,
   restartPolicy,
   runningSince,
   type Service,
@@ -9,112 +9,125 @@ import {
   type TaskSpec,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isOfRun, isYounger, newestOf, placeOf, tasksOfPlace } from '../tasks/index.ts';
+import { isInCurrentIteration, isNewer, newestOf, slotRefOf, tasksInSlot } from '../tasks/index.ts';
 
 /**
- * Whether the policy of the task's own spec asks for another attempt (Swarm's restart supervisor). What counts against
- * `MaxAttempts` is read from the slot's retained tasks of the same template, made since that became the service's: all but
- * the first and those of roll-outs are restarts; on a node of a global service only those that follow one that ended by itself, for
- * the others came with the node's return. Each run of a job counts for itself. So a new leader knows as much as the one before it;
- * the reaper keeps enough.
+ * Returns whether the restart policy of the task's own spec allows another attempt, like SwarmKit's restart supervisor.
+ *
+ * Attempts are counted from the slot's history, which the reaper keeps long enough, so the count survives a leader
+ * change. The rules are:
+ * - Only tasks of the same template count, and only those created since that template became current.
+ * - The first task and tasks created by a rolling update are not restarts.
+ * - For a global service, a task counts only if its predecessor exited on its own. Other tasks were created because the
+ *   node returned.
+ * - Each run of a job is counted separately.
  */
-export function wantsRestart(view: View, service: Service, task: Task): boolean {
-  const policy = restartPolicy(specOf(view, service, task));
+export function shouldRestart(view: View, service: Service, task: Task): boolean {
+  const policy = restartPolicy(taskSpec(view, service, task));
   if (policy.condition === 'none') return false;
-  // What a job's task has done is done: `any` means the same there.
-  const isDone = policy.condition === 'on-failure' || isJob(service.Spec);
-  if (isDone && task.Status.State === 'complete') return false;
+  // A completed job task is never restarted, so `any` behaves like `on-failure` for jobs.
+  const onlyOnFailure = policy.condition === 'on-failure' || isJob(service.Spec);
+  if (onlyOnFailure && task.Status.State === 'complete') return false;
   if (policy.maxAttempts === 0) return true;
-  // One that still runs, and has to leave its node, ends now: what was restarted long ago counts no more.
+  // A running task that must leave its node is treated as ending now, so that old restarts fall outside the window.
   const endedAt = isTerminal(task.Status.State) ? task.Internal.AppliedAt : view.storeTime;
   const since = policy.windowMs === 0 ? Number.NEGATIVE_INFINITY : endedAt - policy.windowMs;
-  const slot = tasksOfPlace(view, task.ServiceID, placeOf(task));
+  const slot = tasksInSlot(view, task.ServiceID, slotRefOf(task));
   const restarts = restartsAmong(service, slot, task).filter(
-    ({ attempt }) => (instantOf(attempt.CreatedAt) ?? 0) > since,
+    ({ attempt }) => (parseInstant(attempt.CreatedAt) ?? 0) > since,
   );
   return restarts.length < policy.maxAttempts;
 }
 
-/** What the policy has to find in a slot's history to count to its maximum: the last restarts, and what each of them followed. */
+/** Returns the history that is needed to count up to `maxAttempts`: the latest restarts and the task before each. */
 export function countedAttempts(service: Service, slot: readonly Task[], maxAttempts: number): ReadonlySet<Task> {
   const newest = newestOf(slot);
   const restarts = newest === undefined ? [] : restartsAmong(service, slot, newest).slice(-maxAttempts);
-  return new Set(restarts.flatMap(({ attempt, before }) => [before, attempt]));
+  return new Set(restarts.flatMap(({ attempt, previous }) => [previous, attempt]));
 }
 
 interface Restart {
   readonly attempt: Task;
-  readonly before: Task;
+  readonly previous: Task;
 }
 
-/** The restarts among the tasks of a slot that are of the same template and run as `task`, oldest first. */
+/** Returns the restarts among a slot's tasks that have the same template and job run as `task`, oldest first. */
 function restartsAmong(service: Service, slot: readonly Task[], task: Task): readonly Restart[] {
   const attempts = slot
-    // What was removed was given up with its slot: the task that came there later follows nothing.
+    // Removed tasks belong to a slot that was scaled away, so a later task in that slot is not a restart.
     .filter(({ DesiredState }) => DesiredState !== 'remove')
-    .filter((other) => other.Internal.SpecVersion === task.Internal.SpecVersion && isOfRunOf(task, other))
-    .sort((a, b) => (isYounger(a, b) ? 1 : -1));
-  const isOnNode = placeOf(task).kind === 'node';
-  return attempts.flatMap((attempt, at) => {
-    const before = attempts[at - 1];
-    if (before === undefined || attempt.Internal.ByUpdate === true || !isOfTemplateNow(service, attempt)) return [];
-    return isOnNode && !endedByItself(before) ? [] : [{ attempt, before }];
+    .filter((other) => other.Internal.SpecVersion === task.Internal.SpecVersion && isSameRun(task, other))
+    .sort((a, b) => (isNewer(a, b) ? 1 : -1));
+  const isOnNode = slotRefOf(task).kind === 'node';
+  return attempts.flatMap((attempt, index) => {
+    const previous = attempts[index - 1];
+    if (previous === undefined || attempt.Internal.ByUpdate === true || !isSinceTemplateChange(service, attempt))
+      return [];
+    return isOnNode && !exitedOnItsOwn(previous) ? [] : [{ attempt, previous }];
   });
 }
 
-/** A change of labels or replicas gives no slot new attempts; a template that comes back has all of them again. */
-function isOfTemplateNow({ Internal }: Service, { Version }: Task): boolean {
-  return Version.Index === 0 || Version.Index > (Internal.SpecBackAt ?? Internal.SpecVersion);
+/**
+ * Returns whether a task was created since its template last became current. Changing labels or replicas does not reset
+ * the attempts, but returning to an earlier template does.
+ */
+function isSinceTemplateChange({ Internal }: Service, { Version }: Task): boolean {
+  return Version.Index === 0 || Version.Index > (Internal.SpecRestoredAt ?? Internal.SpecVersion);
 }
 
-function isOfRunOf(task: Task, other: Task): boolean {
+function isSameRun(task: Task, other: Task): boolean {
   return other.JobIteration?.Index === task.JobIteration?.Index;
 }
 
-function endedByItself({ Status: { State } }: Task): boolean {
+function exitedOnItsOwn({ Status: { State } }: Task): boolean {
   return State === 'complete' || State === 'failed' || State === 'rejected';
 }
 
 /**
- * The task that still occupies a slot without live ones: the last there, where it is not to be followed by another, stays as the slot's
- * result until the spec changes. A roll-back refills slots of which the result is another spec's.
+ * Returns the final task of a slot that has no live task: its last task, if that must not be restarted. It occupies the
+ * slot until the spec changes. A rollback refills slots whose final task has another spec.
  */
-export function resultOf(view: View, service: Service, tasks: readonly Task[]): Task | undefined {
-  const last = lastOf(service, tasks);
+export function finalTask(view: View, service: Service, tasks: readonly Task[]): Task | undefined {
+  const last = lastTask(service, tasks);
   if (last === undefined) return undefined;
-  const isUndone = last.Internal.SpecVersion !== service.Internal.SpecVersion;
-  if (service.UpdateStatus?.State === 'rollback_started' && isUndone) return undefined;
-  return isResult(view, service, last) ? last : undefined;
-}
-
-/** The newest task of a slot, or the one that it was to replace: a roll-out or drain that starts first and was taken back ends before what it found. */
-export function lastOf(service: Service, tasks: readonly Task[]): Task | undefined {
-  const kept = tasks.filter((task) => task.DesiredState !== 'remove');
-  const newest = newestOf(kept);
-  if (newest === undefined || endedByItself(newest)) return newest;
-  const isOfVersion = ({ Internal }: Task) => Internal.SpecVersion === service.Internal.SpecVersion;
-  const wasInVain = placeOf(newest).kind === 'slot' && runningSince(newest) === undefined;
-  if (isOfVersion(newest) && !wasInVain) return newest;
-  const before = newestOf(kept.filter((task) => task !== newest && isOfVersion(task)));
-  const madeAt = instantOf(newest.CreatedAt) ?? 0;
-  return before !== undefined && endedByItself(before) && before.Internal.AppliedAt > madeAt ? before : newest;
+  const isOutdated = last.Internal.SpecVersion !== service.Internal.SpecVersion;
+  if (service.UpdateStatus?.State === 'rollback_started' && isOutdated) return undefined;
+  return isFinalTask(view, service, last) ? last : undefined;
 }
 
 /**
- * Whether the last task of a place stays its result. One that its node gave up, being drained or lost, does not: another comes with the
- * node's return, which is no restart.
+ * Returns the last task of a slot. This is the newest one, unless that was a canceled start-first replacement and the
+ * task it was meant to replace exited after it was created.
  */
-export function isResult(view: View, service: Service, last: Task): boolean {
-  if (placeOf(last).kind === 'node' && !endedByItself(last)) return false;
-  return !wantsRestart(view, service, last);
+export function lastTask(service: Service, tasks: readonly Task[]): Task | undefined {
+  const retained = tasks.filter((task) => task.DesiredState !== 'remove');
+  const newest = newestOf(retained);
+  if (newest === undefined || exitedOnItsOwn(newest)) return newest;
+  const hasCurrentSpec = ({ Internal }: Task) => Internal.SpecVersion === service.Internal.SpecVersion;
+  const neverRan = slotRefOf(newest).kind === 'slot' && runningSince(newest) === undefined;
+  if (hasCurrentSpec(newest) && !neverRan) return newest;
+  const previous = newestOf(retained.filter((task) => task !== newest && hasCurrentSpec(task)));
+  const createdAt = parseInstant(newest.CreatedAt) ?? 0;
+  return previous !== undefined && exitedOnItsOwn(previous) && previous.Internal.AppliedAt > createdAt
+    ? previous
+    : newest;
 }
 
-/** The task by which a job has done its work in a place, in its present run. */
-export function completionOf(service: Service, tasks: readonly Task[]): Task | undefined {
-  return tasks.find((task) => task.Status.State === 'complete' && isOfRun(service, task));
+/**
+ * Returns whether the last task of a slot is final. A global task that was stopped because its node was drained or lost
+ * is not: it is replaced when the node returns, which does not count as a restart.
+ */
+export function isFinalTask(view: View, service: Service, last: Task): boolean {
+  if (slotRefOf(last).kind === 'node' && !exitedOnItsOwn(last)) return false;
+  return !shouldRestart(view, service, last);
 }
 
-/** The spec that the task was made from; the service's, should its template be gone. */
-export function specOf(view: View, service: Service, task: Task): TaskSpec {
+/** Returns the task that completed a slot in the job's current run. */
+export function findCompletion(service: Service, tasks: readonly Task[]): Task | undefined {
+  return tasks.find((task) => task.Status.State === 'complete' && isInCurrentIteration(service, task));
+}
+
+/** Returns the spec that the task was created from, or the service's spec if the template no longer exists. */
+export function taskSpec(view: View, service: Service, task: Task): TaskSpec {
   return view.template(task.ServiceID, task.Internal.SpecVersion)?.Spec ?? service.Spec.TaskTemplate ?? {};
 }

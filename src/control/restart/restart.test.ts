@@ -8,17 +8,17 @@ const policy = (RestartPolicy: RestartPolicy) => ({ TaskTemplate: { RestartPolic
 
 function only(tasks: readonly Task[]): Task {
   const [task] = tasks;
-  assert(task !== undefined && tasks.length === 1, 'one task', { tasks: tasks.length });
+  assert(task !== undefined && tasks.length === 1, 'expected exactly one task', { tasks: tasks.length });
   return task;
 }
 
-test('a failed task is followed in its slot after the delay, prepared meanwhile', () => {
+test('replaces a failed task in the same slot, and prepares the replacement during the restart delay', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(1));
   world.run(5);
   world.transcript();
-  world.agents.end(only(world.running(ID)), 1);
+  world.agents.exit(only(world.running(ID)), 1);
   world.run(10);
   expect(world.transcript()).toEqual([
     '5 web.1.a failed',
@@ -29,23 +29,23 @@ test('a failed task is followed in its slot after the delay, prepared meanwhile'
   ]);
 });
 
-test('without delay the replacement is placed in the entry that follows the failure', () => {
+test('assigns the replacement in the next Raft entry if there is no delay', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(1, policy({ Delay: 0 })));
   world.run(5);
   world.transcript();
   world.entries = 0;
-  world.agents.end(only(world.running(ID)), 1);
+  world.agents.exit(only(world.running(ID)), 1);
   world.settle();
   expect(world.entries).toBe(1);
   expect(only(world.live(ID)).Status.State).toBe('assigned');
 });
 
-test('condition none: the ended task keeps the slot until the spec changes', () => {
+test('keeps a failed task in its slot until the spec changes, with condition none', () => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:1', { endsAfterMs: 1000, exitCode: 1 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 1000, exitCode: 1 });
   const { ID } = world.createService(web(1, policy({ Condition: 'none' })));
   world.run(60);
   expect(world.tasks(ID).map(({ Status }) => Status.State)).toEqual(['failed']);
@@ -57,12 +57,12 @@ test('condition none: the ended task keeps the slot until the spec changes', () 
   expect(world.tasks(ID).map(({ Status }) => Status.State)).toEqual(['failed', 'running']);
 });
 
-test('condition on-failure: exit 0 ends it, a failure does not', () => {
+test('restarts after a failure but not after exit code 0, with condition on-failure', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(2, policy({ Condition: 'on-failure', Delay: seconds(1) })));
   world.run(5);
-  for (const task of world.running(ID)) world.agents.end(task, task.Slot === 1 ? 0 : 1);
+  for (const task of world.running(ID)) world.agents.exit(task, task.Slot === 1 ? 0 : 1);
   world.run(5);
   expect(world.tasks(ID).map(({ Slot, Status }) => [Slot, Status.State])).toEqual([
     [1, 'complete'],
@@ -71,10 +71,10 @@ test('condition on-failure: exit 0 ends it, a failure does not', () => {
   ]);
 });
 
-test('no more restarts than MaxAttempts, over a change of leader', () => {
+test('enforces MaxAttempts across a leader change', () => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:1', { endsAfterMs: 100, exitCode: 1 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 100, exitCode: 1 });
   const { ID } = world.createService(web(1, policy({ MaxAttempts: 7, Delay: seconds(1) })));
   world.run(5);
   world.changeLeader();
@@ -83,37 +83,37 @@ test('no more restarts than MaxAttempts, over a change of leader', () => {
   expect(world.live(ID)).toEqual([]);
 });
 
-test('a slot that was given up and is wanted again has all its attempts, also while its last task still stops', () => {
+test('resets the attempts of a slot that is scaled away and back, even while its old task is stopping', () => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:1', { stopMs: 60_000 });
+  world.agents.setBehavior('web:1', { stopMs: 60_000 });
   const { ID } = world.createService(web(1, policy({ MaxAttempts: 1, Delay: 0 })));
   world.run(5);
   world.updateService(ID, toReplicas(0));
   world.settle();
   world.updateService(ID, toReplicas(1));
   world.run(5);
-  for (const task of world.running(ID)) world.agents.end(task, 1);
+  for (const task of world.running(ID)) world.agents.exit(task, 1);
   world.run(5);
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('with a window only the attempts within it count', () => {
+test('counts only the attempts within the restart window', () => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:1', { endsAfterMs: 9_000, exitCode: 1 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 9_000, exitCode: 1 });
   const { ID } = world.createService(web(1, policy({ MaxAttempts: 2, Delay: 0, Window: seconds(15) })));
   world.run(120);
   expect(world.live(ID)).toHaveLength(1);
   expect(world.tasks(ID)).toHaveLength(3);
 });
 
-test('a restart delay goes on under a new leader', () => {
+test('a new leader continues a restart delay', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(1));
   world.run(5);
-  world.agents.end(only(world.running(ID)), 1);
+  world.agents.exit(only(world.running(ID)), 1);
   world.run(3);
   world.transcript();
   world.changeLeader();
@@ -121,52 +121,52 @@ test('a restart delay goes on under a new leader', () => {
   expect(world.transcript()).toEqual(['10 web.1.b desired running', '10.5 web.1.b running']);
 });
 
-test('an image that cannot be had is tried again at the pace of the delay', () => {
+test('retries a missing image once per restart delay', () => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:1', { missing: true, prepareMs: 100 });
+  world.agents.setBehavior('web:1', { missing: true, prepareMs: 100 });
   const { ID } = world.createService(web(1));
   world.run(60);
-  const made = world.events.filter((event) => event.includes('created')).length;
-  expect(made).toBeGreaterThan(8);
-  expect(made).toBeLessThan(14);
+  const created = world.events.filter((event) => event.includes('created')).length;
+  expect(created).toBeGreaterThan(8);
+  expect(created).toBeLessThan(14);
   expect(world.tasks(ID)).toHaveLength(5);
 });
 
-test('without delay an image that cannot be had is still not tried at full speed', () => {
+test('backs off on a missing image even without a restart delay', () => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:1', { missing: true, prepareMs: 1 });
+  world.agents.setBehavior('web:1', { missing: true, prepareMs: 1 });
   world.createService(web(1, policy({ Delay: 0 })));
   world.run(10);
   expect(world.events.filter((event) => event.includes('created')).length).toBeLessThan(15);
 });
 
-test('after a roll-back to a spec that ran before, its attempts count anew', () => {
+test('resets the attempts after a rollback', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(1, policy({ MaxAttempts: 1, Delay: 0 })));
   world.run(5);
-  world.agents.end(only(world.running(ID)), 1);
+  world.agents.exit(only(world.running(ID)), 1);
   world.run(5);
   world.updateService(ID, toImage('web:2'));
   world.run(15);
   world.rollBackService(ID);
   world.run(15);
   expect(world.service(ID).UpdateStatus?.State).toBe('rollback_completed');
-  world.agents.end(only(world.running(ID)), 1);
+  world.agents.exit(only(world.running(ID)), 1);
   world.run(5);
   expect(world.running(ID)).toHaveLength(1);
-  world.agents.end(only(world.running(ID)), 1);
+  world.agents.exit(only(world.running(ID)), 1);
   world.run(5);
   expect(world.live(ID)).toEqual([]);
 });
 
-test('a node that is back before the start of a replacement is written still stops the task before it', () => {
+test("waits for the old task to stop if its node returns before the replacement's start commits", () => {
   const world = new World();
   const [a] = world.addNodes(2);
   const id = a?.ID ?? ('' as never);
-  world.agents.behave('web:1', { stopMs: 20_000 });
+  world.agents.setBehavior('web:1', { stopMs: 20_000 });
   world.createService(web(1));
   world.run(5);
   world.setAvailability(id, 'drain');
@@ -180,7 +180,7 @@ test('a node that is back before the start of a replacement is written still sto
   expect(world.transcript()).toEqual(['25 web.1.a shutdown', '25 web.1.b desired running', '25.5 web.1.b running']);
 });
 
-test('a task that was never placed is closed and deleted when its service goes', () => {
+test('deletes unassigned tasks when their service is removed', () => {
   const world = new World();
   const { ID } = world.createService(web(2));
   world.run(1);
@@ -190,18 +190,18 @@ test('a task that was never placed is closed and deleted when its service goes',
   expect(world.tasks(ID)).toEqual([]);
 });
 
-test('an old task that fails is followed by one of the new spec', () => {
+test('replaces a failed outdated task with one of the current spec', () => {
   const world = new World();
   world.addNode();
-  world.agents.behave('web:2', { missing: true });
+  world.agents.setBehavior('web:2', { missing: true });
   const { ID } = world.createService(web(2));
   world.run(5);
   world.updateService(ID, toImage('web:2'));
   world.run(10);
   expect(world.service(ID).UpdateStatus?.State).toBe('paused');
   const second = world.running(ID).find(({ Slot }) => Slot === 2);
-  assert(second !== undefined, 'slot 2 still runs');
-  world.agents.end(second, 1);
+  assert(second !== undefined, 'slot 2 must still be running');
+  world.agents.exit(second, 1);
   world.settle();
   expect(world.live(ID).find(({ Slot }) => Slot === 2)?.Internal.SpecVersion).toBe(
     world.service(ID).Internal.SpecVersion,

@@ -3,10 +3,10 @@ import { globalJob, globalWeb, job, toImage, toReplicas, web } from '../../../te
 import { World } from '../../../test/support/control/world.ts';
 import type { ServiceSpec } from '../../model/index.ts';
 
-function worldOf(spec: ServiceSpec, nodes = 1, behaviour = {}) {
+function setup(spec: ServiceSpec, nodes = 1, behavior = {}) {
   const world = new World();
   world.addNodes(nodes);
-  world.agents.behave('web:1', behaviour);
+  world.agents.setBehavior('web:1', behavior);
   const { ID } = world.createService(spec);
   world.run(10);
   return { world, ID };
@@ -14,26 +14,26 @@ function worldOf(spec: ServiceSpec, nodes = 1, behaviour = {}) {
 
 const count = (world: World, pattern: RegExp) => world.transcript().filter((line) => pattern.test(line)).length;
 
-describe('a slot whose attempts are used up', () => {
+describe('a slot with exhausted restart attempts', () => {
   function exhausted() {
     const spec = web(1, { TaskTemplate: { RestartPolicy: { MaxAttempts: 2 } } });
-    const made = worldOf(spec, 1, { endsAfterMs: 1_000, exitCode: 1 });
-    made.world.run(100);
-    made.world.transcript();
-    return made;
+    const fixture = setup(spec, 1, { endsAfterMs: 1_000, exitCode: 1 });
+    fixture.world.run(100);
+    fixture.world.transcript();
+    return fixture;
   }
 
   test.each([
-    ['a label', (spec: ServiceSpec) => ({ ...spec, Labels: { a: 'b' } })],
+    ['a label change', (spec: ServiceSpec) => ({ ...spec, Labels: { a: 'b' } })],
     ['scaling', toReplicas(2)],
-  ])('gets no more by %s', (_what, change) => {
+  ])('gets no new attempts from %s', (_name, change) => {
     const { world, ID } = exhausted();
     world.updateService(ID, change);
     world.run(100);
     expect(count(world, /web\.1\.. (created|deleted)/)).toBe(0);
   });
 
-  test('has all of them again when its template comes back', () => {
+  test('gets all attempts back when the service returns to its template', () => {
     const { world, ID } = exhausted();
     world.updateService(ID, toImage('web:2'));
     world.run(30);
@@ -44,15 +44,15 @@ describe('a slot whose attempts are used up', () => {
   });
 });
 
-test('a task that finished after a drain was taken back is not run again', () => {
+test('does not rerun a task that completes after a canceled drain', () => {
   const Labels = { 'ruche.drain.order': 'start-first' };
-  const { world, ID } = worldOf(web(1, { Labels, TaskTemplate: { RestartPolicy: { Condition: 'on-failure' } } }));
-  const task = world.placed(ID);
+  const { world, ID } = setup(web(1, { Labels, TaskTemplate: { RestartPolicy: { Condition: 'on-failure' } } }));
+  const task = world.assignedTask(ID);
   for (const availability of ['drain', 'active'] as const) {
     world.setAvailability(task.NodeID, availability);
     world.run(5);
   }
-  world.agents.end(task, 0);
+  world.agents.exit(task, 0);
   world.run(60);
   world.changeLeader();
   world.run(20);
@@ -62,15 +62,15 @@ test('a task that finished after a drain was taken back is not run again', () =>
 test.each([
   ['replicated', job(1, 1), 2],
   ['global', globalJob(), 20],
-])('what a %s job completed on a node that was down is not repeated', (_mode, spec, downFor) => {
-  const { world, ID } = worldOf(spec, 1, { endsAfterMs: 60_000 });
+])('does not repeat a %s job task that completed on a down node', (_mode, spec, downFor) => {
+  const { world, ID } = setup(spec, 1, { endsAfterMs: 60_000 });
   world.changeSettings({ Orchestration: { TaskHistoryRetentionLimit: 1 } });
-  const task = world.placed(ID);
+  const task = world.assignedTask(ID);
   world.loseNode(task.NodeID);
   world.run(downFor);
   world.setState(task.NodeID, 'ready');
   world.run(0.1);
-  world.agents.end(task, 0);
+  world.agents.exit(task, 0);
   world.agents.powerOn(task.NodeID);
   world.run(100);
   world.changeLeader();
@@ -78,9 +78,9 @@ test.each([
   expect(count(world, /^\S+ \S+ complete$/)).toBe(1);
 });
 
-test('a global service that runs once catches up on a node that missed its update', () => {
+test('updates a run-once global service on a node that missed the rolling update', () => {
   const spec = globalWeb({ TaskTemplate: { RestartPolicy: { Condition: 'none' } } });
-  const { world, ID } = worldOf(spec, 2, { endsAfterMs: 1_000 });
+  const { world, ID } = setup(spec, 2, { endsAfterMs: 1_000 });
   const node = world.tasks(ID)[0]?.NodeID ?? expect.unreachable('no task');
   world.setAvailability(node, 'pause');
   world.updateService(ID, toImage('web:2'));
@@ -90,9 +90,9 @@ test('a global service that runs once catches up on a node that missed its updat
   expect(world.running(ID)).toHaveLength(2);
 });
 
-test('a task waits for one that is still stopping, also behind one that was given up before its start', () => {
-  const { world, ID } = worldOf(globalWeb(), 1, { stopMs: 30_000 });
-  const { NodeID: node } = world.placed(ID);
+test('a new task waits for a stopping task even if a task between them was shut down before it started', () => {
+  const { world, ID } = setup(globalWeb(), 1, { stopMs: 30_000 });
+  const { NodeID: node } = world.assignedTask(ID);
   world.updateService(ID, toImage('web:2'));
   for (const availability of ['drain', 'active'] as const) {
     world.run(2);
@@ -102,13 +102,13 @@ test('a task waits for one that is still stopping, also behind one that was give
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('a task that may be unreachable for long is replaced once its service says so no more', () => {
-  const { world, ID } = worldOf(web(1, { Labels: { 'ruche.unreachable.timeout': '12h' } }), 2);
-  const lost = world.placed(ID);
+test("replaces an unreachable task as soon as the service's unreachable timeout is removed", () => {
+  const { world, ID } = setup(web(1, { Labels: { 'ruche.unreachable.timeout': '12h' } }), 2);
+  const lost = world.assignedTask(ID);
   world.loseNode(lost.NodeID);
   world.run(60);
-  expect(world.placed(ID).ID).toBe(lost.ID);
+  expect(world.assignedTask(ID).ID).toBe(lost.ID);
   world.updateService(ID, (spec) => ({ ...spec, Labels: {} }));
   world.run(10);
-  expect(world.placed(ID).ID).not.toBe(lost.ID);
+  expect(world.assignedTask(ID).ID).not.toBe(lost.ID);
 });

@@ -1,2 +1,4 @@
-/** Brings all nodes to certificates of the cluster's root, and ends its rotation when they have them. */
+/**
+ * Moves all nodes to certificates issued by the cluster's root CA, and completes a root rotation once they have them.
+ */
 export { rootRotationLoop } from './loop.ts';

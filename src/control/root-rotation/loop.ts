@@ -2,69 +2,74 @@ import type { Instant } from '../../base/index.ts';
 import type { Cluster, Node, NodeId, RootRotation } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
-import { type Loop, type LoopContext, MAX_OBJECTS_PER_ACT } from '../runtime/loop.ts';
+import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS } from '../runtime/loop.ts';
 import { earliest } from '../runtime/worklist.ts';
 
 /**
- * Nodes that renew at the same time: each costs a manager a signature and an entry of the log. Swarm asks as many every 3 s; here the next
- * is asked when one is done.
+ * Maximum number of concurrent certificate renewals. Each costs a manager one signature and one Raft entry. SwarmKit
+ * requests this many every 3 s; Ruche requests the next one as soon as one finishes.
  */
-const MAX_ASKED = 30;
+const MAX_CONCURRENT_RENEWALS = 30;
 
-/** A node that was asked and has not renewed after this long gives its place to the next, ms of store time. */
-const PATIENCE_MS = 10_000;
-
-/** A node that is down for this long holds up no rotation; its tasks are given up then, too. It is led to the new root when it is back. */
-const AWAY_MS = 24 * 3_600_000;
+/** How long a requested renewal counts toward the concurrency limit, in milliseconds of store time. */
+const RENEWAL_TIMEOUT_MS = 10_000;
 
 /**
- * Asks nodes that show the certificate of another root for one of the cluster's, a few at a time, and ends a rotation when all that count
- * show the new one. Walks all nodes when the cluster's issuer changes; else only those that change.
+ * A node that has been down this long no longer blocks a rotation; its tasks are orphaned at the same time. It is moved
+ * to the new root when it returns.
+ */
+const DOWN_NODE_TIMEOUT_MS = 24 * 3_600_000;
+
+/**
+ * Creates the loop that asks nodes with a certificate from another root CA to renew it, a few at a time. It completes a
+ * rotation when all relevant nodes report the new issuer.
+ *
+ * The loop scans all nodes when the cluster's issuer changes, and otherwise only the nodes that change.
  */
 export function rootRotationLoop(): Loop {
   const marked = new Set<NodeId>();
-  /** Those that a rotation waits for. */
-  const behind = new Set<NodeId>();
-  const toAsk = new Set<NodeId>();
-  const asked = new Map<NodeId, Instant>();
-  const away = new Deadlines<NodeId>();
-  /** Of the root that the sets are about. */
+  /** The nodes that block the rotation from completing. */
+  const outdated = new Set<NodeId>();
+  const queued = new Set<NodeId>();
+  const renewing = new Map<NodeId, Instant>();
+  const downDeadlines = new Deadlines<NodeId>();
+  /** The issuer for which the sets above were computed. */
   let issuer: string | undefined;
 
   const forget = (id: NodeId) => {
-    for (const set of [behind, toAsk, asked]) set.delete(id);
-    away.delete(id);
+    for (const set of [outdated, queued, renewing]) set.delete(id);
+    downDeadlines.delete(id);
   };
 
   const markAll = (view: View) => {
-    for (const set of [marked, behind, toAsk, asked, away]) set.clear();
+    for (const set of [marked, outdated, queued, renewing, downDeadlines]) set.clear();
     for (const { ID } of view.list('node')) marked.add(ID);
   };
 
-  const place = (cluster: Cluster, node: Node, now: Instant) => {
-    const askedUntil = asked.get(node.ID);
+  const classifyNode = (cluster: Cluster, node: Node, now: Instant) => {
+    const renewalDeadline = renewing.get(node.ID);
     forget(node.ID);
-    if (showsIssuer(node, cluster) || (!cluster.RootRotationInProgress && !showsAny(node))) return;
+    if (hasCurrentIssuer(node, cluster) || (!cluster.RootRotationInProgress && !reportsIssuer(node))) return;
     if (node.Status.State === 'down') {
-      const until = (node.Internal.DownSince ?? now) + AWAY_MS;
+      const until = (node.Internal.DownSince ?? now) + DOWN_NODE_TIMEOUT_MS;
       if (now >= until) return;
-      away.set(node.ID, until);
+      downDeadlines.set(node.ID, until);
     }
-    behind.add(node.ID);
-    if (node.Internal.WantedIssuer === cluster.TLSInfo.CertIssuerPublicKey) {
-      if (askedUntil !== undefined) asked.set(node.ID, askedUntil);
-    } else if (node.Status.State === 'ready') toAsk.add(node.ID);
+    outdated.add(node.ID);
+    if (node.Internal.DesiredIssuer === cluster.TLSInfo.CertIssuerPublicKey) {
+      if (renewalDeadline !== undefined) renewing.set(node.ID, renewalDeadline);
+    } else if (node.Status.State === 'ready') queued.add(node.ID);
   };
 
-  const ask = (cluster: Cluster, view: View, now: Instant): readonly Transaction[] => {
+  const requestRenewals = (cluster: Cluster, view: View, now: Instant): readonly Transaction[] => {
     const transactions: Transaction[] = [];
-    for (const id of toAsk) {
-      if (asked.size >= MAX_ASKED) break;
-      toAsk.delete(id);
+    for (const id of queued) {
+      if (renewing.size >= MAX_CONCURRENT_RENEWALS) break;
+      queued.delete(id);
       const node = view.get('node', id);
       if (node === undefined) continue;
-      asked.set(id, now + PATIENCE_MS);
-      transactions.push(askNode(node, cluster));
+      renewing.set(id, now + RENEWAL_TIMEOUT_MS);
+      transactions.push(requestRenewal(node, cluster));
     }
     return transactions;
   };
@@ -72,70 +77,71 @@ export function rootRotationLoop(): Loop {
   return {
     name: 'root-rotation',
     start() {
-      // The first act marks all nodes then.
+      // This makes the first pass mark all nodes.
       issuer = undefined;
       return undefined;
     },
     mark(commit) {
-      for (const changed of commit.changes) if (concerns(changed)) marked.add(changed.id as NodeId);
+      for (const changed of commit.changes) if (affectsRotation(changed)) marked.add(changed.id as NodeId);
     },
-    act(view, { now, work = { objectsLeft: MAX_OBJECTS_PER_ACT } }: LoopContext) {
+    reconcile(view, { now, work = { objectsLeft: MAX_OBJECTS_PER_PASS } }: LoopContext) {
       const cluster = view.cluster();
       if (cluster === undefined) {
         marked.clear();
         return [];
       }
-      if (issuer !== issuerOf(cluster)) {
+      if (issuer !== issuerKey(cluster)) {
         markAll(view);
-        issuer = issuerOf(cluster);
+        issuer = issuerKey(cluster);
       }
-      for (const id of away.takeDue(now)) marked.add(id);
-      for (const [id, until] of asked) if (now >= until) asked.delete(id);
+      for (const id of downDeadlines.takeDue(now)) marked.add(id);
+      for (const [id, until] of renewing) if (now >= until) renewing.delete(id);
       for (const id of marked) {
         if (work.objectsLeft-- <= 0) break;
         marked.delete(id);
         const node = view.get('node', id);
         if (node === undefined) forget(id);
-        else place(cluster, node, now);
+        else classifyNode(cluster, node, now);
       }
       const { RootRotation } = cluster.Internal;
-      if (RootRotation === undefined || marked.size + behind.size > 0) return ask(cluster, view, now);
+      if (RootRotation === undefined || marked.size + outdated.size > 0) return requestRenewals(cluster, view, now);
       return [putCluster(cluster, finishRotation(cluster, RootRotation))];
     },
     nextDeadline() {
       if (marked.size > 0) return Number.NEGATIVE_INFINITY;
-      return earliest(away.next(), toAsk.size > 0 ? earliest(...asked.values()) : undefined);
+      return earliest(downDeadlines.next(), queued.size > 0 ? earliest(...renewing.values()) : undefined);
     },
   };
 }
 
-function issuerOf({ TLSInfo, RootRotationInProgress }: Cluster): string {
+function issuerKey({ TLSInfo, RootRotationInProgress }: Cluster): string {
   return `${RootRotationInProgress} ${TLSInfo.CertIssuerSubject} ${TLSInfo.CertIssuerPublicKey}`;
 }
 
-function showsAny({ Description }: Node): boolean {
+function reportsIssuer({ Description }: Node): boolean {
   return (Description?.TLSInfo?.CertIssuerPublicKey ?? '') !== '';
 }
 
-function showsIssuer({ Description }: Node, { TLSInfo }: Cluster): boolean {
-  const shown = Description?.TLSInfo;
+function hasCurrentIssuer({ Description }: Node, { TLSInfo }: Cluster): boolean {
+  const reported = Description?.TLSInfo;
   return (
-    shown?.CertIssuerPublicKey === TLSInfo.CertIssuerPublicKey && shown.CertIssuerSubject === TLSInfo.CertIssuerSubject
+    reported?.CertIssuerPublicKey === TLSInfo.CertIssuerPublicKey &&
+    reported.CertIssuerSubject === TLSInfo.CertIssuerSubject
   );
 }
 
-/** Most writes of a node are none of its certificate. */
-function concerns({ table, before, after }: Changed): boolean {
+/** Most node writes do not affect its certificate or state. */
+function affectsRotation({ table, before, after }: Changed): boolean {
   if (table !== 'node') return false;
   return (
     before?.Description?.TLSInfo !== after?.Description?.TLSInfo ||
     before?.Status.State !== after?.Status.State ||
-    before?.Internal.WantedIssuer !== after?.Internal.WantedIssuer
+    before?.Internal.DesiredIssuer !== after?.Internal.DesiredIssuer
   );
 }
 
-function askNode(node: Node, { TLSInfo }: Cluster): Transaction {
-  const object = { ...node, Internal: { ...node.Internal, WantedIssuer: TLSInfo.CertIssuerPublicKey } };
+function requestRenewal(node: Node, { TLSInfo }: Cluster): Transaction {
+  const object = { ...node, Internal: { ...node.Internal, DesiredIssuer: TLSInfo.CertIssuerPublicKey } };
   return {
     preconditions: [{ kind: 'revision', table: 'node', id: node.ID, revision: node.Internal.Revision }],
     changes: [{ kind: 'put', table: 'node', object }],
@@ -151,12 +157,15 @@ function putCluster(cluster: Cluster, object: Cluster): Transaction {
 }
 
 /**
- * Roots to which managers lead nodes that were away: each makes the handshakes of all managers half a kilobyte longer. Who missed more
- * rotations joins again.
+ * Number of former root CAs from which a returning node can still be migrated. Each adds about 500 bytes to every
+ * manager's TLS handshake. A node that missed more rotations must rejoin.
  */
 const MAX_FORMER_ROOTS = 4;
 
-/** The cluster with the new root in force. Its join tokens take the place of the old ones, which name a root that is gone. */
+/**
+ * Returns the cluster with the new root CA in effect. The join tokens are replaced too, because the old ones identify
+ * the previous root.
+ */
 function finishRotation(cluster: Cluster, rotation: RootRotation): Cluster {
   const { RootRotation: _done, ...Internal } = cluster.Internal;
   const { CACert, CAKey, CrossSignedCACert, WorkerJoinToken, ManagerJoinToken } = rotation;

@@ -4,25 +4,25 @@ import type { Cluster, Node, NodeId } from '../../model/index.ts';
 
 const DAY = 24 * 3_600;
 
-const infoOf = (root: string) => ({
+const tlsInfo = (root: string) => ({
   TrustRoot: root,
   CertIssuerSubject: 'subject',
   CertIssuerPublicKey: `key of ${root}`,
 });
 
-/** Nodes that show the certificate of a first root, and get new ones when they are asked and `renew` is called. */
-class Scene {
+/** A cluster whose nodes start with certificates from a first root CA. `renew` completes the requested renewals. */
+class Fixture {
   readonly world = new World();
   readonly nodes: readonly NodeId[];
 
   constructor(count: number) {
     this.changeCluster((cluster) => ({
       ...cluster,
-      TLSInfo: infoOf('first'),
+      TLSInfo: tlsInfo('first'),
       Internal: { ...cluster.Internal, RootCACert: 'first', RootCAKey: 'key' },
     }));
     this.nodes = this.world.addNodes(count).map(({ ID }) => ID);
-    for (const id of this.nodes) this.show(id, 'first');
+    for (const id of this.nodes) this.reportIssuer(id, 'first');
   }
 
   get cluster(): Cluster {
@@ -36,7 +36,7 @@ class Scene {
     this.world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }]);
   }
 
-  /** As `changeRoot` in `ca/` does it. */
+  /** Starts a rotation, as the `ca` package does. */
   rotateTo(root: string): void {
     const RootRotation = {
       CACert: root,
@@ -47,45 +47,45 @@ class Scene {
     };
     this.changeCluster((cluster) => ({
       ...cluster,
-      TLSInfo: { ...infoOf(root), TrustRoot: cluster.Internal.RootCACert },
+      TLSInfo: { ...tlsInfo(root), TrustRoot: cluster.Internal.RootCACert },
       RootRotationInProgress: true,
       Internal: { ...cluster.Internal, RootRotation },
     }));
   }
 
-  show(id: NodeId, root: string): void {
-    this.world.changeNode(id, (node) => ({ ...node, Description: { ...node.Description, TLSInfo: infoOf(root) } }));
+  reportIssuer(id: NodeId, root: string): void {
+    this.world.changeNode(id, (node) => ({ ...node, Description: { ...node.Description, TLSInfo: tlsInfo(root) } }));
   }
 
-  /** Those that were asked for a certificate of `root` and do not show one. */
-  asked(root: string): readonly NodeId[] {
-    const { CertIssuerPublicKey: wanted } = infoOf(root);
-    const isAsked = ({ Description, Internal }: Node) =>
-      Internal.WantedIssuer === wanted && Description?.TLSInfo?.CertIssuerPublicKey !== wanted;
-    return [...this.world.view.list('node')].filter(isAsked).map(({ ID }) => ID);
+  /** Returns the nodes that were asked for a certificate from `root` and do not report one yet. */
+  pendingRenewals(root: string): readonly NodeId[] {
+    const { CertIssuerPublicKey: desired } = tlsInfo(root);
+    const isPending = ({ Description, Internal }: Node) =>
+      Internal.DesiredIssuer === desired && Description?.TLSInfo?.CertIssuerPublicKey !== desired;
+    return [...this.world.view.list('node')].filter(isPending).map(({ ID }) => ID);
   }
 
   renew(root: string): number {
-    const asked = this.asked(root);
-    for (const id of asked) this.show(id, root);
-    return asked.length;
+    const pending = this.pendingRenewals(root);
+    for (const id of pending) this.reportIssuer(id, root);
+    return pending.length;
   }
 }
 
-describe('a rotation of the root', () => {
-  test('asks thirty nodes at a time, and ends when all show the new root', () => {
-    const scene = new Scene(70);
-    scene.rotateTo('second');
+describe('root CA rotation', () => {
+  test('requests 30 renewals at a time and completes when all nodes report the new root', () => {
+    const fixture = new Fixture(70);
+    fixture.rotateTo('second');
     const steps: number[] = [];
     for (let i = 0; i < 4; i++) {
-      scene.world.run(0);
-      steps.push(scene.renew('second'));
+      fixture.world.run(0);
+      steps.push(fixture.renew('second'));
     }
     expect(steps).toEqual([30, 30, 10, 0]);
-    scene.world.run(0);
-    expect(scene.cluster).toMatchObject({
+    fixture.world.run(0);
+    expect(fixture.cluster).toMatchObject({
       RootRotationInProgress: false,
-      TLSInfo: infoOf('second'),
+      TLSInfo: tlsInfo('second'),
       Internal: {
         RootCACert: 'second',
         RootCAKey: 'secret of second',
@@ -94,100 +94,102 @@ describe('a rotation of the root', () => {
         FormerRoots: [{ CACert: 'first', CrossSignedCACert: 'second by first' }],
       },
     });
-    expect(scene.cluster.Internal).not.toHaveProperty('RootRotation');
+    expect(fixture.cluster.Internal).not.toHaveProperty('RootRotation');
   });
 
-  test('does not wait for thirty that do not answer before it asks the others', () => {
-    const scene = new Scene(40);
-    scene.rotateTo('second');
-    scene.world.run(9);
-    expect(scene.asked('second')).toHaveLength(30);
-    scene.world.run(1);
-    expect(scene.asked('second')).toHaveLength(40);
+  test('requests further renewals when the first 30 time out', () => {
+    const fixture = new Fixture(40);
+    fixture.rotateTo('second');
+    fixture.world.run(9);
+    expect(fixture.pendingRenewals('second')).toHaveLength(30);
+    fixture.world.run(1);
+    expect(fixture.pendingRenewals('second')).toHaveLength(40);
   });
 
-  test('waits for a node that is down for a day, and no longer; then leads it to the new root when it is back', () => {
-    const scene = new Scene(2);
-    const [here, gone] = scene.nodes as [NodeId, NodeId];
-    scene.world.changeNode(gone, (node) => ({
+  test('waits 24 hours for a down node, and migrates it when it returns', () => {
+    const fixture = new Fixture(2);
+    const [upNode, downNode] = fixture.nodes as [NodeId, NodeId];
+    fixture.world.changeNode(downNode, (node) => ({
       ...node,
       Status: { State: 'down' },
-      Internal: { ...node.Internal, DownSince: scene.world.clock.now() },
+      Internal: { ...node.Internal, DownSince: fixture.world.clock.now() },
     }));
-    scene.rotateTo('second');
-    scene.world.run(1);
-    expect(scene.asked('second')).toEqual([here]);
-    scene.renew('second');
-    scene.world.run(DAY - 2);
-    expect(scene.cluster.RootRotationInProgress).toBe(true);
-    scene.world.run(1);
-    expect(scene.cluster.RootRotationInProgress).toBe(false);
-    scene.world.setState(gone, 'ready');
-    scene.world.run(1);
-    expect(scene.asked('second')).toEqual([gone]);
+    fixture.rotateTo('second');
+    fixture.world.run(1);
+    expect(fixture.pendingRenewals('second')).toEqual([upNode]);
+    fixture.renew('second');
+    fixture.world.run(DAY - 2);
+    expect(fixture.cluster.RootRotationInProgress).toBe(true);
+    fixture.world.run(1);
+    expect(fixture.cluster.RootRotationInProgress).toBe(false);
+    fixture.world.setState(downNode, 'ready');
+    fixture.world.run(1);
+    expect(fixture.pendingRenewals('second')).toEqual([downNode]);
   });
 
-  test('ends when the last node that it waits for is removed', () => {
-    const scene = new Scene(2);
-    const [here, gone] = scene.nodes as [NodeId, NodeId];
-    scene.world.setState(gone, 'down');
-    scene.rotateTo('second');
-    scene.world.run(1);
-    scene.show(here, 'second');
-    scene.world.run(1);
-    expect(scene.cluster.RootRotationInProgress).toBe(true);
-    scene.world.removeNode(gone);
-    scene.world.run(0);
-    expect(scene.cluster.RootRotationInProgress).toBe(false);
+  test('completes when the last blocking node is removed', () => {
+    const fixture = new Fixture(2);
+    const [upNode, downNode] = fixture.nodes as [NodeId, NodeId];
+    fixture.world.setState(downNode, 'down');
+    fixture.rotateTo('second');
+    fixture.world.run(1);
+    fixture.reportIssuer(upNode, 'second');
+    fixture.world.run(1);
+    expect(fixture.cluster.RootRotationInProgress).toBe(true);
+    fixture.world.removeNode(downNode);
+    fixture.world.run(0);
+    expect(fixture.cluster.RootRotationInProgress).toBe(false);
   });
 
-  test('gives way to a second one, for which all are asked again', () => {
-    const scene = new Scene(3);
-    scene.rotateTo('second');
-    scene.world.run(1);
-    scene.show(scene.nodes[0] as NodeId, 'second');
-    scene.rotateTo('third');
-    scene.world.run(1);
-    expect(scene.renew('third')).toBe(3);
-    scene.world.run(0);
-    expect(scene.cluster.Internal).toMatchObject({
+  test('is superseded by a second rotation, which renews all nodes again', () => {
+    const fixture = new Fixture(3);
+    fixture.rotateTo('second');
+    fixture.world.run(1);
+    fixture.reportIssuer(fixture.nodes[0] as NodeId, 'second');
+    fixture.rotateTo('third');
+    fixture.world.run(1);
+    expect(fixture.renew('third')).toBe(3);
+    fixture.world.run(0);
+    expect(fixture.cluster.Internal).toMatchObject({
       RootCACert: 'third',
       FormerRoots: [{ CACert: 'first', CrossSignedCACert: 'third by first' }],
     });
   });
 
-  test('goes on under a new leader, which finds what came to nothing', () => {
-    const scene = new Scene(3);
-    scene.rotateTo('second');
-    let left = 3;
-    scene.world.loses = () => left-- > 0;
-    scene.world.run(1);
-    scene.world.changeLeader();
-    scene.world.run(11);
-    expect(scene.renew('second')).toBe(3);
-    left = 1;
-    scene.world.run(1);
-    expect(left).toBeLessThan(1);
-    scene.world.changeLeader();
-    scene.world.run(1);
-    expect(scene.cluster.RootRotationInProgress).toBe(false);
+  test('continues under a new leader and retries dropped writes', () => {
+    const fixture = new Fixture(3);
+    fixture.rotateTo('second');
+    let remaining = 3;
+    fixture.world.shouldDrop = () => remaining-- > 0;
+    fixture.world.run(1);
+    fixture.world.changeLeader();
+    fixture.world.run(11);
+    expect(fixture.renew('second')).toBe(3);
+    remaining = 1;
+    fixture.world.run(1);
+    expect(remaining).toBeLessThan(1);
+    fixture.world.changeLeader();
+    fixture.world.run(1);
+    expect(fixture.cluster.RootRotationInProgress).toBe(false);
   });
 
-  test('remembers the last four roots', () => {
-    const scene = new Scene(1);
+  test('keeps the last four roots', () => {
+    const fixture = new Fixture(1);
     for (const root of ['b', 'c', 'd', 'e', 'f', 'g']) {
-      scene.rotateTo(root);
-      scene.world.run(0);
-      scene.renew(root);
-      scene.world.run(0);
+      fixture.rotateTo(root);
+      fixture.world.run(0);
+      fixture.renew(root);
+      fixture.world.run(0);
     }
-    expect(scene.cluster.Internal.FormerRoots?.map(({ CACert }) => CACert)).toEqual(['f', 'e', 'd', 'c']);
+    expect(fixture.cluster.Internal.FormerRoots?.map(({ CACert }) => CACert)).toEqual(['f', 'e', 'd', 'c']);
   });
 });
 
-test('nodes that show no certificate, or the right one, are left alone', () => {
-  const scene = new Scene(2);
-  scene.world.addNode();
-  scene.world.run(60);
-  expect([...scene.world.view.list('node')].filter(({ Internal }) => Internal.WantedIssuer !== undefined)).toEqual([]);
+test('does not renew nodes that report no certificate or a current one', () => {
+  const fixture = new Fixture(2);
+  fixture.world.addNode();
+  fixture.world.run(60);
+  expect([...fixture.world.view.list('node')].filter(({ Internal }) => Internal.DesiredIssuer !== undefined)).toEqual(
+    [],
+  );
 });

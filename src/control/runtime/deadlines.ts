@@ -1,32 +1,37 @@
 import type { Instant } from '../../base/index.ts';
 
-interface Alarm<K> {
+interface Entry<K> {
   readonly key: K;
   readonly at: Instant;
 }
 
-/** Replaced entries that the heap may hold beside as many as there are current ones: below, tidying it pays nothing. */
+/**
+ * Number of stale heap entries tolerated beyond the number of current ones. Compacting a smaller heap is not worth the
+ * cost.
+ */
 const SLACK = 64;
 
 /**
- * Deadlines in store time, at most one a key: a binary heap whose replaced entries are skipped when they surface, and thrown out
- * when they are more than half of it: some would surface only after a day.
+ * A set of deadlines in store time, at most one per key.
+ *
+ * It is a binary heap with lazy deletion: stale entries are skipped when they reach the top. The heap is compacted when
+ * more than half of it is stale, because some entries would take a day to reach the top.
  */
 export class Deadlines<K> {
-  #heap: Alarm<K>[] = [];
-  readonly #current = new Map<K, Alarm<K>>();
+  #heap: Entry<K>[] = [];
+  readonly #current = new Map<K, Entry<K>>();
 
   /** Sets or replaces the deadline of `key`. O(log n). */
   set(key: K, at: Instant): void {
     if (this.#current.get(key)?.at === at) return;
-    const alarm = { key, at };
-    this.#current.set(key, alarm);
-    if (this.#heap.length > 2 * this.#current.size + SLACK) this.#tidy();
-    else this.#push(alarm);
+    const entry = { key, at };
+    this.#current.set(key, entry);
+    if (this.#heap.length > 2 * this.#current.size + SLACK) this.#compact();
+    else this.#push(entry);
   }
 
-  /** Entries that are held, current and replaced ones. */
-  get held(): number {
+  /** Number of heap entries, including stale ones. */
+  get heapSize(): number {
     return this.#heap.length;
   }
 
@@ -43,7 +48,7 @@ export class Deadlines<K> {
     this.#current.clear();
   }
 
-  /** The earliest deadline set. */
+  /** Returns the earliest deadline. */
   next(): Instant | undefined {
     for (let top = this.#heap[0]; top !== undefined; top = this.#heap[0]) {
       if (this.#current.get(top.key) === top) return top.at;
@@ -52,58 +57,58 @@ export class Deadlines<K> {
     return undefined;
   }
 
-  /** Takes out the keys that are due, earliest first. */
+  /** Removes and returns the keys that are due, earliest first. */
   takeDue(now: Instant): readonly K[] {
     const due: K[] = [];
     for (let next = this.next(); next !== undefined && next <= now; next = this.next()) {
-      const alarm = this.#pop();
-      if (alarm === undefined) break;
-      this.#current.delete(alarm.key);
-      due.push(alarm.key);
+      const entry = this.#pop();
+      if (entry === undefined) break;
+      this.#current.delete(entry.key);
+      due.push(entry.key);
     }
     return due;
   }
 
-  /** In order of time the current ones are a heap. */
-  #tidy(): void {
+  /** Drops stale entries. A sorted array is a valid heap. */
+  #compact(): void {
     this.#heap = [...this.#current.values()].sort((a, b) => a.at - b.at);
   }
 
-  #push(alarm: Alarm<K>): void {
+  #push(entry: Entry<K>): void {
     const heap = this.#heap;
-    let at = heap.length;
-    heap.push(alarm);
-    while (at > 0) {
-      const up = (at - 1) >> 1;
-      const parent = heap[up];
-      if (parent === undefined || parent.at <= alarm.at) break;
-      heap[at] = parent;
-      at = up;
+    let index = heap.length;
+    heap.push(entry);
+    while (index > 0) {
+      const parentIndex = (index - 1) >> 1;
+      const parent = heap[parentIndex];
+      if (parent === undefined || parent.at <= entry.at) break;
+      heap[index] = parent;
+      index = parentIndex;
     }
-    heap[at] = alarm;
+    heap[index] = entry;
   }
 
-  #pop(): Alarm<K> | undefined {
+  #pop(): Entry<K> | undefined {
     const heap = this.#heap;
     const top = heap[0];
     const last = heap.pop();
     if (last === undefined || heap.length === 0) return top;
-    let at = 0;
+    let index = 0;
     for (;;) {
-      let child = 2 * at + 1;
+      let child = 2 * index + 1;
       const left = heap[child];
       if (left === undefined) break;
       const right = heap[child + 1];
-      let least = left;
+      let smallest = left;
       if (right !== undefined && right.at < left.at) {
-        least = right;
+        smallest = right;
         child++;
       }
-      if (least.at >= last.at) break;
-      heap[at] = least;
-      at = child;
+      if (smallest.at >= last.at) break;
+      heap[index] = smallest;
+      index = child;
     }
-    heap[at] = last;
+    heap[index] = last;
     return top;
   }
 }

@@ -3,17 +3,18 @@ import type { Loop, LoopContext } from './loop.ts';
 import type { Steps } from './steps.ts';
 import type { Decision, Worklist } from './worklist.ts';
 
-/** What is a loop's own that decides about one key after the other. */
+/** The definition of a loop that reconciles one key at a time. */
 export interface KeyedLoop<K extends string> {
   readonly name: string;
-  /** What is to be looked at. Cleared before `start`. */
+  /** The keys to reconcile. The list is cleared before `start` is called. */
   readonly keys: Worklist<K>;
-  /** Forgets all else, and marks what the store holds. */
+  /** Resets any other private state and marks the objects in the store. */
   readonly start: (view: View) => Steps;
   readonly mark: (changed: Changed) => void;
   readonly decide: (view: View, key: K, context: LoopContext) => Decision;
 }
 
+/** Builds a `Loop` that reconciles the keys of one worklist. */
 export function keyedLoop<K extends string>({ name, keys, start, mark, decide }: KeyedLoop<K>): Loop {
   return {
     name,
@@ -24,7 +25,7 @@ export function keyedLoop<K extends string>({ name, keys, start, mark, decide }:
     mark(commit) {
       commit.changes.forEach(mark);
     },
-    act(view, context) {
+    reconcile(view, context) {
       const out: Transaction[] = [];
       keys.decide(context, out, (key) => decide(view, key, context));
       return out;

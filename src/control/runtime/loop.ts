@@ -2,70 +2,82 @@ import type { Instant, Random } from '../../base/index.ts';
 import type { Commit, Transaction, View } from '../../store/index.ts';
 import type { Steps } from './steps.ts';
 
-/** An object that a loop could not decide about: a bug of ours, kept to that object. */
-export interface Quarantined {
+/** Describes an object whose reconciliation threw. This indicates a bug; the quarantine confines it to that object. */
+export interface QuarantineReport {
   readonly loop: string;
-  /** What was worked on: a service, slot, task or node; `*` when the loop could not say, and rests with all that is its own. */
+  /** The service, slot, task or node that failed, or `*` if the object is unknown and the whole loop is quarantined. */
   readonly key: string;
   readonly error: unknown;
-  /** Store time of the next try. */
+  /** Store time of the next retry. */
   readonly until: Instant;
 }
 
 /**
- * What one act may still look at, all its loops together: objects, of which 4,000 take 5 to 10 ms (bench `control`). Scratch of that
- * act, and the one thing in a context that changes. What is left over is looked at in the next act.
+ * The number of objects that the current reconcile pass may still examine, across all its loops. 4,000 objects take 5
+ * to 10 ms (see the `control` benchmark).
+ *
+ * This is the only mutable part of a `LoopContext`. Work that does not fit is deferred to the next pass.
  */
-export interface Work {
+export interface WorkBudget {
   objectsLeft: number;
 }
 
-export const MAX_OBJECTS_PER_ACT = 4_000;
+export const MAX_OBJECTS_PER_PASS = 4_000;
 
-/** What a loop may use besides the view: store time and ids. */
+/** The inputs of a reconcile pass other than the store view. */
 export interface LoopContext {
-  /** Store time now, ms: at least that of the last applied entry. */
+  /** Current store time in milliseconds. It is never earlier than the time of the last applied entry. */
   readonly now: Instant;
-  /** For new ids. */
+  /** Source of randomness for new IDs. */
   readonly random: Random;
-  /** In a pipeline: the view without what its loops decided in this act, all of which may still come to nothing. */
+  /** Set in a pipeline: the view without the changes staged in this pass, which may still fail to commit. */
   readonly committed?: View;
-  /** Shared by the loops of a pipeline; a loop that acts alone has all of it. */
-  readonly work?: Work;
-  /** In a pipeline: whether nothing can be written about an object at present. It is news when that ends. */
-  readonly isResting?: (id: string) => boolean;
-  /** Told of each object that a loop gives a rest because deciding about it threw; for log and metrics. */
-  readonly quarantined?: (report: Quarantined) => void;
+  /** The budget shared by the loops of a pipeline. A loop that runs on its own gets a full budget. */
+  readonly work?: WorkBudget;
+  /**
+   * Set in a pipeline: returns whether writes to an object are currently blocked. Loops are notified when the
+   * quarantine ends.
+   */
+  readonly isQuarantined?: (id: string) => boolean;
+  /** Called for each object that is quarantined because reconciling it threw. Used for logs and metrics. */
+  readonly onQuarantined?: (report: QuarantineReport) => void;
 }
 
 /**
- * A control loop of the leader: pure but for its own private state, which it can rebuild from the store. Events mark, commits
- * act: `mark` only notes which objects to look at again; `act` decides. Loops meet in the store, never call each other.
+ * A control loop that runs on the leader. It is pure except for private state that it can rebuild from the store.
+ *
+ * `mark` only records which objects changed, and `reconcile` makes the decisions. Loops communicate through the store
+ * and never call each other.
  */
 export interface Loop {
   readonly name: string;
   /**
-   * Begins a leadership: forgets private state, and marks what the store holds. What that takes beyond a few objects it returns as steps,
-   * all of which are taken before the first act; between two of them others have their turn, commits are marked, and the view moves on.
+   * Resets private state and marks the objects in the store. Called when this manager becomes the leader.
+   *
+   * Long-running work is returned as steps, which all run before the first pass. Between steps, other work may run,
+   * commits may be marked, and the view may advance.
    */
   start(view: View): Steps | undefined;
   mark(commit: Commit): void;
   /**
-   * Decides about what was marked and what is due. Returned transactions carry preconditions on what they were decided on and are
-   * meant for one log entry, in order. It is called again only when the outcome of all of them is known and `mark` was given the
-   * commits up to there; what was dropped is decided anew then.
+   * Reconciles the objects that are marked or due.
+   *
+   * The returned transactions carry preconditions on the state they were based on, and are meant to be applied in order
+   * in one Raft entry. The next call happens only after all their outcomes are known and `mark` has seen the commits up
+   * to that point. Dropped transactions are then decided again.
    */
-  act(view: View, context: LoopContext): readonly Transaction[];
+  reconcile(view: View, context: LoopContext): readonly Transaction[];
   /**
-   * The same in steps, for a loop whose act may take long: between two of them others have their turn, but the view stays as it is, and nothing
-   * is marked, until all are taken.
+   * Like `reconcile`, for a loop whose pass may take long. Other work may run between steps, but the view does not
+   * change and nothing is marked until all steps are done.
    */
-  actInSteps?(view: View, context: LoopContext): Generator<undefined, readonly Transaction[]>;
+  reconcileInSteps?(view: View, context: LoopContext): Generator<undefined, readonly Transaction[]>;
   /**
-   * Tells of a transaction that the log refused for good, as one that no entry can hold. It is left out from then on: its objects rest, and
-   * all else goes on. A loop without this rests as a whole.
+   * Reports a transaction that the Raft log rejected permanently, for example because it is too large for an entry. The
+   * loop quarantines the affected objects and continues with the rest. A loop without this method is quarantined as a
+   * whole.
    */
-  refuse?(transaction: Transaction, error: unknown, context: LoopContext): void;
-  /** Store time at which `act` has something to do without any commit. */
+  onRejected?(transaction: Transaction, error: unknown, context: LoopContext): void;
+  /** Returns the store time at which `reconcile` has work to do even if no commit arrives. */
   nextDeadline(): Instant | undefined;
 }

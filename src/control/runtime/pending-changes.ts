@@ -1,20 +1,20 @@
 import { equalCanonical } from '../../model/index.ts';
-import type { AssignedPlace, Changed, TableName, Transaction, View } from '../../store/index.ts';
+import type { Changed, TableName, TaskPlacement, Transaction, View } from '../../store/index.ts';
 
-/** What the loops of a pipeline were told, or hold for granted, and no commit has told since. */
-export class Expected {
+/** The staged changes that the loops of a pipeline have seen or assume, and that no commit has confirmed yet. */
+export class PendingChanges {
   readonly #changes = new Map<string, Changed>();
-  /** Places of committed tasks, in the order in which their commit tells of them: up to `#next` it has. */
-  #places: AssignedPlace[] = [];
+  /** Assignments of already committed tasks, in commit order. Those before `#next` are confirmed. */
+  #assignments: TaskPlacement[] = [];
   #next = 0;
 
   get isEmpty(): boolean {
-    return this.#changes.size === 0 && this.#next === this.#places.length;
+    return this.#changes.size === 0 && this.#next === this.#assignments.length;
   }
 
   clear(): void {
     this.#changes.clear();
-    this.#places = [];
+    this.#assignments = [];
     this.#next = 0;
   }
 
@@ -22,41 +22,46 @@ export class Expected {
     this.#changes.set(changed.id, changed);
   }
 
-  /** The places that these transactions give, all of one act. */
-  addPlaces(transactions: readonly Transaction[]): void {
-    this.#places = [];
+  /** Records the task assignments in the transactions of one pass. */
+  addAssignments(transactions: readonly Transaction[]): void {
+    this.#assignments = [];
     this.#next = 0;
     for (const { changes } of transactions)
       for (const change of changes)
-        if (change.kind === 'assign') for (const place of change.places) this.#places.push(place);
+        if (change.kind === 'assign') for (const assignment of change.placements) this.#assignments.push(assignment);
   }
 
   /**
-   * A commit told of a change; returns whether it gives a task its place. Of places behind one that was not given nobody knows: all of them
-   * are taken back, which does no harm.
+   * Records a committed change and returns whether it confirms the next expected assignment. If one assignment is
+   * dropped, all later ones stay unconfirmed and are reverted, which is harmless.
    */
-  note(changed: Changed): boolean {
-    const place = this.#places[this.#next];
-    const isPlace = place !== undefined && place.taskId === changed.id && isPlaced(place, changed);
-    if (isPlace) this.#next++;
-    if (this.#changes.size === 0) return isPlace;
-    const told = this.#changes.get(changed.id);
-    if (told !== undefined && isAsExpected(told, changed)) this.#changes.delete(changed.id);
-    return isPlace;
+  confirm(changed: Changed): boolean {
+    const assignment = this.#assignments[this.#next];
+    const isAssignment =
+      assignment !== undefined && assignment.taskId === changed.id && confirmsAssignment(assignment, changed);
+    if (isAssignment) this.#next++;
+    if (this.#changes.size === 0) return isAssignment;
+    const staged = this.#changes.get(changed.id);
+    if (staged !== undefined && matchesStaged(staged, changed)) this.#changes.delete(changed.id);
+    return isAssignment;
   }
 
-  /** Changes from what was expected, and did not come about, to what is. Nothing is expected afterwards. */
-  takeBack(view: View): readonly Changed[] {
-    const told = [...this.#changes.values()].map((one) => changedTo(view, one.table, one.id, one.after ?? one.before));
-    const placed = this.#places.slice(this.#next).map(({ taskId, task }) => changedTo(view, 'task', taskId, task));
+  /** Returns changes from the unconfirmed state to the actual state, and clears all pending changes. */
+  revert(view: View): readonly Changed[] {
+    const staged = [...this.#changes.values()].map((change) =>
+      changedTo(view, change.table, change.id, change.after ?? change.before),
+    );
+    const assigned = this.#assignments
+      .slice(this.#next)
+      .map(({ taskId, task }) => changedTo(view, 'task', taskId, task));
     this.clear();
-    return [...told, ...placed];
+    return [...staged, ...assigned];
   }
 }
 
 function changedTo(view: View, table: TableName, id: string, before: Changed['before']): Changed {
   const after = view.get(table, id);
-  // Both objects are of this table.
+  // Both objects belong to this table.
   return {
     table,
     id,
@@ -65,22 +70,24 @@ function changedTo(view: View, table: TableName, id: string, before: Changed['be
   } as Changed;
 }
 
-/** Whether a commit gave a task its place. One that came with its node shows it by its state alone. */
-function isPlaced({ nodeId }: AssignedPlace, { table, after }: Changed): boolean {
+/** Returns whether a committed change assigned the task. For a preassigned task, only the state shows this. */
+function confirmsAssignment({ nodeId }: TaskPlacement, { table, after }: Changed): boolean {
   return table === 'task' && after !== undefined && after.NodeID === nodeId && after.Status.State === 'assigned';
 }
 /**
- * Whether a commit left an object as the loops were told, in what they decide on. Another writer's change that came first shows
- * here, since what was decided then did not come about; one that came after does no harm.
+ * Returns whether a commit matches the staged change in the fields that loops depend on.
+ *
+ * A conflicting write that committed first causes a mismatch, because the staged change was then dropped. A write that
+ * committed afterward is harmless.
  */
-function isAsExpected(told: Changed, is: Changed): boolean {
-  if (told.after === undefined || is.after === undefined) return told.after === is.after;
-  if (told.table === 'task' && is.table === 'task') {
-    const [a, b] = [told.after, is.after];
+function matchesStaged(staged: Changed, actual: Changed): boolean {
+  if (staged.after === undefined || actual.after === undefined) return staged.after === actual.after;
+  if (staged.table === 'task' && actual.table === 'task') {
+    const [a, b] = [staged.after, actual.after];
     return a?.DesiredState === b?.DesiredState && a?.NodeID === b?.NodeID && a?.Status.State === b?.Status.State;
   }
-  if (told.table === 'service' && is.table === 'service') {
-    const [a, b] = [told.after, is.after];
+  if (staged.table === 'service' && actual.table === 'service') {
+    const [a, b] = [staged.after, actual.after];
     const failures = [a, b].map((service) => service?.Internal.Rollout?.Failed.length);
     return (
       a?.UpdateStatus?.State === b?.UpdateStatus?.State &&
@@ -88,9 +95,9 @@ function isAsExpected(told: Changed, is: Changed): boolean {
       equalCanonical(a?.Endpoint, b?.Endpoint)
     );
   }
-  if (told.table === 'network' && is.table === 'network')
-    return (told.after?.Allocated === undefined) === (is.after?.Allocated === undefined);
-  if (told.table === 'node' && is.table === 'node')
-    return equalCanonical(told.after?.Internal.Attachments, is.after?.Internal.Attachments);
+  if (staged.table === 'network' && actual.table === 'network')
+    return (staged.after?.Allocated === undefined) === (actual.after?.Allocated === undefined);
+  if (staged.table === 'node' && actual.table === 'node')
+    return equalCanonical(staged.after?.Internal.Attachments, actual.after?.Internal.Attachments);
   return true;
 }

@@ -6,11 +6,11 @@ import { cluster } from '../../../test/support/store/fixtures.ts';
 import { assert } from '../../base/index.ts';
 import { sizeOf } from '../../store/index.ts';
 import { serviceLoops } from '../loops.ts';
-import type { Loop, Quarantined } from './loop.ts';
+import type { Loop, QuarantineReport } from './loop.ts';
 import { pipeline } from './pipeline.ts';
 import { QUARANTINE_MS } from './worklist.ts';
 
-test('a spec that is accepted between decision and commit drops what was decided on the old one', () => {
+test('drops decisions based on an old spec if a new spec commits first', () => {
   const world = new World();
   world.addNodes(2);
   const { ID } = world.createService(web(2));
@@ -23,7 +23,7 @@ test('a spec that is accepted between decision and commit drops what was decided
   expect(world.running(ID)).toHaveLength(3);
 });
 
-test('a status that arrives between decision and commit drops only what was decided on that task', () => {
+test('drops only the decisions about a task whose status update commits first', () => {
   const world = new World();
   world.addNodes(2);
   const { ID } = world.createService(web(3));
@@ -31,7 +31,7 @@ test('a status that arrives between decision and commit drops only what was deci
   world.updateService(ID, toReplicas(1));
   const decided = world.decide();
   const [task] = world.tasks(ID).filter(({ Slot }) => Slot > 1);
-  if (task !== undefined) world.agents.end(task, 1);
+  if (task !== undefined) world.agents.exit(task, 1);
   world.apply(decided);
   expect(world.dropped).toBe(1);
   world.run(10);
@@ -39,7 +39,7 @@ test('a status that arrives between decision and commit drops only what was deci
   expect(world.tasks(ID)).toHaveLength(1);
 });
 
-test('room that a dropped placement took is given back', () => {
+test('releases the capacity reserved by a dropped assignment', () => {
   const world = new World();
   world.addNode({ cpus: 1 });
   const Resources = { Reservations: { NanoCPUs: 1e9 } };
@@ -52,48 +52,48 @@ test('room that a dropped placement took is given back', () => {
   expect(world.running(second.ID)).toHaveLength(1);
 });
 
-/** The first act that decides anything: steps before its last one, and changes. */
-function firstAct(replicas: number) {
+/** Runs passes until one makes changes, and returns how often it yielded and how many changes it made. */
+function firstPass(replicas: number) {
   const store = cluster({ nodes: [{ state: 'ready' }], service: { replicas } });
   const loop = pipeline('services', serviceLoops());
   loop.start(store);
   for (;;) {
-    const act = loop.actInSteps?.(store, { now: 0, random: new SeededRandom(1) });
-    assert(act !== undefined, 'a pipeline acts in steps');
+    const pass = loop.reconcileInSteps?.(store, { now: 0, random: new SeededRandom(1) });
+    assert(pass !== undefined, 'a pipeline must implement reconcileInSteps');
     let steps = 0;
-    let step = act.next();
-    for (; step.done !== true; step = act.next()) steps++;
+    let step = pass.next();
+    for (; step.done !== true; step = pass.next()) steps++;
     const changes = step.value.reduce((sum, transaction) => sum + sizeOf(transaction), 0);
     if (changes > 0) return { steps, changes };
   }
 }
 
-test('an act that decides much lets others have their turn between its loops', () => {
-  expect(firstAct(1)).toEqual({ steps: 0, changes: 1 });
-  const { steps, changes } = firstAct(200);
+test('yields between loops in a pass with many changes', () => {
+  expect(firstPass(1)).toEqual({ steps: 0, changes: 1 });
+  const { steps, changes } = firstPass(200);
   expect(changes).toBe(200);
   expect(steps).toBeGreaterThanOrEqual(3);
 });
 
-test('what was lost is due at once, without any commit', () => {
+test('retries a dropped transaction immediately, without a commit', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(1));
-  world.loses = () => true;
-  world.act();
-  world.loses = () => false;
+  world.shouldDrop = () => true;
+  world.reconcile();
+  world.shouldDrop = () => false;
   world.run(5);
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('a failure during a roll-out whose note is lost is noted again', () => {
+test('records an update failure again if the write is dropped', () => {
   const world = new World();
   world.addNodes(2);
   const { ID } = world.createService(web(2));
   world.run(5);
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   world.updateService(ID, toImage('web:2'));
-  world.loses = ({ changes }) =>
+  world.shouldDrop = ({ changes }) =>
     changes.some(
       (change) => change.kind === 'put' && change.table === 'service' && change.object.UpdateStatus?.State === 'paused',
     ) && world.random.below(3) > 0;
@@ -102,7 +102,7 @@ test('a failure during a roll-out whose note is lost is noted again', () => {
   expect(world.running(ID).map(({ Slot }) => Slot)).toEqual([2]);
 });
 
-test('an object about which the log can hold nothing rests, and keeps no other from its due', () => {
+test('quarantines an object whose transaction the Raft log rejects, without blocking others', () => {
   const store = cluster({ services: [{ id: 'bad' }, { id: 'good' }] });
   const marked = new Set<string>();
   const loop = pipeline('all', [
@@ -115,25 +115,27 @@ test('an object about which the log can hold nothing rests, and keeps no other f
       mark: ({ changes }) => {
         for (const { id, before } of changes) if (before === undefined) marked.add(id);
       },
-      act: (view) => {
+      reconcile: (view) => {
         const services = [...view.list('service')].filter(({ ID }) => marked.delete(ID));
         return services.map((object) => ({ preconditions: [], changes: [{ kind: 'put', table: 'service', object }] }));
       },
       nextDeadline: () => undefined,
     },
   ]);
-  const reports: Quarantined[] = [];
-  const at = (now: number) => ({
+  const reports: QuarantineReport[] = [];
+  const contextAt = (now: number) => ({
     now,
     random: new SeededRandom(1),
-    quarantined: (report: Quarantined) => reports.push(report),
+    onQuarantined: (report: QuarantineReport) => reports.push(report),
   });
   const idsAt = (now: number) =>
-    loop.act(store, at(now)).flatMap(({ changes }) => changes.map((one) => one.kind === 'put' && one.object.ID));
+    loop
+      .reconcile(store, contextAt(now))
+      .flatMap(({ changes }) => changes.map((change) => change.kind === 'put' && change.object.ID));
   loop.start(store);
-  const [bad] = loop.act(store, at(0));
-  assert(bad !== undefined, 'both are decided about');
-  loop.refuse?.(bad, new Error('too large'), at(0));
+  const [bad] = loop.reconcile(store, contextAt(0));
+  assert(bad !== undefined, 'the pass must return transactions');
+  loop.onRejected?.(bad, new Error('too large'), contextAt(0));
   expect(reports).toMatchObject([{ loop: 'all', key: 'bad', until: QUARANTINE_MS }]);
   marked.add('bad').add('good');
   expect(idsAt(1)).toEqual(['good']);
@@ -142,19 +144,19 @@ test('an object about which the log can hold nothing rests, and keeps no other f
   expect(idsAt(QUARANTINE_MS)).toEqual(['bad']);
 });
 
-test('a leadership begins in parts, with commits between them, and nothing is decided before the last', () => {
-  const told: string[] = [];
+test('starts in steps, accepts commits between them, and reconciles only after the last step', () => {
+  const calls: string[] = [];
   const loop = pipeline('all', [
     {
       name: 'reader',
       *start() {
-        for (let step = 1; step <= 60; step++) yield told.push(`step ${step}`);
+        for (let step = 1; step <= 60; step++) yield calls.push(`step ${step}`);
       },
       mark: () => {
-        told.push('mark');
+        calls.push('mark');
       },
-      act: () => {
-        told.push('act');
+      reconcile: () => {
+        calls.push('reconcile');
         return [];
       },
       nextDeadline: () => undefined,
@@ -162,24 +164,27 @@ test('a leadership begins in parts, with commits between them, and nothing is de
   ]);
   const store = cluster();
   loop.start(store);
-  const act = () => loop.act(store, { now: 0, random: new SeededRandom(1) });
-  act();
+  const reconcile = () => loop.reconcile(store, { now: 0, random: new SeededRandom(1) });
+  reconcile();
   loop.mark({ index: store.index, storeTime: 0, changes: [] });
-  expect(told.at(-1)).toBe('mark');
-  expect(told).not.toContain('step 60');
-  for (let acts = 0; loop.nextDeadline() === Number.NEGATIVE_INFINITY && acts < 10; acts++) act();
-  expect(told.filter((name) => name.startsWith('step'))).toHaveLength(60);
-  expect(told.indexOf('act')).toBeGreaterThan(told.indexOf('step 60'));
+  expect(calls.at(-1)).toBe('mark');
+  expect(calls).not.toContain('step 60');
+  for (let passes = 0; loop.nextDeadline() === Number.NEGATIVE_INFINITY && passes < 10; passes++) reconcile();
+  expect(calls.filter((name) => name.startsWith('step'))).toHaveLength(60);
+  expect(calls.indexOf('reconcile')).toBeGreaterThan(calls.indexOf('step 60'));
 });
 
 describe('a loop that throws', () => {
-  /** Two loops in a pipeline: what the first is told of and throws in, and how often the second acts. */
-  function twoLoops(throwsIn: () => 'start' | 'mark' | 'act' | undefined) {
-    const told: string[] = [];
-    const reports: Quarantined[] = [];
-    const step = (name: 'start' | 'mark' | 'act') => {
-      told.push(name);
-      if (throwsIn() === name) throw new Error(`it throws in ${name}`);
+  /**
+   * Builds a pipeline of two loops. It records the calls to the first loop, which may throw, and the passes of the
+   * second.
+   */
+  function twoLoops(throwsIn: () => 'start' | 'mark' | 'reconcile' | undefined) {
+    const calls: string[] = [];
+    const reports: QuarantineReport[] = [];
+    const step = (name: 'start' | 'mark' | 'reconcile') => {
+      calls.push(name);
+      if (throwsIn() === name) throw new Error(`failure in ${name}`);
     };
     const first: Loop = {
       name: 'first',
@@ -188,8 +193,8 @@ describe('a loop that throws', () => {
         return undefined;
       },
       mark: () => step('mark'),
-      act: () => {
-        step('act');
+      reconcile: () => {
+        step('reconcile');
         return [];
       },
       nextDeadline: () => undefined,
@@ -199,43 +204,49 @@ describe('a loop that throws', () => {
       name: 'second',
       start: () => undefined,
       mark: () => undefined,
-      act: () => {
-        others.push('act');
+      reconcile: () => {
+        others.push('reconcile');
         return [];
       },
       nextDeadline: () => undefined,
     };
     const loop = pipeline('both', [first, second]);
     const store = cluster();
-    const act = (now: number) =>
-      loop.act(store, { now, random: new SeededRandom(1), quarantined: (report) => reports.push(report) });
+    const reconcile = (now: number) =>
+      loop.reconcile(store, { now, random: new SeededRandom(1), onQuarantined: (report) => reports.push(report) });
     const commit = { index: store.index, storeTime: 0, changes: [] };
-    return { loop, store, told, others, reports, act, commit };
+    return { loop, store, calls, others, reports, reconcile, commit };
   }
 
-  test.each(['start', 'mark', 'act'] as const)('in %s rests and begins anew, and the others go on', (where) => {
-    let isBad = true;
-    const { loop, store, told, others, reports, act, commit } = twoLoops(() => (isBad ? where : undefined));
+  test.each([
+    'start',
+    'mark',
+    'reconcile',
+  ] as const)('in %s is quarantined and restarted while the other loops continue', (where) => {
+    let shouldThrow = true;
+    const { loop, store, calls, others, reports, reconcile, commit } = twoLoops(() =>
+      shouldThrow ? where : undefined,
+    );
     loop.start(store);
     loop.mark(commit);
-    act(0);
-    act(500);
-    expect(others).toEqual(['act', 'act']);
+    reconcile(0);
+    reconcile(500);
+    expect(others).toEqual(['reconcile', 'reconcile']);
     expect(reports).toMatchObject([{ loop: 'first', key: '*', until: 1_000 }]);
     expect(loop.nextDeadline()).toBe(1_000);
-    told.length = 0;
+    calls.length = 0;
     loop.mark(commit);
-    expect(told).toEqual([]);
-    isBad = false;
-    act(1_000);
-    expect(told).toEqual(['start', 'act']);
+    expect(calls).toEqual([]);
+    shouldThrow = false;
+    reconcile(1_000);
+    expect(calls).toEqual(['start', 'reconcile']);
     expect(loop.nextDeadline()).toBeUndefined();
   });
 
-  test('again rests longer each time', () => {
-    const { loop, store, reports, act } = twoLoops(() => 'act');
+  test('repeatedly is restarted with exponential backoff', () => {
+    const { loop, store, reports, reconcile } = twoLoops(() => 'reconcile');
     loop.start(store);
-    for (let second = 0; second < 200; second++) act(second * 1_000);
+    for (let second = 0; second < 200; second++) reconcile(second * 1_000);
     expect(reports.map(({ until }) => until / 1_000)).toEqual([1, 3, 7, 15, 31, 63, 123, 183, 243]);
   });
 });

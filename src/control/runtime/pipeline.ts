@@ -7,134 +7,152 @@ import {
   type View,
   type WritableTable,
 } from '../../store/index.ts';
-import { type Loop, type LoopContext, MAX_OBJECTS_PER_ACT } from './loop.ts';
-import { Expected } from './pending-changes.ts';
-import { guarded } from './restart-on-error.ts';
+import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS } from './loop.ts';
+import { PendingChanges } from './pending-changes.ts';
+import { restartOnError } from './restart-on-error.ts';
 import { StagedView } from './staged-view.ts';
-import { resultOf, sideBySide } from './steps.ts';
-import { Unwritable } from './unwritable.ts';
+import { interleave, runToCompletion } from './steps.ts';
+import { UnwritableObjects } from './unwritable.ts';
 import { earliest, QUARANTINE_MS } from './worklist.ts';
 
-/** Steps of a beginning, of all loops together, that one act takes: 2 to 5 ms (bench `control`). */
-const STEPS_PER_ACT = 24;
-
-/** Objects that a loop has looked at or changed when its part of an act is a step of its own: 200 changes take one loop 1 to 4 ms. */
-const LARGE_PART = 100;
+/**
+ * Number of startup steps per pass, where one step advances all loops. They take 2 to 5 ms (see the `control`
+ * benchmark).
+ */
+const STEPS_PER_PASS = 24;
 
 /**
- * Several loops as one: in each act, every loop decides on the view that those before it leave, and all of it goes into one log
- * entry. So a new service's tasks are created, allocated and placed with one sync of the disk, not with three.
- * The loops stay apart: a loop sees of the others only changes, as from a commit. That a committed task is placed it hears when that is
- * committed, for no loop behind the scheduler has anything to do about it. Changes that turn out not to be applied are taken back with a
- * change from what was expected to what is, before the next act. One that throws rests, and the others go on.
+ * The pipeline yields after a loop that examined or changed at least this many objects. 200 changes take one loop 1 to
+ * 4 ms.
  */
-export function pipeline(name: string, parts: readonly Loop[]): Loop {
-  const loops = parts.map(guarded);
-  const expected = new Expected();
-  /** The loop that places tasks: it has them in its account when it decides, and is not told that they came to be there. */
-  let placer: number | undefined;
-  const unwritable = new Unwritable();
-  /** How its loops begin, as long as they have not. */
-  let beginning: Iterator<unknown> | undefined;
+const YIELD_THRESHOLD = 100;
 
-  const tell = (from: number, commit: Commit) => {
-    for (let at = from; at < loops.length; at++) loops[at]?.mark(commit);
+/**
+ * Combines several loops into one. In each pass, every loop sees the changes staged by the loops before it, and all
+ * changes go into one Raft entry. A new service's tasks are thus created, allocated and scheduled with one fsync
+ * instead of three.
+ *
+ * The loops stay independent: each sees the others' decisions only as changes, as if from a commit. Assignments of
+ * already committed tasks are delivered only when they commit, because no loop after the scheduler acts on them.
+ *
+ * Staged changes that fail to commit are reverted before the next pass, by a change from the expected to the actual
+ * state. A loop that throws is quarantined while the others continue.
+ */
+export function pipeline(name: string, stages: readonly Loop[]): Loop {
+  const loops = stages.map(restartOnError);
+  const pending = new PendingChanges();
+  /**
+   * Index of the scheduler loop. It records its own assignments when it makes them, so it is not notified when they
+   * commit.
+   */
+  let schedulerIndex: number | undefined;
+  const unwritable = new UnwritableObjects();
+  /** The remaining startup steps, until all loops have started. */
+  let startup: Iterator<unknown> | undefined;
+
+  const notifyFrom = (from: number, commit: Commit) => {
+    for (let loopIndex = from; loopIndex < loops.length; loopIndex++) loops[loopIndex]?.mark(commit);
   };
 
-  const takeBack = (view: View) => {
-    if (expected.isEmpty) return;
-    const changes = expected.takeBack(view);
-    tell(0, { index: view.index, storeTime: view.storeTime, changes });
+  const revertPending = (view: View) => {
+    if (pending.isEmpty) return;
+    const changes = pending.revert(view);
+    notifyFrom(0, { index: view.index, storeTime: view.storeTime, changes });
   };
 
-  /** Gives how many changes it decided. */
-  const runLoop = (at: number, loop: Loop, staged: StagedView, context: LoopContext): number => {
-    const told: Changed[] = [];
+  /** Runs one loop and returns the number of changes that it decided. */
+  const runLoop = (loopIndex: number, loop: Loop, staged: StagedView, context: LoopContext): number => {
+    const stagedChanges: Changed[] = [];
     let decided = 0;
-    for (const transaction of loop.act(staged, context)) {
+    for (const transaction of loop.reconcile(staged, context)) {
       decided += sizeOf(transaction);
-      if (unwritable.leavesOut(transaction, staged)) continue;
+      if (unwritable.shouldSkip(transaction, staged)) continue;
       if (transaction.changes[0]?.kind === 'assign') {
-        assert(placer === undefined || placer === at, 'one loop places tasks', { loop: loop.name });
-        placer = at;
+        assert(schedulerIndex === undefined || schedulerIndex === loopIndex, 'only one loop may assign tasks', {
+          loop: loop.name,
+        });
+        schedulerIndex = loopIndex;
       }
       const changes = staged.add(transaction);
       for (const changed of changes ?? unchanged(transaction, staged)) {
-        expected.add(changed);
-        if (changes !== undefined) told.push(changed);
+        pending.add(changed);
+        if (changes !== undefined) stagedChanges.push(changed);
       }
     }
-    if (told.length > 0) tell(at, { index: staged.index, storeTime: context.now, changes: told });
+    if (stagedChanges.length > 0)
+      notifyFrom(loopIndex, { index: staged.index, storeTime: context.now, changes: stagedChanges });
     return decided;
   };
 
-  function* actInSteps(view: View, context: LoopContext): Generator<undefined, readonly Transaction[]> {
-    if (beginning !== undefined && takeSome(beginning)) return [];
-    beginning = undefined;
-    takeBack(view);
-    const rested = unwritable.takeRested(view, context.now);
-    if (rested.length > 0) tell(0, { index: view.index, storeTime: view.storeTime, changes: rested });
+  function* reconcileInSteps(view: View, context: LoopContext): Generator<undefined, readonly Transaction[]> {
+    if (startup !== undefined && runStepBatch(startup)) return [];
+    startup = undefined;
+    revertPending(view);
+    const released = unwritable.takeExpired(view, context.now);
+    if (released.length > 0) notifyFrom(0, { index: view.index, storeTime: view.storeTime, changes: released });
     const staged = new StagedView(view);
-    const work = { objectsLeft: MAX_OBJECTS_PER_ACT };
-    const shared = { ...context, committed: view, work, isResting: (id: string) => unwritable.has(id) };
-    for (const [at, loop] of loops.entries()) {
+    const work = { objectsLeft: MAX_OBJECTS_PER_PASS };
+    const shared = { ...context, committed: view, work, isQuarantined: (id: string) => unwritable.has(id) };
+    for (const [loopIndex, loop] of loops.entries()) {
       const before = work.objectsLeft;
-      const changes = runLoop(at, loop, staged, shared);
-      if (changes + before - work.objectsLeft >= LARGE_PART) yield;
+      const changes = runLoop(loopIndex, loop, staged, shared);
+      if (changes + before - work.objectsLeft >= YIELD_THRESHOLD) yield;
     }
     const decided = staged.transactions();
-    expected.addPlaces(decided);
+    pending.addAssignments(decided);
     return decided;
   }
 
   return {
     name,
-    actInSteps,
+    reconcileInSteps,
     start(view) {
-      expected.clear();
+      pending.clear();
       unwritable.clear();
-      beginning = sideBySide(loops.map((loop) => loop.start(view) ?? []));
+      startup = interleave(loops.map((loop) => loop.start(view) ?? []));
       return undefined;
     },
     mark(commit) {
-      const news: Changed[] = [];
+      const otherChanges: Changed[] = [];
       for (const changed of commit.changes) {
-        if (!expected.note(changed)) news.push(changed);
-        unwritable.note(changed);
+        if (!pending.confirm(changed)) otherChanges.push(changed);
+        unwritable.onChange(changed);
       }
-      for (const [at, loop] of loops.entries()) {
-        if (at !== placer) loop.mark(commit);
-        else if (news.length > 0) loop.mark({ ...commit, changes: news });
+      for (const [loopIndex, loop] of loops.entries()) {
+        if (loopIndex !== schedulerIndex) loop.mark(commit);
+        else if (otherChanges.length > 0) loop.mark({ ...commit, changes: otherChanges });
       }
     },
-    act: (view, context) => resultOf(actInSteps(view, context)),
-    refuse(transaction, error, context) {
+    reconcile: (view, context) => runToCompletion(reconcileInSteps(view, context)),
+    onRejected(transaction, error, context) {
       const until = context.now + QUARANTINE_MS;
-      const [key = '*'] = unwritable.rest(transaction, until);
-      context.quarantined?.({ loop: name, key, error, until });
+      const [key = '*'] = unwritable.quarantine(transaction, until);
+      context.onQuarantined?.({ loop: name, key, error, until });
     },
-    // What no commit told of was not applied, and has to be decided anew at once.
+    // A change that no commit confirmed was dropped and must be decided again immediately.
     nextDeadline: () =>
-      !expected.isEmpty || beginning !== undefined
+      !pending.isEmpty || startup !== undefined
         ? Number.NEGATIVE_INFINITY
         : earliest(unwritable.nextDeadline(), ...loops.map((loop) => loop.nextDeadline())),
   };
 }
 
-/** Takes as many steps as an act may, and says whether there are more. */
-function takeSome(steps: Iterator<unknown>): boolean {
-  for (let taken = 0; taken < STEPS_PER_ACT; taken++) if (steps.next().done === true) return false;
+/** Runs one pass's share of steps and returns whether more may remain. */
+function runStepBatch(steps: Iterator<unknown>): boolean {
+  for (let count = 0; count < STEPS_PER_PASS; count++) if (steps.next().done === true) return false;
   return true;
 }
 
-/** The objects of a transaction that is put off: they are looked at again in the next act. */
+/**
+ * Returns no-op changes for the objects of a deferred transaction, so that they are reconciled again in the next pass.
+ */
 function unchanged(transaction: Transaction, view: View): readonly Changed[] {
-  const shown = (table: WritableTable, id: string) => {
+  const currentState = (table: WritableTable, id: string) => {
     const after = view.get(table, id);
     return after === undefined ? [] : [{ table, id, after } as Changed];
   };
   return transaction.changes.flatMap((change) => {
-    if (change.kind === 'assign') return change.places.flatMap(({ taskId }) => shown('task', taskId));
-    return change.kind === 'remove' ? [] : shown(change.table, change.object.ID);
+    if (change.kind === 'assign') return change.placements.flatMap(({ taskId }) => currentState('task', taskId));
+    return change.kind === 'remove' ? [] : currentState(change.table, change.object.ID);
   });
 }

@@ -14,21 +14,21 @@ import { replicateLoop } from '../replicated/index.ts';
 import { restartLoop } from '../restart/index.ts';
 import { scheduleLoop } from '../scheduler/index.ts';
 import { updateLoop } from '../update/index.ts';
-import type { Loop, Quarantined } from './loop.ts';
-import { takeAll } from './steps.ts';
+import type { Loop, QuarantineReport } from './loop.ts';
+import { runSteps } from './steps.ts';
 import { QUARANTINE_MS } from './worklist.ts';
 
 const DAY = 24 * 3_600_000;
 const NOW = 2 * DAY;
 
-/** A store in which the loop has to do something about each of two objects. */
+/** A store in which the loop has work to do for two objects. */
 interface Case {
   readonly loop: () => Loop;
   readonly input: ClusterInput;
   readonly bad: string;
-  /** The service whose template can't be read either, where an object is known without asking for it. */
+  /** A service whose template also fails to load, for loops that get the object without a lookup. */
   readonly badService?: string;
-  /** What stands in the decision about the other one. */
+  /** A string that appears in the decision about the healthy object. */
   readonly good: string;
 }
 
@@ -54,11 +54,11 @@ const twoTasks = (task: object, nodes: ClusterInput['nodes'] = 1): ClusterInput 
   ],
 });
 
-const onNode = (state: 'ready' | 'down', more: object): ClusterInput => ({
+const onNode = (state: 'ready' | 'down', overrides: object): ClusterInput => ({
   storeTime: NOW,
   nodes: [
-    { id: 'bad', state, ...more },
-    { id: 'good', state, ...more },
+    { id: 'bad', state, ...overrides },
+    { id: 'good', state, ...overrides },
   ],
   services: [
     { id: 'one', name: 'one', spec: { TaskTemplate: { Placement: { Constraints: ['node.labels.disk==ssd'] } } } },
@@ -100,7 +100,7 @@ const cases: Readonly<Record<string, Case>> = {
   reap: { loop: reapLoop, input: twoTasks({ state: 'shutdown', desired: 'remove' }), bad: 'bad', good: 'good' },
 };
 
-/** The view with one object that nobody can read: as good as any assertion about it that fails. */
+/** Returns a view in which reading one object throws, which simulates any failed assertion about it. */
 function broken(view: View, { bad, badService }: Case): View {
   return new Proxy(view, {
     get(target, name) {
@@ -115,78 +115,84 @@ function broken(view: View, { bad, badService }: Case): View {
   });
 }
 
-/** What the loop decides until it rests, with none of it applied. */
-function acts(loop: Loop, view: View, now: number) {
-  const reports: Quarantined[] = [];
+/** Runs several passes without applying their transactions. */
+function runPasses(loop: Loop, view: View, now: number) {
+  const reports: QuarantineReport[] = [];
   const decided: Transaction[] = [];
-  const context = { now, random: new SeededRandom(1), quarantined: (report: Quarantined) => reports.push(report) };
-  for (let act = 0; act < 5; act++) decided.push(...loop.act(view, context));
+  const context = {
+    now,
+    random: new SeededRandom(1),
+    onQuarantined: (report: QuarantineReport) => reports.push(report),
+  };
+  for (let pass = 0; pass < 5; pass++) decided.push(...loop.reconcile(view, context));
   return {
     reports,
     decided: JSON.stringify(decided, (_key, value) => (typeof value === 'bigint' ? `${value}` : value)),
   };
 }
 
-test('each loop of a leader is tried below', () => {
+test('the cases cover every service loop', () => {
   expect(Object.keys(cases).sort()).toEqual(
     serviceLoops()
       .map(({ name }) => name)
-      // It decides about all nodes together.
-      .filter((name) => name !== 'brake')
+      // The eviction pause loop has no per-object decisions.
+      .filter((name) => name !== 'eviction-pause')
       .sort(),
   );
 });
 
-/** All that a store holds, as if it had just been written. */
-function written(view: View): readonly Changed[] {
+/** Returns every node, service and task in the store as a change. */
+function allAsChanges(view: View): readonly Changed[] {
   const tables = ['node', 'service', 'task'] as const;
-  // Each object is of the table that it is listed from.
+  // Each object belongs to the table that it was listed from.
   return tables.flatMap((table) =>
     [...view.list(table)].map((after) => ({ table, id: after.ID, after }) as unknown as Changed),
   );
 }
 
-const begins: ReadonlyArray<readonly [string, (loop: Loop, view: View) => void]> = [
-  ['a new leader', (loop, view) => takeAll(loop.start(view))],
+const startModes: ReadonlyArray<readonly [string, (loop: Loop, view: View) => void]> = [
+  ['a new leader', (loop, view) => runSteps(loop.start(view))],
   [
     'commits',
     (loop, view) => {
-      takeAll(loop.start(cluster({ storeTime: NOW })));
-      loop.mark({ index: view.index, storeTime: view.storeTime, changes: written(view) });
+      runSteps(loop.start(cluster({ storeTime: NOW })));
+      loop.mark({ index: view.index, storeTime: view.storeTime, changes: allAsChanges(view) });
     },
   ],
 ];
 
-test('the allocator gives what it has while it can not read what somebody holds', () => {
+test('the allocator keeps allocating while one address owner cannot be read', () => {
   const input = twoTasks({ state: 'new' }, [{ id: 'node' }]);
-  const tried: Case = { loop: allocateLoop, input, bad: 'node', good: 'good' };
-  const store = cluster(tried.input);
-  const loop = tried.loop();
-  takeAll(loop.start(store));
-  const { reports, decided } = acts(loop, broken(store, tried), NOW);
+  const testCase: Case = { loop: allocateLoop, input, bad: 'node', good: 'good' };
+  const store = cluster(testCase.input);
+  const loop = testCase.loop();
+  runSteps(loop.start(store));
+  const { reports, decided } = runPasses(loop, broken(store, testCase), NOW);
   expect(reports).toMatchObject([{ loop: 'allocate', key: 'node', until: NOW + QUARANTINE_MS }]);
   expect(decided).toContain('"good"');
   expect(loop.nextDeadline()).toBe(NOW + QUARANTINE_MS);
-  expect(acts(loop, broken(store, tried), NOW + QUARANTINE_MS - 1).reports).toEqual([]);
-  expect(acts(loop, store, NOW + QUARANTINE_MS).reports).toEqual([]);
+  expect(runPasses(loop, broken(store, testCase), NOW + QUARANTINE_MS - 1).reports).toEqual([]);
+  expect(runPasses(loop, store, NOW + QUARANTINE_MS).reports).toEqual([]);
   expect(loop.nextDeadline()).toBeUndefined();
 });
 
-describe.each(begins)('an object about which an assertion fails, found by %s', (_by, begin) => {
-  test.each(Object.entries(cases))('rests, is reported, and keeps no other from its due: %s', (name, tried) => {
-    const { bad, good } = tried;
-    const store = cluster(tried.input);
-    const loop = tried.loop();
+describe.each(startModes)('an object that fails an assertion, discovered by %s', (_by, start) => {
+  test.each(
+    Object.entries(cases),
+  )('is quarantined and reported without blocking other objects: %s', (name, testCase) => {
+    const { bad, good } = testCase;
+    const store = cluster(testCase.input);
+    const loop = testCase.loop();
     expect(loop.name).toBe(name);
-    begin(loop, broken(store, tried));
-    const first = acts(loop, broken(store, tried), NOW);
+    start(loop, broken(store, testCase));
+    const first = runPasses(loop, broken(store, testCase), NOW);
     expect(first.reports).toMatchObject([{ loop: name, error: { params: { id: bad } }, until: NOW + QUARANTINE_MS }]);
     expect(first.decided).toContain(`"${good}"`);
     expect(loop.nextDeadline()).toBe(NOW + QUARANTINE_MS);
-    // Before its time nobody looks at it again; then it is tried as any other.
-    expect(acts(loop, broken(store, tried), NOW + QUARANTINE_MS - 1).reports).toEqual([]);
-    const mended = acts(loop, store, NOW + QUARANTINE_MS);
-    expect(mended.reports).toEqual([]);
-    expect(mended.decided).toContain(`"${bad}"`);
+    // The object is skipped until the quarantine ends, and is then retried normally.
+    expect(runPasses(loop, broken(store, testCase), NOW + QUARANTINE_MS - 1).reports).toEqual([]);
+    const recovered = runPasses(loop, store, NOW + QUARANTINE_MS);
+    expect(recovered.reports).toEqual([]);
+    expect(recovered.decided).toContain(`"${bad}"`);
   });
 });

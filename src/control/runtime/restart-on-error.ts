@@ -1,6 +1,6 @@
 import { Backoff, type Instant } from '../../base/index.ts';
 import type { Loop } from './loop.ts';
-import { type Steps, takeAll } from './steps.ts';
+import { runSteps, type Steps } from './steps.ts';
 
 /** The backoff before a loop that threw is restarted. */
 const RESTART_BACKOFF = { initialMs: 1_000, maxMs: 60_000 };
@@ -11,15 +11,17 @@ interface Failure {
 }
 
 /**
- * A loop that throws outside its decision about one object lost its state: it rests, then begins anew from the store, and those that
- * share a pipeline with it go on meanwhile.
+ * Wraps a loop so that it restarts after an exception outside a per-object decision.
+ *
+ * Such an exception may corrupt the loop's state, so the loop backs off and then rebuilds its state from the store. The
+ * other loops of the pipeline keep running.
  */
-export function guarded(loop: Loop): Loop {
+export function restartOnError(loop: Loop): Loop {
   let failure: Failure | undefined;
   let isReported = true;
   const backoff = new Backoff(RESTART_BACKOFF);
 
-  /** Whether it did not throw. */
+  /** Returns false if `run` threw. */
   const attempt = (now: Instant, run: () => void): boolean => {
     try {
       run();
@@ -32,11 +34,11 @@ export function guarded(loop: Loop): Loop {
   };
 
   function* attemptEach(now: Instant, steps: Steps): Generator<undefined> {
-    const left = steps[Symbol.iterator]();
+    const iterator = steps[Symbol.iterator]();
     let isDone = false;
     while (!isDone && failure === undefined) {
       attempt(now, () => {
-        isDone = left.next().done === true;
+        isDone = iterator.next().done === true;
       });
       yield;
     }
@@ -56,22 +58,23 @@ export function guarded(loop: Loop): Loop {
     mark(commit) {
       if (failure === undefined) attempt(commit.storeTime, () => loop.mark(commit));
     },
-    act(view, context) {
+    reconcile(view, context) {
       const { now } = context;
-      let transactions: ReturnType<Loop['act']> = [];
-      const acts = () => {
-        transactions = loop.act(view, context);
+      let transactions: ReturnType<Loop['reconcile']> = [];
+      const runPass = () => {
+        transactions = loop.reconcile(view, context);
         backoff.reset();
       };
-      if (failure === undefined) attempt(now, acts);
+      if (failure === undefined) attempt(now, runPass);
       else if (now >= failure.until) {
         failure = undefined;
-        // In one step, for the others have their turn in this act: what a bug in a loop costs.
-        if (attempt(now, () => takeAll(loop.start(view)))) attempt(now, acts);
+        // The restart runs synchronously inside this pass. The resulting delay is acceptable, because it happens only
+        // after a bug.
+        if (attempt(now, () => runSteps(loop.start(view)))) attempt(now, runPass);
       }
       if (failure !== undefined && !isReported) {
         isReported = true;
-        context.quarantined?.({ loop: loop.name, key: '*', error: failure.error, until: failure.until });
+        context.onQuarantined?.({ loop: loop.name, key: '*', error: failure.error, until: failure.until });
       }
       return transactions;
     },

@@ -4,7 +4,7 @@ import { World } from '../../../test/support/control/world.ts';
 import { assert } from '../../base/index.ts';
 import type { Task } from '../../model/index.ts';
 import { MAX_CHANGES, type Transaction } from '../../store/index.ts';
-import { createTask, desire, replaceTask, specUnchanged } from '../tasks/index.ts';
+import { createTask, replaceTask, specUnchanged, withDesiredState } from '../tasks/index.ts';
 import { StagedView } from './staged-view.ts';
 
 function fixture() {
@@ -14,28 +14,28 @@ function fixture() {
   world.run(5);
   const context = { now: world.clock.now(), random: world.random };
   const create = (slot: number): { task: Task; transaction: Transaction } => {
-    const change = createTask(service, { place: { kind: 'slot', slot } }, context);
-    assert(change.kind === 'put' && change.table === 'task', 'a task is created');
+    const change = createTask(service, { slotRef: { kind: 'slot', slot } }, context);
+    assert(change.kind === 'put' && change.table === 'task', 'the change must create a task');
     return { task: change.object, transaction: { preconditions: [specUnchanged(service)], changes: [change] } };
   };
   return { world, service, create, staged: new StagedView(world.view) };
 }
 
-test('a task that is created and changed is one put, without a precondition on what is not there yet', () => {
+test('merges the creation and update of a task into one put, without a precondition on the new task', () => {
   const { staged, create, service } = fixture();
   const { task, transaction } = create(3);
   staged.add(transaction);
-  staged.add(replaceTask(task, desire(task, 'shutdown')));
+  staged.add(replaceTask(task, withDesiredState(task, 'shutdown')));
   expect(staged.get('task', task.ID)?.DesiredState).toBe('shutdown');
   expect(staged.transactions()).toEqual([
     {
       preconditions: [specUnchanged(service)],
-      changes: [{ kind: 'put', table: 'task', object: desire(task, 'shutdown') }],
+      changes: [{ kind: 'put', table: 'task', object: withDesiredState(task, 'shutdown') }],
     },
   ]);
 });
 
-test('a task that is created and removed leaves nothing', () => {
+test('writes nothing for a task that is created and removed', () => {
   const { staged, create } = fixture();
   const { task, transaction } = create(3);
   staged.add(transaction);
@@ -44,10 +44,10 @@ test('a task that is created and removed leaves nothing', () => {
   expect(staged.get('task', task.ID)).toBeUndefined();
 });
 
-test('it shows what is written over what is stored, by every way of asking', () => {
+test('reflects staged writes in every task query', () => {
   const { staged, create, world, service } = fixture();
   const [first, second] = world.tasks(service.ID);
-  assert(first !== undefined && second !== undefined, 'two tasks run');
+  assert(first !== undefined && second !== undefined, 'two tasks must be running');
   const { task, transaction } = create(3);
   staged.add(transaction);
   staged.add({ preconditions: [], changes: [{ kind: 'remove', table: 'task', id: first.ID }] });
@@ -60,7 +60,7 @@ test('it shows what is written over what is stored, by every way of asking', () 
   expect(staged.count('task')).toBe(2);
 });
 
-test('a transaction that builds on two others joins them, so that all are applied or none', () => {
+test('merges two transactions when a third depends on both', () => {
   const { staged, create } = fixture();
   const a = create(3);
   const b = create(4);
@@ -69,53 +69,56 @@ test('a transaction that builds on two others joins them, so that all are applie
   expect(staged.transactions()).toHaveLength(2);
   staged.add({
     preconditions: [],
-    changes: [a.task, b.task].map((task) => ({ kind: 'put', table: 'task', object: desire(task, 'remove') })),
+    changes: [a.task, b.task].map((task) => ({ kind: 'put', table: 'task', object: withDesiredState(task, 'remove') })),
   });
   expect(staged.transactions()).toHaveLength(1);
 });
 
-test('what would make a transaction too large is put off', () => {
+test('defers a change that would make a merged transaction too large', () => {
   const { staged, create } = fixture();
   const { task, transaction } = create(3);
   staged.add(transaction);
-  const changes = Array.from({ length: MAX_CHANGES }, (_, at) => create(at + 10).transaction.changes).flat();
-  const large = { preconditions: [], changes: [...changes, ...replaceTask(task, desire(task, 'remove')).changes] };
+  const changes = Array.from({ length: MAX_CHANGES }, (_, index) => create(index + 10).transaction.changes).flat();
+  const large = {
+    preconditions: [],
+    changes: [...changes, ...replaceTask(task, withDesiredState(task, 'remove')).changes],
+  };
   expect(staged.add(large)).toBeUndefined();
   expect(staged.get('task', task.ID)?.DesiredState).toBe('running');
 });
 
-test('tasks that are committed are placed by one transaction; one that is written here is placed by its own', () => {
+test('assigns committed tasks in one transaction, and a staged task in the transaction that creates it', () => {
   const { world, staged, create, service } = fixture();
   const { task, transaction } = create(3);
   staged.add(transaction);
-  const [known] = world.tasks(service.ID);
+  const [committed] = world.tasks(service.ID);
   const nodeId = [...world.view.list('node')][0]?.ID;
-  assert(known !== undefined && nodeId !== undefined, 'a task and a node');
-  const place = ({ ID, Internal }: Task) => ({ taskId: ID, revision: Internal.Revision, nodeId });
+  assert(committed !== undefined && nodeId !== undefined, 'the fixture must have a task and a node');
+  const assignment = ({ ID, Internal }: Task) => ({ taskId: ID, revision: Internal.Revision, nodeId });
   const assign = {
     kind: 'assign',
     table: 'task',
     message: 'placed',
     at: 1_000,
-    places: [place(known), place(task)],
+    placements: [assignment(committed), assignment(task)],
   } as const;
   const changes = staged.add({ preconditions: [], changes: [assign] });
-  // Of the other one its commit tells.
+  // The committed task's assignment is reported by its commit.
   expect(changes?.map(({ id }) => id)).toEqual([task.ID]);
-  for (const { ID } of [known, task]) {
+  for (const { ID } of [committed, task]) {
     expect(staged.get('task', ID)).toMatchObject({ NodeID: nodeId, Status: { State: 'assigned', Message: 'placed' } });
-    expect([...staged.tasksOfNode(nodeId)].map((one) => one.ID)).toContain(ID);
+    expect([...staged.tasksOfNode(nodeId)].map((nodeTask) => nodeTask.ID)).toContain(ID);
   }
   expect(staged.transactions()).toMatchObject([
     {
       preconditions: [specUnchanged(service), { kind: 'exists', table: 'node', id: nodeId }],
       changes: [{ kind: 'put', object: { ID: task.ID, NodeID: nodeId } }],
     },
-    { preconditions: [], changes: [{ kind: 'assign', places: [{ taskId: known.ID }] }] },
+    { preconditions: [], changes: [{ kind: 'assign', placements: [{ taskId: committed.ID }] }] },
   ]);
-  const placed = staged.get('task', known.ID);
-  assert(placed !== undefined, 'it is there');
-  expect(staged.add(replaceTask(placed, desire(placed, 'shutdown')))).toBeUndefined();
+  const placed = staged.get('task', committed.ID);
+  assert(placed !== undefined, 'the assigned task must exist');
+  expect(staged.add(replaceTask(placed, withDesiredState(placed, 'shutdown')))).toBeUndefined();
 });
 
 test('index queries reflect staged writes and leave the store unchanged', () => {

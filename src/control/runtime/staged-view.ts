@@ -2,8 +2,6 @@ import { assert, unreachable } from '../../base/index.ts';
 import type { Cluster, IndexName, NodeId, ServiceId, Task, TaskTemplate } from '../../model/index.ts';
 import {
   type Assign,
-  type AssignedPlace,
-  assignedBy,
   type Changed,
   idOf,
   MAX_CHANGES,
@@ -13,7 +11,9 @@ import {
   type TableName,
   type Tables,
   TaskIndex,
+  type TaskPlacement,
   type Transaction,
+  taskAssigner,
   type View,
 } from '../../store/index.ts';
 
@@ -23,12 +23,15 @@ interface Draft {
 }
 
 /**
- * Stands for the transactions that place committed tasks. They are not folded with others: whatever builds on a task that one of them
- * places waits for the next act.
+ * A sentinel draft for the transactions that assign already committed tasks. They are never merged with others, so a
+ * change that depends on such a task waits for the next pass.
  */
 const assignments: Draft = { preconditions: new Map(), changes: new Map() };
 
-/** What became of one object here; `undefined` for a removed one. Ids are unique over all tables, so they alone are keys. */
+/**
+ * The staged state of one object; `object` is undefined if it was removed. IDs are unique across tables, so the ID
+ * alone is the key.
+ */
 interface Written {
   readonly table: TableName;
   readonly object: Tables[TableName] | undefined;
@@ -36,17 +39,21 @@ interface Written {
 }
 
 /**
- * The store as it will be once the transactions collected here are applied. A transaction that builds on an object written by an
- * earlier one is folded into that one, so that a task can be created, made pending and placed by one put in one log entry, and no
- * transaction depends on another that may be dropped.
+ * A view of the store as it will be after the collected transactions are applied.
+ *
+ * A transaction that depends on an object written by an earlier one is merged into it. A task can thus be created,
+ * allocated and assigned with one put in one Raft entry, and no transaction depends on another that may be dropped.
  */
 export class StagedView implements View {
   readonly #base: View;
   readonly #drafts: Draft[] = [];
   readonly #assignments: Transaction[] = [];
   readonly #written = new Map<string, Written>();
-  /** Those of `#assignments` whose tasks do not stand in `#written` yet: most acts place last, and nobody asks. */
-  #unread: Assign[] = [];
+  /**
+   * Assignments that are not reflected in `#written` yet. They are applied lazily, because scheduling usually comes
+   * last and nothing reads the result.
+   */
+  #unapplied: Assign[] = [];
   readonly #tables = new Map<TableName, StagedTable<TableName>>();
 
   constructor(base: View) {
@@ -62,67 +69,76 @@ export class StagedView implements View {
   }
 
   /**
-   * Takes a transaction in. Returns what it changes but for committed tasks that are placed, or `undefined` when folding would make a
-   * transaction larger than `MAX_CHANGES`, or when it builds on an assignment: then it is to be decided again on the next view.
+   * Stages a transaction and returns its changes, excluding assignments of already committed tasks.
+   *
+   * Returns `undefined` if merging would exceed `MAX_CHANGES` or the transaction depends on an assignment. It must then
+   * be decided again in the next pass.
    */
   add(transaction: Transaction): readonly Changed[] | undefined {
     const [first] = transaction.changes;
     if (first?.kind === 'assign') return this.#addAssign(first, transaction);
     const owners = this.#ownersOf(transaction);
     if (owners.has(assignments)) return undefined;
-    const target = this.#merged(owners, transaction);
+    const target = this.#mergeDrafts(owners, transaction);
     if (target === undefined) return undefined;
     for (const precondition of transaction.preconditions) {
-      if (this.#writerBehind(precondition) !== undefined) continue;
+      if (this.#draftRequiredBy(precondition) !== undefined) continue;
       target.preconditions.set(preconditionKey(precondition), precondition);
     }
     return objectChanges(transaction).map((change) => this.#write(change, target));
   }
 
-  /** Tasks that were written here are placed by the transaction that writes them, each for itself. */
+  /**
+   * Stages an assignment. For a task that is already staged, the assignment is merged into the transaction that writes
+   * it.
+   */
   #addAssign(assign: Assign, transaction: Transaction): readonly Changed[] | undefined {
-    assert(transaction.changes.length === 1, 'an assignment is a transaction of its own');
+    assert(transaction.changes.length === 1, 'an assignment must be the only change in its transaction');
     const changes: Changed[] = [];
-    const places: AssignedPlace[] = [];
-    for (const place of assign.places) {
-      // Without those that were placed before: nobody places a task twice.
-      const written = this.#written.size === 0 ? undefined : this.#written.get(place.taskId);
+    const placements: TaskPlacement[] = [];
+    for (const assignment of assign.placements) {
+      // Earlier assignments need not be applied first, because a task is never assigned twice.
+      const written = this.#written.size === 0 ? undefined : this.#written.get(assignment.taskId);
       if (written === undefined) {
-        places.push(place);
+        placements.push(assignment);
         continue;
       }
-      // The id is a task's, so what was written is a task.
+      // The ID is a task ID, so the staged object is a task.
       const before = written.object as Task | undefined;
-      assert(before !== undefined, 'a task that is placed exists', { id: place.taskId });
-      const object = assignedBy(assign, 0)(before, place.nodeId);
-      changes.push(...(this.add(placing(object, place)) ?? [{ table: 'task', id: place.taskId, after: before }]));
+      assert(before !== undefined, 'an assigned task must exist', { id: assignment.taskId });
+      const object = taskAssigner(assign, 0)(before, assignment.nodeId);
+      changes.push(
+        ...(this.add(assignTransaction(object, assignment)) ?? [
+          { table: 'task', id: assignment.taskId, after: before },
+        ]),
+      );
     }
-    if (places.length > 0) {
-      const change = places.length === assign.places.length ? assign : { ...assign, places };
+    if (placements.length > 0) {
+      const change = placements.length === assign.placements.length ? assign : { ...assign, placements };
       this.#assignments.push({ preconditions: transaction.preconditions, changes: [change] });
-      this.#unread.push(change);
+      this.#unapplied.push(change);
     }
     return changes;
   }
 
-  /** Everything taken in, ready to propose. */
+  /** Returns all staged transactions, ready to propose. */
   transactions(): Transaction[] {
-    const folded = this.#drafts
+    const merged = this.#drafts
       .filter((draft) => draft.changes.size > 0)
       .map((draft) => ({ preconditions: [...draft.preconditions.values()], changes: [...draft.changes.values()] }));
-    return [...folded, ...this.#assignments];
+    return [...merged, ...this.#assignments];
   }
 
   cluster(): Cluster | undefined {
     const cluster = this.#base.cluster();
     const written = cluster === undefined ? undefined : this.#written.get(cluster.ID);
-    // The id is the cluster's, so what was written is one.
+    // The ID is the cluster's, so the staged object is a cluster.
     return written === undefined ? cluster : (written.object as Cluster | undefined);
   }
 
   get<T extends TableName>(table: T, id: string): Tables[T] | undefined {
     const written = this.#writes().get(id);
-    // The id is of this table, so the object is of its type.
+    // The ID belongs to this table, so the object has its type.
     return written === undefined ? this.#base.get(table, id) : (written.object as Tables[T] | undefined);
   }
 
@@ -197,7 +213,7 @@ export class StagedView implements View {
     }
   }
 
-  /** The drafts whose objects this transaction writes, or whose outcome it takes for granted. */
+  /** Returns the drafts that write an object that this transaction writes or depends on. */
   #ownersOf(transaction: Transaction): Set<Draft> {
     const owners = new Set<Draft>();
     for (const change of objectChanges(transaction)) {
@@ -205,14 +221,14 @@ export class StagedView implements View {
       if (owner !== undefined) owners.add(owner);
     }
     for (const precondition of transaction.preconditions) {
-      const owner = this.#writerBehind(precondition);
+      const owner = this.#draftRequiredBy(precondition);
       if (owner !== undefined) owners.add(owner);
     }
     return owners;
   }
 
-  /** The draft whose change this precondition was decided on; `undefined` when the committed object satisfies it as well. */
-  #writerBehind(precondition: Precondition): Draft | undefined {
+  /** Returns the draft that a precondition depends on, or `undefined` if the committed object also satisfies it. */
+  #draftRequiredBy(precondition: Precondition): Draft | undefined {
     if (!('id' in precondition)) return undefined;
     const owner = this.#writes().get(precondition.id)?.draft;
     if (owner === undefined || precondition.kind === 'revision' || precondition.kind === 'absent') return owner;
@@ -223,7 +239,7 @@ export class StagedView implements View {
     return unchanged ? undefined : owner;
   }
 
-  #merged(owners: ReadonlySet<Draft>, transaction: Transaction): Draft | undefined {
+  #mergeDrafts(owners: ReadonlySet<Draft>, transaction: Transaction): Draft | undefined {
     const [first, ...others] = owners;
     if (first === undefined) {
       const draft: Draft = { preconditions: new Map(), changes: new Map() };
@@ -248,22 +264,22 @@ export class StagedView implements View {
   }
 
   #writes(): Map<string, Written> {
-    if (this.#unread.length > 0) this.#readAssignments();
+    if (this.#unapplied.length > 0) this.#applyAssignments();
     return this.#written;
   }
 
-  #readAssignments(): void {
-    for (const assign of this.#unread) {
-      const assigned = assignedBy(assign, 0);
-      for (const { taskId, nodeId, task } of assign.places) {
+  #applyAssignments(): void {
+    for (const assign of this.#unapplied) {
+      const assigned = taskAssigner(assign, 0);
+      for (const { taskId, nodeId, task } of assign.placements) {
         const before = task ?? this.#base.get('task', taskId);
-        assert(before !== undefined, 'a task that is placed exists', { id: taskId });
+        assert(before !== undefined, 'an assigned task must exist', { id: taskId });
         const after = assigned(before, nodeId);
         this.#written.set(taskId, { table: 'task', object: after, draft: assignments });
         this.#stage('task', taskId, after);
       }
     }
-    this.#unread = [];
+    this.#unapplied = [];
   }
 
   #stage(table: TableName, id: string, object: Tables[TableName] | undefined): void {
@@ -290,11 +306,11 @@ export class StagedView implements View {
     const after = change.kind === 'put' ? change.object : undefined;
     this.#stage(change.table, id, after);
     const other = this.#writes().get(id);
-    assert(other === undefined || other.table === change.table, 'ids are unique over all tables', { id });
+    assert(other === undefined || other.table === change.table, 'IDs must be unique across tables', { id });
     this.#writes().set(id, { table: change.table, object: after, draft });
     if (after === undefined && this.#base.get(change.table, id) === undefined) draft.changes.delete(id);
-    else draft.changes.set(id, keepingVersion(draft.changes.get(id), change));
-    // Table and objects come from one change, so they fit each other.
+    else draft.changes.set(id, preserveNewVersion(draft.changes.get(id), change));
+    // The table and the objects come from the same change, so their types match.
     return {
       table: change.table,
       id,
@@ -336,22 +352,25 @@ function isEmpty(tasks: Iterable<Task>): boolean {
   return tasks[Symbol.iterator]().next().done === true;
 }
 
-/** A write on top of one that moves the version, as a roll-back does, moves it too: it builds on the spec that the first accepted. */
-function keepingVersion(earlier: ObjectChange | undefined, change: ObjectChange): ObjectChange {
+/**
+ * Preserves the `newVersion` flag of an earlier write, such as a rollback, because the later write includes its spec
+ * change.
+ */
+function preserveNewVersion(earlier: ObjectChange | undefined, change: ObjectChange): ObjectChange {
   if (change.kind === 'remove' || earlier?.kind !== 'put' || earlier.newVersion !== true) return change;
   return { ...change, newVersion: true };
 }
 
-/** The changes of a transaction that assigns nothing. */
+/** Returns the changes of a transaction that contains no assignment. */
 function objectChanges({ changes }: Transaction): readonly ObjectChange[] {
   return changes.map((change) => {
-    assert(change.kind !== 'assign', 'an assignment is a transaction of its own');
+    assert(change.kind !== 'assign', 'an assignment must be the only change in its transaction');
     return change;
   });
 }
 
-/** The transaction that places one task. */
-function placing(object: Task, { taskId, nodeId, revision }: AssignedPlace): Transaction {
+/** Returns the transaction that assigns one task. */
+function assignTransaction(object: Task, { taskId, nodeId, revision }: TaskPlacement): Transaction {
   return {
     preconditions: [
       { kind: 'revision', table: 'task', id: taskId, revision },
@@ -365,7 +384,7 @@ function idOfChange(change: ObjectChange): string {
   return change.kind === 'put' ? idOf(change.object) : change.id;
 }
 
-/** Equal for equal preconditions. */
+/** Returns a key for deduplicating preconditions. */
 function preconditionKey(precondition: Precondition): string {
   switch (precondition.kind) {
     case 'revision':

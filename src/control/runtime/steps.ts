@@ -1,38 +1,43 @@
-/** Objects that one step looks at: with all loops 0.1 to 0.3 ms (bench `control`). */
-const OBJECTS_A_STEP = 64;
+/** Number of objects per step. With all loops running, a step takes 0.1 to 0.3 ms (see the `control` benchmark). */
+const OBJECTS_PER_STEP = 64;
 
-/** The work of a beginning in parts, between which others may have their turn. */
+/** Startup work split into steps, so that other work can run in between. */
 export type Steps = Iterable<unknown>;
 
-/** Looks at objects one after the other, a few dozen a step. The list may be of a table that changes between two steps. */
-export function* eachInSteps<T>(objects: Iterable<T>, look: (object: T) => void): Generator<undefined> {
-  let left = OBJECTS_A_STEP;
+/**
+ * Visits each object, yielding after every `OBJECTS_PER_STEP` objects. The underlying table may change between steps.
+ */
+export function* eachInSteps<T>(objects: Iterable<T>, visit: (object: T) => void): Generator<undefined> {
+  let remaining = OBJECTS_PER_STEP;
   for (const object of objects) {
-    look(object);
-    if (--left > 0) continue;
+    visit(object);
+    if (--remaining > 0) continue;
     yield;
-    left = OBJECTS_A_STEP;
+    remaining = OBJECTS_PER_STEP;
   }
 }
 
-/** Several pieces of work side by side: a step of it is one of each that is not done, so that all look at the same objects soon. */
-export function* sideBySide(works: readonly Steps[]): Generator<undefined> {
-  let open = works.map((work) => work[Symbol.iterator]());
-  while (open.length > 0) {
-    open = open.filter((work) => work.next().done !== true);
+/**
+ * Interleaves several step sequences. Each step advances every unfinished sequence once, so that they all visit the
+ * same objects at about the same time.
+ */
+export function* interleave(sequences: readonly Steps[]): Generator<undefined> {
+  let active = sequences.map((sequence) => sequence[Symbol.iterator]());
+  while (active.length > 0) {
+    active = active.filter((sequence) => sequence.next().done !== true);
     yield;
   }
 }
 
-/** All steps at once. */
-export function takeAll(steps: Steps | undefined): void {
+/** Runs all steps synchronously. */
+export function runSteps(steps: Steps | undefined): void {
   for (const _step of steps ?? []) {
-    // What a step does it has done when it is taken.
+    // Iterating performs the work.
   }
 }
 
-/** All steps at once, for what comes of them. */
-export function resultOf<Result>(steps: Generator<undefined, Result>): Result {
+/** Runs all steps synchronously and returns the result. */
+export function runToCompletion<Result>(steps: Generator<undefined, Result>): Result {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

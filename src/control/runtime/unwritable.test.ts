@@ -7,32 +7,32 @@ import { QUARANTINE_MS } from './worklist.ts';
 const createsTasks = ({ changes }: Transaction) =>
   changes.some((change) => change.kind === 'put' && change.table === 'task' && change.object.Version.Index === 0);
 
-/** The next transaction that creates tasks is refused for good. */
-function refuseOnce(world: World): void {
-  let left = 1;
-  world.refuses = (transaction) => createsTasks(transaction) && left-- > 0;
+/** Makes the Raft log permanently reject the next transaction that creates tasks. */
+function rejectOnce(world: World): void {
+  let remaining = 1;
+  world.shouldReject = (transaction) => createsTasks(transaction) && remaining-- > 0;
 }
 
-test('tasks that failed while nothing could be written about their service are followed up afterwards', () => {
+test("replaces tasks that failed during their service's quarantine once it ends", () => {
   const world = new World();
   world.addNodes(2);
   const { ID } = world.createService(web(4));
   world.run(5);
-  refuseOnce(world);
+  rejectOnce(world);
   const tasks = world.running(ID);
-  for (const task of tasks.slice(0, 1)) world.agents.end(task, 1);
+  for (const task of tasks.slice(0, 1)) world.agents.exit(task, 1);
   world.settle();
-  for (const task of tasks.slice(1)) world.agents.end(task, 1);
+  for (const task of tasks.slice(1)) world.agents.exit(task, 1);
   world.run(QUARANTINE_MS / 1000 - 5);
   expect(world.running(ID)).toEqual([]);
   world.run(15);
   expect(world.running(ID).map(({ Slot }) => Slot)).toEqual([1, 2, 3, 4]);
 });
 
-test('a service that is wanted otherwise does not wait for the end of its rest', () => {
+test("ends a service's quarantine early when its spec changes", () => {
   const world = new World();
   world.addNode();
-  refuseOnce(world);
+  rejectOnce(world);
   const { ID } = world.createService(web(2));
   world.run(5);
   expect(world.live(ID)).toEqual([]);
@@ -41,12 +41,12 @@ test('a service that is wanted otherwise does not wait for the end of its rest',
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('a job of which no task can be written keeps nobody busy', () => {
+test('does not busy-loop on a job whose tasks cannot be written', () => {
   const world = new World(1, { isBare: true });
-  world.refuses = createsTasks;
+  world.shouldReject = createsTasks;
   const { ID } = world.createService(job(2_000, 2_000));
-  let acts = 0;
-  while (world.act()) acts++;
-  expect(acts).toBeLessThan(20);
+  let passes = 0;
+  while (world.reconcile()) passes++;
+  expect(passes).toBeLessThan(20);
   expect(world.live(ID)).toEqual([]);
 });

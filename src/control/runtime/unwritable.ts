@@ -1,68 +1,74 @@
 import type { Instant } from '../../base/index.ts';
 import type { Changed, TableName, Transaction, View } from '../../store/index.ts';
+import { desiredStateChanged } from '../tasks/index.ts';
 import { Deadlines } from './deadlines.ts';
-import { takenBack } from './reverted-changes.ts';
-import { wishChanged } from '../tasks/index.ts';
+import { revertedChanges } from './reverted-changes.ts';
 
 interface Subject {
   readonly table: TableName;
   readonly id: string;
-  /** What it would have been. */
+  /** The object as it would have been written. */
   readonly before?: Changed['before'];
 }
 
 /**
- * Objects about which something was decided that no log entry can hold. What is decided about them again is left out for a while, since it
- * would be refused again, and with it whoever shares its act would wait. Afterwards all that it was about is news.
+ * Quarantines objects whose transaction the Raft log rejected permanently.
+ *
+ * Further transactions on them are skipped for a while, because they would be rejected too and delay the rest of their
+ * pass. When the quarantine ends, all affected objects are reported as changed.
  */
-export class Unwritable {
-  readonly #resting = new Map<string, Subject>();
+export class UnwritableObjects {
+  readonly #quarantined = new Map<string, Subject>();
   readonly #until = new Deadlines<string>();
-  /** What those who decided what was left out have to hear, by object. */
-  readonly #leftOut = new Map<string, Changed>();
+  /** The changes that revert the skipped transactions, by object ID. They are delivered to the loops later. */
+  readonly #skipped = new Map<string, Changed>();
 
-  /** The objects of a refused transaction rest; returns their ids. */
-  rest(transaction: Transaction, until: Instant): readonly string[] {
+  /** Quarantines the objects of a rejected transaction and returns their IDs. */
+  quarantine(transaction: Transaction, until: Instant): readonly string[] {
     const subjects = subjectsOf(transaction);
     for (const subject of subjects) {
-      this.#resting.set(subject.id, subject);
+      this.#quarantined.set(subject.id, subject);
       this.#until.set(subject.id, until);
     }
     return subjects.map(({ id }) => id);
   }
 
   has(id: string): boolean {
-    return this.#resting.has(id);
+    return this.#quarantined.has(id);
   }
 
-  /** Whether a transaction is about an object that rests, and comes to nothing for it. */
-  leavesOut(transaction: Transaction, view: View): boolean {
-    if (this.#resting.size === 0 || !subjectsOf(transaction).some(({ id }) => this.#resting.has(id))) return false;
-    for (const changed of takenBack(transaction, view)) {
-      // For a task that it would have created there is its service, or what it was to replace.
-      if (changed.after !== undefined) this.#leftOut.set(changed.id, changed);
+  /** Returns whether a transaction must be skipped because it affects a quarantined object, and records it if so. */
+  shouldSkip(transaction: Transaction, view: View): boolean {
+    if (this.#quarantined.size === 0 || !subjectsOf(transaction).some(({ id }) => this.#quarantined.has(id)))
+      return false;
+    for (const changed of revertedChanges(transaction, view)) {
+      // A task that was never created is covered by its service or by the task that it was to replace.
+      if (changed.after !== undefined) this.#skipped.set(changed.id, changed);
     }
     return true;
   }
 
-  /** An object that is gone, or wanted otherwise, may be written about at once. */
-  note(changed: Changed): void {
-    if (!this.#resting.has(changed.id)) return;
-    const isOther = changed.table === 'service' && wishChanged(changed.before, changed.after);
-    if (isOther || changed.after === undefined) this.#until.set(changed.id, Number.NEGATIVE_INFINITY);
+  /** Ends the quarantine early if the object is deleted or its desired state changes. */
+  onChange(changed: Changed): void {
+    if (!this.#quarantined.has(changed.id)) return;
+    const isRespecified = changed.table === 'service' && desiredStateChanged(changed.before, changed.after);
+    if (isRespecified || changed.after === undefined) this.#until.set(changed.id, Number.NEGATIVE_INFINITY);
   }
 
-  /** When some have rested long enough: those and all that was left out, as they are now. What is about others that rest is left out again. */
-  takeRested(view: View, now: Instant): readonly Changed[] {
+  /**
+   * If any quarantine has expired, returns the current state of those objects and of all objects in skipped
+   * transactions. Transactions on objects that are still quarantined will be skipped again.
+   */
+  takeExpired(view: View, now: Instant): readonly Changed[] {
     const due = this.#until.takeDue(now);
     if (due.length === 0) return [];
-    const news: Subject[] = [...due.flatMap((id) => this.#resting.get(id) ?? []), ...this.#leftOut.values()];
-    for (const id of due) this.#resting.delete(id);
-    this.#leftOut.clear();
-    return news.flatMap((told) => {
-      const after = view.get(told.table, told.id);
-      // The objects are of the table that they were read from.
-      return after === undefined ? [] : [{ ...told, after } as Changed];
+    const affected: Subject[] = [...due.flatMap((id) => this.#quarantined.get(id) ?? []), ...this.#skipped.values()];
+    for (const id of due) this.#quarantined.delete(id);
+    this.#skipped.clear();
+    return affected.flatMap((subject) => {
+      const after = view.get(subject.table, subject.id);
+      // The objects belong to the table that they were read from.
+      return after === undefined ? [] : [{ ...subject, after } as Changed];
     });
   }
 
@@ -71,19 +77,21 @@ export class Unwritable {
   }
 
   clear(): void {
-    this.#resting.clear();
+    this.#quarantined.clear();
     this.#until.clear();
-    this.#leftOut.clear();
+    this.#skipped.clear();
   }
 }
 
 /**
- * What a transaction is about: the objects that it changes, and the services of the tasks that it creates. Tasks count only where they are all
- * there is: beside others they are not what is too large, and may be stopped all the same.
+ * Returns the objects that a transaction affects: those that it changes, and the services of the tasks that it creates.
+ *
+ * Tasks are included only if there are no other objects. Otherwise they are not what made the transaction too large,
+ * and it must remain possible to stop them.
  */
 function subjectsOf({ changes }: Transaction): readonly Subject[] {
   const subjects = changes.flatMap((change): readonly Subject[] => {
-    if (change.kind === 'assign') return change.places.map(({ taskId }) => ({ table: 'task', id: taskId }));
+    if (change.kind === 'assign') return change.placements.map(({ taskId }) => ({ table: 'task', id: taskId }));
     if (change.kind === 'remove') return [{ table: change.table, id: change.id }];
     if (change.table === 'task' && change.object.Version.Index === 0)
       return [{ table: 'service', id: change.object.ServiceID }];

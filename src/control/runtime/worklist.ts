@@ -1,42 +1,51 @@
 import type { Instant } from '../../base/index.ts';
 import { sizeOf, type Transaction } from '../../store/index.ts';
 import { Deadlines } from './deadlines.ts';
-import { type LoopContext, MAX_OBJECTS_PER_ACT } from './loop.ts';
+import { type LoopContext, MAX_OBJECTS_PER_PASS } from './loop.ts';
 
-/** Changes that one loop decides in one act; the rest waits for the next. Keeps an act of the pipeline below 20 ms (bench `control`). */
-export const MAX_CHANGES_PER_ACT = 200;
+/**
+ * Maximum number of changes per loop per pass; the rest is deferred. This keeps a pipeline pass below 20 ms (see the
+ * `control` benchmark).
+ */
+export const MAX_CHANGES_PER_PASS = 200;
 
-/** How long an object rests after deciding about it threw, ms: rare enough to keep the log quiet, soon enough for a person to see the mend. */
+/**
+ * How long an object is skipped after reconciling it threw, in milliseconds. The delay is long enough to avoid flooding
+ * the log and short enough for an operator to see a fix take effect.
+ */
 export const QUARANTINE_MS = 30_000;
 
-/** Objects that deciding about one key may look at: half of what the act has left, so that the loops behind have their turn in it too. */
-export function shareOfWork({ work }: LoopContext): number {
-  return Math.ceil((work?.objectsLeft ?? MAX_OBJECTS_PER_ACT) / 2);
+/**
+ * Returns how many objects one key may examine: half of the remaining budget, so that later loops also make progress in
+ * this pass.
+ */
+export function budgetShare({ work }: LoopContext): number {
+  return Math.ceil((work?.objectsLeft ?? MAX_OBJECTS_PER_PASS) / 2);
 }
 
-/** What was decided about one key. */
+/** The result of reconciling one key. */
 export interface Decision {
   readonly transactions: readonly Transaction[];
-  /** More is to be decided about the same key in the next act. */
+  /** Whether the key must be reconciled again in the next pass. */
   readonly more?: boolean;
-  /** Objects that were looked at for it, where they are many. */
-  readonly walked?: number;
-  /** Store time to look at it again. */
-  readonly again?: Instant | undefined;
+  /** Number of objects examined, if significant. It is charged to the work budget. */
+  readonly scanned?: number;
+  /** Store time at which to reconcile the key again. */
+  readonly recheckAt?: Instant | undefined;
 }
 
-/** Nothing to do. */
+/** The decision for a key that needs no changes. */
 export const settled: Decision = { transactions: [] };
 
 /**
- * The keys that a loop has to look at: marked ones and due ones, each once. An exception while deciding about a key keeps that key
- * out for a while and touches no other.
+ * The deduplicated set of keys that a loop must reconcile, because they were marked or their deadline passed. If
+ * reconciling a key throws, only that key is quarantined.
  */
 export class Worklist<K extends string> {
   readonly #loop: string;
   readonly #marked = new Set<K>();
   readonly #deadlines = new Deadlines<K>();
-  readonly #resting = new Map<K, Instant>();
+  readonly #quarantinedUntil = new Map<K, Instant>();
 
   constructor(loop: string) {
     this.#loop = loop;
@@ -49,7 +58,7 @@ export class Worklist<K extends string> {
   clear(): void {
     this.#marked.clear();
     this.#deadlines.clear();
-    this.#resting.clear();
+    this.#quarantinedUntil.clear();
   }
 
   nextDeadline(): Instant | undefined {
@@ -58,54 +67,54 @@ export class Worklist<K extends string> {
   }
 
   /**
-   * Decides about the keys that are marked or due, up to `MAX_CHANGES_PER_ACT` changes and as far as the act's work allows, and
-   * appends what was decided to `out`. The rest stays marked.
+   * Reconciles marked and due keys and appends the transactions to `out`. Stops after `MAX_CHANGES_PER_PASS` changes or
+   * when the work budget is spent; the remaining keys stay marked.
    */
   decide(context: LoopContext, out: Transaction[], decide: (key: K) => Decision): void {
     for (const key of this.#deadlines.takeDue(context.now)) this.#marked.add(key);
-    const work = context.work ?? { objectsLeft: MAX_OBJECTS_PER_ACT };
+    const work = context.work ?? { objectsLeft: MAX_OBJECTS_PER_PASS };
     let changes = 0;
-    const more: K[] = [];
+    const unfinished: K[] = [];
     for (const key of this.#marked) {
-      if (changes >= MAX_CHANGES_PER_ACT || work.objectsLeft <= 0) break;
+      if (changes >= MAX_CHANGES_PER_PASS || work.objectsLeft <= 0) break;
       this.#marked.delete(key);
-      if (this.#rests(key, context.now) || context.isResting?.(key) === true) continue;
-      const decision = this.#try(key, context, decide);
-      work.objectsLeft -= 1 + (decision.walked ?? 0);
+      if (this.#isQuarantined(key, context.now) || context.isQuarantined?.(key) === true) continue;
+      const decision = this.#tryDecide(key, context, decide);
+      work.objectsLeft -= 1 + (decision.scanned ?? 0);
       for (const transaction of decision.transactions) {
         changes += sizeOf(transaction);
         out.push(transaction);
       }
-      if (decision.more === true) more.push(key);
-      if (decision.again !== undefined) this.#deadlines.set(key, decision.again);
+      if (decision.more === true) unfinished.push(key);
+      if (decision.recheckAt !== undefined) this.#deadlines.set(key, decision.recheckAt);
     }
-    for (const key of more) this.#marked.add(key);
+    for (const key of unfinished) this.#marked.add(key);
   }
 
-  #rests(key: K, now: Instant): boolean {
-    const until = this.#resting.get(key);
+  #isQuarantined(key: K, now: Instant): boolean {
+    const until = this.#quarantinedUntil.get(key);
     if (until === undefined) return false;
     if (now < until) {
       this.#deadlines.set(key, until);
       return true;
     }
-    this.#resting.delete(key);
+    this.#quarantinedUntil.delete(key);
     return false;
   }
 
-  #try(key: K, context: LoopContext, decide: (key: K) => Decision): Decision {
+  #tryDecide(key: K, context: LoopContext, decide: (key: K) => Decision): Decision {
     try {
       return decide(key);
     } catch (error) {
       const until = context.now + QUARANTINE_MS;
-      this.#resting.set(key, until);
-      context.quarantined?.({ loop: this.#loop, key, error, until });
-      return { transactions: [], again: until };
+      this.#quarantinedUntil.set(key, until);
+      context.onQuarantined?.({ loop: this.#loop, key, error, until });
+      return { transactions: [], recheckAt: until };
     }
   }
 }
 
-/** The earliest of several deadlines. */
+/** Returns the earliest of the deadlines that are defined. */
 export function earliest(...deadlines: readonly (Instant | undefined)[]): Instant | undefined {
   let first: Instant | undefined;
   for (const at of deadlines) if (at !== undefined && (first === undefined || at < first)) first = at;

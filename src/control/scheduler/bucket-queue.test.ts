@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { cluster } from '../../../test/support/store/fixtures.ts';
-import { Ladder } from './bucket-queue.ts';
+import { BucketQueue } from './bucket-queue.ts';
 import { Candidate } from './candidate.ts';
-import { Touched } from './changed-nodes.ts';
+import { ChangedNodes } from './changed-nodes.ts';
 
 function nodes(...tasks: readonly number[]): Candidate[] {
   const store = cluster({ nodes: tasks.length });
@@ -13,48 +13,48 @@ function nodes(...tasks: readonly number[]): Candidate[] {
   });
 }
 
-function ladderOf(candidates: readonly Candidate[]): Ladder {
-  const ladder = new Ladder();
-  for (const candidate of candidates) ladder.add(candidate);
-  return ladder;
+function createQueue(candidates: readonly Candidate[]): BucketQueue {
+  const queue = new BucketQueue();
+  for (const candidate of candidates) queue.add(candidate);
+  return queue;
 }
 
 const name = (candidate: Candidate | undefined) => candidate?.node.ID;
 
-test('the node with the fewest tasks that will do comes first, also after tasks came and went', () => {
+test('returns the acceptable node with the fewest tasks, also after task counts change', () => {
   const [a, b, c] = nodes(2, 0, 1) as [Candidate, Candidate, Candidate];
-  const ladder = ladderOf([a, b, c]);
-  const first = (...without: readonly Candidate[]) =>
-    name(ladder.first({ willDo: (one) => !without.includes(one) }, 10));
+  const queue = createQueue([a, b, c]);
+  const first = (...excluded: readonly Candidate[]) =>
+    name(queue.first({ accepts: (candidate) => !excluded.includes(candidate) }, 10));
   expect(first()).toBe('node2');
   expect(first(b)).toBe('node3');
   b.activeTasks = 5;
-  ladder.update(b);
+  queue.update(b);
   expect(first()).toBe('node3');
   a.activeTasks = 0;
-  ladder.update(a);
+  queue.update(a);
   expect(first()).toBe('node1');
   expect(first(a, b, c)).toBeUndefined();
 });
 
-test('no more nodes are looked at than allowed', () => {
-  const ladder = ladderOf(nodes(0, 0, 0, 0));
-  let looked = 0;
-  expect(ladder.first({ willDo: () => ++looked > 3 }, 3)).toBeUndefined();
-  expect(looked).toBe(3);
+test('examines at most the given number of nodes', () => {
+  const queue = createQueue(nodes(0, 0, 0, 0));
+  let examined = 0;
+  expect(queue.first({ accepts: () => ++examined > 3 }, 3)).toBeUndefined();
+  expect(examined).toBe(3);
 });
 
-test('who was touched since is told once; what is long ago is not known any more', () => {
+test('ChangedNodes reports each changed node once and forgets old changes', () => {
   const [a, b] = nodes(0, 0) as [Candidate, Candidate];
-  const touched = new Touched();
-  touched.note(a, 2);
-  const { now } = touched;
-  touched.note(b, 2);
-  touched.note(a, 2);
-  touched.note(b, 2);
-  expect(Array.from(touched.since(now) ?? [], name)).toEqual(['node1', 'node2']);
-  expect(Array.from(touched.since(touched.now) ?? [], name)).toEqual([]);
-  for (let at = 0; at < 20_000; at++) touched.note(a, 2);
-  expect(touched.since(now)).toBeUndefined();
-  expect(Array.from(touched.since(touched.now - 1) ?? [], name)).toEqual(['node1']);
+  const changedNodes = new ChangedNodes();
+  changedNodes.record(a, 2);
+  const { sequence } = changedNodes;
+  changedNodes.record(b, 2);
+  changedNodes.record(a, 2);
+  changedNodes.record(b, 2);
+  expect(Array.from(changedNodes.since(sequence) ?? [], name)).toEqual(['node1', 'node2']);
+  expect(Array.from(changedNodes.since(changedNodes.sequence) ?? [], name)).toEqual([]);
+  for (let at = 0; at < 20_000; at++) changedNodes.record(a, 2);
+  expect(changedNodes.since(sequence)).toBeUndefined();
+  expect(Array.from(changedNodes.since(changedNodes.sequence - 1) ?? [], name)).toEqual(['node1']);
 });

@@ -1,14 +1,14 @@
 import type { Candidate } from './candidate.ts';
 
-/** Not on the ladder; rungs are written down as one more than they are. */
-const NOWHERE = 0;
+/** Marks a node that is not in the queue. Bucket indexes are stored plus one. */
+const ABSENT = 0;
 
-/** Nodes by the number of tasks that shall run on them, fewest first; a move costs the same however many nodes there are. */
-export class Ladder {
-  readonly #rungs: Candidate[][] = [];
-  /** Two numbers for each number of a candidate: its rung, and its place there. */
-  #where = new Int32Array(0);
-  /** No node stands below this rung. */
+/** A bucket queue of nodes, ordered by ascending number of active tasks. Moving a node takes constant time. */
+export class BucketQueue {
+  readonly #buckets: Candidate[][] = [];
+  /** Two entries per candidate index: its bucket, and its position in that bucket. */
+  #positions = new Int32Array(0);
+  /** All buckets below this one are empty. */
   #lowest = 0;
   #size = 0;
 
@@ -16,78 +16,78 @@ export class Ladder {
     return this.#size;
   }
 
-  /** Does nothing for one that stands here. */
+  /** Adds a node unless it is already in the queue. */
   add(candidate: Candidate): void {
-    if (2 * candidate.at >= this.#where.length) this.#makeRoom(candidate);
-    if (this.#where[2 * candidate.at] !== NOWHERE) return;
-    this.#enter(candidate);
+    if (2 * candidate.index >= this.#positions.length) this.#grow(candidate);
+    if (this.#positions[2 * candidate.index] !== ABSENT) return;
+    this.#insert(candidate);
     this.#size++;
   }
 
-  /** Does nothing for one that does not stand here. */
+  /** Removes a node if it is in the queue. */
   remove(candidate: Candidate): void {
-    if (this.#rungOf(candidate) === undefined) return;
-    this.#leave(candidate);
-    this.#where[2 * candidate.at] = NOWHERE;
+    if (this.#bucketOf(candidate) === undefined) return;
+    this.#unlink(candidate);
+    this.#positions[2 * candidate.index] = ABSENT;
     this.#size--;
   }
 
-  /** The number of tasks of this node may have changed. */
+  /** Moves a node to the bucket for its current task count. */
   update(candidate: Candidate): void {
-    const rung = this.#rungOf(candidate);
-    if (rung === undefined || rung === candidate.activeTasks) return;
-    this.#leave(candidate);
-    this.#enter(candidate);
+    const bucket = this.#bucketOf(candidate);
+    if (bucket === undefined || bucket === candidate.activeTasks) return;
+    this.#unlink(candidate);
+    this.#insert(candidate);
   }
 
   all(): Candidate[] {
     const all: Candidate[] = [];
-    for (const rung of this.#rungs) for (const candidate of rung) all.push(candidate);
+    for (const bucket of this.#buckets) for (const candidate of bucket) all.push(candidate);
     return all;
   }
 
-  /** The first node that will do, of the `limit` with the fewest tasks. */
-  first(judge: { willDo(candidate: Candidate): boolean }, limit: number): Candidate | undefined {
-    while (this.#lowest < this.#rungs.length && this.#rungs[this.#lowest]?.length === 0) this.#lowest++;
-    let left = limit;
-    for (let rung = this.#lowest; rung < this.#rungs.length; rung++) {
-      for (const candidate of this.#rungs[rung] ?? []) {
-        if (left-- <= 0) return undefined;
-        if (judge.willDo(candidate)) return candidate;
+  /** Returns the first acceptable node among the `limit` nodes with the fewest tasks. */
+  first(filter: { accepts(candidate: Candidate): boolean }, limit: number): Candidate | undefined {
+    while (this.#lowest < this.#buckets.length && this.#buckets[this.#lowest]?.length === 0) this.#lowest++;
+    let remaining = limit;
+    for (let bucket = this.#lowest; bucket < this.#buckets.length; bucket++) {
+      for (const candidate of this.#buckets[bucket] ?? []) {
+        if (remaining-- <= 0) return undefined;
+        if (filter.accepts(candidate)) return candidate;
       }
     }
     return undefined;
   }
 
-  /** The number of one that is gone may be another's by now. */
-  #rungOf({ at, isGone }: Candidate): number | undefined {
-    const written = this.#where[2 * at] ?? NOWHERE;
-    return written === NOWHERE || isGone ? undefined : written - 1;
+  /** Returns undefined for a removed node, because its index may have been reused. */
+  #bucketOf({ index, isRemoved }: Candidate): number | undefined {
+    const stored = this.#positions[2 * index] ?? ABSENT;
+    return stored === ABSENT || isRemoved ? undefined : stored - 1;
   }
 
-  #makeRoom({ at }: Candidate): void {
-    const where = new Int32Array(4 * (at + 1));
-    where.set(this.#where);
-    this.#where = where;
+  #grow({ index }: Candidate): void {
+    const positions = new Int32Array(4 * (index + 1));
+    positions.set(this.#positions);
+    this.#positions = positions;
   }
 
-  #enter(candidate: Candidate): void {
-    const rung = candidate.activeTasks;
-    while (this.#rungs.length <= rung) this.#rungs.push([]);
-    const nodes = this.#rungs[rung];
-    this.#where[2 * candidate.at] = rung + 1;
-    this.#where[2 * candidate.at + 1] = nodes?.length ?? 0;
+  #insert(candidate: Candidate): void {
+    const bucket = candidate.activeTasks;
+    while (this.#buckets.length <= bucket) this.#buckets.push([]);
+    const nodes = this.#buckets[bucket];
+    this.#positions[2 * candidate.index] = bucket + 1;
+    this.#positions[2 * candidate.index + 1] = nodes?.length ?? 0;
     nodes?.push(candidate);
-    if (rung < this.#lowest) this.#lowest = rung;
+    if (bucket < this.#lowest) this.#lowest = bucket;
   }
 
-  /** The last node of the rung takes the place of the one that leaves. */
-  #leave(candidate: Candidate): void {
-    const nodes = this.#rungs[this.#rungOf(candidate) ?? -1];
+  /** Removes a node from its bucket by moving the bucket's last node into its position. */
+  #unlink(candidate: Candidate): void {
+    const nodes = this.#buckets[this.#bucketOf(candidate) ?? -1];
     const last = nodes?.pop();
     if (nodes === undefined || last === undefined || last === candidate) return;
-    const place = this.#where[2 * candidate.at + 1] ?? 0;
-    nodes[place] = last;
-    this.#where[2 * last.at + 1] = place;
+    const position = this.#positions[2 * candidate.index + 1] ?? 0;
+    nodes[position] = last;
+    this.#positions[2 * last.index + 1] = position;
   }
 }

@@ -1,42 +1,42 @@
 import { expect, test } from 'vitest';
 import { cluster } from '../../../test/support/store/fixtures.ts';
 import { assert } from '../../base/index.ts';
-import { Candidate, FAILURE_MEMORY_MS } from './candidate.ts';
+import { Candidate, FAILURE_WINDOW_MS } from './candidate.ts';
 
 const NOW = 1_000_000;
 
 function candidate(): Candidate {
   const [node] = cluster({ nodes: 1 }).list('node');
-  assert(node !== undefined, 'a cluster of one node');
+  assert(node !== undefined, 'the cluster must have a node');
   return new Candidate(node);
 }
 
-test('failures count for five minutes, each spec for itself', () => {
+test('counts failures per spec for five minutes', () => {
   const node = candidate();
-  node.noteFailure('web.1', NOW);
-  node.noteFailure('web.1', NOW + 1_000);
-  node.noteFailure('api.1', NOW);
-  expect(node.failuresOf('web.1', NOW + 1_000)).toBe(2);
-  expect(node.failuresOf('api.1', NOW + 1_000)).toBe(1);
-  expect(node.failuresOf('web.1', NOW + FAILURE_MEMORY_MS)).toBe(1);
-  expect(node.failuresOf('web.1', NOW + FAILURE_MEMORY_MS + 1_000)).toBe(0);
+  node.recordFailure('web.1', NOW);
+  node.recordFailure('web.1', NOW + 1_000);
+  node.recordFailure('api.1', NOW);
+  expect(node.recentFailures('web.1', NOW + 1_000)).toBe(2);
+  expect(node.recentFailures('api.1', NOW + 1_000)).toBe(1);
+  expect(node.recentFailures('web.1', NOW + FAILURE_WINDOW_MS)).toBe(1);
+  expect(node.recentFailures('web.1', NOW + FAILURE_WINDOW_MS + 1_000)).toBe(0);
 });
 
-test('a spec that nobody asks about any more is forgotten when another one fails after that time', () => {
+test('prunes the expired failures of other specs when a failure is recorded', () => {
   const node = candidate();
-  node.noteFailure('gone.1', NOW);
-  node.noteFailure('gone.2', NOW + 1);
-  node.noteFailure('web.1', NOW + 2);
-  node.noteFailure('gone.1', NOW + 3);
-  node.noteFailure('api.1', NOW + 2 + FAILURE_MEMORY_MS);
-  // Asked as of then: what is kept would count.
-  expect(['gone.2', 'web.1', 'gone.1', 'api.1'].map((spec) => node.failuresOf(spec, NOW))).toEqual([0, 0, 2, 1]);
+  node.recordFailure('gone.1', NOW);
+  node.recordFailure('gone.2', NOW + 1);
+  node.recordFailure('web.1', NOW + 2);
+  node.recordFailure('gone.1', NOW + 3);
+  node.recordFailure('api.1', NOW + 2 + FAILURE_WINDOW_MS);
+  // Query at the original time, so that any failure that was not pruned counts.
+  expect(['gone.2', 'web.1', 'gone.1', 'api.1'].map((spec) => node.recentFailures(spec, NOW))).toEqual([0, 0, 2, 1]);
 });
 
-test('failures that are read out of order are kept as long as one of them counts', () => {
+test('keeps failures recorded out of order while any of them is recent', () => {
   const node = candidate();
-  node.noteFailure('web.1', NOW + 1_000);
-  node.noteFailure('web.1', NOW);
-  node.noteFailure('api.1', NOW + 500 + FAILURE_MEMORY_MS);
-  expect(node.failuresOf('web.1', NOW + 500 + FAILURE_MEMORY_MS)).toBe(1);
+  node.recordFailure('web.1', NOW + 1_000);
+  node.recordFailure('web.1', NOW);
+  node.recordFailure('api.1', NOW + 500 + FAILURE_WINDOW_MS);
+  expect(node.recentFailures('web.1', NOW + 500 + FAILURE_WINDOW_MS)).toBe(1);
 });

@@ -3,44 +3,46 @@ import type { GenericResource, Node } from '../../model/index.ts';
 import { GenericPool } from './generic-pool.ts';
 import type { Request } from './request.ts';
 
-/** How long a failed task speaks against a node, ms, as Swarm. */
-export const FAILURE_MEMORY_MS = 5 * 60_000;
+/** How long a task failure counts against a node, in milliseconds. Matches SwarmKit. */
+export const FAILURE_WINDOW_MS = 5 * 60_000;
 
-/** Failures of one spec on one node within that time from which on other nodes are preferred, as Swarm. */
-export const FAILURES_TO_AVOID = 5;
+/** Number of recent failures of one spec on a node at which other nodes are preferred. Matches SwarmKit. */
+export const FAILURE_THRESHOLD = 5;
 
-/** What a task holds of its node, so that it can be given back. */
-export interface Holding {
+/** The resources that a task reserves on its node. */
+export interface Reservation {
   readonly request: Request;
-  /** Wanted to run: counts for the spread. One that is stopping only holds its resources. */
+  /** Whether the task should be running, and so counts toward spreading. A stopping task only reserves resources. */
   readonly active: boolean;
   readonly generic: readonly GenericResource[];
 }
 
 /**
- * A node as the scheduler sees it: totals less what its tasks hold, kept up to date task by task. What few nodes have is made when
- * they have it: there may be 100,000. Hot path: bench `scheduler`.
+ * The scheduler's view of a node: its capacity minus the reservations of its tasks, updated incrementally.
+ *
+ * Rarely used fields are created lazily, because there may be 100,000 nodes. This is a hot path (see the `scheduler`
+ * benchmark).
  */
 export class Candidate {
   node: Node;
-  /** Its number among the candidates; free for another once it is gone. */
-  readonly at: number;
+  /** Index among the candidates. It is reused after the node is removed. */
+  readonly index: number;
   freeNanoCpus = 0;
   freeMemoryBytes = 0;
   activeTasks = 0;
-  /** Where the last change of what its tasks hold stands among all such changes; see `Touched`. */
-  touchedAt = 0;
-  /** The node was removed; tasks may still hold something of it. */
-  isGone = false;
+  /** Sequence number of the last change to this node's reservations. See `ChangedNodes`. */
+  changeSequence = 0;
+  /** Whether the node was removed. Tasks may still have reservations on it. */
+  isRemoved = false;
   #generic: GenericPool | undefined;
-  #heldGeneric: Set<readonly GenericResource[]> | undefined;
+  #reservedGeneric: Set<readonly GenericResource[]> | undefined;
   #hostPorts: Map<string, number> | undefined;
-  /** By spec, that which failed last at the end. */
+  /** Failure times by spec, ordered so that the spec that failed last comes last. */
   #failures: Map<string, readonly Instant[]> | undefined;
 
-  constructor(node: Node, at = 0) {
+  constructor(node: Node, index = 0) {
     this.node = node;
-    this.at = at;
+    this.index = index;
     this.freeNanoCpus = nanoCpusOf(node);
     this.freeMemoryBytes = memoryBytesOf(node);
   }
@@ -49,40 +51,40 @@ export class Candidate {
     return this.node.Status.State === 'ready' && (this.node.Spec.Availability ?? 'active') === 'active';
   }
 
-  /** The generic resources that no task holds. */
+  /** The unreserved generic resources. */
   get generic(): GenericPool {
     if (this.#generic === undefined) {
       this.#generic = new GenericPool(this.node.Description?.Resources?.GenericResources ?? []);
-      for (const held of this.#heldGeneric ?? []) this.#generic.take(held);
+      for (const reserved of this.#reservedGeneric ?? []) this.#generic.reserve(reserved);
     }
     return this.#generic;
   }
 
-  /** The node changed; its tasks hold what they held. */
-  describe(node: Node): void {
+  /** Updates the node object and keeps the existing reservations. */
+  updateNode(node: Node): void {
     this.freeNanoCpus += nanoCpusOf(node) - nanoCpusOf(this.node);
     this.freeMemoryBytes += memoryBytesOf(node) - memoryBytesOf(this.node);
     this.#generic = undefined;
     this.node = node;
   }
 
-  portTaken(port: string): boolean {
+  isPortInUse(port: string): boolean {
     return this.#hostPorts !== undefined && (this.#hostPorts.get(port) ?? 0) > 0;
   }
 
-  take(holding: Holding): void {
-    this.#count(holding, 1);
-    if (holding.generic.length === 0) return;
-    this.#generic?.take(holding.generic);
-    this.#heldGeneric ??= new Set();
-    this.#heldGeneric.add(holding.generic);
+  reserve(reservation: Reservation): void {
+    this.#count(reservation, 1);
+    if (reservation.generic.length === 0) return;
+    this.#generic?.reserve(reservation.generic);
+    this.#reservedGeneric ??= new Set();
+    this.#reservedGeneric.add(reservation.generic);
   }
 
-  give(holding: Holding): void {
-    this.#count(holding, -1);
-    if (holding.generic.length === 0) return;
-    this.#heldGeneric?.delete(holding.generic);
-    // Counted anew: the node may not have any more what the task had of it.
+  release(reservation: Reservation): void {
+    this.#count(reservation, -1);
+    if (reservation.generic.length === 0) return;
+    this.#reservedGeneric?.delete(reservation.generic);
+    // Recompute the pool, because the node may no longer have the released resources.
     this.#generic = undefined;
   }
 
@@ -90,38 +92,38 @@ export class Candidate {
     return this.#failures !== undefined;
   }
 
-  /** Recent failures of a service's spec here. */
-  failuresOf(spec: string, now: Instant): number {
+  /** Returns the number of recent failures of a spec on this node. */
+  recentFailures(spec: string, now: Instant): number {
     if (this.#failures === undefined) return 0;
     const times = this.#failures.get(spec);
     if (times === undefined) return 0;
-    const recent = times.filter((at) => at > now - FAILURE_MEMORY_MS);
+    const recent = times.filter((at) => at > now - FAILURE_WINDOW_MS);
     if (recent.length === 0) this.#failures.delete(spec);
     else if (recent.length < times.length) this.#failures.set(spec, recent);
     return recent.length;
   }
 
-  noteFailure(spec: string, at: Instant): void {
+  recordFailure(spec: string, at: Instant): void {
     this.#failures ??= new Map();
     const times = this.#failures.get(spec) ?? [];
-    // Written anew, so that the specs stand in the order of their last failures.
+    // Reinsert the entry to keep the map ordered by last failure.
     this.#failures.delete(spec);
-    this.#failures.set(spec, [...times.slice(1 - FAILURES_TO_AVOID * 2), at]);
-    this.#forgetFailures(this.#failures, at - FAILURE_MEMORY_MS);
+    this.#failures.set(spec, [...times.slice(1 - FAILURE_THRESHOLD * 2), at]);
+    this.#pruneFailures(this.#failures, at - FAILURE_WINDOW_MS);
   }
 
-  /** Of specs that are no more, nobody asks: what is too old goes when another one fails. */
-  #forgetFailures(failures: Map<string, readonly Instant[]>, until: Instant): void {
+  /** Prunes expired failures. This is needed because specs that no longer exist are never queried again. */
+  #pruneFailures(failures: Map<string, readonly Instant[]>, until: Instant): void {
     for (const [spec, times] of failures) {
       if (times.some((at) => at > until)) return;
       failures.delete(spec);
     }
   }
 
-  #count({ request, active }: Holding, sign: 1 | -1): void {
-    this.freeNanoCpus -= sign * request.asks.nanoCpus;
-    this.freeMemoryBytes -= sign * request.asks.memoryBytes;
-    if (request.asks.hostPorts.length > 0) this.#countPorts(request.asks.hostPorts, sign);
+  #count({ request, active }: Reservation, sign: 1 | -1): void {
+    this.freeNanoCpus -= sign * request.requirements.nanoCpus;
+    this.freeMemoryBytes -= sign * request.requirements.memoryBytes;
+    if (request.requirements.hostPorts.length > 0) this.#countPorts(request.requirements.hostPorts, sign);
     if (!active) return;
     this.activeTasks += sign;
     request.service.count(this, sign);

@@ -1,53 +1,62 @@
+import type { BucketQueue } from './bucket-queue.ts';
 import type { Candidate } from './candidate.ts';
-import type { Ladder } from './bucket-queue.ts';
 
-/** Changes that are remembered beyond the number of nodes: who is further behind looks at all nodes, which costs as much. */
-const REMEMBERED = 4_096;
+/**
+ * Number of changes retained beyond the node count. A reader that is further behind scans all nodes, which costs about
+ * the same.
+ */
+const RETAINED_CHANGES = 4_096;
 
 const none: readonly Candidate[] = [];
 
 /**
- * The nodes on which something was taken or given back, in order, so that whoever knew them before needs to look only at these.
- * Each stands there once, at its last change.
+ * A log of the nodes whose reservations changed, so that a reader can catch up without scanning all nodes. Each node is
+ * reported once, at its latest change.
  */
-export class Touched {
-  /** Number of all changes so far. */
-  now = 0;
+export class ChangedNodes {
+  /** Total number of changes so far. */
+  sequence = 0;
   #changes: Candidate[] = [];
-  /** The change that is the first of `#changes`. */
+  /** Number of changes that were trimmed from the start of `#changes`. */
   #from = 0;
 
-  note(candidate: Candidate, nodes: number): void {
-    candidate.touchedAt = ++this.now;
+  record(candidate: Candidate, nodes: number): void {
+    candidate.changeSequence = ++this.sequence;
     this.#changes.push(candidate);
-    if (this.#changes.length > 2 * (nodes + REMEMBERED)) this.#forget(nodes + REMEMBERED);
+    if (this.#changes.length > 2 * (nodes + RETAINED_CHANGES)) this.#trim(nodes + RETAINED_CHANGES);
   }
 
-  /** Who was touched after that many changes; `undefined` when that is no longer known. */
+  /**
+   * Returns the nodes that changed after the given sequence number, or `undefined` if the log no longer reaches back
+   * that far.
+   */
   since(change: number): readonly Candidate[] | undefined {
-    if (change === this.now) return none;
+    if (change === this.sequence) return none;
     if (change < this.#from) return undefined;
-    const touched: Candidate[] = [];
-    for (let at = change - this.#from; at < this.#changes.length; at++) {
-      const candidate = this.#changes[at];
-      if (candidate?.touchedAt === this.#from + at + 1) touched.push(candidate);
+    const changed: Candidate[] = [];
+    for (let index = change - this.#from; index < this.#changes.length; index++) {
+      const candidate = this.#changes[index];
+      if (candidate?.changeSequence === this.#from + index + 1) changed.push(candidate);
     }
-    return touched;
+    return changed;
   }
 
-  /** Tells a ladder who was touched after that many changes; false when that is no longer known. */
-  tell(ladder: Ladder, change: number): boolean {
+  /**
+   * Updates a queue with the nodes that changed after the given sequence number. Returns false if the log no longer
+   * reaches back that far.
+   */
+  applyTo(queue: BucketQueue, change: number): boolean {
     if (change < this.#from) return false;
-    for (let at = change - this.#from; at < this.#changes.length; at++) {
-      const candidate = this.#changes[at];
-      if (candidate?.touchedAt === this.#from + at + 1) ladder.update(candidate);
+    for (let index = change - this.#from; index < this.#changes.length; index++) {
+      const candidate = this.#changes[index];
+      if (candidate?.changeSequence === this.#from + index + 1) queue.update(candidate);
     }
     return true;
   }
 
-  #forget(keep: number): void {
-    const forgotten = this.#changes.length - keep;
-    this.#changes = this.#changes.slice(forgotten);
-    this.#from += forgotten;
+  #trim(keep: number): void {
+    const trimmed = this.#changes.length - keep;
+    this.#changes = this.#changes.slice(trimmed);
+    this.#from += trimmed;
   }
 }

@@ -9,10 +9,10 @@ test.each([
   ['rol==manager', 'node.role'],
   ['region!=east', 'node.labels.region'],
   ['engine.label.zone==a', 'engine.labels.zone'],
-])('%s: did you mean %s', (text, key) => {
+])('for %s suggests %s', (text, key) => {
   expect(unknownKeyHint(parseConstraints([text]))).toContain(`did you mean '${key}'?`);
 });
 
-test('what is known needs no hint', () => {
+test('gives no hint for valid keys', () => {
   expect(unknownKeyHint(parseConstraints(['node.id==a', 'NODE.Role==manager', 'node.labels.x==y']))).toBeUndefined();
 });

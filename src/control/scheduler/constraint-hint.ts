@@ -1,7 +1,7 @@
 import type { Constraint } from '../../model/index.ts';
 
-/** The keys that constraints know; those ending in a dot take the name of a label. */
-const known = [
+/** The valid constraint keys. Those that end in a dot are followed by a label name. */
+const validKeys = [
   'node.id',
   'node.hostname',
   'node.ip',
@@ -12,11 +12,14 @@ const known = [
   'engine.labels.',
 ] as const;
 
-/** What to tell of the first constraint whose key no node can ever satisfy; Swarm leaves people to find the typing error themselves. */
+/**
+ * Suggests a correction for the first constraint with an invalid key, which no node can satisfy. Swarm gives no such
+ * hint.
+ */
 export function unknownKeyHint(constraints: readonly Constraint[]): string | undefined {
   for (const { key } of constraints) {
     const lowered = key.toLowerCase();
-    if (known.some((name) => (name.endsWith('.') ? isLabelKey(lowered, name) : lowered === name))) continue;
+    if (validKeys.some((name) => (name.endsWith('.') ? isLabelKey(lowered, name) : lowered === name))) continue;
     return `constraint key '${key}' is unknown, did you mean '${nearest(key)}'?`;
   }
   return undefined;
@@ -26,29 +29,32 @@ function isLabelKey(key: string, prefix: string): boolean {
   return key.startsWith(prefix) && key.length > prefix.length;
 }
 
-/** Of a word without a dot that is further than this from the last part of each known key, a label's name was meant. */
-const TYPING_ERROR_EDITS = 2;
+/**
+ * A key without a dot is treated as a typo if it is within this edit distance of the last segment of a valid key.
+ * Otherwise it is assumed to be a label name.
+ */
+const MAX_TYPO_DISTANCE = 2;
 
-/** The known key that takes the fewest edits; the last part of a key may be a label's name. */
+/** Returns the valid key with the smallest edit distance. The last segment of `key` may be a label name. */
 function nearest(key: string): string {
   if (!key.includes('.')) {
-    const isSlip = (name: string) =>
-      edits(key.toLowerCase(), name.slice(name.lastIndexOf('.') + 1)) <= TYPING_ERROR_EDITS;
-    return known.find((name) => !name.endsWith('.') && isSlip(name)) ?? `node.labels.${key}`;
+    const isTypo = (name: string) =>
+      editDistance(key.toLowerCase(), name.slice(name.lastIndexOf('.') + 1)) <= MAX_TYPO_DISTANCE;
+    return validKeys.find((name) => !name.endsWith('.') && isTypo(name)) ?? `node.labels.${key}`;
   }
   const lastDot = key.lastIndexOf('.');
   const label = lastDot < 0 ? '' : key.slice(lastDot + 1);
-  const candidates = known.map((name) => (name.endsWith('.') ? name + (label === '' ? '<name>' : label) : name));
+  const candidates = validKeys.map((name) => (name.endsWith('.') ? name + (label === '' ? '<name>' : label) : name));
   const lowered = key.toLowerCase();
-  const [best = known[0]] = candidates.toSorted(
-    (a, b) => edits(lowered, a.toLowerCase()) - edits(lowered, b.toLowerCase()),
+  const [best = validKeys[0]] = candidates.toSorted(
+    (a, b) => editDistance(lowered, a.toLowerCase()) - editDistance(lowered, b.toLowerCase()),
   );
   return best;
 }
 
-/** Levenshtein's distance. */
-function edits(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, at) => at);
+/** Returns the Levenshtein distance. */
+function editDistance(a: string, b: string): number {
+  let row = Array.from({ length: b.length + 1 }, (_, index) => index);
   for (let i = 1; i <= a.length; i++) {
     const next = [i];
     for (let j = 1; j <= b.length; j++) {

@@ -1,104 +1,112 @@
-import { ANY_NODE, type Asks } from './requirements.ts';
+import { BucketQueue } from './bucket-queue.ts';
 import type { Candidate } from './candidate.ts';
+import type { ChangedNodes } from './changed-nodes.ts';
 import { isEligible } from './filters.ts';
-import { Ladder } from './bucket-queue.ts';
-import type { Touched } from './changed-nodes.ts';
+import { ANY_NODE, type Requirements } from './requirements.ts';
 
-/** Kinds of requests whose nodes are kept; of 10,000 nodes one takes 0.3 MB. The one unused longest goes. */
+/**
+ * Number of request kinds whose eligible nodes are cached, with LRU eviction. One entry takes 0.3 MB for 10,000 nodes.
+ */
 const MAX_KINDS = 32;
 
-/** The nodes that may take requests of one kind, as far as their tasks allow. */
-class Eligible {
-  readonly asks: Asks;
-  readonly #touched: Touched;
-  readonly #ladder = new Ladder();
+/** The nodes that pass the static filters for one kind of request. Their remaining capacity is not considered. */
+class EligibleSet {
+  readonly requirements: Requirements;
+  readonly #changedNodes: ChangedNodes;
+  readonly #queue = new BucketQueue();
   #seen: number;
 
-  constructor(asks: Asks, touched: Touched) {
-    this.asks = asks;
-    this.#touched = touched;
-    this.#seen = touched.now;
+  constructor(requirements: Requirements, changedNodes: ChangedNodes) {
+    this.requirements = requirements;
+    this.#changedNodes = changedNodes;
+    this.#seen = changedNodes.sequence;
   }
 
-  /** The node came or changed. */
-  judge(candidate: Candidate): void {
-    if (isEligible(candidate, this)) this.#ladder.add(candidate);
+  /** Reevaluates a node that was added or changed. */
+  evaluate(candidate: Candidate): void {
+    if (isEligible(candidate, this)) this.#queue.add(candidate);
     else this.remove(candidate);
   }
 
   remove(candidate: Candidate): void {
-    this.#ladder.remove(candidate);
+    this.#queue.remove(candidate);
   }
 
-  /** The nodes by their number of tasks as of now. */
-  ladder(): Ladder {
-    const ladder = this.#ladder;
-    if (!this.#touched.tell(ladder, this.#seen)) for (const candidate of ladder.all()) ladder.update(candidate);
-    this.#seen = this.#touched.now;
-    return ladder;
+  /** Returns the eligible nodes, ordered by their current task count. */
+  queue(): BucketQueue {
+    const queue = this.#queue;
+    if (!this.#changedNodes.applyTo(queue, this.#seen)) for (const candidate of queue.all()) queue.update(candidate);
+    this.#seen = this.#changedNodes.sequence;
+    return queue;
   }
 }
 
 /**
- * Eligible nodes by kind of request. All nodes are walked once for a new kind; from then on a node that comes, changes or goes is judged
- * alone. The kind of most, for which any node will do, is there from the beginning.
+ * Caches the eligible nodes per kind of request.
+ *
+ * A new kind scans all nodes once. After that, only nodes that are added, changed or removed are evaluated. The most
+ * common kind, which accepts any node, is always cached.
  */
 export class EligibleNodes {
-  readonly #touched: Touched;
-  readonly #kinds = new Map<string, Eligible>();
-  #anyNode: Eligible;
-  #last: Eligible | undefined;
+  readonly #changedNodes: ChangedNodes;
+  readonly #kinds = new Map<string, EligibleSet>();
+  #anyNode: EligibleSet;
+  #last: EligibleSet | undefined;
 
-  constructor(touched: Touched) {
-    this.#touched = touched;
-    this.#anyNode = new Eligible(ANY_NODE, touched);
+  constructor(changedNodes: ChangedNodes) {
+    this.#changedNodes = changedNodes;
+    this.#anyNode = new EligibleSet(ANY_NODE, changedNodes);
   }
 
-  /** There are no nodes any more. */
+  /** Removes all nodes. */
   clear(): void {
     this.#kinds.clear();
-    this.#anyNode = new Eligible(ANY_NODE, this.#touched);
+    this.#anyNode = new EligibleSet(ANY_NODE, this.#changedNodes);
     this.#last = undefined;
   }
 
-  /** The node came or changed. */
-  judge(candidate: Candidate): void {
-    this.#anyNode.judge(candidate);
+  /** Reevaluates a node that was added or changed. */
+  evaluate(candidate: Candidate): void {
+    this.#anyNode.evaluate(candidate);
     if (this.#kinds.size === 0) return;
     for (const [kind, eligible] of this.#kinds) {
       try {
-        eligible.judge(candidate);
+        eligible.evaluate(candidate);
       } catch {
-        // A bug that one kind shows leaves no other stale. The walk for its next task throws again, and that is reported.
+        // Drop this kind, so that a bug in it does not leave the others stale. The scan for its next task throws again
+        // and is reported.
         this.#kinds.delete(kind);
         this.#last = undefined;
       }
     }
   }
 
-  /** To be called before it is gone. */
+  /** Must be called before the candidate is marked as removed. */
   remove(candidate: Candidate): void {
     this.#anyNode.remove(candidate);
     for (const eligible of this.#kinds.values()) eligible.remove(candidate);
   }
 
-  /** `candidates` are all, by whatever key. The ladder is good until anything changes. */
-  of(asks: Asks, candidates: ReadonlyMap<unknown, Candidate>): Ladder {
-    const kind = asks.nodeKey;
-    if (kind === ANY_NODE.nodeKey) return this.#anyNode.ladder();
-    if (this.#last?.asks.nodeKey === kind) return this.#last.ladder();
-    const eligible = this.#kinds.get(kind) ?? this.#walk(asks, candidates.values());
-    // Behind all others: the one used last goes last.
+  /**
+   * Returns the eligible nodes among `candidates`, which must contain all nodes. The queue is valid until the next
+   * change.
+   */
+  get(requirements: Requirements, candidates: ReadonlyMap<unknown, Candidate>): BucketQueue {
+    const kind = requirements.nodeKey;
+    if (kind === ANY_NODE.nodeKey) return this.#anyNode.queue();
+    if (this.#last?.requirements.nodeKey === kind) return this.#last.queue();
+    const eligible = this.#kinds.get(kind) ?? this.#scan(requirements, candidates.values());
+    // Reinsert the entry to mark it as the most recently used.
     this.#kinds.delete(kind);
     this.#kinds.set(kind, eligible);
     if (this.#kinds.size > MAX_KINDS) this.#dropOldest();
     this.#last = eligible;
-    return eligible.ladder();
+    return eligible.queue();
   }
 
-  #walk(asks: Asks, candidates: Iterable<Candidate>): Eligible {
-    const eligible = new Eligible(asks, this.#touched);
-    for (const candidate of candidates) eligible.judge(candidate);
+  #scan(requirements: Requirements, candidates: Iterable<Candidate>): EligibleSet {
+    const eligible = new EligibleSet(requirements, this.#changedNodes);
+    for (const candidate of candidates) eligible.evaluate(candidate);
     return eligible;
   }
 

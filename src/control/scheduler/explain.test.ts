@@ -13,7 +13,7 @@ function reasons(world: World, { ID }: Node, service: Service) {
   );
 }
 
-test('each node tells all that keeps it from one more task, with its facts', () => {
+test('lists every filter that a node fails, with details', () => {
   const world = new World();
   const [free, drained] = world.addNodes(2, { cpus: 2, memoryMiB: 100 }) as [Node, Node];
   world.setAvailability(drained.ID, 'drain');
@@ -32,14 +32,14 @@ test('each node tells all that keeps it from one more task, with its facts', () 
     }),
   );
   expect(reasons(world, free, service)).toEqual([
-    'resource: 1 of gpu asked for, 0 free',
-    "constraint: node.label.disk==ssd does not hold (constraint key 'node.label.disk' is unknown, did you mean 'node.labels.disk'?)",
-    'platform: it is linux/x86_64, the image is for linux/arm64',
+    'resource: 1 gpu requested, 0 available',
+    "constraint: node.label.disk==ssd is not satisfied (constraint key 'node.label.disk' is unknown, did you mean 'node.labels.disk'?)",
+    'platform: the node is linux/x86_64, but the image requires linux/arm64',
   ]);
-  expect(reasons(world, drained, service)?.[0]).toBe('ready: its availability is drain');
+  expect(reasons(world, drained, service)?.[0]).toBe('ready: node availability is drain');
 });
 
-test('what the tasks of a node hold counts', () => {
+test("accounts for the reservations of the node's tasks", () => {
   const world = new World();
   const node = world.addNode({ cpus: 2 });
   const service = world.createService(
@@ -51,13 +51,13 @@ test('what the tasks of a node hold counts', () => {
   expect(reasons(world, node, service)).toEqual([]);
   world.run(5);
   expect(reasons(world, node, service)).toEqual([
-    'resource: 1.5 CPUs are asked for, 0.5 free',
-    'hostPort: tcp/8080 is in use by a task there',
-    'maxReplicas: it has 1 tasks of the service, 1 are allowed',
+    'resource: 1.5 CPUs requested, 0.5 available',
+    'hostPort: tcp/8080 is already in use by a task on the node',
+    'maxReplicas: the node has 1 of at most 1 tasks of the service',
   ]);
 });
 
-test('failures of a spec that keep a node behind others are told, as long as they count', () => {
+test('reports the failures of a spec on a node until they expire', () => {
   const world = new World();
   const [node] = world.addNodes(2) as [Node, Node];
   const service = world.createService(
@@ -69,15 +69,15 @@ test('failures of a spec that keep a node behind others are told, as long as the
     }),
   );
   const spec = { serviceId: service.ID, specVersion: service.Internal.SpecVersion };
-  const answer = () => explainNode(world.view, world.node(node.ID), spec, world.clock.now());
+  const explanation = () => explainNode(world.view, world.node(node.ID), spec, world.clock.now());
   world.run(5);
-  expect(answer()).toMatchObject({ reasons: [], failures: 0, isAvoided: false });
+  expect(explanation()).toMatchObject({ reasons: [], failures: 0, isAvoided: false });
   for (let failure = 0; failure < 5; failure++) {
     const [task] = world.running(service.ID);
-    if (task !== undefined) world.agents.end(task, 1);
+    if (task !== undefined) world.agents.exit(task, 1);
     world.run(2);
   }
-  expect(answer()?.failures).toBeGreaterThan(3);
+  expect(explanation()?.failures).toBeGreaterThan(3);
   world.run(400);
-  expect(answer()).toMatchObject({ failures: 0, isAvoided: false });
+  expect(explanation()).toMatchObject({ failures: 0, isAvoided: false });
 });

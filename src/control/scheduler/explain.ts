@@ -1,50 +1,50 @@
 import type { Instant } from '../../base/index.ts';
 import type { Node, ServiceId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { entryOf, failedAt, specKey } from './node-set.ts';
-import { Candidate, FAILURES_TO_AVOID } from './candidate.ts';
-import { type Reason, reasonsOf } from './reasons.ts';
-import { requestKey, ServiceAccounts } from './request.ts';
+import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
+import { createEntry, failedAt, specKey } from './node-set.ts';
+import { type Reason, rejectionReasons } from './reasons.ts';
+import { requestKey, ServiceStates } from './request.ts';
 
-/** What a node says to one more task of a spec. */
-export interface NodeAnswer {
+/** The result of evaluating a node for one more task of a spec. */
+export interface NodeExplanation {
   readonly reasons: readonly Reason[];
-  /** Tasks that shall run there, and those of the service among them. */
+  /** Number of active tasks on the node. `tasksOfService` counts those of this service. */
   readonly tasks: number;
   readonly tasksOfService: number;
-  /** Tasks of the spec that failed there in the last minutes, as far as they are not deleted yet. */
+  /** Number of recent failures of the spec on the node, counting only tasks that are still in the store. */
   readonly failures: number;
-  /** They are so many that other nodes come first. */
+  /** Whether there are enough failures for the scheduler to prefer other nodes. */
   readonly isAvoided: boolean;
 }
 
 /**
- * Why a node would take one more task of a spec at store time `now`, or would not, from the store alone; `undefined` for a spec that is
- * gone. Walks the node's tasks.
+ * Explains whether a node can take one more task of a spec at store time `now`, using only the store. Returns
+ * `undefined` if the spec no longer exists. Scans the node's tasks.
  */
 export function explainNode(
   view: View,
   node: Node,
   spec: { readonly serviceId: ServiceId; readonly specVersion: number },
   now: Instant,
-): NodeAnswer | undefined {
+): NodeExplanation | undefined {
   const template = view.template(spec.serviceId, spec.specVersion);
   if (template === undefined) return undefined;
   const candidate = new Candidate(node);
-  const services = new ServiceAccounts();
+  const services = new ServiceStates();
   for (const task of view.tasksOfNode(node.ID)) {
-    const entry = entryOf(view, task, services);
-    if (entry !== undefined) candidate.take(entry);
+    const entry = createEntry(view, task, services);
+    if (entry !== undefined) candidate.reserve(entry);
     const at = failedAt(task, now);
-    if (at !== undefined) candidate.noteFailure(specKey(task), at);
+    if (at !== undefined) candidate.recordFailure(specKey(task), at);
   }
-  const request = services.ofTemplate(view, template);
-  const failures = candidate.failuresOf(requestKey(request), now);
+  const request = services.requestForTemplate(view, template);
+  const failures = candidate.recentFailures(requestKey(request), now);
   return {
-    reasons: reasonsOf(candidate, request),
+    reasons: rejectionReasons(candidate, request),
     tasks: candidate.activeTasks,
     tasksOfService: request.service.activeOn(candidate),
     failures,
-    isAvoided: failures >= FAILURES_TO_AVOID,
+    isAvoided: failures >= FAILURE_THRESHOLD,
   };
 }

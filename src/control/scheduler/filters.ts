@@ -1,8 +1,8 @@
 import { matchesConstraints } from '../../model/index.ts';
-import { canonicalArchitecture } from './requirements.ts';
 import type { Candidate } from './candidate.ts';
 import { unknownKeyHint } from './constraint-hint.ts';
 import type { Request } from './request.ts';
+import { canonicalArchitecture } from './requirements.ts';
 
 export type FilterName =
   | 'ready'
@@ -15,94 +15,104 @@ export type FilterName =
   | 'hostPort'
   | 'maxReplicas';
 
-/** One reason why a node may not take a task. */
-export type Filter = FilterOf<false, Asking> | FilterOf<true, Request>;
+/** A condition that a node must meet to receive a task. */
+export type Filter = FilterOf<false, StaticRequest> | FilterOf<true, Request>;
 
-/** All that a node as such is judged by. */
-type Asking = Pick<Request, 'asks'>;
+/** The part of a request that static filters use. */
+type StaticRequest = Pick<Request, 'requirements'>;
 
-interface FilterOf<ByTasks, Asked> {
+interface FilterOf<DependsOnTasks, Input> {
   readonly name: FilterName;
-  /** Depends on the tasks of the node, not only on the node: freed resources may change the answer. */
-  readonly byTasks: ByTasks;
-  readonly passes: (candidate: Candidate, request: Asked) => boolean;
+  /** Whether the result depends on the node's tasks, so that freed resources may change it. */
+  readonly dependsOnTasks: DependsOnTasks;
+  readonly passes: (candidate: Candidate, request: Input) => boolean;
   readonly explain: (nodes: number) => string;
 }
 
-const onNodes = (what: string) => (nodes: number) => (nodes === 1 ? `${what} on 1 node` : `${what} on ${nodes} nodes`);
+const onNodes = (description: string) => (nodes: number) =>
+  nodes === 1 ? `${description} on 1 node` : `${description} on ${nodes} nodes`;
 
-/** In Swarm's order and words: a node is charged to the first filter that it fails, and clients match the texts. */
+/**
+ * The filters, in SwarmKit's order and with its messages, which clients match. A node is attributed to the first filter
+ * that it fails.
+ */
 export const filters: readonly Filter[] = [
   {
     name: 'ready',
-    byTasks: false,
+    dependsOnTasks: false,
     passes: (candidate) => candidate.isReady,
     explain: (nodes) =>
       nodes === 1 ? '1 node not available for new tasks' : `${nodes} nodes not available for new tasks`,
   },
-  { name: 'resource', byTasks: true, passes: hasResources, explain: onNodes('insufficient resources') },
-  { name: 'plugin', byTasks: false, passes: hasPlugins, explain: onNodes('missing plugin') },
+  { name: 'resource', dependsOnTasks: true, passes: hasResources, explain: onNodes('insufficient resources') },
+  { name: 'plugin', dependsOnTasks: false, passes: hasPlugins, explain: onNodes('missing plugin') },
   {
     name: 'encryption',
-    byTasks: false,
-    passes: ({ node }, { asks }) => !asks.encryption || node.Description?.Internal?.TunnelKeys !== undefined,
-    explain: onNodes('no WireGuard for the encrypted network'),
+    dependsOnTasks: false,
+    passes: ({ node }, { requirements }) =>
+      !requirements.encryption || node.Description?.Internal?.TunnelKeys !== undefined,
+    explain: onNodes('WireGuard unavailable for the encrypted network'),
   },
   {
     name: 'networks',
-    byTasks: false,
-    passes: ({ node }, { asks }) => !asks.swarmNetworks || node.Description?.Internal?.LacksNetworks !== true,
-    explain: onNodes('no networks of the swarm, for want of root or nft,'),
+    dependsOnTasks: false,
+    passes: ({ node }, { requirements }) =>
+      !requirements.swarmNetworks || node.Description?.Internal?.OverlayUnsupported !== true,
+    explain: onNodes('swarm networks unavailable without root and nft'),
   },
   {
     name: 'constraint',
-    byTasks: false,
-    passes: ({ node }, { asks: { constraints } }) => constraints.length === 0 || matchesConstraints(constraints, node),
+    dependsOnTasks: false,
+    passes: ({ node }, { requirements: { constraints } }) =>
+      constraints.length === 0 || matchesConstraints(constraints, node),
     explain: onNodes('scheduling constraints not satisfied'),
   },
-  { name: 'platform', byTasks: false, passes: hasPlatform, explain: onNodes('unsupported platform') },
-  { name: 'hostPort', byTasks: true, passes: hasPorts, explain: onNodes('host-mode port already in use') },
+  { name: 'platform', dependsOnTasks: false, passes: hasPlatform, explain: onNodes('unsupported platform') },
+  { name: 'hostPort', dependsOnTasks: true, passes: hasPorts, explain: onNodes('host-mode port already in use') },
   {
     name: 'maxReplicas',
-    byTasks: true,
-    passes: (candidate, { asks: { maxReplicas }, service }) =>
+    dependsOnTasks: true,
+    passes: (candidate, { requirements: { maxReplicas }, service }) =>
       maxReplicas === 0 || service.activeOn(candidate) < maxReplicas,
     explain: () => 'max replicas per node limit exceed',
   },
 ];
 
-const ofNode = filters.filter((filter) => !filter.byTasks);
+const staticFilters = filters.filter((filter) => !filter.dependsOnTasks);
 
-/** Whether the node as such may take tasks like this one; what its tasks hold is left to `hasRoom`. */
-export function isEligible(candidate: Candidate, request: Asking): boolean {
-  for (const filter of ofNode) if (!filter.passes(candidate, request)) return false;
+/** Returns whether a node passes the static filters. `hasCapacity` checks the filters that depend on its tasks. */
+export function isEligible(candidate: Candidate, request: StaticRequest): boolean {
+  for (const filter of staticFilters) if (!filter.passes(candidate, request)) return false;
   return true;
 }
 
-/** Whether the tasks of the node leave room for one more like this. Hot path: bench `control`. */
-export function hasRoom(candidate: Candidate, request: Request): boolean {
+/** Returns whether a node has capacity for one more task. This is a hot path (see the `control` benchmark). */
+export function hasCapacity(candidate: Candidate, request: Request): boolean {
   return (
     hasResources(candidate, request) &&
     hasPorts(candidate, request) &&
-    (request.asks.maxReplicas === 0 || request.service.activeOn(candidate) < request.asks.maxReplicas)
+    (request.requirements.maxReplicas === 0 || request.service.activeOn(candidate) < request.requirements.maxReplicas)
   );
 }
 
-function hasResources(candidate: Candidate, { asks }: Request): boolean {
-  if (asks.nanoCpus > 0 && asks.nanoCpus > candidate.freeNanoCpus) return false;
-  if (asks.memoryBytes > 0 && asks.memoryBytes > candidate.freeMemoryBytes) return false;
-  for (const { kind, amount } of asks.generic) if (!candidate.generic.has(kind, amount)) return false;
+function hasResources(candidate: Candidate, { requirements }: Request): boolean {
+  if (requirements.nanoCpus > 0 && requirements.nanoCpus > candidate.freeNanoCpus) return false;
+  if (requirements.memoryBytes > 0 && requirements.memoryBytes > candidate.freeMemoryBytes) return false;
+  for (const { kind, amount } of requirements.generic) if (!candidate.generic.has(kind, amount)) return false;
   return true;
 }
 
-function hasPorts(candidate: Candidate, { asks }: Request): boolean {
-  for (const port of asks.hostPorts) if (candidate.portTaken(port)) return false;
+function hasPorts(candidate: Candidate, { requirements }: Request): boolean {
+  for (const port of requirements.hostPorts) if (candidate.isPortInUse(port)) return false;
   return true;
 }
 
-/** Drivers listed by the node's engine; one that says nothing of its engine, or of log or network drivers, is trusted to have them. */
-function hasPlugins({ node }: Candidate, { asks }: Asking): boolean {
-  const { volumeDrivers, networkDrivers, logDriver } = asks;
+/**
+ * Checks the drivers that the node's engine lists. A node that reports no plugins, or none of the log or network type,
+ * is assumed to have them.
+ */
+function hasPlugins({ node }: Candidate, { requirements }: StaticRequest): boolean {
+  const { volumeDrivers, networkDrivers, logDriver } = requirements;
   if (volumeDrivers.length + networkDrivers.length === 0 && logDriver === undefined) return true;
   const plugins = node.Description?.Engine?.Plugins;
   if (plugins === undefined) return true;
@@ -115,28 +125,32 @@ function hasPlugins({ node }: Candidate, { asks }: Asking): boolean {
   return !plugins.some(({ Type }) => Type === 'Log') || has('Log', logDriver);
 }
 
-function hasPlatform({ node }: Candidate, { asks: { platforms } }: Asking): boolean {
+function hasPlatform({ node }: Candidate, { requirements: { platforms } }: StaticRequest): boolean {
   if (platforms.length === 0) return true;
   const { Architecture = '', OS = '' } = node.Description?.Platform ?? {};
-  const mine = canonicalArchitecture(Architecture);
+  const nodeArchitecture = canonicalArchitecture(Architecture);
   return platforms.some(
-    ({ architecture, os }) => (architecture === '' || architecture === mine) && (os === '' || os === OS),
+    ({ architecture, os }) => (architecture === '' || architecture === nodeArchitecture) && (os === '' || os === OS),
   );
 }
 
-/** Why none of these nodes takes the task: each charged to the first filter that it fails, most charged first. */
-export function explain(candidates: Iterable<Candidate>, request: Request): { text: string; byTasks: boolean } {
-  const charges = filters.map((filter) => ({ filter, nodes: 0 }));
+/**
+ * Explains why none of the nodes can take the task. Each node is attributed to the first filter that it fails, and the
+ * most frequent filter comes first.
+ */
+export function explain(candidates: Iterable<Candidate>, request: Request): { text: string; dependsOnTasks: boolean } {
+  const tallies = filters.map((filter) => ({ filter, nodes: 0 }));
   for (const candidate of candidates) {
-    const charge = charges.find(({ filter }) => !filter.passes(candidate, request));
-    if (charge !== undefined) charge.nodes++;
+    const tally = tallies.find(({ filter }) => !filter.passes(candidate, request));
+    if (tally !== undefined) tally.nodes++;
   }
-  const charged = charges.filter(({ nodes }) => nodes > 0).sort((a, b) => b.nodes - a.nodes);
-  const texts = charged.map(({ filter, nodes }) => filter.explain(nodes));
-  // Here, and not in the task's message: `docker service ps` shows the error alone.
-  const hint = charged.some(({ filter }) => filter.name === 'constraint') && unknownKeyHint(request.asks.constraints);
+  const failed = tallies.filter(({ nodes }) => nodes > 0).sort((a, b) => b.nodes - a.nodes);
+  const texts = failed.map(({ filter, nodes }) => filter.explain(nodes));
+  // The hint goes in the error, not in the status message, because `docker service ps` shows only the error.
+  const hint =
+    failed.some(({ filter }) => filter.name === 'constraint') && unknownKeyHint(request.requirements.constraints);
   return {
     text: (hint ? [...texts, hint] : texts).join('; '),
-    byTasks: charged.some(({ filter }) => filter.byTasks),
+    dependsOnTasks: failed.some(({ filter }) => filter.dependsOnTasks),
   };
 }

@@ -1,6 +1,6 @@
 import type { GenericResource } from '../../model/index.ts';
 
-/** The generic resources of a node that no task holds: counts, and for named ones the names. */
+/** The unreserved generic resources of a node: counts for discrete resources, and names for named ones. */
 export class GenericPool {
   readonly #discrete = new Map<string, number>();
   readonly #named = new Map<string, Set<string>>();
@@ -16,7 +16,7 @@ export class GenericPool {
     }
   }
 
-  /** What a task gets for this kind and amount; `undefined` when there is not enough. Takes nothing. */
+  /** Selects `amount` resources of a kind without reserving them. Returns `undefined` if there are too few. */
   choose(kind: string, amount: number): readonly GenericResource[] | undefined {
     const names = this.#named.get(kind);
     if (names !== undefined) {
@@ -35,7 +35,7 @@ export class GenericPool {
     return this.#named.get(kind)?.size ?? this.#discrete.get(kind) ?? 0;
   }
 
-  take(resources: readonly GenericResource[]): void {
+  reserve(resources: readonly GenericResource[]): void {
     for (const { DiscreteResourceSpec: discrete, NamedResourceSpec: named } of resources) {
       if (discrete !== undefined) this.#add(discrete.Kind ?? '', -Number(discrete.Value ?? 0));
       if (named !== undefined) this.#named.get(named.Kind ?? '')?.delete(named.Value ?? '');

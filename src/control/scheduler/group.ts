@@ -5,60 +5,70 @@ import { isLive } from '../tasks/index.ts';
 import { type Request, requestKey } from './request.ts';
 import type { Chooser } from './spread.ts';
 
-/** Tasks taken that may stand before the first that waits, before the list is cut: moving what is left costs no more than they did. */
-const MAX_TAKEN = 1_024;
+/**
+ * Number of dequeued tasks at which the list may be compacted. Copying the remainder then costs no more than dequeuing
+ * did.
+ */
+const COMPACTION_THRESHOLD = 1_024;
 
-/** Why no node takes another task of a group, and when that was found. */
+/** Why no node can take another task of a group, and the node set state for which that was determined. */
 export interface Blocked {
-  /** What other tasks give up may change it. */
-  readonly byTasks: boolean;
+  /** Whether resources freed by other tasks may unblock the group. */
+  readonly dependsOnTasks: boolean;
   readonly text: string;
   readonly epoch: number;
-  readonly touched: number;
+  readonly changeSequence: number;
 }
 
 /**
- * Tasks that wait for a place together, in the order of their coming, and what they were told of it. Whoever asks gets them one by
- * one: a change that lets one task in must not cost a walk over the thousands behind it. What is not to be placed any more is dropped
- * when its turn comes.
+ * A FIFO queue of pending tasks that are scheduled together, and the reason why they are blocked.
+ *
+ * Tasks are dequeued one at a time, so a change that makes room for one task does not scan the thousands behind it.
+ * Tasks that no longer need scheduling are dropped when they reach the head.
  */
 export class Group {
-  /** What its tasks ask for. */
+  /** The scheduling request that all its tasks share. */
   readonly request: Request;
-  /** Of a task that came with its node: nobody else is in the group. */
-  readonly only: TaskId | undefined;
+  /** Set if the group consists of a single preassigned task. */
+  readonly preassignedTask: TaskId | undefined;
   blocked: Blocked | undefined;
-  /** What chose in the act before, when there was more to place than an act may; good while nothing changed since. */
-  chooser: { readonly chooser: Chooser; readonly epoch: number; readonly touched: number } | undefined;
-  /** Its place among the groups that wait for room: the lowest comes first. */
+  /**
+   * The chooser from the previous pass, if that pass reached its change limit. It is valid while the node set is
+   * unchanged.
+   */
+  chooser: { readonly chooser: Chooser; readonly epoch: number; readonly changeSequence: number } | undefined;
+  /** Priority among blocked groups. The lowest value is retried first. */
   order: number;
-  /** It is to be placed, and has its place among those; see `Turns`. */
+  /** Whether the group is in the `GroupQueue`. */
   isMarked = false;
-  /** Store time up to which it is left alone, after deciding about it threw. */
-  restsUntil: Instant = 0;
-  /** A task may stand here twice; it is passed over when it is placed already. */
-  #hasDoubles = false;
-  /** As they were when they came; ids of those that were looked up since. */
+  /** Store time until which the group is skipped after scheduling it threw. */
+  quarantinedUntil: Instant = 0;
+  /** Whether a task may be queued twice. The duplicate is skipped if the task is already assigned. */
+  #mayHaveDuplicates = false;
+  /** The tasks as they were enqueued. An entry is replaced by its ID once it has been looked up. */
   #tasks: (Task | TaskId)[] = [];
-  /** The news of tasks that was known when the first of them came. */
-  #asOf = 0;
-  /** The first that waits. */
+  /** The task generation at which the first task was enqueued. */
+  #generation = 0;
+  /** Index of the first waiting task. */
   #next = 0;
-  /** The first that was not told the reason. */
-  #untold = 0;
+  /** Index of the first task that has not been given the current reason. */
+  #firstUnreported = 0;
   #reason: string | undefined;
-  /** Those that were told a reason and still stand here: one that was passed over may come back, if its end is not committed. */
-  #told: Set<TaskId> | undefined;
+  /**
+   * Queued tasks that have been given a reason. A skipped task is removed, because it may return if its shutdown does
+   * not commit.
+   */
+  #reported: Set<TaskId> | undefined;
 
-  constructor(request: Request, order = 0, only?: TaskId) {
+  constructor(request: Request, order = 0, preassignedTask?: TaskId) {
     this.request = request;
     this.order = order;
-    this.only = only;
+    this.preassignedTask = preassignedTask;
   }
 
-  /** Names it in reports. */
+  /** Identifies the group in quarantine reports. */
   get key(): string {
-    return this.only ?? requestKey(this.request);
+    return this.preassignedTask ?? requestKey(this.request);
   }
 
   get size(): number {
@@ -66,72 +76,76 @@ export class Group {
   }
 
   /**
-   * Takes a task in. `mayWait`: it may stand here already, and when it was told why, there is no reason to try again: then false. One
-   * that had a place, which was not committed, does not stand here. `news` is a number that moves with every task that is not as it
-   * was.
+   * Enqueues a task. Returns false if it is already queued and has the current reason, so that no retry is needed.
+   *
+   * @param mayBeQueued Whether the task may be queued already. A task whose assignment was dropped is not.
+   * @param generation A counter that increases whenever a task changes.
    */
-  add(task: Task, mayWait: boolean, news: number): boolean {
-    const knowsWhy = this.blocked !== undefined && task.Status.Err === this.#reason;
-    if (mayWait && knowsWhy && this.#told?.has(task.ID) === true) return false;
-    if (mayWait) this.#hasDoubles = true;
+  add(task: Task, mayBeQueued: boolean, generation: number): boolean {
+    const hasCurrentReason = this.blocked !== undefined && task.Status.Err === this.#reason;
+    if (mayBeQueued && hasCurrentReason && this.#reported?.has(task.ID) === true) return false;
+    if (mayBeQueued) this.#mayHaveDuplicates = true;
     if (this.#tasks.length > 0) {
       this.#tasks.push(task);
       return true;
     }
-    this.#asOf = news;
-    // A list that is begun by a push has room for 17: most groups are of one.
+    this.#generation = generation;
+    // Pushing to an empty array allocates 17 elements, and most groups have one task.
     this.#tasks = [task];
     return true;
   }
 
   /**
-   * The task whose turn it is; it stays so until it is taken. `isPlaced` knows of places that the view does not show yet. As long as
-   * there is no news the view is not asked: a look-up among a million tasks is what placing one costs most.
+   * Returns the task at the head of the queue without dequeuing it. `isPlaced` reports assignments that the view does
+   * not show yet.
+   *
+   * The view is not consulted while `generation` is unchanged, because a lookup among a million tasks is the main cost
+   * of scheduling one.
    */
-  first(view: View, isPlaced: (id: TaskId) => boolean, news: number): Task | undefined {
-    for (; this.#next < this.#tasks.length; this.#pass()) {
+  first(view: View, isPlaced: (id: TaskId) => boolean, generation: number): Task | undefined {
+    for (; this.#next < this.#tasks.length; this.#advance()) {
       const waiting = this.#tasks[this.#next];
-      const isAsItCame = this.#asOf === news && typeof waiting === 'object';
-      const task = isAsItCame ? waiting : this.#current(view, this.#next);
-      if (task !== undefined && !(this.#hasDoubles && isPlaced(task.ID))) return task;
+      const isUnchanged = this.#generation === generation && typeof waiting === 'object';
+      const task = isUnchanged ? waiting : this.#current(view, this.#next);
+      if (task !== undefined && !(this.#mayHaveDuplicates && isPlaced(task.ID))) return task;
     }
     return undefined;
   }
 
-  /** The first task has a node. */
-  take(): void {
-    this.#pass();
-    if (this.#next < MAX_TAKEN || this.#next * 2 < this.#tasks.length) return;
+  /** Removes the head task after it has been assigned. */
+  dequeue(): void {
+    this.#advance();
+    if (this.#next < COMPACTION_THRESHOLD || this.#next * 2 < this.#tasks.length) return;
     this.#tasks = this.#tasks.slice(this.#next);
-    this.#untold = Math.max(0, this.#untold - this.#next);
+    this.#firstUnreported = Math.max(0, this.#firstUnreported - this.#next);
     this.#next = 0;
   }
 
-  /** Those that have not been told this reason; the caller tells them. */
-  *toTell(view: View, reason: string): Iterable<Task> {
-    if (reason !== this.#reason) this.#untold = 0;
+  /** Yields the tasks that have not been given this reason yet. The caller writes it to their status. */
+  *takeUnreported(view: View, reason: string): Iterable<Task> {
+    if (reason !== this.#reason) this.#firstUnreported = 0;
     this.#reason = reason;
-    this.#untold = Math.max(this.#untold, this.#next);
-    while (this.#untold < this.#tasks.length) {
-      const task = this.#current(view, this.#untold++);
+    this.#firstUnreported = Math.max(this.#firstUnreported, this.#next);
+    while (this.#firstUnreported < this.#tasks.length) {
+      const task = this.#current(view, this.#firstUnreported++);
       if (task === undefined) continue;
-      this.#told ??= new Set();
-      this.#told.add(task.ID);
+      this.#reported ??= new Set();
+      this.#reported.add(task.ID);
       yield task;
     }
   }
 
-  #pass(): void {
+  #advance(): void {
     const first = this.#tasks[this.#next++];
-    // Who was told was looked up.
-    if (typeof first === 'string') this.#told?.delete(first);
+    // A task that was given a reason was looked up, so its entry is an ID.
+    if (typeof first === 'string') this.#reported?.delete(first);
   }
 
-  #current(view: View, at: number): Task | undefined {
-    const waiting = this.#tasks[at];
+  #current(view: View, index: number): Task | undefined {
+    const waiting = this.#tasks[index];
     if (waiting === undefined) return undefined;
     const id = typeof waiting === 'object' ? waiting.ID : waiting;
-    this.#tasks[at] = id;
+    this.#tasks[index] = id;
     const task = view.get('task', id);
     return task?.Status.State === 'pending' && isLive(task) ? task : undefined;
   }

@@ -1,6 +1,7 @@
 /**
- * The scheduler: pending tasks onto nodes, by Swarm's filters, order and words. Keeps an account of each node, task by task; rebuilt
- * from the store with a leadership. Nothing is ever moved or preempted here.
+ * The scheduler assigns pending tasks to nodes, using SwarmKit's filters, node order and messages. It tracks each
+ * node's reservations incrementally and rebuilds them from the store when leadership changes. It never moves or
+ * preempts a task.
  */
-export { explainNode, type NodeAnswer } from './explain.ts';
+export { explainNode, type NodeExplanation } from './explain.ts';
 export { scheduleLoop } from './loop.ts';

@@ -1,22 +1,24 @@
 import type { NodeId, Task, TaskId } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
-import { type Loop, type LoopContext, MAX_OBJECTS_PER_ACT, type Work } from '../runtime/loop.ts';
+import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS, type WorkBudget } from '../runtime/loop.ts';
 import { eachInSteps, type Steps } from '../runtime/steps.ts';
-import { isAssigned, isLive, observe, replaceTask } from '../tasks/index.ts';
 import { type Decision, earliest, QUARANTINE_MS, settled } from '../runtime/worklist.ts';
+import { isAssigned, isLive, replaceTask, withObservedStatus } from '../tasks/index.ts';
 import { Assignments } from './assignments.ts';
-import { Books, type Entry, isAsEntered, type News } from './node-set.ts';
 import { Group } from './group.ts';
-import { confirm, type Placing, placeGroup } from './place.ts';
-import { Promised } from './pending-releases.ts';
+import { GroupQueue } from './group-queue.ts';
+import { entryMatches, NodeSet, type SchedulingChanges, type TaskEntry } from './node-set.ts';
+import { PendingReleases } from './pending-releases.ts';
+import { confirmPreassigned, placeGroup, type SchedulingPass } from './place.ts';
 import type { Request } from './request.ts';
-import { Turns } from './group-queue.ts';
 
 /**
- * Puts pending tasks on nodes. Tasks of one spec are one group; a group that found no room waits until a node changes, or, when
- * room was what it lacked, until some task gives up what it holds. A task costs log(nodes); a large group, or a new kind of request,
- * one walk over the nodes.
+ * Creates the loop that assigns pending tasks to nodes.
+ *
+ * The tasks of one spec form a group. A blocked group is retried when a node changes, or, if it lacked capacity, when a
+ * task releases resources. Scheduling a task takes O(log nodes). A large group or a new kind of request costs one scan
+ * of the nodes.
  */
 export function scheduleLoop(): Loop {
   return new Scheduler();
@@ -24,195 +26,216 @@ export function scheduleLoop(): Loop {
 
 class Scheduler implements Loop {
   readonly name = 'schedule';
-  readonly #books = new Books();
-  readonly #turns = new Turns('schedule');
-  readonly #promised = new Promised();
-  /** Tasks that came with their node; groups of those that may go anywhere stand in the account of their service. */
-  readonly #confirmed = new Map<TaskId, Group>();
-  /** Groups that found no room. */
+  readonly #nodeSet = new NodeSet();
+  readonly #queue = new GroupQueue('schedule');
+  readonly #pendingReleases = new PendingReleases();
+  /** The groups of preassigned tasks. Other groups are stored in their service's state. */
+  readonly #preassigned = new Map<TaskId, Group>();
+  /** Groups that could not be scheduled. */
   readonly #blocked = new Set<Group>();
-  /** Of the group that came last, or got room last. */
+  /** The last priority given to a group, when it was created or made progress. */
   #lastOrder = 0;
-  readonly #nodes = new Set<NodeId>();
-  /** What could not be read is left out of the account until then. */
-  readonly #restingNodes = new Deadlines<NodeId>();
-  readonly #restingTasks = new Deadlines<TaskId>();
-  readonly #tasks = new Set<TaskId>();
+  readonly #dirtyNodes = new Set<NodeId>();
+  /** Objects that failed to sync are left out of the node set until their retry time. */
+  readonly #quarantinedNodes = new Deadlines<NodeId>();
+  readonly #quarantinedTasks = new Deadlines<TaskId>();
+  readonly #dirtyTasks = new Set<TaskId>();
 
   start(view: View): Steps {
-    this.#turns.clear();
-    this.#confirmed.clear();
+    this.#queue.clear();
+    this.#preassigned.clear();
     this.#blocked.clear();
-    this.#restingNodes.clear();
-    this.#restingTasks.clear();
-    this.#tasks.clear();
-    this.#nodes.clear();
-    this.#books.start();
-    return this.#begin(view);
+    this.#quarantinedNodes.clear();
+    this.#quarantinedTasks.clear();
+    this.#dirtyTasks.clear();
+    this.#dirtyNodes.clear();
+    this.#nodeSet.reset();
+    return this.#rebuild(view);
   }
 
   mark(commit: { readonly changes: readonly Changed[] }): void {
     for (const changed of commit.changes) {
-      if (changed.table === 'node') this.#nodes.add(changed.id as NodeId);
+      if (changed.table === 'node') this.#dirtyNodes.add(changed.id as NodeId);
       if (changed.table === 'task') this.#markTask(changed.id as TaskId, changed.after);
       if (changed.table === 'template') {
         const template = changed.after ?? changed.before;
-        if (template !== undefined) this.#books.services.forget(template.ServiceID);
+        if (template !== undefined) this.#nodeSet.services.invalidate(template.ServiceID);
       }
     }
   }
 
-  act(view: View, context: LoopContext): readonly Transaction[] {
+  reconcile(view: View, context: LoopContext): readonly Transaction[] {
     const out: Transaction[] = [];
-    const work = context.work ?? { objectsLeft: MAX_OBJECTS_PER_ACT };
-    const news: News = { nodes: false, room: false };
-    this.#promised.clear();
-    for (const id of this.#restingNodes.takeDue(context.now)) this.#nodes.add(id);
-    for (const id of this.#restingTasks.takeDue(context.now)) this.#tasks.add(id);
-    out.push(...this.#readChanged(view, context, news, work));
-    // Nothing is placed on an account that is not whole, nor is a node given what it says.
-    if (this.#hasUnread()) {
-      this.#retry(news);
+    const work = context.work ?? { objectsLeft: MAX_OBJECTS_PER_PASS };
+    const changes: SchedulingChanges = { nodes: false, capacity: false };
+    this.#pendingReleases.clear();
+    for (const id of this.#quarantinedNodes.takeDue(context.now)) this.#dirtyNodes.add(id);
+    for (const id of this.#quarantinedTasks.takeDue(context.now)) this.#dirtyTasks.add(id);
+    out.push(...this.#syncTasks(view, context, changes, work));
+    // Do not schedule, or add nodes, until all task changes are synced.
+    if (this.#hasDirtyTasks()) {
+      this.#retry(changes);
       return out;
     }
-    this.#readNodes(view, context, news);
-    this.#retry(news);
+    this.#syncNodes(view, context, changes);
+    this.#retry(changes);
     const assignments = new Assignments();
-    const placing = { view, books: this.#books, promised: this.#promised, assignments, context };
-    this.#turns.decide(context, out, assignments, (group) => this.#place(placing, group));
+    const pass = { view, nodeSet: this.#nodeSet, pendingReleases: this.#pendingReleases, assignments, context };
+    this.#queue.decide(context, out, assignments, (group) => this.#scheduleGroup(pass, group));
     out.push(...assignments.transactions(context.now));
     return out;
   }
 
   nextDeadline() {
-    const unread = this.#hasUnread() || this.#nodes.size > 0 ? Number.NEGATIVE_INFINITY : undefined;
-    return earliest(unread, this.#turns.nextDeadline(), this.#restingNodes.next(), this.#restingTasks.next());
+    const syncDeadline = this.#hasDirtyTasks() || this.#dirtyNodes.size > 0 ? Number.NEGATIVE_INFINITY : undefined;
+    return earliest(
+      syncDeadline,
+      this.#queue.nextDeadline(),
+      this.#quarantinedNodes.next(),
+      this.#quarantinedTasks.next(),
+    );
   }
 
-  #hasUnread(): boolean {
-    return this.#tasks.size > 0;
+  #hasDirtyTasks(): boolean {
+    return this.#dirtyTasks.size > 0;
   }
 
-  /** Most changes of tasks that are placed or run change nothing here. */
+  /** Most changes to assigned or running tasks do not affect the scheduler. */
   #markTask(id: TaskId, task: Task | undefined): void {
-    if (task !== undefined && this.#books.isUpToDate(task) && !this.#tasks.has(id)) return;
-    this.#tasks.add(id);
-    this.#books.news++;
+    if (task !== undefined && this.#nodeSet.isUpToDate(task) && !this.#dirtyTasks.has(id)) return;
+    this.#dirtyTasks.add(id);
+    this.#nodeSet.taskGeneration++;
   }
 
-  /** Once a leadership: the whole account is made anew. What changed meanwhile is left to those that changed. */
-  *#begin(view: View) {
-    yield* eachInSteps(view.list('node'), (node) => this.#books.addNode(node));
+  /** Rebuilds the node set at the start of a leadership term. Tasks that change during the scan are synced later. */
+  *#rebuild(view: View) {
+    yield* eachInSteps(view.list('node'), (node) => this.#nodeSet.addNode(node));
     yield* eachInSteps(view.list('task'), (task) => {
-      // Asking for an id reads the text, which is one more thing that is far away.
-      if (this.#tasks.size > 0 && this.#tasks.has(task.ID)) return;
+      // Check the size first, because hashing the ID reads the string and likely causes a cache miss.
+      if (this.#dirtyTasks.size > 0 && this.#dirtyTasks.has(task.ID)) return;
       try {
-        this.#books.addTask(view, task);
+        this.#nodeSet.addTask(view, task);
         this.#enqueue(view, task, false);
       } catch {
-        // Read once more in the first act, where what throws is reported.
-        this.#tasks.add(task.ID);
+        // Sync the task again in the first pass, which reports the error.
+        this.#dirtyTasks.add(task.ID);
       }
-      // Closed with what changed, once all were read.
-      if (!isAssigned(task) && task.DesiredState === 'shutdown') this.#tasks.add(task.ID);
+      // The task is shut down later, together with the other changed tasks.
+      if (!isAssigned(task) && task.DesiredState === 'shutdown') this.#dirtyTasks.add(task.ID);
     });
   }
 
-  #readChanged(view: View, context: LoopContext, news: News, work: Work): readonly Transaction[] {
-    const closed: Transaction[] = [];
-    for (const id of this.#tasks) {
+  #syncTasks(view: View, context: LoopContext, changes: SchedulingChanges, work: WorkBudget): readonly Transaction[] {
+    const shutdowns: Transaction[] = [];
+    for (const id of this.#dirtyTasks) {
       if (work.objectsLeft-- <= 0) break;
-      this.#tasks.delete(id);
-      if (this.#restingTasks.has(id)) continue;
+      this.#dirtyTasks.delete(id);
+      if (this.#quarantinedTasks.has(id)) continue;
       try {
-        const task = this.#readTask(view, id, context, news);
+        const task = this.#syncTask(view, id, context, changes);
         if (task !== undefined && !isAssigned(task) && task.DesiredState === 'shutdown')
-          closed.push(close(task, context));
+          shutdowns.push(shutDownUnassigned(task, context));
       } catch (error) {
-        this.#rest(this.#restingTasks, id, error, context);
+        this.#quarantine(this.#quarantinedTasks, id, error, context);
       }
     }
-    return closed;
+    return shutdowns;
   }
 
-  #readTask(view: View, id: TaskId, context: LoopContext, news: News): Task | undefined {
+  #syncTask(view: View, id: TaskId, context: LoopContext, changes: SchedulingChanges): Task | undefined {
     const task = view.get('task', id);
-    const hadPlace = this.#books.holds(id);
-    const gave = this.#books.readTask(view, task, id, context.now, news);
-    if (gave !== undefined || task === undefined || !isLive(task)) this.#notePromised(view, task, id, gave, context);
-    if (task !== undefined) this.#enqueue(view, task, !hadPlace);
+    const wasAssigned = this.#nodeSet.hasTask(id);
+    const released = this.#nodeSet.syncTask(view, task, id, context.now, changes);
+    if (released !== undefined || task === undefined || !isLive(task))
+      this.#recordPendingRelease(view, task, id, released, context);
+    if (task !== undefined) this.#enqueue(view, task, !wasAssigned);
     return task;
   }
 
-  /** `gave`: what the account had of the task until now, where it is less now. */
-  #notePromised(view: View, task: Task | undefined, id: TaskId, gave: Entry | undefined, context: LoopContext): void {
+  /**
+   * Records resources that the task releases through an uncommitted change. `released` is its previous entry, if its
+   * reservation shrank.
+   */
+  #recordPendingRelease(
+    view: View,
+    task: Task | undefined,
+    id: TaskId,
+    released: TaskEntry | undefined,
+    context: LoopContext,
+  ): void {
     const committed = context.committed?.get('task', id);
     if (committed === undefined || committed === task) return;
-    const held = gave !== undefined && isAsEntered(gave, committed) ? gave : this.#books.owedBy(view, committed);
-    if (held !== undefined) this.#promised.note(held, committed, !this.#books.holds(id));
+    const reserved =
+      released !== undefined && entryMatches(released, committed)
+        ? released
+        : this.#nodeSet.unrecordedReservation(view, committed);
+    if (reserved !== undefined) this.#pendingReleases.record(reserved, committed, !this.#nodeSet.hasTask(id));
   }
 
-  #readNodes(view: View, context: LoopContext, news: News): void {
-    for (const id of this.#nodes) {
-      if (this.#restingNodes.has(id)) continue;
+  #syncNodes(view: View, context: LoopContext, changes: SchedulingChanges): void {
+    for (const id of this.#dirtyNodes) {
+      if (this.#quarantinedNodes.has(id)) continue;
       try {
-        this.#books.readNode(view, id, news);
+        this.#nodeSet.syncNode(view, id, changes);
       } catch (error) {
-        this.#rest(this.#restingNodes, id, error, context);
+        this.#quarantine(this.#quarantinedNodes, id, error, context);
       }
     }
-    this.#nodes.clear();
+    this.#dirtyNodes.clear();
   }
 
-  /** A bug that one object shows keeps no other from its place. */
-  #rest<K extends string>(resting: Deadlines<K>, key: K, error: unknown, context: LoopContext): void {
+  /** Quarantines an object, so that a bug triggered by it does not block scheduling. */
+  #quarantine<K extends string>(quarantine: Deadlines<K>, key: K, error: unknown, context: LoopContext): void {
     const until = context.now + QUARANTINE_MS;
-    resting.set(key, until);
-    context.quarantined?.({ loop: this.name, key, error, until });
+    quarantine.set(key, until);
+    context.onQuarantined?.({ loop: this.name, key, error, until });
   }
 
-  /** `mayWait`: the task may stand in its group already. */
-  #enqueue(view: View, task: Task, mayWait: boolean): void {
+  /** `mayBeQueued` is true if the task may already be in its group. */
+  #enqueue(view: View, task: Task, mayBeQueued: boolean): void {
     if (task.Status.State !== 'pending' || !isLive(task)) return;
-    const request = this.#books.services.requestOf(view, task);
+    const request = this.#nodeSet.services.requestForTask(view, task);
     if (request === undefined) return;
     const group = this.#groupOf(task, request);
-    if (group.add(task, mayWait, this.#books.news)) this.#turns.mark(group);
+    if (group.add(task, mayBeQueued, this.#nodeSet.taskGeneration)) this.#queue.mark(group);
   }
 
   #groupOf(task: Task, request: Request): Group {
-    const isFree = task.NodeID === undefined;
-    const known = isFree ? request.service.groupOf(request.specVersion) : this.#confirmed.get(task.ID);
-    if (known !== undefined) return known;
-    const group = new Group(request, ++this.#lastOrder, isFree ? undefined : task.ID);
-    if (isFree) request.service.add(group);
-    else this.#confirmed.set(task.ID, group);
+    const isUnassigned = task.NodeID === undefined;
+    const existing = isUnassigned ? request.service.groupOf(request.specVersion) : this.#preassigned.get(task.ID);
+    if (existing !== undefined) return existing;
+    const group = new Group(request, ++this.#lastOrder, isUnassigned ? undefined : task.ID);
+    if (isUnassigned) request.service.add(group);
+    else this.#preassigned.set(task.ID, group);
     return group;
   }
 
-  /** Those that waited longest come first. */
-  #retry(news: News): void {
-    if (!news.nodes && !news.room) return;
+  /** Requeues the blocked groups that the changes may unblock, longest waiting first. */
+  #retry(changes: SchedulingChanges): void {
+    if (!changes.nodes && !changes.capacity) return;
     const waiting = [...this.#blocked].sort((a, b) => a.order - b.order);
     for (const group of waiting)
-      if (group.blocked !== undefined && (news.nodes || group.blocked.byTasks)) this.#turns.mark(group);
+      if (group.blocked !== undefined && (changes.nodes || group.blocked.dependsOnTasks)) this.#queue.mark(group);
   }
 
-  /** A task that is placed leaves its group; one whose place is not committed comes back by its change. */
-  #place(placing: Placing, group: Group): Decision {
-    const { view, books } = placing;
-    const first = group.first(view, books.holds, books.news);
+  /**
+   * Schedules a group. An assigned task leaves its group, and returns through a reverted change if the assignment is
+   * dropped.
+   */
+  #scheduleGroup(pass: SchedulingPass, group: Group): Decision {
+    const { view, nodeSet } = pass;
+    const first = group.first(view, nodeSet.hasTask, nodeSet.taskGeneration);
     if (first === undefined) {
       this.#drop(group);
       return settled;
     }
     const waiting = group.size;
-    const decision = group.only === undefined ? placeGroup(placing, group) : confirm(placing, group);
+    const decision = group.preassignedTask === undefined ? placeGroup(pass, group) : confirmPreassigned(pass, group);
     if (group.size === 0) {
       this.#drop(group);
       return decision;
     }
-    // A group that got room goes behind the others, so that the next room is theirs.
+    // A group that made progress moves behind the others, so that they get the next free capacity.
     if (group.size < waiting) group.order = ++this.#lastOrder;
     if (group.blocked === undefined) this.#blocked.delete(group);
     else this.#blocked.add(group);
@@ -221,19 +244,19 @@ class Scheduler implements Loop {
 
   #drop(group: Group): void {
     this.#blocked.delete(group);
-    if (group.only !== undefined) {
-      this.#confirmed.delete(group.only);
+    if (group.preassignedTask !== undefined) {
+      this.#preassigned.delete(group.preassignedTask);
       return;
     }
     group.request.service.drop(group);
-    this.#books.services.release(group.request.service);
+    this.#nodeSet.services.release(group.request.service);
   }
 }
 
-/** A task that was given up before it came to a node: nobody else will ever report its end. */
-function close(task: Task, context: LoopContext): Transaction {
+/** Marks a task as shut down if it was stopped before assignment, because no agent will report its status. */
+function shutDownUnassigned(task: Task, context: LoopContext): Transaction {
   return replaceTask(
     task,
-    observe(task, { State: 'shutdown', Message: 'shutdown before it was placed on a node' }, context),
+    withObservedStatus(task, { State: 'shutdown', Message: 'shut down before being assigned to a node' }, context),
   );
 }

@@ -1,72 +1,77 @@
 import type { Instant } from '../../base/index.ts';
-import { type Candidate, FAILURES_TO_AVOID } from './candidate.ts';
-import { hasRoom } from './filters.ts';
+import { type Candidate, FAILURE_THRESHOLD } from './candidate.ts';
+import { hasCapacity } from './filters.ts';
 import type { Request } from './request.ts';
 
 interface Ranked {
   readonly candidate: Candidate;
   readonly failures: number;
-  ofService: number;
+  serviceTasks: number;
 }
 
 /**
- * Nodes for one service, best first, in Swarm's order: few recent failures of this spec, few tasks of the service, few tasks.
- * A binary heap over scratch records, for the first task of each node. Those that got one stand in a line: a task sets each back by as
- * much, so they come to their next turn in the order of their last. Hot path: bench `scheduler`.
+ * A priority queue of nodes for one service, in SwarmKit's order: fewest recent failures of the spec, then fewest tasks
+ * of the service, then fewest tasks overall.
+ *
+ * Nodes start in a binary heap and move to a FIFO ring when they receive a task. Each task lowers a node's priority by
+ * the same amount, so the ring stays sorted. This is a hot path (see the `scheduler` benchmark).
  */
 export class NodeQueue {
   readonly #request: Request;
-  /** Nodes that got nothing here so far. */
+  /** Nodes that have not received a task from this queue. */
   readonly #heap: Ranked[];
-  /** Those that did; a ring with room for all nodes. */
-  readonly #line: Ranked[] = [];
+  /** Nodes that have received a task, in a ring buffer sized for all nodes. */
+  readonly #ring: Ranked[] = [];
   readonly #nodes: number;
   #head = 0;
   #length = 0;
-  /** The one that `best` named. */
+  /** The node that `best` last returned. */
   #chosen: Ranked | undefined;
   #tasks = 0;
 
   constructor(candidates: readonly Candidate[], request: Request, spec: string, now: Instant) {
     this.#request = request;
     this.#heap = candidates.map((candidate) => {
-      const ofService = request.service.activeOn(candidate);
-      this.#tasks += ofService;
-      return { candidate, failures: candidate.failuresOf(spec, now), ofService };
+      const serviceTasks = request.service.activeOn(candidate);
+      this.#tasks += serviceTasks;
+      return { candidate, failures: candidate.recentFailures(spec, now), serviceTasks };
     });
     this.#nodes = this.#heap.length;
-    for (let at = (this.#heap.length >> 1) - 1; at >= 0; at--) this.#sink(at);
+    for (let index = (this.#heap.length >> 1) - 1; index >= 0; index--) this.#siftDown(index);
   }
 
-  /** Tasks of the service on these nodes. */
+  /** Number of the service's tasks on these nodes. */
   get tasks(): number {
     return this.#tasks;
   }
 
-  /** The best node that has room; nodes without are dropped on the way. The caller takes from it, then calls `placed`. */
+  /**
+   * Returns the best node that has capacity, and drops the full nodes ahead of it. The caller reserves resources on it
+   * and then calls `placed`.
+   */
   best(): Candidate | undefined {
     for (;;) {
       const top = this.#heap[0];
-      const next = this.#length === 0 ? undefined : this.#line[this.#head];
+      const next = this.#length === 0 ? undefined : this.#ring[this.#head];
       const best = top === undefined || (next !== undefined && isBetter(next, top)) ? next : top;
       this.#chosen = best;
-      if (best === undefined || hasRoom(best.candidate, this.#request)) return best?.candidate;
-      this.#leave(best);
+      if (best === undefined || hasCapacity(best.candidate, this.#request)) return best?.candidate;
+      this.#removeHead(best);
     }
   }
 
-  /** The best node got a task. */
+  /** Records that the node returned by `best` received a task. */
   placed(): void {
     const chosen = this.#chosen;
     if (chosen === undefined) return;
-    this.#leave(chosen);
-    chosen.ofService++;
+    this.#removeHead(chosen);
+    chosen.serviceTasks++;
     this.#tasks++;
-    this.#line[(this.#head + this.#length++) % this.#nodes] = chosen;
+    this.#ring[(this.#head + this.#length++) % this.#nodes] = chosen;
   }
 
-  /** The first of the heap, or of the line. */
-  #leave(first: Ranked): void {
+  /** Removes the head of the heap or of the ring. */
+  #removeHead(first: Ranked): void {
     if (first !== this.#heap[0]) {
       this.#head = (this.#head + 1) % this.#nodes;
       this.#length--;
@@ -75,34 +80,34 @@ export class NodeQueue {
     const last = this.#heap.pop();
     if (last === undefined || this.#heap.length === 0) return;
     this.#heap[0] = last;
-    this.#sink(0);
+    this.#siftDown(0);
   }
 
-  #sink(from: number): void {
+  #siftDown(from: number): void {
     const heap = this.#heap;
     const moving = heap[from];
     if (moving === undefined) return;
-    let at = from;
+    let index = from;
     for (;;) {
-      let child = 2 * at + 1;
-      let least = heap[child];
-      if (least === undefined) break;
+      let child = 2 * index + 1;
+      let bestChild = heap[child];
+      if (bestChild === undefined) break;
       const right = heap[child + 1];
-      if (right !== undefined && isBetter(right, least)) {
-        least = right;
+      if (right !== undefined && isBetter(right, bestChild)) {
+        bestChild = right;
         child++;
       }
-      if (!isBetter(least, moving)) break;
-      heap[at] = least;
-      at = child;
+      if (!isBetter(bestChild, moving)) break;
+      heap[index] = bestChild;
+      index = child;
     }
-    heap[at] = moving;
+    heap[index] = moving;
   }
 }
 
 function isBetter(a: Ranked, b: Ranked): boolean {
-  if ((a.failures >= FAILURES_TO_AVOID || b.failures >= FAILURES_TO_AVOID) && a.failures !== b.failures)
+  if ((a.failures >= FAILURE_THRESHOLD || b.failures >= FAILURE_THRESHOLD) && a.failures !== b.failures)
     return a.failures < b.failures;
-  if (a.ofService !== b.ofService) return a.ofService < b.ofService;
+  if (a.serviceTasks !== b.serviceTasks) return a.serviceTasks < b.serviceTasks;
   return a.candidate.activeTasks < b.candidate.activeTasks;
 }

@@ -2,78 +2,85 @@ import { IdMap, type Instant } from '../../base/index.ts';
 import { type GenericResource, isTerminal, type Node, type NodeId, type Task, type TaskId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isAssigned, isLive, placementChanged } from '../tasks/index.ts';
-import { Candidate, FAILURE_MEMORY_MS, type Holding } from './candidate.ts';
+import type { BucketQueue } from './bucket-queue.ts';
+import { Candidate, FAILURE_WINDOW_MS, type Reservation } from './candidate.ts';
+import { ChangedNodes } from './changed-nodes.ts';
 import { EligibleNodes } from './eligible.ts';
-import type { Ladder } from './bucket-queue.ts';
-import { type Request, ServiceAccounts } from './request.ts';
-import { Touched } from './changed-nodes.ts';
+import { type Request, ServiceStates } from './request.ts';
 
-/** What a task holds, and where. One for each assigned task: a million times 64 bytes. */
-export interface Entry extends Holding {
+/** A task's reservation and its node. There is one per assigned task, about 64 bytes each. */
+export interface TaskEntry extends Reservation {
   readonly nodeId: NodeId;
-  /** The node that counts it; none as long as there is no node with this id. */
+  /** The candidate that the reservation is charged to. Undefined while no node with this ID exists. */
   candidate: Candidate | undefined;
 }
 
-/** What became free or new since the last look, and so who may be placed now. */
-export interface News {
-  /** A node appeared or changed: anything may fit. */
+/** The kinds of change since the last pass that may unblock pending tasks. */
+export interface SchedulingChanges {
+  /** A node was added or changed, so any blocked group may now fit. */
   nodes: boolean;
-  /** Tasks gave something back: what waits for room may fit. */
-  room: boolean;
+  /** Tasks released resources, so groups that lacked capacity may now fit. */
+  capacity: boolean;
 }
 
-const nothing: readonly GenericResource[] = [];
+const noResources: readonly GenericResource[] = [];
 
 /**
- * The scheduler's account of nodes and of what each task holds there. Kept task by task: reading a task again replaces its entry,
- * so it may be read as often as one likes. Hot path: bench `scheduler`.
+ * The scheduler's in-memory state: all nodes and the reservation of each task.
+ *
+ * Syncing a task replaces its entry, so syncs are idempotent. This is a hot path (see the `scheduler` benchmark).
  */
-export class Books {
-  readonly touched = new Touched();
-  readonly services = new ServiceAccounts();
+export class NodeSet {
+  readonly changedNodes = new ChangedNodes();
+  readonly services = new ServiceStates();
   readonly #candidates = new Map<NodeId, Candidate>();
-  readonly #entries = new IdMap<TaskId, Entry>();
-  readonly #eligible = new EligibleNodes(this.touched);
-  /** Numbers of candidates that are gone. */
-  readonly #unused: number[] = [];
-  #nextNumber = 0;
-  /** Moves with every change of a node that may change who is eligible. */
+  readonly #entries = new IdMap<TaskId, TaskEntry>();
+  readonly #eligible = new EligibleNodes(this.changedNodes);
+  /** Indexes of removed candidates, available for reuse. */
+  readonly #freeIndexes: number[] = [];
+  #nextIndex = 0;
+  /** Increases with every node change that may affect eligibility. */
   #epoch = 0;
-  /** Moves with every task that is not as this account has it. */
-  news = 0;
+  /** Increases whenever a task differs from its recorded entry. */
+  taskGeneration = 0;
 
-  /** Whether a task is on a node by this account. */
-  readonly holds = (id: TaskId): boolean => this.#entries.has(id);
+  /** Returns whether a task is recorded as assigned to a node. */
+  readonly hasTask = (id: TaskId): boolean => this.#entries.has(id);
 
   get epoch(): number {
     return this.#epoch;
   }
 
-  /** Begins anew; nodes, then tasks are still to be read. */
-  start(): void {
+  /** Clears all state. The caller must then add the nodes, followed by the tasks. */
+  reset(): void {
     this.#candidates.clear();
     this.#entries.clear();
     this.services.clear();
-    this.#unused.length = 0;
-    this.#nextNumber = 0;
+    this.#freeIndexes.length = 0;
+    this.#nextIndex = 0;
     this.#eligible.clear();
     this.#epoch++;
   }
 
-  /** A node that was there when the leadership began, before any task is read. One that went and came meanwhile is read with what changed. */
+  /**
+   * Adds a node during the initial load, before any task. A node that is removed and added again during the load is
+   * synced later.
+   */
   addNode(node: Node): void {
     if (this.#candidates.has(node.ID)) return;
     const candidate = this.#newCandidate(node);
     this.#candidates.set(node.ID, candidate);
-    this.#eligible.judge(candidate);
+    this.#eligible.evaluate(candidate);
   }
 
-  /** A task that was there when the leadership began. Each once: a million times, nobody looks for what is not entered yet. */
+  /**
+   * Adds a task during the initial load. It must be called once per task, because it skips the lookup of an existing
+   * entry for speed.
+   */
   addTask(view: View, task: Task): void {
-    const entry = entryOf(view, task, this.services);
-    if (entry !== undefined) this.#enter(task.ID, entry);
-    this.noteFailure(task, view.storeTime);
+    const entry = createEntry(view, task, this.services);
+    if (entry !== undefined) this.#addEntry(task.ID, entry);
+    this.recordFailure(task, view.storeTime);
   }
 
   candidate(id: NodeId): Candidate | undefined {
@@ -84,13 +91,16 @@ export class Books {
     return this.#candidates.values();
   }
 
-  /** Nodes that may take such tasks as far as their tasks allow, by the number of their tasks as of now. */
-  eligible({ asks }: Request): Ladder {
-    return this.#eligible.of(asks, this.#candidates);
+  /** Returns the nodes that pass the static filters for a request, ordered by their current task count. */
+  eligible({ requirements }: Request): BucketQueue {
+    return this.#eligible.get(requirements, this.#candidates);
   }
 
-  /** To be called when all changes of tasks were read: a node that came is given what the account has for its tasks. */
-  readNode(view: View, id: NodeId, news: News): void {
+  /**
+   * Syncs a node with the store. All task changes must be synced first, because a new node takes over the recorded
+   * entries of its tasks.
+   */
+  syncNode(view: View, id: NodeId, changes: SchedulingChanges): void {
     const node = view.get('node', id);
     const before = this.#candidates.get(id);
     if (node !== undefined && before !== undefined && !placementChanged(before.node, node)) {
@@ -99,99 +109,105 @@ export class Books {
     }
     if (node === undefined && before === undefined) return;
     this.#epoch++;
-    news.nodes = true;
+    changes.nodes = true;
     if (before === undefined) {
-      if (node !== undefined) this.#welcome(view, this.#newCandidate(node));
+      if (node !== undefined) this.#addCandidate(view, this.#newCandidate(node));
     } else if (node === undefined) {
       this.#eligible.remove(before);
-      before.isGone = true;
-      this.#unused.push(before.at);
+      before.isRemoved = true;
+      this.#freeIndexes.push(before.index);
       this.#candidates.delete(id);
     } else {
-      before.describe(node);
-      this.#eligible.judge(before);
+      before.updateNode(node);
+      this.#eligible.evaluate(before);
     }
   }
 
-  /** Whether the account of this task is what reading it would make it: most changes of a task change nothing here. */
+  /** Returns whether a task's entry is already current, which is true after most task changes. */
   isUpToDate(task: Task): boolean {
     const entry = this.#entries.get(task.ID);
-    return entry !== undefined && isAsEntered(entry, task);
+    return entry !== undefined && entryMatches(entry, task);
   }
 
-  /** Returns what the task held until now when it gives back any of it. */
-  readTask(view: View, task: Task | undefined, id: TaskId, now: Instant, news: News): Entry | undefined {
+  /** Syncs a task's entry. Returns the previous entry if the task released any of its reservation. */
+  syncTask(
+    view: View,
+    task: Task | undefined,
+    id: TaskId,
+    now: Instant,
+    changes: SchedulingChanges,
+  ): TaskEntry | undefined {
     const before = this.#entries.get(id);
-    const entry = task === undefined ? undefined : entryOf(view, task, this.services);
-    if (before !== undefined) this.#remove(id, before);
-    if (entry !== undefined) this.#enter(id, entry);
+    const entry = task === undefined ? undefined : createEntry(view, task, this.services);
+    if (before !== undefined) this.#removeEntry(id, before);
+    if (entry !== undefined) this.#addEntry(id, entry);
     if (before === undefined) return undefined;
-    if (task !== undefined && entry === undefined) this.noteFailure(task, now);
+    if (task !== undefined && entry === undefined) this.recordFailure(task, now);
     if (entry?.active === before.active) return undefined;
-    news.room = true;
+    changes.capacity = true;
     return before;
   }
 
   /**
-   * What a task holds by itself, of which this account counts nothing or less: it was to go, by a decision that came to nothing, and
-   * that was decided again before the account was told.
+   * Returns a task's actual reservation if the node set records less or none. This happens when a shutdown was dropped
+   * and then decided again before the node set was notified.
    */
-  owedBy(view: View, task: Task): Entry | undefined {
+  unrecordedReservation(view: View, task: Task): TaskEntry | undefined {
     const counted = this.#entries.get(task.ID);
     if (counted?.active === true) return undefined;
-    const held = entryOf(view, task, this.services);
-    return held !== undefined && (counted === undefined || held.active) ? held : undefined;
+    const actual = createEntry(view, task, this.services);
+    return actual !== undefined && (counted === undefined || actual.active) ? actual : undefined;
   }
 
-  /** A task is put on a node. */
-  place(id: TaskId, candidate: Candidate, request: Request, generic: readonly GenericResource[] = nothing): void {
-    this.#enter(id, { nodeId: candidate.node.ID, candidate, request, active: true, generic });
+  /** Records the assignment of a task to a node. */
+  assign(id: TaskId, candidate: Candidate, request: Request, generic: readonly GenericResource[] = noResources): void {
+    this.#addEntry(id, { nodeId: candidate.node.ID, candidate, request, active: true, generic });
   }
 
-  /** A task that failed speaks against its node for a while; not where it had no choice. */
-  noteFailure(task: Task, now: Instant): void {
+  /** Records a task's failure against its node. Global tasks are excluded, because they have no choice of node. */
+  recordFailure(task: Task, now: Instant): void {
     const at = failedAt(task, now);
     if (at !== undefined && task.NodeID !== undefined)
-      this.#candidates.get(task.NodeID)?.noteFailure(specKey(task), at);
+      this.#candidates.get(task.NodeID)?.recordFailure(specKey(task), at);
   }
 
   #newCandidate(node: Node): Candidate {
-    return new Candidate(node, this.#unused.pop() ?? this.#nextNumber++);
+    return new Candidate(node, this.#freeIndexes.pop() ?? this.#nextIndex++);
   }
 
-  #welcome(view: View, candidate: Candidate): void {
+  #addCandidate(view: View, candidate: Candidate): void {
     this.#candidates.set(candidate.node.ID, candidate);
     for (const { ID } of view.tasksOfNode(candidate.node.ID)) {
       const entry = this.#entries.get(ID);
       if (entry?.nodeId !== candidate.node.ID) continue;
-      entry.candidate?.give(entry);
+      entry.candidate?.release(entry);
       entry.candidate = candidate;
-      candidate.take(entry);
+      candidate.reserve(entry);
     }
-    this.#eligible.judge(candidate);
+    this.#eligible.evaluate(candidate);
   }
 
-  #enter(id: TaskId, entry: Entry): void {
+  #addEntry(id: TaskId, entry: TaskEntry): void {
     this.#entries.set(id, entry);
     entry.candidate ??= this.#candidates.get(entry.nodeId);
-    entry.candidate?.take(entry);
-    this.#noteTouched(entry.candidate);
+    entry.candidate?.reserve(entry);
+    this.#recordChange(entry.candidate);
   }
 
-  #remove(id: TaskId, entry: Entry): void {
+  #removeEntry(id: TaskId, entry: TaskEntry): void {
     this.#entries.delete(id);
-    entry.candidate?.give(entry);
-    this.#noteTouched(entry.candidate);
+    entry.candidate?.release(entry);
+    this.#recordChange(entry.candidate);
     if (entry.request.service.active === 0) this.services.release(entry.request.service);
   }
 
-  #noteTouched(candidate: Candidate | undefined): void {
-    if (candidate !== undefined && !candidate.isGone) this.touched.note(candidate, this.#candidates.size);
+  #recordChange(candidate: Candidate | undefined): void {
+    if (candidate !== undefined && !candidate.isRemoved) this.changedNodes.record(candidate, this.#candidates.size);
   }
 }
 
-/** Whether a task holds what was entered for it. */
-export function isAsEntered({ nodeId, request, active }: Entry, task: Task): boolean {
+/** Returns whether an entry still matches the task. */
+export function entryMatches({ nodeId, request, active }: TaskEntry, task: Task): boolean {
   return (
     nodeId === task.NodeID &&
     request.specVersion === task.Internal.SpecVersion &&
@@ -201,23 +217,26 @@ export function isAsEntered({ nodeId, request, active }: Entry, task: Task): boo
   );
 }
 
-/** What the task holds of the node it is on; `undefined` when it is on none or has ended. */
-export function entryOf(view: View, task: Task, services: ServiceAccounts): Entry | undefined {
+/** Returns a task's reservation on its node, or `undefined` if it is unassigned or has terminated. */
+export function createEntry(view: View, task: Task, services: ServiceStates): TaskEntry | undefined {
   if (task.NodeID === undefined || !isAssigned(task) || isTerminal(task.Status.State)) return undefined;
-  const request = services.requestOf(view, task);
+  const request = services.requestForTask(view, task);
   if (request === undefined) return undefined;
-  const generic = task.GenericResources ?? nothing;
+  const generic = task.GenericResources ?? noResources;
   return { nodeId: task.NodeID, candidate: undefined, request, active: isActive(task), generic };
 }
 
-/** When a task failed on its node, if that still speaks against the node. */
+/** Returns when a task failed, if the failure still counts against its node. */
 export function failedAt({ Status, NodeID, Slot, Internal }: Task, now: Instant): Instant | undefined {
   if (Status.State !== 'failed' && Status.State !== 'rejected') return undefined;
-  const speaks = NodeID !== undefined && Slot !== 0 && Internal.AppliedAt > now - FAILURE_MEMORY_MS;
-  return speaks ? Internal.AppliedAt : undefined;
+  const counts = NodeID !== undefined && Slot !== 0 && Internal.AppliedAt > now - FAILURE_WINDOW_MS;
+  return counts ? Internal.AppliedAt : undefined;
 }
 
-/** Tasks of one service and spec version: placed as one group, and failing for the same reasons. */
+/**
+ * Identifies a task's service and spec version. Such tasks are scheduled as one group and tend to fail for the same
+ * reasons.
+ */
 export function specKey(task: Task): string {
   return `${task.ServiceID}.${task.Internal.SpecVersion}`;
 }

@@ -6,8 +6,8 @@ import type { Transaction } from '../../store/index.ts';
 
 const FULL = { Resources: { Reservations: { NanoCPUs: 1e9 } } };
 
-/** What stops or ends a task comes to nothing, as when its agent reports something before it is committed. */
-function losesOrdersTo(id: TaskId | undefined) {
+/** Drops the writes to a task, as if a status update from its agent had committed first. */
+function dropsWritesTo(id: TaskId | undefined) {
   return ({ changes }: Transaction) =>
     changes.some((change) => change.kind === 'put' && change.table === 'task' && change.object.ID === id);
 }
@@ -15,7 +15,7 @@ function losesOrdersTo(id: TaskId | undefined) {
 const isPlaced = ({ NodeID, DesiredState, Status }: Task) =>
   NodeID !== undefined && DesiredState !== 'shutdown' && Status.State !== 'rejected' && Status.State !== 'shutdown';
 
-test('a task does not come for another of its service whose end is lost', () => {
+test('does not exceed MaxReplicas when the shutdown of another task of the service is dropped', () => {
   const world = new World();
   const { ID: nodeId } = world.addNode({ cpus: 1 });
   const Placement = { MaxReplicas: 1 };
@@ -29,19 +29,19 @@ test('a task does not come for another of its service whose end is lost', () => 
   }));
   world.run(5);
   const [old] = world.running(ID);
-  world.loses = losesOrdersTo(old?.ID);
+  world.shouldDrop = dropsWritesTo(old?.ID);
   world.changeNode(nodeId, (node) => ({ ...node, Description: { ...node.Description, Resources: { NanoCPUs: 5e8 } } }));
-  // It is decided again at once, and may be lost again.
+  // The shutdown is retried immediately and may be dropped again.
   for (let lost = 1; lost <= 3; lost++) {
-    world.act();
+    world.reconcile();
     expect(world.tasks(ID).filter(isPlaced)).toEqual([old]);
   }
-  world.loses = () => false;
+  world.shouldDrop = () => false;
   world.run(5);
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('what a task reserved is not given on when its end is lost', () => {
+test("does not reassign a task's reservation when its shutdown is dropped", () => {
   const world = new World();
   const { ID: nodeId } = world.addNode({ cpus: 1, labels: { disk: 'ssd' } });
   const first = world.createService(
@@ -51,14 +51,14 @@ test('what a task reserved is not given on when its end is lost', () => {
   const second = world.createService(web(1, { Name: 'second', TaskTemplate: FULL }));
   world.run(5);
   const [old] = world.running(first.ID);
-  world.loses = losesOrdersTo(old?.ID);
+  world.shouldDrop = dropsWritesTo(old?.ID);
   world.changeNode(nodeId, (node) => ({ ...node, Spec: { ...node.Spec, Labels: {} } }));
   for (let lost = 1; lost <= 3; lost++) {
-    world.act();
+    world.reconcile();
     expect(world.running(first.ID)).toEqual([old]);
     expect(world.tasks(second.ID).filter(isPlaced)).toEqual([]);
   }
-  world.loses = () => false;
+  world.shouldDrop = () => false;
   world.run(5);
   expect(world.running(second.ID)).toHaveLength(1);
 });

@@ -1,58 +1,60 @@
 import type { NodeId, Task } from '../../model/index.ts';
 import type { Precondition } from '../../store/index.ts';
 import { taskUnchanged } from '../tasks/index.ts';
-import type { Entry } from './node-set.ts';
 import type { Candidate } from './candidate.ts';
+import type { TaskEntry } from './node-set.ts';
 import type { Request } from './request.ts';
 
-interface Giver {
-  readonly entry: Entry;
-  /** As it is without what was decided in this act. */
+interface Release {
+  readonly entry: TaskEntry;
+  /** The committed task, without the changes staged in this pass. */
   readonly task: Task;
-  /** It leaves its node, and does not only count no longer among those that shall run. */
-  readonly leaves: boolean;
+  /** Whether the task releases its resources, as opposed to only becoming inactive. */
+  readonly freesResources: boolean;
 }
 
 /**
- * What tasks give back of their nodes by decisions of the act at hand. A decision comes to nothing when its task changes before it is
- * committed, so whoever takes what it gave back is placed together with it or not at all.
+ * Tracks the resources that tasks release through uncommitted decisions of the current pass.
+ *
+ * Such a decision is dropped if its task changes before the commit. An assignment that uses the released resources must
+ * therefore succeed or fail together with it.
  */
-export class Promised {
-  readonly #givers = new Map<NodeId, Giver[]>();
+export class PendingReleases {
+  readonly #releases = new Map<NodeId, Release[]>();
 
-  /** A new act begins: what was decided in the last one is committed, or was taken back. */
+  /** Resets the state for a new pass. The previous pass's decisions have been committed or reverted by then. */
   clear(): void {
-    if (this.#givers.size > 0) this.#givers.clear();
+    if (this.#releases.size > 0) this.#releases.clear();
   }
 
-  /** `entry` is what a task holds without what was decided in this act, `committed` the task without it. */
-  note(entry: Entry, committed: Task, leaves: boolean): void {
-    const giver = { entry, task: committed, leaves };
-    const others = this.#givers.get(entry.nodeId);
-    if (others === undefined) this.#givers.set(entry.nodeId, [giver]);
-    else others.push(giver);
+  /** Records a release. `entry` and `committed` are the task's reservation and state without this pass's changes. */
+  record(entry: TaskEntry, committed: Task, freesResources: boolean): void {
+    const release = { entry, task: committed, freesResources };
+    const others = this.#releases.get(entry.nodeId);
+    if (others === undefined) this.#releases.set(entry.nodeId, [release]);
+    else others.push(release);
   }
 
-  /** What has to hold for a task to come to a node, of those that give it room there. */
-  conditions({ node }: Candidate, request: Request): readonly Precondition[] {
-    const givers = this.#givers.size === 0 ? undefined : this.#givers.get(node.ID);
-    if (givers === undefined) return none;
-    return givers.filter((giver) => givesRoom(giver, request)).map(({ task }) => taskUnchanged(task));
+  /** Returns preconditions on the tasks whose released resources an assignment to this node may use. */
+  preconditions({ node }: Candidate, request: Request): readonly Precondition[] {
+    const releases = this.#releases.size === 0 ? undefined : this.#releases.get(node.ID);
+    if (releases === undefined) return none;
+    return releases.filter((release) => freesCapacityFor(release, request)).map(({ task }) => taskUnchanged(task));
   }
 }
 
 const none: readonly Precondition[] = [];
 
-function givesRoom({ entry, leaves }: Giver, request: Request): boolean {
+function freesCapacityFor({ entry, freesResources }: Release, request: Request): boolean {
   const { active } = entry;
-  const held = entry.request.asks;
-  const { asks } = request;
-  if (asks.maxReplicas > 0 && active && entry.request.service === request.service) return true;
-  if (!leaves) return false;
+  const reserved = entry.request.requirements;
+  const { requirements } = request;
+  if (requirements.maxReplicas > 0 && active && entry.request.service === request.service) return true;
+  if (!freesResources) return false;
   return (
-    (asks.nanoCpus > 0 && held.nanoCpus > 0) ||
-    (asks.memoryBytes > 0 && held.memoryBytes > 0) ||
-    (asks.generic.length > 0 && entry.generic.length > 0) ||
-    asks.hostPorts.some((port) => held.hostPorts.includes(port))
+    (requirements.nanoCpus > 0 && reserved.nanoCpus > 0) ||
+    (requirements.memoryBytes > 0 && reserved.memoryBytes > 0) ||
+    (requirements.generic.length > 0 && entry.generic.length > 0) ||
+    requirements.hostPorts.some((port) => reserved.hostPorts.includes(port))
   );
 }

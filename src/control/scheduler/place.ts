@@ -2,156 +2,169 @@ import type { Task } from '../../model/index.ts';
 import type { Precondition, Transaction, View } from '../../store/index.ts';
 import { PENDING_MESSAGE } from '../allocator/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
-import { observe, replaceTask, taskUnchanged } from '../tasks/index.ts';
-import { type Decision, MAX_CHANGES_PER_ACT, settled } from '../runtime/worklist.ts';
+import { type Decision, MAX_CHANGES_PER_PASS, settled } from '../runtime/worklist.ts';
+import { replaceTask, taskUnchanged, withObservedStatus } from '../tasks/index.ts';
 import type { Assignments } from './assignments.ts';
-import type { Books } from './node-set.ts';
 import type { Candidate } from './candidate.ts';
-import { FewChooser, isFew } from './small-group.ts';
-import { explain, hasRoom, isEligible } from './filters.ts';
+import { explain, hasCapacity, isEligible } from './filters.ts';
 import type { Group } from './group.ts';
-import type { Promised } from './pending-releases.ts';
+import type { NodeSet } from './node-set.ts';
+import type { PendingReleases } from './pending-releases.ts';
 import { type Request, requestKey } from './request.ts';
-import { type Chooser, chooserOf } from './spread.ts';
+import { isSmallGroup, SmallGroupChooser } from './small-group.ts';
+import { type Chooser, createChooser } from './spread.ts';
 
 const PLACED_MESSAGE = 'scheduler assigned task to node';
 const CONFIRMED_MESSAGE = 'scheduler confirmed task can run on preassigned node';
 
-/** What an act places with, and where to. */
-export interface Placing {
+/** The state of one scheduling pass. */
+export interface SchedulingPass {
   readonly view: View;
-  readonly books: Books;
-  readonly promised: Promised;
+  readonly nodeSet: NodeSet;
+  readonly pendingReleases: PendingReleases;
   readonly assignments: Assignments;
   readonly context: LoopContext;
 }
 
-/** Places a group: each task on the best node at its turn; those left over are told why. */
-export function placeGroup(placing: Placing, group: Group): Decision {
-  const { view, books, promised, assignments, context } = placing;
+/**
+ * Assigns each task of a group to the best node at that point, and records the reason on the tasks that remain pending.
+ */
+export function placeGroup(pass: SchedulingPass, group: Group): Decision {
+  const { view, nodeSet, pendingReleases, assignments, context } = pass;
   const { request } = group;
-  const chooser = chooserFor(books, group, context);
+  const chooser = chooserFor(nodeSet, group, context);
   const before = assignments.count;
   const others: Transaction[] = [];
   for (;;) {
-    const task = group.first(view, books.holds, books.news);
+    const task = group.first(view, nodeSet.hasTask, nodeSet.taskGeneration);
     if (task === undefined) return others.length === 0 ? settled : { transactions: others };
     const placed = assignments.count - before + others.length;
-    if (placed >= MAX_CHANGES_PER_ACT) {
+    if (placed >= MAX_CHANGES_PER_PASS) {
       group.blocked = undefined;
-      group.chooser = { chooser, epoch: books.epoch, touched: books.touched.now };
+      group.chooser = { chooser, epoch: nodeSet.epoch, changeSequence: nodeSet.changedNodes.sequence };
       return { transactions: others, more: true };
     }
     const candidate = chooser.best();
     if (candidate === undefined) {
-      group.blocked = blockedNow(books, group, request, placed > 0);
+      group.blocked = explainBlocked(nodeSet, group, request, placed > 0);
       const { text } = group.blocked;
       const Err = text === '' ? 'no suitable node' : `no suitable node (${text})`;
-      return tell(placing, group, { Message: PENDING_MESSAGE, Err }, { transactions: others, placed });
+      return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err }, { transactions: others, placed });
     }
-    const conditions = promised.conditions(candidate, request);
-    if (request.asks.generic.length === 0 && conditions.length === 0)
-      placeOn(placing, task, candidate, request, PLACED_MESSAGE);
-    else others.push(assign(placing, task, candidate, request, PLACED_MESSAGE, conditions));
+    const conditions = pendingReleases.preconditions(candidate, request);
+    if (request.requirements.generic.length === 0 && conditions.length === 0)
+      assignBatched(pass, task, candidate, request, PLACED_MESSAGE);
+    else others.push(assignIndividually(pass, task, candidate, request, PLACED_MESSAGE, conditions));
     chooser.placed();
-    group.take();
+    group.dequeue();
   }
 }
 
-/** Confirms a task that came with its node, or says why it has to wait. */
-export function confirm(placing: Placing, group: Group): Decision {
-  const { view, books, promised } = placing;
+/** Confirms that a preassigned task can run on its node, or records why it must wait. */
+export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision {
+  const { view, nodeSet, pendingReleases } = pass;
   const { request } = group;
-  const task = group.first(view, books.holds, books.news);
+  const task = group.first(view, nodeSet.hasTask, nodeSet.taskGeneration);
   if (task === undefined) return settled;
-  const candidate = task.NodeID === undefined ? undefined : books.candidate(task.NodeID);
-  const { epoch } = books;
-  const touched = books.touched.now;
+  const candidate = task.NodeID === undefined ? undefined : nodeSet.candidate(task.NodeID);
+  const { epoch } = nodeSet;
+  const changeSequence = nodeSet.changedNodes.sequence;
   if (candidate === undefined) {
-    group.blocked = { byTasks: false, text: '', epoch, touched };
+    group.blocked = { dependsOnTasks: false, text: '', epoch, changeSequence };
     return settled;
   }
-  if (isEligible(candidate, request) && hasRoom(candidate, request)) {
-    group.take();
-    const conditions = promised.conditions(candidate, request);
-    if (request.asks.generic.length > 0 || conditions.length > 0)
-      return { transactions: [assign(placing, task, candidate, request, CONFIRMED_MESSAGE, conditions)] };
-    placeOn(placing, task, candidate, request, CONFIRMED_MESSAGE);
+  if (isEligible(candidate, request) && hasCapacity(candidate, request)) {
+    group.dequeue();
+    const conditions = pendingReleases.preconditions(candidate, request);
+    if (request.requirements.generic.length > 0 || conditions.length > 0)
+      return { transactions: [assignIndividually(pass, task, candidate, request, CONFIRMED_MESSAGE, conditions)] };
+    assignBatched(pass, task, candidate, request, CONFIRMED_MESSAGE);
     return settled;
   }
-  const { text, byTasks } = explain([candidate], request);
-  group.blocked = { byTasks, text, epoch, touched };
-  return tell(placing, group, { Message: PENDING_MESSAGE, Err: text }, { transactions: [], placed: 0 });
+  const { text, dependsOnTasks } = explain([candidate], request);
+  group.blocked = { dependsOnTasks, text, epoch, changeSequence };
+  return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err: text }, { transactions: [], placed: 0 });
 }
 
 /**
- * What chooses for a group. One that was blocked is still blocked on all nodes on which nothing changed, so that room that came free
- * costs no look at the others.
+ * Returns the node chooser for a group. A blocked group is still blocked on unchanged nodes, so only the changed ones
+ * are considered.
  */
-function chooserFor(books: Books, group: Group, context: LoopContext): Chooser {
-  const { chooser: known, blocked, request } = group;
+function chooserFor(nodeSet: NodeSet, group: Group, context: LoopContext): Chooser {
+  const { chooser: cached, blocked, request } = group;
   group.chooser = undefined;
-  if (known?.epoch === books.epoch && known.touched === books.touched.now) return known.chooser;
-  const touched = blocked?.epoch === books.epoch ? books.touched.since(blocked.touched) : undefined;
-  if (touched !== undefined && request.asks.spread.length === 0) {
-    const changed = touched.filter((candidate) => isEligible(candidate, request));
-    return chooserOf(changed, request, requestKey(request), context.now);
+  if (cached?.epoch === nodeSet.epoch && cached.changeSequence === nodeSet.changedNodes.sequence) return cached.chooser;
+  const changedNodes =
+    blocked?.epoch === nodeSet.epoch ? nodeSet.changedNodes.since(blocked.changeSequence) : undefined;
+  if (changedNodes !== undefined && request.requirements.spread.length === 0) {
+    const changed = changedNodes.filter((candidate) => isEligible(candidate, request));
+    return createChooser(changed, request, requestKey(request), context.now);
   }
-  const eligible = books.eligible(request);
-  if (isFew(request, group.size, eligible.size)) return new FewChooser(books, request, context.now);
-  return chooserOf(eligible.all(), request, requestKey(request), context.now);
+  const eligible = nodeSet.eligible(request);
+  if (isSmallGroup(request, group.size, eligible.size)) return new SmallGroupChooser(nodeSet, request, context.now);
+  return createChooser(eligible.all(), request, requestKey(request), context.now);
 }
 
-/** All nodes are walked for the reason, unless the group was blocked before and placed nothing since. */
-function blockedNow(books: Books, group: Group, request: Request, hasPlaced: boolean) {
+/**
+ * Scans all nodes to explain why a group is blocked. The previous reason is reused if no node changed and no task was
+ * assigned since.
+ */
+function explainBlocked(nodeSet: NodeSet, group: Group, request: Request, hasPlaced: boolean) {
   const { blocked } = group;
-  const known = blocked?.epoch === books.epoch && !hasPlaced ? blocked : explain(books.candidates(), request);
-  return { byTasks: known.byTasks, text: known.text, epoch: books.epoch, touched: books.touched.now };
+  const cached = blocked?.epoch === nodeSet.epoch && !hasPlaced ? blocked : explain(nodeSet.candidates(), request);
+  return {
+    dependsOnTasks: cached.dependsOnTasks,
+    text: cached.text,
+    epoch: nodeSet.epoch,
+    changeSequence: nodeSet.changedNodes.sequence,
+  };
 }
 
-/** Tells those of a blocked group that do not know it yet why they wait, as many as this act may. */
-function tell(
-  { view, context }: Placing,
+/** Writes the reason to the tasks of a blocked group that do not have it yet, up to the change limit of the pass. */
+function reportBlocked(
+  { view, context }: SchedulingPass,
   group: Group,
   status: { readonly Message: string; readonly Err: string },
   { transactions, placed }: { readonly transactions: Transaction[]; readonly placed: number },
 ): Decision {
-  let walked = 0;
+  let scanned = 0;
   let changes = placed;
-  for (const task of group.toTell(view, status.Err)) {
-    walked++;
-    const told = stayPending(task, status, context);
-    transactions.push(...told);
-    changes += told.length;
-    if (changes >= MAX_CHANGES_PER_ACT) return { transactions, more: true, walked };
+  for (const task of group.takeUnreported(view, status.Err)) {
+    scanned++;
+    const updates = stayPending(task, status, context);
+    transactions.push(...updates);
+    changes += updates.length;
+    if (changes >= MAX_CHANGES_PER_PASS) return { transactions, more: true, scanned };
   }
-  return { transactions, walked };
+  return { transactions, scanned };
 }
 
-function placeOn(
-  { books, assignments }: Placing,
+function assignBatched(
+  { nodeSet, assignments }: SchedulingPass,
   task: Task,
   candidate: Candidate,
   request: Request,
   message: string,
 ): void {
-  books.place(task.ID, candidate, request);
+  nodeSet.assign(task.ID, candidate, request);
   assignments.add(message, { taskId: task.ID, revision: task.Internal.Revision, nodeId: candidate.node.ID, task });
 }
 
-/** Puts one task on a node on some conditions, with the generic resources that it is given there. */
-function assign(
-  { books, context }: Placing,
+/** Assigns one task in its own transaction, with extra preconditions and the generic resources selected for it. */
+function assignIndividually(
+  { nodeSet, context }: SchedulingPass,
   task: Task,
   candidate: Candidate,
   request: Request,
   message: string,
   conditions: readonly Precondition[],
 ): Transaction {
-  const generic = request.asks.generic.flatMap(({ kind, amount }) => candidate.generic.choose(kind, amount) ?? []);
-  books.place(task.ID, candidate, request, generic);
+  const generic = request.requirements.generic.flatMap(
+    ({ kind, amount }) => candidate.generic.choose(kind, amount) ?? [],
+  );
+  nodeSet.assign(task.ID, candidate, request, generic);
   const assigned: Task = {
-    ...observe(task, { State: 'assigned', Message: message }, context),
+    ...withObservedStatus(task, { State: 'assigned', Message: message }, context),
     NodeID: candidate.node.ID,
     ...(generic.length === 0 ? {} : { GenericResources: generic }),
   };
@@ -163,5 +176,5 @@ function assign(
 
 function stayPending(task: Task, { Message, Err }: { Message: string; Err: string }, context: LoopContext) {
   if (task.Status.Message === Message && task.Status.Err === Err) return [];
-  return [replaceTask(task, observe(task, { State: 'pending', Message, Err }, context))];
+  return [replaceTask(task, withObservedStatus(task, { State: 'pending', Message, Err }, context))];
 }

@@ -4,15 +4,15 @@ import { unknownKeyHint } from './constraint-hint.ts';
 import { type FilterName, filters } from './filters.ts';
 import type { Request } from './request.ts';
 
-/** Why a node does not take a task, by one filter. */
+/** The reason why one filter rejects a node. */
 export interface Reason {
   readonly filter: FilterName;
-  /** For people, with the facts of this node. */
+  /** A human-readable explanation with the node's details. */
   readonly text: string;
 }
 
-/** All that keeps a node from taking one more task like this; nothing when it would take it. */
-export function reasonsOf(candidate: Candidate, request: Request): readonly Reason[] {
+/** Returns every reason why a node cannot take one more task of a request. The list is empty if it can. */
+export function rejectionReasons(candidate: Candidate, request: Request): readonly Reason[] {
   return filters
     .filter(({ passes }) => !passes(candidate, request))
     .map(({ name }) => ({ filter: name, text: texts[name](candidate, request) }));
@@ -21,42 +21,42 @@ export function reasonsOf(candidate: Candidate, request: Request): readonly Reas
 const texts: Readonly<Record<FilterName, (candidate: Candidate, request: Request) => string>> = {
   ready: ({ node }) =>
     node.Status.State === 'ready'
-      ? `its availability is ${node.Spec.Availability ?? 'active'}`
-      : `it is ${node.Status.State}`,
-  resource: (candidate, { asks }) => {
-    const lacking: string[] = [];
-    if (asks.nanoCpus > 0 && asks.nanoCpus > candidate.freeNanoCpus)
-      lacking.push(`${asks.nanoCpus / 1e9} CPUs are asked for, ${candidate.freeNanoCpus / 1e9} free`);
-    if (asks.memoryBytes > 0 && asks.memoryBytes > candidate.freeMemoryBytes)
-      lacking.push(`${asks.memoryBytes} bytes of memory are asked for, ${candidate.freeMemoryBytes} free`);
-    for (const { kind, amount } of asks.generic)
+      ? `node availability is ${node.Spec.Availability ?? 'active'}`
+      : `node is ${node.Status.State}`,
+  resource: (candidate, { requirements }) => {
+    const shortages: string[] = [];
+    if (requirements.nanoCpus > 0 && requirements.nanoCpus > candidate.freeNanoCpus)
+      shortages.push(`${requirements.nanoCpus / 1e9} CPUs requested, ${candidate.freeNanoCpus / 1e9} available`);
+    if (requirements.memoryBytes > 0 && requirements.memoryBytes > candidate.freeMemoryBytes)
+      shortages.push(`${requirements.memoryBytes} bytes of memory requested, ${candidate.freeMemoryBytes} available`);
+    for (const { kind, amount } of requirements.generic)
       if (!candidate.generic.has(kind, amount))
-        lacking.push(`${amount} of ${kind} asked for, ${candidate.generic.free(kind)} free`);
-    return lacking.join('; ');
+        shortages.push(`${amount} ${kind} requested, ${candidate.generic.free(kind)} available`);
+    return shortages.join('; ');
   },
-  plugin: (_candidate, { asks: { networkDrivers, volumeDrivers, logDriver } }) => {
-    const asked = [...networkDrivers, ...volumeDrivers, ...(logDriver === undefined ? [] : [logDriver])];
-    return `it lacks one of the plugins ${asked.join(', ')}`;
+  plugin: (_candidate, { requirements: { networkDrivers, volumeDrivers, logDriver } }) => {
+    const required = [...networkDrivers, ...volumeDrivers, ...(logDriver === undefined ? [] : [logDriver])];
+    return `the node is missing one of these plugins: ${required.join(', ')}`;
   },
   encryption: () =>
-    'it has no WireGuard, which the encrypted network of the service needs (`ruche doctor` there says how to get it)',
-  networks: () => 'it can have no networks of the swarm: these need a daemon that runs as root, and nft',
-  constraint: ({ node }, { asks: { constraints } }) =>
+    "WireGuard is unavailable, but the service's encrypted network requires it (run `ruche doctor` on the node for instructions)",
+  networks: () => 'swarm networks are unavailable: they require nft and a daemon that runs as root',
+  constraint: ({ node }, { requirements: { constraints } }) =>
     constraints
       .filter((constraint) => !matchesConstraints([constraint], node))
       .map((constraint) => {
         const { key, isEqual, value } = constraint;
         const hint = unknownKeyHint([constraint]);
-        return `${key}${isEqual ? '==' : '!='}${value} does not hold${hint === undefined ? '' : ` (${hint})`}`;
+        return `${key}${isEqual ? '==' : '!='}${value} is not satisfied${hint === undefined ? '' : ` (${hint})`}`;
       })
       .join('; '),
-  platform: ({ node }, { asks: { platforms } }) => {
+  platform: ({ node }, { requirements: { platforms } }) => {
     const { OS = '', Architecture = '' } = node.Description?.Platform ?? {};
-    const wanted = platforms.map(({ os, architecture }) => `${os}/${architecture}`).join(', ');
-    return `it is ${OS}/${Architecture}, the image is for ${wanted}`;
+    const supported = platforms.map(({ os, architecture }) => `${os}/${architecture}`).join(', ');
+    return `the node is ${OS}/${Architecture}, but the image requires ${supported}`;
   },
-  hostPort: (candidate, { asks: { hostPorts } }) =>
-    `${hostPorts.filter((port) => candidate.portTaken(port)).join(', ')} is in use by a task there`,
-  maxReplicas: (candidate, { service, asks: { maxReplicas } }) =>
-    `it has ${service.activeOn(candidate)} tasks of the service, ${maxReplicas} are allowed`,
+  hostPort: (candidate, { requirements: { hostPorts } }) =>
+    `${hostPorts.filter((port) => candidate.isPortInUse(port)).join(', ')} is already in use by a task on the node`,
+  maxReplicas: (candidate, { service, requirements: { maxReplicas } }) =>
+    `the node has ${service.activeOn(candidate)} of at most ${maxReplicas} tasks of the service`,
 };

@@ -1,73 +1,80 @@
 import { IdMap } from '../../base/index.ts';
 import type { ServiceId, Task, TaskTemplate } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { type Asks, AsksOfTemplates, asksOfNetworks } from './requirements.ts';
-import { ServiceAccount } from './service-state.ts';
+import { networkRequirements, type Requirements, RequirementsInterner } from './requirements.ts';
+import { ServiceState } from './service-state.ts';
 
-/** A template, as its tasks ask for a place: they are placed as one group, and fail for the same reasons. Made once a template. */
+/**
+ * The scheduling request of a task template, created once per template. Its tasks are scheduled as one group and fail
+ * for the same reasons.
+ */
 export interface Request {
-  readonly service: ServiceAccount;
+  readonly service: ServiceState;
   readonly specVersion: number;
-  readonly asks: Asks;
+  readonly requirements: Requirements;
 }
 
-/** What is kept of each service, with what its tasks ask for. */
-export class ServiceAccounts {
-  readonly #accounts = new IdMap<ServiceId, ServiceAccount>();
-  readonly #asks = new AsksOfTemplates();
+/** The scheduler's state for each service, including its cached request. */
+export class ServiceStates {
+  readonly #states = new IdMap<ServiceId, ServiceState>();
+  readonly #requirements = new RequirementsInterner();
 
   clear(): void {
-    this.#accounts.clear();
+    this.#states.clear();
   }
 
-  /** A template of the service was written or removed. */
-  forget(serviceId: ServiceId): void {
-    const account = this.#accounts.get(serviceId);
-    if (account === undefined) return;
-    account.request = undefined;
-    this.release(account);
+  /** Invalidates the cached request after one of the service's templates was written or removed. */
+  invalidate(serviceId: ServiceId): void {
+    const state = this.#states.get(serviceId);
+    if (state === undefined) return;
+    state.request = undefined;
+    this.release(state);
   }
 
-  /** Lets go of a service that has neither tasks nor a spec that was asked for. */
-  release(account: ServiceAccount): void {
-    const isUnused = account.active === 0 && account.request === undefined && account.groups.length === 0;
-    if (isUnused && this.#accounts.get(account.id) === account) this.#accounts.delete(account.id);
+  /** Drops a service's state if it has no active tasks, cached request or groups. */
+  release(state: ServiceState): void {
+    const isUnused = state.active === 0 && state.request === undefined && state.groups.length === 0;
+    if (isUnused && this.#states.get(state.id) === state) this.#states.delete(state.id);
   }
 
-  requestOf(view: View, { ServiceID, Internal }: Task): Request | undefined {
-    const known = this.#accounts.get(ServiceID);
-    if (known?.request?.specVersion === Internal.SpecVersion) return known.request;
+  requestForTask(view: View, { ServiceID, Internal }: Task): Request | undefined {
+    const existing = this.#states.get(ServiceID);
+    if (existing?.request?.specVersion === Internal.SpecVersion) return existing.request;
     const template = view.template(ServiceID, Internal.SpecVersion);
-    return template === undefined ? undefined : this.#made(view, template, known);
+    return template === undefined ? undefined : this.#create(view, template, existing);
   }
 
-  /** What tasks of the template ask for, in the account of their service. */
-  ofTemplate(view: View, template: TaskTemplate): Request {
-    return this.#made(view, template, this.#accounts.get(template.ServiceID));
+  /** Creates the request for a template and caches it in the service's state. */
+  requestForTemplate(view: View, template: TaskTemplate): Request {
+    return this.#create(view, template, this.#states.get(template.ServiceID));
   }
 
-  #made(view: View, template: TaskTemplate, known: ServiceAccount | undefined): Request {
-    let account = known;
-    if (account === undefined) {
-      account = new ServiceAccount(template.ServiceID);
-      this.#accounts.set(template.ServiceID, account);
+  #create(view: View, template: TaskTemplate, existing: ServiceState | undefined): Request {
+    let state = existing;
+    if (state === undefined) {
+      state = new ServiceState(template.ServiceID);
+      this.#states.set(template.ServiceID, state);
     }
-    const request = requestOf(template, account, this.#asks.of(template, asksOfNetworks(view, template)));
-    account.request = request;
+    const request = createRequest(
+      template,
+      state,
+      this.#requirements.get(template, networkRequirements(view, template)),
+    );
+    state.request = request;
     return request;
   }
 }
 
-/** What tasks of a template ask for. */
-export function requestOf(
+/** Creates the scheduling request for a template. */
+export function createRequest(
   template: TaskTemplate,
-  service = new ServiceAccount(template.ServiceID),
-  asks = new AsksOfTemplates().of(template),
+  service = new ServiceState(template.ServiceID),
+  requirements = new RequirementsInterner().get(template),
 ): Request {
-  return { service, specVersion: template.SpecVersion, asks };
+  return { service, specVersion: template.SpecVersion, requirements };
 }
 
-/** Names the template of a request. */
+/** Identifies the template of a request. */
 export function requestKey({ service, specVersion }: Request): string {
   return `${service.id}.${specVersion}`;
 }

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { ServiceId, TaskSpec, TaskTemplate } from '../../model/index.ts';
-import { AsksOfTemplates } from './requirements.ts';
+import { RequirementsInterner } from './requirements.ts';
 
 const oneOf = <T>(...values: readonly T[]) => fc.constantFrom(...values);
 
@@ -35,16 +35,16 @@ const template: fc.Arbitrary<TaskTemplate> = fc.record({
   Internal: fc.constant({ Revision: 1 }),
 });
 
-test('a template is given what it would ask by itself, whatever others asked before', () => {
+test('returns the same requirements for a template regardless of what is cached', () => {
   fc.assert(
     fc.property(fc.array(template, { minLength: 2, maxLength: 30 }), (templates) => {
-      const shared = new AsksOfTemplates();
-      for (const one of templates) expect(shared.of(one)).toEqual(new AsksOfTemplates().of(one));
+      const shared = new RequirementsInterner();
+      for (const item of templates) expect(shared.get(item)).toEqual(new RequirementsInterner().get(item));
     }),
   );
 });
 
-test('templates that differ only in what they run share what they ask', () => {
+test('templates that differ only in their image share one requirements object', () => {
   const [first, second] = ['a', 'b'].map(
     (Image): TaskTemplate => ({
       ServiceID: Image as ServiceId,
@@ -54,6 +54,6 @@ test('templates that differ only in what they run share what they ask', () => {
       Internal: { Revision: 1 },
     }),
   );
-  const asks = new AsksOfTemplates();
-  expect(first && asks.of(first)).toBe(second && asks.of(second));
+  const interner = new RequirementsInterner();
+  expect(first && interner.get(first)).toBe(second && interner.get(second));
 });

@@ -14,76 +14,81 @@ import type { View } from '../../store/index.ts';
 
 const none: readonly never[] = [];
 
-/** What a task asks of its node. Numbers are plain so that the hot path does no conversions. */
-export interface Asks {
-  /** Equal where requests ask the same of a node as such, whatever its tasks hold. */
+/** What a task requires of its node. Amounts are plain numbers, so that the hot path needs no conversions. */
+export interface Requirements {
+  /** A key that is equal for requests with the same static requirements, which do not depend on a node's tasks. */
   readonly nodeKey: string;
   readonly nanoCpus: number;
   readonly memoryBytes: number;
-  /** Discrete amounts by kind. */
+  /** Generic resource amounts by kind. */
   readonly generic: ReadonlyArray<{ readonly kind: string; readonly amount: number }>;
   readonly constraints: readonly Constraint[];
   readonly platforms: ReadonlyArray<{ readonly architecture: string; readonly os: string }>;
   readonly volumeDrivers: readonly string[];
   readonly logDriver: string | undefined;
-  /** Drivers of its networks other than overlays, which every node has. */
+  /** The drivers of the task's networks, except for overlay, which every node has. */
   readonly networkDrivers: readonly string[];
-  /** Whether any of its networks is encrypted. */
+  /** Whether any of the task's networks is encrypted. */
   readonly encryption: boolean;
-  /** Whether it names a network of the swarm; published ports alone need none. */
+  /** Whether the task is attached to a swarm network. Published ports alone do not count. */
   readonly swarmNetworks: boolean;
-  /** `tcp/8080` of ports that the node itself publishes. */
+  /** Host-mode published ports, such as `tcp/8080`. */
   readonly hostPorts: readonly string[];
-  /** Tasks of the service on one node; 0 is no limit. */
+  /** Maximum number of the service's tasks per node. 0 means no limit. */
   readonly maxReplicas: number;
-  /** Labels to spread over, outermost first. */
+  /** Labels to spread over, in order of precedence. */
   readonly spread: ReadonlyArray<{ readonly owner: 'node' | 'engine'; readonly label: string }>;
 }
 
-/** What of a template says where its tasks may go, as it stands there. */
-interface Wanted {
+/** The unparsed template fields that affect placement. */
+interface PlacementInputs {
   readonly spec: Pick<TaskSpec, 'Placement' | 'Resources' | 'LogDriver'>;
   readonly volumeDrivers: readonly string[];
   readonly hostPorts: readonly string[];
-  readonly ofNetworks: AsksOfNetworks;
+  readonly networkNeeds: NetworkRequirements;
 }
 
-/** Classes of templates that are remembered: a template of none of them is compared with each, 0.1 to 0.4 µs, before its own is made. */
-const MAX_CLASSES = 8;
+/**
+ * Number of distinct requirement sets that are cached. A cache miss costs one comparison of 0.1 to 0.4 µs per entry.
+ */
+const MAX_CACHED = 8;
 
 /**
- * What templates ask for, made and kept once for those that ask the same: thousands of services differ in what they run, and not in where.
- * Bench `scheduler`, `single, constraint`.
+ * Shares one requirements object among templates with the same placement settings. Thousands of services typically
+ * differ in what they run, but not in where. See `single, constraint` in the `scheduler` benchmark.
  */
-export class AsksOfTemplates {
-  /** The one used last comes first. */
-  #classes: readonly { readonly wanted: Wanted; readonly asks: Asks }[] = none;
+export class RequirementsInterner {
+  /** Ordered by most recent use. */
+  #entries: readonly { readonly inputs: PlacementInputs; readonly requirements: Requirements }[] = none;
 
-  of(template: TaskTemplate, ofNetworks = noNetworks): Asks {
-    const wanted = wantedBy(template, ofNetworks);
-    if (wanted === undefined) return ANY_NODE;
-    const [last] = this.#classes;
-    if (last !== undefined && isSame(last.wanted, wanted)) return last.asks;
-    const known = this.#classes.find((one) => isSame(one.wanted, wanted)) ?? { wanted, asks: asksOf(wanted) };
-    this.#classes = [known, ...this.#classes.filter((one) => one !== known).slice(0, MAX_CLASSES - 1)];
-    return known.asks;
+  get(template: TaskTemplate, networkNeeds = noNetworks): Requirements {
+    const inputs = placementInputs(template, networkNeeds);
+    if (inputs === undefined) return ANY_NODE;
+    const [last] = this.#entries;
+    if (last !== undefined && isSame(last.inputs, inputs)) return last.requirements;
+    const match = this.#entries.find((entry) => isSame(entry.inputs, inputs)) ?? {
+      inputs,
+      requirements: parseRequirements(inputs),
+    };
+    this.#entries = [match, ...this.#entries.filter((entry) => entry !== match).slice(0, MAX_CACHED - 1)];
+    return match.requirements;
   }
 }
 
-/** Field by field: most have nothing in most of them. */
-function isSame(a: Wanted, b: Wanted): boolean {
+/** Compares field by field, because most fields are usually unset. */
+function isSame(a: PlacementInputs, b: PlacementInputs): boolean {
   return (
     equalCanonical(a.spec.Placement, b.spec.Placement) &&
     equalCanonical(a.spec.Resources?.Reservations, b.spec.Resources?.Reservations) &&
     a.spec.LogDriver?.Name === b.spec.LogDriver?.Name &&
     equalCanonical(a.volumeDrivers, b.volumeDrivers) &&
     equalCanonical(a.hostPorts, b.hostPorts) &&
-    equalCanonical(a.ofNetworks, b.ofNetworks)
+    equalCanonical(a.networkNeeds, b.networkNeeds)
   );
 }
 
-/** What most templates ask: any node will do. */
-export const ANY_NODE: Asks = {
+/** The requirements of most templates: any node is acceptable. */
+export const ANY_NODE: Requirements = {
   nodeKey: '',
   nanoCpus: 0,
   memoryBytes: 0,
@@ -100,68 +105,72 @@ export const ANY_NODE: Asks = {
   spread: none,
 };
 
-/** Most specs have none of most things; they share one empty list. */
-function each<T, R>(things: readonly T[] | undefined, to: (thing: T) => readonly R[]): readonly R[] {
-  return things === undefined || things.length === 0 ? none : things.flatMap(to);
+/** Like `flatMap`, but returns a shared empty list for empty input, which is the common case. */
+function flatMapShared<T, R>(items: readonly T[] | undefined, transform: (item: T) => readonly R[]): readonly R[] {
+  return items === undefined || items.length === 0 ? none : items.flatMap(transform);
 }
 
-function wantedBy(template: TaskTemplate, ofNetworks: AsksOfNetworks): Wanted | undefined {
+function placementInputs(template: TaskTemplate, networkNeeds: NetworkRequirements): PlacementInputs | undefined {
   const { Spec, EndpointSpec } = template;
   const { Resources, Placement, LogDriver, ContainerSpec } = Spec;
-  const asked = Resources ?? Placement ?? LogDriver ?? ContainerSpec?.Mounts ?? EndpointSpec?.Ports;
-  if (asked === undefined && ofNetworks === noNetworks) return undefined;
+  const specified = Resources ?? Placement ?? LogDriver ?? ContainerSpec?.Mounts ?? EndpointSpec?.Ports;
+  if (specified === undefined && networkNeeds === noNetworks) return undefined;
   return {
     spec: Spec,
     volumeDrivers: volumeDrivers(template),
-    hostPorts: each(EndpointSpec?.Ports, ({ Protocol, PublishMode, PublishedPort = 0 }) =>
+    hostPorts: flatMapShared(EndpointSpec?.Ports, ({ Protocol, PublishMode, PublishedPort = 0 }) =>
       PublishMode === 'host' && PublishedPort > 0 ? [`${Protocol ?? 'tcp'}/${PublishedPort}`] : none,
     ),
-    ofNetworks,
+    networkNeeds,
   };
 }
 
-function asksOf({ spec, volumeDrivers, hostPorts, ofNetworks }: Wanted): Asks {
+function parseRequirements({ spec, volumeDrivers, hostPorts, networkNeeds }: PlacementInputs): Requirements {
   const { Placement } = spec;
   const reserved = reservations(spec);
-  const ofNode: AsksOfNode = {
+  const staticRequirements: StaticRequirements = {
     constraints: Placement?.Constraints === undefined ? none : parseConstraints(Placement.Constraints),
-    platforms: each(Placement?.Platforms, ({ Architecture, OS }) => [
+    platforms: flatMapShared(Placement?.Platforms, ({ Architecture, OS }) => [
       { architecture: canonicalArchitecture(Architecture ?? ''), os: OS ?? '' },
     ]),
     volumeDrivers,
-    ...ofNetworks,
+    ...networkNeeds,
     logDriver: spec.LogDriver?.Name,
   };
   return {
-    ...ofNode,
-    nodeKey: nodeKeyOf(ofNode),
+    ...staticRequirements,
+    nodeKey: nodeKeyOf(staticRequirements),
     nanoCpus: reserved.nanoCpus,
     memoryBytes: reserved.memoryBytes,
-    generic: each(reserved.generic, ({ DiscreteResourceSpec: discrete }) =>
+    generic: flatMapShared(reserved.generic, ({ DiscreteResourceSpec: discrete }) =>
       discrete === undefined ? [] : [{ kind: discrete.Kind ?? '', amount: Number(discrete.Value ?? 0) }],
     ),
     hostPorts,
     maxReplicas: maxReplicasPerNode(spec),
-    spread: each(Placement?.Preferences, ({ Spread }) => spreadOf(Spread?.SpreadDescriptor ?? '')),
+    spread: flatMapShared(Placement?.Preferences, ({ Spread }) => parseSpread(Spread?.SpreadDescriptor ?? '')),
   };
 }
 
-type AsksOfNode = AsksOfNetworks & Pick<Asks, 'constraints' | 'platforms' | 'volumeDrivers' | 'logDriver'>;
+type StaticRequirements = NetworkRequirements &
+  Pick<Requirements, 'constraints' | 'platforms' | 'volumeDrivers' | 'logDriver'>;
 
-function nodeKeyOf(asks: AsksOfNode): string {
-  const { constraints, platforms, volumeDrivers, networkDrivers, logDriver, encryption, swarmNetworks } = asks;
-  const asked = constraints.length + platforms.length + volumeDrivers.length + networkDrivers.length;
-  if (asked === 0 && logDriver === undefined && !encryption && !swarmNetworks) return '';
+function nodeKeyOf(requirements: StaticRequirements): string {
+  const { constraints, platforms, volumeDrivers, networkDrivers, logDriver, encryption, swarmNetworks } = requirements;
+  const specified = constraints.length + platforms.length + volumeDrivers.length + networkDrivers.length;
+  if (specified === 0 && logDriver === undefined && !encryption && !swarmNetworks) return '';
   return JSON.stringify([constraints, platforms, volumeDrivers, networkDrivers, logDriver, encryption, swarmNetworks]);
 }
 
-type AsksOfNetworks = Pick<Asks, 'networkDrivers' | 'encryption' | 'swarmNetworks'>;
+type NetworkRequirements = Pick<Requirements, 'networkDrivers' | 'encryption' | 'swarmNetworks'>;
 
-const noNetworks: AsksOfNetworks = { networkDrivers: none, encryption: false, swarmNetworks: false };
+const noNetworks: NetworkRequirements = { networkDrivers: none, encryption: false, swarmNetworks: false };
 
-/** A network keeps its driver and options for life. */
-export function asksOfNetworks(view: View, template: TaskTemplate): AsksOfNetworks {
-  const named = each(template.Spec.Networks, ({ Target = '' }) => {
+/**
+ * Returns the requirements of a template's networks. They can be cached, because a network's driver and options never
+ * change.
+ */
+export function networkRequirements(view: View, template: TaskTemplate): NetworkRequirements {
+  const named = flatMapShared(template.Spec.Networks, ({ Target = '' }) => {
     const network = view.get('network', Target);
     return network === undefined ? none : [network];
   });
@@ -169,27 +178,27 @@ export function asksOfNetworks(view: View, template: TaskTemplate): AsksOfNetwor
   if (named.length + ingress.length === 0) return noNetworks;
   const isOverlay = ({ Spec: { Driver = '' } }: Network) => Driver === '' || Driver === 'overlay';
   return {
-    networkDrivers: each(named, (network) => (isOverlay(network) ? none : [network.Spec.Driver ?? ''])),
+    networkDrivers: flatMapShared(named, (network) => (isOverlay(network) ? none : [network.Spec.Driver ?? ''])),
     swarmNetworks: named.length > 0,
     encryption: [...named, ...ingress].some(({ Spec }) => isEncrypted(Spec)),
   };
 }
 
-/** Go's and the kernel's name of an architecture are the same one. */
+/** Maps the kernel's name of an architecture to Go's. */
 export function canonicalArchitecture(name: string): string {
   if (name === 'x86_64') return 'amd64';
   return name === 'aarch64' ? 'arm64' : name;
 }
 
 function volumeDrivers({ Spec }: TaskTemplate): readonly string[] {
-  return each(Spec.ContainerSpec?.Mounts, ({ VolumeOptions }) => {
+  return flatMapShared(Spec.ContainerSpec?.Mounts, ({ VolumeOptions }) => {
     const name = VolumeOptions?.DriverConfig?.Name ?? '';
     return name === '' || name === 'local' ? none : [name];
   });
 }
 
-/** Unknown descriptors are ignored, as Swarm does: preferences never keep a task from running. */
-function spreadOf(descriptor: string): ReadonlyArray<Asks['spread'][number]> {
+/** Parses a spread descriptor. Unknown descriptors are ignored, as in Swarm, because preferences never block a task. */
+function parseSpread(descriptor: string): ReadonlyArray<Requirements['spread'][number]> {
   for (const owner of ['node', 'engine'] as const) {
     const prefix = `${owner}.labels.`;
     if (descriptor.length > prefix.length && descriptor.toLowerCase().startsWith(prefix)) {

@@ -15,7 +15,7 @@ function counts(tasks: readonly Task[], ...ids: readonly NodeId[]): number[] {
   return ids.map((id) => tasks.filter(({ NodeID }) => NodeID === id).length);
 }
 
-test('tasks spread by the count of their service, then by all tasks', () => {
+test("spreads tasks by the service's task count, then by the total task count", () => {
   const world = new World();
   const [a, b, c] = world.addNodes(3).map(({ ID }) => ID) as [NodeId, NodeId, NodeId];
   const first = world.createService(web(1));
@@ -29,7 +29,7 @@ test('tasks spread by the count of their service, then by all tasks', () => {
   expect(counts(world.tasks(third.ID), a, b, c)).toEqual([2, 2, 2]);
 });
 
-test('reservations are never exceeded, and what is freed goes to who waits for it', () => {
+test("never exceeds a node's resources, and gives freed resources to pending tasks", () => {
   const world = new World();
   world.addNode({ cpus: 2 });
   const { ID } = world.createService(web(3, reserving(1e9)));
@@ -47,7 +47,7 @@ test('reservations are never exceeded, and what is freed goes to who waits for i
   expect(world.tasks(other.ID)[0]?.Status.Err).toBeUndefined();
 });
 
-test('a stop-first roll-out on a full node waits for the old tasks to go', () => {
+test('a stop-first update on a full node waits for the old tasks to stop', () => {
   const world = new World();
   world.addNode({ cpus: 2 });
   const { ID } = world.createService(web(2, reserving(1e9)));
@@ -58,7 +58,7 @@ test('a stop-first roll-out on a full node waits for the old tasks to go', () =>
   expect(world.running(ID)).toHaveLength(2);
 });
 
-test('each reason has its own text, most nodes first', () => {
+test('lists each reason, starting with the one that affects the most nodes', () => {
   const world = new World();
   world.addNodes(2, { labels: { disk: 'hdd' } });
   const [paused] = world.addNodes(1, { labels: { disk: 'ssd' } });
@@ -74,7 +74,7 @@ test('each reason has its own text, most nodes first', () => {
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('without any node the reason is bare', () => {
+test('gives no details if the cluster has no nodes', () => {
   const world = new World();
   const { ID } = world.createService(web(1));
   world.settle();
@@ -84,7 +84,7 @@ test('without any node the reason is bare', () => {
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('an unknown constraint key is named with the nearest known one', () => {
+test('suggests the nearest valid key for an unknown constraint key', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(1, placed('node.lables.disk==ssd')));
@@ -95,7 +95,7 @@ test('an unknown constraint key is named with the nearest known one', () => {
   });
 });
 
-test('an unsupported platform and a missing plugin', () => {
+test('reports an unsupported platform and a missing plugin', () => {
   const world = new World();
   const node = world.addNode();
   const { ID } = world.createService(
@@ -112,49 +112,51 @@ test('an unsupported platform and a missing plugin', () => {
   expect(errors(world.tasks(other.ID))).toEqual(['no suitable node (missing plugin on 1 node)']);
 });
 
-test('the driver of a network is a plugin that the node has to list', () => {
+test("requires the node to list a network's driver as a plugin", () => {
   const world = new World();
-  const [plain, able] = world.addNodes(2) as [Node, Node];
+  const [plain, capable] = world.addNodes(2) as [Node, Node];
   const listing = (...names: readonly string[]) => {
     const Plugins = names.map((Name) => ({ Type: 'Network', Name }));
     return (node: Node): Node => ({ ...node, Description: { ...node.Description, Engine: { Plugins } } });
   };
   world.changeNode(plain.ID, listing('overlay'));
-  world.changeNode(able.ID, listing('overlay', 'weave:latest'));
+  world.changeNode(capable.ID, listing('overlay', 'weave:latest'));
   const network = world.createNetwork({ Name: 'net', Driver: 'weave' });
   const { ID } = world.createService(web(2, { TaskTemplate: { Networks: [{ Target: network.ID }] } }));
   world.settle();
   const spec = { serviceId: ID, specVersion: world.service(ID).Internal.SpecVersion };
   const reasons = (node: Node) => explainNode(world.view, world.node(node.ID), spec, world.clock.now())?.reasons;
-  expect(reasons(plain)).toEqual([{ filter: 'plugin', text: 'it lacks one of the plugins weave' }]);
-  expect(reasons(able)).toEqual([]);
-  for (const { NodeID } of world.tasks(ID)) expect(NodeID).toBe(able.ID);
+  expect(reasons(plain)).toEqual([{ filter: 'plugin', text: 'the node is missing one of these plugins: weave' }]);
+  expect(reasons(capable)).toEqual([]);
+  for (const { NodeID } of world.tasks(ID)) expect(NodeID).toBe(capable.ID);
 });
 
-test('in an encrypted network are only nodes that can encrypt', () => {
+test('schedules tasks of an encrypted network only on nodes that support encryption', () => {
   const world = new World();
-  const [plain, able] = world.addNodes(2) as [Node, Node];
+  const [plain, capable] = world.addNodes(2) as [Node, Node];
   const network = world.createNetwork({ Name: 'net', Driver: 'overlay', Options: { encrypted: '' } });
   const { ID } = world.createService(web(2, { TaskTemplate: { Networks: [{ Target: network.ID }] } }));
   world.settle();
-  expect(errors(world.tasks(ID))).toEqual(['no suitable node (no WireGuard for the encrypted network on 2 nodes)']);
-  world.changeNode(able.ID, (node) => ({
+  expect(errors(world.tasks(ID))).toEqual([
+    'no suitable node (WireGuard unavailable for the encrypted network on 2 nodes)',
+  ]);
+  world.changeNode(capable.ID, (node) => ({
     ...node,
     Description: { ...node.Description, Internal: { TunnelKeys: [] } },
   }));
   world.settle();
-  for (const { NodeID } of world.tasks(ID)) expect(NodeID).toBe(able.ID);
+  for (const { NodeID } of world.tasks(ID)) expect(NodeID).toBe(capable.ID);
   const spec = { serviceId: ID, specVersion: world.service(ID).Internal.SpecVersion };
   const reasons = explainNode(world.view, world.node(plain.ID), spec, world.clock.now())?.reasons;
   expect(reasons?.map(({ filter }) => filter)).toEqual(['encryption']);
 });
 
-test('in networks of the swarm are no nodes that can have none', () => {
+test('does not schedule tasks with swarm networks on nodes that do not support them', () => {
   const world = new World();
   const [node] = world.addNodes(1) as [Node];
-  world.changeNode(node.ID, (one) => ({
-    ...one,
-    Description: { ...one.Description, Internal: { LacksNetworks: true } },
+  world.changeNode(node.ID, (before) => ({
+    ...before,
+    Description: { ...before.Description, Internal: { OverlayUnsupported: true } },
   }));
   const network = world.createNetwork({ Name: 'net', Driver: 'overlay' });
   const { ID } = world.createService(web(1, { TaskTemplate: { Networks: [{ Target: network.ID }] } }));
@@ -162,12 +164,12 @@ test('in networks of the swarm are no nodes that can have none', () => {
   const published = world.createService(web(1, { Name: 'api', EndpointSpec: { Ports: [{ TargetPort: 80 }] } }));
   world.settle();
   expect(errors(world.tasks(ID))).toEqual([
-    'no suitable node (no networks of the swarm, for want of root or nft, on 1 node)',
+    'no suitable node (swarm networks unavailable without root and nft on 1 node)',
   ]);
   for (const { NodeID } of world.tasks(published.ID)) expect(NodeID).toBe(node.ID);
 });
 
-test('host ports and the limit of replicas on a node', () => {
+test('enforces host port conflicts and the maximum replicas per node', () => {
   const world = new World();
   world.addNodes(2);
   const port = { TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' } as const;
@@ -181,7 +183,7 @@ test('host ports and the limit of replicas on a node', () => {
   expect(errors(world.tasks(other.ID))).toContain('no suitable node (max replicas per node limit exceed)');
 });
 
-test('preferences spread over labels first, whatever the number of nodes', () => {
+test('spreads evenly over label values, regardless of how many nodes have each', () => {
   const world = new World();
   const east = world.addNodes(3, { labels: { zone: 'east' } }).map(({ ID }) => ID);
   const west = world.addNodes(1, { labels: { zone: 'west' } }).map(({ ID }) => ID);
@@ -192,7 +194,7 @@ test('preferences spread over labels first, whatever the number of nodes', () =>
   expect(counts(world.running(ID), ...west)).toEqual([3]);
 });
 
-test('a branch of a preference that is full leaves the rest to the others', () => {
+test('uses the other label values when the nodes of one are full', () => {
   const world = new World();
   world.addNodes(1, { labels: { zone: 'east' }, cpus: 1 });
   world.addNodes(1, { labels: { zone: 'west' }, cpus: 4 });
@@ -204,7 +206,7 @@ test('a branch of a preference that is full leaves the rest to the others', () =
   expect(world.running(ID)).toHaveLength(5);
 });
 
-test('a node where the spec failed five times is left to others', () => {
+test('avoids a node on which the spec failed five times', () => {
   const world = new World();
   const [bad, good] = world.addNodes(2).map(({ ID }) => ID) as [NodeId, NodeId];
   const filler = world.createService(web(2, { Name: 'filler', ...placed(`node.id==${good}`) }));
@@ -214,14 +216,14 @@ test('a node where the spec failed five times is left to others', () => {
     world.run(2);
     const [task] = world.running(ID);
     expect(task?.NodeID).toBe(bad);
-    if (task !== undefined) world.agents.end(task, 1);
+    if (task !== undefined) world.agents.exit(task, 1);
   }
   world.run(2);
   expect(world.running(filler.ID)).toHaveLength(2);
   expect(world.running(ID)[0]?.NodeID).toBe(good);
 });
 
-test('a task that came with its node is told why without the wrapper', () => {
+test('omits the "no suitable node" prefix for a preassigned task', () => {
   const world = new World();
   world.addNode({ cpus: 1 });
   const { ID } = world.createService(globalWeb(reserving(2e9)));
@@ -229,7 +231,7 @@ test('a task that came with its node is told why without the wrapper', () => {
   expect(world.tasks(ID)[0]?.Status.Err).toBe('insufficient resources on 1 node');
 });
 
-test('generic resources: named ones are handed out by name and come back', () => {
+test('assigns named generic resources by name and reuses them after release', () => {
   const world = new World();
   const node = world.addNode();
   world.changeNode(node.ID, (before) => ({
@@ -249,12 +251,12 @@ test('generic resources: named ones are handed out by name and come back', () =>
   const names = world.running(ID).map((task) => task.GenericResources?.[0]?.NamedResourceSpec?.Value);
   expect(names.sort()).toEqual(['gpu1', 'gpu2']);
   const [first] = world.running(ID);
-  if (first !== undefined) world.agents.end(first, 1);
+  if (first !== undefined) world.agents.exit(first, 1);
   world.run(10);
   expect(world.running(ID)).toHaveLength(2);
 });
 
-test('a new session of a node that is as it was does not make the scheduler try again', () => {
+test("does not reschedule when only a node's session changes", () => {
   const world = new World();
   const node = world.addNode();
   world.createService(web(2, placed('node.role==manager')));
@@ -265,19 +267,19 @@ test('a new session of a node that is as it was does not make the scheduler try 
   expect(world.entries).toBe(0);
 });
 
-test('a large service does not hold up a small one that comes after it', () => {
+test('a large service does not starve a small one that is created later', () => {
   const world = new World();
   world.addNodes(2, { cpus: 1e6 });
   const large = world.createService(web(5_000));
-  world.act();
+  world.reconcile();
   const small = world.createService(web(1, { Name: 'small' }));
-  world.act();
-  world.act();
+  world.reconcile();
+  world.reconcile();
   expect(world.tasks(small.ID).map(({ NodeID }) => NodeID !== undefined)).toEqual([true]);
   expect(world.tasks(large.ID).filter(({ NodeID }) => NodeID !== undefined).length).toBeLessThan(2_000);
 });
 
-test('of services that wait for room each gets some in turn', () => {
+test('gives freed capacity to blocked services in round-robin order', () => {
   const world = new World();
   world.addNode({ cpus: 3 });
   const filler = world.createService(web(3, { ...reserving(1e9), Name: 'filler' }));

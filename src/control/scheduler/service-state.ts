@@ -6,18 +6,20 @@ import type { Request } from './request.ts';
 const none: readonly never[] = [];
 
 /**
- * What the scheduler keeps of a service: its tasks by node, what they ask for, and who of them waits. Kept here and not with the
- * nodes, since most services have few tasks, and who places them asks of many nodes. Hot path: bench `scheduler`.
+ * The scheduler's state for one service: its task counts by node, its request and its pending groups.
+ *
+ * The counts are stored here instead of on the nodes, because most services have few tasks and scheduling queries many
+ * nodes. This is a hot path (see the `scheduler` benchmark).
  */
-export class ServiceAccount {
+export class ServiceState {
   readonly id: ServiceId;
-  /** Tasks that shall run, on all nodes. */
+  /** Number of active tasks across all nodes. */
   active = 0;
-  /** That of the spec asked for last; those of a roll-out's other spec are few enough to be made anew. */
+  /** The most recently used request. Requests for the other spec of a rolling update are rare enough to recreate. */
   request: Request | undefined;
-  /** Those that may go to any node, one a spec. */
+  /** The groups of pending tasks that are not preassigned, one per spec. */
   groups: readonly Group[] = none;
-  /** The one node with tasks, as long as it is the only one. */
+  /** Fast path for a service whose tasks are all on one node. */
   #node: Candidate | undefined;
   #onNode = 0;
   #byNode: Map<Candidate, number> | undefined;
@@ -26,24 +28,24 @@ export class ServiceAccount {
     this.id = id;
   }
 
-  /** Tasks that shall run on a node. */
+  /** Returns the number of the service's active tasks on a node. */
   activeOn(candidate: Candidate): number {
     if (this.#byNode === undefined) return candidate === this.#node ? this.#onNode : 0;
     return this.#byNode.get(candidate) ?? 0;
   }
 
-  count(candidate: Candidate, by: 1 | -1): void {
-    this.active += by;
+  count(candidate: Candidate, delta: 1 | -1): void {
+    this.active += delta;
     if (this.#byNode === undefined && (this.#onNode === 0 || this.#node === candidate)) {
       this.#node = candidate;
-      this.#onNode += by;
+      this.#onNode += delta;
       return;
     }
     if (this.#byNode === undefined) {
       this.#byNode = new Map();
       if (this.#node !== undefined) this.#byNode.set(this.#node, this.#onNode);
     }
-    const count = (this.#byNode.get(candidate) ?? 0) + by;
+    const count = (this.#byNode.get(candidate) ?? 0) + delta;
     if (count === 0) this.#byNode.delete(candidate);
     else this.#byNode.set(candidate, count);
   }
@@ -59,6 +61,6 @@ export class ServiceAccount {
 
   drop(group: Group): void {
     this.groups =
-      this.groups.length === 1 && this.groups[0] === group ? none : this.groups.filter((one) => one !== group);
+      this.groups.length === 1 && this.groups[0] === group ? none : this.groups.filter((other) => other !== group);
   }
 }

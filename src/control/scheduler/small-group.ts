@@ -1,60 +1,65 @@
 import type { Instant } from '../../base/index.ts';
-import type { Books } from './node-set.ts';
-import { type Candidate, FAILURES_TO_AVOID } from './candidate.ts';
-import { hasRoom } from './filters.ts';
+import { type Candidate, FAILURE_THRESHOLD } from './candidate.ts';
+import { hasCapacity } from './filters.ts';
+import type { NodeSet } from './node-set.ts';
 import { type Request, requestKey } from './request.ts';
-import { type Chooser, chooserOf } from './spread.ts';
+import { type Chooser, createChooser } from './spread.ts';
 
-/** Nodes that are looked at for a task before all are put in order for it. */
-const LOOKED_AT = 64;
+/** Number of nodes to probe for a task before falling back to sorting all nodes. */
+const MAX_PROBED_NODES = 64;
 
-/** Up to one task for so many nodes is few: putting the nodes in order costs more than looking for one each time. */
-const NODES_A_TASK = 8;
+/**
+ * A group is small if there are at least this many nodes per task. Sorting the nodes then costs more than a search per
+ * task.
+ */
+const MIN_NODES_PER_TASK = 8;
 
-/** Whether it pays to look for nodes one by one. */
-export function isFew({ service, asks }: Request, tasks: number, nodes: number): boolean {
-  if (tasks * NODES_A_TASK > nodes && tasks > 1) return false;
-  // Where the service has nothing yet, one task may go to any branch of its preferences.
-  return asks.spread.length === 0 || (tasks === 1 && service.active === 0);
+/** Returns whether a search per task is cheaper than sorting all nodes. */
+export function isSmallGroup({ service, requirements }: Request, tasks: number, nodes: number): boolean {
+  if (tasks * MIN_NODES_PER_TASK > nodes && tasks > 1) return false;
+  // The first task of a service may go to any branch of its spread preferences.
+  return requirements.spread.length === 0 || (tasks === 1 && service.active === 0);
 }
 
 /**
- * Chooses for a few tasks: the node with the fewest tasks that has none of the service and did not fail it is the best one in
- * Swarm's order. Where there is none among the first, all nodes are put in order.
+ * Chooses nodes for a small group without sorting them.
+ *
+ * The best node in SwarmKit's order is the least loaded one that has no task of the service and is below the failure
+ * threshold. If the first nodes probed include no such node, the chooser sorts all nodes.
  */
-export class FewChooser implements Chooser {
-  readonly #books: Books;
+export class SmallGroupChooser implements Chooser {
+  readonly #nodeSet: NodeSet;
   readonly #request: Request;
   readonly #now: Instant;
-  #all: Chooser | undefined;
+  #fallback: Chooser | undefined;
 
-  constructor(books: Books, request: Request, now: Instant) {
-    this.#books = books;
+  constructor(nodeSet: NodeSet, request: Request, now: Instant) {
+    this.#nodeSet = nodeSet;
     this.#request = request;
     this.#now = now;
   }
 
   best(): Candidate | undefined {
-    if (this.#all === undefined) {
-      const eligible = this.#books.eligible(this.#request);
-      const best = eligible.first(this, LOOKED_AT);
+    if (this.#fallback === undefined) {
+      const eligible = this.#nodeSet.eligible(this.#request);
+      const best = eligible.first(this, MAX_PROBED_NODES);
       if (best !== undefined) return best;
-      this.#all = chooserOf(eligible.all(), this.#request, requestKey(this.#request), this.#now);
+      this.#fallback = createChooser(eligible.all(), this.#request, requestKey(this.#request), this.#now);
     }
-    return this.#all.best();
+    return this.#fallback.best();
   }
 
   placed(): void {
-    this.#all?.placed();
+    this.#fallback?.placed();
   }
 
-  /** Whether no node with more tasks can be better. */
-  willDo(candidate: Candidate): boolean {
+  /** Returns whether the node is optimal, meaning that no node with more tasks can rank higher. */
+  accepts(candidate: Candidate): boolean {
     const { service } = this.#request;
     return (
       (service.active === 0 || service.activeOn(candidate) === 0) &&
-      hasRoom(candidate, this.#request) &&
-      (!candidate.hasFailures || candidate.failuresOf(requestKey(this.#request), this.#now) < FAILURES_TO_AVOID)
+      hasCapacity(candidate, this.#request) &&
+      (!candidate.hasFailures || candidate.recentFailures(requestKey(this.#request), this.#now) < FAILURE_THRESHOLD)
     );
   }
 }

@@ -3,26 +3,26 @@ import type { Candidate } from './candidate.ts';
 import { NodeQueue } from './node-queue.ts';
 import type { Request } from './request.ts';
 
-/** Chooses nodes one by one; `undefined` when none has room. */
+/** Chooses nodes one at a time. `best` returns `undefined` if no node has capacity. */
 export interface Chooser {
   best(): Candidate | undefined;
-  /** The best one got a task. */
+  /** Records that the node returned by `best` received a task. */
   placed(): void;
 }
 
-/** A chooser over one branch of the tree of preferences. */
+/** A chooser for one branch of the spread preference tree. */
 interface Branch extends Chooser {
-  /** Tasks of the service there. */
+  /** Number of the service's tasks in this branch. */
   readonly tasks: number;
 }
 
-/** A chooser over these nodes that follows the request's spread preferences, outermost first, then Swarm's order of nodes. */
-export function chooserOf(candidates: readonly Candidate[], request: Request, spec: string, now: Instant): Chooser {
+/** Creates a chooser that applies the request's spread preferences in order, and then SwarmKit's node order. */
+export function createChooser(candidates: readonly Candidate[], request: Request, spec: string, now: Instant): Chooser {
   return build(candidates, request, spec, now, 0);
 }
 
 function build(candidates: readonly Candidate[], request: Request, spec: string, now: Instant, level: number): Branch {
-  const preference = request.asks.spread[level];
+  const preference = request.requirements.spread[level];
   if (preference === undefined) return new NodeQueue(candidates, request, spec, now);
   const branches = new Map<string, Candidate[]>();
   for (const candidate of candidates) {
@@ -36,7 +36,7 @@ function build(candidates: readonly Candidate[], request: Request, spec: string,
   return new Branches([...branches.values()].map((branch) => build(branch, request, spec, now, level + 1)));
 }
 
-/** Fills the branch with the fewest tasks of the service first; one without room is left out from then on. */
+/** Fills the branch with the fewest tasks of the service first. A branch without capacity is dropped. */
 class Branches implements Branch {
   #branches: Branch[];
   #chosen: Branch | undefined;

@@ -16,34 +16,34 @@ import {
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
-import { desire, observe, replaceTask, timestampOf } from './write.ts';
+import { replaceTask, timestampOf, withDesiredState, withObservedStatus } from './write.ts';
 
-/** A container that somebody starts by hand on a network of the cluster. */
+/** A request to attach a standalone container to a swarm network. */
 export interface AttachmentRequest {
   readonly nodeId: NodeId;
   readonly network: NetworkId;
-  /** Those that it is to have; none: any. */
+  /** The requested IP addresses. If the list is empty, the allocator picks them. */
   readonly addresses: readonly string[];
 }
 
-/** Refuses, with Docker's text, a network that is not there for containers started by hand. */
-export function refuseUnattachable(network: Network): void {
+/** Throws Docker's error if standalone containers may not attach to the network. */
+export function requireAttachable(network: Network): void {
   const name = network.Spec.Name ?? network.ID;
   if (!isClusterWide(network.Spec) || network.Spec.Attachable !== true)
     throw controlError('network-not-attachable', { name });
 }
 
-/** An address that the network does not have can't be waited for. */
-function refuseForeign({ Allocated }: Network, address: string): void {
-  const wanted = parsePrefix(`${address}/${address.includes(':') ? 128 : 32}`);
+/** Rejects an address outside the network's subnets, because the task would wait for it forever. */
+function requireAddressInSubnets({ Allocated }: Network, address: string): void {
+  const requested = parsePrefix(`${address}/${address.includes(':') ? 128 : 32}`);
   const subnets = (Allocated?.IPAM.Config ?? []).flatMap(
     ({ Subnet = '', IPRange = '' }) => parsePrefix(IPRange || Subnet) ?? [],
   );
-  if (wanted === undefined || !subnets.some((subnet) => overlaps(subnet, wanted)))
+  if (requested === undefined || !subnets.some((subnet) => overlaps(subnet, requested)))
     throw controlError('address-outside-subnets', { address });
 }
 
-/** The task that stands for the container; the allocator gives it its addresses. */
+/** Creates the attachment task that represents a standalone container. The allocator assigns its addresses later. */
 export function attach(
   view: View,
   { nodeId, network: id, addresses }: AttachmentRequest,
@@ -51,18 +51,18 @@ export function attach(
 ): { readonly taskId: TaskId; readonly transaction: Transaction } {
   const network = view.get('network', id);
   if (network === undefined) throw controlError('object-not-found', { object: 'network', id });
-  refuseUnattachable(network);
-  for (const address of addresses) refuseForeign(network, address);
-  const at = timestampOf(now);
+  requireAttachable(network);
+  for (const address of addresses) requireAddressInSubnets(network, address);
+  const timestamp = timestampOf(now);
   const task: Task = {
-    ID: newId(random) as TaskId, // a new id is of the kind that it is made for
+    ID: newId(random) as TaskId,
     Version: { Index: 0 },
-    CreatedAt: at,
-    UpdatedAt: at,
+    CreatedAt: timestamp,
+    UpdatedAt: timestamp,
     ServiceID: NO_SERVICE,
     Slot: 0,
     NodeID: nodeId,
-    Status: { Timestamp: at, State: 'new', Message: 'created' },
+    Status: { Timestamp: timestamp, State: 'new', Message: 'created' },
     DesiredState: 'running',
     Internal: {
       Revision: 0,
@@ -83,8 +83,12 @@ export function attach(
   };
 }
 
-/** Which container it is, and what it is called. Nothing where that is known, and for one that is gone, or no attachment. */
-export function describe(
+/**
+ * Records the container's ID, DNS names and name servers on its attachment task.
+ *
+ * @returns `undefined` if nothing changed, or if the task is not an active attachment on this node.
+ */
+export function describeAttachment(
   view: View,
   {
     taskId,
@@ -103,17 +107,22 @@ export function describe(
   const before = task?.Internal.Attachment;
   if (task === undefined || before === undefined || task.NodeID !== nodeId || isTerminal(task.Status.State))
     return undefined;
-  const more = NameServers !== undefined && { NameServers };
-  const Attachment = { ...before, ContainerID: containerId, Names: names, ...more };
+  const nameServersField = NameServers !== undefined && { NameServers };
+  const Attachment = { ...before, ContainerID: containerId, Names: names, ...nameServersField };
   if (equalCanonical(before, Attachment)) return undefined;
   return replaceTask(task, { ...task, Internal: { ...task.Internal, Attachment } });
 }
 
-/** The container has left the network, or never came: its addresses rest, then the task goes. Nothing for one that is gone, or no attachment. */
+/**
+ * Ends the attachment task of a container that left the network or never started. The task is deleted after the
+ * cooldown of its addresses.
+ *
+ * @returns `undefined` if the task is not an active attachment on this node.
+ */
 export function detach(view: View, taskId: TaskId, nodeId: NodeId, now: Instant): Transaction | undefined {
   const task = view.get('task', taskId);
   if (task?.Internal.Attachment === undefined || task.NodeID !== nodeId) return undefined;
   if (isTerminal(task.Status.State) || compareStates(task.DesiredState, 'remove') >= 0) return undefined;
-  const ended = observe(task, { State: 'complete', Message: 'detached' }, { now });
-  return replaceTask(task, desire(ended, 'remove'));
+  const completed = withObservedStatus(task, { State: 'complete', Message: 'detached' }, { now });
+  return replaceTask(task, withDesiredState(completed, 'remove'));
 }

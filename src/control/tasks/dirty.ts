@@ -1,5 +1,5 @@
 import {
-  mayTaskStay,
+  canKeepTask,
   type Service,
   type Task,
   type TaskTemplate,
@@ -8,15 +8,21 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
-/** The pair of a template never changes under its key, so each two are compared once, however many tasks have them. */
-const compared = new WeakMap<
+/**
+ * Caches template comparisons. Templates are immutable, so each pair is compared once regardless of how many tasks use
+ * it.
+ */
+const comparisonCache = new WeakMap<
   TaskTemplate,
   { readonly current: TaskTemplate; readonly difference: TemplateDifference }
 >();
 
 /**
- * Whether a task has to be replaced for the service's current spec: its template or endpoint spec differ. A difference in placement
- * alone matters only when the task's node does not meet the new constraints; labels, replicas and update settings never do.
+ * Reports whether a task must be replaced because its task template or endpoint spec differs from the service's current
+ * spec.
+ *
+ * A placement change counts only if the task's node does not meet the new constraints. Changes to labels, replicas and
+ * update settings never count.
  */
 export function isDirty(view: View, service: Service, task: Task): boolean {
   if (task.Internal.SpecVersion === service.Internal.SpecVersion) return false;
@@ -24,13 +30,13 @@ export function isDirty(view: View, service: Service, task: Task): boolean {
   const current = view.template(service.ID, service.Internal.SpecVersion);
   if (old === undefined || current === undefined) return true;
   const node = task.NodeID === undefined ? undefined : view.get('node', task.NodeID);
-  return !mayTaskStay(compare(old, current), current, node);
+  return !canKeepTask(compare(old, current), current, node);
 }
 
 function compare(old: TaskTemplate, current: TaskTemplate): TemplateDifference {
-  const known = compared.get(old);
-  if (known?.current === current) return known.difference;
+  const cached = comparisonCache.get(old);
+  if (cached?.current === current) return cached.difference;
   const difference = templateDifference(old, current);
-  compared.set(old, { current, difference });
+  comparisonCache.set(old, { current, difference });
   return difference;
 }

@@ -1,49 +1,58 @@
 /**
- * What the loops for services share about tasks: slots, creation, orders to stop, holds. Pure, no state; every write of an existing
- * task carries the revision that was read, every new task the service's version.
+ * Task helpers shared by the service control loops: slots, task creation, shutdown and start delays.
+ *
+ * The helpers are pure functions. A write to an existing task is conditional on the revision that was read, and a task
+ * creation is conditional on the service's version.
  */
-export { type AttachmentRequest, attach, describe, detach, refuseUnattachable } from './attachment.ts';
+export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './attachment.ts';
 export { isDirty } from './dirty.ts';
-export { isLeaving, mayLeaveLater } from './migration.ts';
-export { createOnNode, createTask, createTogether, type Hold, type NewTask, startedState } from './new-task.ts';
+export { canMigrateStartFirst, isMigrating } from './migration.ts';
+export {
+  batchCreations,
+  createOnNode,
+  createTask,
+  desiredStateAfterStart,
+  type NewTask,
+  type StartDelay,
+} from './new-task.ts';
 export { constraintsOf, placementChanged } from './placement.ts';
 export {
+  desiredStateChanged,
   isGlobal,
   isGlobalJob,
+  isInCurrentIteration,
   isLarge,
-  isOfRun,
   isReplicated,
   isReplicatedJob,
-  LARGE_SERVICE,
-  wishChanged,
+  LARGE_SERVICE_REPLICAS,
 } from './service.ts';
 export { ServiceSurvey } from './service-survey.ts';
 export {
-  isAliveAgain,
   isAssigned,
+  isCreatedForCurrentSpec,
+  isFinished,
   isLive,
-  isOfSpec,
-  isOrderLost,
-  isOver,
-  isYounger,
+  isNewer,
+  isShutdownReverted,
+  isTerminationReverted,
   newestOf,
-  type Place,
   parseSlotKey,
-  placeOf,
   type SlotKey,
+  type SlotRef,
   slotKey,
   slotKeyOf,
-  tasksOfPlace,
+  slotRefOf,
+  tasksInSlot,
 } from './slot.ts';
-export { holdFor, holdForLast, holdOver, mayStillRun, STOP_WAIT_MS } from './start-delay.ts';
+export { checkStartDelay, mayStillRun, STOP_WAIT_MS, startDelayFor, startDelayForSlot } from './start-delay.ts';
 export {
-  desire,
   nodeUnchanged,
-  observe,
-  provided,
   put,
   replaceTask,
   specUnchanged,
   stopTask,
   taskUnchanged,
+  withDesiredState,
+  withObservedStatus,
+  withPrecondition,
 } from './write.ts';

@@ -1,21 +1,23 @@
 import { drainPolicy, type Node, type Service, type Task } from '../../model/index.ts';
 import { constraintsOf } from './placement.ts';
 import { isReplicated } from './service.ts';
-import { isLive, placeOf } from './slot.ts';
+import { isLive, slotRefOf } from './slot.ts';
 
-/** Whether a task is about to leave its node, and another of its slot takes over from it. */
-export function isLeaving(task: Task): boolean {
+/** Reports whether a task is migrating off its node and will be replaced by another task in its slot. */
+export function isMigrating(task: Task): boolean {
   return task.Internal.LeaveBy !== undefined && isLive(task);
 }
 
 /**
- * Whether a task runs on until its replacement does, its node being drained and not down: its service asks for that, and nothing ties
- * it to the node. A fixed host port ties it, for a replacement might find none free elsewhere before it stops; a volume does not, for each
- * node has its own under that name.
+ * Reports whether a task on a drained node may keep running until its replacement runs. The service must use the
+ * start-first drain order and must not be pinned to the node.
+ *
+ * A fixed host port pins a service, because the replacement might not find the port free on any other node until the
+ * old task stops. A volume does not, because each node has its own volume of that name.
  */
-export function mayLeaveLater(service: Service, task: Task, node: Node | undefined): boolean {
+export function canMigrateStartFirst(service: Service, task: Task, node: Node | undefined): boolean {
   if (node?.Spec.Availability !== 'drain') return false;
-  if (!isReplicated(service) || placeOf(task).kind !== 'slot') return false;
+  if (!isReplicated(service) || slotRefOf(task).kind !== 'slot') return false;
   if (task.DesiredState !== 'running' || task.Status.State !== 'running') return false;
   return drainPolicy(service.Spec).order === 'start-first' && !isPinned(service);
 }
@@ -24,10 +26,10 @@ function isPinned({ Spec }: Service): boolean {
   const hasHostPort = (Spec.EndpointSpec?.Ports ?? []).some(
     ({ PublishMode, PublishedPort = 0 }) => PublishMode === 'host' && PublishedPort !== 0,
   );
-  return hasHostPort || constraintsOf(Spec.TaskTemplate).some(({ key, isEqual }) => isEqual && namesNode(key));
+  return hasHostPort || constraintsOf(Spec.TaskTemplate).some(({ key, isEqual }) => isEqual && identifiesNode(key));
 }
 
-function namesNode(key: string): boolean {
+function identifiesNode(key: string): boolean {
   const lowered = key.toLowerCase();
   return lowered === 'node.id' || lowered === 'node.hostname';
 }

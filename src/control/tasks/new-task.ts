@@ -2,80 +2,89 @@ import type { Instant } from '../../base/index.ts';
 import { type DesiredState, isJob, type Node, newId, type Service, type Task, type TaskId } from '../../model/index.ts';
 import { type Change, MAX_CHANGES, type Transaction } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
-import type { Place } from './slot.ts';
+import type { SlotRef } from './slot.ts';
 import { specUnchanged, timestampOf } from './write.ts';
 
-/** What keeps a replacement from starting: it waits prepared on its node, at desired `ready`. */
-export interface Hold {
+/** Delays the start of a replacement task. The task waits on its node, prepared, in desired state `ready`. */
+export interface StartDelay {
   readonly startAt: Instant;
   readonly startAfter?: TaskId | undefined;
   readonly startBy?: Instant | undefined;
 }
 
 export interface NewTask {
-  readonly place: Place;
-  /** Without one the task is wanted running at once. */
-  readonly hold?: Hold | undefined;
-  /** Made by a roll-out, and counts for its failures. */
+  readonly slotRef: SlotRef;
+  /** Without a start delay, the task starts immediately. */
+  readonly startDelay?: StartDelay | undefined;
+  /** True if a rolling update created the task, in which case its failure counts against the update. */
   readonly byUpdate?: boolean;
 }
 
-/** What a task of this service is told once nothing holds it: a job's is to come to its end. */
-export function startedState(service: Service): DesiredState {
+/** Returns the desired state of a task whose start delay is over: `complete` for jobs and `running` otherwise. */
+export function desiredStateAfterStart(service: Service): DesiredState {
   return isJob(service.Spec) ? 'complete' : 'running';
 }
 
-/** Creates the task of a service whose slots are nodes, on one of them. */
+/** Creates the task of a global service or global job on the given node. */
 export function createOnNode(
   service: Service,
   { ID: id }: Node,
-  hold: Hold | undefined,
+  startDelay: StartDelay | undefined,
   context: LoopContext,
 ): Transaction {
-  const place: Place = { kind: 'node', nodeId: id };
+  const slotRef: SlotRef = { kind: 'node', nodeId: id };
   return {
     preconditions: [specUnchanged(service), { kind: 'exists', table: 'node', id }],
-    changes: [createTask(service, { place, hold }, context)],
+    changes: [createTask(service, { slotRef, startDelay }, context)],
   };
 }
 
-/** Networks of a service from which on fewer of its tasks are created at once: its part in each takes up to 130 bytes of the log. */
-const FEW_NETWORKS = 25;
+/**
+ * Transactions get smaller for every multiple of this many networks, because each network attachment adds up to 130
+ * bytes to the Raft log entry.
+ */
+const NETWORKS_PER_BATCH_STEP = 25;
 
-/** Creates tasks of a service, whatever becomes of the others: in transactions that an entry can hold once the tasks have addresses. */
-export function createTogether(service: Service, creations: readonly Change[]): readonly Transaction[] {
+/**
+ * Splits task creations into independent transactions, each small enough to fit in one Raft log entry after addresses
+ * are allocated.
+ */
+export function batchCreations(service: Service, creations: readonly Change[]): readonly Transaction[] {
   const networks = service.Spec.TaskTemplate?.Networks?.length ?? 0;
-  const size = Math.max(1, Math.floor(MAX_CHANGES / (1 + Math.floor(networks / FEW_NETWORKS))));
+  const size = Math.max(1, Math.floor(MAX_CHANGES / (1 + Math.floor(networks / NETWORKS_PER_BATCH_STEP))));
   const transactions: Transaction[] = [];
-  for (let from = 0; from < creations.length; from += size)
-    transactions.push({ preconditions: [specUnchanged(service)], changes: creations.slice(from, from + size) });
+  for (let offset = 0; offset < creations.length; offset += size)
+    transactions.push({ preconditions: [specUnchanged(service)], changes: creations.slice(offset, offset + size) });
   return transactions;
 }
 
-/** The change that creates a task of the service's current spec, in state `new`. A global service's task comes with its node. */
-export function createTask(service: Service, { place, hold, byUpdate }: NewTask, context: LoopContext): Change {
-  const at = timestampOf(context.now);
-  const desired: DesiredState = hold === undefined ? startedState(service) : 'ready';
+/**
+ * Returns the change that creates a task from the service's current spec, in state `new`. A task of a global service is
+ * created with its node already set.
+ */
+export function createTask(service: Service, { slotRef, startDelay, byUpdate }: NewTask, context: LoopContext): Change {
+  const timestamp = timestampOf(context.now);
+  const desired: DesiredState = startDelay === undefined ? desiredStateAfterStart(service) : 'ready';
   const task: Task = {
     ID: newId(context.random) as TaskId,
     Version: { Index: 0 },
-    CreatedAt: at,
-    UpdatedAt: at,
+    CreatedAt: timestamp,
+    UpdatedAt: timestamp,
     ServiceID: service.ID,
-    Slot: place.kind === 'slot' ? place.slot : 0,
-    ...(place.kind === 'node' ? { NodeID: place.nodeId } : {}),
-    Status: { Timestamp: at, State: 'new', Message: 'created' },
+    Slot: slotRef.kind === 'slot' ? slotRef.slot : 0,
+    ...(slotRef.kind === 'node' ? { NodeID: slotRef.nodeId } : {}),
+    Status: { Timestamp: timestamp, State: 'new', Message: 'created' },
     DesiredState: desired,
     ...(service.JobStatus === undefined ? {} : { JobIteration: service.JobStatus.JobIteration }),
     Internal: {
       Revision: 0,
       SpecVersion: service.Internal.SpecVersion,
       AppliedAt: context.now,
-      ...(hold === undefined ? {} : { StartAt: hold.startAt }),
-      ...(hold?.startAfter === undefined ? {} : { StartAfter: hold.startAfter }),
-      ...(hold?.startBy === undefined ? {} : { StartBy: hold.startBy }),
+      ...(startDelay === undefined ? {} : { StartAt: startDelay.startAt }),
+      ...(startDelay?.startAfter === undefined ? {} : { StartAfter: startDelay.startAfter }),
+      ...(startDelay?.startBy === undefined ? {} : { StartBy: startDelay.startBy }),
       ...(byUpdate === true ? { ByUpdate: true } : {}),
-      ...(service.JobStatus !== undefined && place.kind === 'slot' ? { HasSlot: true } : {}),
+      ...(service.JobStatus !== undefined && slotRef.kind === 'slot' ? { HasSlot: true } : {}),
     },
   };
   return { kind: 'put', table: 'task', object: task };

@@ -1,22 +1,27 @@
 import { type Constraint, type Node, parseConstraints, type TaskSpec } from '../../model/index.ts';
 
-const none: readonly Constraint[] = [];
+const NO_CONSTRAINTS: readonly Constraint[] = [];
 
-/** Specs are replaced, never changed, so each list is parsed once, however many tasks and nodes are held against it. */
-const parsed = new WeakMap<readonly string[], readonly Constraint[]>();
+/**
+ * Caches parsed constraints. Specs are immutable, so each list is parsed once regardless of how many tasks and nodes it
+ * is checked against.
+ */
+const constraintCache = new WeakMap<readonly string[], readonly Constraint[]>();
 
-/** The placement constraints of a spec. */
+/** Returns the parsed placement constraints of a task spec. */
 export function constraintsOf(spec: TaskSpec | undefined): readonly Constraint[] {
-  const texts = spec?.Placement?.Constraints;
-  if (texts === undefined || texts.length === 0) return none;
-  const known = parsed.get(texts);
-  if (known !== undefined) return known;
-  const constraints = parseConstraints(texts);
-  parsed.set(texts, constraints);
+  const expressions = spec?.Placement?.Constraints;
+  if (expressions === undefined || expressions.length === 0) return NO_CONSTRAINTS;
+  const cached = constraintCache.get(expressions);
+  if (cached !== undefined) return cached;
+  const constraints = parseConstraints(expressions);
+  constraintCache.set(expressions, constraints);
   return constraints;
 }
 
-/** Whether anything changed on a node that decides which tasks may be there. A new session does not count. */
+/**
+ * Reports whether a node changed in a way that affects which tasks may run on it. A new session alone does not count.
+ */
 export function placementChanged(before: Node | undefined, after: Node | undefined): boolean {
   return (
     before?.Spec !== after?.Spec ||

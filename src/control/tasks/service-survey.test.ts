@@ -6,41 +6,41 @@ import { ServiceSurvey } from './service-survey.ts';
 
 type Tasks = readonly TaskInput[];
 
-/** Whether a service that is to have two replicas is as it is meant to be, by one walk over these tasks. */
-function isAtRest(tasks: Tasks, change: (task: Task) => Task = (task) => task, doubted?: string): boolean {
+/** Surveys the given tasks and reports whether a service with two replicas has converged. */
+function isConverged(tasks: Tasks, change: (task: Task) => Task = (task) => task, invalidated?: string): boolean {
   const store = cluster({ nodes: 1, service: { replicas: 2 }, tasks });
   const survey = new ServiceSurvey();
-  for (const task of store.list('task')) survey.note(change(task));
-  if (doubted !== undefined) survey.doubt(doubted as ServiceId);
+  for (const task of store.list('task')) survey.record(change(task));
+  if (invalidated !== undefined) survey.invalidate(invalidated as ServiceId);
   const [service] = store.list('service');
-  assert(service !== undefined, 'the cluster has a service');
-  return survey.isAtRest(service);
+  assert(service !== undefined, 'the cluster must have a service');
+  return survey.isConverged(service);
 }
 
 const running = (slot: number) => ({ slot, state: 'running', node: 'node1' }) as const;
 const ended = (slot: number) => ({ slot, state: 'failed', desired: 'shutdown', node: 'node1' }) as const;
 
-test('a live task in each slot is rest, with history behind it or not', () => {
-  expect(isAtRest([running(1), running(2)])).toBe(true);
-  expect(isAtRest([ended(1), running(1), running(40)])).toBe(true);
+test('a service has converged when each slot has one live task, with or without task history', () => {
+  expect(isConverged([running(1), running(2)])).toBe(true);
+  expect(isConverged([ended(1), running(1), running(40)])).toBe(true);
 });
 
 test.each<[string, Tasks]>([
-  ['one is missing', [running(1)]],
-  ['none is there', []],
-  ['one is too many', [running(1), running(2), running(3)]],
-  ['two share a slot', [running(1), running(1)]],
-  ['a slot has history alone', [running(1), running(2), ended(3)]],
-])('it is none when %s', (_what, tasks) => {
-  expect(isAtRest(tasks)).toBe(false);
+  ['a task is missing', [running(1)]],
+  ['there are no tasks', []],
+  ['there is an extra task', [running(1), running(2), running(3)]],
+  ['two tasks share a slot', [running(1), running(1)]],
+  ['a slot has only task history', [running(1), running(2), ended(3)]],
+])('a service has not converged when %s', (_what, tasks) => {
+  expect(isConverged(tasks)).toBe(false);
 });
 
-test('nor is it when a task is of another spec, leaves its node, or changed during the walk', () => {
+test('a service has not converged when a task has another spec, is migrating, or changed during the scan', () => {
   const two = [running(1), running(2)];
-  const having = (internal: Partial<Task['Internal']>) => (task: Task) =>
+  const withInternal = (internal: Partial<Task['Internal']>) => (task: Task) =>
     task.Slot === 1 ? { ...task, Internal: { ...task.Internal, ...internal } } : task;
-  expect(isAtRest(two, having({ SpecVersion: 99 }))).toBe(false);
-  expect(isAtRest(two, having({ LeaveBy: 1 }))).toBe(false);
-  expect(isAtRest(two, undefined, 'service1')).toBe(false);
-  expect(isAtRest(two, undefined, 'another')).toBe(true);
+  expect(isConverged(two, withInternal({ SpecVersion: 99 }))).toBe(false);
+  expect(isConverged(two, withInternal({ LeaveBy: 1 }))).toBe(false);
+  expect(isConverged(two, undefined, 'service1')).toBe(false);
+  expect(isConverged(two, undefined, 'another')).toBe(true);
 });

@@ -1,77 +1,87 @@
 import { IdMap } from '../../base/index.ts';
 import { desiredReplicas, type Service, type ServiceId, type Task } from '../../model/index.ts';
-import { isLeaving } from './migration.ts';
+import { isMigrating } from './migration.ts';
 import { isLive } from './slot.ts';
 
-interface Found {
-  /** Slots with a live task. */
+interface ServiceSummary {
+  /** Slots that have a live task. */
   readonly live: SlotSet;
-  /** Slots with any other. */
-  past: SlotSet | undefined;
-  /** Of the live ones. */
+  /** Slots that have a task that is no longer live. */
+  historical: SlotSet | undefined;
+  /** The spec version of the live tasks. */
   specVersion: number | undefined;
-  /** Live tasks share a slot, leave it, are of several specs, or one of the tasks changed meanwhile. */
-  isMoving: boolean;
+  /**
+   * True if live tasks share a slot, are migrating or have different spec versions, or if a task changed during the
+   * scan.
+   */
+  isInFlux: boolean;
 }
 
 /**
- * What one walk over all tasks tells of replicated services: those that are as they are meant to be need no look at their tasks. That
- * is nearly all of them when a leadership begins, and a million tasks found one by one take a second for each loop that does so (bench
- * `scheduler`, cold start). Kept only for that walk.
+ * Summarizes replicated services in a single scan of all tasks, so that a new leader can skip the services that have
+ * already converged.
+ *
+ * Nearly all services have converged when a leader is elected. Looking up a million tasks service by service takes
+ * about one second per control loop (see the cold start case of the `scheduler` benchmark). A survey is valid only for
+ * the scan that built it.
  */
 export class ServiceSurvey {
-  readonly #found = new IdMap<ServiceId, Found>();
+  readonly #summaries = new IdMap<ServiceId, ServiceSummary>();
 
-  note(task: Task): void {
-    const found = this.#of(task.ServiceID);
+  record(task: Task): void {
+    const summary = this.#getOrCreate(task.ServiceID);
     if (!isLive(task)) {
-      found.past ??= new SlotSet();
-      found.past.add(task.Slot);
+      summary.historical ??= new SlotSet();
+      summary.historical.add(task.Slot);
       return;
     }
     const { SpecVersion } = task.Internal;
-    found.specVersion ??= SpecVersion;
-    if (!found.live.add(task.Slot) || found.specVersion !== SpecVersion || isLeaving(task)) found.isMoving = true;
+    summary.specVersion ??= SpecVersion;
+    if (!summary.live.add(task.Slot) || summary.specVersion !== SpecVersion || isMigrating(task))
+      summary.isInFlux = true;
   }
 
-  /** A task of the service changed during the walk: what was noted may be of before or after. */
-  doubt(id: ServiceId): void {
-    this.#of(id).isMoving = true;
+  /** Marks a service whose tasks changed during the scan, because its summary may mix old and new state. */
+  invalidate(id: ServiceId): void {
+    this.#getOrCreate(id).isInFlux = true;
   }
 
-  /** Services that have tasks, be they there themselves or not. */
+  /** Yields the IDs of all services that have tasks, including services that no longer exist. */
   *services(): Iterable<ServiceId> {
-    for (const [id] of this.#found.entries()) yield id;
+    for (const [id] of this.#summaries.entries()) yield id;
   }
 
-  /** Whether the service has one live task of its current spec in each of so many slots as it is to have, and beyond these nothing. */
-  isAtRest({ ID, Spec, Internal }: Service): boolean {
-    const wanted = desiredReplicas(Spec);
-    const found = this.#found.get(ID);
-    if (found === undefined) return wanted === 0;
-    if (found.isMoving || found.live.size !== wanted) return false;
-    if (wanted > 0 && found.specVersion !== Internal.SpecVersion) return false;
-    return found.past === undefined || found.past.isWithin(found.live);
+  /**
+   * Reports whether the service has the desired number of slots, each with exactly one live task of the current spec,
+   * and no tasks in other slots.
+   */
+  isConverged({ ID, Spec, Internal }: Service): boolean {
+    const desired = desiredReplicas(Spec);
+    const summary = this.#summaries.get(ID);
+    if (summary === undefined) return desired === 0;
+    if (summary.isInFlux || summary.live.size !== desired) return false;
+    if (desired > 0 && summary.specVersion !== Internal.SpecVersion) return false;
+    return summary.historical === undefined || summary.historical.isSubsetOf(summary.live);
   }
 
-  /** Slots of the service that have a live task. */
+  /** Returns the slots of the service that have a live task. */
   liveSlots(id: ServiceId): Iterable<number> {
-    return this.#found.get(id)?.live.each() ?? [];
+    return this.#summaries.get(id)?.live.values() ?? [];
   }
 
-  #of(id: ServiceId): Found {
-    let found = this.#found.get(id);
-    if (found === undefined) {
-      found = { live: new SlotSet(), past: undefined, specVersion: undefined, isMoving: false };
-      this.#found.set(id, found);
+  #getOrCreate(id: ServiceId): ServiceSummary {
+    let summary = this.#summaries.get(id);
+    if (summary === undefined) {
+      summary = { live: new SlotSet(), historical: undefined, specVersion: undefined, isInFlux: false };
+      this.#summaries.set(id, summary);
     }
-    return found;
+    return summary;
   }
 }
 
 const WORD_BITS = 32;
 
-/** Numbers of slots, a bit each: services fill theirs from 1 on, so that few bits are for nothing. */
+/** A bit set of slot numbers. Services fill their slots from 1 upward, so the set is dense. */
 class SlotSet {
   readonly #words: number[] = [];
   #size = 0;
@@ -80,25 +90,24 @@ class SlotSet {
     return this.#size;
   }
 
-  /** False when it was there already. */
+  /** Returns false if the slot was already in the set. */
   add(slot: number): boolean {
-    const at = Math.floor(slot / WORD_BITS);
-    while (this.#words.length <= at) this.#words.push(0);
-    const word = this.#words[at] ?? 0;
+    const wordIndex = Math.floor(slot / WORD_BITS);
+    while (this.#words.length <= wordIndex) this.#words.push(0);
+    const word = this.#words[wordIndex] ?? 0;
     const bit = 1 << (slot % WORD_BITS);
     if ((word & bit) !== 0) return false;
-    this.#words[at] = word | bit;
+    this.#words[wordIndex] = word | bit;
     this.#size++;
     return true;
   }
 
-  *each(): Iterable<number> {
-    for (const [at, word] of this.#words.entries())
-      for (let bit = 0; bit < WORD_BITS; bit++) if ((word & (1 << bit)) !== 0) yield at * WORD_BITS + bit;
+  *values(): Iterable<number> {
+    for (const [wordIndex, word] of this.#words.entries())
+      for (let bit = 0; bit < WORD_BITS; bit++) if ((word & (1 << bit)) !== 0) yield wordIndex * WORD_BITS + bit;
   }
 
-  /** Whether all of these are among the others. */
-  isWithin(others: SlotSet): boolean {
-    return this.#words.every((word, at) => (word & ~(others.#words[at] ?? 0)) === 0);
+  isSubsetOf(other: SlotSet): boolean {
+    return this.#words.every((word, wordIndex) => (word & ~(other.#words[wordIndex] ?? 0)) === 0);
   }
 }

@@ -1,11 +1,14 @@
 import { desiredReplicas, type Service, serviceModeKind, type Task } from '../../model/index.ts';
 
-/** Replicas from which on it pays to keep what was read of a service: fewer are read again as fast, and there may be 100,000 such services. */
-export const LARGE_SERVICE = 100;
+/**
+ * The replica count from which a loop caches what it has read about a service. Smaller services are cheap to read
+ * again, and there can be 100,000 of them.
+ */
+export const LARGE_SERVICE_REPLICAS = 100;
 
-/** Whether a service has many tasks, or as many as nodes. */
+/** Reports whether a service is global or has at least `LARGE_SERVICE_REPLICAS` replicas. */
 export function isLarge(service: Service): boolean {
-  return isGlobal(service) || desiredReplicas(service.Spec) >= LARGE_SERVICE;
+  return isGlobal(service) || desiredReplicas(service.Spec) >= LARGE_SERVICE_REPLICAS;
 }
 
 export function isReplicated(service: Service): boolean {
@@ -20,8 +23,11 @@ export function isGlobalJob(service: Service): boolean {
   return serviceModeKind(service.Spec) === 'global-job';
 }
 
-/** Whether a task is of the present run of its job; in services that are no jobs every task is. */
-export function isOfRun(service: Service, task: Task): boolean {
+/**
+ * Reports whether a task belongs to the current iteration of its job. This is always true for services that are not
+ * jobs.
+ */
+export function isInCurrentIteration(service: Service, task: Task): boolean {
   return task.JobIteration?.Index === service.JobStatus?.JobIteration.Index;
 }
 
@@ -30,11 +36,13 @@ export function isGlobal(service: Service): boolean {
 }
 
 /**
- * Whether anything changed on a service that decides which tasks it is to have: an accepted spec, or a roll-back, which fills slots
- * again. What the leader notes there meanwhile (failures of a roll-out, addresses, ports) does not count: a walk over all its tasks
- * for each of them would cost a large service more than its tasks.
+ * Reports whether a service changed in a way that affects which tasks it should have: a new spec, or a change of update
+ * state such as a rollback.
+ *
+ * Bookkeeping by the leader (update failures, addresses and ports) does not count, because scanning all tasks of a
+ * large service after each such write would be too expensive.
  */
-export function wishChanged(before: Service | undefined, after: Service | undefined): boolean {
+export function desiredStateChanged(before: Service | undefined, after: Service | undefined): boolean {
   return (
     before === undefined ||
     after === undefined ||

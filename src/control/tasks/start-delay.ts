@@ -1,13 +1,16 @@
 import type { Instant } from '../../base/index.ts';
 import { compareStates, isTerminal, type Node, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import type { Hold } from './new-task.ts';
+import type { StartDelay } from './new-task.ts';
 import { isAssigned, newestOf } from './slot.ts';
 
-/** How long a replacement waits for the task before it to end, ms, as Swarm: then it starts anyway. Counted from the order to stop. */
+/**
+ * How long a replacement waits for its predecessor to stop before it starts anyway, in milliseconds from the shutdown
+ * request. Docker Swarm uses the same value.
+ */
 export const STOP_WAIT_MS = 60_000;
 
-/** Whether something of the task may still run on a node that can tell us of its end. */
+/** Reports whether the task may still be running on a node that can report when it stops. */
 export function mayStillRun(view: View, task: Task | undefined): boolean {
   if (task === undefined || isTerminal(task.Status.State) || !isAssigned(task) || task.NodeID === undefined)
     return false;
@@ -16,47 +19,58 @@ export function mayStillRun(view: View, task: Task | undefined): boolean {
 }
 
 /**
- * What a replacement of `task` has to wait for, when it may start `delayMs` from now: the end of `task`, or, when that was only
- * held itself, of the one before it.
+ * Returns the start delay for a replacement of `task`. The replacement waits at least `delayMs`, and also waits for
+ * `task` to stop. If `task` was itself still waiting to start, the replacement waits for that task's predecessor
+ * instead.
  */
-export function holdFor(view: View, task: Task, now: Instant, delayMs: number): Hold | undefined {
-  const before = predecessorOf(view, task);
-  if (before === undefined) return delayMs > 0 ? { startAt: now + delayMs } : undefined;
-  return { startAt: now + delayMs, startAfter: before.ID, startBy: now + Math.max(delayMs, STOP_WAIT_MS) };
+export function startDelayFor(view: View, task: Task, now: Instant, delayMs: number): StartDelay | undefined {
+  const predecessor = predecessorOf(view, task);
+  if (predecessor === undefined) return delayMs > 0 ? { startAt: now + delayMs } : undefined;
+  return { startAt: now + delayMs, startAfter: predecessor.ID, startBy: now + Math.max(delayMs, STOP_WAIT_MS) };
 }
 
-/** What the first task of a place in this spec or run waits for: whatever is there still, as a replacement does. */
-export function holdForLast(view: View, tasks: readonly Task[], now: Instant): Hold | undefined {
-  // Behind one that was given up before its start an older one may still be stopping.
+/**
+ * Returns the start delay for a slot's first task of a new spec or job iteration. Like a replacement, it waits for the
+ * slot's previous task to stop.
+ */
+export function startDelayForSlot(view: View, tasks: readonly Task[], now: Instant): StartDelay | undefined {
+  // The newest task may have been abandoned before it started, while an older task is still stopping.
   const started = tasks.filter((task) => compareStates(task.Status.State, 'starting') >= 0 && mayStillRun(view, task));
   const last = newestOf(started) ?? newestOf(tasks);
-  return last === undefined ? undefined : holdFor(view, last, now, 0);
+  return last === undefined ? undefined : startDelayFor(view, last, now, 0);
 }
 
 function predecessorOf(view: View, task: Task): Task | undefined {
   if (task.DesiredState === 'ready' && task.Internal.StartAfter !== undefined) {
-    const before = view.get('task', task.Internal.StartAfter);
-    if (mayStillRun(view, before)) return before;
+    const predecessor = view.get('task', task.Internal.StartAfter);
+    if (mayStillRun(view, predecessor)) return predecessor;
   }
   return mayStillRun(view, task) ? task : undefined;
 }
 
-/** When a held task may start: now, at a store time, or at the end of the task it waits for but no later than `until`. */
-export type Due =
+/**
+ * Whether a delayed task may start now. If not, `until` is the store time at which to check again; the task may become
+ * due earlier if its predecessor stops.
+ */
+export type StartDelayStatus =
   | {
       readonly due: true;
-      /** The node whose being down alone makes it due: it may be back before that is written. */
-      readonly lost?: Node;
+      /**
+       * Set if the task is due only because this node is down. The node may come back before the start is committed.
+       */
+      readonly downNode?: Node;
     }
   | { readonly due: false; readonly until: Instant };
 
-export function holdOver(view: View, task: Task, now: Instant): Due {
+export function checkStartDelay(view: View, task: Task, now: Instant): StartDelayStatus {
   const { StartAt, StartAfter, StartBy } = task.Internal;
   if (StartAt !== undefined && now < StartAt) return { due: false, until: StartAt };
-  const before = StartAfter === undefined ? undefined : view.get('task', StartAfter);
-  const latest = StartBy ?? StartAt ?? now;
-  if (mayStillRun(view, before)) return now < latest ? { due: false, until: latest } : { due: true };
-  const lost =
-    before === undefined || isTerminal(before.Status.State) ? undefined : view.get('node', before.NodeID ?? '');
-  return lost === undefined || now >= latest ? { due: true } : { due: true, lost };
+  const predecessor = StartAfter === undefined ? undefined : view.get('task', StartAfter);
+  const deadline = StartBy ?? StartAt ?? now;
+  if (mayStillRun(view, predecessor)) return now < deadline ? { due: false, until: deadline } : { due: true };
+  const downNode =
+    predecessor === undefined || isTerminal(predecessor.Status.State)
+      ? undefined
+      : view.get('node', predecessor.NodeID ?? '');
+  return downNode === undefined || now >= deadline ? { due: true } : { due: true, downNode };
 }

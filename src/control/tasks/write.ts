@@ -13,22 +13,24 @@ import {
 import type { Change, Precondition, Transaction } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 
-/** Holds while nobody wrote the task since it was read. */
+/** Returns a precondition that the task has not been written since it was read. */
 export function taskUnchanged(task: Task): Precondition {
   return { kind: 'revision', table: 'task', id: task.ID, revision: task.Internal.Revision };
 }
 
-/** Holds while nobody wrote the node since it was read: it is as lost, or as much there, as it was then. */
+/**
+ * Returns a precondition that the node has not been written since it was read, so that it has not gone down or come
+ * back.
+ */
 export function nodeUnchanged(node: Node): Precondition {
   return { kind: 'revision', table: 'node', id: node.ID, revision: node.Internal.Revision };
 }
 
-/** The transaction under one more condition. */
-export function provided(transaction: Transaction, precondition: Precondition): Transaction {
+export function withPrecondition(transaction: Transaction, precondition: Precondition): Transaction {
   return { ...transaction, preconditions: [...transaction.preconditions, precondition] };
 }
 
-/** Holds while the service exists and has the spec that was read; its status may move. */
+/** Returns a precondition that the service still exists with the spec that was read. Its status may have changed. */
 export function specUnchanged(service: Service): Precondition {
   return { kind: 'version', table: 'service', id: service.ID, index: service.Version.Index };
 }
@@ -37,41 +39,53 @@ export function put(task: Task): Change {
   return { kind: 'put', table: 'task', object: task };
 }
 
-/** Replaces one task, provided that nobody else did. */
-export function replaceTask(task: Task, by: Task): Transaction {
-  return { preconditions: [taskUnchanged(task)], changes: [put(by)] };
+/** Returns a transaction that replaces a task unless the task has been written since it was read. */
+export function replaceTask(task: Task, replacement: Task): Transaction {
+  return { preconditions: [taskUnchanged(task)], changes: [put(replacement)] };
 }
 
-/** The task with a later desired state; a desired state never goes down, so an earlier one changes nothing. */
-export function desire(task: Task, state: DesiredState): Task {
+/**
+ * Returns the task with its desired state advanced. A desired state never moves backward, so an earlier state leaves
+ * the task unchanged.
+ */
+export function withDesiredState(task: Task, state: DesiredState): Task {
   return taskStateOrder[state] > taskStateOrder[task.DesiredState] ? { ...task, DesiredState: state } : task;
 }
 
-/** The task with a status that the managers observed themselves, stamped with store time; a new message alone does not make it younger. */
-export function observe(
+/**
+ * Returns the task with a status that a manager determined, stamped with the store time. A new message without a new
+ * state does not change when the state was reached.
+ */
+export function withObservedStatus(
   task: Task,
   status: Pick<TaskStatus, 'State' | 'Message'> & { readonly Err?: string | undefined },
   context: Pick<LoopContext, 'now'>,
 ): Task {
-  const { Err: _old, ...kept } = task.Status;
-  const { Err, ...seen } = status;
+  const { Err: _old, ...previous } = task.Status;
+  const { Err, ...observed } = status;
   return {
     ...task,
-    Status: { ...kept, ...seen, ...(Err === undefined ? {} : { Err }), Timestamp: timestampOf(context.now) },
-    Internal: observedAt(task, seen.State, context.now),
+    Status: { ...previous, ...observed, ...(Err === undefined ? {} : { Err }), Timestamp: timestampOf(context.now) },
+    Internal: observedAt(task, observed.State, context.now),
   };
 }
 
-/** Asks for the end of a task, as one transaction; none when it is asked for already. */
+/**
+ * Returns a transaction that requests the shutdown or removal of a task, or no transaction if that has already been
+ * requested.
+ */
 export function stopTask(task: Task, state: 'shutdown' | 'remove'): readonly Transaction[] {
-  const stopped = desire(task, state);
+  const stopped = withDesiredState(task, state);
   return stopped === task ? [] : [replaceTask(task, stopped)];
 }
 
-let last: { readonly at: Instant; readonly text: Timestamp } = { at: 0, text: timestamp(0) };
+let cachedTimestamp: { readonly at: Instant; readonly text: Timestamp } = { at: 0, text: timestamp(0) };
 
-/** The timestamp of store time; made once for all that one act writes. */
+/**
+ * Formats a store time as a timestamp. The last result is cached, because all writes of one reconcile pass use the same
+ * time.
+ */
 export function timestampOf(at: Instant): Timestamp {
-  if (last.at !== at) last = { at, text: timestamp(at) };
-  return last.text;
+  if (cachedTimestamp.at !== at) cachedTimestamp = { at, text: timestamp(at) };
+  return cachedTimestamp.text;
 }

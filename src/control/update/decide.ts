@@ -2,70 +2,83 @@ import type { Instant } from '../../base/index.ts';
 import type { Service } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
-import { isDirty, isLive, parseSlotKey, tasksOfPlace } from '../tasks/index.ts';
-import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled } from '../runtime/worklist.ts';
-import { bearsAll, isNoted, reactTo, reactToLate, takeFailures } from './failure.ts';
-import type { Pace } from './progress.ts';
+import { type Decision, earliest, MAX_CHANGES_PER_PASS, settled } from '../runtime/worklist.ts';
+import { isDirty, isLive, parseSlotKey, tasksInSlot } from '../tasks/index.ts';
+import {
+  collectFailures,
+  handleFailures,
+  handleOverdueTasks,
+  isFailureRecorded,
+  toleratesAllFailures,
+} from './failure.ts';
+import type { UpdateProgress } from './progress.ts';
 import { finishSlot, replaceSlot, rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
-import { begin, complete, isRolling, isTakenUp, skip } from './status.ts';
-
-/** Added to a delay that is longer than the monitor period, ms, as Swarm: the last task is watched a little longer than the delay. */
-const WATCH_BEYOND_DELAY_MS = 1_000;
+import { completeRollout, isRolling, isSpecProcessed, skipRollout, startRollout } from './status.ts';
 
 /**
- * The next step of a service's roll-out: react to failures, finish hand-overs, replace as many slots as the parallelism leaves
- * room for, and complete it when the last new task was watched for the monitor period.
+ * If the update delay is at least as long as the monitor period, the last task is monitored for the delay plus this
+ * many milliseconds, as in Docker Swarm.
+ */
+const MONITOR_MARGIN_MS = 1_000;
+
+/**
+ * Decides the next step of a rolling update. It handles failures, resolves slots with overlapping tasks, and replaces
+ * as many slots as the parallelism allows. The update completes after the last new task has been monitored for the
+ * monitor period.
  */
 export function decideUpdate(view: View, service: Service, rollout: Rollout, context: LoopContext): Decision {
-  const reaction = isRolling(service) ? reactTo(service, takeFailures(view, service, rollout), context) : undefined;
+  const failureResponse = isRolling(service)
+    ? handleFailures(service, collectFailures(view, service, rollout), context)
+    : undefined;
   rollout.refresh(view, service, context.committed ?? view);
-  if (reaction !== undefined) return { transactions: [reaction], more: true };
-  const dirty = rollout.waiting.size + rollout.handovers.size;
-  const begun = isRolling(service) && isTakenUp(service);
-  const isOver = !isRolling(service) && isTakenUp(service) && service.UpdateStatus !== undefined;
-  if (isOver && rollout.waiting.size === 0) return { transactions: finishSlots(view, service, rollout) };
-  if (!begun && dirty > 0) {
+  if (failureResponse !== undefined) return { transactions: [failureResponse], more: true };
+  const dirty = rollout.waiting.size + rollout.overlapping.size;
+  const hasStarted = isRolling(service) && isSpecProcessed(service);
+  const hasEnded = !isRolling(service) && isSpecProcessed(service) && service.UpdateStatus !== undefined;
+  if (hasEnded && rollout.waiting.size === 0) return { transactions: finishSlots(view, service, rollout) };
+  if (!hasStarted && dirty > 0) {
     const slots = [...finishSlots(view, service, rollout), ...replaceSlots(view, service, rollout, dirty, context)];
-    return { transactions: [begin(service, dirty, context), ...slots] };
+    return { transactions: [startRollout(service, dirty, context), ...slots] };
   }
   if (!isRolling(service))
-    return rollout.behind.size > 0 && !isTakenUp(service) ? { transactions: [skip(service)] } : settled;
-  const { pace } = rollout;
-  const late = reactToLate(
+    return rollout.outdated.size > 0 && !isSpecProcessed(service) ? { transactions: [skipRollout(service)] } : settled;
+  const { progress } = rollout;
+  const deadlineResponse = handleOverdueTasks(
     service,
-    pace.late(context.now, (task) => isNoted(service, task)),
+    progress.overdueTasks(context.now, (task) => isFailureRecorded(service, task)),
     context,
   );
-  if (late !== undefined) return { transactions: [late], more: true };
-  const delayed = pace.release(context.now);
+  if (deadlineResponse !== undefined) return { transactions: [deadlineResponse], more: true };
+  const nextReleaseAt = progress.release(context.now);
   const slots = service.Internal.Rollout?.Slots ?? dirty;
   const transactions = [
     ...finishSlots(view, service, rollout),
     ...replaceSlots(view, service, rollout, slots, context),
   ];
-  const open = rollout.waiting.size + (bearsAll(service) ? 0 : rollout.unwatched.size);
-  if (transactions.length > 0 || open > 0) return { transactions, again: earliest(delayed, pace.nextDue) };
-  const completeAt = endOfWatch(service, pace);
+  const unfinished = rollout.waiting.size + (toleratesAllFailures(service) ? 0 : rollout.unmonitored.size);
+  if (transactions.length > 0 || unfinished > 0)
+    return { transactions, recheckAt: earliest(nextReleaseAt, progress.nextDeadline) };
+  const completeAt = monitorEndTime(service, progress);
   if (completeAt === undefined || context.now < completeAt)
-    return { transactions, again: earliest(delayed, completeAt, pace.nextDue) };
-  return { transactions: [complete(service, context)] };
+    return { transactions, recheckAt: earliest(nextReleaseAt, completeAt, progress.nextDeadline) };
+  return { transactions: [completeRollout(service, context)] };
 }
 
 /**
- * What a roll-out that is paused still does: it ends the hand-overs that it began. A new task that came to run after all takes its
- * slot over; otherwise both would be restarted for ever.
+ * Resolves slots with overlapping tasks while an update is paused. A new task that eventually runs takes over its slot.
+ * Otherwise both tasks would be restarted indefinitely.
  */
-export function finishHandovers(view: View, service: Service, rollout: Rollout, committed: View): Decision {
+export function resolveOverlaps(view: View, service: Service, rollout: Rollout, committed: View): Decision {
   rollout.refresh(view, service, committed);
   return { transactions: finishSlots(view, service, rollout) };
 }
 
 function finishSlots(view: View, service: Service, rollout: Rollout): Transaction[] {
   const transactions: Transaction[] = [];
-  for (const key of rollout.takeNews()) {
-    const { place } = parseSlotKey(key);
-    const live = tasksOfPlace(view, service.ID, place).filter(isLive);
+  for (const key of rollout.takeChangedOverlaps()) {
+    const { slotRef } = parseSlotKey(key);
+    const live = tasksInSlot(view, service.ID, slotRef).filter(isLive);
     transactions.push(...finishSlot(service, live, (task) => !isDirty(view, service, task)));
   }
   return transactions;
@@ -83,24 +96,25 @@ function replaceSlots(
   const transactions: Transaction[] = [];
   let changes = 0;
   for (const key of rollout.waiting) {
-    if (rollout.pace.active >= allowed || changes >= MAX_CHANGES_PER_ACT) break;
-    const { place } = parseSlotKey(key);
-    const tasks = tasksOfPlace(view, service.ID, place);
-    const transaction = replaceSlot(view, { service, place, tasks, order }, context);
+    if (rollout.progress.active >= allowed || changes >= MAX_CHANGES_PER_PASS) break;
+    const { slotRef } = parseSlotKey(key);
+    const tasks = tasksInSlot(view, service.ID, slotRef);
+    const transaction = replaceSlot(view, { service, slotRef, tasks, order }, context);
     transactions.push(transaction);
     changes += transaction.changes.length;
-    // Its new task is seen in the next act, and the slot read again; until then it takes its share of the parallelism.
-    rollout.pace.begin(key);
-    rollout.touch(key);
+    // The next reconcile pass sees the new task and reads the slot again. Until then, the slot counts against the
+    // parallelism.
+    rollout.progress.activate(key);
+    rollout.markDirty(key);
   }
   return transactions;
 }
 
-/** When the roll-out is over: `undefined` while a new task has not run yet. */
-function endOfWatch(service: Service, { isTrying, lastReachedAt }: Pace): Instant | undefined {
-  if (isTrying) return undefined;
+/** Returns the time at which the update can complete, or `undefined` while a new task has not started yet. */
+function monitorEndTime(service: Service, { hasStartingTasks, lastSettledAt }: UpdateProgress): Instant | undefined {
+  if (hasStartingTasks) return undefined;
   const { delayMs, monitorMs, failureAction } = rolloutPolicy(service);
-  if (lastReachedAt === undefined) return Number.NEGATIVE_INFINITY;
-  if (failureAction === 'continue') return lastReachedAt;
-  return lastReachedAt + (delayMs >= monitorMs ? delayMs + WATCH_BEYOND_DELAY_MS : monitorMs);
+  if (lastSettledAt === undefined) return Number.NEGATIVE_INFINITY;
+  if (failureAction === 'continue') return lastSettledAt;
+  return lastSettledAt + (delayMs >= monitorMs ? delayMs + MONITOR_MARGIN_MS : monitorMs);
 }

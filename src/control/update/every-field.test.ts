@@ -2,45 +2,48 @@ import { describe, expect, test } from 'vitest';
 import { World } from '../../../test/support/control/world.ts';
 import { acceptServiceSpec, type ServiceSpec, serviceSpecSchema } from '../../model/index.ts';
 
-/** What a schema says of a field, as its builders write it. */
-interface Facts {
+/** The JSON Schema of a field, as the schema builders produce it. */
+interface FieldSchema {
   readonly type: string;
   readonly goType?: string;
   readonly examples?: readonly string[];
-  readonly items?: Facts;
-  readonly additionalProperties?: Facts;
-  readonly properties?: Readonly<Record<string, Facts>>;
+  readonly items?: FieldSchema;
+  readonly additionalProperties?: FieldSchema;
+  readonly properties?: Readonly<Record<string, FieldSchema>>;
 }
 
 type Path = readonly string[];
 
-/** Every field that holds a value, below the structs and lists of structs that hold it. */
-function leaves(facts: Facts, path: Path = []): ReadonlyArray<readonly [path: Path, facts: Facts]> {
-  const inner = facts.properties ?? facts.items?.properties;
+/** Returns all leaf fields, descending into structs and lists of structs. */
+function leaves(
+  fieldSchema: FieldSchema,
+  path: Path = [],
+): ReadonlyArray<readonly [path: Path, fieldSchema: FieldSchema]> {
+  const inner = fieldSchema.properties ?? fieldSchema.items?.properties;
   const fields = Object.entries(inner ?? {});
-  if (fields.length === 0) return [[path, facts]];
+  if (fields.length === 0) return [[path, fieldSchema]];
   return fields.flatMap(([name, field]) => leaves(field, [...path, name]));
 }
 
-/** A value that the base does not have there. */
-function sample(facts: Facts): unknown {
-  if (facts.properties !== undefined) return {};
-  if (facts.items !== undefined) return [sample(facts.items)];
-  if (facts.additionalProperties !== undefined) return { added: sample(facts.additionalProperties) };
-  if (facts.type === 'boolean') return true;
-  if (facts.type === 'number') return 0.5;
-  if (facts.type === 'integer') return 7;
-  return facts.goType === '[]uint8' ? 'aGVsbG8=' : (facts.examples?.at(-1) ?? 'node.role==worker');
+/** Returns a value that differs from the one in the base spec. */
+function sample(fieldSchema: FieldSchema): unknown {
+  if (fieldSchema.properties !== undefined) return {};
+  if (fieldSchema.items !== undefined) return [sample(fieldSchema.items)];
+  if (fieldSchema.additionalProperties !== undefined) return { added: sample(fieldSchema.additionalProperties) };
+  if (fieldSchema.type === 'boolean') return true;
+  if (fieldSchema.type === 'number') return 0.5;
+  if (fieldSchema.type === 'integer') return 7;
+  return fieldSchema.goType === '[]uint8' ? 'aGVsbG8=' : (fieldSchema.examples?.at(-1) ?? 'node.role==worker');
 }
 
-/** The spec with the field changed; lists of structs get a further member that has only this field. */
-function changed(spec: unknown, facts: Facts, [name, ...rest]: Path, leaf: Facts): unknown {
+/** Returns the spec with one field changed. A list of structs gets an additional element that has only this field. */
+function withChangedField(spec: unknown, fieldSchema: FieldSchema, [name, ...rest]: Path, leaf: FieldSchema): unknown {
   if (name === undefined) return sample(leaf);
-  if (facts.items !== undefined)
-    return [...((spec as unknown[] | undefined) ?? []), changed({}, facts.items, [name, ...rest], leaf)];
-  const field = facts.properties?.[name] as Facts;
+  if (fieldSchema.items !== undefined)
+    return [...((spec as unknown[] | undefined) ?? []), withChangedField({}, fieldSchema.items, [name, ...rest], leaf)];
+  const field = fieldSchema.properties?.[name] as FieldSchema;
   const fields = (spec ?? {}) as Record<string, unknown>;
-  return { ...fields, [name]: changed(fields[name], field, rest, leaf) };
+  return { ...fields, [name]: withChangedField(fields[name], field, rest, leaf) };
 }
 
 const base: ServiceSpec = {
@@ -51,7 +54,10 @@ const base: ServiceSpec = {
   UpdateConfig: { Parallelism: 1 },
 };
 
-/** What becomes of the tasks of a service of `before` whose spec becomes `after`: are they replaced, and is a roll-out seen? */
+/**
+ * Updates a service from `before` to `after`, and reports whether tasks were replaced and whether a rolling update
+ * started.
+ */
 function outcome(before: ServiceSpec, after: ServiceSpec) {
   const world = new World();
   world.addNodes(2);
@@ -70,46 +76,54 @@ function outcome(before: ServiceSpec, after: ServiceSpec) {
 const replaces = { isReplaced: true, isRolledOut: true };
 const keeps = { isReplaced: false, isRolledOut: false };
 
-/** The fields whose change restarts nothing (behaviour reference 5.2); every other one is of what tasks are made from. */
-const harmless = [
+/**
+ * The fields that Docker Swarm can change without restarting tasks. All other fields are part of the task definition.
+ */
+const nonRestartingFields = [
   'Name',
   'Labels',
   'Mode',
   'UpdateConfig',
   'RollbackConfig',
-  // As long as the node that a task is on meets the constraints.
+  // This holds only while the task's node meets the constraints.
   'TaskTemplate.Placement',
 ];
 
-const schema = serviceSpecSchema as unknown as Facts;
-/** A service never changes its mode: the API refuses that. */
+const schema = serviceSpecSchema as unknown as FieldSchema;
+/** The API rejects a change of service mode. */
 const otherModes = ['Mode.ReplicatedJob', 'Mode.GlobalJob'];
-const all = leaves(schema).filter(([path]) => !otherModes.some((mode) => path.join('.').startsWith(mode)));
-const isHarmless = (path: string) => harmless.some((field) => path === field || path.startsWith(`${field}.`));
+const allFields = leaves(schema).filter(([path]) => !otherModes.some((mode) => path.join('.').startsWith(mode)));
+const isNonRestarting = (path: string) =>
+  nonRestartingFields.some((field) => path === field || path.startsWith(`${field}.`));
 
-describe('a changed field of a service', () => {
-  test('is one of all that there are', () => {
-    const paths = all.map(([path]) => path.join('.'));
+describe('changing a service field', () => {
+  test('the test cases cover every field of the spec', () => {
+    const paths = allFields.map(([path]) => path.join('.'));
     expect(new Set(paths).size).toBe(paths.length);
-    for (const field of harmless)
+    for (const field of nonRestartingFields)
       expect(paths.some((path) => path === field || path.startsWith(`${field}.`))).toBe(true);
     expect(paths).toContain('TaskTemplate.ContainerSpec.Mounts.VolumeOptions.DriverConfig.Options');
     expect(paths).toContain('EndpointSpec.Ports.PublishedPort');
   });
 
-  test.each(all.map(([path, facts]) => [path.join('.'), path, facts] as const))('%s', (name, path, facts) => {
-    // The checks of the API would refuse many a sample; what the loops make of it is the same.
-    const after = changed(base, schema, path, facts) as ServiceSpec;
+  test.each(
+    allFields.map(([path, fieldSchema]) => [path.join('.'), path, fieldSchema] as const),
+  )('%s', (name, path, fieldSchema) => {
+    // API validation would reject many of the samples, but the control loops treat them the same way.
+    const after = withChangedField(base, schema, path, fieldSchema) as ServiceSpec;
     expect(after).not.toEqual(base);
-    expect(outcome(base, after)).toEqual(isHarmless(name) ? keeps : replaces);
+    expect(outcome(base, after)).toEqual(isNonRestarting(name) ? keeps : replaces);
   });
 });
 
-const withContainer = (more: object): ServiceSpec => ({
+const withContainer = (overrides: object): ServiceSpec => ({
   ...base,
-  TaskTemplate: { ...base.TaskTemplate, ContainerSpec: { ...base.TaskTemplate?.ContainerSpec, ...more } },
+  TaskTemplate: { ...base.TaskTemplate, ContainerSpec: { ...base.TaskTemplate?.ContainerSpec, ...overrides } },
 });
-const withTask = (more: object): ServiceSpec => ({ ...base, TaskTemplate: { ...base.TaskTemplate, ...more } });
+const withTask = (overrides: object): ServiceSpec => ({
+  ...base,
+  TaskTemplate: { ...base.TaskTemplate, ...overrides },
+});
 
 const orders: ReadonlyArray<readonly [string, ServiceSpec, ServiceSpec, typeof keeps]> = [
   ['environment', base, withContainer({ Env: ['B=2', 'A=1'] }), replaces],
@@ -119,8 +133,8 @@ const orders: ReadonlyArray<readonly [string, ServiceSpec, ServiceSpec, typeof k
     withContainer({ CapabilityAdd: ['CAP_KILL', 'CAP_CHOWN'] }),
     replaces,
   ],
-  ['labels of containers', base, withContainer({ Labels: { y: '2', x: '1' } }), keeps],
-  ['labels of the service', { ...base, Labels: { a: '', b: '' } }, { ...base, Labels: { b: '', a: '' } }, keeps],
+  ['container labels', base, withContainer({ Labels: { y: '2', x: '1' } }), keeps],
+  ['service labels', { ...base, Labels: { a: '', b: '' } }, { ...base, Labels: { b: '', a: '' } }, keeps],
   [
     'constraints',
     withTask({ Placement: { Constraints: ['node.role==worker', 'node.id!=x1'] } }),
@@ -129,22 +143,22 @@ const orders: ReadonlyArray<readonly [string, ServiceSpec, ServiceSpec, typeof k
   ],
 ];
 
-test.each(orders)('another order of %s', (_what, before, after, expected) => {
+test.each(orders)('reordering %s replaces tasks only if the order is significant', (_what, before, after, expected) => {
   expect(outcome(acceptServiceSpec(before, 51), acceptServiceSpec(after, 51))).toEqual(expected);
 });
 
-test('without its constraints a service keeps its tasks', () => {
+test('removing the constraints of a service keeps its tasks', () => {
   const before = withTask({ Placement: { Constraints: ['node.role==worker'] } });
   expect(outcome(before, base)).toEqual(keeps);
 });
 
 test.each([
-  ['lists that are empty', withContainer({ Args: [], Mounts: [] })],
-  ['texts that are empty', withContainer({ Dir: '', User: '' })],
-  ['blocks that are empty', withTask({ Networks: [], Resources: { Limits: {} } })],
-])('%s are as good as none: a client that writes them restarts nothing', (_what, after) => {
+  ['empty lists', withContainer({ Args: [], Mounts: [] })],
+  ['empty strings', withContainer({ Dir: '', User: '' })],
+  ['empty structs', withTask({ Networks: [], Resources: { Limits: {} } })],
+])('adding %s replaces tasks only if Docker Swarm would', (_what, after) => {
   expect(outcome(acceptServiceSpec(base, 51), acceptServiceSpec(after, 51))).toEqual(
-    // A block that is there and holds nothing is a pointer that is set, in Swarm too.
+    // An empty struct is a non-nil pointer in Docker Swarm, so it counts as a change.
     after.TaskTemplate?.Resources === undefined ? keeps : replaces,
   );
 });

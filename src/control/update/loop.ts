@@ -3,104 +3,109 @@ import type { Changed, View } from '../../store/index.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
+import { budgetShare, type Decision, settled, Worklist } from '../runtime/worklist.ts';
 import {
+  desiredStateChanged,
   isGlobal,
   isLarge,
-  isOrderLost,
   isReplicated,
+  isShutdownReverted,
   placementChanged,
   ServiceSurvey,
   slotKey,
   slotKeyOf,
-  wishChanged,
 } from '../tasks/index.ts';
-import { type Decision, settled, shareOfWork, Worklist } from '../runtime/worklist.ts';
-import { decideUpdate, finishHandovers } from './decide.ts';
-import { endedIn } from './failure.ts';
+import { decideUpdate, resolveOverlaps } from './decide.ts';
+import { terminatedTaskIn } from './failure.ts';
 import { Rollout } from './rollout.ts';
 import { isPaused, isRolling } from './status.ts';
 
 /**
- * Rolls new specs out over the slots of services (Swarm's updater). It reads all tasks of a service when what they are made of changed,
- * and once a leadership; then only slots whose tasks changed, and only of services that roll.
+ * Creates the control loop for rolling updates, which corresponds to SwarmKit's updater.
+ *
+ * The loop reads all tasks of a service after a spec change and once after a leader election. After that, it reads only
+ * the slots whose tasks changed, and only for services that are being updated.
  */
 export function updateLoop(): Loop {
   const services = new Worklist<ServiceId>('update');
   const rollouts = new Map<ServiceId, Rollout>();
-  /** Large services whose tasks are all of their spec, by its `SpecVersion`: a change of replicas or labels leaves them so. */
-  const settledAt = new Map<ServiceId, number>();
-  /** As long as a leadership begins. */
+  /**
+   * The `SpecVersion` of each large service whose tasks are all up to date. Changing replicas or labels does not
+   * invalidate an entry.
+   */
+  const upToDateVersions = new Map<ServiceId, number>();
+  /** Set only during the initial scan after a leader election. */
   let survey: ServiceSurvey | undefined;
 
   const markChanged = (changed: Changed) => {
     if (changed.table === 'service') {
       const id = changed.id as ServiceId;
-      if (rollouts.has(id) || wishChanged(changed.before, changed.after)) services.mark(id);
+      if (rollouts.has(id) || desiredStateChanged(changed.before, changed.after)) services.mark(id);
     }
     if (changed.table === 'node' && placementChanged(changed.before, changed.after)) markNode(changed.id as NodeId);
     if (changed.table !== 'task') return;
     const task = changed.after ?? changed.before;
-    if (task !== undefined) survey?.doubt(task.ServiceID);
+    if (task !== undefined) survey?.invalidate(task.ServiceID);
     const rollout = task === undefined ? undefined : rollouts.get(task.ServiceID);
-    if (isOrderLost(changed.before, changed.after)) {
-      settledAt.delete(changed.after.ServiceID);
+    if (isShutdownReverted(changed.before, changed.after)) {
+      upToDateVersions.delete(changed.after.ServiceID);
       services.mark(changed.after.ServiceID);
     }
     if (task === undefined || rollout === undefined) return;
-    rollout.touch(slotKeyOf(task));
-    const end = endedIn(changed);
-    if (end !== undefined) rollout.ended.push(end);
+    rollout.markDirty(slotKeyOf(task));
+    const terminated = terminatedTaskIn(changed);
+    if (terminated !== undefined) rollout.terminated.push(terminated);
     services.mark(task.ServiceID);
   };
 
-  /** A node that is paused or comes back decides whether its slots take part. */
+  /** The state and availability of a node determine whether its slots take part in updates of global services. */
   const markNode = (nodeId: NodeId) => {
     for (const [id, rollout] of rollouts) {
       if (!rollout.isGlobal) continue;
-      rollout.touch(slotKey(id, { kind: 'node', nodeId }));
+      rollout.markDirty(slotKey(id, { kind: 'node', nodeId }));
       services.mark(id);
     }
   };
 
   const decide = (view: View, id: ServiceId, context: LoopContext): Decision => {
     const service = view.get('service', id);
-    const known = rollouts.get(id);
-    const settledSpec = settledAt.get(id);
-    // Should deciding fail half-way, all is read anew.
+    const cached = rollouts.get(id);
+    const upToDateVersion = upToDateVersions.get(id);
+    // Drop the cached state first, so that everything is read again if this function throws.
     rollouts.delete(id);
-    settledAt.delete(id);
+    upToDateVersions.delete(id);
     if (service === undefined || !(isReplicated(service) || isGlobal(service))) return settled;
-    if (service.UpdateStatus === undefined && settledSpec === service.Internal.SpecVersion) {
-      settledAt.set(id, settledSpec);
+    if (service.UpdateStatus === undefined && upToDateVersion === service.Internal.SpecVersion) {
+      upToDateVersions.set(id, upToDateVersion);
       return settled;
     }
-    const isKnown = known?.version === service.Version.Index;
-    const rollout = isKnown ? known : Rollout.begin(view, service, isGlobal(service));
-    const before = isKnown ? rollout.tasks : 0;
-    rollout.readOn(view, service, shareOfWork(context));
-    const walked = rollout.tasks - before;
-    if (!rollout.isRead) {
+    const isCacheValid = cached?.version === service.Version.Index;
+    const rollout = isCacheValid ? cached : Rollout.create(view, service, isGlobal(service));
+    const before = isCacheValid ? rollout.scannedTasks : 0;
+    rollout.continueScan(view, service, budgetShare(context));
+    const scanned = rollout.scannedTasks - before;
+    if (!rollout.isScanned) {
       rollouts.set(id, rollout);
-      return { transactions: [], more: true, walked };
+      return { transactions: [], more: true, scanned };
     }
     const decision = isPaused(service)
-      ? finishHandovers(view, service, rollout, context.committed ?? view)
+      ? resolveOverlaps(view, service, rollout, context.committed ?? view)
       : decideUpdate(view, service, rollout, context);
-    const goesOn =
-      rollout.handovers.size > 0 || (!isPaused(service) && (isRolling(service) || decision.transactions.length > 0));
-    if (goesOn) rollouts.set(id, rollout);
-    else if (isLarge(service) && rollout.isSettled) settledAt.set(id, service.Internal.SpecVersion);
-    return { ...decision, walked };
+    const isInProgress =
+      rollout.overlapping.size > 0 || (!isPaused(service) && (isRolling(service) || decision.transactions.length > 0));
+    if (isInProgress) rollouts.set(id, rollout);
+    else if (isLarge(service) && rollout.isSettled) upToDateVersions.set(id, service.Internal.SpecVersion);
+    return { ...decision, scanned };
   };
 
-  function* begin(view: View) {
-    const found = new ServiceSurvey();
-    survey = found;
-    yield* eachInSteps(view.list('task'), (task) => found.note(task));
+  function* initialScan(view: View) {
+    const newSurvey = new ServiceSurvey();
+    survey = newSurvey;
+    yield* eachInSteps(view.list('task'), (task) => newSurvey.record(task));
     yield* eachInSteps(view.list('service'), (service) => {
-      const mayRoll = !isReplicated(service) || isRolling(service) || isPaused(service);
-      if (mayRoll || !found.isAtRest(service)) services.mark(service.ID);
-      else if (isLarge(service)) settledAt.set(service.ID, service.Internal.SpecVersion);
+      const mayNeedUpdate = !isReplicated(service) || isRolling(service) || isPaused(service);
+      if (mayNeedUpdate || !newSurvey.isConverged(service)) services.mark(service.ID);
+      else if (isLarge(service)) upToDateVersions.set(service.ID, service.Internal.SpecVersion);
     });
     survey = undefined;
   }
@@ -110,9 +115,9 @@ export function updateLoop(): Loop {
     keys: services,
     start(view) {
       rollouts.clear();
-      settledAt.clear();
+      upToDateVersions.clear();
       survey = undefined;
-      return begin(view);
+      return initialScan(view);
     },
     mark: markChanged,
     decide,

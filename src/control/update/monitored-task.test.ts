@@ -3,10 +3,10 @@ import { seconds, toImageWith, web } from '../../../test/support/control/specs.t
 import { World } from '../../../test/support/control/world.ts';
 import type { NodeId, ServiceId } from '../../model/index.ts';
 
-function running(replicas: number, more = {}) {
+function runningService(replicas: number, overrides = {}) {
   const world = new World();
   world.addNodes(3);
-  const { ID } = world.createService(web(replicas, more));
+  const { ID } = world.createService(web(replicas, overrides));
   world.run(10);
   return { world, ID };
 }
@@ -16,14 +16,14 @@ const stateOf = (world: World, id: ServiceId) => world.service(id).UpdateStatus?
 test.each([
   [2, 'rollback_completed'],
   [48, 'completed'],
-])('a new leader judges a task that crashed after %d s by how long it ran: %s', (ranFor, state) => {
-  const { world, ID } = running(4);
+])('a new leader uses the run time of a task that crashed after %d s to decide the outcome: %s', (ranFor, state) => {
+  const { world, ID } = runningService(4);
   world.updateService(
     ID,
     toImageWith('web:2', { Parallelism: 1, Delay: seconds(60), Monitor: seconds(5), FailureAction: 'rollback' }),
   );
   world.run(2 + ranFor);
-  world.agents.end(world.placed(ID), 1);
+  world.agents.exit(world.assignedTask(ID), 1);
   world.changeLeader();
   world.run(30);
   world.changeLeader();
@@ -34,7 +34,7 @@ test.each([
 const losses: Readonly<Record<string, (world: World, node: NodeId) => void>> = {
   lost: (world, node) => world.loseNode(node),
   drained: (world, node) => world.setAvailability(node, 'drain'),
-  'drained under another leader': (world, node) => {
+  'drained across a leader change': (world, node) => {
     world.setAvailability(node, 'drain');
     world.run(1.5);
     world.changeLeader();
@@ -43,24 +43,24 @@ const losses: Readonly<Record<string, (world: World, node: NodeId) => void>> = {
 
 test.each(
   Object.entries(losses).flatMap(([how, lose]) => [5, 1].map((limit) => [how, limit, lose] as const)),
-)('a new task whose node is %s before it runs is judged by its replacement, with a history of %i', (_how, limit, lose) => {
-  const { world, ID } = running(1);
+)('monitors the replacement of a new task whose node is %s before it runs, with a history limit of %i', (_how, limit, lose) => {
+  const { world, ID } = runningService(1);
   world.changeSettings({ Orchestration: { TaskHistoryRetentionLimit: limit } });
-  world.agents.behave('bad', { missing: true, prepareMs: 20_000 });
+  world.agents.setBehavior('bad', { missing: true, prepareMs: 20_000 });
   world.updateService(ID, toImageWith('bad', { Parallelism: 1, FailureAction: 'rollback' }));
   world.run(2);
-  lose(world, world.placed(ID).NodeID);
+  lose(world, world.assignedTask(ID).NodeID);
   world.run(600);
   expect([stateOf(world, ID), world.running(ID).length]).toEqual(['rollback_completed', 1]);
 });
 
-test('history that a roll-out needed goes when it is over', () => {
-  const { world, ID } = running(1);
+test('reaps the task history that an update needed once the update completes', () => {
+  const { world, ID } = runningService(1);
   world.changeSettings({ Orchestration: { TaskHistoryRetentionLimit: 1 } });
-  world.agents.behave('slow', { prepareMs: 20_000 });
+  world.agents.setBehavior('slow', { prepareMs: 20_000 });
   world.updateService(ID, toImageWith('slow', { Parallelism: 1, Monitor: seconds(30) }));
   world.run(2);
-  world.setAvailability(world.placed(ID).NodeID, 'drain');
+  world.setAvailability(world.assignedTask(ID).NodeID, 'drain');
   world.run(40);
   expect([stateOf(world, ID), world.tasks(ID).length]).toEqual(['updating', 2]);
   world.run(60);
@@ -68,14 +68,14 @@ test('history that a roll-out needed goes when it is over', () => {
 });
 
 // Found by the simulator, seed 1174.
-test('a new task is watched for the monitor period also while it is about to leave its node', () => {
+test('monitors a new task for the full monitor period even while it is migrating off its node', () => {
   const world = new World();
   const { ID: node } = world.addNode();
   const { ID } = world.createService(web(1));
   world.run(10);
   world.updateService(ID, toImageWith('web:2', { Order: 'start-first', Monitor: seconds(30) }));
   world.run(5);
-  world.changeNode(node, (known) => ({ ...known, Spec: { ...known.Spec, Availability: 'drain' } }));
+  world.changeNode(node, (current) => ({ ...current, Spec: { ...current.Spec, Availability: 'drain' } }));
   world.changeLeader();
   world.run(5);
   expect(stateOf(world, ID)).toBe('updating');
@@ -83,10 +83,10 @@ test('a new task is watched for the monitor period also while it is about to lea
   expect(stateOf(world, ID)).toBe('completed');
 });
 
-test('a slot is tried once, however short its history', () => {
-  const { world, ID } = running(1, { TaskTemplate: { RestartPolicy: { Condition: 'none' } } });
+test('tries a slot only once, regardless of the task history limit', () => {
+  const { world, ID } = runningService(1, { TaskTemplate: { RestartPolicy: { Condition: 'none' } } });
   world.changeSettings({ Orchestration: { TaskHistoryRetentionLimit: 1 } });
-  world.agents.behave('bad', { missing: true });
+  world.agents.setBehavior('bad', { missing: true });
   world.transcript();
   world.updateService(ID, toImageWith('bad', { Parallelism: 1, Order: 'start-first', FailureAction: 'continue' }));
   world.run(60);

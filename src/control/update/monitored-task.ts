@@ -1,16 +1,20 @@
 import type { Instant } from '../../base/index.ts';
 import { isTerminal, runningSince, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isLive, isYounger } from '../tasks/index.ts';
+import { isLive, isNewer } from '../tasks/index.ts';
 
 /**
- * The task by which a slot's new spec is judged: the one that the roll-out made, or, where that was given up before it ran and so says nothing,
- * what came in its stead. `slot` are the tasks of the new spec there. An order to give one up counts once it is `committed`: it is dropped when
- * the node is back in that moment.
+ * Returns the task whose outcome decides whether the new spec works in a slot.
+ *
+ * This is normally the task that the update created. If that task was abandoned before it ran, its replacement is
+ * monitored instead. A task counts as abandoned only once its shutdown is committed, because the shutdown is dropped if
+ * the node comes back first.
+ *
+ * @param slot The slot's tasks that have the new spec.
  */
-export function taskOnTrial(made: Task, slot: readonly Task[], committed: View): Task {
-  let task = made;
-  while (isGivenUp(task) && isGivenUp(committed.get('task', task.ID) ?? task)) {
+export function monitoredTask(updateTask: Task, slot: readonly Task[], committed: View): Task {
+  let task = updateTask;
+  while (isAbandoned(task) && isAbandoned(committed.get('task', task.ID) ?? task)) {
     const next = oldestAfter(task, slot);
     if (next === undefined) break;
     task = next;
@@ -18,14 +22,17 @@ export function taskOnTrial(made: Task, slot: readonly Task[], committed: View):
   return task;
 }
 
-/** Since when it counts as having run, or failed to. One that was given up and that the restart policy lets none follow is done with. */
-export function reachedBy(task: Task, committed: View): Instant | undefined {
-  const isOver = isTerminal(task.Status.State) || (!isLive(task) && !isLive(committed.get('task', task.ID) ?? task));
-  return runningSince(task) ?? (isOver ? task.Internal.AppliedAt : undefined);
+/**
+ * Returns the time at which the task started running or failed to. An abandoned task that the restart policy does not
+ * replace also counts as settled.
+ */
+export function settledTime(task: Task, committed: View): Instant | undefined {
+  const hasEnded = isTerminal(task.Status.State) || (!isLive(task) && !isLive(committed.get('task', task.ID) ?? task));
+  return runningSince(task) ?? (hasEnded ? task.Internal.AppliedAt : undefined);
 }
 
-/** Told to stop before it ran, and not come to an end of its own. */
-function isGivenUp(task: Task): boolean {
+/** Reports whether a task was shut down before it ran and did not terminate on its own. */
+function isAbandoned(task: Task): boolean {
   const { State } = task.Status;
   return !isLive(task) && runningSince(task) === undefined && (State === 'shutdown' || !isTerminal(State));
 }
@@ -33,6 +40,6 @@ function isGivenUp(task: Task): boolean {
 function oldestAfter(task: Task, slot: readonly Task[]): Task | undefined {
   let oldest: Task | undefined;
   for (const other of slot)
-    if (isYounger(other, task) && (oldest === undefined || isYounger(oldest, other))) oldest = other;
+    if (isNewer(other, task) && (oldest === undefined || isNewer(oldest, other))) oldest = other;
   return oldest;
 }

@@ -1,122 +1,135 @@
 import type { Instant } from '../../base/index.ts';
-import { instantOf, type Task, type TaskId } from '../../model/index.ts';
+import { parseInstant, type Task, type TaskId } from '../../model/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
 import type { SlotKey } from '../tasks/index.ts';
 
-/** The task that a roll-out made in a slot, and since when it counts as having run (or failed to). */
-interface Made {
+/** The task that the update created in a slot. `settledAt` is the time at which it started running or failed to. */
+interface TrackedTask {
   readonly taskId: TaskId;
-  readonly madeAt: Instant;
-  readonly reachedAt: Instant | undefined;
+  readonly createdAt: Instant;
+  readonly settledAt: Instant | undefined;
 }
 
 /**
- * The new tasks of a roll-out: how many are under way, when the next may follow, which are late. What is asked at every step costs what
- * changed since the one before, however many slots are under way.
+ * Tracks the new tasks of a rolling update: how many are in flight, when the next slot may start, and which tasks are
+ * overdue.
+ *
+ * The cost of each query is proportional to what changed since the previous one, not to the number of slots in flight.
  */
-export class Pace {
-  /** When the last new task was seen running, or ended. */
-  lastReachedAt: Instant | undefined;
+export class UpdateProgress {
+  /** The latest time at which a new task started running or terminated. */
+  lastSettledAt: Instant | undefined;
   readonly #delayMs: number;
   readonly #deadlineMs: number;
-  readonly #made = new Map<SlotKey, Made>();
-  /** Slots whose new task has not run yet, or not for the delay between two slots. */
+  readonly #tracked = new Map<SlotKey, TrackedTask>();
+  /** Slots whose new task has not started yet, or whose update delay has not elapsed. */
   readonly #active = new Set<SlotKey>();
-  /** Those of them whose new task has not run yet. */
-  readonly #trying = new Set<SlotKey>();
-  /** When the delay after the others is over. */
-  readonly #free = new Deadlines<SlotKey>();
-  /** When the new tasks must have come to run. */
-  readonly #due = new Deadlines<SlotKey>();
+  /** Active slots whose new task has not started yet. */
+  readonly #starting = new Set<SlotKey>();
+  /** The time at which the update delay ends, for each active slot whose task has settled. */
+  readonly #releaseTimes = new Deadlines<SlotKey>();
+  /** The time by which each new task must be running. */
+  readonly #deadlines = new Deadlines<SlotKey>();
   readonly #overdue = new Set<SlotKey>();
 
-  /** `delayMs` lies between two slots; `deadlineMs` is how long a new task may take, without end where it is infinite. */
+  /**
+   * @param delayMs The delay between two slots, in milliseconds.
+   * @param deadlineMs How long a new task may take to start, in milliseconds. `Infinity` means no deadline.
+   */
   constructor(delayMs: number, deadlineMs: number) {
     this.#delayMs = delayMs;
     this.#deadlineMs = deadlineMs;
   }
 
-  /** Slots that take their share of the parallelism. */
+  /** The number of slots that count against the parallelism. */
   get active(): number {
     return this.#active.size;
   }
 
-  /** Whether a new task has not run yet. */
-  get isTrying(): boolean {
-    return this.#trying.size > 0;
+  /** True if any new task has not started yet. */
+  get hasStartingTasks(): boolean {
+    return this.#starting.size > 0;
   }
 
-  /** When the next new task will be late. */
-  get nextDue(): Instant | undefined {
-    return this.#due.next();
+  /** The time at which the next new task becomes overdue. */
+  get nextDeadline(): Instant | undefined {
+    return this.#deadlines.next();
   }
 
-  isOf(key: SlotKey, task: TaskId): boolean {
-    return this.#made.get(key)?.taskId === task;
+  isTracking(key: SlotKey, task: TaskId): boolean {
+    return this.#tracked.get(key)?.taskId === task;
   }
 
-  /** Since when the task of a slot counts as having run; `undefined` when it does not, or is not the one that was made there. */
-  reachedAt(key: SlotKey, task: TaskId): Instant | undefined {
-    const made = this.#made.get(key);
-    return made?.taskId === task ? made.reachedAt : undefined;
+  /** Returns when the task settled, or `undefined` if it has not settled or is not the slot's tracked task. */
+  settledAt(key: SlotKey, task: TaskId): Instant | undefined {
+    const tracked = this.#tracked.get(key);
+    return tracked?.taskId === task ? tracked.settledAt : undefined;
   }
 
-  /** A slot gets its new task, which is not seen yet. */
-  begin(key: SlotKey): void {
+  /** Marks a slot as active before its new task is visible in the store. */
+  activate(key: SlotKey): void {
     this.#active.add(key);
-    this.#trying.add(key);
+    this.#starting.add(key);
   }
 
-  /** The slot is to be read again; whether it was active. What is known of its new task stays known. */
-  forget(key: SlotKey): boolean {
-    for (const slots of [this.#trying, this.#free, this.#due, this.#overdue]) slots.delete(key);
+  /**
+   * Clears a slot's state before the slot is read again, but keeps the record of its new task. Returns whether the slot
+   * was active.
+   */
+  reset(key: SlotKey): boolean {
+    for (const slots of [this.#starting, this.#releaseTimes, this.#deadlines, this.#overdue]) slots.delete(key);
     return this.#active.delete(key);
   }
 
-  /** The slot has this new task, which counts as having run since `reached`. */
-  follow(key: SlotKey, task: Task, reached: Instant | undefined, wasActive: boolean): void {
-    const before = this.reachedAt(key, task.ID);
+  /**
+   * Tracks the new task of a slot. `observedSettledAt` is the time at which it started running or failed to, if it has.
+   */
+  track(key: SlotKey, task: Task, observedSettledAt: Instant | undefined, wasActive: boolean): void {
+    const before = this.settledAt(key, task.ID);
     if (before !== undefined && !wasActive) return;
-    const madeAt = instantOf(task.CreatedAt) ?? task.Internal.AppliedAt;
-    const reachedAt = before ?? reached;
-    this.#made.set(key, { taskId: task.ID, madeAt, reachedAt });
+    const createdAt = parseInstant(task.CreatedAt) ?? task.Internal.AppliedAt;
+    const settledAt = before ?? observedSettledAt;
+    this.#tracked.set(key, { taskId: task.ID, createdAt, settledAt });
     this.#active.add(key);
-    if (reachedAt !== undefined) {
-      this.#reach(key, reachedAt);
+    if (settledAt !== undefined) {
+      this.#settle(key, settledAt);
       return;
     }
-    this.#trying.add(key);
-    if (this.#deadlineMs !== Number.POSITIVE_INFINITY) this.#due.set(key, madeAt + this.#deadlineMs);
+    this.#starting.add(key);
+    if (this.#deadlineMs !== Number.POSITIVE_INFINITY) this.#deadlines.set(key, createdAt + this.#deadlineMs);
   }
 
-  /** Makes room for others where the delay is over; when that is so for the next one. */
+  /** Releases the slots whose update delay has elapsed, and returns the time of the next release. */
   release(now: Instant): Instant | undefined {
-    for (const key of this.#free.takeDue(now)) this.#active.delete(key);
-    return this.#free.next();
+    for (const key of this.#releaseTimes.takeDue(now)) this.#active.delete(key);
+    return this.#releaseTimes.next();
   }
 
-  /** The new tasks that did not come to run in time and are not `noted` yet. The slots of the others count as tried since then. */
-  late(now: Instant, isNoted: (task: TaskId) => boolean): readonly TaskId[] {
-    for (const key of this.#due.takeDue(now)) this.#overdue.add(key);
-    const late: TaskId[] = [];
+  /**
+   * Returns the overdue tasks whose failure has not been recorded yet. The other overdue tasks count as settled at
+   * their deadline.
+   */
+  overdueTasks(now: Instant, isRecorded: (task: TaskId) => boolean): readonly TaskId[] {
+    for (const key of this.#deadlines.takeDue(now)) this.#overdue.add(key);
+    const overdue: TaskId[] = [];
     for (const key of this.#overdue) {
-      const made = this.#made.get(key);
-      if (made !== undefined && !isNoted(made.taskId)) {
-        late.push(made.taskId);
+      const tracked = this.#tracked.get(key);
+      if (tracked !== undefined && !isRecorded(tracked.taskId)) {
+        overdue.push(tracked.taskId);
         continue;
       }
       this.#overdue.delete(key);
-      if (made === undefined) continue;
-      const reachedAt = made.madeAt + this.#deadlineMs;
-      this.#made.set(key, { ...made, reachedAt });
-      this.#reach(key, reachedAt);
+      if (tracked === undefined) continue;
+      const settledAt = tracked.createdAt + this.#deadlineMs;
+      this.#tracked.set(key, { ...tracked, settledAt });
+      this.#settle(key, settledAt);
     }
-    return late;
+    return overdue;
   }
 
-  #reach(key: SlotKey, reachedAt: Instant): void {
-    this.lastReachedAt = Math.max(reachedAt, this.lastReachedAt ?? reachedAt);
-    this.#trying.delete(key);
-    this.#free.set(key, reachedAt + this.#delayMs);
+  #settle(key: SlotKey, settledAt: Instant): void {
+    this.lastSettledAt = Math.max(settledAt, this.lastSettledAt ?? settledAt);
+    this.#starting.delete(key);
+    this.#releaseTimes.set(key, settledAt + this.#delayMs);
   }
 }

@@ -4,18 +4,21 @@ import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import {
   createTask,
-  desire,
-  holdForLast,
   isLive,
-  isYounger,
-  type Place,
+  isNewer,
   put,
+  type SlotRef,
   specUnchanged,
+  startDelayForSlot,
   stopTask,
   taskUnchanged,
+  withDesiredState,
 } from '../tasks/index.ts';
 
-/** The settings that the service's roll-out follows now: the roll-back's from its start on, also for the hand-overs that it leaves open. */
+/**
+ * Returns the policy of the service's current update. Once a rollback has started, the rollback policy applies,
+ * including to slots that still have overlapping tasks after it ends.
+ */
 export function rolloutPolicy(service: Service) {
   return service.UpdateStatus?.State.startsWith('rollback_') === true
     ? rollbackPolicy(service.Spec)
@@ -24,73 +27,80 @@ export function rolloutPolicy(service: Service) {
 
 export interface Replacement {
   readonly service: Service;
-  readonly place: Place;
-  /** All tasks of the slot. */
+  readonly slotRef: SlotRef;
+  /** All tasks of the slot, including historical ones. */
   readonly tasks: readonly Task[];
   readonly order: 'stop-first' | 'start-first';
 }
 
 /**
- * Gives a slot a task of the current spec. Stop-first: the old ones are told to stop in the same transaction and the new one waits
- * for that, prepared. Start-first: the new one starts at once and one old one stays until `finishSlot`.
+ * Creates a task with the current spec in a slot.
+ *
+ * With stop-first, the same transaction shuts down the old tasks, and the new task waits in the `ready` state until
+ * they stop. With start-first, the new task starts immediately and one old task keeps running until `finishSlot` stops
+ * it.
  */
 export function replaceSlot(
   view: View,
-  { service, place, tasks, order }: Replacement,
+  { service, slotRef, tasks, order }: Replacement,
   context: LoopContext,
 ): Transaction {
   const live = tasks.filter(isLive);
   if (order === 'start-first') {
-    // The slot may be in another hand-over, as when its task leaves a drained node: a third one would be one too many.
-    const able = live.filter((task) => !isTerminal(task.Status.State));
-    const kept = youngest(able.filter(isRunning)) ?? youngest(able);
-    const others = able.filter((task) => task !== kept);
+    // The slot may already have two tasks, for example during a migration off a drained node. Keep only one, so that it
+    // never has three.
+    const viable = live.filter((task) => !isTerminal(task.Status.State));
+    const retained = newest(viable.filter(isRunning)) ?? newest(viable);
+    const others = viable.filter((task) => task !== retained);
     return {
       preconditions: [specUnchanged(service), ...others.map(taskUnchanged)],
       changes: [
-        ...others.map((task) => put(desire(task, 'shutdown'))),
-        createTask(service, { place, byUpdate: true }, context),
+        ...others.map((task) => put(withDesiredState(task, 'shutdown'))),
+        createTask(service, { slotRef, byUpdate: true }, context),
       ],
     };
   }
-  const hold = holdForLast(view, live.length > 0 ? live : tasks, context.now);
+  const startDelay = startDelayForSlot(view, live.length > 0 ? live : tasks, context.now);
   return {
     preconditions: [specUnchanged(service), ...live.map(taskUnchanged)],
     changes: [
-      ...live.map((task) => put(desire(task, 'shutdown'))),
-      createTask(service, { place, hold, byUpdate: true }, context),
+      ...live.map((task) => put(withDesiredState(task, 'shutdown'))),
+      createTask(service, { slotRef, startDelay, byUpdate: true }, context),
     ],
   };
 }
 
 /**
- * Ends a hand-over: of several live tasks in a slot one stays and the others stop. A clean one stays, with start-first only once it
- * is seen running, so that a new task that never gets there does not cost the old one. Without a clean one, which a newer spec in
- * the middle of a hand-over leaves behind, one that runs stays until the roll-out comes to the slot.
+ * Resolves a slot with several live tasks by keeping one and shutting down the others.
+ *
+ * An up-to-date task is preferred. With start-first, it takes over only once it is running, so that the old task
+ * survives if the new one never starts. If the spec changed again and no task is up to date, a running task stays until
+ * the update reaches the slot.
  */
 export function finishSlot(
   service: Service,
   live: readonly Task[],
-  isClean: (task: Task) => boolean,
+  isUpToDate: (task: Task) => boolean,
 ): readonly Transaction[] {
-  const able = live.filter((task) => !isTerminal(task.Status.State));
-  const clean = able.filter(isClean);
-  // One that ended, and is still wanted, is followed by another: the slot is in hand-over until that runs.
-  if (clean.length === 0 && live.some(isClean)) return [];
-  const waits = rolloutPolicy(service).order === 'start-first' && clean.length > 0;
-  const candidates = clean.length > 0 ? clean : able;
-  const stays = youngest(candidates.filter(isRunning)) ?? (waits ? undefined : youngest(candidates));
-  if (stays === undefined) return [];
-  return live.filter((task) => task !== stays).flatMap((task) => stopTask(task, 'shutdown'));
+  const viable = live.filter((task) => !isTerminal(task.Status.State));
+  const upToDate = viable.filter(isUpToDate);
+  // The up-to-date task has terminated but is still live, so it will be restarted. Keep the old task until the
+  // restarted one runs.
+  if (upToDate.length === 0 && live.some(isUpToDate)) return [];
+  const mustWaitForRunning = rolloutPolicy(service).order === 'start-first' && upToDate.length > 0;
+  const candidates = upToDate.length > 0 ? upToDate : viable;
+  const retained = newest(candidates.filter(isRunning)) ?? (mustWaitForRunning ? undefined : newest(candidates));
+  if (retained === undefined) return [];
+  return live.filter((task) => task !== retained).flatMap((task) => stopTask(task, 'shutdown'));
 }
 
 function isRunning({ Status }: Task): boolean {
   return Status.State === 'running';
 }
 
-function youngest(tasks: readonly Task[]): Task | undefined {
+function newest(tasks: readonly Task[]): Task | undefined {
   return tasks.reduce<Task | undefined>(
-    (best, task) => (best === undefined || isYounger(task, best) ? task : best),
+    (best, task) => (best === undefined || isNewer(task, best) ? task : best),
     undefined,
   );
 }

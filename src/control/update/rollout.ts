@@ -1,181 +1,204 @@
 import { isTerminal, type Service, type Task, updateDeadlineMs } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isResult, mayRunGlobal, resultOf } from '../restart/index.ts';
+import { finalTask, isFinalTask, mayRunGlobal } from '../restart/index.ts';
 import {
+  isCreatedForCurrentSpec,
   isDirty,
-  isLeaving,
   isLive,
-  isOfSpec,
+  isMigrating,
   newestOf,
   parseSlotKey,
-  placeOf,
   type SlotKey,
   slotKey,
   slotKeyOf,
-  tasksOfPlace,
+  slotRefOf,
+  tasksInSlot,
 } from '../tasks/index.ts';
-import { endedUnseen } from './failure.ts';
-import { Pace } from './progress.ts';
+import { possiblyMissedTerminations } from './failure.ts';
+import { monitoredTask, settledTime } from './monitored-task.ts';
+import { UpdateProgress } from './progress.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import { isRolling } from './status.ts';
-import { reachedBy, taskOnTrial } from './monitored-task.ts';
 
 /**
- * Where a roll-out stands, slot by slot: private to the leader and read from the store, whole when the spec is new, part by part, then
- * only for slots whose tasks changed. No question that is asked at every step walks more than what changed since the last one.
+ * The leader's in-memory, per-slot state of a rolling update.
+ *
+ * After a spec change, all slots are read from the store in batches. After that, only slots whose tasks changed are
+ * read again, so the cost of each step is proportional to what changed.
  */
 export class Rollout {
-  /** `Version.Index` of the service: a new one is a new roll-out, even of the same template. */
+  /** The service's `Version.Index`. A new version starts a new rollout, even if the task template is the same. */
   readonly version: number;
   readonly isGlobal: boolean;
-  /** Tasks that were looked at to read all. */
-  tasks = 0;
-  /** Tasks that ended and were not judged yet, or failed and are not recorded as failures yet. */
-  ended: Task[] = [];
-  /** Slots to be replaced, lowest first. */
+  /** The number of tasks visited by the initial scan. */
+  scannedTasks = 0;
+  /** Terminated tasks that have not been evaluated yet, or whose failure has not been recorded yet. */
+  terminated: Task[] = [];
+  /** Slots that are waiting to be replaced, lowest first. */
   readonly waiting = new Set<SlotKey>();
-  /** Slots that stay with an older spec: on paused nodes, or since a new task failed there. */
-  readonly behind = new Set<SlotKey>();
-  /** Slots with several live tasks. */
-  readonly handovers = new Set<SlotKey>();
-  /** Those of them in which the roll-out made no task. The others are over for it once that has run or failed, though the old one stays until a new one runs. */
-  readonly unwatched = new Set<SlotKey>();
-  /** The new tasks and when the next may follow. */
-  readonly pace: Pace;
-  /** Hand-overs in which something changed. */
-  readonly #news = new Set<SlotKey>();
-  readonly #touched = new Set<SlotKey>();
-  /** Slots of a replicated service that were not read yet, the lowest last. */
-  #unread: number[] = [];
+  /** Slots that keep an older spec, because their node is paused or their new task failed. */
+  readonly outdated = new Set<SlotKey>();
+  /** Slots with more than one live task. */
+  readonly overlapping = new Set<SlotKey>();
+  /**
+   * Overlapping slots in which this rollout did not create a task. The rollout is done with any other overlapping slot
+   * once its new task has run or failed, although the old task stays until a new one runs.
+   */
+  readonly unmonitored = new Set<SlotKey>();
+  readonly progress: UpdateProgress;
+  /** Overlapping slots that changed since the last call to `takeChangedOverlaps`. */
+  readonly #changedOverlaps = new Set<SlotKey>();
+  readonly #dirty = new Set<SlotKey>();
+  /** The slots of a replicated service that have not been scanned yet, in descending order. */
+  #unscanned: number[] = [];
 
   constructor(service: Service, isGlobal: boolean) {
     this.version = service.Version.Index;
     this.isGlobal = isGlobal;
     const deadlineMs = updateDeadlineMs(service.Spec) ?? Number.POSITIVE_INFINITY;
-    this.pace = new Pace(rolloutPolicy(service).delayMs, deadlineMs);
+    this.progress = new UpdateProgress(rolloutPolicy(service).delayMs, deadlineMs);
   }
 
-  /** Begins to read the slots of a service. Those of a global one, as many as nodes, are read at once. */
-  static begin(view: View, service: Service, isGlobal: boolean): Rollout {
+  /**
+   * Creates a rollout and starts its initial scan. A global service has one slot per node and is scanned immediately.
+   */
+  static create(view: View, service: Service, isGlobal: boolean): Rollout {
     const rollout = new Rollout(service, isGlobal);
-    if (isGlobal) rollout.#readNodes(view, service);
-    else rollout.#unread = [...view.slotsOfService(service.ID)].sort((a, b) => b - a);
+    if (isGlobal) rollout.#scanNodes(view, service);
+    else rollout.#unscanned = [...view.slotsOfService(service.ID)].sort((a, b) => b - a);
     return rollout;
   }
 
-  /** Whether all slots were read. */
-  get isRead(): boolean {
-    return this.#unread.length === 0;
+  /** True once the initial scan has read all slots. */
+  get isScanned(): boolean {
+    return this.#unscanned.length === 0;
   }
 
-  /** Whether no slot is to be changed, now or later, unless its tasks change or the spec does. */
+  /** True if no slot needs to change unless its tasks or the spec change. */
   get isSettled(): boolean {
-    return this.waiting.size + this.behind.size + this.handovers.size === 0;
+    return this.waiting.size + this.outdated.size + this.overlapping.size === 0;
   }
 
-  /** Reads further slots until some `limit` tasks were looked at; how many it were. */
-  readOn(view: View, service: Service, limit: number): number {
-    let looked = 0;
-    while (looked < limit) {
-      const slot = this.#unread.pop();
+  /** Continues the initial scan until about `limit` tasks have been visited, and returns the number visited. */
+  continueScan(view: View, service: Service, limit: number): number {
+    let visited = 0;
+    while (visited < limit) {
+      const slot = this.#unscanned.pop();
       if (slot === undefined) break;
       const tasks = [...view.tasksOfSlot(service.ID, slot)];
-      looked += Math.max(1, tasks.length);
-      this.#read(view, service, slotKey(service.ID, { kind: 'slot', slot }), tasks);
+      visited += Math.max(1, tasks.length);
+      this.#scanSlot(view, service, slotKey(service.ID, { kind: 'slot', slot }), tasks);
     }
-    this.tasks += looked;
-    return looked;
+    this.scannedTasks += visited;
+    return visited;
   }
 
-  #readNodes(view: View, service: Service): void {
+  #scanNodes(view: View, service: Service): void {
     const nodes = Map.groupBy(view.tasksOfService(service.ID), slotKeyOf);
     for (const [key, tasks] of [...nodes].sort(([a], [b]) => (a < b ? -1 : 1))) {
-      this.tasks += tasks.length;
-      this.#read(view, service, key, tasks);
+      this.scannedTasks += tasks.length;
+      this.#scanSlot(view, service, key, tasks);
     }
   }
 
-  #read(view: View, service: Service, key: SlotKey, tasks: readonly Task[]): void {
+  #scanSlot(view: View, service: Service, key: SlotKey, tasks: readonly Task[]): void {
     this.#evaluate(view, service, key, tasks);
-    if (isRolling(service)) this.ended.push(...endedUnseen(tasks.filter((task) => isOfSpec(service, task))));
+    if (isRolling(service))
+      this.terminated.push(
+        ...possiblyMissedTerminations(tasks.filter((task) => isCreatedForCurrentSpec(service, task))),
+      );
   }
 
-  touch(key: SlotKey): void {
-    this.#touched.add(key);
+  markDirty(key: SlotKey): void {
+    this.#dirty.add(key);
   }
 
-  /** Reads the touched slots again. `committed` is the state without what this act has decided so far. */
+  /** Reads the dirty slots again. `committed` is the state without the changes staged by this reconcile pass. */
   refresh(view: View, service: Service, committed: View): void {
-    for (const key of this.#touched) {
-      const { serviceId, place } = parseSlotKey(key);
-      this.#evaluate(view, service, key, tasksOfPlace(view, serviceId, place), committed);
+    for (const key of this.#dirty) {
+      const { serviceId, slotRef } = parseSlotKey(key);
+      this.#evaluate(view, service, key, tasksInSlot(view, serviceId, slotRef), committed);
     }
-    this.#touched.clear();
+    this.#dirty.clear();
   }
 
-  /** The hand-overs in which something changed since the last call. */
-  takeNews(): readonly SlotKey[] {
-    const news = [...this.#news];
-    this.#news.clear();
-    return news;
+  /** Returns the overlapping slots that changed since the last call. */
+  takeChangedOverlaps(): readonly SlotKey[] {
+    const changed = [...this.#changedOverlaps];
+    this.#changedOverlaps.clear();
+    return changed;
   }
 
   #evaluate(view: View, service: Service, key: SlotKey, tasks: readonly Task[], committed = view): void {
-    const wasActive = this.pace.forget(key);
-    for (const slots of [this.waiting, this.behind, this.handovers, this.unwatched, this.#news]) slots.delete(key);
-    // One that leaves a drained node goes by itself; its replacement has the slot.
-    const live = tasks.filter((task) => isLive(task) && !isLeaving(task));
-    const result = live.length > 0 ? undefined : resultOf(view, service, tasks);
+    const wasActive = this.progress.reset(key);
+    for (const slots of [this.waiting, this.outdated, this.overlapping, this.unmonitored, this.#changedOverlaps])
+      slots.delete(key);
+    // Ignore a task that is migrating off a drained node. It is stopped separately, and its replacement occupies the
+    // slot.
+    const live = tasks.filter((task) => isLive(task) && !isMigrating(task));
+    const result = live.length > 0 ? undefined : finalTask(view, service, tasks);
     const occupants = result === undefined ? live : [result];
-    const isClean = (task: Task) => !isDirty(view, service, task);
-    const made = newestOf(tasks.filter((task) => task.Internal.ByUpdate === true && isClean(task)));
-    // Given up with its node, it takes its share until that is committed: see `reachedBy`.
-    const mayStay = wasActive && made !== undefined && !isLive(made) && isLive(committed.get('task', made.ID) ?? made);
-    if (occupants.length === 0 && !mayStay && !tasks.some(isLive)) return;
-    const clean = occupants.filter(isClean).length;
-    if (made !== undefined) {
-      const hasHeir = clean > 0 && isOfSpec(service, made);
-      if (mayStay || hasHeir || this.pace.isOf(key, made.ID) || wasTried(made, service))
-        this.pace.follow(
+    const isUpToDate = (task: Task) => !isDirty(view, service, task);
+    const updateTask = newestOf(tasks.filter((task) => task.Internal.ByUpdate === true && isUpToDate(task)));
+    // A task that was abandoned with its node counts against the parallelism until its shutdown is committed. See
+    // `settledTime`.
+    const isShutdownUncommitted =
+      wasActive &&
+      updateTask !== undefined &&
+      !isLive(updateTask) &&
+      isLive(committed.get('task', updateTask.ID) ?? updateTask);
+    if (occupants.length === 0 && !isShutdownUncommitted && !tasks.some(isLive)) return;
+    const upToDate = occupants.filter(isUpToDate).length;
+    if (updateTask !== undefined) {
+      const hasSuccessor = upToDate > 0 && isCreatedForCurrentSpec(service, updateTask);
+      if (
+        isShutdownUncommitted ||
+        hasSuccessor ||
+        this.progress.isTracking(key, updateTask.ID) ||
+        wasAttempted(updateTask, service)
+      )
+        this.progress.track(
           key,
-          made,
-          reachedBy(taskOnTrial(made, tasks.filter(isClean), committed), committed),
+          updateTask,
+          settledTime(monitoredTask(updateTask, tasks.filter(isUpToDate), committed), committed),
           wasActive,
         );
     }
     if (live.length > 1) {
-      this.handovers.add(key);
-      if (made === undefined || !this.pace.isOf(key, made.ID)) this.unwatched.add(key);
-      this.#news.add(key);
-    } else if (clean === 0 && occupants.length > 0) {
-      const isDue = !wasTried(made, service) || isRestartOwed(view, service, tasks.filter(isClean));
-      const isNext = isDue && mayReplace(view, service, key);
-      (isNext ? this.waiting : this.behind).add(key);
+      this.overlapping.add(key);
+      if (updateTask === undefined || !this.progress.isTracking(key, updateTask.ID)) this.unmonitored.add(key);
+      this.#changedOverlaps.add(key);
+    } else if (upToDate === 0 && occupants.length > 0) {
+      const needsTask = !wasAttempted(updateTask, service) || needsRestart(view, service, tasks.filter(isUpToDate));
+      const isReplaceable = needsTask && mayReplace(view, service, key);
+      (isReplaceable ? this.waiting : this.outdated).add(key);
     }
   }
 }
 
 /**
- * A slot gets one new task a roll-out; what follows that one is the restart policy's. One that was told to stop before it came to an end of its own,
- * as when its node was away for a moment, says nothing of the new spec.
+ * Reports whether the slot has had its one attempt in this rollout; further tasks are up to the restart policy. A task
+ * that was shut down before it terminated on its own, for example because its node was briefly down, does not count as
+ * an attempt.
  */
-function wasTried(made: Task | undefined, service: Service): boolean {
-  if (made === undefined) return false;
-  const hasEnded = isTerminal(made.Status.State) && made.Status.State !== 'shutdown';
-  if (!isLive(made) && !hasEnded) return false;
-  return isOfSpec(service, made) || (isLive(made) && !isTerminal(made.Status.State));
+function wasAttempted(updateTask: Task | undefined, service: Service): boolean {
+  if (updateTask === undefined) return false;
+  const hasEnded = isTerminal(updateTask.Status.State) && updateTask.Status.State !== 'shutdown';
+  if (!isLive(updateTask) && !hasEnded) return false;
+  return isCreatedForCurrentSpec(service, updateTask) || (isLive(updateTask) && !isTerminal(updateTask.Status.State));
 }
 
 /**
- * Whether the last of a node's `clean` tasks would have been followed by another, had the node not been paused. With the old task still there
- * the node does not look empty when it is active again, so it is the roll-out that has to make one.
+ * Reports whether the node's last up-to-date task would have been restarted if the node had not been paused. The old
+ * task is still there when the node becomes active, so the slot does not look empty and the rollout has to create the
+ * task.
  */
-function isRestartOwed(view: View, service: Service, clean: readonly Task[]): boolean {
-  const last = newestOf(clean);
-  return last !== undefined && placeOf(last).kind === 'node' && !isLive(last) && !isResult(view, service, last);
+function needsRestart(view: View, service: Service, upToDate: readonly Task[]): boolean {
+  const last = newestOf(upToDate);
+  return last !== undefined && slotRefOf(last).kind === 'node' && !isLive(last) && !isFinalTask(view, service, last);
 }
 
 function mayReplace(view: View, service: Service, key: SlotKey): boolean {
-  const { place } = parseSlotKey(key);
-  return place.kind === 'slot' || mayRunGlobal(service, view.get('node', place.nodeId));
+  const { slotRef } = parseSlotKey(key);
+  return slotRef.kind === 'slot' || mayRunGlobal(service, view.get('node', slotRef.nodeId));
 }

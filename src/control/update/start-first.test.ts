@@ -4,10 +4,10 @@ import { globalWeb, seconds, toImage, toImageWith, web } from '../../../test/sup
 import { World } from '../../../test/support/control/world.ts';
 import type { Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { takeAll } from '../runtime/steps.ts';
+import { runSteps } from '../runtime/steps.ts';
 import { updateLoop } from './loop.ts';
 
-test('start-first: the old task stops when the new one runs', () => {
+test('start-first: stops the old task once the new one is running', () => {
   const { world, ID } = settledWorld(1);
   world.updateService(ID, toImageWith('web:2', { Order: 'start-first' }));
   world.run(20);
@@ -21,7 +21,7 @@ test('start-first: the old task stops when the new one runs', () => {
   ]);
 });
 
-test('start-first: a slot whose task is about to leave its node has two tasks wanted at most', () => {
+test('start-first: a slot with a migrating task never has more than two tasks in desired state running', () => {
   const world = new World();
   world.addNodes(3);
   const { ID } = world.createService(web(1, { UpdateConfig: { Order: 'start-first' } }));
@@ -29,29 +29,29 @@ test('start-first: a slot whose task is about to leave its node has two tasks wa
   const [old] = world.running(ID);
   world.setAvailability(old?.NodeID ?? ('' as never), 'drain');
   world.settle();
-  const wanted = () => world.tasks(ID).filter(({ DesiredState }) => DesiredState === 'running');
-  expect(wanted()).toHaveLength(2);
+  const desiredRunning = () => world.tasks(ID).filter(({ DesiredState }) => DesiredState === 'running');
+  expect(desiredRunning()).toHaveLength(2);
   world.updateService(ID, toImageWith('web:2', { Order: 'start-first' }));
   world.settle();
-  expect(wanted()).toHaveLength(2);
-  expect(wanted()).toContainEqual(expect.objectContaining({ ID: old?.ID }));
+  expect(desiredRunning()).toHaveLength(2);
+  expect(desiredRunning()).toContainEqual(expect.objectContaining({ ID: old?.ID }));
   world.run(30);
   expect(world.live(ID)).toHaveLength(1);
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
 });
 
-test('start-first: a new task that fails does not cost the old one', () => {
+test('start-first: keeps the old task if the new one fails', () => {
   const { world, ID } = settledWorld(1);
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   world.updateService(ID, toImageWith('web:2', { Order: 'start-first' }));
   world.run(60);
   expect(world.service(ID).UpdateStatus?.State).toBe('paused');
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('start-first: a new task that was turned down, and is made again, takes its slot over also once the roll-out went on to its end', () => {
+test('start-first: the replacement of a rejected task takes over the slot even after the update has completed', () => {
   const { world, ID } = settledWorld(1);
-  world.agents.behave('web:2', { missing: true });
+  world.agents.setBehavior('web:2', { missing: true });
   world.updateService(ID, toImageWith('web:2', { Order: 'start-first', FailureAction: 'continue' }));
   world.run(30);
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
@@ -59,7 +59,7 @@ test('start-first: a new task that was turned down, and is made again, takes its
   world.changeLeader();
   world.run(30);
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
-  world.agents.behave('web:2', {});
+  world.agents.setBehavior('web:2', {});
   world.run(60);
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
   const version = world.service(ID).Internal.SpecVersion;
@@ -68,23 +68,23 @@ test('start-first: a new task that was turned down, and is made again, takes its
   ]);
 });
 
-test('a start-first roll-out that is paused in the middle still ends its hand-over: a slot does not keep two tasks', () => {
+test('start-first: a paused update still resolves a slot with two tasks', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(1));
   world.run(5);
-  world.agents.behave('web:2', { missing: true });
+  world.agents.setBehavior('web:2', { missing: true });
   world.updateService(ID, toImageWith('web:2', { Order: 'start-first', FailureAction: 'pause', Parallelism: 1 }));
   world.run(5);
   expect(world.service(ID).UpdateStatus?.State).toBe('paused');
   expect(world.running(ID).map(({ Slot }) => Slot)).toEqual([1]);
-  world.agents.behave('web:2', {});
+  world.agents.setBehavior('web:2', {});
   world.run(30);
   expect(world.live(ID)).toHaveLength(1);
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('of many slots in hand-over only those are looked at in which something changed', () => {
+test('reads only the overlapping slots that changed', () => {
   const world = new World(1, { isBare: true });
   world.addNodes(4, { cpus: 1e6, memoryMiB: 1e6 });
   const { ID } = world.createService(web(300));
@@ -101,32 +101,32 @@ test('of many slots in hand-over only those are looked at in which something cha
   world.settle();
   expect(world.live(ID)).toHaveLength(600);
   const loop = updateLoop();
-  let looked = 0;
+  let slotReads = 0;
   const view = new Proxy<View>(world.view, {
     get(target, name) {
-      if (name === 'tasksOfSlot') looked++;
+      if (name === 'tasksOfSlot') slotReads++;
       const member: unknown = Reflect.get(target, name, target);
       return typeof member === 'function' ? member.bind(target) : member;
     },
   });
-  const act = () => loop.act(view, { now: world.clock.now(), random: world.random });
-  takeAll(loop.start(view));
-  expect(act()).toEqual([]);
+  const reconcile = () => loop.reconcile(view, { now: world.clock.now(), random: world.random });
+  runSteps(loop.start(view));
+  expect(reconcile()).toEqual([]);
   world.store.onCommit((commit) => loop.mark(commit));
-  looked = 0;
+  slotReads = 0;
   run(world.live(ID).filter(({ Slot, Status }) => Slot === 7 && Status.State === 'assigned'));
-  expect(act()).toHaveLength(1);
-  expect(looked).toBeLessThan(10);
+  expect(reconcile()).toHaveLength(1);
+  expect(slotReads).toBeLessThan(10);
 });
 
-test('start-first: an old task of a global service that fails beside its new one is not followed by a third, nor costs that an attempt', () => {
+test('start-first: an old global task that fails next to its replacement is not restarted and uses no restart attempt', () => {
   const world = new World();
   world.addNode();
   const RestartPolicy = { MaxAttempts: 1, Delay: seconds(5) };
   const { ID } = world.createService(globalWeb({ TaskTemplate: { RestartPolicy } }));
   world.run(10);
   const fail = () => {
-    for (const task of world.running(ID)) world.agents.end(task, 1);
+    for (const task of world.running(ID)) world.agents.exit(task, 1);
   };
   world.updateService(ID, toImageWith('web:2', { Order: 'start-first' }));
   world.settle();
@@ -139,12 +139,12 @@ test('start-first: an old task of a global service that fails beside its new one
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('start-first: a new task that failed while its node was paused is made again when the node is active, also during the roll-out', () => {
+test('start-first: recreates a new task that failed on a paused node when the node becomes active during the update', () => {
   const world = new World();
   world.addNodes(2);
   const { ID } = world.createService(globalWeb());
   world.run(10);
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   const config = { Order: 'start-first', FailureAction: 'continue', Parallelism: 1, Delay: seconds(30) } as const;
   world.updateService(ID, toImageWith('web:2', config));
   world.settle();
@@ -152,7 +152,7 @@ test('start-first: a new task that failed while its node was paused is made agai
   world.setAvailability(node, 'pause');
   world.run(10);
   expect(world.live(ID)).toHaveLength(2);
-  world.agents.behave('web:2', {});
+  world.agents.setBehavior('web:2', {});
   world.setAvailability(node, 'active');
   expect(world.service(ID).UpdateStatus?.State).toBe('updating');
   world.run(120);
@@ -161,31 +161,31 @@ test('start-first: a new task that failed while its node was paused is made agai
   expect(world.live(ID).map((task) => task.Internal.SpecVersion)).toEqual([Internal.SpecVersion, Internal.SpecVersion]);
 });
 
-test('start-first: when that one fails as well, its node counts once against the ratio', () => {
+test('start-first: a node whose new task fails twice counts once against the failure ratio', () => {
   const world = new World();
   world.addNodes(2);
   const { ID } = world.createService(globalWeb());
   world.run(10);
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   const config = { Order: 'start-first', MaxFailureRatio: 0.5, Parallelism: 1, Delay: seconds(30) } as const;
   world.updateService(ID, toImageWith('web:2', config));
   world.settle();
   const node = world.live(ID).find((task) => task.Internal.ByUpdate)?.NodeID ?? ('' as never);
-  const made = () => world.tasks(ID).filter((task) => task.Internal.ByUpdate && task.NodeID === node);
+  const updateTasks = () => world.tasks(ID).filter((task) => task.Internal.ByUpdate && task.NodeID === node);
   world.setAvailability(node, 'pause');
   world.run(10);
-  world.agents.behave('web:2', {});
+  world.agents.setBehavior('web:2', {});
   world.run(25);
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   world.setAvailability(node, 'active');
   world.run(30);
-  expect(made().map(({ Status }) => Status.State)).toEqual(['failed', 'failed']);
+  expect(updateTasks().map(({ Status }) => Status.State)).toEqual(['failed', 'failed']);
   expect(world.service(ID).Internal.Rollout?.Failed).toHaveLength(1);
   expect(world.service(ID).UpdateStatus?.State).not.toBe('paused');
 });
 
 // Found by the simulator, seed 39 with three managers.
-test('start-first: a new task that was given up before it ran, its node being away for a moment, is made again', () => {
+test('start-first: recreates a new task that was abandoned before it ran because its node was briefly down', () => {
   const world = new World();
   const { ID: node } = world.addNode();
   const service = world.createService({
@@ -205,14 +205,14 @@ test('start-first: a new task that was given up before it ran, its node being aw
   expect(world.running(service.ID).map((task) => task.Internal.SpecVersion)).toEqual([Internal.SpecVersion]);
 });
 
-test('a start-first roll-back that is paused leaves the slot the task that runs, whatever order updates have', () => {
+test('a paused start-first rollback keeps the running task, regardless of the update order', () => {
   const world = new World();
   world.addNodes(2);
   const { ID } = world.createService(web(2, { RollbackConfig: { Parallelism: 1, Order: 'start-first' } }));
   world.run(10);
   world.updateService(ID, toImage('web:2'));
   world.run(60);
-  world.agents.behave('web:1', { missing: true });
+  world.agents.setBehavior('web:1', { missing: true });
   world.rollBackService(ID);
   world.run(60);
   expect([world.service(ID).UpdateStatus?.State, world.running(ID).length]).toEqual(['rollback_paused', 2]);

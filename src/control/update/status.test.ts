@@ -5,8 +5,8 @@ import { World } from '../../../test/support/control/world.ts';
 import { assert } from '../../base/index.ts';
 import type { UpdateConfig } from '../../model/index.ts';
 
-describe('the states of an update and their words', () => {
-  /** What `UpdateStatus` said, in order, while a service of two went to an image and back. */
+describe('update states and messages', () => {
+  /** Updates a service with two replicas and returns its `UpdateStatus` states and messages in order. */
   const states = (
     config: UpdateConfig,
     RollbackConfig: UpdateConfig,
@@ -16,7 +16,7 @@ describe('the states of an update and their words', () => {
     world.addNodes(2);
     const { ID } = world.createService(web(2, { UpdateConfig: config, RollbackConfig }));
     world.run(10);
-    for (const image of failing) world.agents.behave(image, { endsAfterMs: 0, exitCode: 1 });
+    for (const image of failing) world.agents.setBehavior(image, { exitsAfterMs: 0, exitCode: 1 });
     world.transcript();
     world.updateService(ID, toImage('web:2'));
     world.run(60);
@@ -29,7 +29,7 @@ describe('the states of an update and their words', () => {
   const one = { Parallelism: 1 } as const;
 
   test.each([
-    ['all is well', one, one, [], ['updating: update in progress', 'completed: update completed']],
+    ['no failures', one, one, [], ['updating: update in progress', 'completed: update completed']],
     ['pause', one, one, ['web:2'], ['updating: update in progress', `paused: update paused ${failure}`]],
     [
       'continue',
@@ -50,7 +50,7 @@ describe('the states of an update and their words', () => {
       ],
     ],
     [
-      'rollback, and the old image fails as well: pause',
+      'rollback to a failing image with action pause',
       { ...one, FailureAction: 'rollback' },
       { ...one, FailureAction: 'pause' },
       ['web:2', 'web:1'],
@@ -61,7 +61,7 @@ describe('the states of an update and their words', () => {
       ],
     ],
     [
-      'rollback, and the old image fails as well: rollback',
+      'rollback to a failing image with action rollback',
       { ...one, FailureAction: 'rollback' },
       { ...one, FailureAction: 'rollback' },
       ['web:2', 'web:1'],
@@ -72,7 +72,7 @@ describe('the states of an update and their words', () => {
       ],
     ],
     [
-      'rollback, and the old image fails as well: continue',
+      'rollback to a failing image with action continue',
       { ...one, FailureAction: 'rollback' },
       { ...one, FailureAction: 'continue' },
       ['web:2', 'web:1'],
@@ -86,7 +86,7 @@ describe('the states of an update and their words', () => {
     expect(states(config, rollback, failing)).toEqual(expected);
   });
 
-  test('a roll-back follows its own settings, not those of the update', () => {
+  test('a rollback uses the rollback config instead of the update config', () => {
     const { world, ID } = settledWorld(4);
     world.updateService(ID, (spec) => ({
       ...toImage('web:2')(spec),
@@ -110,9 +110,9 @@ describe('the states of an update and their words', () => {
     ]);
   });
 
-  test('with a leader that goes within the time of watching, the failure after it still counts', () => {
+  test('counts a failure that follows a leader change during the monitor period', () => {
     const { world, ID } = settledWorld(1);
-    world.agents.behave('web:2', { endsAfterMs: 4_000, exitCode: 1 });
+    world.agents.setBehavior('web:2', { exitsAfterMs: 4_000, exitCode: 1 });
     world.updateService(ID, toImage('web:2'));
     world.run(4);
     world.changeLeader();
@@ -124,11 +124,11 @@ describe('the states of an update and their words', () => {
     expect(world.service(ID).Internal.Rollout?.Failed).toHaveLength(1);
   });
 
-  test('without a previous spec to go back to it pauses and says so', () => {
+  test('pauses with an explanation if there is no previous spec to roll back to', () => {
     const { world, ID } = settledWorld(1);
-    world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+    world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
     world.updateService(ID, toImageWith('web:2', { Parallelism: 1, FailureAction: 'rollback' }));
-    const { PreviousSpec: _gone, ...service } = world.service(ID);
+    const { PreviousSpec: _removed, ...service } = world.service(ID);
     world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'service', object: service }] }]);
     world.run(20);
     expect(world.service(ID).UpdateStatus?.Message).toMatch(
@@ -137,17 +137,17 @@ describe('the states of an update and their words', () => {
   });
 });
 
-test('a roll-out whose new task is on a node that is lost goes on with the one that replaces it', () => {
+test('continues with the replacement of a new task whose node is lost', () => {
   const { world, ID } = settledWorld(2);
-  world.agents.behave('web:2', { prepareMs: 3_000 });
+  world.agents.setBehavior('web:2', { prepareMs: 3_000 });
   world.updateService(ID, toImage('web:2'));
   world.run(2);
-  const made = world
+  const newTask = world
     .live(ID)
     .find(({ DesiredState, Status }) => DesiredState === 'running' && Status.State !== 'running');
-  assert(made?.NodeID !== undefined, 'the new task is being prepared');
-  world.agents.powerOff(made.NodeID);
-  world.setState(made.NodeID, 'down');
+  assert(newTask?.NodeID !== undefined, 'the new task must still be preparing');
+  world.agents.powerOff(newTask.NodeID);
+  world.setState(newTask.NodeID, 'down');
   world.run(60);
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
   const version = world.service(ID).Internal.SpecVersion;
@@ -157,18 +157,18 @@ test('a roll-out whose new task is on a node that is lost goes on with the one t
   ]);
 });
 
-test('where nothing follows a task whose node is lost, the roll-out goes on to the next slot', () => {
+test('moves on to the next slot if a new task on a lost node is not restarted', () => {
   const world = new World();
   world.addNodes(2);
   const { ID } = world.createService(web(2, { TaskTemplate: { RestartPolicy: { Condition: 'none' } } }));
   world.run(10);
-  world.agents.behave('web:2', { prepareMs: 3_000 });
+  world.agents.setBehavior('web:2', { prepareMs: 3_000 });
   world.updateService(ID, toImage('web:2'));
   world.run(2);
-  const made = world.live(ID).find(({ Slot }) => Slot === 1);
-  assert(made?.NodeID !== undefined && made.Status.State !== 'running', 'the new task is being prepared');
-  world.agents.powerOff(made.NodeID);
-  world.setState(made.NodeID, 'down');
+  const newTask = world.live(ID).find(({ Slot }) => Slot === 1);
+  assert(newTask?.NodeID !== undefined && newTask.Status.State !== 'running', 'the new task must still be preparing');
+  world.agents.powerOff(newTask.NodeID);
+  world.setState(newTask.NodeID, 'down');
   world.run(60);
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
   expect(world.running(ID).map(({ Slot }) => Slot)).toEqual([2]);

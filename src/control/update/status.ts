@@ -2,37 +2,46 @@ import { type Service, type TaskId, timestamp, type UpdateState, type UpdateStat
 import type { Transaction } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 
-/** Whether a roll-out or roll-back is under way. */
+/** Reports whether an update or rollback is in progress. */
 export function isRolling(service: Service): boolean {
   const state = service.UpdateStatus?.State;
   return state === 'updating' || state === 'rollback_started';
 }
 
-/** Whether a failure stopped it; only a new spec goes on. */
+/** Reports whether a failure paused the update. Only a new spec resumes it. */
 export function isPaused(service: Service): boolean {
   const state = service.UpdateStatus?.State;
   return state === 'paused' || state === 'rollback_paused';
 }
 
-/** Whether the roll-out of the current spec was taken up: it began, or `skip` noted that there is none. */
-export function isTakenUp(service: Service): boolean {
+/**
+ * Reports whether the update loop has processed the current spec, either by starting a rollout or by calling
+ * `skipRollout`.
+ */
+export function isSpecProcessed(service: Service): boolean {
   return service.Internal.Rollout?.Version === service.Version.Index;
 }
 
-/** Whether a roll-out is under way or failed, or nobody knows yet whether there is one to come. */
-export function isOpen(service: Service): boolean {
+/**
+ * Reports whether an update is in progress or paused, or may still start because the current spec has not been
+ * processed.
+ */
+export function isUpdateUnfinished(service: Service): boolean {
   const state = service.UpdateStatus?.State;
-  return state === undefined ? !isTakenUp(service) : isRolling(service) || isPaused(service);
+  return state === undefined ? !isSpecProcessed(service) : isRolling(service) || isPaused(service);
 }
 
-/** Notes that the current spec needs no roll-out: the tasks that it finds on paused nodes are replaced when those are active. */
-export function skip(service: Service): Transaction {
+/**
+ * Records that the current spec needs no rollout. Outdated tasks on paused nodes are replaced when those nodes become
+ * active.
+ */
+export function skipRollout(service: Service): Transaction {
   const Rollout = { Version: service.Version.Index, Slots: 0, Failed: [] };
   return write(service, { ...service, Internal: { ...service.Internal, Rollout } });
 }
 
-/** Begins the roll-out of the current spec over `slots` slots; a roll-back that was asked for keeps its status. */
-export function begin(service: Service, slots: number, context: LoopContext): Transaction {
+/** Starts the rollout of the current spec over `slots` slots. A requested rollback keeps its status. */
+export function startRollout(service: Service, slots: number, context: LoopContext): Transaction {
   const status: UpdateStatus = isRolling(service)
     ? statusOf(service)
     : { State: 'updating', StartedAt: timestamp(context.now), Message: 'update in progress' };
@@ -40,10 +49,10 @@ export function begin(service: Service, slots: number, context: LoopContext): Tr
   return write(service, { ...service, UpdateStatus: status, Internal: { ...service.Internal, Rollout } });
 }
 
-/** Ends it well. */
-export function complete(service: Service, context: LoopContext): Transaction {
+/** Marks the update or rollback as completed. */
+export function completeRollout(service: Service, context: LoopContext): Transaction {
   const rolledBack = service.UpdateStatus?.State === 'rollback_started';
-  return move(
+  return finishWithState(
     service,
     rolledBack ? 'rollback_completed' : 'completed',
     rolledBack ? 'rollback completed' : 'update completed',
@@ -51,13 +60,13 @@ export function complete(service: Service, context: LoopContext): Transaction {
   );
 }
 
-/** Stops it where it is. */
-export function pause(service: Service, message: string): Transaction {
+/** Pauses the update or rollback. */
+export function pauseRollout(service: Service, message: string): Transaction {
   const state = service.UpdateStatus?.State === 'rollback_started' ? 'rollback_paused' : 'paused';
   return write(service, { ...service, UpdateStatus: { ...statusOf(service), State: state, Message: message } });
 }
 
-/** Notes failures that do not stop it. */
+/** Records failures that do not stop the update. */
 export function recordFailures(service: Service, failed: readonly TaskId[]): Transaction {
   return write(service, withFailures(service, failed));
 }
@@ -69,30 +78,33 @@ export function withFailures(service: Service, failed: readonly TaskId[]): Servi
   return { ...service, Internal: { ...service.Internal, Rollout: { ...Rollout, Failed: all } } };
 }
 
-/** Puts the previous spec back, with its credentials; there is no way back from there. `undefined` without a previous spec. */
+/**
+ * Restores the previous spec and its registry credentials, and discards the failed spec. Returns `undefined` if there
+ * is no previous spec.
+ */
 export function rollBack(service: Service, message: string, context: LoopContext): Transaction | undefined {
   const { PreviousSpec, ...rest } = service;
   if (PreviousSpec === undefined) return undefined;
   const {
     PreviousCredentials,
-    Credentials: _given,
+    Credentials: _credentials,
     PreviousSpecVersion: _before,
     Rollout: _failed,
-    ...kept
+    ...internal
   } = service.Internal;
-  const back: Service = {
+  const restored: Service = {
     ...rest,
     Spec: PreviousSpec,
     UpdateStatus: { State: 'rollback_started', StartedAt: timestamp(context.now), Message: message },
-    Internal: { ...kept, ...(PreviousCredentials === undefined ? {} : { Credentials: PreviousCredentials }) },
+    Internal: { ...internal, ...(PreviousCredentials === undefined ? {} : { Credentials: PreviousCredentials }) },
   };
   return {
     preconditions: [unchanged(service)],
-    changes: [{ kind: 'put', table: 'service', object: back, newVersion: true }],
+    changes: [{ kind: 'put', table: 'service', object: restored, newVersion: true }],
   };
 }
 
-function move(service: Service, state: UpdateState, message: string, context: LoopContext): Transaction {
+function finishWithState(service: Service, state: UpdateState, message: string, context: LoopContext): Transaction {
   const status: UpdateStatus = {
     ...statusOf(service),
     State: state,
@@ -106,8 +118,8 @@ function statusOf(service: Service): UpdateStatus {
   return service.UpdateStatus ?? { State: 'updating', StartedAt: service.UpdatedAt, Message: 'update in progress' };
 }
 
-function write(service: Service, by: Service): Transaction {
-  return { preconditions: [unchanged(service)], changes: [{ kind: 'put', table: 'service', object: by }] };
+function write(service: Service, replacement: Service): Transaction {
+  return { preconditions: [unchanged(service)], changes: [{ kind: 'put', table: 'service', object: replacement }] };
 }
 
 const unchanged = (service: Service) =>

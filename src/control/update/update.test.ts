@@ -5,7 +5,7 @@ import { globalWeb, seconds, toImage, toImageWith, toReplicas, web } from '../..
 import { World } from '../../../test/support/control/world.ts';
 import type { NodeId, ServiceSpec, Task } from '../../model/index.ts';
 
-test('stop-first, one by one', () => {
+test('stop-first replaces one slot at a time', () => {
   const { world, ID } = settledWorld(2);
   world.updateService(ID, toImage('web:2'));
   world.run(20);
@@ -25,7 +25,7 @@ test('stop-first, one by one', () => {
   ]);
 });
 
-test('two at a time with a delay between slots', () => {
+test('replaces two slots at a time with a delay between batches', () => {
   const { world, ID } = settledWorld(4);
   world.updateService(ID, toImageWith('web:2', { Parallelism: 2, Delay: seconds(10) }));
   world.run(60);
@@ -43,7 +43,7 @@ test('two at a time with a delay between slots', () => {
   ]);
 });
 
-test('settings without parallelism change all slots at once', () => {
+test('replaces all slots together if no parallelism is set', () => {
   const { world, ID } = settledWorld(5);
   world.updateService(ID, toImageWith('web:2', {}));
   world.settle();
@@ -51,9 +51,9 @@ test('settings without parallelism change all slots at once', () => {
   expect(world.live(ID)).toHaveLength(5);
 });
 
-test('a failure pauses the roll-out and leaves the other slots alone', () => {
+test('a failure pauses the update and leaves the other slots unchanged', () => {
   const { world, ID } = settledWorld(2);
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   world.updateService(ID, toImage('web:2'));
   world.run(3);
   expect(world.transcript()).toEqual([
@@ -71,9 +71,9 @@ test('a failure pauses the roll-out and leaves the other slots alone', () => {
   expect(world.running(ID).map(({ Slot }) => Slot)).toEqual([2]);
 });
 
-test('any new spec takes a paused roll-out up again, even the old image', () => {
+test('any new spec resumes a paused update, even one with the old image', () => {
   const { world, ID } = settledWorld(2);
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   world.updateService(ID, toImage('web:2'));
   world.run(10);
   world.updateService(ID, toImage('web:1'));
@@ -85,25 +85,25 @@ test('any new spec takes a paused roll-out up again, even the old image', () => 
   ]);
 });
 
-test('a failure within the monitor period after running counts', () => {
+test('counts a failure within the monitor period', () => {
   const { world, ID } = settledWorld(2);
-  world.agents.behave('web:2', { endsAfterMs: 4_000, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 4_000, exitCode: 1 });
   world.updateService(ID, toImage('web:2'));
   world.run(30);
   expect(world.service(ID).UpdateStatus?.State).toBe('paused');
 });
 
-test('a failure after the monitor period does not', () => {
+test('ignores a failure after the monitor period', () => {
   const { world, ID } = settledWorld(1);
-  world.agents.behave('web:2', { endsAfterMs: 6_000, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 6_000, exitCode: 1 });
   world.updateService(ID, toImage('web:2'));
   world.run(30);
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
 });
 
-test('failures up to the ratio are borne', () => {
+test('tolerates failures up to the maximum failure ratio', () => {
   const { world, ID } = settledWorld(4, 1);
-  world.agents.behave('web:2', { missing: true });
+  world.agents.setBehavior('web:2', { missing: true });
   world.updateService(ID, toImageWith('web:2', { Parallelism: 1, MaxFailureRatio: 0.5 }));
   world.run(60);
   expect(world.service(ID).UpdateStatus?.State).toBe('paused');
@@ -111,24 +111,24 @@ test('failures up to the ratio are borne', () => {
   expect(world.running(ID).map(({ Slot }) => Slot)).toEqual([4]);
 });
 
-test('where all failures are borne none is written down', () => {
+test('records no failures if all failures are tolerated', () => {
   const { world, ID } = settledWorld(2);
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   world.updateService(ID, toImageWith('web:2', { Parallelism: 2, MaxFailureRatio: 1 }));
   world.run(20);
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
   expect(world.service(ID).Internal.Rollout?.Failed).toEqual([]);
 });
 
-test('action continue goes on to the end', () => {
+test('failure action continue completes the update despite failures', () => {
   const { world, ID } = settledWorld(2);
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   world.updateService(ID, toImageWith('web:2', { Parallelism: 1, FailureAction: 'continue' }));
   world.run(30);
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
 });
 
-test('an update that changed ports is rolled back with them', () => {
+test('a rollback also restores the published ports', () => {
   const world = new World();
   world.addNodes(2);
   world.createNetwork({ Name: 'ingress', Ingress: true });
@@ -137,7 +137,7 @@ test('an update that changed ports is rolled back with them', () => {
   });
   const { ID } = world.createService(web(2, publishing(8080)));
   world.run(10);
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   const toSecond = toImageWith('web:2', { Parallelism: 1, FailureAction: 'rollback' });
   world.updateService(ID, (spec) => ({ ...toSecond(spec), ...publishing(9090) }));
   world.run(30);
@@ -151,9 +151,9 @@ test('an update that changed ports is rolled back with them', () => {
   expect(world.view.template(ID, service.Internal.SpecVersion)?.Spec.ContainerSpec?.Image).toBe('web:1');
 });
 
-test('action rollback puts the previous spec back, and there is none before it then', () => {
+test('failure action rollback restores the previous spec and clears PreviousSpec', () => {
   const { world, ID } = settledWorld(2);
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   world.updateService(ID, toImageWith('web:2', { Parallelism: 1, FailureAction: 'rollback' }));
   world.run(30);
   const statuses = world.transcript().filter((line) => /: /.test(line));
@@ -167,11 +167,11 @@ test('action rollback puts the previous spec back, and there is none before it t
   expect(world.running(ID)).toHaveLength(2);
 });
 
-test('a roll-back that fails as well pauses', () => {
+test('pauses a rollback that also fails', () => {
   const { world, ID } = settledWorld(2);
   world.updateService(ID, (spec) => ({ ...spec, RollbackConfig: { FailureAction: 'rollback', Parallelism: 1 } }));
-  world.agents.behave('web:1', { endsAfterMs: 0, exitCode: 1 });
-  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:1', { exitsAfterMs: 0, exitCode: 1 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 0, exitCode: 1 });
   world.updateService(ID, toImageWith('web:2', { Parallelism: 1, FailureAction: 'rollback' }));
   world.run(30);
   expect(world.service(ID).UpdateStatus?.State).toBe('rollback_paused');
@@ -180,7 +180,7 @@ test('a roll-back that fails as well pauses', () => {
   );
 });
 
-test('a manual roll-back with nothing to roll completes at once', () => {
+test('a manual rollback with no tasks to replace completes immediately', () => {
   const { world, ID } = settledWorld(2);
   world.updateService(ID, toReplicas(3));
   world.run(5);
@@ -194,8 +194,8 @@ test('a manual roll-back with nothing to roll completes at once', () => {
 test.each([
   ['labels', (spec: object) => ({ ...spec, Labels: { a: 'b' } })],
   ['update settings', (spec: object) => ({ ...spec, UpdateConfig: { Parallelism: 2 } })],
-  ['roll-back settings', (spec: object) => ({ ...spec, RollbackConfig: { Parallelism: 2 } })],
-])('changed %s restart nothing', (_what, change) => {
+  ['rollback settings', (spec: object) => ({ ...spec, RollbackConfig: { Parallelism: 2 } })],
+])('changing %s restarts no tasks', (_what, change) => {
   const { world, ID } = settledWorld(2);
   world.updateService(ID, change);
   world.run(10);
@@ -203,7 +203,7 @@ test.each([
   expect(world.service(ID).UpdateStatus).toBeUndefined();
 });
 
-test('a constraint that the nodes meet already restarts nothing, one that they do not moves the task', () => {
+test('a new constraint moves only the tasks whose nodes do not meet it', () => {
   const world = new World();
   const a = world.addNode({ labels: { disk: 'ssd' } });
   world.addNode({ labels: { disk: 'hdd' } });
@@ -219,20 +219,20 @@ test('a constraint that the nodes meet already restarts nothing, one that they d
   expect(world.running(ID).map(({ NodeID }) => NodeID)).toEqual([a.ID, a.ID]);
 });
 
-test('a task that ran to its end is no failed update', () => {
+test('a task that exits successfully does not fail the update', () => {
   const world = new World();
   world.addNode();
   const { ID } = world.createService(web(1, { TaskTemplate: { RestartPolicy: { Condition: 'on-failure' } } }));
   world.run(10);
-  world.agents.behave('web:2', { endsAfterMs: 1_000, exitCode: 0 });
+  world.agents.setBehavior('web:2', { exitsAfterMs: 1_000, exitCode: 0 });
   world.updateService(ID, toImage('web:2'));
   world.run(30);
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
 });
 
-test('a new leader goes on with the roll-out and the failures so far', () => {
+test('a new leader continues the update with the failures recorded so far', () => {
   const { world, ID } = settledWorld(4, 1);
-  world.agents.behave('web:2', { missing: true });
+  world.agents.setBehavior('web:2', { missing: true });
   world.updateService(ID, toImageWith('web:2', { Parallelism: 1, MaxFailureRatio: 0.5 }));
   for (let second = 0; second < 60; second++) {
     world.run(1);
@@ -242,7 +242,7 @@ test('a new leader goes on with the roll-out and the failures so far', () => {
   expect(world.service(ID).Internal.Rollout?.Failed).toHaveLength(3);
 });
 
-test('a new leader in every second changes nothing in the roll-out', () => {
+test('a leader change every second does not affect the update', () => {
   const { world, ID } = settledWorld(3);
   world.updateService(ID, toImageWith('web:2', { Parallelism: 1, Delay: seconds(2) }));
   for (let second = 0; second < 30; second++) {
@@ -257,7 +257,7 @@ test('a new leader in every second changes nothing in the roll-out', () => {
   ]);
 });
 
-test('a third spec in the middle of a roll-out replaces what the second began', () => {
+test('a spec change during an update also replaces the tasks that were already updated', () => {
   const { world, ID } = settledWorld(3);
   world.updateService(ID, toImage('web:2'));
   world.run(2);
@@ -268,7 +268,7 @@ test('a third spec in the middle of a roll-out replaces what the second began', 
   expect(world.running(ID).map((task) => task.Internal.SpecVersion)).toEqual([version, version, version]);
 });
 
-test('scaling during a roll-out', () => {
+test('an update completes when the service is scaled during it', () => {
   const { world, ID } = settledWorld(3);
   world.updateService(ID, toImage('web:2'));
   world.run(2);
@@ -278,7 +278,7 @@ test('scaling during a roll-out', () => {
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
 });
 
-test('a global service rolls node by node; a paused node catches up when it is active', () => {
+test('updates a global service node by node, and updates a paused node when it becomes active', () => {
   const world = new World();
   const [a, b] = world.addNodes(2);
   const { ID } = world.createService(globalWeb());
@@ -304,7 +304,7 @@ test('a global service rolls node by node; a paused node catches up when it is a
 });
 
 // Found by the simulator, seed 542.
-test('nodes that come back in the moment of an update wait for their turn in its roll-out', () => {
+test('nodes that come back as an update starts still respect its parallelism', () => {
   const world = new World();
   const nodes = world.addNodes(3);
   const { ID } = world.createService(globalWeb());
@@ -319,8 +319,8 @@ test('nodes that come back in the moment of an update wait for their turn in its
 
 test.each([
   'the update',
-  'one more change of a label',
-])('a node that was paused during %s catches up though no roll-out came of it', (what) => {
+  'a later label change',
+])('a node that was paused during %s is updated later although no rollout started', (what) => {
   const world = new World();
   const { ID: node } = world.addNode();
   const { ID } = world.createService(globalWeb());
@@ -344,9 +344,9 @@ test.each([
 });
 
 // Found by the simulator, seed 60.
-test('a new task that runs after all, though its node was lost when that was told, is watched for the whole monitor period', () => {
+test('monitors a new task for the full monitor period if it starts while its node is considered down', () => {
   const { world, ID } = settledWorld(1, 1);
-  world.agents.behave('web:2', { startMs: 8_000 });
+  world.agents.setBehavior('web:2', { startMs: 8_000 });
   world.updateService(ID, (spec) => {
     const { TaskTemplate, ...rest } = toImage('web:2')(spec);
     return { ...rest, TaskTemplate: { ...TaskTemplate, RestartPolicy: { Condition: 'none' } } };

@@ -2,40 +2,40 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Problem } from './readiness.ts';
 import { CONTENT_TYPE } from './text-format.ts';
 
-/** Prometheus keeps one connection; probes open one each. */
+/** Prometheus keeps one connection open, and each health probe opens its own. */
 const MAX_CONNECTIONS = 64;
 
-/** A scraper that comes every minute finds its connection open. */
+/** Long enough for a scraper with a one-minute interval to reuse its connection. */
 const KEEP_ALIVE_MS = 90_000;
 
 const REQUEST_TIMEOUT_MS = 10_000;
 
-/** What is asked of a daemon by those who watch over it. */
-export interface Watched {
-  /** In the text format. */
+/** Provides the responses of the monitoring endpoints. */
+export interface MonitoringHandlers {
+  /** Returns the metrics in the Prometheus text format. */
   metrics(): Promise<string>;
   health(): Problem;
   readiness(): Problem;
 }
 
-interface Answer {
+interface HttpResult {
   readonly status: number;
   readonly type: string;
   readonly text: string;
 }
 
-/** A server, not bound yet, of `/metrics`, `/health` and `/ready`. It takes no requests that change anything, and tells no secrets. */
-export function createWatchServer(watched: Watched, onFailed: (error: unknown) => void): Server {
+/**
+ * Creates an HTTP server for `/metrics`, `/health` and `/ready` without binding it. The endpoints are read-only and
+ * expose no secrets.
+ */
+export function createMonitoringServer(handlers: MonitoringHandlers, onError: (error: unknown) => void): Server {
   const options = { keepAliveTimeout: KEEP_ALIVE_MS, requestTimeout: REQUEST_TIMEOUT_MS };
   const server = createServer(options, (request, response) => {
-    answer(watched, request).then(
-      (found) => write(response, found),
+    handleRequest(handlers, request).then(
+      (result) => write(response, result),
       (error: unknown) => {
-        onFailed(error);
-        write(
-          response,
-          json(500, { message: 'the metrics could not be put together: the log of the daemon says why' }),
-        );
+        onError(error);
+        write(response, json(500, { message: 'failed to collect metrics; see the daemon log for details' }));
       },
     );
   });
@@ -43,30 +43,30 @@ export function createWatchServer(watched: Watched, onFailed: (error: unknown) =
   return server;
 }
 
-async function answer(watched: Watched, { method, url = '' }: IncomingMessage): Promise<Answer> {
-  if (method !== 'GET' && method !== 'HEAD') return json(405, { message: 'only GET and HEAD are answered here' });
+async function handleRequest(handlers: MonitoringHandlers, { method, url = '' }: IncomingMessage): Promise<HttpResult> {
+  if (method !== 'GET' && method !== 'HEAD') return json(405, { message: 'method not allowed; use GET or HEAD' });
   switch (url.split('?', 1)[0]) {
     case '/metrics':
-      return { status: 200, type: CONTENT_TYPE, text: await watched.metrics() };
+      return { status: 200, type: CONTENT_TYPE, text: await handlers.metrics() };
     case '/health':
-      return verdict('healthy', watched.health());
+      return probeResult('healthy', handlers.health());
     case '/ready':
-      return verdict('ready', watched.readiness());
+      return probeResult('ready', handlers.readiness());
     default:
-      return json(404, { message: 'there are /metrics, /health and /ready here' });
+      return json(404, { message: 'not found; the available paths are /metrics, /health and /ready' });
   }
 }
 
-function verdict(word: string, reason: Problem): Answer {
-  return reason === undefined ? json(200, { [word]: true }) : json(503, { [word]: false, reason });
+function probeResult(field: string, reason: Problem): HttpResult {
+  return reason === undefined ? json(200, { [field]: true }) : json(503, { [field]: false, reason });
 }
 
-function json(status: number, body: object): Answer {
+function json(status: number, body: object): HttpResult {
   return { status, type: 'application/json', text: `${JSON.stringify(body)}\n` };
 }
 
-function write(response: ServerResponse, { status, type, text }: Answer): void {
-  // Node sends no body to a HEAD.
+function write(response: ServerResponse, { status, type, text }: HttpResult): void {
+  // Node.js omits the body in a response to HEAD.
   response.writeHead(status, {
     'Content-Type': type,
     'Content-Length': Buffer.byteLength(text),

@@ -2,26 +2,26 @@ import type { EngineInfo } from '../../api/index.ts';
 import { type NodeState, type TaskState, taskStateOrder } from '../../model/index.ts';
 import type { MemberReport } from '../../node/index.ts';
 import type { Histogram } from './histogram.ts';
-import type { Measures } from './measures.ts';
+import type { Metrics } from './metrics.ts';
 import type { Metric, Sample } from './text-format.ts';
 
-/** All that the metrics of one answer are made of. */
-export interface Facts {
+/** The inputs for one scrape. */
+export interface ScrapeInput {
   readonly version: string;
-  readonly measures: Measures;
+  readonly metrics: Metrics;
   readonly isReady: boolean;
-  /** While the node is in a swarm. */
+  /** Set while the node is in a swarm. */
   readonly member: MemberReport | undefined;
-  /** What the container engine says of itself; absent where it does not, and while the daemon starts. */
+  /** The container engine's info. It is missing while the daemon starts or if the engine does not respond. */
   readonly engine: EngineInfo | undefined;
 }
 
 type Value = number | boolean | readonly Sample[] | undefined;
 
-/** A value that goes up and down, or one for each value of a label; `undefined` where there is nothing to tell. */
+/** Creates a gauge from a single value or from labeled samples. An `undefined` value omits the metric. */
 export const gauge = (name: string, help: string, value: Value): Metric => metric('gauge', name, help, value);
 
-/** One that only grows while the process lives. */
+/** Creates a counter, which only increases during the lifetime of the process. */
 export const counter = (name: string, help: string, value: Value): Metric => metric('counter', name, help, value);
 
 export const durations = (name: string, help: string, histogram: Histogram): Metric =>
@@ -29,13 +29,13 @@ export const durations = (name: string, help: string, histogram: Histogram): Met
 
 const nodeStates: readonly NodeState[] = ['ready', 'down', 'unknown', 'disconnected'];
 
-/** Without the one that is only ever asked for. */
+/** `remove` is excluded because it is only a desired state. */
 const taskStates = (Object.keys(taskStateOrder) as TaskState[]).filter((state) => state !== 'remove');
 
 export const byNodeState = (totals: ReadonlyMap<NodeState, number>): Sample[] => byState(nodeStates, totals);
 export const byTaskState = (totals: ReadonlyMap<TaskState, number>): Sample[] => byState(taskStates, totals);
 
-/** States that nothing is in are told as well: what appears only now and then is hard to watch. */
+/** Reports empty states as 0, because intermittent time series are hard to alert on. */
 function byState<S extends string>(states: readonly S[], totals: ReadonlyMap<S, number>): Sample[] {
   return states.map((state) => ({ labels: { state }, value: totals.get(state) ?? 0 }));
 }

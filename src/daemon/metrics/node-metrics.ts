@@ -1,45 +1,57 @@
 import { readdirSync } from 'node:fs';
 import { validUntil } from '../../ca/index.ts';
 import type { MemberReport } from '../../node/index.ts';
-import { counter, durations, type Facts, gauge } from './metric.ts';
+import { counter, durations, gauge, type ScrapeInput } from './metric.ts';
 import type { Metric } from './text-format.ts';
 
-/** What any daemon tells of itself and of its place in a swarm. */
-export function nodeMetrics({ version, measures, isReady, member }: Facts): Metric[] {
+/** Returns the metrics that every daemon exports about itself and its swarm membership. */
+export function nodeMetrics({ version, metrics, isReady, member }: ScrapeInput): Metric[] {
   return [
-    gauge('ruche_build_info', 'The version that runs', [{ labels: { version }, value: 1 }]),
-    gauge('ruche_ready', 'Whether this node can take its part in its swarm; /ready says what is missing', isReady),
+    gauge('ruche_build_info', 'Version of the running daemon', [{ labels: { version }, value: 1 }]),
+    gauge(
+      'ruche_ready',
+      'Whether this node is ready to participate in its swarm; /ready gives the reason if it is not',
+      isReady,
+    ),
     ...(member === undefined ? [] : memberMetrics(member)),
     {
       name: 'ruche_api_request_seconds',
-      help: 'What answers of the swarm API take, but for pings and for those that follow something',
+      help: 'Latency of swarm API requests, excluding pings and streaming requests',
       type: 'histogram',
-      samples: measures.requestSamples(),
+      samples: metrics.requestSamples(),
     },
-    durations('ruche_event_loop_delay_seconds', 'By how much the event loop is late', measures.loopDelay),
+    durations('ruche_event_loop_delay_seconds', 'Delay of the event loop', metrics.loopDelay),
     ...processMetrics(),
   ];
 }
 
-function memberMetrics({ sessionProblem, certificateUntil, rootCertificates }: MemberReport): Metric[] {
-  // While a root is replaced there are two.
+function memberMetrics({ sessionProblem, certificateExpiry, rootCertificates }: MemberReport): Metric[] {
+  // There are two root certificates during a CA rotation.
   const roots = rootCertificates.length === 0 ? [] : [Math.min(...rootCertificates.map(validUntil))];
   return [
-    gauge('ruche_agent_has_session', 'Whether a manager has a session with this node', sessionProblem === undefined),
-    gauge('ruche_certificate_expiry_timestamp_seconds', 'When certificates end, Unix time', [
-      { labels: { certificate: 'node' }, value: certificateUntil / 1000 },
-      ...roots.map((until) => ({ labels: { certificate: 'root' }, value: until / 1000 })),
-    ]),
+    gauge('ruche_agent_has_session', 'Whether this node has a session with a manager', sessionProblem === undefined),
+    gauge(
+      'ruche_certificate_expiry_timestamp_seconds',
+      'Expiration time of certificates in seconds since the Unix epoch',
+      [
+        { labels: { certificate: 'node' }, value: certificateExpiry / 1000 },
+        ...roots.map((expiresAt) => ({ labels: { certificate: 'root' }, value: expiresAt / 1000 })),
+      ],
+    ),
   ];
 }
 
-/** By the names that all clients of Prometheus give them. */
+/** Returns process metrics under the standard names of the Prometheus client libraries. */
 function processMetrics(): Metric[] {
   const { user, system } = process.cpuUsage();
   return [
-    counter('process_cpu_seconds_total', 'Processor time, user and system', (user + system) / 1e6),
-    gauge('process_resident_memory_bytes', 'Resident memory', process.memoryUsage.rss()),
-    gauge('process_start_time_seconds', 'Start of the process, Unix time', performance.timeOrigin / 1000),
-    gauge('process_open_fds', 'Open file descriptors', readdirSync('/proc/self/fd').length),
+    counter('process_cpu_seconds_total', 'Total user and system CPU time spent in seconds', (user + system) / 1e6),
+    gauge('process_resident_memory_bytes', 'Resident memory size in bytes', process.memoryUsage.rss()),
+    gauge(
+      'process_start_time_seconds',
+      'Start time of the process in seconds since the Unix epoch',
+      performance.timeOrigin / 1000,
+    ),
+    gauge('process_open_fds', 'Number of open file descriptors', readdirSync('/proc/self/fd').length),
   ];
 }

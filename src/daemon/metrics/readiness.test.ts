@@ -1,34 +1,34 @@
 import { expect, test } from 'vitest';
 import type { SwarmMembership } from '../../api/index.ts';
 import type { NodeId } from '../../model/index.ts';
-import { healthProblem, type Participation, readinessProblem } from './readiness.ts';
+import { healthProblem, type ReadinessInput, readinessProblem } from './readiness.ts';
 
 const node = 'node1' as NodeId;
 const pending: SwarmMembership = { kind: 'pending' };
-const leads = { leader: () => node };
-const manager: Participation = { role: 'manager', sessionProblem: undefined, isCurrent: true, manager: leads };
-const worker: Participation = { role: 'worker', sessionProblem: undefined, isCurrent: false, manager: undefined };
+const withLeader = { leader: () => node };
+const manager: ReadinessInput = { role: 'manager', sessionProblem: undefined, isCurrent: true, manager: withLeader };
+const worker: ReadinessInput = { role: 'worker', sessionProblem: undefined, isCurrent: false, manager: undefined };
 
-test('who can take its part is ready', () => {
+test('a connected worker and an up-to-date manager are ready', () => {
   expect(readinessProblem(pending, manager)).toBeUndefined();
   expect(readinessProblem(pending, worker)).toBeUndefined();
 });
 
-test.each<[string, SwarmMembership, Participation | undefined]>([
-  ['in no swarm', { kind: 'inactive' }, undefined],
+test.each<[string, SwarmMembership, ReadinessInput | undefined]>([
+  ['not part of a swarm', { kind: 'inactive' }, undefined],
   ['docker swarm unlock', { kind: 'locked' }, undefined],
-  ['the disk is gone', { kind: 'error', error: 'the disk is gone' }, undefined],
+  ['disk failure', { kind: 'error', error: 'disk failure' }, undefined],
   ['joining or leaving', pending, undefined],
   ['has not started', pending, { ...manager, manager: undefined }],
-  ['no manager leads', pending, { ...manager, isCurrent: false, manager: { leader: () => undefined } }],
-  ['does not have all yet', pending, { ...manager, isCurrent: false }],
-  ['no manager has a session', pending, { ...manager, sessionProblem: 'nobody answers' }],
-  ['told nothing new: install Ruche 0.2.0', pending, { ...worker, sessionProblem: 'install Ruche 0.2.0' }],
-])('who can not is told why: %s', (reason, membership, member) => {
+  ['has no leader', pending, { ...manager, isCurrent: false, manager: { leader: () => undefined } }],
+  ['has not caught up', pending, { ...manager, isCurrent: false }],
+  ['has no session with a manager', pending, { ...manager, sessionProblem: 'connection refused' }],
+  ['receives no updates: install Ruche 0.2.0', pending, { ...worker, sessionProblem: 'install Ruche 0.2.0' }],
+])('reports why a node is not ready: %s', (reason, membership, member) => {
   expect(readinessProblem(membership, member)).toContain(reason);
 });
 
-test('a disk that is slow is no reason to be restarted, one that hangs is', () => {
+test('a slow disk is healthy, but a hung disk is not', () => {
   expect(healthProblem(9_000)).toBeUndefined();
   expect(healthProblem(12_400)).toContain('for 12 s');
 });

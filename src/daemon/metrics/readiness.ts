@@ -2,30 +2,36 @@ import type { SwarmMembership } from '../../api/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { MemberReport } from '../../node/index.ts';
 
-/** A write to the disk that takes longer will not come to its end by itself, ms. */
+/** A disk write that takes longer than this many milliseconds is considered hung. */
 const HUNG_DISK_MS = 10_000;
 
-/** What is wrong, in words for people; `undefined` when nothing is. */
+/** A human-readable description of a problem, or `undefined` if there is none. */
 export type Problem = string | undefined;
 
-/** What of a member's report says whether it can take its part. */
-export interface Participation extends Pick<MemberReport, 'role' | 'sessionProblem' | 'isCurrent'> {
+/** The fields of a member report that determine readiness. */
+export interface ReadinessInput extends Pick<MemberReport, 'role' | 'sessionProblem' | 'isCurrent'> {
   readonly manager: Pick<Manager, 'leader'> | undefined;
 }
 
-/** Whether the process does its work. That it answers shows that its event loop runs; a log that failed ends it. */
+/**
+ * The liveness check, which detects a hung disk. Nothing else needs checking: a response proves that the event loop
+ * runs, and a Raft log failure terminates the process.
+ */
 export function healthProblem(diskBusyMs: number): Problem {
   if (diskBusyMs < HUNG_DISK_MS) return undefined;
-  return `the disk of the cluster's log has not finished a write for ${Math.floor(diskBusyMs / 1000)} s`;
+  return `a write to the Raft log has been stuck for ${Math.floor(diskBusyMs / 1000)} s; check the disk`;
 }
 
-/** Whether the node can take its part in the swarm: a manager knows its leader and all that the cluster knows, and any node is told what to run. */
-export function readinessProblem(membership: SwarmMembership, member: Participation | undefined): Problem {
+/**
+ * The readiness check. Every node needs a session with a manager, and a manager must also know the leader and have
+ * caught up with the Raft log.
+ */
+export function readinessProblem(membership: SwarmMembership, member: ReadinessInput | undefined): Problem {
   switch (membership.kind) {
     case 'inactive':
-      return 'this node is in no swarm: run "docker swarm init" or "docker swarm join" here';
+      return 'this node is not part of a swarm; run "docker swarm init" or "docker swarm join"';
     case 'locked':
-      return 'the swarm is locked: run "docker swarm unlock" here';
+      return 'the swarm is locked; run "docker swarm unlock" on this node';
     case 'error':
       return membership.error;
     case 'pending':
@@ -35,15 +41,15 @@ export function readinessProblem(membership: SwarmMembership, member: Participat
   }
 }
 
-function managerProblem({ manager, isCurrent }: Participation): Problem {
+function managerProblem({ manager, isCurrent }: ReadinessInput): Problem {
   if (manager === undefined)
-    return 'this node is to be a manager, and its part as one has not started: its log says why';
+    return 'this node has the manager role, but its manager has not started; see the daemon log for details';
   if (manager.leader() === undefined)
-    return 'no manager leads: this one does not reach a majority of them, or they are choosing a leader';
-  return isCurrent ? undefined : 'this manager does not have all yet that the others know';
+    return 'the cluster has no leader; this manager cannot reach a quorum, or an election is in progress';
+  return isCurrent ? undefined : 'this manager has not caught up with the Raft log yet';
 }
 
-function agentProblem({ sessionProblem }: Participation): Problem {
+function agentProblem({ sessionProblem }: ReadinessInput): Problem {
   if (sessionProblem === undefined) return undefined;
-  return `no manager has a session with this node, which runs what it ran and is told nothing new: ${sessionProblem}`;
+  return `this node has no session with a manager, so its tasks keep running but it receives no updates: ${sessionProblem}`;
 }

@@ -3,7 +3,7 @@ import { Histogram } from './histogram.ts';
 import { durations, gauge } from './metric.ts';
 import { formatMetrics } from './text-format.ts';
 
-test('a metric is told with its help, type, labels and values; one without values is not', () => {
+test('formats help, type, labels and values, and omits metrics without samples', () => {
   const nodes = gauge('nodes', 'Nodes\nby "state"', [
     { labels: { state: 'ready', path: 'C:\\"a"\n' }, value: 2.5 },
     { value: Number.POSITIVE_INFINITY },
@@ -22,7 +22,7 @@ test('a metric is told with its help, type, labels and values; one without value
   );
 });
 
-test('a duration counts in every bucket that it fits in, and the last has all', () => {
+test('histogram buckets are cumulative', () => {
   const histogram = new Histogram();
   for (const seconds of [0.001, 0.002, 1_000]) histogram.observe(seconds);
   const text = formatMetrics([durations('took_seconds', 'Time', histogram)]);

@@ -1,4 +1,4 @@
-/** What Prometheus calls a metric: a name, what it tells, and a value for each set of labels. */
+/** A Prometheus metric with one sample per label set. */
 export interface Metric {
   readonly name: string;
   readonly help: string;
@@ -7,7 +7,7 @@ export interface Metric {
 }
 
 export interface Sample {
-  /** After the metric's name: the parts of a histogram have one. */
+  /** The suffix that a histogram sample appends to the metric name. */
   readonly suffix?: '_bucket' | '_sum' | '_count';
   readonly labels?: Labels;
   readonly value: number;
@@ -15,10 +15,10 @@ export interface Sample {
 
 export type Labels = Readonly<Record<string, string>>;
 
-/** As clients announce the format below. */
+/** The content type of the Prometheus text format. */
 export const CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
-/** Prometheus' text format, version 0.0.4. A metric without samples is left out. */
+/** Formats metrics in the Prometheus text format, version 0.0.4. Metrics without samples are omitted. */
 export function formatMetrics(metrics: readonly Metric[]): string {
   let text = '';
   for (const { name, help, type, samples } of metrics) {

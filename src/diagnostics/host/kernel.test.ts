@@ -1,58 +1,52 @@
 import { describe, expect, test } from 'vitest';
-import {
-  appArmorFinding,
-  overlayFinding,
-  splitCgroupsFinding,
-  unifiedCgroupsFinding,
-  wireguardFinding,
-} from './kernel.ts';
+import { appArmorFinding, cgroupV1Finding, cgroupV2Finding, overlayFinding, wireguardFinding } from './kernel.ts';
 
 describe('overlayfs', () => {
   const without = 'nodev\tsysfs\nnodev\ttmpfs\n\text4\n';
 
-  test('is there when the kernel lists it', () => {
+  test('is available if the kernel lists it', () => {
     expect(overlayFinding(`${without}nodev\toverlay\n`, '').state).toBe('ok');
   });
 
-  test.each(['', '.xz', '.zst', '.gz'])('is there as a module that is not loaded yet (.ko%s)', (ending) => {
-    const modules = `kernel/fs/fuse/fuse.ko${ending}:\nkernel/fs/overlayfs/overlay.ko${ending}: kernel/x.ko\n`;
+  test.each(['', '.xz', '.zst', '.gz'])('is available as a module that is not loaded yet (.ko%s)', (extension) => {
+    const modules = `kernel/fs/fuse/fuse.ko${extension}:\nkernel/fs/overlayfs/overlay.ko${extension}: kernel/x.ko\n`;
     expect(overlayFinding(without, modules)).toMatchObject({ state: 'ok', detail: /module/ });
   });
 
-  test('is missing without either', () => {
+  test('is missing if it is neither built in nor a module', () => {
     const other = 'kernel/fs/myoverlay.ko:\nkernel/fs/fuse/fuse.ko: kernel/fs/overlayfs/overlay.ko\n';
-    expect(overlayFinding(without, other)).toMatchObject({ state: 'missing', mend: /kernel/ });
+    expect(overlayFinding(without, other)).toMatchObject({ state: 'missing', fix: /kernel/ });
   });
 });
 
-test('WireGuard is a tool, and a kernel or a process that does the work', () => {
+test('WireGuard requires the wg tool and either the kernel module or wireguard-go', () => {
   const modules = 'kernel/net/tls/tls.ko\nkernel/drivers/net/wireguard/wireguard.ko.xz\n';
-  expect(wireguardFinding(true, modules, undefined)).toMatchObject({ state: 'ok', detail: 'in the kernel' });
+  expect(wireguardFinding(true, modules, undefined)).toMatchObject({ state: 'ok', detail: 'supported by the kernel' });
   expect(wireguardFinding(true, '/sys/module/wireguard', undefined).state).toBe('ok');
   expect(wireguardFinding(true, '', '/usr/bin/wireguard-go').state).toBe('ok');
-  expect(wireguardFinding(false, modules, undefined).mend).toMatch(/^apt-get install wireguard-tools &&/);
-  expect(wireguardFinding(true, '', undefined).mend).toContain('wireguard-go');
+  expect(wireguardFinding(false, modules, undefined).fix).toMatch(/^apt-get install wireguard-tools &&/);
+  expect(wireguardFinding(true, '', undefined).fix).toContain('wireguard-go');
 });
 
 describe('AppArmor', () => {
-  test('asks for its parser only where the kernel has it on', () => {
+  test('requires apparmor_parser only if AppArmor is enabled', () => {
     expect(appArmorFinding(false, undefined).state).toBe('ok');
     expect(appArmorFinding(true, '/sbin/apparmor_parser').state).toBe('ok');
-    expect(appArmorFinding(true, undefined)).toMatchObject({ state: 'missing', mend: 'apt-get install apparmor' });
+    expect(appArmorFinding(true, undefined)).toMatchObject({ state: 'missing', fix: 'apt-get install apparmor' });
   });
 });
 
-describe('control groups', () => {
-  test('version 2 is enough with memory, cpu and pids', () => {
-    expect(unifiedCgroupsFinding('cpuset cpu io memory hugetlb pids rdma misc\n').state).toBe('ok');
-    expect(unifiedCgroupsFinding('cpuset cpu io pids\n')).toMatchObject({
+describe('cgroups', () => {
+  test('version 2 requires the memory, cpu and pids controllers', () => {
+    expect(cgroupV2Finding('cpuset cpu io memory hugetlb pids rdma misc\n').state).toBe('ok');
+    expect(cgroupV2Finding('cpuset cpu io pids\n')).toMatchObject({
       state: 'missing',
-      detail: 'version 2 without memory',
+      detail: 'version 2, missing controllers: memory',
     });
   });
 
-  test('version 1 counts hierarchies that are mounted together', () => {
-    expect(splitCgroupsFinding(['cpu,cpuacct', 'memory', 'pids', 'systemd']).state).toBe('ok');
-    expect(splitCgroupsFinding(['cpu,cpuacct', 'systemd']).detail).toBe('version 1 without memory, pids');
+  test('version 1 recognizes co-mounted hierarchies', () => {
+    expect(cgroupV1Finding(['cpu,cpuacct', 'memory', 'pids', 'systemd']).state).toBe('ok');
+    expect(cgroupV1Finding(['cpu,cpuacct', 'systemd']).detail).toBe('version 1, missing controllers: memory, pids');
   });
 });

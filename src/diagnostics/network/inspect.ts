@@ -1,24 +1,24 @@
-import { LINK_PREFIX, TUNNEL_OVERHEAD, tunnelsOf } from '../../network/index.ts';
+import { LINK_PREFIX, TUNNEL_OVERHEAD, tunnelNamespace } from '../../network/index.ts';
 import { execOutput } from '../../os/index.ts';
 
-/** Runs a program in this process's network namespace and gives what it wrote; rejects when it fails. */
+/** Runs a program in this process's network namespace and returns its output. Rejects if the program fails. */
 export type Run = (command: readonly string[], input?: string) => Promise<string>;
 
-export const runHere: Run = ([program = '', ...args], input) => execOutput(program, args, { input });
+export const runOnHost: Run = ([program = '', ...args], input) => execOutput(program, args, { input });
 
-/** What a node has of one network, as far as its kernel tells. */
-export interface SeenNetwork {
+/** The state of one network on this node, as read from the kernel. */
+export interface ObservedNetwork {
   readonly sandbox: string;
-  /** Bytes that a packet between nodes may have. */
-  readonly bytes: number;
-  /** UDP port of the packets between nodes. */
+  /** The maximum size of a packet between nodes, including encapsulation. */
+  readonly maxPacketBytes: number;
+  /** The UDP port of the data path. */
   readonly port: number;
-  /** Addresses in the network, by the node behind which they are. */
-  readonly others: ReadonlyMap<string, readonly string[]>;
+  /** The remote addresses in the network, grouped by the address of their node. */
+  readonly peers: ReadonlyMap<string, readonly string[]>;
   readonly tasks: readonly string[];
 }
 
-/** As `ip -j` and `bridge -j` write them. */
+/** These types describe the JSON output of `ip -j` and `bridge -j`. */
 interface LinkLine {
   readonly ifname: string;
   readonly mtu: number;
@@ -27,7 +27,7 @@ interface LinkLine {
     readonly info_data?: { readonly port?: number; readonly local?: string; readonly local6?: string };
   };
 }
-interface Numbered {
+interface NamespaceLine {
   readonly nsid: number;
   readonly name?: string;
 }
@@ -35,82 +35,86 @@ interface ForwardingLine {
   readonly mac: string;
   readonly dst?: string;
 }
-interface NeighbourLine {
+interface NeighborLine {
   readonly dst: string;
   readonly lladdr?: string;
 }
 
-/** For VXLAN. */
-const OVERHEAD = 50;
+const VXLAN_OVERHEAD_BYTES = 50;
 
-/** Where the packets for an address of a tunnel go. */
-interface Way {
+/** The peer endpoint of a WireGuard tunnel. */
+interface TunnelEndpoint {
   readonly node: string;
   readonly port: number;
 }
 
-/** The networks whose sandboxes are linked with this machine, whichever daemon made them, and also while none runs. */
-export async function seenNetworks(run: Run): Promise<readonly SeenNetwork[]> {
+/**
+ * Returns the networks whose sandboxes are linked to this host. It reads only kernel state, so it works regardless of
+ * which daemon created them and whether one is running.
+ */
+export async function inspectNetworks(run: Run): Promise<readonly ObservedNetwork[]> {
   const list = async <T>(...command: readonly string[]) => JSON.parse((await run(command)) || '[]') as readonly T[];
   const links = await list<LinkLine>('ip', '-j', 'link');
-  const names = new Map((await list<Numbered>('ip', '-j', 'netns', 'list-id')).map(({ nsid, name }) => [nsid, name]));
+  const names = new Map(
+    (await list<NamespaceLine>('ip', '-j', 'netns', 'list-id')).map(({ nsid, name }) => [nsid, name]),
+  );
   const sandboxes = links
     .filter(({ ifname }) => ifname.startsWith(LINK_PREFIX))
     .flatMap(({ link_netnsid: id = -1 }) => names.get(id) ?? [])
     .filter((name) => name.includes('-net-'));
-  const all = (await run(['ip', 'netns', 'list'])).split('\n').map((line) => line.split(' ', 1)[0] ?? '');
+  const namespaces = (await run(['ip', 'netns', 'list'])).split('\n').map((line) => line.split(' ', 1)[0] ?? '');
   return Promise.all(
     sandboxes.map(async (sandbox) => {
       const device = (await list<LinkLine>('ip', '-n', sandbox, '-j', '-d', 'link')).find(
         ({ ifname }) => ifname === 'vx0',
       );
-      // A bridge has none.
-      const ofDevice = async <T>(program: string, what: string) =>
-        device === undefined ? [] : await list<T>(program, '-n', sandbox, '-j', what, 'show', 'dev', 'vx0');
-      const behind = await ofDevice<ForwardingLine>('bridge', 'fdb');
-      const neighbours = await ofDevice<NeighbourLine>('ip', 'neigh');
-      const others = behind.flatMap(({ mac, dst }) =>
-        neighbours.flatMap(({ dst: address, lladdr }) =>
+      // A bridge network has no VXLAN device.
+      const listForDevice = async <T>(program: string, object: string) =>
+        device === undefined ? [] : await list<T>(program, '-n', sandbox, '-j', object, 'show', 'dev', 'vx0');
+      const fdbEntries = await listForDevice<ForwardingLine>('bridge', 'fdb');
+      const neighbors = await listForDevice<NeighborLine>('ip', 'neigh');
+      const remoteAddresses = fdbEntries.flatMap(({ mac, dst }) =>
+        neighbors.flatMap(({ dst: address, lladdr }) =>
           dst !== undefined && lladdr === mac && !address.includes(':') ? { dst, address } : [],
         ),
       );
       const owner = sandbox.slice(0, sandbox.indexOf('-net-'));
       const { port = 0, local, local6 } = device?.linkinfo?.info_data ?? {};
-      // Only what is encrypted is sent under no address of the machine.
+      // Only the VXLAN device of an encrypted network has no local address.
       const tunnels =
         device !== undefined && local === undefined && local6 === undefined
-          ? await waysOfTunnels(run, tunnelsOf(owner))
+          ? await tunnelEndpoints(run, tunnelNamespace(owner))
           : undefined;
       const nodeOf = (dst: string) => tunnels?.get(dst)?.node ?? dst;
       return {
         sandbox,
-        bytes: (device?.mtu ?? 0) + (tunnels === undefined ? OVERHEAD : TUNNEL_OVERHEAD),
+        maxPacketBytes: (device?.mtu ?? 0) + (tunnels === undefined ? VXLAN_OVERHEAD_BYTES : TUNNEL_OVERHEAD),
         port: tunnels?.values().next().value?.port ?? port,
-        others: new Map(
-          [...Map.groupBy(others, ({ dst }) => nodeOf(dst))].map(([node, at]) => [
+        peers: new Map(
+          [...Map.groupBy(remoteAddresses, ({ dst }) => nodeOf(dst))].map(([node, entries]) => [
             node,
-            at.map(({ address }) => address),
+            entries.map(({ address }) => address),
           ]),
         ),
-        tasks: all.filter((name) => name.startsWith(`${owner}-`) && !name.includes('-net-')),
+        tasks: namespaces.filter((name) => name.startsWith(`${owner}-`) && !name.includes('-net-')),
       };
     }),
   );
 }
 
-/** By the address of each tunnel. */
-async function waysOfTunnels(run: Run, namespace: string): Promise<ReadonlyMap<string, Way>> {
-  const inside = ['nsenter', `--net=/run/netns/${namespace}`];
-  const links = JSON.parse(await run([...inside, 'ip', '-j', 'link'])) as readonly LinkLine[];
-  const ways = new Map<string, Way>();
+/** Returns the peer endpoint for each tunnel address. */
+async function tunnelEndpoints(run: Run, namespace: string): Promise<ReadonlyMap<string, TunnelEndpoint>> {
+  const nsenter = ['nsenter', `--net=/run/netns/${namespace}`];
+  const links = JSON.parse(await run([...nsenter, 'ip', '-j', 'link'])) as readonly LinkLine[];
+  const result = new Map<string, TunnelEndpoint>();
   for (const { ifname } of links.filter((link) => link.ifname.startsWith(LINK_PREFIX))) {
-    const show = async (what: string) =>
-      (await run([...inside, 'wg', 'show', ifname, what])).split('\n').map((line) => line.split('\t'));
+    const show = async (field: string) =>
+      (await run([...nsenter, 'wg', 'show', ifname, field])).split('\n').map((line) => line.split('\t'));
     const endpoints = new Map((await show('endpoints')).map(([key, endpoint = '']) => [key, endpoint]));
     for (const [key, address = ''] of await show('allowed-ips')) {
       const [, node = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(endpoints.get(key) ?? '') ?? [];
-      if (node !== '') ways.set(address.replace('/128', ''), { node, port: Number(port) });
+      if (node !== '') result.set(address.replace('/128', ''), { node, port: Number(port) });
     }
   }
-  return ways;
+  return result;
 }

@@ -1,41 +1,46 @@
 import { messageOf } from '../../base/index.ts';
 import { mtuAt } from '../../network/index.ts';
-import { answersEcho } from './probes.ts';
+import { respondsToPing } from './probes.ts';
 
-/** No way between machines carries more; loopback does. */
-const LARGEST_BYTES = 9_216;
-/** One that is lost by chance says nothing. */
-const TRIES = 3;
+/** No link between hosts has a larger MTU. Only loopback does. */
+const MAX_LINK_MTU = 9_216;
+/** The probe is retried, because a single lost packet proves nothing. */
+const MAX_ATTEMPTS = 3;
 
-export interface Way {
-  /** Its host, without a port. */
+export interface ManagerPath {
+  /** The manager's host, without a port. */
   readonly manager: string;
-  /** This node's address in the data path. */
-  readonly own: string;
+  /** This node's data path address. */
+  readonly localAddress: string;
 }
 
 export interface Probe {
   readonly mtuAt: typeof mtuAt;
-  readonly answersEcho: typeof answersEcho;
+  readonly respondsToPing: typeof respondsToPing;
 }
 
 /**
- * Warns when the way to a manager swallows packets that this machine takes for small enough: connections of tasks would be made, and then hang.
- * Says nothing where the manager answers no packets of any size. Never rejects.
+ * Logs a warning if the path MTU to a manager is below the MTU of the local interface. In that case, connections
+ * between tasks are established but then hang.
+ *
+ * Logs nothing if the manager does not reply to pings of any size. Never rejects.
  */
-export async function warnOfNarrowWay(
-  { manager: address, own }: Way,
+export async function warnOnLowPathMtu(
+  { manager: address, localAddress }: ManagerPath,
   log: { readonly warn: (fields: Readonly<Record<string, unknown>>, message: string) => void },
-  probe: Probe = { mtuAt, answersEcho },
+  probe: Probe = { mtuAt, respondsToPing },
 ): Promise<void> {
-  const bytes = probe.mtuAt(own);
-  if (bytes === undefined || bytes > LARGEST_BYTES) return;
+  const bytes = probe.mtuAt(localAddress);
+  if (bytes === undefined || bytes > MAX_LINK_MTU) return;
   try {
-    if (!(await probe.answersEcho({ address }))) return;
-    for (let tries = 0; tries < TRIES; tries++) if (await probe.answersEcho({ address }, bytes)) return;
-    const mend = `set the MTU of the device with ${own} to what the way carries; ruche network doctor looks at all nodes`;
-    log.warn({ manager: address, bytes, mend }, 'the way to the manager loses large packets: those of networks too');
+    if (!(await probe.respondsToPing({ address }))) return;
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) if (await probe.respondsToPing({ address }, bytes)) return;
+    const fix = `set the MTU of the interface with address ${localAddress} to the path MTU; run "ruche network doctor" to check all nodes`;
+    log.warn(
+      { manager: address, bytes, fix },
+      'path MTU to the manager is below the interface MTU; large overlay packets will be dropped',
+    );
   } catch (error) {
-    log.warn({ manager: address, reason: messageOf(error) }, 'way to the manager not looked at');
+    log.warn({ manager: address, reason: messageOf(error) }, 'failed to check the path MTU to the manager');
   }
 }

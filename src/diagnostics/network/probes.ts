@@ -1,30 +1,34 @@
 import { exec, spawn } from '../../os/index.ts';
 
-/** A neighbour in a data centre answers within 1 ms, one on another continent within 300. */
+/** A peer in the same data center replies within 1 ms, and one on another continent within 300 ms. */
 const TIMEOUT_MS = 1_000;
 const IP_HEADER_BYTES = 20;
 
-export interface Asked {
-  /** The network namespace in which it is asked; none: that of this process. */
+export interface ProbeTarget {
+  /** The network namespace to probe from. Defaults to the namespace of this process. */
   readonly namespace?: string;
   readonly address: string;
 }
 
-/** Whether a machine answers a packet of this size on its way, which may not be cut into pieces. */
-export async function answersEcho({ namespace, address }: Asked, bytes = 64): Promise<boolean> {
-  const answer = await ask(namespace, `IP4-SENDTO:${address}:1,mtudiscover=2`, echoRequest(bytes - IP_HEADER_BYTES));
-  return answer?.[0] === 0;
+/** Reports whether a host replies to an ICMP echo request of the given IP packet size, with fragmentation disabled. */
+export async function respondsToPing({ namespace, address }: ProbeTarget, bytes = 64): Promise<boolean> {
+  const reply = await sendAndReceive(
+    namespace,
+    `IP4-SENDTO:${address}:1,mtudiscover=2`,
+    echoRequest(bytes - IP_HEADER_BYTES),
+  );
+  return reply?.[0] === 0;
 }
 
-/** Whether a name server answers. */
-export async function answersNames({ namespace, address }: Asked): Promise<boolean> {
-  return (await ask(namespace, `UDP4:${address}:53`, questionForRoot())) !== undefined;
+/** Reports whether a DNS server responds to a query. */
+export async function respondsToDns({ namespace, address }: ProbeTarget): Promise<boolean> {
+  return (await sendAndReceive(namespace, `UDP4:${address}:53`, rootNsQuery())) !== undefined;
 }
 
-/** Whether anything is answered to the first segment of a connection; a refusal is an answer. */
-export function answersTcp({ namespace, address }: Asked): Promise<boolean> {
+/** Reports whether a host responds to a TCP SYN. A reset counts as a response. */
+export function respondsToTcp({ namespace, address }: ProbeTarget): Promise<boolean> {
   const [program = '', ...args] = [
-    ...inside(namespace),
+    ...nsenterPrefix(namespace),
     'socat',
     '-u',
     '/dev/null',
@@ -37,18 +41,18 @@ export function answersTcp({ namespace, address }: Asked): Promise<boolean> {
   );
 }
 
-function inside(namespace: string | undefined): readonly string[] {
+function nsenterPrefix(namespace: string | undefined): readonly string[] {
   return namespace === undefined ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
 }
 
-/** What comes back first. */
-function ask(namespace: string | undefined, socket: string, message: Buffer): Promise<Buffer | undefined> {
-  const [program = '', ...args] = [...inside(namespace), 'socat', '-b65536', '-', socket];
+/** Sends a message with socat and returns the first reply, or `undefined` on timeout. */
+function sendAndReceive(namespace: string | undefined, socket: string, message: Buffer): Promise<Buffer | undefined> {
+  const [program = '', ...args] = [...nsenterPrefix(namespace), 'socat', '-b65536', '-', socket];
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'ignore'] });
     const timer = setTimeout(() => child.kill('SIGKILL'), TIMEOUT_MS);
-    child.stdout.once('data', (answer: Buffer) => {
-      resolve(answer);
+    child.stdout.once('data', (reply: Buffer) => {
+      resolve(reply);
       child.kill('SIGKILL');
     });
     child.on('error', reject);
@@ -56,24 +60,24 @@ function ask(namespace: string | undefined, socket: string, message: Buffer): Pr
       clearTimeout(timer);
       resolve(undefined);
     });
-    // Left open: at its end socat would not wait for an answer.
+    // Leave stdin open, because socat would stop waiting for the reply at EOF.
     child.stdin.write(message);
   });
 }
 
-/** Of ICMP: type 8, code 0, checksum, identifier, sequence, and as much as is wanted. */
+/** Builds an ICMP echo request of `bytes` bytes: type 8, code 0, checksum, identifier, sequence number and padding. */
 export function echoRequest(bytes: number): Buffer {
   const message = Buffer.alloc(bytes + (bytes % 2));
   message.writeUInt8(8);
   message.writeUInt16BE(process.pid & 0xffff, 4);
   let sum = 0;
-  for (let at = 0; at < message.length; at += 2) sum += message.readUInt16BE(at);
+  for (let offset = 0; offset < message.length; offset += 2) sum += message.readUInt16BE(offset);
   while (sum > 0xffff) sum = (sum & 0xffff) + (sum >>> 16);
   message.writeUInt16BE(~sum & 0xffff, 2);
   return message.subarray(0, bytes);
 }
 
-/** The name servers of the root: whoever serves names knows them, or says that it does not. */
-function questionForRoot(): Buffer {
+/** Builds a DNS query for the NS records of the root zone. Any DNS server responds to it, if only with an error. */
+function rootNsQuery(): Buffer {
   return Buffer.from([0x72, 0x75, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 1]);
 }

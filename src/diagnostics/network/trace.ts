@@ -1,20 +1,26 @@
-import { DOCTOR_TABLE, NAME_SERVER, tableOf } from '../../network/index.ts';
-import { type Dropped, type KnownFirewall, mendOf } from './remediation.ts';
+import { DOCTOR_TABLE, NAME_SERVER, tableName } from '../../network/index.ts';
+import { type DroppedPacket, fixForDrop, type KnownFirewall } from './remediation.ts';
 
-/** A rule of somebody else that drops packets of networks. */
-export interface Blocked {
-  /** As `nft` names them: family, table and chain. */
+/** A rule that Ruche does not manage and that drops swarm traffic. */
+export interface BlockingRule {
+  /** The family, table and chain, as `nft` prints them. */
   readonly chain: string;
-  /** Its text, or `policy drop`. */
+  /** The text of the rule, or `policy drop`. */
   readonly rule: string;
-  readonly mend: string;
+  readonly fix: string;
 }
 
-/** Traced a second, so that a busy node is not held up: what is blocked is blocked for all. */
+/**
+ * Limits tracing so that it does not slow down a busy node. A sample is enough, because a blocking rule affects all
+ * packets.
+ */
 const RATE = 'limit rate 50/second';
 
-/** Has the kernel say what its rules do with packets between nodes, with what tasks send outside, and with the answers to their questions for names. */
-export function tracing(port: number): string {
+/**
+ * Returns the nft script that enables tracing for traffic between nodes, outbound traffic from tasks, and DNS responses
+ * to tasks.
+ */
+export function enableTracingScript(port: number): string {
   return `table ${DOCTOR_TABLE} {
   chain arriving {
     type filter hook prerouting priority -400;
@@ -30,37 +36,41 @@ export function tracing(port: number): string {
 `;
 }
 
-export const noTracing = `add table ${DOCTOR_TABLE}\ndelete table ${DOCTOR_TABLE}\n`;
+export const disableTracingScript = `add table ${DOCTOR_TABLE}\ndelete table ${DOCTOR_TABLE}\n`;
 
-const OUR_TABLE = tableOf('inet');
+const MANAGED_TABLE = tableName('inet');
 
-/** Where firewalld leaves a packet to a zone: not to a policy, nor to one of the zone's parts. */
-const TO_ZONE = /\(verdict (?:jump|goto) filter_IN_(?!policy_)(\S+)(?<!_(?:pre|log|deny|allow|post))\)/;
+/** Matches firewalld's jump to a zone's chain, but not a jump to a policy or to one of the zone's subchains. */
+const ZONE_JUMP = /\(verdict (?:jump|goto) filter_IN_(?!policy_)(\S+)(?<!_(?:pre|log|deny|allow|post))\)/;
 
-/** Who dropped packets, each once, of all that `nft monitor trace` wrote. */
-export function blockedIn(trace: string, port: number, firewalls: readonly KnownFirewall[]): readonly Blocked[] {
-  const found = new Map<string, Blocked>();
-  const packets = new Map<string, Dropped['packet']>();
+/** Parses the output of `nft monitor trace` and returns each rule that dropped packets once. */
+export function findBlockingRules(
+  trace: string,
+  port: number,
+  firewalls: readonly KnownFirewall[],
+): readonly BlockingRule[] {
+  const found = new Map<string, BlockingRule>();
+  const packets = new Map<string, DroppedPacket['packet']>();
   const zones = new Map<string, string>();
   for (const line of trace.split('\n')) {
     const [, id = '', table = '', chain = '', rest = ''] = /^trace id (\S+) (\S+ \S+) (\S+) (.*)$/.exec(line) ?? [];
-    if (rest.startsWith('packet:')) packets.set(id, kindOf(rest, port));
-    const zone = TO_ZONE.exec(rest)?.[1];
+    if (rest.startsWith('packet:')) packets.set(id, classifyPacket(rest, port));
+    const zone = ZONE_JUMP.exec(rest)?.[1];
     if (zone !== undefined) zones.set(id, zone);
     const rule = /^rule (.*) \(verdict drop\)/.exec(rest)?.[1] ?? /^policy drop/.exec(rest)?.[0];
-    if (rule === undefined || table === OUR_TABLE) continue;
-    const packet = packets.get(id) ?? 'of task';
+    if (rule === undefined || table === MANAGED_TABLE) continue;
+    const packet = packets.get(id) ?? 'fromTask';
     const isByPolicy = rest.startsWith('policy');
-    const mend = mendOf({ packet, table, chain, isByPolicy, zone: zones.get(id) }, port, firewalls);
-    if (mend === undefined) continue;
-    const blocked = { chain: `${table} ${chain}`, rule: rule.replace(/counter packets \d+ bytes \d+ /, ''), mend };
+    const fix = fixForDrop({ packet, table, chain, isByPolicy, zone: zones.get(id) }, port, firewalls);
+    if (fix === undefined) continue;
+    const blocked = { chain: `${table} ${chain}`, rule: rule.replace(/counter packets \d+ bytes \d+ /, ''), fix };
     found.set(JSON.stringify(blocked), blocked);
   }
   return [...found.values()];
 }
 
-function kindOf(packet: string, port: number): Dropped['packet'] {
-  if (packet.includes(`udp dport ${port} `)) return 'of nodes';
-  if (packet.includes(`ip daddr ${NAME_SERVER} `)) return 'question';
-  return packet.includes(`ip saddr ${NAME_SERVER} `) ? 'answer' : 'of task';
+function classifyPacket(packet: string, port: number): DroppedPacket['packet'] {
+  if (packet.includes(`udp dport ${port} `)) return 'interNode';
+  if (packet.includes(`ip daddr ${NAME_SERVER} `)) return 'dnsQuery';
+  return packet.includes(`ip saddr ${NAME_SERVER} `) ? 'dnsResponse' : 'fromTask';
 }

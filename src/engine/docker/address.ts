@@ -1,22 +1,22 @@
 import { engineError } from '../errors.ts';
 
-/** Where a Docker Engine listens. */
+/** The address of a Docker Engine. */
 export type EngineAddress =
   | { readonly kind: 'unix'; readonly path: string }
   | { readonly kind: 'tcp'; readonly host: string; readonly port: number; readonly tls?: EngineTls };
 
-/** PEM texts: the CA that the engine's certificate comes from, and our certificate and key. */
+/** The PEM-encoded CA certificate that verifies the engine, and the client certificate and key. */
 export interface EngineTls {
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
 }
 
-/** Docker's ports: with TLS and without. */
+/** Docker's default TCP ports. */
 const TLS_PORT = 2376;
 const PLAIN_PORT = 2375;
 
-/** Reads an address as DOCKER_HOST has it, or a bare path of a socket. */
+/** Parses an address in `DOCKER_HOST` format, or an absolute socket path. */
 export function parseEngineAddress(address: string, tls?: EngineTls): EngineAddress {
   if (address.startsWith('/')) return { kind: 'unix', path: address };
   if (address.startsWith('unix:///')) return { kind: 'unix', path: address.slice('unix://'.length) };
@@ -28,8 +28,8 @@ export function parseEngineAddress(address: string, tls?: EngineTls): EngineAddr
   return { kind: 'tcp', host, port, ...(tls !== undefined && { tls }) };
 }
 
-/** The address as people write it. */
-export function addressText(address: EngineAddress): string {
+/** Formats an address in `DOCKER_HOST` format. */
+export function formatEngineAddress(address: EngineAddress): string {
   if (address.kind === 'unix') return `unix://${address.path}`;
   return `tcp://${address.host.includes(':') ? `[${address.host}]` : address.host}:${address.port}`;
 }

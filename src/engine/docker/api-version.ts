@@ -1,38 +1,41 @@
 import { engineError } from '../errors.ts';
 
-/** Minor of the newest Engine API (1.51) that the adapter and its callers were written for. */
-export const OWN_API_MINOR = 51;
+/** The minor version of the newest Engine API (1.51) that the adapter and its callers support. */
+export const MAX_API_MINOR = 51;
 
-/** Docker 19.03. Older ones lack `HEAD /_ping` and are out of every distribution's support. */
+/** The API of Docker 19.03. Older engines lack `HEAD /_ping`, and no distribution supports them anymore. */
 export const MIN_ENGINE_MINOR = 40;
 
-/** Minors of the API versions that matter between us and an engine; all are `1.<minor>`. */
+/** The minor numbers of the API versions for one engine. All versions have the form `1.<minor>`. */
 export interface ApiVersions {
-  /** What we speak to the engine: the newest that both know. */
-  readonly spoken: number;
-  /** The engine's newest. */
+  /** The version to use, which is the newest that both sides support. */
+  readonly negotiated: number;
+  /** The newest version that the engine supports. */
   readonly newest: number;
-  /** The oldest that the engine still takes. */
+  /** The oldest version that the engine supports. */
   readonly oldest: number;
 }
 
-/** Chooses the version to speak. `newest` and `oldest` are the engine's own words, e.g. `1.41`; refuses engines out of range. */
+/**
+ * Chooses the API version from the range that the engine reports, such as `1.41`. Throws if the engine is too old or
+ * too new.
+ */
 export function negotiate(address: string, newest: string, oldest: string): ApiVersions {
-  const newestMinor = minorOf(newest) ?? 0;
-  const oldestMinor = minorOf(oldest) ?? 0;
+  const newestMinor = parseMinor(newest) ?? 0;
+  const oldestMinor = parseMinor(oldest) ?? 0;
   if (newestMinor < MIN_ENGINE_MINOR) {
-    throw engineError('engine-too-old', { address, version: newest, minimum: versionText(MIN_ENGINE_MINOR) });
+    throw engineError('engine-too-old', { address, version: newest, minimum: formatApiVersion(MIN_ENGINE_MINOR) });
   }
-  if (oldestMinor > OWN_API_MINOR) {
-    throw engineError('engine-too-new', { address, minimum: oldest, maximum: versionText(OWN_API_MINOR) });
+  if (oldestMinor > MAX_API_MINOR) {
+    throw engineError('engine-too-new', { address, minimum: oldest, maximum: formatApiVersion(MAX_API_MINOR) });
   }
-  return { spoken: Math.min(OWN_API_MINOR, newestMinor), newest: newestMinor, oldest: oldestMinor };
+  return { negotiated: Math.min(MAX_API_MINOR, newestMinor), newest: newestMinor, oldest: oldestMinor };
 }
 
-/** `1.41` of 41. */
-export const versionText = (minor: number): string => `1.${minor}`;
+/** Formats a minor version, for example 41 as `1.41`. */
+export const formatApiVersion = (minor: number): string => `1.${minor}`;
 
-function minorOf(version: string): number | undefined {
+function parseMinor(version: string): number | undefined {
   const match = /^1\.([0-9]{1,4})$/.exec(version);
   return match === null ? undefined : Number(match[1]);
 }

@@ -1,7 +1,7 @@
 import { baseError, type ErrorCode, messageOf, RucheError, type Timers, withTimeoutSignal } from '../../base/index.ts';
 import { engineError } from '../errors.ts';
 
-/** Errors of a connection that never came about. */
+/** The error codes that mean that a connection could not be established. */
 const unreachableCodes = new Set([
   'ECONNREFUSED',
   'ENOENT',
@@ -15,28 +15,27 @@ const unreachableCodes = new Set([
   'UND_ERR_CONNECT_TIMEOUT',
 ]);
 
-/** What the transport threw, as an error with a code: no connection, or one that broke. */
-export function outageOf(address: string, error: unknown): Error {
+/** Converts a transport error into a `RucheError` for an unreachable engine or a lost connection. */
+export function toConnectionError(address: string, error: unknown): Error {
   if (error instanceof RucheError) return error;
   const code = codeOf(error);
   if (code === 'UND_ERR_DESTROYED' || code === 'UND_ERR_CLOSED') return engineError('engine-closed', { cause: error });
-  const why = code === undefined ? messageOf(error) : (reasons[code] ?? messageOf(error));
+  const reason = code === undefined ? messageOf(error) : (reasons[code] ?? messageOf(error));
   const isUnreachable = code !== undefined && unreachableCodes.has(code);
   return engineError(isUnreachable ? 'engine-unreachable' : 'engine-connection-lost', {
     address,
-    why,
+    reason,
     cause: error,
   });
 }
 
 const reasons: Readonly<Record<string, string>> = {
-  ECONNREFUSED: 'nobody serves it',
-  ENOENT: 'there is no such socket',
+  ECONNREFUSED: 'connection refused',
+  ENOENT: 'the socket does not exist',
   EACCES: 'permission denied',
-  UND_ERR_SOCKET: 'it was closed',
+  UND_ERR_SOCKET: 'the socket was closed',
 };
 
-/** A call as far as its deadline goes. */
 /** The Docker client talks to a real socket and never runs in the simulator, so it uses real timers instead of an injected clock. */
 export const systemTimers: Timers = {
   after(delayMs, wake) {
@@ -46,7 +45,7 @@ export const systemTimers: Timers = {
 };
 
 export interface TimedCall {
-  /** The engine's. */
+  /** The engine's address. */
   readonly address: string;
   readonly method: string;
   readonly path: string;
@@ -54,25 +53,29 @@ export interface TimedCall {
   readonly signal: AbortSignal;
 }
 
-/** What an engine that hangs is told by: it connects, and then says nothing for so long. */
-export function hangOf({ address, method, path, timeoutMs }: Omit<TimedCall, 'signal'>): RucheError {
-  const late = baseError('deadline-passed', { what: `${method} ${path}`, timeoutMs });
-  // What an engine does may take its time; what it is asked for it knows.
-  if (method !== 'GET') return late;
-  return engineError('engine-unreachable', { address, why: `it hangs (${late.message})`, cause: late });
+/** Returns the error for an engine that accepts a connection but does not respond in time. */
+export function timeoutError({ address, method, path, timeoutMs }: Omit<TimedCall, 'signal'>): RucheError {
+  const exceeded = baseError('deadline-exceeded', { what: `${method} ${path}`, timeoutMs });
+  // A mutation can be legitimately slow, but a read that times out means that the engine is hung.
+  if (method !== 'GET') return exceeded;
+  return engineError('engine-unreachable', {
+    address,
+    reason: `the engine is not responding (${exceeded.message})`,
+    cause: exceeded,
+  });
 }
 
 /**
- * Runs `work` with a signal that ends with the caller's or after `timeoutMs`, whichever comes first. A caller that gave up gets
- * its own reason, a deadline that passed is told by `hangOf`, and what the transport throws by `outageOf`.
+ * Runs `work` with a signal that aborts when the caller's signal does or after `timeoutMs`. It rejects with the
+ * caller's abort reason, with `timeoutError` after the deadline, or with `toConnectionError` of a transport error.
  */
 export function withinDeadline<T>(call: TimedCall, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const { address, timeoutMs, signal } = call;
-  return withTimeoutSignal(systemTimers, { timeoutMs, what: () => hangOf(call), signal }, async (inner) => {
+  return withTimeoutSignal(systemTimers, { timeoutMs, what: () => timeoutError(call), signal }, async (inner) => {
     try {
       return await work(inner);
     } catch (error) {
-      throw inner.aborted ? inner.reason : outageOf(address, error);
+      throw inner.aborted ? inner.reason : toConnectionError(address, error);
     }
   });
 }
@@ -82,31 +85,34 @@ function codeOf(error: unknown): string | undefined {
   return typeof error.code === 'string' ? error.code : undefined;
 }
 
-const codeOfStatus: Readonly<Record<number, Extract<ErrorCode, `engine-said-${string}`>>> = {
-  400: 'engine-said-invalid',
-  401: 'engine-said-unauthorized',
-  403: 'engine-said-forbidden',
-  404: 'engine-said-not-found',
-  409: 'engine-said-conflict',
-  501: 'engine-said-not-implemented',
+const codeByStatus: Readonly<Record<number, Extract<ErrorCode, `engine-returned-${string}`>>> = {
+  400: 'engine-returned-invalid',
+  401: 'engine-returned-unauthorized',
+  403: 'engine-returned-forbidden',
+  404: 'engine-returned-not-found',
+  409: 'engine-returned-conflict',
+  501: 'engine-returned-not-implemented',
 };
 
-/** An answer of 400 and above as an error that keeps the engine's own text. */
-export function errorOfAnswer(status: number, text: string): RucheError {
-  const params = { status, text: messageIn(text) || `the Docker Engine answered with status ${status}` };
-  if (status === 502 || status === 503 || status === 504) return engineError('engine-said-unavailable', params);
-  return engineError(codeOfStatus[status] ?? (status < 500 ? 'engine-said-invalid' : 'engine-said-failed'), params);
+/** Converts a response with status 400 or above into an error that keeps the engine's message. */
+export function errorFromResponse(status: number, text: string): RucheError {
+  const params = { status, text: extractMessage(text) || `the Docker Engine returned status ${status}` };
+  if (status === 502 || status === 503 || status === 504) return engineError('engine-returned-unavailable', params);
+  return engineError(
+    codeByStatus[status] ?? (status < 500 ? 'engine-returned-invalid' : 'engine-returned-failed'),
+    params,
+  );
 }
 
-/** The message of an error's body: `{"message": …}`, or plain text of something in between. */
-function messageIn(text: string): string {
+/** Extracts the message from an error body, which is either `{"message": …}` or plain text from a proxy. */
+function extractMessage(text: string): string {
   try {
     const parsed: unknown = JSON.parse(text);
     if (typeof parsed === 'object' && parsed !== null && 'message' in parsed && typeof parsed.message === 'string') {
       return parsed.message.trim();
     }
   } catch (error) {
-    // Not JSON: the text is the message.
+    // The body is not JSON, so use it as the message.
     if (!(error instanceof SyntaxError)) throw error;
   }
   return text.trim();

@@ -3,42 +3,45 @@ import type { Dispatcher, Pool } from 'undici';
 import { baseError, messageOf, type RucheError } from '../../base/index.ts';
 import { encodeJson } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
-import { addressText, type EngineAddress } from './address.ts';
-import { type ApiVersions, negotiate, versionText } from './api-version.ts';
-import { errorOfAnswer, outageOf, withinDeadline } from './connection-errors.ts';
+import { type EngineAddress, formatEngineAddress } from './address.ts';
+import { type ApiVersions, formatApiVersion, negotiate } from './api-version.ts';
+import { errorFromResponse, toConnectionError, withinDeadline } from './connection-errors.ts';
 import { parseExact } from './exact-json.ts';
 import { type UpgradeReply, type UpgradeRequest, upgradeConnection } from './upgrade.ts';
 
-/** A local engine answers a connect at once; a remote one has this long. */
+/** The connect timeout matters only for remote engines. A local engine accepts immediately. */
 const CONNECT_TIMEOUT_MS = 5_000;
 
-/** Version and health; an engine that takes longer hangs. */
+/** The timeout for version and health requests. An engine that takes longer is considered hung. */
 const PING_TIMEOUT_MS = 10_000;
 
-/** Requests in flight, streams among them. Each holds a descriptor here and in the engine, whose usual limit is 1024 and more. */
+/**
+ * The limit on concurrent requests, including streams. Each one uses a file descriptor here and in the engine, whose
+ * limit is usually at least 1024.
+ */
 export const MAX_REQUESTS_IN_FLIGHT = 1_000;
 
-/** The largest document of an engine that is read whole: lists of 100 000 images or containers stay below. */
+/** The largest response body to buffer. A list of 100,000 images or containers fits. */
 export const MAX_DOCUMENT_BYTES = 256 * 1024 * 1024;
 
 export type Query = Readonly<Record<string, string | undefined>>;
 
-/** A call to the engine. `path` has no version prefix; parts that people chose are escaped by the caller. */
+/** A request to the engine. `path` has no version prefix, and the caller must escape any user-supplied segments. */
 export interface EngineCall {
   readonly method: 'GET' | 'POST' | 'DELETE' | 'HEAD' | 'PUT';
   readonly path: string;
   readonly query?: Query;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Sent as JSON. */
+  /** The request body, which is sent as JSON. */
   readonly body?: unknown;
-  /** Sent as it comes, in the place of `body`. */
+  /** A raw request body, which is streamed instead of `body`. */
   readonly content?: Readable;
-  /** Until the answer is whole; of a stream until it begins. */
+  /** The timeout for the complete response, or for the response headers of a stream. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }
 
-/** A request as it goes out, version prefix and all, and its answer as it comes. */
+/** A request that is forwarded unchanged, including its version prefix. */
 export interface RawRequest {
   readonly method: string;
   readonly path: string;
@@ -52,15 +55,17 @@ export interface EngineStream {
   readonly body: Readable;
 }
 
-export interface WholeAnswer {
+export interface BufferedResponse {
   readonly statusCode: number;
   readonly headers: EngineStream['headers'];
   readonly body: Buffer;
 }
 
 /**
- * All traffic with one Docker Engine: keeps connections, negotiates the version, tells outages from refusals. Callers that must not
- * starve each other (the agent, clients of the API) hold one each.
+ * A client for one Docker Engine. It pools connections, negotiates the API version, and distinguishes connection
+ * failures from errors that the engine returns.
+ *
+ * Callers that must not starve each other, such as the agent and the API proxy, each use their own instance.
  */
 export class EngineConnection {
   readonly address: string;
@@ -71,100 +76,110 @@ export class EngineConnection {
 
   constructor(target: EngineAddress) {
     this.#target = target;
-    this.address = addressText(target);
+    this.address = formatEngineAddress(target);
     this.#pool = openPool(target);
   }
 
-  /** The versions between us; asked of the engine once, and again after `forgetVersions`. */
+  /** Returns the negotiated API versions. The result is cached until `invalidateVersions` is called. */
   async versions(signal: AbortSignal): Promise<ApiVersions> {
     signal.throwIfAborted();
     if (this.#versions === undefined) {
-      // Asked on nobody's signal: others may wait for the same answer. Its deadline ends it.
-      const asked = this.#askVersions(new AbortController().signal);
-      this.#versions = asked;
-      // A failure is not kept: the engine may come up, or be replaced by a newer one.
-      asked.catch(() => this.forgetVersions());
+      // Other callers may share this request, so it does not use this caller's signal. Its timeout still applies.
+      const pending = this.#fetchVersions(new AbortController().signal);
+      this.#versions = pending;
+      // Do not cache a failure, because the engine may start later or be upgraded.
+      pending.catch(() => this.invalidateVersions());
     }
-    return untilAborted(this.#versions, signal);
+    return raceWithAbort(this.#versions, signal);
   }
 
-  /** To be called when the engine may have been exchanged for another: its connections were lost. */
-  forgetVersions(): void {
+  /** Clears the cached versions. Call this after losing the connection, because the engine may have been replaced. */
+  invalidateVersions(): void {
     this.#versions = undefined;
   }
 
-  /** Resolves when the engine says that it lives; a retryable `RucheError` when it does not within the time. */
+  /** Pings the engine. Rejects with a retryable `RucheError` if it does not respond in time. */
   async ping(timeoutMs: number, signal: AbortSignal): Promise<void> {
     const call = { method: 'GET', path: '/_ping', timeoutMs, signal } as const;
-    await withinDeadline({ ...call, address: this.address }, async (until) => {
-      const reply = await this.#send(call.path, { ...call, signal: until }, until);
+    await withinDeadline({ ...call, address: this.address }, async (deadlineSignal) => {
+      const reply = await this.#send(call.path, { ...call, signal: deadlineSignal }, deadlineSignal);
       await reply.body.dump();
     });
   }
 
-  /** Calls and reads the whole answer as JSON; `undefined` of an empty one. Statuses of 400 and above are thrown. */
+  /**
+   * Sends a request and returns the parsed JSON response, or `undefined` if the body is empty. Throws for status 400
+   * and above.
+   */
   async call(request: EngineCall): Promise<unknown> {
-    const { spoken } = await this.versions(request.signal);
-    return this.#callAt(`/v${versionText(spoken)}${request.path}`, request);
+    const { negotiated } = await this.versions(request.signal);
+    return this.#callAt(`/v${formatApiVersion(negotiated)}${request.path}`, request);
   }
 
-  /** Calls and resolves once the answer begins; `body` must be read or destroyed. It ends with the request's signal. */
+  /**
+   * Sends a request and resolves when the response headers arrive. The caller must read or destroy `body`. The
+   * request's signal aborts the stream.
+   */
   async open(request: EngineCall): Promise<EngineStream> {
-    const { spoken } = await this.versions(request.signal);
-    const path = `/v${versionText(spoken)}${request.path}`;
-    const begun = await withinDeadline({ ...request, address: this.address }, async (signal) => {
+    const { negotiated } = await this.versions(request.signal);
+    const path = `/v${formatApiVersion(negotiated)}${request.path}`;
+    const response = await withinDeadline({ ...request, address: this.address }, async (signal) => {
       const reply = await this.#send(path, request, AbortSignal.any([signal, request.signal]));
       if (reply.statusCode < 400) return reply;
-      throw errorOfAnswer(reply.statusCode, await readWhole(reply.body));
+      throw errorFromResponse(reply.statusCode, await readText(reply.body));
     });
-    return { headers: begun.headers, body: begun.body };
+    return { headers: response.headers, body: response.body };
   }
 
-  /** Sends a client's request as it is; any status resolves. Rejects with a retryable `RucheError` when the engine does not answer. */
+  /**
+   * Forwards a client's request unchanged and resolves for any status. Rejects with a retryable `RucheError` if the
+   * engine does not respond.
+   */
   async forward(request: RawRequest): Promise<Dispatcher.ResponseData> {
     try {
       const { method, path, headers, body, signal } = request;
-      // The method is a client's own; the engine refuses those that it does not know.
-      const sent = { method: method as Dispatcher.HttpMethod, path, headers, body, signal };
-      return await this.#counted((pool) => pool.request(sent));
+      // The method comes from the client. The engine rejects methods that it does not know.
+      const options = { method: method as Dispatcher.HttpMethod, path, headers, body, signal };
+      return await this.#withRequestLimit((pool) => pool.request(options));
     } catch (error) {
-      throw request.signal.aborted ? request.signal.reason : outageOf(this.address, error);
+      throw request.signal.aborted ? request.signal.reason : toConnectionError(this.address, error);
     }
   }
 
-  /** Like `forward`, and reads the answer whole: one that breaks off rejects as one that never began. */
-  async forwardWhole(request: RawRequest): Promise<WholeAnswer> {
+  /** Like `forward`, but buffers the response. A truncated response rejects as a connection error. */
+  async forwardBuffered(request: RawRequest): Promise<BufferedResponse> {
     const { statusCode, headers, body } = await this.forward(request);
     try {
       return { statusCode, headers, body: await readBytes(body, MAX_DOCUMENT_BYTES) };
     } catch (error) {
-      throw request.signal.aborted ? request.signal.reason : outageOf(this.address, error);
+      throw request.signal.aborted ? request.signal.reason : toConnectionError(this.address, error);
     }
   }
 
-  /** Sends a request that turns its connection into a raw stream. */
+  /** Sends a request that upgrades its connection to a raw stream. */
   async upgrade(request: UpgradeRequest): Promise<UpgradeReply> {
-    const end = this.#begin();
+    const release = this.#acquire();
     try {
       const reply = await upgradeConnection(this.#target, request, CONNECT_TIMEOUT_MS);
-      (reply.kind === 'upgraded' ? reply.socket : reply.response).once('close', end);
+      (reply.kind === 'upgraded' ? reply.socket : reply.response).once('close', release);
       return reply;
     } catch (error) {
-      end();
-      throw request.signal.aborted ? request.signal.reason : outageOf(this.address, error);
+      release();
+      throw request.signal.aborted ? request.signal.reason : toConnectionError(this.address, error);
     }
   }
 
-  /** Ends all calls and streams. */
+  /** Aborts all requests and streams. */
   async close(): Promise<void> {
     await (await this.#pool).destroy(engineError('engine-closed'));
   }
 
-  async #askVersions(signal: AbortSignal): Promise<ApiVersions> {
+  async #fetchVersions(signal: AbortSignal): Promise<ApiVersions> {
     const request = { method: 'GET', timeoutMs: PING_TIMEOUT_MS, signal } as const;
-    // Without prefix: the one form that every engine takes.
+    // Every engine accepts the path without a version prefix.
     const document = await this.#callAt('/version', { ...request, path: '/version' });
-    if (typeof document !== 'object' || document === null) throw this.#malformed('GET /version', 'it is no object');
+    if (typeof document !== 'object' || document === null)
+      throw this.#malformed('GET /version', 'expected a JSON object');
     const { ApiVersion, MinAPIVersion } = document as {
       readonly ApiVersion?: unknown;
       readonly MinAPIVersion?: unknown;
@@ -175,13 +190,13 @@ export class EngineConnection {
   #callAt(path: string, request: EngineCall): Promise<unknown> {
     return withinDeadline({ ...request, address: this.address }, async (signal) => {
       const reply = await this.#send(path, request, signal);
-      const text = await readWhole(reply.body);
-      if (reply.statusCode >= 400) throw errorOfAnswer(reply.statusCode, text);
+      const text = await readText(reply.body);
+      if (reply.statusCode >= 400) throw errorFromResponse(reply.statusCode, text);
       if (text.trim() === '') return undefined;
       try {
         return parseExact(text);
       } catch (error) {
-        throw this.#malformed(what(request), messageOf(error));
+        throw this.#malformed(describeCall(request), messageOf(error));
       }
     });
   }
@@ -189,10 +204,10 @@ export class EngineConnection {
   #send(path: string, request: EngineCall, signal: AbortSignal): Promise<Dispatcher.ResponseData> {
     const { method, query, headers, body, content } = request;
     const json = body === undefined ? null : encodeJson(body);
-    return this.#counted((pool) =>
+    return this.#withRequestLimit((pool) =>
       pool.request({
         method,
-        path: path + queryText(query),
+        path: path + formatQuery(query),
         headers: { ...(json !== null && { 'content-type': 'application/json' }), ...headers },
         body: content ?? json,
         signal,
@@ -200,20 +215,22 @@ export class EngineConnection {
     );
   }
 
-  async #counted(send: (pool: Pool) => Promise<Dispatcher.ResponseData>): Promise<Dispatcher.ResponseData> {
-    const end = this.#begin();
+  async #withRequestLimit(send: (pool: Pool) => Promise<Dispatcher.ResponseData>): Promise<Dispatcher.ResponseData> {
+    const release = this.#acquire();
     try {
       const reply = await send(await this.#pool);
-      reply.body.once('close', end);
+      reply.body.once('close', release);
       return reply;
     } catch (error) {
-      end();
+      release();
       throw error;
     }
   }
 
-  /** Counts a request in; what it returns counts it out, once. */
-  #begin(): () => void {
+  /**
+   * Counts a request as in flight, and returns an idempotent function that releases it. Throws if the limit is reached.
+   */
+  #acquire(): () => void {
     if (this.#inFlight >= MAX_REQUESTS_IN_FLIGHT) {
       throw baseError('queue-full', { what: this.address, limit: MAX_REQUESTS_IN_FLIGHT });
     }
@@ -225,12 +242,12 @@ export class EngineConnection {
     };
   }
 
-  #malformed(request: string, why: string): RucheError {
-    return engineError('engine-answer-malformed', { address: this.address, what: request, why });
+  #malformed(request: string, reason: string): RucheError {
+    return engineError('engine-response-malformed', { address: this.address, what: request, reason });
   }
 }
 
-/** Loads the client of HTTP first: most daemons run without a Docker Engine, and start without it in less time. */
+/** Imports the HTTP client lazily, because most daemons do not use a Docker Engine and start faster without it. */
 async function openPool(target: EngineAddress): Promise<Pool> {
   const { Pool } = await import('undici');
   const common = { connections: MAX_REQUESTS_IN_FLIGHT, pipelining: 1, headersTimeout: 0, bodyTimeout: 0 };
@@ -244,30 +261,30 @@ async function openPool(target: EngineAddress): Promise<Pool> {
   return new Pool(`${scheme}://${host}:${target.port}`, { ...common, connect });
 }
 
-/** Resolves as `work` does, or rejects when the caller gives up; `work` goes on. */
-function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+/** Settles like `work`, or rejects when the signal aborts. `work` itself is not canceled. */
+function raceWithAbort<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const giveUp = () => reject(signal.reason);
-    signal.addEventListener('abort', giveUp, { once: true });
-    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', giveUp));
+    const onAbort = () => reject(signal.reason);
+    signal.addEventListener('abort', onAbort, { once: true });
+    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
   });
 }
 
-/** A name, id or reference as a part of a path: an image's slashes stay. */
-export function pathPart(name: string): string {
+/** Escapes a name, ID or image reference for use in a URL path. It keeps `/`, `:` and `@`. */
+export function encodePathSegment(name: string): string {
   return encodeURIComponent(name).replaceAll('%2F', '/').replaceAll('%3A', ':').replaceAll('%40', '@');
 }
 
-const what = (request: EngineCall) => `${request.method} ${request.path}`;
+const describeCall = (request: EngineCall) => `${request.method} ${request.path}`;
 
-function queryText(query: Query = {}): string {
-  const sent = new URLSearchParams();
-  for (const [name, value] of Object.entries(query)) if (value !== undefined) sent.set(name, value);
-  return sent.size === 0 ? '' : `?${sent}`;
+function formatQuery(query: Query = {}): string {
+  const params = new URLSearchParams();
+  for (const [name, value] of Object.entries(query)) if (value !== undefined) params.set(name, value);
+  return params.size === 0 ? '' : `?${params}`;
 }
 
-/** Reads a body up to the limit of documents. */
-export async function readWhole(body: Readable, limitBytes = MAX_DOCUMENT_BYTES): Promise<string> {
+/** Reads a body as UTF-8 text, up to a size limit. */
+export async function readText(body: Readable, limitBytes = MAX_DOCUMENT_BYTES): Promise<string> {
   return (await readBytes(body, limitBytes)).toString('utf8');
 }
 
@@ -276,7 +293,7 @@ async function readBytes(body: Readable, limitBytes: number): Promise<Buffer> {
   let size = 0;
   for await (const chunk of body as AsyncIterable<Buffer>) {
     size += chunk.length;
-    if (size > limitBytes) throw new Error(`the answer is larger than ${limitBytes} bytes`);
+    if (size > limitBytes) throw new Error(`the response is larger than ${limitBytes} bytes`);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks, size);

@@ -1,27 +1,27 @@
 import type { NodeDescription } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
 
-/** The part of `GET /info` that a node's description is made of. */
+/** The fields of `GET /info` that a node description uses. */
 export interface EngineInfo {
   readonly Name?: string;
   readonly OSType?: string;
-  /** The kernel's word, e.g. `x86_64`. */
+  /** The kernel's name for the architecture, such as `x86_64`. */
   readonly Architecture?: string;
   readonly NCPU?: number;
   readonly MemTotal?: number;
   readonly ServerVersion?: string;
   readonly SystemTime?: string;
-  /** `key=value` each. */
+  /** Each label has the form `key=value`. */
   readonly Labels?: readonly string[] | null;
   readonly Plugins?: Readonly<Record<string, readonly string[] | null>>;
   readonly GenericResources?: NonNullable<NodeDescription['Resources']>['GenericResources'] | null;
   readonly Swarm?: { readonly LocalNodeState?: string };
 }
 
-/** The plugin types that descriptions list; `Network` always has `overlay` (behaviour reference 1.5). */
+/** The plugin types that a node description lists. As in Docker Swarm, `Network` always includes `overlay`. */
 const pluginTypes = ['Volume', 'Network', 'Authorization', 'Log'] as const;
 
-/** What the engine says of its machine, in the shape that Swarm gives it. Refuses an engine that is in swarm mode itself. */
+/** Converts the engine's info into a swarm node description. Throws if the engine is already in swarm mode. */
 export function describeEngine(address: string, info: EngineInfo): NodeDescription {
   const state = info.Swarm?.LocalNodeState;
   if (state !== undefined && state !== '' && state !== 'inactive')
@@ -36,27 +36,27 @@ export function describeEngine(address: string, info: EngineInfo): NodeDescripti
     },
     Engine: {
       EngineVersion: info.ServerVersion ?? '',
-      ...(info.Labels && info.Labels.length > 0 && { Labels: labelsOf(info.Labels) }),
-      Plugins: pluginsOf(info.Plugins ?? {}),
+      ...(info.Labels && info.Labels.length > 0 && { Labels: parseLabels(info.Labels) }),
+      Plugins: listPlugins(info.Plugins ?? {}),
     },
   };
 }
 
-function labelsOf(pairs: readonly string[]): Readonly<Record<string, string>> {
+function parseLabels(pairs: readonly string[]): Readonly<Record<string, string>> {
   return Object.fromEntries(
     pairs.map((pair) => {
-      const mark = pair.indexOf('=');
-      return mark < 0 ? [pair, ''] : [pair.slice(0, mark), pair.slice(mark + 1)];
+      const separator = pair.indexOf('=');
+      return separator < 0 ? [pair, ''] : [pair.slice(0, separator), pair.slice(separator + 1)];
     }),
   );
 }
 
-function pluginsOf(plugins: NonNullable<EngineInfo['Plugins']>): { readonly Type: string; readonly Name: string }[] {
-  const found = pluginTypes.flatMap((Type) => {
+function listPlugins(plugins: NonNullable<EngineInfo['Plugins']>): { readonly Type: string; readonly Name: string }[] {
+  const entries = pluginTypes.flatMap((Type) => {
     const names = new Set([...(Type === 'Network' ? ['overlay'] : []), ...(plugins[Type] ?? [])]);
     return [...names].map((Name) => ({ Type, Name }));
   });
-  return found.sort((a, b) => compare(a.Type, b.Type) || compare(a.Name, b.Name));
+  return entries.sort((a, b) => compare(a.Type, b.Type) || compare(a.Name, b.Name));
 }
 
 const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);

@@ -11,56 +11,63 @@ import type {
   ContainerLogRecord,
 } from '../port/container.ts';
 import type { ContainerEndpoint, CreateOptions, Engine, EngineImage, PullOptions } from '../port/engine.ts';
-import { type EngineConnection, type EngineStream, pathPart } from './connection.ts';
-import { outageOf } from './connection-errors.ts';
+import { type EngineConnection, type EngineStream, encodePathSegment } from './connection.ts';
+import { toConnectionError } from './connection-errors.ts';
 import { describeEngine, type EngineInfo } from './describe.ts';
-import { containerCreateFields, refuseNewerFields } from './field-versions.ts';
+import { containerCreateFields, rejectUnsupportedFields } from './field-versions.ts';
 import { ListInspector } from './list-inspector.ts';
 import type { ListedContainer } from './listed-container.ts';
-import { defaultProbing, type Probing, whileAlive } from './liveness.ts';
+import { defaultLivenessOptions, type LivenessOptions, withLivenessCheck } from './liveness.ts';
 import { framedRecords, terminalRecords } from './log-stream.ts';
 import { containerEvent, jsonLines, pullProgress, unixSeconds, watchedActions } from './streams.ts';
 
 /**
- * Containers that an engine starts best at once, for each of its cores. Measured on two cores with dockerd 20.10, 40 containers
- * without network, create and start in ms for each: 139 one by one, 90 by 2, 83 by 3, 84 by 4, 82 by 6, 79 by 8, 78 by 16, 92 by 32;
- * the median container waits 183 ms by 2, 326 by 4, 553 by 8, 1177 by 16. Beyond two a core little is won and each waits longer.
+ * The number of concurrent container starts per CPU core.
+ *
+ * This was measured on two cores with dockerd 20.10 and 40 containers without networking. At a concurrency of 1, 2, 3,
+ * 4, 6, 8, 16 and 32, create plus start cost 139, 90, 83, 84, 82, 79, 78 and 92 ms per container. At 2, 4, 8 and 16,
+ * the median latency was 183, 326, 553 and 1177 ms. More than two starts per core add latency and little throughput.
  */
 const STARTS_PER_CORE = 2;
 
-/** Above this the engine's own locks, not its cores, set the pace. */
-const MAX_STARTS_AT_ONCE = 32;
+/** Above this concurrency, the engine is limited by its internal locks instead of by CPU. */
+const MAX_CONCURRENT_STARTS = 32;
 
-/** A Docker Engine, through its API. Holds no state of containers: another client of the same engine sees the same. */
+/**
+ * Implements `Engine` with the Docker Engine API. It caches no container state, so all clients of an engine see the
+ * same containers.
+ */
 export class DockerEngine implements Engine, ImageArchives {
   readonly kind = 'docker';
   readonly startParallelism: number;
   readonly #connection: EngineConnection;
   readonly #deadlines: Deadlines;
-  readonly #probing: Probing;
-  readonly #lists: ListInspector;
+  readonly #liveness: LivenessOptions;
+  readonly #listInspector: ListInspector;
 
-  private constructor(connection: EngineConnection, deadlines: Deadlines, probing: Probing, cores: number) {
+  private constructor(connection: EngineConnection, deadlines: Deadlines, liveness: LivenessOptions, cores: number) {
     this.#connection = connection;
     this.#deadlines = deadlines;
-    this.#probing = probing;
-    this.#lists = new ListInspector((id, signal) => this.inspectContainer(id, signal), deadlines.showMs);
-    this.startParallelism = Math.min(MAX_STARTS_AT_ONCE, STARTS_PER_CORE * Math.max(1, cores));
+    this.#liveness = liveness;
+    this.#listInspector = new ListInspector((id, signal) => this.inspectContainer(id, signal), deadlines.listInspectMs);
+    this.startParallelism = Math.min(MAX_CONCURRENT_STARTS, STARTS_PER_CORE * Math.max(1, cores));
   }
 
   /**
-   * Takes an engine that answers, has API 1.40 or newer and is not in swarm mode; refuses others. a retryable `RucheError` while it is down.
-   * The connection is closed with the engine.
+   * Connects to an engine that supports API 1.40 or newer and is not in swarm mode. Closing the returned engine closes
+   * the connection.
+   *
+   * @throws {RucheError} If the engine is unsupported, or a retryable error if it is down.
    */
   static async connect(
     connection: EngineConnection,
     signal: AbortSignal,
     deadlines: Partial<Deadlines> = {},
-    probing = defaultProbing,
+    liveness = defaultLivenessOptions,
   ): Promise<DockerEngine> {
     const allDeadlines = { ...defaultDeadlines, ...deadlines };
-    const { Resources } = await new DockerEngine(connection, allDeadlines, probing, 1).describe(signal);
-    return new DockerEngine(connection, allDeadlines, probing, Number(Resources?.NanoCPUs ?? 0) / 1_000_000_000);
+    const { Resources } = await new DockerEngine(connection, allDeadlines, liveness, 1).describe(signal);
+    return new DockerEngine(connection, allDeadlines, liveness, Number(Resources?.NanoCPUs ?? 0) / 1_000_000_000);
   }
 
   async describe(signal: AbortSignal): Promise<NodeDescription> {
@@ -68,11 +75,11 @@ export class DockerEngine implements Engine, ImageArchives {
   }
 
   async findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {
-    const path = `/images/${pathPart(reference)}/json`;
+    const path = `/images/${encodePathSegment(reference)}/json`;
     const timeoutMs = this.#deadlines.queryMs;
-    const found = await absentAsUndefined(this.#connection.call({ method: 'GET', path, timeoutMs, signal }));
+    const found = await ignoreNotFound(this.#connection.call({ method: 'GET', path, timeoutMs, signal }));
     if (found === undefined) return undefined;
-    // The shape is the Engine API's.
+    // The Engine API defines this shape.
     const image = found as ImageInspect;
     return {
       id: image.Id,
@@ -86,26 +93,26 @@ export class DockerEngine implements Engine, ImageArchives {
     const name = withDefaultTag(reference);
     const call = { method: 'POST', path: '/images/create', query: { fromImage: name } } as const;
     const headers = credentials === undefined ? {} : { 'x-registry-auth': credentials.RegistryAuth };
-    const stream = await this.#connection.open({ ...call, headers, timeoutMs: this.#deadlines.pullBeginMs, signal });
+    const stream = await this.#connection.open({ ...call, headers, timeoutMs: this.#deadlines.pullStartMs, signal });
     for await (const line of this.#jsonLines(stream, 'POST /images/create', signal)) {
       const progress = pullProgress(line);
       onProgress?.(progress);
     }
     const image = await this.findImage(name, signal);
-    if (image === undefined) throw engineError('engine-said-not-found', { text: `No such image: ${name}` });
+    if (image === undefined) throw engineError('engine-returned-not-found', { text: `No such image: ${name}` });
     return image;
   }
 
   async *saveImage(reference: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-    const path = `/images/${pathPart(reference)}/get`;
-    const stream = await this.#connection.open({ method: 'GET', path, timeoutMs: this.#deadlines.pullBeginMs, signal });
+    const path = `/images/${encodePathSegment(reference)}/get`;
+    const stream = await this.#connection.open({ method: 'GET', path, timeoutMs: this.#deadlines.pullStartMs, signal });
     yield* this.#chunks(stream, signal);
   }
 
   async loadImages(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
     const call = { method: 'POST', path: '/images/load', query: { quiet: '1' } } as const;
     const headers = { 'content-type': 'application/x-tar' };
-    // The engine answers when it has read all.
+    // The engine responds only after it has read the entire archive.
     const timeoutMs = this.#deadlines.loadMs;
     const stream = await this.#connection.open({
       ...call,
@@ -120,28 +127,32 @@ export class DockerEngine implements Engine, ImageArchives {
   async createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
     const { networkNamespace, endpoints = [], signal } = options;
     if (networkNamespace !== undefined) throw engineError('engine-network-namespace');
-    const { spoken } = await this.#connection.versions(signal);
-    refuseNewerFields(create, containerCreateFields, spoken);
+    const { negotiated } = await this.#connection.versions(signal);
+    rejectUnsupportedFields(create, containerCreateFields, negotiated);
     const [first, ...others] = endpoints;
-    const body = first === undefined ? create : connectedTo(create, first);
+    const body = first === undefined ? create : withNetwork(create, first);
     const call = { method: 'POST', path: '/containers/create', query: { name }, body } as const;
     try {
-      const made = await this.#connection.call({ ...call, timeoutMs: this.#deadlines.createMs, signal });
-      // The shape is the Engine API's.
-      const { Id } = made as { readonly Id: ContainerId };
-      await this.#connect(Id, others, signal);
+      const created = await this.#connection.call({ ...call, timeoutMs: this.#deadlines.createMs, signal });
+      // The Engine API defines this shape.
+      const { Id } = created as { readonly Id: ContainerId };
+      await this.#connectNetworks(Id, others, signal);
       return Id;
     } catch (error) {
-      const isTaken = isAnswer(error, 'engine-said-conflict') && messageOf(error).includes('already in use');
-      throw isTaken ? engineError('container-name-taken', { name, cause: error }) : error;
+      const isNameConflict =
+        hasErrorCode(error, 'engine-returned-conflict') && messageOf(error).includes('already in use');
+      throw isNameConflict ? engineError('container-name-taken', { name, cause: error }) : error;
     }
   }
 
-  /** Engines below API 1.44 take one network at the creation. A container that lacks one is not left behind. */
-  async #connect(id: ContainerId, endpoints: readonly ContainerEndpoint[], signal: AbortSignal): Promise<void> {
+  /**
+   * Connects a container to additional networks, because engines below API 1.44 accept only one at creation. Removes
+   * the container if this fails.
+   */
+  async #connectNetworks(id: ContainerId, endpoints: readonly ContainerEndpoint[], signal: AbortSignal): Promise<void> {
     try {
       for (const endpoint of endpoints) {
-        const path = `/networks/${pathPart(endpoint.network)}/connect`;
+        const path = `/networks/${encodePathSegment(endpoint.network)}/connect`;
         const body = { Container: id, EndpointConfig: endpointConfig(endpoint) };
         await this.#connection.call({ method: 'POST', path, body, timeoutMs: this.#deadlines.createMs, signal });
       }
@@ -155,30 +166,35 @@ export class DockerEngine implements Engine, ImageArchives {
     await this.#post(id, 'start', {}, this.#deadlines.startMs, signal);
   }
 
-  /** The Engine API counts in seconds; a part of one is rounded up, so that no container gets less than its grace. */
+  /** The Engine API takes whole seconds. The grace period is rounded up, so that it is never shortened. */
   async stopContainer(id: ContainerId, graceMs: number, signal: AbortSignal): Promise<void> {
     const seconds = Math.ceil(graceMs / 1000);
     await this.#post(id, 'stop', { t: String(seconds) }, seconds * 1000 + this.#deadlines.killMs, signal);
   }
 
   async removeContainer(id: ContainerId, signal: AbortSignal): Promise<void> {
-    const call = { method: 'DELETE', path: `/containers/${pathPart(id)}`, query: { force: '1', v: '1' } } as const;
+    const call = {
+      method: 'DELETE',
+      path: `/containers/${encodePathSegment(id)}`,
+      query: { force: '1', v: '1' },
+    } as const;
     try {
       await this.#connection.call({ ...call, timeoutMs: this.#deadlines.removeMs, signal });
     } catch (error) {
-      if (isAnswer(error, 'engine-said-not-found')) return;
-      const isUnderWay = isAnswer(error, 'engine-said-conflict') && messageOf(error).includes('already in progress');
-      if (!isUnderWay) throw error;
-      const waited = this.#post(id, 'wait', { condition: 'removed' }, this.#deadlines.removeMs, signal);
-      await absentAsUndefined(waited);
+      if (hasErrorCode(error, 'engine-returned-not-found')) return;
+      const isInProgress =
+        hasErrorCode(error, 'engine-returned-conflict') && messageOf(error).includes('already in progress');
+      if (!isInProgress) throw error;
+      const removal = this.#post(id, 'wait', { condition: 'removed' }, this.#deadlines.removeMs, signal);
+      await ignoreNotFound(removal);
     }
   }
 
   async inspectContainer(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
-    const path = `/containers/${pathPart(idOrName)}/json`;
+    const path = `/containers/${encodePathSegment(idOrName)}/json`;
     const timeoutMs = this.#deadlines.queryMs;
-    // The shape is the Engine API's.
-    return (await absentAsUndefined(this.#connection.call({ method: 'GET', path, timeoutMs, signal }))) as
+    // The Engine API defines this shape.
+    return (await ignoreNotFound(this.#connection.call({ method: 'GET', path, timeoutMs, signal }))) as
       | ContainerInspect
       | undefined;
   }
@@ -187,18 +203,18 @@ export class DockerEngine implements Engine, ImageArchives {
     const query = { all: '1', filters: JSON.stringify({ label: [label] }) };
     const timeoutMs = this.#deadlines.queryMs;
     const listed = await this.#connection.call({ method: 'GET', path: '/containers/json', query, timeoutMs, signal });
-    // The shape is the Engine API's.
-    return await this.#lists.inspected(listed as readonly ListedContainer[], signal);
+    // The Engine API defines this shape.
+    return await this.#listInspector.inspectAll(listed as readonly ListedContainer[], signal);
   }
 
   async *watch(signal: AbortSignal): AsyncGenerator<'listening' | ContainerEvent> {
     if (signal.aborted) return;
     try {
-      // A watch begins anew when the connection was lost: the engine may be another one now.
-      this.#connection.forgetVersions();
+      // A watch restarts after a lost connection, and the engine may have been upgraded in the meantime.
+      this.#connection.invalidateVersions();
       const { SystemTime } = await this.#info(signal);
       const filters = JSON.stringify({ type: ['container'], event: watchedActions });
-      // The engine answers before it subscribes; `since` fills the gap between the two from its memory of events.
+      // The engine responds before it subscribes to events. `since` makes it replay the events from that gap.
       const query = { filters, ...(SystemTime !== undefined && { since: unixSeconds(SystemTime) }) };
       const call = { method: 'GET', path: '/events', query, timeoutMs: this.#deadlines.queryMs, signal } as const;
       const stream = await this.#connection.open(call);
@@ -212,15 +228,18 @@ export class DockerEngine implements Engine, ImageArchives {
       throw error;
     }
     if (signal.aborted) return;
-    throw engineError('engine-connection-lost', { address: this.#connection.address, why: 'the events ended' });
+    throw engineError('engine-connection-lost', {
+      address: this.#connection.address,
+      reason: 'the event stream ended',
+    });
   }
 
   async *logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogRecord> {
     if (signal.aborted) return;
     try {
-      // Somebody waits for them: an engine that hangs is to be told of sooner than by the deadlines.
-      const { hasTerminal, stream } = await whileAlive(this.#connection, this.#probing, signal, (until) =>
-        this.#openLogs(id, options, until),
+      // A user is waiting for the logs, so detect a hung engine sooner than the deadlines would.
+      const { hasTerminal, stream } = await withLivenessCheck(this.#connection, this.#liveness, signal, (aliveSignal) =>
+        this.#openLogs(id, options, aliveSignal),
       );
       const records = hasTerminal ? terminalRecords : framedRecords;
       yield* records(this.#connection.address, this.#chunks(stream, signal));
@@ -235,8 +254,8 @@ export class DockerEngine implements Engine, ImageArchives {
 
   async #openLogs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal) {
     const container = await this.inspectContainer(id, signal);
-    if (container === undefined) throw engineError('engine-said-not-found', { text: `No such container: ${id}` });
-    const path = `/containers/${pathPart(id)}/logs`;
+    if (container === undefined) throw engineError('engine-returned-not-found', { text: `No such container: ${id}` });
+    const path = `/containers/${encodePathSegment(id)}/logs`;
     const timeoutMs = this.#deadlines.queryMs;
     const stream = await this.#connection.open({ method: 'GET', path, query: logQuery(options), timeoutMs, signal });
     return { hasTerminal: container.Config.Tty === true, stream };
@@ -244,7 +263,7 @@ export class DockerEngine implements Engine, ImageArchives {
 
   async #info(signal: AbortSignal): Promise<EngineInfo> {
     const call = { method: 'GET', path: '/info', timeoutMs: this.#deadlines.queryMs, signal } as const;
-    // The shape is the Engine API's.
+    // The Engine API defines this shape.
     return ((await this.#connection.call(call)) ?? {}) as EngineInfo;
   }
 
@@ -257,7 +276,7 @@ export class DockerEngine implements Engine, ImageArchives {
   ): Promise<void> {
     await this.#connection.call({
       method: 'POST',
-      path: `/containers/${pathPart(id)}/${action}`,
+      path: `/containers/${encodePathSegment(id)}/${action}`,
       query,
       timeoutMs,
       signal,
@@ -268,12 +287,12 @@ export class DockerEngine implements Engine, ImageArchives {
     return jsonLines({ address: this.#connection.address, what }, this.#chunks(stream, signal));
   }
 
-  /** The bytes of a stream. One that breaks is an outage, unless the caller gave up. */
+  /** Yields the chunks of a stream. A broken stream is a connection error unless the caller aborted it. */
   async *#chunks(stream: EngineStream, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     try {
       yield* stream.body as AsyncIterable<Uint8Array>;
     } catch (error) {
-      throw signal.aborted ? signal.reason : outageOf(this.#connection.address, error);
+      throw signal.aborted ? signal.reason : toConnectionError(this.#connection.address, error);
     } finally {
       stream.body.destroy();
     }
@@ -293,26 +312,26 @@ function logQuery(options: ContainerLogOptions): Readonly<Record<string, string>
     ...(options.stderr && { stderr: '1' }),
     ...(options.follow && { follow: '1' }),
     ...(options.since !== undefined && { since: unixSeconds(options.since) }),
-    ...(options.until !== undefined && { until: unixSeconds(options.until) }),
+    ...(options.until !== undefined && { aliveSignal: unixSeconds(options.until) }),
     ...(options.tail !== undefined && { tail: String(options.tail) }),
   };
 }
 
-function isAnswer(error: unknown, code: RucheError['code']): boolean {
+function hasErrorCode(error: unknown, code: RucheError['code']): boolean {
   return error instanceof RucheError && error.code === code;
 }
 
-async function absentAsUndefined(answer: Promise<unknown>): Promise<unknown> {
+async function ignoreNotFound(response: Promise<unknown>): Promise<unknown> {
   try {
-    return await answer;
+    return await response;
   } catch (error) {
-    if (isAnswer(error, 'engine-said-not-found')) return undefined;
+    if (hasErrorCode(error, 'engine-returned-not-found')) return undefined;
     throw error;
   }
 }
 
-/** The container on this network, instead of the engine's own. */
-function connectedTo(create: ContainerCreate, endpoint: ContainerEndpoint): ContainerCreate {
+/** Returns the create request with the container attached to this network instead of the engine's default one. */
+function withNetwork(create: ContainerCreate, endpoint: ContainerEndpoint): ContainerCreate {
   const { network } = endpoint;
   return {
     ...create,
@@ -321,7 +340,7 @@ function connectedTo(create: ContainerCreate, endpoint: ContainerEndpoint): Cont
   };
 }
 
-/** As the Engine API takes it, with addresses that are not the engine's to choose. */
+/** Returns the Engine API endpoint settings, with the addresses that the swarm allocated. */
 function endpointConfig({ addresses, aliases }: ContainerEndpoint): object {
   const bare = addresses.map((address) => address.split('/', 1)[0] ?? '');
   const IPv4Address = bare.find((address) => !address.includes(':'));
@@ -332,39 +351,51 @@ function endpointConfig({ addresses, aliases }: ContainerEndpoint): object {
   };
 }
 
-/** A reference that names neither tag nor digest means `latest`; without it the engine would pull every tag. */
+/** Adds `:latest` to a reference without a tag or digest, because the engine would otherwise pull every tag. */
 export function withDefaultTag(reference: string): string {
   const last = reference.slice(reference.lastIndexOf('/') + 1);
   return last.includes(':') || last.includes('@') ? reference : `${reference}:latest`;
 }
 
-/** How long each kind of call may take before the engine counts as hanging; all in ms. */
+/** The timeout for each kind of call, in milliseconds. */
 export interface Deadlines {
-  /** Inspect, list, info, the beginning of logs and events: under a second even on an engine with thousands of containers. */
+  /**
+   * For inspect, list, info, and opening a log or event stream. These take less than a second even with thousands of
+   * containers.
+   */
   readonly queryMs: number;
-  /** For one container of a list. The engine shows none that it is starting or stopping, for ever where that hangs: all others would wait. */
-  readonly showMs: number;
-  /** Creating makes the root and copies an image's files into new volumes; on slow disks under load that has been seen to take a minute. */
+  /**
+   * For inspecting one container of a list. The engine blocks an inspect while the container starts or stops, so one
+   * hung container would stall the list.
+   */
+  readonly listInspectMs: number;
+  /**
+   * Create sets up the root file system and copies image files into new volumes. This has taken up to a minute on slow
+   * disks under load.
+   */
   readonly createMs: number;
-  /** An engine gives its runtime about two minutes to start a container. */
+  /** The engine gives its runtime about two minutes to start a container. */
   readonly startMs: number;
-  /** Beyond the grace: the engine sends SIGKILL and waits 10 s for the end, then tries once more. */
+  /** Added to the grace period. The engine sends SIGKILL, waits 10 s for the exit, and then tries once more. */
   readonly killMs: number;
-  /** Removing kills first and then deletes what the container wrote, which may be a million files. */
+  /** Remove kills the container and then deletes its writable layer, which may hold a million files. */
   readonly removeMs: number;
-  /** Until a pull says its first word: the engine asks the registry, with retries, before. What follows ends with the caller's signal. */
-  readonly pullBeginMs: number;
-  /** Until an archive of images is read and unpacked: 10 GB at 3 MB/s. */
+  /**
+   * For the first response of a pull, before which the engine contacts the registry with retries. After that, only the
+   * caller's signal limits the pull.
+   */
+  readonly pullStartMs: number;
+  /** For reading and unpacking an image archive. It allows 10 GB at 3 MB/s. */
   readonly loadMs: number;
 }
 
 export const defaultDeadlines: Deadlines = {
   queryMs: 30_000,
-  showMs: 5_000,
+  listInspectMs: 5_000,
   createMs: 120_000,
   startMs: 150_000,
   killMs: 30_000,
   removeMs: 120_000,
-  pullBeginMs: 120_000,
+  pullStartMs: 120_000,
   loadMs: 3_600_000,
 };

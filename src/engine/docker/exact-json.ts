@@ -1,9 +1,9 @@
 /**
- * JSON whose integers beyond 2^53 survive: Docker sends times in nanoseconds and limits of Go's 64-bit types. Such an integer is
- * a `bigint`, all others are numbers.
+ * Parses JSON without losing the precision of large integers. Docker sends nanosecond timestamps and 64-bit limits, so
+ * integers beyond 2^53 become `bigint` values.
  */
 export function parseExact(text: string): unknown {
-  // A reviver on every document would cost ten times the plain parse; sixteen digits in a row are rare.
+  // A reviver makes parsing ten times slower, so use it only if the text contains 16 consecutive digits.
   return /[0-9]{16}/.test(text) ? JSON.parse(text, keepLargeIntegers) : JSON.parse(text);
 }
 

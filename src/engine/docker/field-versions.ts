@@ -1,79 +1,85 @@
 import { engineError } from '../errors.ts';
-import { versionText } from './api-version.ts';
+import { formatApiVersion } from './api-version.ts';
 
-/** A field of a request that engines below `needs` would ignore. In `path` `[]` is each item of a list, `{}` each value of a map. */
+/**
+ * A request field that engines below `minApiMinor` would silently ignore. In `path`, `[]` matches every list item and
+ * `{}` every map value.
+ */
 export interface FieldRule {
   readonly path: string;
-  /** Minor of the first API version that knows the field. */
-  readonly needs: number;
-  /** The rule applies to these values only; without it to every value but Go's zero, which is the same as none. */
+  /** The minor number of the first API version that supports the field. */
+  readonly minApiMinor: number;
+  /**
+   * Restricts the rule to these values. By default, it applies to every value except Go's zero value, which is
+   * equivalent to unset.
+   */
   readonly values?: readonly unknown[];
 }
 
-/** The body of `POST /containers/create`. From the Engine API's version history. */
+/** The versioned fields of `POST /containers/create`, from the Engine API's version history. */
 export const containerCreateFields: readonly FieldRule[] = [
-  { path: 'HostConfig.CgroupnsMode', needs: 41 },
-  { path: 'HostConfig.Annotations', needs: 43 },
-  { path: 'HostConfig.Mounts[].Type', needs: 42, values: ['cluster'] },
-  { path: 'HostConfig.Mounts[].Type', needs: 48, values: ['image'] },
-  { path: 'HostConfig.Mounts[].BindOptions.CreateMountpoint', needs: 42 },
-  { path: 'HostConfig.Mounts[].BindOptions.ReadOnlyNonRecursive', needs: 44 },
-  { path: 'HostConfig.Mounts[].BindOptions.ReadOnlyForceRecursive', needs: 44 },
-  { path: 'HostConfig.Mounts[].VolumeOptions.Subpath', needs: 45 },
-  { path: 'HostConfig.Mounts[].TmpfsOptions.Options', needs: 46 },
-  { path: 'HostConfig.Mounts[].ImageOptions.Subpath', needs: 48 },
-  { path: 'Healthcheck.StartInterval', needs: 44 },
-  { path: 'NetworkingConfig.EndpointsConfig{}.DriverOpts.com.docker.network.endpoint.sysctls', needs: 46 },
-  { path: 'NetworkingConfig.EndpointsConfig{}.GwPriority', needs: 48 },
+  { path: 'HostConfig.CgroupnsMode', minApiMinor: 41 },
+  { path: 'HostConfig.Annotations', minApiMinor: 43 },
+  { path: 'HostConfig.Mounts[].Type', minApiMinor: 42, values: ['cluster'] },
+  { path: 'HostConfig.Mounts[].Type', minApiMinor: 48, values: ['image'] },
+  { path: 'HostConfig.Mounts[].BindOptions.CreateMountpoint', minApiMinor: 42 },
+  { path: 'HostConfig.Mounts[].BindOptions.ReadOnlyNonRecursive', minApiMinor: 44 },
+  { path: 'HostConfig.Mounts[].BindOptions.ReadOnlyForceRecursive', minApiMinor: 44 },
+  { path: 'HostConfig.Mounts[].VolumeOptions.Subpath', minApiMinor: 45 },
+  { path: 'HostConfig.Mounts[].TmpfsOptions.Options', minApiMinor: 46 },
+  { path: 'HostConfig.Mounts[].ImageOptions.Subpath', minApiMinor: 48 },
+  { path: 'Healthcheck.StartInterval', minApiMinor: 44 },
+  { path: 'NetworkingConfig.EndpointsConfig{}.DriverOpts.com.docker.network.endpoint.sysctls', minApiMinor: 46 },
+  { path: 'NetworkingConfig.EndpointsConfig{}.GwPriority', minApiMinor: 48 },
 ];
 
-/** Refuses a body with a field that an engine of this minor would ignore, by the field's name. */
-export function refuseNewerFields(body: unknown, rules: readonly FieldRule[], engineMinor: number): void {
+/** Throws an error that names the field if the body sets one that this engine version would ignore. */
+export function rejectUnsupportedFields(body: unknown, rules: readonly FieldRule[], engineMinor: number): void {
   for (const rule of rules) {
-    if (rule.needs <= engineMinor) continue;
-    for (const value of valuesAt(body, steps(rule.path))) {
+    if (rule.minApiMinor <= engineMinor) continue;
+    for (const value of valuesAt(body, splitPath(rule.path))) {
       const applies = rule.values === undefined ? !isZero(value) : rule.values.includes(value);
       if (!applies) continue;
       const field = rule.values === undefined ? rule.path : `${rule.path} ${JSON.stringify(value)}`;
       throw engineError('engine-field-too-old', {
         field,
-        needs: versionText(rule.needs),
-        has: versionText(engineMinor),
+        required: formatApiVersion(rule.minApiMinor),
+        supported: formatApiVersion(engineMinor),
       });
     }
   }
 }
 
-/** A member of a JSON object by its Go name: Go's decoder takes any case. */
-export function memberOf(value: unknown, name: string): unknown {
-  const key = memberKey(value, name);
-  // `memberKey` finds keys in objects only.
+/** Returns a property of a JSON object. The match is case-insensitive, as in Go's JSON decoder. */
+export function getField(value: unknown, name: string): unknown {
+  const key = findKey(value, name);
+  // `findKey` returns a key only for objects.
   return key === undefined ? undefined : (value as Readonly<Record<string, unknown>>)[key];
 }
 
-/** The key under which an object holds a member, in the case that the client wrote. */
-export function memberKey(value: unknown, name: string): string | undefined {
+/** Returns the key that matches `name` case-insensitively, as the client spelled it. */
+export function findKey(value: unknown, name: string): string | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   if (Object.hasOwn(value, name)) return name;
   const lower = name.toLowerCase();
   return Object.keys(value).find((key) => key.toLowerCase() === lower);
 }
 
-/** Go's zero value of any type, or an empty list or map. */
+/** Reports whether a value is a Go zero value, or an empty list or map. */
 export function isZero(value: unknown): boolean {
   if (value === undefined || value === null || value === false || value === 0 || value === '') return true;
   if (Array.isArray(value)) return value.length === 0;
   return typeof value === 'object' && Object.keys(value).length === 0;
 }
 
-/** The option's name has dots itself and comes last. */
+/** This option name contains dots, so it cannot be split. It is always the last step of a path. */
 const dottedOption = 'com.docker.network.endpoint.sysctls';
 
-function steps(path: string): readonly string[] {
-  const at = path.indexOf(dottedOption);
-  const plain = at < 0 ? path : path.slice(0, at - 1);
+function splitPath(path: string): readonly string[] {
+  const index = path.indexOf(dottedOption);
+  const plain = index < 0 ? path : path.slice(0, index - 1);
   const parts = plain.split('.').flatMap((part) => part.split(/(?=\[\]|\{\})/));
-  return at < 0 ? parts : [...parts, dottedOption];
+  return index < 0 ? parts : [...parts, dottedOption];
 }
 
 function* valuesAt(value: unknown, path: readonly string[]): Generator<unknown> {
@@ -86,9 +92,9 @@ function* valuesAt(value: unknown, path: readonly string[]): Generator<unknown> 
   } else {
     if (typeof value !== 'object' || value === null) return;
     const lower = step.toLowerCase();
-    // Every spelling: Go's decoder takes any case, and merges what comes twice.
-    for (const [key, found] of Object.entries(value)) {
-      if (key.toLowerCase() === lower) yield* valuesAt(found, rest);
+    // Check every spelling, because Go's decoder is case-insensitive and merges duplicate keys.
+    for (const [key, child] of Object.entries(value)) {
+      if (key.toLowerCase() === lower) yield* valuesAt(child, rest);
     }
   }
 }

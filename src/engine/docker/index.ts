@@ -1,33 +1,35 @@
 /**
- * The Engine port over a Docker Engine's API: any engine from API 1.40 up, on a unix socket or TCP.
- * - The version is negotiated: the newest that both know. A field that it lacks is refused by name, never dropped.
- * - The engine's own texts reach people unchanged. An engine that is in swarm mode itself is refused.
- * - `connection.ts` makes every request; what the API hands over to the engine goes through it too, on a connection of its own.
+ * Implements the engine interface with the Docker Engine API, version 1.40 or newer, over a Unix socket or TCP.
+ *
+ * - The client negotiates the newest API version that both sides support. An unsupported field is rejected by name,
+ *   never dropped.
+ * - Error messages from the engine reach users unchanged. An engine that is already in swarm mode is rejected.
+ * - All requests go through `connection.ts`. The API proxy uses it too, with its own connection pool.
  */
-export { addressText, type EngineAddress, type EngineTls, parseEngineAddress } from './address.ts';
-export { type ApiVersions, MIN_ENGINE_MINOR, OWN_API_MINOR, versionText } from './api-version.ts';
+export { type EngineAddress, type EngineTls, formatEngineAddress, parseEngineAddress } from './address.ts';
+export { type ApiVersions, formatApiVersion, MAX_API_MINOR, MIN_ENGINE_MINOR } from './api-version.ts';
 export {
   type EngineCall,
   EngineConnection,
   type EngineStream,
+  encodePathSegment,
   MAX_DOCUMENT_BYTES,
   MAX_REQUESTS_IN_FLIGHT,
-  pathPart,
   type RawRequest,
-  readWhole,
+  readText,
 } from './connection.ts';
-export { hangOf } from './connection-errors.ts';
+export { timeoutError } from './connection-errors.ts';
 export { type Deadlines, DockerEngine, defaultDeadlines } from './engine.ts';
 export { parseExact } from './exact-json.ts';
 export {
   containerCreateFields,
   type FieldRule,
+  findKey,
+  getField,
   isZero,
-  memberKey,
-  memberOf,
-  refuseNewerFields,
+  rejectUnsupportedFields,
 } from './field-versions.ts';
-export { defaultProbing, type Probing, whileAlive } from './liveness.ts';
+export { defaultLivenessOptions, type LivenessOptions, withLivenessCheck } from './liveness.ts';
 export {
   type EngineEndpoint,
   type EngineLink,

@@ -2,52 +2,61 @@ import { RucheError } from '../../base/index.ts';
 import type { ContainerId } from '../../model/index.ts';
 import type { ContainerInspect } from '../port/container.ts';
 import type { Engine } from '../port/engine.ts';
-import { inspectedByList, type ListedContainer } from './listed-container.ts';
+import { inspectFromListEntry, type ListedContainer } from './listed-container.ts';
 
-/** Containers inspected at once: the engine answers each in under a millisecond. */
+/** The number of concurrent inspect requests. The engine normally responds to each in less than a millisecond. */
 const PARALLELISM = 8;
 
-/** Of its time, for one that was not shown in the list before: with a dead file server there are dozens. */
-const SHARE_OF_MUTE = 0.05;
+/**
+ * The fraction of the timeout for a container whose previous inspect timed out. An unreachable file server can hang
+ * dozens of containers.
+ */
+const UNRESPONSIVE_TIMEOUT_FACTOR = 0.05;
 
-/** Inspects what an engine has listed. One that is damaged, or that hangs, hides no other: of that the list's own word is taken. */
+/**
+ * Inspects the containers of a list. If a container is damaged or hangs, its list entry is used instead, so that it
+ * does not block the others.
+ */
 export class ListInspector {
   readonly #inspect: Engine['inspectContainer'];
-  readonly #showMs: number;
-  #mute: ReadonlySet<ContainerId> = new Set();
+  readonly #timeoutMs: number;
+  #unresponsive: ReadonlySet<ContainerId> = new Set();
 
-  constructor(inspect: Engine['inspectContainer'], showMs: number) {
+  constructor(inspect: Engine['inspectContainer'], timeoutMs: number) {
     this.#inspect = inspect;
-    this.#showMs = showMs;
+    this.#timeoutMs = timeoutMs;
   }
 
-  /** Without those that were removed since. */
-  async inspected(listed: readonly ListedContainer[], signal: AbortSignal): Promise<readonly ContainerInspect[]> {
-    const waiting = listed.values();
-    const found: ContainerInspect[] = [];
-    const mute = new Set(listed.map(({ Id }) => Id)).intersection(this.#mute);
-    this.#mute = mute;
-    const inspectAll = async () => {
-      for (const one of waiting) {
-        const container = await this.#shown(one, mute, signal);
-        if (container !== undefined) found.push(container);
+  /** Returns the details of the listed containers, omitting those that have been removed since. */
+  async inspectAll(listed: readonly ListedContainer[], signal: AbortSignal): Promise<readonly ContainerInspect[]> {
+    const queue = listed.values();
+    const containers: ContainerInspect[] = [];
+    const unresponsive = new Set(listed.map(({ Id }) => Id)).intersection(this.#unresponsive);
+    this.#unresponsive = unresponsive;
+    const runWorker = async () => {
+      for (const entry of queue) {
+        const container = await this.#inspectOne(entry, unresponsive, signal);
+        if (container !== undefined) containers.push(container);
       }
     };
-    await Promise.all(Array.from({ length: PARALLELISM }, inspectAll));
-    return found;
+    await Promise.all(Array.from({ length: PARALLELISM }, runWorker));
+    return containers;
   }
 
-  async #shown(one: ListedContainer, mute: Set<ContainerId>, signal: AbortSignal) {
-    const late = new AbortController();
-    const timer = setTimeout(() => late.abort(), this.#showMs * (mute.has(one.Id) ? SHARE_OF_MUTE : 1));
+  async #inspectOne(entry: ListedContainer, unresponsive: Set<ContainerId>, signal: AbortSignal) {
+    const timeout = new AbortController();
+    const timer = setTimeout(
+      () => timeout.abort(),
+      this.#timeoutMs * (unresponsive.has(entry.Id) ? UNRESPONSIVE_TIMEOUT_FACTOR : 1),
+    );
     try {
-      const container = await this.#inspect(one.Id, AbortSignal.any([signal, late.signal]));
-      mute.delete(one.Id);
+      const container = await this.#inspect(entry.Id, AbortSignal.any([signal, timeout.signal]));
+      unresponsive.delete(entry.Id);
       return container;
     } catch (error) {
-      if (late.signal.aborted) mute.add(one.Id);
-      else if (!(error instanceof RucheError && error.code === 'engine-said-failed')) throw error;
-      return inspectedByList(one);
+      if (timeout.signal.aborted) unresponsive.add(entry.Id);
+      else if (!(error instanceof RucheError && error.code === 'engine-returned-failed')) throw error;
+      return inspectFromListEntry(entry);
     } finally {
       clearTimeout(timer);
     }

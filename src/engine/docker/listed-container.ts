@@ -1,29 +1,30 @@
 import { type ContainerId, timestamp, zeroTimestamp } from '../../model/index.ts';
 import type { ContainerHealth, ContainerInspect, ContainerState } from '../port/container.ts';
 
-/** An entry of `GET /containers/json`, as far as it is read. */
+/** The fields of a `GET /containers/json` entry that Ruche reads. */
 export interface ListedContainer {
   readonly Id: ContainerId;
   readonly Names: readonly string[] | null;
-  /** Seconds since the epoch. */
+  /** Seconds since the Unix epoch. */
   readonly Created: number;
   readonly ImageID: string;
   readonly Labels: Readonly<Record<string, string>>;
   readonly State: ContainerState['Status'];
-  /** For people: `Up 5 minutes (healthy)`, `Exited (137) 2 hours ago`. */
+  /** A human-readable status, such as `Up 5 minutes (healthy)` or `Exited (137) 2 hours ago`. */
   readonly Status: string;
 }
 
-/** Of a container that has ended, nobody knows how; as Docker has it for those that it lost. */
+/** The exit code of a container whose real exit code is unknown. Docker uses the same value. */
 const UNKNOWN_EXIT_CODE = 255;
 
-const healths: readonly ContainerHealth['Status'][] = ['starting', 'unhealthy', 'healthy'];
+const healthStatuses: readonly ContainerHealth['Status'][] = ['starting', 'unhealthy', 'healthy'];
 
 /**
- * What a list tells of a container that the engine refuses to show, as it does for good when it has lost its layers or hangs in its start: enough to know whose
- * it is and whether it runs, so that it is stopped and removed as any other.
+ * Builds an inspect result from a list entry, for a container that the engine cannot inspect because its layers are
+ * missing or its start hangs. The result has the labels and the state, which is enough to stop and remove the
+ * container.
  */
-export function inspectedByList({
+export function inspectFromListEntry({
   Id,
   Names,
   Created,
@@ -35,7 +36,7 @@ export function inspectedByList({
   const Running = State === 'running' || State === 'paused';
   const [, exitCode = Running || State === 'created' ? 0 : UNKNOWN_EXIT_CODE] =
     /^Exited \((-?\d+)\)/.exec(Status) ?? [];
-  const health = healths.find((word) => Status.endsWith(`${word})`));
+  const health = healthStatuses.find((status) => Status.endsWith(`${status})`));
   return {
     Id,
     Name: Names?.[0] ?? '',

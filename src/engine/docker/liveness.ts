@@ -3,64 +3,76 @@ import { engineError } from '../errors.ts';
 import type { EngineConnection } from './connection.ts';
 import { systemTimers } from './connection-errors.ts';
 
-/** How an engine that hangs is told from one that works long: a pull, a wait or a commit may take hours. */
-export interface Probing {
-  /** An answer that has not begun after this time has the engine asked whether it lives. */
-  readonly firstMs: number;
-  /** It is asked again after twice the time before, at most after this: what waits for hours must not cost a question a second. */
-  readonly mostMs: number;
-  /** It says so at once, also while it works. */
+/**
+ * Settings for the pings that distinguish a hung engine from a slow operation. A pull, wait or commit can take hours.
+ */
+export interface LivenessOptions {
+  /** The engine is first pinged if the response has not started after this many milliseconds. */
+  readonly initialIntervalMs: number;
+  /** The interval between pings doubles up to this limit, so that long operations cause few pings. */
+  readonly maxIntervalMs: number;
+  /** The timeout for a ping. A healthy engine responds immediately, even when it is busy. */
   readonly timeoutMs: number;
 }
 
-/** Someone who waits for `docker ps` on an engine that hangs is told after ten seconds. */
-export const defaultProbing: Probing = { firstMs: 2_000, mostMs: 30_000, timeoutMs: 8_000 };
+/** With these defaults, `docker ps` against a hung engine fails after ten seconds. */
+export const defaultLivenessOptions: LivenessOptions = {
+  initialIntervalMs: 2_000,
+  maxIntervalMs: 30_000,
+  timeoutMs: 8_000,
+};
 
 /**
- * Waits for `work` as long as the engine lives; one that stops answering ends it with a retryable `RucheError`. The signal that `work` gets
- * also ends with the caller's, and goes on to do so once `work` is done: what it opened may stream on.
+ * Runs `work` and rejects with a retryable `RucheError` if the engine stops responding to pings.
+ *
+ * The signal passed to `work` also follows the caller's signal, even after `work` resolves, so it can still abort a
+ * stream that `work` opened.
  */
-export async function whileAlive<T>(
+export async function withLivenessCheck<T>(
   connection: EngineConnection,
-  probing: Probing,
+  options: LivenessOptions,
   signal: AbortSignal,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const dead = new AbortController();
   const done = new AbortController();
-  const watching = watchOver(connection, probing, done.signal, (error) => dead.abort(error));
+  const pinging = pingUntilDone(connection, options, done.signal, (error) => dead.abort(error));
   try {
     return await work(AbortSignal.any([dead.signal, signal]));
   } catch (error) {
     throw dead.signal.aborted ? dead.signal.reason : error;
   } finally {
     done.abort();
-    await watching;
+    await pinging;
   }
 }
 
-/** Asks again and again, ever more rarely, until `done` or until there is no answer. Never rejects. */
-async function watchOver(
+/** Pings the engine with exponential backoff until `done` aborts or a ping fails. Never rejects. */
+async function pingUntilDone(
   connection: EngineConnection,
-  { firstMs, mostMs, timeoutMs }: Probing,
+  { initialIntervalMs, maxIntervalMs, timeoutMs }: LivenessOptions,
   done: AbortSignal,
-  isDead: (error: unknown) => void,
+  onFailure: (error: unknown) => void,
 ): Promise<void> {
-  const backoff = new Backoff({ initialMs: firstMs, maxMs: mostMs });
+  const backoff = new Backoff({ initialMs: initialIntervalMs, maxMs: maxIntervalMs });
   for (;;) {
     await sleep(systemTimers, backoff.next(), done);
     if (done.aborted) return;
     try {
       await connection.ping(timeoutMs, done);
     } catch (error) {
-      if (!done.aborted) isDead(outageIn(connection.address, error));
+      if (!done.aborted) onFailure(toUnreachableError(connection.address, error));
       return;
     }
   }
 }
 
-/** Most errors say already that the engine hangs, or is gone. */
-function outageIn(address: string, error: unknown): RucheError {
+/** Wraps an error as `engine-unreachable`, unless it already has that code. */
+function toUnreachableError(address: string, error: unknown): RucheError {
   if (error instanceof RucheError && error.code === 'engine-unreachable') return error;
-  return engineError('engine-unreachable', { address, why: `it hangs (${messageOf(error)})`, cause: error });
+  return engineError('engine-unreachable', {
+    address,
+    reason: `the engine is not responding (${messageOf(error)})`,
+    cause: error,
+  });
 }

@@ -3,28 +3,29 @@ import { engineError } from '../errors.ts';
 import type { ContainerLogRecord } from '../port/container.ts';
 
 /**
- * Container output without a terminal comes in frames, one for each line or part of one:
+ * The output of a container without a TTY is multiplexed into frames, one per line or partial line:
  *
- *     | u8 stream | 0 0 0 | u32 big-endian length | bytes |
+ * `| u8 stream | 0 0 0 | u32 big-endian length | payload |`
  *
- * With `timestamps` each frame's bytes begin with `<RFC 3339, nine digits> `. With a terminal the bytes come raw, each line with its
- * time before it, and so does each further part of a line that is longer than the engine's buffer.
+ * With `timestamps`, each payload starts with an RFC 3339 time with nanoseconds and a space. With a TTY, the output is
+ * not framed. Each line then starts with a timestamp, as does each further chunk of a line that exceeds the engine's
+ * buffer.
  */
 const HEADER_BYTES = 8;
 
-/** The engine cuts lines at 16 KiB; log drivers with larger pieces stay far below this. */
+/** The engine splits lines at 16 KiB. Log drivers that use larger chunks also stay far below this limit. */
 const MAX_FRAME_BYTES = 16 * 1024 * 1024;
 
-/** Size of the engine's copy buffer: the length of all parts of a long line but the last. */
-const PART_BYTES = 16 * 1024;
+/** The size of the engine's copy buffer. Every chunk of a long line except the last has this length. */
+const CHUNK_BYTES = 16 * 1024;
 
 const NEWLINE = 0x0a;
 const SPACE = 0x20;
 
-/** Longest time before a line: nanoseconds and a zone's offset. */
-const MAX_TIME_BYTES = 36;
+/** The maximum length of a timestamp prefix, with nanoseconds and a time zone offset. */
+const MAX_TIMESTAMP_BYTES = 36;
 
-/** The records of a framed stream of logs that was asked for with timestamps. */
+/** Parses a multiplexed log stream that was requested with timestamps. */
 export async function* framedRecords(
   address: string,
   chunks: AsyncIterable<Uint8Array>,
@@ -32,24 +33,25 @@ export async function* framedRecords(
   let buffered: Buffer = Buffer.alloc(0);
   for await (const chunk of chunks) {
     buffered = buffered.length === 0 ? Buffer.from(chunk) : Buffer.concat([buffered, chunk]);
-    let at = 0;
-    while (buffered.length - at >= HEADER_BYTES) {
-      const number = buffered[at];
-      const length = buffered.readUInt32BE(at + 4);
-      if (number === undefined || number > 3 || length > MAX_FRAME_BYTES) throw malformed(address, 'it has no frames');
-      const end = at + HEADER_BYTES + length;
+    let offset = 0;
+    while (buffered.length - offset >= HEADER_BYTES) {
+      const streamType = buffered[offset];
+      const length = buffered.readUInt32BE(offset + 4);
+      if (streamType === undefined || streamType > 3 || length > MAX_FRAME_BYTES)
+        throw malformed(address, 'invalid frame header');
+      const end = offset + HEADER_BYTES + length;
       if (end > buffered.length) break;
-      const bytes = buffered.subarray(at + HEADER_BYTES, end);
-      at = end;
-      if (number === 3) throw engineError('engine-said-unavailable', { text: bytes.toString('utf8').trim() });
-      yield timed(address, number === 2 ? 'stderr' : 'stdout', bytes);
+      const bytes = buffered.subarray(offset + HEADER_BYTES, end);
+      offset = end;
+      if (streamType === 3) throw engineError('engine-returned-unavailable', { text: bytes.toString('utf8').trim() });
+      yield parseRecord(address, streamType === 2 ? 'stderr' : 'stdout', bytes);
     }
-    buffered = buffered.subarray(at);
+    buffered = buffered.subarray(offset);
   }
-  if (buffered.length > 0) throw malformed(address, 'it ends within a frame');
+  if (buffered.length > 0) throw malformed(address, 'the stream ends in the middle of a frame');
 }
 
-/** The records of a terminal's output that was asked for with timestamps; all are stdout. */
+/** Parses the log stream of a container with a TTY that was requested with timestamps. All records are stdout. */
 export async function* terminalRecords(
   address: string,
   chunks: AsyncIterable<Uint8Array>,
@@ -58,43 +60,44 @@ export async function* terminalRecords(
   for await (const chunk of chunks) {
     buffered = Buffer.concat([buffered, chunk]);
     for (let end = recordEnd(buffered, false); end > 0; end = recordEnd(buffered, false)) {
-      yield timed(address, 'stdout', buffered.subarray(0, end));
+      yield parseRecord(address, 'stdout', buffered.subarray(0, end));
       buffered = buffered.subarray(end);
     }
   }
   while (buffered.length > 0) {
     const end = recordEnd(buffered, true);
-    yield timed(address, 'stdout', buffered.subarray(0, end));
+    yield parseRecord(address, 'stdout', buffered.subarray(0, end));
     buffered = buffered.subarray(end);
   }
 }
 
-/** Where the first record ends; 0 while that can't be told yet. */
-function recordEnd(bytes: Buffer, isAll: boolean): number {
+/** Returns the end offset of the first record, or 0 if more data is needed. */
+function recordEnd(bytes: Buffer, isEof: boolean): number {
   const start = bytes.indexOf(SPACE) + 1;
-  if (start === 0) return isAll ? bytes.length : 0;
+  if (start === 0) return isEof ? bytes.length : 0;
   const newline = bytes.indexOf(NEWLINE, start);
   const lineEnd = newline < 0 ? bytes.length : newline + 1;
-  const partEnd = start + PART_BYTES;
-  if (lineEnd > partEnd && timeEnd(bytes.subarray(partEnd)) > 0) return partEnd;
-  const isCertain = newline >= 0 && (lineEnd <= partEnd || bytes.length >= partEnd + MAX_TIME_BYTES);
-  return isAll || isCertain ? lineEnd : 0;
+  const chunkEnd = start + CHUNK_BYTES;
+  if (lineEnd > chunkEnd && timestampLength(bytes.subarray(chunkEnd)) > 0) return chunkEnd;
+  const isCertain = newline >= 0 && (lineEnd <= chunkEnd || bytes.length >= chunkEnd + MAX_TIMESTAMP_BYTES);
+  return isEof || isCertain ? lineEnd : 0;
 }
 
-function timed(address: string, stream: ContainerLogRecord['stream'], bytes: Buffer): ContainerLogRecord {
-  const end = timeEnd(bytes);
-  if (end === 0) throw malformed(address, 'a line has no time');
+function parseRecord(address: string, stream: ContainerLogRecord['stream'], bytes: Buffer): ContainerLogRecord {
+  const end = timestampLength(bytes);
+  if (end === 0) throw malformed(address, 'a line has no timestamp');
   return { stream, at: bytes.toString('latin1', 0, end), bytes: bytes.subarray(end + 1) };
 }
 
-const time = /^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(?:\.[0-9]+)?(?:Z|[+-][0-9]{2}:[0-9]{2}) /;
+const timestampPattern =
+  /^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(?:\.[0-9]+)?(?:Z|[+-][0-9]{2}:[0-9]{2}) /;
 
-/** Length of the time that the bytes begin with, 0 without one. */
-function timeEnd(bytes: Buffer): number {
-  const match = time.exec(bytes.toString('latin1', 0, MAX_TIME_BYTES));
+/** Returns the length of the leading timestamp, or 0 if there is none. */
+function timestampLength(bytes: Buffer): number {
+  const match = timestampPattern.exec(bytes.toString('latin1', 0, MAX_TIMESTAMP_BYTES));
   return match === null ? 0 : match[0].length - 1;
 }
 
-function malformed(address: string, why: string): RucheError {
-  return engineError('engine-answer-malformed', { address, what: 'GET /containers/{id}/logs', why });
+function malformed(address: string, reason: string): RucheError {
+  return engineError('engine-response-malformed', { address, what: 'GET /containers/{id}/logs', reason });
 }

@@ -5,23 +5,23 @@ import type { ContainerEvent } from '../port/container.ts';
 import type { PullProgress } from '../port/engine.ts';
 import { parseExact } from './exact-json.ts';
 
-/** One message of a stream: an event of a container with thousands of labels, a pull's error text. */
+/** The maximum size of one message. It fits an event for a container with thousands of labels, or a long pull error. */
 const MAX_LINE_BYTES = 4 * 1024 * 1024;
 
-/** The documents of a stream of JSON, one a line. */
+/** Parses a stream of newline-delimited JSON objects. */
 export async function* jsonLines(
   source: { readonly address: string; readonly what: string },
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Readonly<Record<string, unknown>>> {
   const decoder = new TextDecoder();
-  let rest = '';
+  let remainder = '';
   for await (const chunk of chunks) {
-    const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
-    rest = lines.pop() ?? '';
-    if (rest.length > MAX_LINE_BYTES) throw malformed(source, `a line is longer than ${MAX_LINE_BYTES} bytes`);
+    const lines = (remainder + decoder.decode(chunk, { stream: true })).split('\n');
+    remainder = lines.pop() ?? '';
+    if (remainder.length > MAX_LINE_BYTES) throw malformed(source, `a line is longer than ${MAX_LINE_BYTES} bytes`);
     for (const line of lines) if (line.trim() !== '') yield parseLine(source, line);
   }
-  if (rest.trim() !== '') yield parseLine(source, rest);
+  if (remainder.trim() !== '') yield parseLine(source, remainder);
 }
 
 function parseLine(source: { readonly address: string; readonly what: string }, line: string): Record<string, unknown> {
@@ -32,19 +32,18 @@ function parseLine(source: { readonly address: string; readonly what: string }, 
     throw malformed(source, messageOf(error));
   }
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
-    throw malformed(source, 'it is no object');
-  // An object that is no list has string keys.
+    throw malformed(source, 'expected a JSON object');
   return parsed as Record<string, unknown>;
 }
 
-function malformed(source: { readonly address: string; readonly what: string }, why: string): RucheError {
-  return engineError('engine-answer-malformed', { ...source, why });
+function malformed(source: { readonly address: string; readonly what: string }, reason: string): RucheError {
+  return engineError('engine-response-malformed', { ...source, reason });
 }
 
-/** The actions that the agent needs, as `GET /events` filters them. */
+/** The actions that the agent needs, as filter values for `GET /events`. */
 export const watchedActions = ['create', 'start', 'die', 'oom', 'health_status', 'destroy'] as const;
 
-const kindOfAction: Readonly<Record<(typeof watchedActions)[number], ContainerEvent['kind']>> = {
+const kindByAction: Readonly<Record<(typeof watchedActions)[number], ContainerEvent['kind']>> = {
   create: 'created',
   start: 'started',
   die: 'died',
@@ -53,33 +52,37 @@ const kindOfAction: Readonly<Record<(typeof watchedActions)[number], ContainerEv
   destroy: 'removed',
 };
 
-/** What the engine mixes with a container's labels in an event's attributes. */
-const ownAttributes = new Set(['image', 'name', 'exitCode', 'signal', 'execDuration']);
+/** The attributes that the engine adds to a container's labels in an event. */
+const engineAttributes = new Set(['image', 'name', 'exitCode', 'signal', 'execDuration']);
 
-/** An event of the Engine API as the port has it; `undefined` for those that nobody asked for. */
+/** Converts an Engine API event to a `ContainerEvent`. Returns `undefined` for events that are not watched. */
 export function containerEvent(message: Readonly<Record<string, unknown>>): ContainerEvent | undefined {
   const { Type, Action, Actor, time, timeNano } = message;
   if (Type !== 'container' || typeof Action !== 'string') return undefined;
-  // `health_status: healthy`
-  const action = watchedActions.find((known) => Action === known || Action.startsWith(`${known}:`));
+  // Some actions have a suffix, such as `health_status: healthy`.
+  const action = watchedActions.find((watched) => Action === watched || Action.startsWith(`${watched}:`));
   if (action === undefined || typeof Actor !== 'object' || Actor === null) return undefined;
   const { ID, Attributes } = Actor as { readonly ID?: unknown; readonly Attributes?: unknown };
   if (typeof ID !== 'string') return undefined;
   const nanos = typeof timeNano === 'bigint' ? timeNano : BigInt(Number(time ?? 0)) * 1_000_000_000n;
-  // Brands the engine's id.
-  return { kind: kindOfAction[action], id: ID as ContainerId, labels: labelsIn(Attributes), at: timeOfNanos(nanos) };
+  return {
+    kind: kindByAction[action],
+    id: ID as ContainerId,
+    labels: extractLabels(Attributes),
+    at: formatNanos(nanos),
+  };
 }
 
-function labelsIn(attributes: unknown): Readonly<Record<string, string>> {
+function extractLabels(attributes: unknown): Readonly<Record<string, string>> {
   if (typeof attributes !== 'object' || attributes === null) return {};
   const labels: Record<string, string> = {};
   for (const [name, value] of Object.entries(attributes)) {
-    if (typeof value === 'string' && !ownAttributes.has(name)) labels[name] = value;
+    if (typeof value === 'string' && !engineAttributes.has(name)) labels[name] = value;
   }
   return labels;
 }
 
-/** One line of a pull's stream, as progress. Throws the engine's error when the line is one. */
+/** Converts one line of a pull stream to a progress update. Throws if the line reports an error. */
 export function pullProgress(line: Readonly<Record<string, unknown>>): PullProgress {
   if (line.error !== undefined || line.errorDetail !== undefined) throw pullError(line);
   const { id, status, progressDetail } = line;
@@ -90,16 +93,19 @@ export function pullProgress(line: Readonly<Record<string, unknown>>): PullProgr
   };
 }
 
-/** The stream's status was sent before the pull failed: the text alone tells what kind of failure it was. */
+/** Classifies a pull error by its message, because the HTTP status was sent before the pull failed. */
 function pullError(line: Readonly<Record<string, unknown>>): RucheError {
   const detail = line.errorDetail;
   const message = typeof detail === 'object' && detail !== null && 'message' in detail ? detail.message : undefined;
   const text = String(message ?? line.error);
   const isMissing = /not found|does not exist|manifest unknown|access denied/.test(text);
-  return engineError(isMissing ? 'engine-said-not-found' : 'engine-said-failed', { text });
+  return engineError(isMissing ? 'engine-returned-not-found' : 'engine-returned-failed', { text });
 }
 
-/** An instant as the Engine API takes it in queries: Unix seconds with nine decimals. Times of that form pass; others are RFC 3339. */
+/**
+ * Converts an RFC 3339 time to the format of Engine API queries: Unix seconds with nine decimals. A Unix time is
+ * returned unchanged.
+ */
 export function unixSeconds(at: string): string {
   if (/^-?[0-9]+(\.[0-9]{1,9})?$/.test(at)) return at;
   const fraction = /\.([0-9]+)/.exec(at)?.[1] ?? '';
@@ -107,8 +113,8 @@ export function unixSeconds(at: string): string {
   return `${seconds}.${fraction.slice(0, 9).padEnd(9, '0')}`;
 }
 
-/** RFC 3339 in UTC with nine digits of a second. */
-export function timeOfNanos(nanos: bigint): string {
+/** Formats Unix nanoseconds as RFC 3339 in UTC with nine fractional digits. */
+export function formatNanos(nanos: bigint): string {
   const seconds = nanos / 1_000_000_000n;
   const fraction = (nanos % 1_000_000_000n).toString().padStart(9, '0');
   return new Date(Number(seconds) * 1000).toISOString().replace(/\.[0-9]+Z$/, `.${fraction}Z`);

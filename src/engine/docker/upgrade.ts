@@ -4,18 +4,18 @@ import { connect } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { EngineAddress } from './address.ts';
 
-/** A request whose connection becomes a raw stream: attach, exec start, and the streams of BuildKit. */
+/** A request that upgrades its connection to a raw stream, as attach, exec start and BuildKit do. */
 export interface UpgradeRequest {
   readonly method: string;
-  /** With version prefix and query. */
+  /** Includes the version prefix and the query string. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string | string[]>>;
   readonly body: Buffer;
-  /** Ends the request; the raw stream, once there, belongs to the caller. */
+  /** Aborts the request. After the upgrade, the caller owns the stream. */
   readonly signal: AbortSignal;
 }
 
-/** The engine's answer: it took the connection over, or refused as to any request. */
+/** The engine's reply: either an upgraded connection or an ordinary HTTP response. */
 export type UpgradeReply =
   | {
       readonly kind: 'upgraded';
@@ -23,14 +23,14 @@ export type UpgradeReply =
       readonly statusText: string;
       readonly headers: IncomingHttpHeaders;
       readonly socket: Duplex;
-      /** What the engine sent beyond its head. */
+      /** The bytes that the engine sent after the response headers. */
       readonly head: Buffer;
     }
-  | { readonly kind: 'answered'; readonly response: IncomingMessage };
+  | { readonly kind: 'response'; readonly response: IncomingMessage };
 
 /**
- * Asks over a connection of its own. undici has no request with both body and upgrade that also hands out a refusal's text, so that
- * Node's client serves here.
+ * Sends an upgrade request on a dedicated connection. This uses Node's HTTP client, because undici cannot send a body
+ * with an upgrade and also return the body of an error response.
  */
 export function upgradeConnection(
   target: EngineAddress,
@@ -40,25 +40,25 @@ export function upgradeConnection(
   const { method, path, headers, body, signal } = request;
   const common = { method, path, headers: { ...headers, 'content-length': String(body.length) }, signal };
   return new Promise((resolve, reject) => {
-    const sent = start(target, common);
-    sent.once('error', reject);
-    sent.once('socket', (socket) => {
-      const timer = setTimeout(() => sent.destroy(timedOut()), connectTimeoutMs);
+    const httpRequest = createRequest(target, common);
+    httpRequest.once('error', reject);
+    httpRequest.once('socket', (socket) => {
+      const timer = setTimeout(() => httpRequest.destroy(timedOut()), connectTimeoutMs);
       socket.once('connect', () => clearTimeout(timer)).once('close', () => clearTimeout(timer));
     });
-    sent.once('upgrade', (response, socket, head) => {
-      // From here on the caller's; until it listens an error must not be nobody's.
+    httpRequest.once('upgrade', (response, socket, head) => {
+      // The caller now owns the socket. This handler prevents an unhandled error before the caller adds its own.
       socket.on('error', () => socket.destroy());
       const { statusCode = 101, statusMessage: statusText = '' } = response;
       resolve({ kind: 'upgraded', status: statusCode, statusText, headers: response.headers, socket, head });
     });
-    sent.once('response', (response) => resolve({ kind: 'answered', response }));
-    sent.end(body);
+    httpRequest.once('response', (response) => resolve({ kind: 'response', response }));
+    httpRequest.end(body);
   });
 }
 
-function start(target: EngineAddress, options: http.RequestOptions): http.ClientRequest {
-  // A connection of its own each, half-open: an engine that has said all may still read what the client types.
+function createRequest(target: EngineAddress, options: http.RequestOptions): http.ClientRequest {
+  // Allow half-open connections, because the engine may still read the client's input after it has finished writing.
   if (target.kind === 'unix') {
     const createConnection = () => connect({ path: target.path, allowHalfOpen: true });
     return http.request({ ...options, createConnection });
@@ -68,4 +68,4 @@ function start(target: EngineAddress, options: http.RequestOptions): http.Client
   return http.request({ ...options, host, port, createConnection: () => connect({ host, port, allowHalfOpen: true }) });
 }
 
-const timedOut = () => Object.assign(new Error('the connection did not come about in time'), { code: 'ETIMEDOUT' });
+const timedOut = () => Object.assign(new Error('connection timed out'), { code: 'ETIMEDOUT' });

@@ -1,33 +1,33 @@
 import type { Clock, Random, Semaphore } from '../../base/index.ts';
-import type { SelfRemovals } from './containers/auto-remove.ts';
+import type { AutoRemover } from './containers/auto-remove.ts';
 import type { Journal } from './containers/journal.ts';
 import type { ContainerTable } from './containers/table.ts';
 import type { EventHub } from './events/event-hub.ts';
 import type { FileWorker } from './host/file-worker.ts';
-import type { HostFacts } from './host/host-info.ts';
+import type { HostInfo } from './host/host-info.ts';
 import type { Launcher } from './host/launcher.ts';
 import type { ImageSource } from './image-source.ts';
 import type { Cgroups } from './runtime/cgroups.ts';
 import type { ExitDirectory } from './runtime/exit-directory.ts';
 import type { Runc } from './runtime/runc.ts';
-import type { Accounts } from './spec/user.ts';
+import type { AccountFiles } from './spec/user.ts';
 import type { Volumes } from './volumes/volumes.ts';
 
-/** What the engine notes for operators; the daemon gives its logger. */
-export interface EngineLog {
-  info(facts: Readonly<Record<string, unknown>>, event: string): void;
-  warn(facts: Readonly<Record<string, unknown>>, event: string): void;
-  error(facts: Readonly<Record<string, unknown>>, event: string): void;
+/** The logger interface that the engine needs. The daemon supplies its own logger. */
+export interface EngineLogger {
+  info(fields: Readonly<Record<string, unknown>>, event: string): void;
+  warn(fields: Readonly<Record<string, unknown>>, event: string): void;
+  error(fields: Readonly<Record<string, unknown>>, event: string): void;
 }
 
-/** The parts of a running engine that its operations share. */
+/** The components that all operations of a running engine share. */
 export interface EngineContext {
   readonly clock: Clock;
   readonly random: Random;
-  readonly log: EngineLog;
-  readonly host: HostFacts;
+  readonly log: EngineLogger;
+  readonly host: HostInfo;
   readonly runDirectory: string;
-  /** Of the API that the engine is reached by: containers that ask for Docker's get it. */
+  /** The daemon's API socket. Containers that mount the Docker socket get this one. */
   readonly apiSocket?: string;
   readonly files: FileWorker;
   readonly journal: Journal;
@@ -39,8 +39,8 @@ export interface EngineContext {
   readonly cgroups: Cgroups;
   readonly exits: ExitDirectory;
   readonly events: EventHub;
-  readonly starts: Semaphore;
-  readonly selfRemovals: SelfRemovals;
-  /** Users and groups of images, by image id: images never change. */
-  readonly accounts: Map<string, Accounts>;
+  readonly startLimiter: Semaphore;
+  readonly autoRemover: AutoRemover;
+  /** A cache of `/etc/passwd` and `/etc/group` by image ID. Entries stay valid because images are immutable. */
+  readonly accounts: Map<string, AccountFiles>;
 }

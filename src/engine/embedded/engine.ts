@@ -24,9 +24,9 @@ import type { EngineFilters, LocalVolumes, VolumeMessage } from '../port/volumes
 import { exportFiles, readPath, statPath, writePath } from './archive/copy.ts';
 import type { Container } from './containers/container.ts';
 import { createContainer, renameContainer } from './containers/create.ts';
-import { noticeExit, sweep } from './containers/exit.ts';
-import { inspectDocument } from './containers/inspect.ts';
-import { pruneContainers, writtenSizes } from './containers/prune.ts';
+import { handleExit, sweep } from './containers/exit.ts';
+import { toContainerInspect } from './containers/inspect.ts';
+import { pruneContainers, writableLayerSizes } from './containers/prune.ts';
 import { recover } from './containers/recover.ts';
 import { startContainer } from './containers/start.ts';
 import { containerStats } from './containers/stats.ts';
@@ -42,42 +42,44 @@ import {
 import { listSummaries } from './containers/summary.ts';
 import { containerTop } from './containers/top.ts';
 import type { EngineContext } from './context.ts';
+import { createContext, type EmbeddedEngineOptions, maxConcurrentStarts } from './create-context.ts';
 import { embeddedError } from './errors.ts';
 import { attachContainer, logSource, resizeContainer } from './exec/attach.ts';
 import { ExecTable } from './exec/exec-table.ts';
 import { HealthMonitor } from './health/prober.ts';
-import { describeNode, type ShownHost, shownHost } from './host/api-info.ts';
+import { describeNode, type HostFeatures, toHostFeatures } from './host/api-info.ts';
 import type { ResolvedImage } from './image-source.ts';
 import { readLog } from './logs/reader.ts';
-import { type EmbeddedEngineOptions, makeContext, startsAtOnce } from './open-context.ts';
 
-/** Every so often it is looked whether a monitor was killed or a notice of an exit was lost. A round is 20 µs a container. */
-const SWEEP_MS = 5_000;
+/**
+ * The interval between checks for killed monitors and missed exit notifications. One sweep takes 20 µs per container.
+ */
+const SWEEP_INTERVAL_MS = 5_000;
 
-/** How a program ended; -1 when a signal ended it. */
+/** The result of running a program. `code` is -1 if a signal terminated it. */
 export interface ProgramResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** Runs OCI images with runc and a monitor of its own for each container; see `index.ts`. */
+/** Runs OCI images with runc and one monitor process per container. See `index.ts` for an overview. */
 export interface EmbeddedEngine extends LocalEngine {
   readonly kind: 'embedded';
-  /** Containers that are made of an image, for `docker rmi`. */
-  containersOfImage(imageId: string): ReadonlyArray<{ readonly id: ContainerId; readonly isRunning: boolean }>;
-  /** False also for one that is not there. */
+  /** Returns the containers that use an image, for `docker rmi`. */
+  containersUsingImage(imageId: string): ReadonlyArray<{ readonly id: ContainerId; readonly isRunning: boolean }>;
+  /** Returns false if the container is not running or does not exist. */
   isContainerRunning(id: ContainerId): boolean;
-  /** Runs a short program of the operating system as the engine runs its own: off the daemon's process. */
+  /** Runs a short-lived host program through the launcher, so that the daemon process does not have to fork. */
   runProgram(
     file: string,
     args: readonly string[],
     timeoutMs: number,
-    more?: { readonly input?: string; readonly maxOutputBytes?: number },
+    options?: { readonly input?: string; readonly maxOutputBytes?: number },
   ): Promise<ProgramResult>;
-  /** How this machine holds its containers. */
-  readonly host: ShownHost;
-  /** What it runs containers with. */
+  /** The host's cgroup and security features. */
+  readonly host: HostFeatures;
+  /** The runtime components and their versions. */
   readonly components: ReadonlyArray<{ readonly Name: string; readonly Version: string }>;
 }
 
@@ -86,10 +88,10 @@ function toEngineImage(image: ResolvedImage): EngineImage {
   return { id, repoDigests, ...(config.StopSignal ? { stopSignal: config.StopSignal } : {}) };
 }
 
-/** Rejects when `signal` aborts; the work itself then comes to a consistent end on its own. */
-function bounded<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+/** Rejects when `signal` aborts. The work itself continues until it reaches a consistent state. */
+function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   if (signal.aborted) {
-    work.catch(() => undefined); // Its outcome is nobody's any more; the state it leaves is seen by the next call.
+    work.catch(() => undefined); // The caller no longer needs the result. The next call sees the resulting state.
     return Promise.reject(signal.reason);
   }
   return new Promise((resolve, reject) => {
@@ -99,9 +101,9 @@ function bounded<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   });
 }
 
-const NOW = Promise.resolve();
+const RESOLVED = Promise.resolve();
 
-class Embedded implements EmbeddedEngine {
+class EmbeddedEngineImpl implements EmbeddedEngine {
   readonly kind = 'embedded';
   readonly startParallelism: number;
   readonly #context: EngineContext;
@@ -118,7 +120,7 @@ class Embedded implements EmbeddedEngine {
     this.#labels = labels;
     this.#execs = new ExecTable(context);
     this.#health = new HealthMonitor(context, this.#execs);
-    this.startParallelism = startsAtOnce(context.host);
+    this.startParallelism = maxConcurrentStarts(context.host);
   }
 
   async open(): Promise<void> {
@@ -128,14 +130,16 @@ class Embedded implements EmbeddedEngine {
     await recover(this.#context);
     exits.watch(
       (id) => {
-        noticeExit(this.#context, id).catch((cause: unknown) => log.error({ container: id, cause }, 'container exit'));
+        handleExit(this.#context, id).catch((cause: unknown) =>
+          log.error({ container: id, cause }, 'failed to handle container exit'),
+        );
       },
-      (cause) => log.error({ cause }, 'exit directory watch'),
+      (cause) => log.error({ cause }, 'failed to watch exit directory'),
     );
-    // What ended between the recovery and the watch.
+    // Catch containers that exited between recovery and the start of the watch.
     await sweep(this.#context);
     this.#health.open();
-    this.#sweepLater();
+    this.#scheduleSweep();
   }
 
   async describe(signal: AbortSignal): Promise<NodeDescription> {
@@ -144,7 +148,7 @@ class Embedded implements EmbeddedEngine {
   }
 
   async findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {
-    const image = await bounded(this.#context.images.resolve(reference), signal);
+    const image = await abortable(this.#context.images.resolve(reference), signal);
     return image === undefined ? undefined : toEngineImage(image);
   }
 
@@ -154,28 +158,28 @@ class Embedded implements EmbeddedEngine {
 
   async createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
     this.#checkOpen();
-    return bounded(createContainer(this.#context, name, create, options), options.signal);
+    return abortable(createContainer(this.#context, name, create, options), options.signal);
   }
 
-  async startContainer(id: ContainerId, signal: AbortSignal, linked: Promise<void> = NOW): Promise<void> {
+  async startContainer(id: ContainerId, signal: AbortSignal, linked: Promise<void> = RESOLVED): Promise<void> {
     this.#checkOpen();
-    const linkedInTime = bounded(linked, signal);
-    linkedInTime.catch(() => undefined); // A container that is not started for another reason does not ask.
-    return bounded(startContainer(this.#context, this.#require(id), signal, linkedInTime), signal);
+    const linkedOrAborted = abortable(linked, signal);
+    linkedOrAborted.catch(() => undefined); // A start that fails earlier never awaits this promise.
+    return abortable(startContainer(this.#context, this.#require(id), signal, linkedOrAborted), signal);
   }
 
   async stopContainer(id: ContainerId, graceMs: number, signal: AbortSignal): Promise<void> {
-    return bounded(stopContainer(this.#context, this.#require(id), graceMs, signal), signal);
+    return abortable(stopContainer(this.#context, this.#require(id), graceMs, signal), signal);
   }
 
   async restartContainer(id: ContainerId, graceMs: number, signal: AbortSignal): Promise<void> {
     this.#checkOpen();
-    return bounded(restartContainer(this.#context, this.#require(id), graceMs, signal), signal);
+    return abortable(restartContainer(this.#context, this.#require(id), graceMs, signal), signal);
   }
 
   async removeContainer(id: ContainerId, signal: AbortSignal): Promise<void> {
     const container = this.#context.containers.find(id);
-    if (container !== undefined) await bounded(removeContainer(this.#context, container, signal), signal);
+    if (container !== undefined) await abortable(removeContainer(this.#context, container, signal), signal);
   }
 
   async inspectContainer(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
@@ -237,8 +241,8 @@ class Embedded implements EmbeddedEngine {
     return containerStats(this.#context, this.#require(id));
   }
 
-  async writtenSizes(ids: readonly ContainerId[], signal: AbortSignal): Promise<readonly number[]> {
-    return writtenSizes(this.#context, ids, signal);
+  async writableLayerSizes(ids: readonly ContainerId[], signal: AbortSignal): Promise<readonly number[]> {
+    return writableLayerSizes(this.#context, ids, signal);
   }
 
   async pauseContainer(id: ContainerId): Promise<void> {
@@ -298,7 +302,7 @@ class Embedded implements EmbeddedEngine {
   }
 
   async keepVolumes(id: ContainerId): Promise<void> {
-    await this.#context.volumes.keep(id);
+    await this.#context.volumes.disown(id);
   }
 
   async createExec(container: ContainerId, create: ExecCreate, signal: AbortSignal): Promise<ExecId> {
@@ -322,7 +326,7 @@ class Embedded implements EmbeddedEngine {
     return this.#execs.resize(id, rows, columns);
   }
 
-  containersOfImage(imageId: string): ReadonlyArray<{ readonly id: ContainerId; readonly isRunning: boolean }> {
+  containersUsingImage(imageId: string): ReadonlyArray<{ readonly id: ContainerId; readonly isRunning: boolean }> {
     return this.#context.containers
       .all()
       .filter(({ record }) => record.image.id === imageId)
@@ -337,20 +341,20 @@ class Embedded implements EmbeddedEngine {
     file: string,
     args: readonly string[],
     timeoutMs: number,
-    more: { readonly input?: string; readonly maxOutputBytes?: number } = {},
+    options: { readonly input?: string; readonly maxOutputBytes?: number } = {},
   ): Promise<ProgramResult> {
-    return this.#context.launcher.run(file, args, timeoutMs, more);
+    return this.#context.launcher.run(file, args, timeoutMs, options);
   }
 
-  get host(): ShownHost {
-    return shownHost(this.#context.host);
+  get host(): HostFeatures {
+    return toHostFeatures(this.#context.host);
   }
 
   get components(): ReadonlyArray<{ readonly Name: string; readonly Version: string }> {
     return [{ Name: 'runc', Version: this.#context.host.runcVersion }];
   }
 
-  /** Leaves every container running; what belongs to the daemon alone (execs, watches) ends. */
+  /** Stops execs and watches, which belong to the daemon. Containers keep running. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -358,20 +362,20 @@ class Embedded implements EmbeddedEngine {
     this.#context.exits.close();
     this.#health.close();
     const containers = this.#context.containers.all();
-    for (const container of containers) container.logKeeper?.stop();
+    for (const container of containers) container.logRotator?.stop();
     await this.#execs.close();
-    await this.#context.selfRemovals.close();
-    // What is under way comes to its end, so that nothing writes to the journal after this.
-    await Promise.all(containers.map((container) => container.turns.run(async () => undefined)));
+    await this.#context.autoRemover.close();
+    // Wait for in-flight operations, so that nothing writes to the journal afterward.
+    await Promise.all(containers.map((container) => container.lock.run(async () => undefined)));
     await this.#context.files.close();
-    // It stands in the groups that go with it.
+    // The launcher must exit first, because it is a member of the cgroups that are removed next.
     await this.#context.launcher.close();
     await this.#context.cgroups.removeEmptyParents(!containers.some(({ isRunning }) => isRunning));
   }
 
   #inspect(container: Container): ContainerInspect {
     const running = this.#execs.runningIn(container.record.id);
-    return inspectDocument(container, running, this.#context.host.cgroupVersion);
+    return toContainerInspect(container, running, this.#context.host.cgroupVersion);
   }
 
   #require(idOrName: string): Container {
@@ -382,23 +386,25 @@ class Embedded implements EmbeddedEngine {
     if (this.#isClosed) throw engineError('engine-closed');
   }
 
-  #sweepLater(): void {
-    this.#cancelSweep = this.#context.clock.after(SWEEP_MS, () => {
+  #scheduleSweep(): void {
+    this.#cancelSweep = this.#context.clock.after(SWEEP_INTERVAL_MS, () => {
       sweep(this.#context)
-        .catch((cause: unknown) => this.#context.log.error({ cause }, 'container sweep'))
+        .catch((cause: unknown) => this.#context.log.error({ cause }, 'container sweep failed'))
         .finally(() => {
-          if (!this.#isClosed) this.#sweepLater();
+          if (!this.#isClosed) this.#scheduleSweep();
         });
     });
   }
 }
 
 /**
- * Opens the engine over its directories: what earlier daemons left is adopted, recorded or cleaned before this resolves. Refuses
- * with the way out when the machine lacks something (root, runc, conmon, the seccomp profile).
+ * Opens the embedded engine. Before resolving, it adopts, records or cleans up the containers of previous daemon runs.
+ *
+ * @throws {RucheError} If a prerequisite is missing: root, runc, conmon or the seccomp profile. The message explains
+ *   the fix.
  */
 export async function createEmbeddedEngine(options: EmbeddedEngineOptions): Promise<EmbeddedEngine> {
-  const engine = new Embedded(await makeContext(options), options);
+  const engine = new EmbeddedEngineImpl(await createContext(options), options);
   await engine.open();
   return engine;
 }

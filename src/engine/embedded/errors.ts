@@ -12,7 +12,7 @@ export const embeddedError = defineErrors({
     message: ({ name }: { name: string }) =>
       `Invalid container name (${name}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed`,
   },
-  'container-paused-already': {
+  'container-already-paused': {
     kind: 'conflict',
     message: ({ name }: { name: string }) => `Container ${name} is already paused`,
   },
@@ -22,13 +22,13 @@ export const embeddedError = defineErrors({
   },
   'container-name-same': {
     kind: 'invalid',
-    message: ({ name }: { name: string }) => `the container is called ${name} already`,
+    message: ({ name }: { name: string }) => `the container is already named ${name}`,
   },
   'container-no-command': { kind: 'invalid', message: () => 'no command specified' },
-  'container-field-not-built': {
+  'container-field-unsupported': {
     kind: 'notImplemented',
     message: ({ field }: { field: string }) =>
-      `${field} is not implemented yet on the embedded engine: leave it out, or run Ruche with a Docker Engine`,
+      `${field} is not implemented yet on the embedded engine: omit it, or run Ruche with a Docker Engine`,
   },
   'container-working-directory-invalid': {
     kind: 'invalid',
@@ -54,17 +54,18 @@ export const embeddedError = defineErrors({
   },
   'container-seccomp-invalid': {
     kind: 'invalid',
-    message: ({ where, why }: { where: string; why: string }) => `decoding seccomp profile of ${where} failed: ${why}`,
+    message: ({ where, reason }: { where: string; reason: string }) =>
+      `decoding seccomp profile of ${where} failed: ${reason}`,
   },
   'container-ulimit-invalid': {
     kind: 'invalid',
-    message: ({ name, why }: { name: string; why: string }) => `invalid ulimit ${name}: ${why}`,
+    message: ({ name, reason }: { name: string; reason: string }) => `invalid ulimit ${name}: ${reason}`,
   },
-  'container-user-unknown': { kind: 'invalid', message: ({ why }: { why: string }) => why },
+  'container-user-unknown': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'container-host-gateway': {
     kind: 'notImplemented',
     message: ({ entry }: { entry: string }) =>
-      `--add-host ${entry} is not implemented yet on the embedded engine: its containers have no way to the host until there are networks. Give an address, or run Ruche with a Docker Engine`,
+      `--add-host ${entry} is not implemented yet on the embedded engine: specify an IP address, or run Ruche with a Docker Engine`,
   },
   'container-host-entry-invalid': {
     kind: 'invalid',
@@ -72,7 +73,8 @@ export const embeddedError = defineErrors({
   },
   'container-mount-invalid': {
     kind: 'invalid',
-    message: ({ type, why }: { type: string; why: string }) => `invalid mount config for type "${type}": ${why}`,
+    message: ({ type, reason }: { type: string; reason: string }) =>
+      `invalid mount config for type "${type}": ${reason}`,
   },
   'container-mount-duplicate': {
     kind: 'invalid',
@@ -82,7 +84,7 @@ export const embeddedError = defineErrors({
     kind: 'invalid',
     message: ({ bind }: { bind: string }) => `invalid volume specification: '${bind}'`,
   },
-  'container-resources-invalid': { kind: 'invalid', message: ({ why }: { why: string }) => why },
+  'container-resources-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'container-sysctl-invalid': {
     kind: 'invalid',
     message: ({ name }: { name: string }) => `sysctl "${name}" is not in a separate kernel namespace of the container`,
@@ -110,47 +112,51 @@ export const embeddedError = defineErrors({
   },
   'container-command-not-runnable': {
     kind: 'invalid',
-    message: ({ why }: { why: string }) => `failed to create shim task: OCI runtime create failed: ${why}: unknown`,
+    message: ({ reason }: { reason: string }) =>
+      `failed to create shim task: OCI runtime create failed: ${reason}: unknown`,
   },
   'container-start-failed': {
     kind: 'internal',
-    message: ({ why }: { why: string }) => `failed to create shim task: OCI runtime create failed: ${why}: unknown`,
+    message: ({ reason }: { reason: string }) =>
+      `failed to create shim task: OCI runtime create failed: ${reason}: unknown`,
   },
-  'container-network-gone': {
+  'container-network-removed': {
     kind: 'conflict',
     message: ({ name, path }: { name: string; path: string }) =>
-      `container ${name} can't be started: its network namespace ${path} is gone with the task that it belonged to`,
+      `cannot start container ${name}: its network namespace ${path} was removed along with its task`,
   },
-  'container-top-failed': { kind: 'internal', message: ({ why }: { why: string }) => why },
+  'container-top-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
   'container-filter-invalid': {
     kind: 'invalid',
     message: ({ name, value }: { name: string; value: string }) => `invalid filter '${name}=${value}'`,
   },
   'exec-unknown': { kind: 'notFound', message: ({ id }: { id: string }) => `No such exec instance: ${id}` },
   'exec-no-command': { kind: 'invalid', message: () => 'No exec command specified' },
-  'exec-started-already': {
+  'exec-already-started': {
     kind: 'conflict',
     message: ({ id }: { id: string }) => `Error: Exec command ${id} has already run`,
   },
   'exec-failed': {
     kind: 'invalid',
-    message: ({ why }: { why: string }) => `OCI runtime exec failed: exec failed: ${why}: unknown`,
+    message: ({ reason }: { reason: string }) => `OCI runtime exec failed: exec failed: ${reason}: unknown`,
   },
   'exec-input-closed': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'the process does not read its input any more',
+    message: () => 'the standard input of the process is closed',
   },
   'engine-tool-failed': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ tool, why }: { tool: string; why: string }) => `${tool} failed: ${why}`,
+    message: ({ tool, reason }: { tool: string; reason: string }) => `${tool} failed: ${reason}`,
   },
   'engine-files-failed': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ path, why, systemCode }: { path: string; why: string; systemCode?: string | undefined }) =>
-      systemCode === 'ENOSPC' ? `no space left on device: free some on the disk that holds ${path}` : `${why}`,
+    message: ({ path, reason, systemCode }: { path: string; reason: string; systemCode?: string | undefined }) =>
+      systemCode === 'ENOSPC'
+        ? `no space left on device: free up space on the disk that contains ${path}`
+        : `${reason}`,
   },
   'engine-tool-missing': {
     kind: 'unavailable',
@@ -159,50 +165,53 @@ export const embeddedError = defineErrors({
   },
   'engine-needs-root': {
     kind: 'unavailable',
-    message: () => 'the embedded engine needs root: start the daemon with sudo',
+    message: () => 'the embedded engine requires root: start the daemon with sudo',
   },
   'engine-architecture-unsupported': {
     kind: 'unavailable',
     message: ({ architecture }: { architecture: string }) =>
-      `the embedded engine does not run on ${architecture}: use a Docker Engine`,
+      `the embedded engine does not support ${architecture}: use a Docker Engine`,
   },
-  'engine-record-damaged': {
+  'engine-record-corrupt': {
     kind: 'internal',
-    message: ({ path, why }: { path: string; why: string }) => `${path} can't be read: ${why}`,
+    message: ({ path, reason }: { path: string; reason: string }) => `failed to read ${path}: ${reason}`,
   },
   'engine-record-version': {
     kind: 'unavailable',
     message: ({ path, version }: { path: string; version: string }) =>
-      `${path} has format ${version}, which this version can't read: use the version that wrote it`,
+      `${path} has format ${version}, which this version of Ruche cannot read: use the version that wrote it`,
   },
   'engine-events-lost': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'the reader of events was too slow and has lost some: list the containers again',
+    message: () => 'events were dropped because the subscriber was too slow: list the containers again',
   },
-  'image-archive-invalid': { kind: 'invalid', message: ({ why }: { why: string }) => `invalid archive: ${why}` },
+  'image-archive-invalid': {
+    kind: 'invalid',
+    message: ({ reason }: { reason: string }) => `invalid archive: ${reason}`,
+  },
   'container-path-empty': { kind: 'invalid', message: () => 'bad parameter: path cannot be empty' },
   'container-path-missing': {
     kind: 'notFound',
     message: ({ path, name }: { path: string; name: string }) => `Could not find the file ${path} in container ${name}`,
   },
-  'container-path-no-directory': {
+  'container-path-not-directory': {
     kind: 'invalid',
     message: ({ path }: { path: string }) => `${path} is not a directory`,
   },
   'container-path-loops': {
     kind: 'invalid',
-    message: ({ path }: { path: string }) => `too many symbolic links on the way to ${path}`,
+    message: ({ path }: { path: string }) => `too many symbolic links while resolving ${path}`,
   },
-  'container-path-no-text': {
+  'container-path-not-utf8': {
     kind: 'invalid',
     message: ({ path }: { path: string }) =>
-      `the name ${JSON.stringify(path)} is no UTF-8 text: copy the directory that it is in`,
+      `file name ${JSON.stringify(path)} is not valid UTF-8: copy its parent directory instead`,
   },
   'container-path-mounted': {
     kind: 'conflict',
     message: ({ path }: { path: string }) =>
-      `${path} is mounted into the container and can't be replaced: device or resource busy`,
+      `cannot replace ${path} because it is a mount point in the container: device or resource busy`,
   },
   'container-path-read-only': {
     kind: 'invalid',
@@ -211,9 +220,9 @@ export const embeddedError = defineErrors({
   'container-archive-outside': {
     kind: 'invalid',
     message: ({ name, directory }: { name: string; directory: string }) =>
-      `the archive's entry ${JSON.stringify(name)} is outside of "${directory}"`,
+      `archive entry ${JSON.stringify(name)} is outside of "${directory}"`,
   },
-  'container-archive-other-kind': {
+  'container-archive-type-mismatch': {
     kind: 'invalid',
     message: ({ name, isDirectory }: { name: string; isDirectory: boolean }) =>
       isDirectory
@@ -223,7 +232,7 @@ export const embeddedError = defineErrors({
   'container-disk-full': {
     kind: 'unavailable',
     retryable: true,
-    message: () => 'no space left on device: free some on the disk that holds the files of the container',
+    message: () => "no space left on device: free up space on the disk that contains the container's files",
   },
 });
 

@@ -1,7 +1,7 @@
 import type { ContainerId } from '../../model/index.ts';
 import type { PullOptions } from '../port/engine.ts';
 
-/** What an OCI image configuration says of how to run it; absent and empty mean the same. */
+/** The runtime defaults in an OCI image configuration. An absent field and an empty field are equivalent. */
 export interface ImageRunConfig {
   readonly Env?: readonly string[];
   readonly Cmd?: readonly string[];
@@ -10,10 +10,10 @@ export interface ImageRunConfig {
   readonly WorkingDir?: string;
   readonly Volumes?: Readonly<Record<string, unknown>>;
   readonly StopSignal?: string;
-  /** What runs the words of `CMD-SHELL`; `/bin/sh -c` without it. */
+  /** The shell that runs `CMD-SHELL` health checks. Defaults to `/bin/sh -c`. */
   readonly Shell?: readonly string[];
   readonly Labels?: Readonly<Record<string, string>>;
-  /** Durations in nanoseconds. */
+  /** Durations are in nanoseconds. */
   readonly Healthcheck?: {
     readonly Test?: readonly string[];
     readonly Interval?: number;
@@ -25,27 +25,33 @@ export interface ImageRunConfig {
   readonly ExposedPorts?: Readonly<Record<string, unknown>>;
 }
 
-/** An image that containers can be made of. */
+/** A local image from which containers can be created. */
 export interface ResolvedImage {
-  /** `sha256:…` of the configuration. */
+  /** The `sha256:…` digest of the image configuration. */
   readonly id: string;
   readonly repoDigests: readonly string[];
   readonly config: ImageRunConfig;
-  /** Absolute paths of the unpacked layers, the topmost first, as overlayfs takes them (whiteouts as 0:0 devices). Never changed. */
+  /**
+   * Absolute paths of the unpacked, immutable layers, topmost first. They are in overlayfs format, with whiteouts as
+   * 0:0 devices.
+   */
   readonly layers: readonly string[];
 }
 
-/** Where the embedded engine gets images from; implemented by `images/`. */
+/** The source of images for the embedded engine. `images/` implements it. */
 export interface ImageSource {
-  /** By name, digest or id (also a unique prefix of one); `undefined` when it is not here. */
+  /** Looks up a local image by name, digest, ID or unique ID prefix. Returns `undefined` if there is none. */
   resolve(reference: string): Promise<ResolvedImage | undefined>;
-  /** Rejects as `Engine.pullImage` does. */
+  /** Pulls an image. Rejects with the same errors as `Engine.pullImage`. */
   pull(reference: string, options: PullOptions): Promise<ResolvedImage>;
   /**
-   * From now on the image's layers stay until `release`, whatever else happens to the image. `false` when it is gone already.
-   * Holds live in memory: the engine takes them again for every container when it starts, before any image is removed.
+   * Keeps the image's layers on disk until `release`, even if the image is removed. Returns false if the image no
+   * longer exists.
+   *
+   * References exist only in memory. At startup, the engine retains the image of every container again before any image
+   * is removed.
    */
-  hold(imageId: string, containerId: ContainerId): boolean;
-  /** Ends the hold of this container; no effect when there is none. */
+  retain(imageId: string, containerId: ContainerId): boolean;
+  /** Drops the container's image reference, if it has one. */
   release(containerId: ContainerId): void;
 }

@@ -1,14 +1,17 @@
 /**
- * The embedded engine: OCI images as containers by runc, without Docker.
- * - Each container has a monitor (conmon) that owns its output and writes its exit code durably: containers outlive the daemon.
- * - A journal record per container, replaced atomically before its state is told to anybody; recovery is total (`recovery.ts`).
- * - Roots are mounted in the monitor's own mount namespace: nothing of a container shows on, or leaks into, the host.
- * - Security defaults are Docker's; what is not built is refused by name, never ignored.
- * - Knows nothing of services, stores or other engines; images come through `ImageSource`.
+ * The embedded engine runs OCI images as containers with runc, without Docker.
+ *
+ * - Each container has a monitor (conmon) that owns its output and persists its exit code, so containers outlive the
+ *   daemon.
+ * - Each container has a journal record, which is replaced atomically before a state change is published. Recovery
+ *   handles every state that a crash can leave (`recovery.ts`).
+ * - Root file systems are mounted in the monitor's mount namespace, so container mounts never leak into the host.
+ * - Security defaults match Docker's. Unsupported options are rejected by name and never ignored.
+ * - The engine is independent of services, stores and other engines. It gets images through `ImageSource`.
  */
-export type { EngineLog } from './context.ts';
+export type { EngineLogger } from './context.ts';
+export type { EmbeddedEngineOptions } from './create-context.ts';
 export { createEmbeddedEngine, type EmbeddedEngine } from './engine.ts';
 export { TOOL_ENVIRONMENT } from './host/command.ts';
 export { Launcher } from './host/launcher.ts';
 export type { ImageRunConfig, ImageSource, ResolvedImage } from './image-source.ts';
-export type { EmbeddedEngineOptions } from './open-context.ts';

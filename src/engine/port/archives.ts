@@ -1,20 +1,24 @@
-/** Images on their way from one engine to another, as `docker save` writes them and `docker load` reads them. */
+/**
+ * Transfers images between engines as tar archives, in the format that `docker save` writes and `docker load` reads.
+ */
 export interface ImageArchives {
-  /** By name or id. Rejects before the first bytes when the image is not here. */
+  /**
+   * Streams the image with the given name or ID. Throws before the first chunk if the engine does not have the image.
+   */
   saveImage(reference: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Resolves when all images of the archive are here, under the names that it gives them. */
+  /** Resolves when all images in the archive have been loaded and tagged with the names recorded in the archive. */
   loadImages(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
 }
 
-/** `sha256:` and its digits, where an image is named by its whole id. */
-export function imageIdOf(reference: string): string | undefined {
+/** Returns `sha256:<hex>` if the reference is a full image ID (with or without the prefix), otherwise `undefined`. */
+export function parseImageId(reference: string): string | undefined {
   const digits = /^(?:sha256:)?([0-9a-f]{64})$/.exec(reference)?.[1];
   return digits && `sha256:${digits}`;
 }
 
-/** What came of asking other nodes for an image. */
-export interface Fetched {
-  readonly isHere: boolean;
-  /** Where a node has it and it did not arrive: `image-not-brought`, of the last try. */
+/** The result of trying to fetch an image from other nodes. */
+export interface PeerFetchResult {
+  readonly isAvailable: boolean;
+  /** The error from the last attempt. Set if another node has the image but the transfer failed. */
   readonly failure?: Error | undefined;
 }

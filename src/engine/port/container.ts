@@ -1,8 +1,8 @@
 import type { ContainerId, Healthcheck, Integer, Mount } from '../../model/index.ts';
 
 /**
- * A container to make, in the shape of the body of the Engine API's `POST /containers/create`. Both engines take it; what one
- * can't do it refuses by name.
+ * The configuration of a new container, in the shape of the Engine API's `POST /containers/create` body. Both engines
+ * accept it. An engine rejects an unsupported option with an error that names the option.
  */
 export interface ContainerCreate {
   readonly Image: string;
@@ -15,23 +15,23 @@ export interface ContainerCreate {
   readonly User?: string;
   readonly WorkingDir?: string;
   readonly Tty?: boolean;
-  /** What the client that makes it will attach to; only shown. */
+  /** The streams that the creating client will attach to. These fields are informational only. */
   readonly AttachStdin?: boolean;
   readonly AttachStdout?: boolean;
   readonly AttachStderr?: boolean;
   readonly OpenStdin?: boolean;
   readonly StdinOnce?: boolean;
   readonly StopSignal?: string;
-  /** Seconds. */
+  /** In seconds. */
   readonly StopTimeout?: number;
   readonly Healthcheck?: Healthcheck;
-  /** Paths that get a volume of their own, as `docker run -v /path` sends them. */
+  /** Container paths that get an anonymous volume, as sent by `docker run -v /path`. */
   readonly Volumes?: Readonly<Record<string, unknown>>;
   readonly MacAddress?: string;
-  /** `80/tcp` and the like. */
+  /** Keyed by port and protocol, for example `80/tcp`. */
   readonly ExposedPorts?: Readonly<Record<string, object>>;
   readonly HostConfig?: HostConfig;
-  /** What the container is to be on each network; engines of ours have none yet. */
+  /** Endpoint settings for each network. Ruche's own engines do not support them yet. */
   readonly NetworkingConfig?: { readonly EndpointsConfig?: Readonly<Record<string, object | null>> };
 }
 
@@ -58,7 +58,7 @@ export interface HostConfig {
   readonly DnsSearch?: readonly string[];
   readonly DnsOptions?: readonly string[];
   readonly Mounts?: readonly Mount[];
-  /** `source:target[:options]`, as `docker run -v` sends it. */
+  /** Each entry is `source:target[:options]`, as sent by `docker run -v`. */
   readonly Binds?: readonly string[];
   readonly Tmpfs?: Readonly<Record<string, string>>;
   readonly OomScoreAdj?: Integer;
@@ -69,10 +69,10 @@ export interface HostConfig {
   readonly Isolation?: string;
 }
 
-/** The part of `GET /containers/{id}/json` that the agent reads; adapters return the whole document. */
+/** The subset of `GET /containers/{id}/json` that the agent reads. Engine adapters return the full document. */
 export interface ContainerInspect {
   readonly Id: ContainerId;
-  /** With a leading slash, as the Engine API has it. */
+  /** Has a leading slash, as in the Engine API. */
   readonly Name: string;
   readonly Created: string;
   readonly Image: string;
@@ -81,15 +81,15 @@ export interface ContainerInspect {
     readonly Labels?: Readonly<Record<string, string>>;
     readonly Image?: string;
     readonly Tty?: boolean;
-    /** Seconds. */
+    /** In seconds. */
     readonly StopTimeout?: number;
     readonly ExposedPorts?: Readonly<Record<string, unknown>>;
-    /** The check in force: the container's own fields before its image's. */
+    /** The effective health check. Fields set on the container override those of its image. */
     readonly Healthcheck?: Healthcheck;
   };
   readonly HostConfig?: Pick<HostConfig, 'PortBindings' | 'Dns'>;
   readonly NetworkSettings?: Readonly<Record<string, unknown>> & {
-    /** Ports of the container and where on the host they are published. */
+    /** Maps each container port to the host ports on which it is published. */
     readonly Ports?: Readonly<Record<string, ReadonlyArray<{ readonly HostPort?: string }> | null>> | null;
   };
 }
@@ -110,13 +110,13 @@ export interface ContainerState {
 
 export interface ContainerHealth {
   readonly Status: 'none' | 'starting' | 'healthy' | 'unhealthy';
-  /** Failed checks in a row, as far as they count. */
+  /** The number of consecutive failed checks that count toward the retry limit. */
   readonly FailingStreak?: number;
-  /** The latest checks, oldest first. */
+  /** The most recent check results, oldest first. */
   readonly Log?: ReadonlyArray<{ readonly ExitCode: number; readonly Output: string }> | null;
 }
 
-/** What happened to a container, as the agent needs it. */
+/** A container lifecycle event, reduced to the fields that the agent needs. */
 export interface ContainerEvent {
   readonly kind: 'created' | 'started' | 'died' | 'oom' | 'healthChanged' | 'removed';
   readonly id: ContainerId;
@@ -124,10 +124,10 @@ export interface ContainerEvent {
   readonly at: string;
 }
 
-/** One line, or part of one, of a container's output. */
+/** A full or partial line of a container's output. */
 export interface ContainerLogRecord {
   readonly stream: 'stdout' | 'stderr';
-  /** RFC 3339 with nanoseconds. */
+  /** An RFC 3339 timestamp with nanosecond precision. */
   readonly at: string;
   readonly bytes: Uint8Array;
 }
@@ -136,9 +136,9 @@ export interface ContainerLogOptions {
   readonly stdout: boolean;
   readonly stderr: boolean;
   readonly follow: boolean;
-  /** RFC 3339 or Unix seconds with fraction; absent = from the start. */
+  /** An RFC 3339 timestamp or fractional Unix seconds. Defaults to the start of the log. */
   readonly since?: string;
   readonly until?: string;
-  /** Lines from the end; absent = all. */
+  /** The number of lines to return from the end of the log. Defaults to all lines. */
   readonly tail?: number;
 }

@@ -7,7 +7,7 @@ import type {
   ContainerLogRecord,
 } from './container.ts';
 
-/** Progress of a pull, one line of the Engine API's progress stream. */
+/** One line of the Engine API's image pull progress stream. */
 export interface PullProgress {
   readonly id?: string;
   readonly status: string;
@@ -21,37 +21,46 @@ export interface PullOptions {
 }
 
 /**
- * A container engine as the agent drives it. Calls are idempotent where the Engine API's are (starting a running container,
- * stopping a stopped one). Errors: `RucheError` when the engine says that it can't be done (with its own text), a retryable `RucheError` when
- * it did not answer. Every call ends with its `signal`.
+ * The interface through which the agent drives a container engine.
+ *
+ * Calls are idempotent where the Engine API's are, such as starting a running container or stopping a stopped one. If
+ * the engine rejects a request, the call throws a `RucheError` with the engine's message. If the engine does not
+ * respond, it throws a retryable `RucheError`. Every call can be canceled through its `signal`.
  */
 export interface Engine {
   readonly kind: 'docker' | 'embedded' | 'simulated';
-  /** How many containers it starts best at once; more are queued by the agent. */
+  /** The number of concurrent container starts that the engine handles best. The agent queues any additional starts. */
   readonly startParallelism: number;
-  /** The machine and engine as node descriptions show them; the daemon fills TLSInfo. */
+  /** Returns the host and engine fields of the node description. The daemon fills in `TLSInfo`. */
   describe(signal: AbortSignal): Promise<NodeDescription>;
-  /** Whether the image is here, by name, digest or id; its id and digests if so. */
+  /** Looks up a local image by name, digest or ID. Returns `undefined` if the engine does not have it. */
   findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined>;
   pullImage(reference: string, options: PullOptions): Promise<EngineImage>;
-  /** Makes the container without starting it. `name` is unique; a taken one is `container-name-taken`. */
+  /**
+   * Creates the container without starting it.
+   *
+   * @throws {RucheError} `container-name-taken` if `name` is already in use.
+   */
   createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId>;
   /**
-   * `linked`: for engines that take a network namespace, which may still be in the making: the container's first instruction waits for it, and
-   * there is none where it rejects, as does this call.
+   * Starts the container.
+   *
+   * @param networkReady Resolves when the container's network namespace is fully set up. Engines that accept an
+   *   external namespace wait for it before they run the container's process. If it rejects, the process never runs and
+   *   this call rejects too.
    */
-  startContainer(id: ContainerId, signal: AbortSignal, linked?: Promise<void>): Promise<void>;
-  /** Sends the container's stop signal, after `graceMs` SIGKILL; resolves when it has ended. */
+  startContainer(id: ContainerId, signal: AbortSignal, networkReady?: Promise<void>): Promise<void>;
+  /** Sends the container's stop signal, then SIGKILL after `graceMs`. Resolves when the container has exited. */
   stopContainer(id: ContainerId, graceMs: number, signal: AbortSignal): Promise<void>;
-  /** Removes it with its anonymous volumes, killing it first; resolves also when it is gone already. */
+  /** Kills the container and removes it along with its anonymous volumes. Succeeds if the container does not exist. */
   removeContainer(id: ContainerId, signal: AbortSignal): Promise<void>;
-  /** `undefined` when there is none. `idOrName` as the Engine API takes it. */
+  /** Returns `undefined` if the container does not exist. `idOrName` is resolved as in the Engine API. */
   inspectContainer(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined>;
-  /** All containers, running or not, with this label: `key` or `key=value`, as the Engine API filters. */
+  /** Lists all containers, running or not, that match a label filter in the Engine API's form: `key` or `key=value`. */
   listContainers(label: string, signal: AbortSignal): Promise<readonly ContainerInspect[]>;
   /**
-   * Events from now on. Yields `'listening'` first, once nothing that happens later can be missed, so that a list read after it
-   * completes the picture; throws a retryable `RucheError` when the engine goes away.
+   * Streams container events. Yields `'listening'` first, once the subscription is active, so a caller that lists
+   * containers after that point misses no change. Throws a retryable `RucheError` if the engine becomes unavailable.
    */
   watch(signal: AbortSignal): AsyncIterable<'listening' | ContainerEvent>;
   logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord>;
@@ -59,23 +68,31 @@ export interface Engine {
 }
 
 export interface CreateOptions {
-  /** Path of the network namespace that the container joins; engines that can't take one say so in `takesNetworkNamespace`. */
+  /**
+   * The path of the network namespace that the container joins. `takesNetworkNamespace` indicates whether an engine
+   * supports this.
+   */
   readonly networkNamespace?: string;
-  /** What the container has there: its hostname leads to them. Without any it leads to loopback. */
+  /**
+   * The container's IP addresses in that namespace. Its hostname resolves to them, or to loopback if there are none.
+   */
   readonly addresses?: readonly string[];
-  /** The networks that the namespace is in, as others are told of them. */
+  /** The networks that the namespace is attached to, as reported to API clients. */
   readonly networks?: readonly JoinedNetwork[];
-  /** Networks that the engine itself connects the container to, instead of its own; only of engines that make the namespaces. */
+  /**
+   * Networks that the engine connects the container to, in place of its default network. Only for engines that create
+   * the network namespace themselves.
+   */
   readonly endpoints?: readonly ContainerEndpoint[];
   readonly signal: AbortSignal;
 }
 
 export interface ContainerEndpoint {
-  /** Its name on the engine. */
+  /** The name of the network on the engine. */
   readonly network: string;
-  /** With the prefix length of their subnets; none: the engine gives them. */
+  /** Addresses in CIDR notation. If the list is empty, the engine assigns them. */
   readonly addresses: readonly string[];
-  /** By which the network's other containers on this engine find it, besides its own name. */
+  /** Additional DNS names under which other containers on this network and engine can reach the container. */
   readonly aliases?: readonly string[];
 }
 
@@ -84,7 +101,7 @@ export interface JoinedNetwork extends ContainerEndpoint {
 }
 
 export interface EngineImage {
-  /** `sha256:…` of the configuration. */
+  /** The `sha256:…` digest of the image configuration. */
   readonly id: string;
   readonly repoDigests: readonly string[];
   readonly stopSignal?: string;

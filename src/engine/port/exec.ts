@@ -16,42 +16,45 @@ export interface ExecCreate {
   readonly ConsoleSize?: readonly [number, number];
 }
 
-/** 64 hex digits. */
+/** An exec instance ID: 64 hex digits. */
 export type ExecId = string & { readonly brand: 'ExecId' };
 
-/** A piece of output; with a terminal everything is `stdout`. */
+/** A chunk of process output. With a TTY, all output is reported as `stdout`. */
 export interface OutputFrame {
   readonly stream: 'stdout' | 'stderr';
   readonly bytes: Uint8Array;
 }
 
 /**
- * A process that a client talks to. The output is pulled: a client that does not read makes the process wait, as a pipe does.
- * `close` is owed in every case.
+ * A client's connection to the standard streams of a process. Output has backpressure: if the client does not read, the
+ * process blocks, as it would on a pipe. The caller must always call `close`.
  */
 export interface ProcessStream {
-  /** Resolves when the process's pipe has taken it; rejects when the process reads no more. */
+  /** Resolves when the bytes have been written to stdin. Rejects if the process has closed its stdin. */
   write(bytes: Uint8Array): Promise<void>;
-  /** Half-close: the process reads end of file; its output goes on. No effect on a terminal, whose end of input is typed. */
+  /**
+   * Closes stdin, so the process reads EOF while its output stays open. Has no effect with a TTY, where EOF is a typed
+   * character.
+   */
   endInput(): void;
-  /** Ends with the process's output (of both streams). To be iterated once. */
+  /** The combined stdout and stderr, which ends when the process closes both. It can be iterated only once. */
   readonly output: AsyncIterable<OutputFrame>;
-  /** Rows and columns of its terminal; no effect without one. */
+  /** Resizes the TTY. Has no effect if the process does not have one. */
   resize(rows: number, columns: number): Promise<void>;
-  /** The client has gone. An exec's process is killed with it, an attached container runs on. */
+  /** Disconnects the client. This kills an exec process, but an attached container keeps running. */
   close(): void;
 }
 
 export interface ExecStream extends ProcessStream {
-  /** Of the process, once it has ended; 128 + signal's number when a signal ended it. */
+  /** Resolves with the exit code of the process, or 128 plus the signal number if a signal terminated it. */
   readonly exitCode: Promise<number>;
 }
 
-/** `GET /exec/{id}/json`. */
+/** The response of `GET /exec/{id}/json`. */
 export interface ExecInspect {
   readonly ID: ExecId;
   readonly Running: boolean;
-  /** null while it has not ended. */
+  /** Is `null` until the process has exited. */
   readonly ExitCode: number | null;
   readonly ProcessConfig: {
     readonly tty: boolean;
@@ -69,12 +72,12 @@ export interface ExecInspect {
   readonly Pid: number;
 }
 
-/** What `docker exec` needs of an engine. */
+/** The engine operations that `docker exec` requires. */
 export interface ExecEngine {
   createExec(container: ContainerId, create: ExecCreate, signal: AbortSignal): Promise<ExecId>;
-  /** Runs it with a client on its streams. Each can be started once. */
+  /** Starts the process with a client attached to its streams. An exec instance can be started only once. */
   startExec(id: ExecId, signal: AbortSignal): Promise<ExecStream>;
-  /** Runs it without one; resolves when it has been started. */
+  /** Starts the process without a client. Resolves as soon as it has started. */
   startExecDetached(id: ExecId, signal: AbortSignal): Promise<void>;
   inspectExec(id: ExecId): ExecInspect | undefined;
   resizeExec(id: ExecId, rows: number, columns: number): Promise<void>;

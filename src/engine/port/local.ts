@@ -4,13 +4,13 @@ import type { Engine } from './engine.ts';
 import type { ExecEngine, ProcessStream } from './exec.ts';
 import type { EngineFilters, LocalVolumes, VolumeMessage } from './volumes.ts';
 
-/** One message of `GET /events` about a container. */
+/** A container event in the format of `GET /events`. */
 export interface EngineMessage {
   readonly Type: 'container';
   readonly Action: string;
   readonly Actor: { readonly ID: string; readonly Attributes: Readonly<Record<string, string>> };
   readonly scope: 'local';
-  /** Seconds. */
+  /** Unix time in seconds. */
   readonly time: number;
   readonly timeNano: bigint;
   readonly status: string;
@@ -18,11 +18,11 @@ export interface EngineMessage {
   readonly from: string;
 }
 
-/** `filters` of the Engine API, decoded: names to lists of values. */
+/** The Engine API's decoded `filters` parameter, which maps each filter name to its values. */
 export type ContainerFilters = Readonly<Record<string, readonly string[]>>;
 
 export interface ContainerListOptions {
-  /** Also those that do not run. */
+  /** Includes containers that are not running. */
   readonly all: boolean;
   readonly limit?: number;
   readonly filters: ContainerFilters;
@@ -30,7 +30,7 @@ export interface ContainerListOptions {
 
 export type WaitCondition = 'not-running' | 'next-exit' | 'removed';
 
-/** The answer of `GET /containers/{id}/top`: titles of columns, and the columns of each process. */
+/** The response of `GET /containers/{id}/top`: the column titles and one row per process. */
 export interface ContainerTop {
   readonly Titles: readonly string[];
   readonly Processes: ReadonlyArray<readonly string[]>;
@@ -40,65 +40,76 @@ export interface AttachOptions {
   readonly stdin: boolean;
   readonly stdout: boolean;
   readonly stderr: boolean;
-  /** Begin with what the log has. */
+  /** Replays the existing log first. */
   readonly logs: boolean;
-  /** Go on with what comes. */
+  /** Streams new output as it is produced. */
   readonly stream: boolean;
 }
 
-/** What is at a path of a container, as `X-Docker-Container-Path-Stat` tells it. */
+/** Information about a path in a container, in the format of the `X-Docker-Container-Path-Stat` header. */
 export interface PathStat {
   readonly name: string;
   readonly size: number;
   /** Go's `fs.FileMode`. */
   readonly mode: number;
-  /** RFC 3339. */
+  /** An RFC 3339 timestamp. */
   readonly mtime: string;
-  /** Where a symbolic link leads in the end, absolute in the container; else empty. */
+  /** The fully resolved target of a symbolic link, as an absolute path in the container. Empty for other file types. */
   readonly linkTarget: string;
 }
 
 export interface UnpackOptions {
-  /** Refuse to put a file in the place of a directory, or a directory in that of a file. */
-  readonly keepsKinds: boolean;
-  /** All belongs to the container's user instead of whom the archive names. */
-  readonly givesToUser: boolean;
+  /** Fails instead of replacing a directory with a file, or a file with a directory. */
+  readonly noOverwriteDirNonDir: boolean;
+  /** Makes the container's user the owner of all files, ignoring the owners recorded in the archive. */
+  readonly chownToContainerUser: boolean;
 }
 
-/** What the Engine API's container endpoints need beyond `Engine`, for engines of our own. */
+/** The additional operations that Ruche's own engines implement to serve the Engine API's container endpoints. */
 export interface LocalEngine extends Engine, ExecEngine {
-  /** Items of `GET /containers/json`, youngest first. */
+  /** Returns the items of `GET /containers/json`, newest first. */
   listContainerSummaries(options: ContainerListOptions): readonly Readonly<Record<string, unknown>>[];
-  /** Removes containers that do not run; the answer of `POST /containers/prune`. */
+  /** Removes stopped containers and returns the response of `POST /containers/prune`. */
   pruneContainers(
     filters: EngineFilters,
     signal: AbortSignal,
   ): Promise<{ readonly ContainersDeleted: readonly string[]; readonly SpaceReclaimed: number }>;
-  /** The id of a container by id, unique prefix or name; refuses as the Engine API does when there is none. */
+  /**
+   * Resolves an ID, a unique ID prefix or a name to a container ID. Throws the Engine API's error if nothing matches.
+   */
   findContainer(idOrName: string): ContainerId;
-  /** `signal` by name or number. Refuses when the container does not run. */
+  /** Sends a signal, given by name or number. Throws if the container is not running. */
   killContainer(id: ContainerId, signal: string): Promise<void>;
-  /** Stops it as `stopContainer` does, if it runs, and starts it again. */
+  /** Stops the container as `stopContainer` does, if it is running, and starts it again. */
   restartContainer(id: ContainerId, graceMs: number, signal: AbortSignal): Promise<void>;
-  /** Resolves with the exit code once the condition holds. */
+  /** Resolves with the exit code once the condition is met. */
   waitContainer(id: ContainerId, condition: WaitCondition, signal: AbortSignal): Promise<number>;
   attachContainer(id: ContainerId, options: AttachOptions, signal: AbortSignal): Promise<ProcessStream>;
   resizeContainer(id: ContainerId, rows: number, columns: number): Promise<void>;
-  /** The whole document of `GET /containers/{id}/json`. */
+  /** Returns the full `GET /containers/{id}/json` document. */
   inspectContainer(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined>;
-  /** Bytes that each container has written beside its image, in order; -1 where that is not known. Looks at every file. */
-  writtenSizes(ids: readonly ContainerId[], signal: AbortSignal): Promise<readonly number[]>;
-  /** The processes of a running container, as ps shows them with these arguments (none: `-ef`). */
+  /**
+   * Returns the size in bytes of each container's writable layer, in the order of `ids`, or -1 if it is unknown. This
+   * is slow because it visits every file.
+   */
+  writableLayerSizes(ids: readonly ContainerId[], signal: AbortSignal): Promise<readonly number[]>;
+  /** Lists the processes of a running container by running `ps` with these arguments (default `-ef`). */
   containerTop(id: ContainerId, psArguments: string): Promise<ContainerTop>;
-  /** Halts all of its processes where they stand, until `unpauseContainer`. */
+  /** Freezes all processes of the container until `unpauseContainer` is called. */
   pauseContainer(id: ContainerId): Promise<void>;
   unpauseContainer(id: ContainerId): Promise<void>;
   renameContainer(id: ContainerId, name: string): Promise<void>;
-  /** A tar archive of all files of the container but those of its volumes. To be read to its end or left with `return`. */
+  /**
+   * Streams a tar archive of the container's file system, excluding volumes. The caller must read it to the end or call
+   * `return` on the iterator.
+   */
   exportContainer(id: ContainerId, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Refuses where nothing is, as the next two do. */
+  /** Throws if the path does not exist, as do `readPath` and `writePath`. */
   statPath(id: ContainerId, path: string): Promise<PathStat>;
-  /** With a tar archive of it, which is to be read to its end or left with `return`. */
+  /**
+   * Returns information about the path and a tar archive of it. The caller must read the archive to the end or call
+   * `return` on the iterator.
+   */
   readPath(
     id: ContainerId,
     path: string,
@@ -106,11 +117,11 @@ export interface LocalEngine extends Engine, ExecEngine {
   ): Promise<{ readonly stat: PathStat; readonly archive: AsyncIterable<Uint8Array> }>;
   /** Unpacks a tar archive, plain or compressed, into a directory of the container. */
   writePath(id: ContainerId, path: string, source: AsyncIterable<Buffer>, options: UnpackOptions): Promise<void>;
-  /** One sample of `GET /containers/{id}/stats?one-shot=1`. */
+  /** Returns one sample, as `GET /containers/{id}/stats?one-shot=1` does. */
   containerStats(id: ContainerId): Promise<Readonly<Record<string, unknown>>>;
-  /** Events in the Engine API's shape from now on; returns how to take it back. */
+  /** Subscribes to future events in the Engine API's format. Returns a function that unsubscribes. */
   subscribe(listener: (message: EngineMessage | VolumeMessage) => void): () => void;
   readonly volumes: LocalVolumes;
-  /** Volumes that the container was given without a name outlive its removal. */
+  /** Marks the container's anonymous volumes to be preserved when the container is removed. */
   keepVolumes(id: ContainerId): Promise<void>;
 }

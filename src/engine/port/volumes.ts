@@ -1,19 +1,19 @@
-/** A volume as the Engine API shows it. */
+/** A volume in the Engine API's representation. */
 export interface LocalVolume {
-  /** RFC 3339. */
+  /** An RFC 3339 timestamp. */
   readonly CreatedAt: string;
   readonly Driver: 'local';
   readonly Labels: Readonly<Record<string, string>> | null;
-  /** Where its content is on this machine. */
+  /** The host path of the volume's data. */
   readonly Mountpoint: string;
   readonly Name: string;
   readonly Options: Readonly<Record<string, string>> | null;
   readonly Scope: 'local';
-  /** Only in answers about disk usage. A size of -1 is not known. */
+  /** Present only in disk usage responses. A size of -1 means unknown. */
   readonly UsageData?: { readonly RefCount: number; readonly Size: number };
 }
 
-/** What `POST /volumes/create` asks for; an empty name gets a random one. */
+/** The parameters of `POST /volumes/create`. If the name is empty, a random one is generated. */
 export interface VolumeCreate {
   readonly name: string;
   readonly driver: string;
@@ -21,32 +21,32 @@ export interface VolumeCreate {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** One message of `GET /events` about a volume. */
+/** A volume event in the format of `GET /events`. */
 export interface VolumeMessage {
   readonly Type: 'volume';
   readonly Action: 'create' | 'mount' | 'unmount' | 'destroy' | 'prune';
   readonly Actor: { readonly ID: string; readonly Attributes: Readonly<Record<string, string>> };
   readonly scope: 'local';
-  /** Seconds. */
+  /** Unix time in seconds. */
   readonly time: number;
   readonly timeNano: bigint;
 }
 
-/** `filters` of the Engine API, decoded: names to lists of values. */
+/** The Engine API's decoded `filters` parameter, which maps each filter name to its values. */
 export type EngineFilters = ReadonlyMap<string, readonly string[]>;
 
-/** The volumes of an engine of our own. Refusals carry Docker's texts. */
+/** The volume operations of Ruche's own engines. Errors use Docker's messages. */
 export interface LocalVolumes {
   list(filters: EngineFilters): readonly LocalVolume[];
   inspect(name: string): LocalVolume;
-  /** The volume of that name, made unless it is there already. */
-  create(wish: VolumeCreate): Promise<LocalVolume>;
-  /** Refuses when a container uses it, also with `force`, which only pardons that there is none. */
+  /** Creates the volume, or returns the existing volume with that name. */
+  create(options: VolumeCreate): Promise<LocalVolume>;
+  /** Throws if a container uses the volume, even with `force`, which only suppresses the not-found error. */
   remove(name: string, options: { readonly force: boolean }): Promise<void>;
-  /** Removes what no container uses: volumes without a name of their own, with the filter `all` those with one, too. */
+  /** Removes unused anonymous volumes. With the `all` filter, it also removes unused named volumes. */
   prune(
     filters: EngineFilters,
   ): Promise<{ readonly VolumesDeleted: readonly string[]; readonly SpaceReclaimed: number }>;
-  /** All volumes of plain directories with their sizes; reads each tree once. */
+  /** Returns all volumes that are plain directories, with their sizes. Each directory tree is walked once. */
   usage(signal: AbortSignal): Promise<readonly LocalVolume[]>;
 }

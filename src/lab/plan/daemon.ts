@@ -1,26 +1,29 @@
 import type { Host, Lab } from './lab.ts';
-import { imagesOf, namespaceOf, pathsOf } from './names.ts';
+import { hostNamespace, hostPaths, imagesDirectory } from './names.ts';
 
-/** Gives its UTS namespace a name, and becomes the command that follows. */
-const NAMED = 'echo "$0" > /proc/sys/kernel/hostname && exec "$@"';
+/** A shell script that sets the hostname of its UTS namespace and then execs the remaining arguments. */
+const SET_HOSTNAME_SCRIPT = 'echo "$0" > /proc/sys/kernel/hostname && exec "$@"';
 
-/** A command on a host: in its network, under its name. The program that it names becomes the process itself. */
+/**
+ * Wraps a command so that it runs in a host's network namespace with the host's hostname. The wrappers exec the
+ * command, so it keeps their PID.
+ */
 export function hostCommand(lab: Lab, host: Host, command: readonly string[]): readonly string[] {
-  const network = `--net=/run/netns/${namespaceOf(lab, host)}`;
-  return ['nsenter', network, 'unshare', '--uts', 'sh', '-c', NAMED, host.name, ...command];
+  const network = `--net=/run/netns/${hostNamespace(lab, host)}`;
+  return ['nsenter', network, 'unshare', '--uts', 'sh', '-c', SET_HOSTNAME_SCRIPT, host.name, ...command];
 }
 
-/** What a host's daemon is told in its configuration file; `common`: what all daemons of this machine are told. */
+/** Returns the configuration file for a host's daemon. `common` contains the settings shared by all lab daemons. */
 export function hostConfiguration(lab: Lab, host: Host, common: Readonly<Record<string, unknown>>): string {
-  const { socket, state, run, bootIdFile } = pathsOf(lab, host);
-  const own = {
+  const { socket, state, run, bootIdFile } = hostPaths(lab, host);
+  const hostSettings = {
     socket,
     stateDirectory: state,
     runDirectory: run,
     bootIdFile,
-    sharedImages: imagesOf(lab),
+    sharedImages: imagesDirectory(lab),
     offerCpus: lab.cpus,
     offerMemoryBytes: lab.memoryBytes,
   };
-  return `${JSON.stringify({ ...common, ...own }, undefined, 2)}\n`;
+  return `${JSON.stringify({ ...common, ...hostSettings }, undefined, 2)}\n`;
 }

@@ -1,77 +1,86 @@
 import { labError } from '../errors.ts';
 
-/** Written first in a lab's file; a reader takes this version only. */
+/** The first field of a lab's record. Readers accept only this version. */
 const FORMAT_VERSION = 1;
-/** Addresses 11 to 250 of the lab's subnet are its hosts'. */
-export const MOST_HOSTS = 240;
-/** Labs of one machine are numbered 1 to this: each has a subnet of its own. */
-export const MOST_LABS = 254;
+/** Hosts use addresses 11 to 250 of the lab's subnet. */
+export const MAX_HOSTS = 240;
+/** Labs are numbered from 1 to this limit, and the number selects the lab's subnet. */
+export const MAX_LABS = 254;
 
 export interface Host {
   readonly name: string;
   readonly role: 'manager' | 'worker';
 }
 
-/** What a person asks for. */
-export interface LabWish {
+/** The lab configuration that the user requests. */
+export interface LabSpec {
   readonly name: string;
   readonly hosts: readonly Host[];
-  /** What tasks may reserve on each host; 0: all that the machine has. */
+  /** The capacity that tasks may reserve on each host. 0 means the machine's full capacity. */
   readonly cpus: number;
   readonly memoryBytes: number;
-  /** Whether the hosts are made one swarm, or each is left to itself. */
+  /** Whether the hosts are joined into one swarm or left standalone. */
   readonly isSwarm: boolean;
-  /** Whether its images outlast it. A lab that is there goes on as it began. */
+  /** Whether images are retained after the lab is removed. An existing lab keeps its original setting. */
   readonly keepsImages?: boolean;
 }
 
-/** A lab as its file has it. Everything that it makes on the machine follows from this, so that it is found and removed whole. */
-export interface Lab extends LabWish {
-  /** Of its subnet, namespaces and links. */
+/**
+ * The persisted record of a lab. Every resource that the lab creates is derived from it, so the lab can always be
+ * removed completely.
+ */
+export interface Lab extends LabSpec {
+  /** Determines the lab's subnet and the names of its namespaces and links. */
   readonly number: number;
-  /** The process that builds it, until it is ready. */
+  /** The PID of the process that is building the lab. Absent once the lab is ready. */
   readonly builder?: number;
-  /** How its hosts are parted, in words; absent when they are not. */
+  /** A human-readable description of the current network partition, if there is one. */
   readonly partition?: string;
 }
 
-/** RFC 1123, one part: a host's name in the swarm, and of its network namespace. */
-const NAME = /^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$/;
+/** A single RFC 1123 label, because the name is used as the swarm hostname and in the network namespace name. */
+const NAME_PATTERN = /^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$/;
 
-/** Hosts with the names that are given, then `node` and their place. Refuses names that can't be, and those that come twice. */
-export function hostsOf(managers: number, workers: number, names: readonly string[] = []): Host[] {
+/**
+ * Returns the hosts of a new lab, managers first. Hosts without a given name are called `node<N>` by position. Throws
+ * on invalid or duplicate names.
+ */
+export function planHosts(managers: number, workers: number, names: readonly string[] = []): Host[] {
   const count = managers + workers;
-  if (managers < 1 || count > MOST_HOSTS) throw labError('lab-size-wrong', { managers, workers, most: MOST_HOSTS });
-  if (names.length > count) throw labError('lab-names-wrong', { why: `${names.length} names for ${count} hosts` });
+  if (managers < 1 || count > MAX_HOSTS)
+    throw labError('lab-host-count-invalid', { managers, workers, max: MAX_HOSTS });
+  if (names.length > count)
+    throw labError('lab-name-invalid', { reason: `got ${names.length} names for ${count} hosts` });
   const hosts = Array.from(
     { length: count },
-    (_, at): Host => ({
-      name: requireName(names[at] ?? `node${at + 1}`),
-      role: at < managers ? 'manager' : 'worker',
+    (_, index): Host => ({
+      name: requireName(names[index] ?? `node${index + 1}`),
+      role: index < managers ? 'manager' : 'worker',
     }),
   );
-  const twice = hosts.find(({ name }, at) => hosts.findIndex((other) => other.name === name) !== at);
-  if (twice !== undefined) throw labError('lab-names-wrong', { why: `${twice.name} comes twice` });
+  const duplicate = hosts.find(({ name }, index) => hosts.findIndex((other) => other.name === name) !== index);
+  if (duplicate !== undefined)
+    throw labError('lab-name-invalid', { reason: `${duplicate.name} appears more than once` });
   return hosts;
 }
 
 export function requireName(name: string): string {
-  if (!NAME.test(name))
-    throw labError('lab-names-wrong', {
-      why: `${JSON.stringify(name)} is not of 1 to 32 small letters, digits and -`,
+  if (!NAME_PATTERN.test(name))
+    throw labError('lab-name-invalid', {
+      reason: `${JSON.stringify(name)} must be 1 to 32 lowercase letters, digits or hyphens, and must not start or end with a hyphen`,
     });
   return name;
 }
 
-/** Whether a lab is the one that is asked for. */
-export function isWished(lab: Lab, wish: LabWish): boolean {
-  const shown = ({ hosts, cpus, memoryBytes, isSwarm }: LabWish) =>
+/** Returns whether an existing lab has the hosts, capacity and swarm setting of the spec. */
+export function matchesSpec(lab: Lab, spec: LabSpec): boolean {
+  const fingerprint = ({ hosts, cpus, memoryBytes, isSwarm }: LabSpec) =>
     JSON.stringify([hosts.map(({ name, role }) => [name, role]), cpus, memoryBytes, isSwarm]);
-  return shown(lab) === shown(wish);
+  return fingerprint(lab) === fingerprint(spec);
 }
 
-/** The host of this name; refuses with those that there are. */
-export function hostOf(lab: Lab, name: string): Host {
+/** Returns the host with this name. The error for an unknown name lists the lab's hosts. */
+export function findHost(lab: Lab, name: string): Host {
   const found = lab.hosts.find((host) => host.name === name);
   if (found === undefined)
     throw labError('lab-host-unknown', {
@@ -86,26 +95,27 @@ export function encodeLab(lab: Lab): string {
   return `${JSON.stringify({ version: FORMAT_VERSION, ...lab }, undefined, 2)}\n`;
 }
 
-/** Throws when it is not a lab's file of this version. */
+/** Parses a lab's record. Throws if it is malformed or has a different format version. */
 export function decodeLab(text: string): Lab {
   const { version, ...lab }: { version?: unknown } & Partial<Lab> = JSON.parse(text);
-  if (version !== FORMAT_VERSION) throw new Error(`its version is ${String(version)}, not ${FORMAT_VERSION}`);
+  if (version !== FORMAT_VERSION)
+    throw new Error(`unsupported lab record version ${String(version)}, expected ${FORMAT_VERSION}`);
   const { name, number, hosts } = lab;
-  const isWhole =
+  const isComplete =
     typeof name === 'string' &&
     Number.isInteger(number) &&
     Array.isArray(hosts) &&
     hosts.every((host: unknown) => typeof host === 'object' && host !== null && 'name' in host);
-  if (!isWhole) throw new Error('it lacks a field');
-  return lab as Lab; // written by `encodeLab`; what names things on the machine was looked at above
+  if (!isComplete) throw new Error('the lab record is missing a required field');
+  return lab as Lab; // `encodeLab` wrote the record, and the fields used in resource names were checked above.
 }
 
 const UNITS: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3, t: 1024 ** 4 };
 
-/** Bytes of `4g`, `512m` and the like, as the docker CLI takes them. */
+/** Parses a size such as `4g` or `512m` into bytes, as the Docker CLI does. */
 export function parseSize(text: string): number {
   const [, number = '', unit = ''] = /^([0-9]+(?:\.[0-9]+)?) ?([bkmgt]?)(?:i?b)?$/i.exec(text) ?? [];
   const bytes = Math.round(Number(number || Number.NaN) * (UNITS[unit.toLowerCase()] ?? Number.NaN));
-  if (!Number.isSafeInteger(bytes)) throw labError('lab-size-text-wrong', { text });
+  if (!Number.isSafeInteger(bytes)) throw labError('lab-size-invalid', { text });
   return bytes;
 }

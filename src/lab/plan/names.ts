@@ -1,50 +1,60 @@
 import type { Host, Lab } from './lab.ts';
 
-/** Holds a directory for each lab, by its number, with all that the lab keeps on the disk. */
+/** Contains one directory per lab, named by the lab's number, with that lab's files. */
 export const LABS_DIRECTORY = '/var/lib/ruche-lab';
 
-export type Numbered = Pick<Lab, 'number'>;
+export type LabRef = Pick<Lab, 'number'>;
 
-/** Of the network namespace in which the hosts' links meet, and of the lab's link to the machine (15 characters at most). */
-export const keyOf = ({ number }: Numbered): string => `ruche-lab${number}`;
+/**
+ * The name of the namespace that contains the lab's bridge, and of the lab's link to the machine. Link names are
+ * limited to 15 characters.
+ */
+export const labNamespace = ({ number }: LabRef): string => `ruche-lab${number}`;
 
-/** nft takes no hyphen in a name. */
-export const tableOf = ({ number }: Numbered): string => `ruche_lab${number}`;
+/** The name of the lab's nftables tables. nft does not allow hyphens in names. */
+export const labTable = ({ number }: LabRef): string => `ruche_lab${number}`;
 
-/** Of a host's network namespace. */
-export const namespaceOf = (lab: Numbered, { name }: Pick<Host, 'name'>): string => `${keyOf(lab)}-${name}`;
+/** The name of a host's network namespace. */
+export const hostNamespace = (lab: LabRef, { name }: Pick<Host, 'name'>): string => `${labNamespace(lab)}-${name}`;
 
-/** Whether a network namespace is the lab's; those of the tasks bear the names of their daemons. */
-export const isNamespaceOf = (lab: Numbered, name: string): boolean =>
-  name === keyOf(lab) || name.startsWith(`${keyOf(lab)}-`);
+/**
+ * Returns whether a network namespace belongs to the lab or one of its hosts. Task namespaces do not match, because
+ * they use their daemon's prefix.
+ */
+export const isLabNamespace = (lab: LabRef, name: string): boolean =>
+  name === labNamespace(lab) || name.startsWith(`${labNamespace(lab)}-`);
 
-/** Reserved for tests of networks (RFC 2544): neither the machine's networks nor the swarm's are there. */
-const subnetOf = ({ number }: Numbered): string => `198.18.${number}`;
-export const rangeOf = (lab: Numbered): string => `${subnetOf(lab)}.0/24`;
-export const gatewayOf = (lab: Numbered): string => `${subnetOf(lab)}.1`;
+/**
+ * This range is reserved for network benchmarks (RFC 2544), so it does not collide with the machine's or the swarm's
+ * networks.
+ */
+const subnetPrefix = ({ number }: LabRef): string => `198.18.${number}`;
+export const labSubnet = (lab: LabRef): string => `${subnetPrefix(lab)}.0/24`;
+export const labGateway = (lab: LabRef): string => `${subnetPrefix(lab)}.1`;
 
-export function addressOf(lab: Pick<Lab, 'number' | 'hosts'>, { name }: Pick<Host, 'name'>): string {
-  return `${subnetOf(lab)}.${placeOf(lab, name) + 10}`;
+export function labHostAddress(lab: Pick<Lab, 'number' | 'hosts'>, { name }: Pick<Host, 'name'>): string {
+  return `${subnetPrefix(lab)}.${hostNumber(lab, name) + 10}`;
 }
 
-/** Of a host's link, within the namespace where they meet. */
-export const portOf = (lab: Pick<Lab, 'hosts'>, { name }: Pick<Host, 'name'>): string => `host${placeOf(lab, name)}`;
+/** The name of a host's port on the lab's bridge. */
+export const bridgePort = (lab: Pick<Lab, 'hosts'>, { name }: Pick<Host, 'name'>): string =>
+  `host${hostNumber(lab, name)}`;
 
-/** From 1 on. */
-const placeOf = ({ hosts }: Pick<Lab, 'hosts'>, name: string): number =>
+/** Returns the host's 1-based position in the lab. */
+const hostNumber = ({ hosts }: Pick<Lab, 'hosts'>, name: string): number =>
   hosts.findIndex((host) => host.name === name) + 1;
 
-export const directoryOf = ({ number }: Numbered): string => `${LABS_DIRECTORY}/${number}`;
-export const fileOf = (lab: Numbered): string => `${directoryOf(lab)}/lab.json`;
+export const labDirectory = ({ number }: LabRef): string => `${LABS_DIRECTORY}/${number}`;
+export const labRecordFile = (lab: LabRef): string => `${labDirectory(lab)}/lab.json`;
 
-/** Of all labs that keep theirs. */
-export const KEPT_IMAGES = '/var/cache/ruche-lab';
+/** The image directory shared by all labs that retain their images. */
+export const RETAINED_IMAGES_DIRECTORY = '/var/cache/ruche-lab';
 
-/** Shared by all hosts; none can be called so. */
-export const imagesOf = (lab: Pick<Lab, 'number' | 'keepsImages'>): string =>
-  lab.keepsImages === true ? KEPT_IMAGES : `${directoryOf(lab)}/_images`;
+/** The image directory shared by the lab's hosts. The underscore prevents a collision with a host's name. */
+export const imagesDirectory = (lab: Pick<Lab, 'number' | 'keepsImages'>): string =>
+  lab.keepsImages === true ? RETAINED_IMAGES_DIRECTORY : `${labDirectory(lab)}/_images`;
 
-/** Where a host keeps what it has. */
+/** The paths of a host's files. */
 export interface HostPaths {
   readonly directory: string;
   readonly configuration: string;
@@ -52,14 +62,14 @@ export interface HostPaths {
   readonly state: string;
   readonly run: string;
   readonly log: string;
-  /** New with each cut of its power. */
+  /** Contains a boot ID that changes each time the host is powered off. */
   readonly bootIdFile: string;
-  /** There from then on until it has started again. */
+  /** A marker file that exists from power-off until the host is started again. */
   readonly off: string;
 }
 
-export function pathsOf(lab: Numbered, { name }: Pick<Host, 'name'>): HostPaths {
-  const directory = `${directoryOf(lab)}/${name}`;
+export function hostPaths(lab: LabRef, { name }: Pick<Host, 'name'>): HostPaths {
+  const directory = `${labDirectory(lab)}/${name}`;
   return {
     directory,
     configuration: `${directory}/ruche.json`,

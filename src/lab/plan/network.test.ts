@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import { labOf } from '../../../test/support/lab/plan.ts';
-import { isNamespaceOf } from './names.ts';
-import { type Batch, cableBatch, networkPlan, partitionBatch, removalPlan } from './network.ts';
+import { testLab } from '../../../test/support/lab/plan.ts';
+import { isLabNamespace } from './names.ts';
+import { type Batch, linkStateBatch, networkPlan, partitionBatch, removalPlan } from './network.ts';
 
-const lab = labOf(1);
-const shown = ({ program, namespace, text }: Batch) => `${program} in ${namespace ?? 'the machine'}:\n${text}`;
+const lab = testLab(1);
+const formatBatch = ({ program, namespace, text }: Batch) => `${program} in ${namespace ?? 'the machine'}:\n${text}`;
 
-test('namespaces come first, then the links between them, then what is in them', () => {
-  const stages = networkPlan(lab).map((stage) => stage.filter(({ program }) => program === 'ip').map(shown));
+test('creates namespaces, then links, and then configures each namespace', () => {
+  const stages = networkPlan(lab).map((stage) => stage.filter(({ program }) => program === 'ip').map(formatBatch));
   expect(stages).toEqual([
     ['ip in the machine:\nnetns add ruche-lab3\nnetns add ruche-lab3-node1\nnetns add ruche-lab3-node2\n'],
     [
@@ -28,9 +28,9 @@ link set dev host2 master bridge0 up
 link set dev bridge0 up
 `,
       ...[1, 2].map(
-        (place) => `ip in ruche-lab3-node${place}:
+        (hostNumber) => `ip in ruche-lab3-node${hostNumber}:
 link set dev lo up
-address add 198.18.3.${10 + place}/24 dev eth0
+address add 198.18.3.${10 + hostNumber}/24 dev eth0
 link set dev eth0 up
 route add default via 198.18.3.1
 `,
@@ -39,22 +39,24 @@ route add default via 198.18.3.1
   ]);
 });
 
-test('a partition replaces the one before in one step; healing leaves an empty one', () => {
+test('replaces the previous partition atomically and empties the set when healed', () => {
   const [first, second] = lab.hosts;
-  if (first === undefined || second === undefined) throw new Error('there are two hosts');
-  expect(shown(partitionBatch(lab, [[first, second]]))).toBe(
+  if (first === undefined || second === undefined) throw new Error('expected the lab to have two hosts');
+  expect(formatBatch(partitionBatch(lab, [[first, second]]))).toBe(
     'nft in ruche-lab3:\nflush set bridge ruche_lab3 parted\n' +
       'add element bridge ruche_lab3 parted { 198.18.3.11 . 198.18.3.12 }\n',
   );
   expect(partitionBatch(lab, []).text).toBe('flush set bridge ruche_lab3 parted\n');
-  expect(shown(cableBatch(lab, second, 'down'))).toBe('ip in ruche-lab3:\nlink set dev host2 down\n');
+  expect(formatBatch(linkStateBatch(lab, second, 'down'))).toBe('ip in ruche-lab3:\nlink set dev host2 down\n');
 });
 
-test('of half a lab only what is there is removed, and never that of another', () => {
+test('removes only the resources that exist and belong to this lab', () => {
   const nothing = removalPlan(lab, { namespaces: [], hasLink: false });
-  expect(nothing.map(shown)).toEqual(['nft in the machine:\nadd table ip ruche_lab3\ndelete table ip ruche_lab3\n']);
+  expect(nothing.map(formatBatch)).toEqual([
+    'nft in the machine:\nadd table ip ruche_lab3\ndelete table ip ruche_lab3\n',
+  ]);
   const [, links] = removalPlan(lab, { namespaces: ['ruche-lab3'], hasLink: true });
   expect(links?.text).toBe('link delete ruche-lab3\nnetns delete ruche-lab3\n');
   const names = ['ruche-lab3', 'ruche-lab3-node1', 'ruche-lab30', 'ruche-lab30-node1', 'ruche'];
-  expect(names.filter((name) => isNamespaceOf(lab, name))).toEqual(['ruche-lab3', 'ruche-lab3-node1']);
+  expect(names.filter((name) => isLabNamespace(lab, name))).toEqual(['ruche-lab3', 'ruche-lab3-node1']);
 });

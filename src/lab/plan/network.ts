@@ -1,52 +1,58 @@
 import type { Host, Lab } from './lab.ts';
-import { addressOf, gatewayOf, keyOf, namespaceOf, portOf, rangeOf, tableOf } from './names.ts';
+import { bridgePort, hostNamespace, labGateway, labHostAddress, labNamespace, labSubnet, labTable } from './names.ts';
 import { publishedChains } from './published-ports.ts';
 
-/** What one program reads, in one network namespace; none: the machine's. */
+/**
+ * A script that is passed to one program on stdin. It runs in `namespace`, or in the machine's network namespace by
+ * default.
+ */
 export interface Batch {
   readonly program: 'ip' | 'nft' | 'sh';
   readonly namespace?: string;
   readonly text: string;
 }
 
-/** Where the module is loaded every packet on a bridge passes the rules of IP as well: 40 % of the throughput, for nothing here. */
-const BRIDGE_ONLY = 'f=/proc/sys/net/bridge/bridge-nf-call-iptables; [ ! -e $f ] || echo 0 > $f\n';
+/**
+ * When br_netfilter is loaded, bridged packets also traverse the IP rules. That costs 40% of the throughput, and the
+ * lab does not need it.
+ */
+const DISABLE_BRIDGE_NETFILTER = 'f=/proc/sys/net/bridge/bridge-nf-call-iptables; [ ! -e $f ] || echo 0 > $f\n';
 
 /**
- * What makes a lab's network. The batches of a stage may run at the same time, stages one after the other.
+ * Returns the stages that create a lab's network. Stages run in order, and the batches within a stage may run concurrently.
  *
  *   machine ── ruche-lab1 (gateway) ══ uplink ─┬─ bridge ─┬─ host1 ══ eth0 (node1)
  *                                              │          └─ host2 ══ eth0 (node2)
  *                                              └ all in the namespace ruche-lab1
  */
 export function networkPlan(lab: Lab): readonly (readonly Batch[])[] {
-  const key = keyOf(lab);
-  const inside = lab.hosts.map((host) => namespaceOf(lab, host));
+  const key = labNamespace(lab);
+  const hostNamespaces = lab.hosts.map((host) => hostNamespace(lab, host));
   const machine = [
     `link add ${key} type veth peer name uplink netns ${key}`,
-    ...lab.hosts.map((host) => cable(lab, host)),
-    `address add ${gatewayOf(lab)}/24 dev ${key}`,
+    ...lab.hosts.map((host) => vethCommand(lab, host)),
+    `address add ${labGateway(lab)}/24 dev ${key}`,
     `link set ${key} up`,
   ];
   return [
-    [ip([key, ...inside].map((name) => `netns add ${name}`)), { program: 'nft', text: machineTable(lab) }],
+    [ip([key, ...hostNamespaces].map((name) => `netns add ${name}`)), { program: 'nft', text: natTable(lab) }],
     [ip(machine)],
     [
-      ip(meetingPoint(lab), key),
+      ip(bridgeCommands(lab), key),
       { program: 'nft', namespace: key, text: partitionTable(lab) },
-      { program: 'sh', namespace: key, text: BRIDGE_ONLY },
+      { program: 'sh', namespace: key, text: DISABLE_BRIDGE_NETFILTER },
       { program: 'sh', text: `echo 1 > /proc/sys/net/ipv4/conf/${key}/route_localnet\n` },
-      ...lab.hosts.map((host) => ip(hostLink(lab, host), namespaceOf(lab, host))),
+      ...lab.hosts.map((host) => ip(hostLinkCommands(lab, host), hostNamespace(lab, host))),
     ],
   ];
 }
 
 /**
- * What gives a host, of which nothing runs any more, the network of a machine that has just started, with its cable pulled; one after the other.
- * Also where that was begun before.
+ * Returns the batches that give a powered-off host the network of a freshly booted machine, with its link down. They
+ * must run in order, and they are safe to rerun after an interruption.
  */
-export function renewalPlan(lab: Lab, host: Host): readonly Batch[] {
-  const [key, namespace, port] = [keyOf(lab), namespaceOf(lab, host), portOf(lab, host)];
+export function hostResetPlan(lab: Lab, host: Host): readonly Batch[] {
+  const [key, namespace, port] = [labNamespace(lab), hostNamespace(lab, host), bridgePort(lab, host)];
   const removal = [
     'set -e',
     `if ip -n ${key} -oneline link | grep -q ' ${port}@'; then ip -n ${key} link delete ${port}; fi`,
@@ -54,26 +60,29 @@ export function renewalPlan(lab: Lab, host: Host): readonly Batch[] {
   ];
   return [
     { program: 'sh', text: `${removal.join('\n')}\n` },
-    ip([`netns add ${namespace}`, cable(lab, host)]),
+    ip([`netns add ${namespace}`, vethCommand(lab, host)]),
     ip([`link set dev ${port} master bridge0`], key),
-    ip(hostLink(lab, host), namespace),
+    ip(hostLinkCommands(lab, host), namespace),
   ];
 }
 
-/** A host keeps its MAC, as a machine does: its neighbours remember it. */
-function cable(lab: Lab, host: Host): string {
-  const bytes = addressOf(lab, host).split('.');
+/**
+ * Creates a host's veth pair. The MAC address is derived from the IP address, so neighbors' ARP entries stay valid
+ * across restarts.
+ */
+function vethCommand(lab: Lab, host: Host): string {
+  const bytes = labHostAddress(lab, host).split('.');
   const mac = ['02', '00', ...bytes.map((byte) => Number(byte).toString(16).padStart(2, '0'))].join(':');
-  const inside = `eth0 address ${mac} netns ${namespaceOf(lab, host)}`;
-  return `link add ${portOf(lab, host)} netns ${keyOf(lab)} type veth peer name ${inside}`;
+  const peer = `eth0 address ${mac} netns ${hostNamespace(lab, host)}`;
+  return `link add ${bridgePort(lab, host)} netns ${labNamespace(lab)} type veth peer name ${peer}`;
 }
 
 function ip(lines: readonly string[], namespace?: string): Batch {
   return { program: 'ip', ...(namespace !== undefined && { namespace }), text: `${lines.join('\n')}\n` };
 }
 
-function meetingPoint(lab: Lab): string[] {
-  const ports = ['uplink', ...lab.hosts.map((host) => portOf(lab, host))];
+function bridgeCommands(lab: Lab): string[] {
+  const ports = ['uplink', ...lab.hosts.map((host) => bridgePort(lab, host))];
   return [
     'link add bridge0 type bridge',
     ...ports.map((port) => `link set dev ${port} master bridge0 up`),
@@ -81,30 +90,33 @@ function meetingPoint(lab: Lab): string[] {
   ];
 }
 
-function hostLink(lab: Lab, host: Host): string[] {
+function hostLinkCommands(lab: Lab, host: Host): string[] {
   return [
     'link set dev lo up',
-    `address add ${addressOf(lab, host)}/24 dev eth0`,
+    `address add ${labHostAddress(lab, host)}/24 dev eth0`,
     'link set dev eth0 up',
-    `route add default via ${gatewayOf(lab)}`,
+    `route add default via ${labGateway(lab)}`,
   ];
 }
 
-/** Hosts reach what the machine reaches, under its address; the machine's own 127.0.0.1 leads to what they publish. */
-function machineTable(lab: Lab): string {
-  return `table ip ${tableOf(lab)} {
+/**
+ * Masquerades the hosts' outbound traffic behind the machine's address, and forwards published ports from the machine's
+ * 127.0.0.1.
+ */
+function natTable(lab: Lab): string {
+  return `table ip ${labTable(lab)} {
 ${publishedChains(lab)}  chain way_out {
     type nat hook postrouting priority srcnat;
-    ip saddr ${rangeOf(lab)} oifname != "${keyOf(lab)}" masquerade
-    ip saddr 127.0.0.0/8 oifname "${keyOf(lab)}" masquerade
+    ip saddr ${labSubnet(lab)} oifname != "${labNamespace(lab)}" masquerade
+    ip saddr 127.0.0.0/8 oifname "${labNamespace(lab)}" masquerade
   }
 }
 `;
 }
 
-/** Drops what goes from one host to another while the pair stands in the set: neither end is told, as with a broken line. */
+/** Silently drops packets between the source and destination pairs in the set, as a broken link would. */
 function partitionTable(lab: Lab): string {
-  return `table bridge ${tableOf(lab)} {
+  return `table bridge ${labTable(lab)} {
   set parted { type ipv4_addr . ipv4_addr; }
   chain between_hosts {
     type filter hook forward priority 0;
@@ -114,41 +126,44 @@ function partitionTable(lab: Lab): string {
 `;
 }
 
-/** Parts the hosts by these pairs of sender and receiver alone, in one step. */
+/** Atomically replaces the set of blocked (sender, receiver) pairs. */
 export function partitionBatch(lab: Lab, pairs: readonly (readonly [Host, Host])[]): Batch {
-  const set = `set bridge ${tableOf(lab)} parted`;
-  const elements = pairs.map(([from, to]) => `${addressOf(lab, from)} . ${addressOf(lab, to)}`);
+  const set = `set bridge ${labTable(lab)} parted`;
+  const elements = pairs.map(([from, to]) => `${labHostAddress(lab, from)} . ${labHostAddress(lab, to)}`);
   const add = elements.length === 0 ? [] : [`add element ${set.slice('set '.length)} { ${elements.join(', ')} }`];
-  return { program: 'nft', namespace: keyOf(lab), text: `${[`flush ${set}`, ...add].join('\n')}\n` };
+  return { program: 'nft', namespace: labNamespace(lab), text: `${[`flush ${set}`, ...add].join('\n')}\n` };
 }
 
-/** Pulls a host's cable, or puts it back. */
-export function cableBatch(lab: Lab, host: Host, state: 'up' | 'down'): Batch {
-  return ip([`link set dev ${portOf(lab, host)} ${state}`], keyOf(lab));
+/** Sets a host's link down or up, like unplugging or reconnecting its cable. */
+export function linkStateBatch(lab: Lab, host: Host, state: 'up' | 'down'): Batch {
+  return ip([`link set dev ${bridgePort(lab, host)} ${state}`], labNamespace(lab));
 }
 
 /**
- * Wait until both ends of a host's cable pass packets on, at most 10 s: the kernel looks at them again after the cable was put back, and late where
- * many networks are made or removed.
+ * Returns batches that wait up to 10 s for both ends of a host's link to be up. The kernel updates the link state
+ * asynchronously, and it lags when many namespaces are being created or removed.
  */
-export function passingBatches(lab: Lab, host: Host): readonly Batch[] {
+export function waitForLinkBatches(lab: Lab, host: Host): readonly Batch[] {
   const wait = (namespace: string, link: string): Batch => {
     const isUp = `ip -o link show dev ${link} | grep -q 'state UP'`;
     const text = `i=0; until ${isUp} || [ $i -ge 1000 ]; do i=$((i+1)); sleep 0.01; done\n`;
     return { program: 'sh', namespace, text };
   };
-  return [wait(keyOf(lab), portOf(lab, host)), wait(namespaceOf(lab, host), 'eth0')];
+  return [wait(labNamespace(lab), bridgePort(lab, host)), wait(hostNamespace(lab, host), 'eth0')];
 }
 
-/** Removes what there is of a lab's network, also of half of one. `namespaces`: those of the lab and its tasks that were found. */
+/**
+ * Removes whatever exists of a lab's network, even if it was only partially created. `found.namespaces` lists the
+ * existing namespaces of the lab and its tasks.
+ */
 export function removalPlan(
   lab: Lab,
   found: { readonly namespaces: readonly string[]; readonly hasLink: boolean },
 ): readonly Batch[] {
-  const links = found.hasLink ? [`link delete ${keyOf(lab)}`] : [];
+  const links = found.hasLink ? [`link delete ${labNamespace(lab)}`] : [];
   const lines = [...links, ...found.namespaces.map((name) => `netns delete ${name}`)];
-  // nft deletes only what is there, and adding what is there changes nothing.
-  const table = `table ip ${tableOf(lab)}`;
+  // Deleting a missing table fails, but adding an existing table is a no-op, so add it first.
+  const table = `table ip ${labTable(lab)}`;
   return [{ program: 'nft', text: `add ${table}\ndelete ${table}\n` }, ...(lines.length === 0 ? [] : [ip(lines)])];
 }
 

@@ -1,33 +1,33 @@
 import { expect, test } from 'vitest';
-import { labOf } from '../../../test/support/lab/plan.ts';
-import { parseGroups, partedPairs, partitionText } from './partition.ts';
+import { testLab } from '../../../test/support/lab/plan.ts';
+import { blockedPairs, describePartition, parseGroups } from './partition.ts';
 
-const lab = labOf(3);
+const lab = testLab(3);
 const pairs = (words: string, isOneWay = false) =>
-  partedPairs(parseGroups(lab, words.split(' ')), isOneWay).map(([from, to]) => `${from.name}>${to.name}`);
+  blockedPairs(parseGroups(lab, words.split(' ')), isOneWay).map(([from, to]) => `${from.name}>${to.name}`);
 
-test('groups do not reach each other, both ways; who is not named reaches all', () => {
+test('blocks both directions between groups and leaves unlisted hosts connected', () => {
   expect(pairs('node1 node2 / node3').sort()).toEqual(['node1>node3', 'node2>node3', 'node3>node1', 'node3>node2']);
 });
 
-test('one way, only what goes from a group to those after it is lost', () => {
+test('blocks only traffic to later groups in a one-way partition', () => {
   expect(pairs('node1 / node2 / node3', true)).toEqual(['node1>node2', 'node1>node3', 'node2>node3']);
 });
 
-test('a quoted | and commas are taken as well', () => {
+test('accepts | and commas as separators', () => {
   expect(parseGroups(lab, ['node1,node2 | node3'])).toEqual(parseGroups(lab, ['node1', 'node2', '/', 'node3']));
 });
 
 test.each([
-  ['node1 node2', 'two groups of hosts or more'],
-  ['node1 /', 'two groups of hosts or more'],
-  ['node1 / node2 node1', 'node1 comes twice'],
+  ['node1 node2', 'at least two groups of hosts'],
+  ['node1 /', 'at least two groups of hosts'],
+  ['node1 / node2 node1', 'node1 appears more than once'],
   ['node1 / node7', 'no host node7'],
-])('%s is refused', (words, text) => {
+])('rejects %s', (words, text) => {
   expect(() => parseGroups(lab, words.split(' '))).toThrow(text);
 });
 
-test('it is told in the words in which it was asked for', () => {
-  expect(partitionText(parseGroups(lab, ['node1', 'node2', '/', 'node3']), false)).toBe('node1 node2 / node3');
-  expect(partitionText(parseGroups(lab, ['node1', '/', 'node3']), true)).toBe('from node1 to node3');
+test('describes a partition with the groups as they were given', () => {
+  expect(describePartition(parseGroups(lab, ['node1', 'node2', '/', 'node3']), false)).toBe('node1 node2 / node3');
+  expect(describePartition(parseGroups(lab, ['node1', '/', 'node3']), true)).toBe('from node1 to node3');
 });

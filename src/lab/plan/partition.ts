@@ -1,24 +1,27 @@
 import { labError } from '../errors.ts';
-import { type Host, hostOf, type Lab } from './lab.ts';
+import { findHost, type Host, type Lab } from './lab.ts';
 
 /**
- * Groups of hosts, as in `A B / C D E`; `|` parts them too, which a shell takes for itself unless it is quoted. A host that is not named
- * reaches all others.
+ * Parses groups of hosts such as `A B / C D E`. A `|` also separates groups, but it must be quoted in a shell. Hosts
+ * that are not listed can still reach all other hosts.
  */
 export function parseGroups(lab: Lab, words: readonly string[]): readonly (readonly Host[])[] {
   const groups = words
     .join(' ')
     .split(/[|/]/)
     .map((group) => group.split(/[\s,]+/).filter((name) => name !== ''));
-  if (groups.length < 2 || groups.some((group) => group.length === 0)) throw labError('lab-groups-wrong');
+  if (groups.length < 2 || groups.some((group) => group.length === 0)) throw labError('lab-groups-invalid');
   const names = groups.flat();
-  const twice = names.find((name, at) => names.indexOf(name) !== at);
-  if (twice !== undefined) throw labError('lab-names-wrong', { why: `${twice} comes twice` });
-  return groups.map((group) => group.map((name) => hostOf(lab, name)));
+  const duplicate = names.find((name, at) => names.indexOf(name) !== at);
+  if (duplicate !== undefined) throw labError('lab-name-invalid', { reason: `${duplicate} appears more than once` });
+  return groups.map((group) => group.map((name) => findHost(lab, name)));
 }
 
-/** Who does not reach whom, sender first. One way: what a group sends to those named after it is lost, the other direction arrives. */
-export function partedPairs(groups: readonly (readonly Host[])[], isOneWay: boolean): (readonly [Host, Host])[] {
+/**
+ * Returns the blocked (sender, receiver) pairs. A one-way partition drops only the traffic from a group to the groups
+ * listed after it.
+ */
+export function blockedPairs(groups: readonly (readonly Host[])[], isOneWay: boolean): (readonly [Host, Host])[] {
   return groups.flatMap((group, at) =>
     groups
       .filter((_, other) => (isOneWay ? other > at : other !== at))
@@ -26,8 +29,8 @@ export function partedPairs(groups: readonly (readonly Host[])[], isOneWay: bool
   );
 }
 
-/** For people, after "parted". */
-export function partitionText(groups: readonly (readonly Host[])[], isOneWay: boolean): string {
+/** Describes a partition for display after the word "partitioned". */
+export function describePartition(groups: readonly (readonly Host[])[], isOneWay: boolean): string {
   const names = groups.map((group) => group.map(({ name }) => name).join(' '));
   return isOneWay ? `from ${names.join(' to ')}` : names.join(' / ');
 }

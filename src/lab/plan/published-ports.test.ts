@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { publishedBatch, publishedPorts } from './published-ports.ts';
 
-test('ports that all nodes have lead from the loopback of the machine to a host; those of one node and of sctp do not', () => {
+test('forwards ingress ports from loopback to a host and skips host-mode and SCTP ports', () => {
   const Ports = [
     { Protocol: 'tcp', PublishedPort: 8080, PublishMode: 'ingress' },
     { Protocol: 'udp', PublishedPort: 53, PublishMode: 'ingress' },

@@ -1,14 +1,14 @@
-import { keyOf, type Numbered, tableOf } from './names.ts';
+import { type LabRef, labNamespace, labTable } from './names.ts';
 import type { Batch } from './network.ts';
 
-/** A port that services of the swarm publish on all nodes. */
+/** A port that a swarm service publishes on all nodes. */
 export interface PublishedPort {
   readonly protocol: 'tcp' | 'udp';
   readonly port: number;
 }
 
-/** Of a service as the API shows it, what matters here. */
-export interface ShownService {
+/** The fields of the Engine API's service object that port forwarding uses. */
+export interface ApiServicePorts {
   readonly Endpoint?: {
     readonly Ports?: readonly {
       readonly Protocol?: string;
@@ -18,8 +18,11 @@ export interface ShownService {
   };
 }
 
-/** Ports of one node alone are not the cluster's, and sctp has no sockets here. */
-export function publishedPorts(services: readonly ShownService[]): PublishedPort[] {
+/**
+ * Returns the services' ingress ports. Host-mode ports are skipped because they are not cluster-wide, and SCTP ports
+ * because Node.js has no SCTP sockets.
+ */
+export function publishedPorts(services: readonly ApiServicePorts[]): PublishedPort[] {
   return services
     .flatMap(({ Endpoint }) => Endpoint?.Ports ?? [])
     .flatMap(({ Protocol: protocol = 'tcp', PublishedPort: port = 0, PublishMode = 'ingress' }) =>
@@ -27,16 +30,19 @@ export function publishedPorts(services: readonly ShownService[]): PublishedPort
     );
 }
 
-/** Leads these ports of the machine's 127.0.0.1 to a host, and no others. */
-export function publishedBatch(lab: Numbered, address: string, ports: readonly PublishedPort[]): Batch {
-  const map = `ip ${tableOf(lab)} published`;
+/** Forwards exactly these ports from the machine's 127.0.0.1 to a host, replacing the previous mappings. */
+export function publishedBatch(lab: LabRef, address: string, ports: readonly PublishedPort[]): Batch {
+  const map = `ip ${labTable(lab)} published`;
   const elements = ports.map(({ protocol, port }) => `${protocol} . ${port} : ${address}`);
   const add = elements.length === 0 ? '' : `add element ${map} { ${elements.join(', ')} }\n`;
   return { program: 'nft', text: `flush map ${map}\n${add}` };
 }
 
-/** Part of the lab's table on the machine. Its loopback is for its own processes: hosts never get there. */
-export function publishedChains(lab: Numbered): string {
+/**
+ * Returns the port forwarding chains of the lab's table on the machine. They also prevent lab hosts from reaching the
+ * machine's loopback addresses.
+ */
+export function publishedChains(lab: LabRef): string {
   return `  map published { type inet_proto . inet_service : ipv4_addr; }
   chain to_published {
     type nat hook output priority -100;
@@ -44,7 +50,7 @@ export function publishedChains(lab: Numbered): string {
   }
   chain keep_loopback {
     type filter hook prerouting priority raw;
-    iifname "${keyOf(lab)}" ip daddr 127.0.0.0/8 drop
+    iifname "${labNamespace(lab)}" ip daddr 127.0.0.0/8 drop
   }
 `;
 }

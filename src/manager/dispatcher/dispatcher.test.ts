@@ -6,19 +6,19 @@ import type { NodeId, Service, Task } from '../../model/index.ts';
 import { memoryPair } from '../../rpc/index.ts';
 import { storeError } from '../../store/index.ts';
 
-test('a session begins with all that the node should run: from assigned on, each template once', async () => {
+test('starts a session with all assigned tasks and sends each template once', async () => {
   const { connect, store } = setUp(onNode1);
-  const begun = store.index;
+  const startIndex = store.index;
   const agent = connect({ address: '10.0.0.7' });
   agent.open();
   await settle();
-  expect(agent.heard[0]).toMatchObject({
+  expect(agent.received[0]).toMatchObject({
     kind: 'session',
     version: 1,
     managers: [{ nodeId: 'manager', address: '192.0.2.1:2377' }],
   });
-  const [, first] = agent.heard;
-  expect(first?.kind === 'assignments' && first.assignments.fence).toEqual({ epoch: 1, term: 7, index: begun });
+  const [, first] = agent.received;
+  expect(first?.kind === 'assignments' && first.assignments.fence).toEqual({ epoch: 1, term: 7, index: startIndex });
   expect(agent.take()).toEqual(['session', 'complete a=running b=running +service1(one)']);
   expect(node(store)).toMatchObject({
     Status: { State: 'ready', Addr: '10.0.0.7' },
@@ -27,15 +27,15 @@ test('a session begins with all that the node should run: from assigned on, each
   });
 });
 
-test('increments are chained by fences and hold what changed besides the status', async () => {
+test('chains incremental updates by fence and omits status-only changes', async () => {
   const { store, join } = setUp(onNode1);
-  const begun = store.index;
+  const startIndex = store.index;
   const agent = await join();
   change(store, 'c', { Status: { State: 'assigned', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } });
   change(store, 'a', { DesiredState: 'shutdown' });
   await settle();
-  const [message] = agent.heard;
-  expect(message).toMatchObject({ assignments: { appliesTo: { index: begun }, fence: { index: store.index } } });
+  const [message] = agent.received;
+  expect(message).toMatchObject({ assignments: { appliesTo: { index: startIndex }, fence: { index: store.index } } });
   expect(agent.take()).toEqual(['incremental c=running a=shutdown']);
   change(store, 'b', { Status: { State: 'running', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } });
   await settle();
@@ -44,16 +44,16 @@ test('increments are chained by fences and hold what changed besides the status'
   write(store, [{ kind: 'remove', table: 'task', id: 'a' }]);
   change(store, 'b', { NodeID: 'node2' as NodeId });
   await settle();
-  expect(agent.heard[0]).toMatchObject({ assignments: { appliesTo: { index: before - 1 } } });
+  expect(agent.received[0]).toMatchObject({ assignments: { appliesTo: { index: before - 1 } } });
   expect(agent.take()).toEqual(['incremental -a -b']);
 });
 
-test('a change that can not be dispatched keeps no other from its node', async () => {
+test('dispatches the other changes of a commit when one of them fails', async () => {
   const { store, join, dispatcher, log } = setUp(onNode1);
   const agent = await join();
-  const { manager, agent: end } = memoryPair();
+  const { manager, agent: agentSide } = memoryPair();
   dispatcher.accept(manager);
-  new FakeAgent(end).open('node2');
+  new FakeAgent(agentSide).open('node2');
   await settle();
   Object.assign(manager, {
     send: () => {
@@ -64,10 +64,10 @@ test('a change that can not be dispatched keeps no other from its node', async (
   write(store, [{ kind: 'remove', table: 'node', id: 'node2' }, put('task', { ...task, DesiredState: 'shutdown' })]);
   await settle();
   expect(agent.take()).toEqual(['incremental a=shutdown']);
-  expect(log.events).toContain('error commit not dispatched');
+  expect(log.events).toContain('error failed to dispatch commit');
 });
 
-test('a template travels once, again when its row changes, and is withdrawn with its last task', async () => {
+test('sends a template once, resends it when it changes, and removes it with its last task', async () => {
   const { store, join } = setUp({ ...onNode1, tasks: [{ id: 'a', node: 'node1', state: 'running' }] });
   const agent = await join();
   const service = store.get('service', 'service1') as Service;
@@ -87,15 +87,15 @@ test('a template travels once, again when its row changes, and is withdrawn with
   expect(agent.take()).toEqual(['incremental -a -service1.3']);
 });
 
-test('an agent that lost its place gets all anew', async () => {
+test('sends complete assignments when an agent requests a full sync', async () => {
   const { join } = setUp(onNode1);
   const agent = await join();
-  agent.send({ kind: 'needComplete', sessionId: agent.joined, request: 1 });
+  agent.send({ kind: 'needComplete', sessionId: agent.joinedSessionId, request: 1 });
   await settle();
   expect(agent.take()).toEqual(['complete a=running b=running +service1(one)']);
 });
 
-test('many changes at once go in several increments, all of which an agent obeys', async () => {
+test('splits a large change into several chained incremental updates', async () => {
   const { store, join } = setUp();
   const agent = await join();
   const tasks = Array.from({ length: 2_500 }, (_, at) =>
@@ -106,24 +106,24 @@ test('many changes at once go in several increments, all of which an agent obeys
     tasks.map((task) => put('task', task)),
   );
   await settle();
-  const sizes = agent.heard.map((one) => (one.kind === 'assignments' ? one.assignments.tasks.length : 0));
+  const sizes = agent.received.map((one) => (one.kind === 'assignments' ? one.assignments.tasks.length : 0));
   expect(sizes).toEqual([500, 500, 500, 500, 500]);
-  const fences = agent.heard.map((one) => (one.kind === 'assignments' ? one.assignments.fence.index : 0));
+  const fences = agent.received.map((one) => (one.kind === 'assignments' ? one.assignments.fence.index : 0));
   expect(fences).toEqual([...Array(4).fill(store.index - 2), store.index]);
-  const bases = agent.heard.map((one) => (one.kind === 'assignments' ? one.assignments.appliesTo?.index : 0));
+  const bases = agent.received.map((one) => (one.kind === 'assignments' ? one.assignments.appliesTo?.index : 0));
   expect(bases).toEqual(Array(5).fill(store.index - 2));
 });
 
-test('a complete set that no message can hold goes in parts, between which others are heard; changes follow it', async () => {
+test('sends a large complete set in chunks, acknowledges heartbeats in between, and sends later changes afterward', async () => {
   const services = Array.from({ length: 300 }, (_, at) => ({
     id: `service${at + 1}`,
     name: `s${at + 1}`,
     spec: { TaskTemplate: { ContainerSpec: { Image: 'one', Env: [`LARGE=${'x'.repeat(60_000)}`] } } },
   }));
   const { store, connect } = setUp({ nodes: 1, services });
-  const place = { node: 'node1', state: 'running' } as const;
+  const placement = { node: 'node1', state: 'running' } as const;
   const tasks = Array.from({ length: 20_000 }, (_, at) =>
-    taskObject(store, { ...place, service: `service${(at % 300) + 1}` }, at + 1),
+    taskObject(store, { ...placement, service: `service${(at % 300) + 1}` }, at + 1),
   );
   write(
     store,
@@ -136,45 +136,45 @@ test('a complete set that no message can hold goes in parts, between which other
   agent.send({ kind: 'heartbeat', sessionId: agent.sessionId });
   change(store, 'task7', { DesiredState: 'shutdown' });
   await settle(150);
-  const kinds = agent.heard.map(({ kind }) => kind);
+  const kinds = agent.received.map(({ kind }) => kind);
   expect(kinds.indexOf('heartbeatAck')).toBeLessThan(kinds.length / 2);
-  const heard = agent.heard.flatMap((one) => (one.kind === 'assignments' ? [one.assignments] : []));
-  const parts = heard.filter(({ kind }) => kind === 'complete');
-  expect(parts.map(({ part }) => part?.number)).toEqual(parts.map((_, at) => at + 1));
-  expect(parts.map(({ part }) => part?.isLast)).toEqual(parts.map((_, at) => at === parts.length - 1));
+  const assignments = agent.received.flatMap((one) => (one.kind === 'assignments' ? [one.assignments] : []));
+  const parts = assignments.filter(({ kind }) => kind === 'complete');
+  expect(parts.map(({ chunk }) => chunk?.number)).toEqual(parts.map((_, at) => at + 1));
+  expect(parts.map(({ chunk }) => chunk?.isLast)).toEqual(parts.map((_, at) => at === parts.length - 1));
   expect(parts.every(({ fence }) => fence.index === before)).toBe(true);
   expect(new Set(parts.flatMap((part) => part.tasks.map(({ ID }) => ID))).size).toBe(20_000);
   expect(parts.flatMap((part) => part.templates)).toHaveLength(300);
-  expect(heard.slice(parts.length)).toMatchObject([
+  expect(assignments.slice(parts.length)).toMatchObject([
     { kind: 'incremental', appliesTo: { index: before }, tasks: [{ ID: 'task7', DesiredState: 'shutdown' }] },
   ]);
 });
 
-test('one template that no message can hold ends the session with the reason', async () => {
+test('closes the session with the reason when a template exceeds the message limit', async () => {
   const spec = { TaskTemplate: { ContainerSpec: { Image: 'one', Env: ['x'.repeat(9_000_000)] } } };
   const { connect, log } = setUp({ nodes: 1, service: { spec }, tasks: [{ node: 'node1', state: 'running' }] });
   const agent = connect();
   agent.open();
   await settle();
-  expect(agent.take().at(-1)).toMatch(/^ended the assignments of this node can't be sent: .* split it/);
-  expect(log.events).toContain('error assignments not sent');
+  expect(agent.take().at(-1)).toMatch(/^ended failed to send assignments to this node: .* split it/);
+  expect(log.events).toContain('error failed to send assignments');
 });
 
-test('what an agent acknowledges is recorded', async () => {
+test('records the fence that an agent acknowledges', async () => {
   const { dispatcher, join } = setUp();
   const agent = await join();
   const fence = { epoch: 1, term: 7, index: 3 };
-  agent.send({ kind: 'applied', sessionId: agent.joined, fence });
+  agent.send({ kind: 'applied', sessionId: agent.joinedSessionId, fence });
   await settle();
   expect(dispatcher.applied('node1' as NodeId)).toEqual(fence);
 });
 
-test('a node is reached where it says, or else where its connection comes from', async () => {
+test("uses a node's advertised address, or else the source address of its connection", async () => {
   const { store, connect } = setUp();
-  const seen = connect({ address: '192.0.2.7' });
-  seen.open('node1');
-  const told = connect({ address: '192.0.2.8' });
-  told.send({
+  const implicit = connect({ address: '192.0.2.7' });
+  implicit.open('node1');
+  const explicit = connect({ address: '192.0.2.8' });
+  explicit.send({
     kind: 'openSession',
     version: 1,
     nodeId: 'node2' as NodeId,
@@ -186,34 +186,34 @@ test('a node is reached where it says, or else where its connection comes from',
   expect(['node1', 'node2'].map((id) => node(store, id).Status.Addr)).toEqual(['192.0.2.7', '192.0.2.9']);
 });
 
-test('the newest session of a node wins', async () => {
+test('replaces an older session of the same node', async () => {
   const { store, join, dispatcher } = setUp();
   const older = await join();
   const newer = await join();
   expect(older.take()).toEqual(['ended a newer session of this node was opened']);
   expect(older.closed).toBeDefined();
-  expect(node(store).Internal.SessionID).toBe(newer.joined);
+  expect(node(store).Internal.SessionID).toBe(newer.joinedSessionId);
   expect(dispatcher.sessionCount).toBe(1);
 });
 
-test('who is not part of the swarm, shows another certificate, or speaks out of turn is turned away', async () => {
+test('rejects unknown nodes, mismatched certificates and invalid session IDs', async () => {
   const { connect, join } = setUp();
-  const stranger = connect();
-  stranger.open('node99');
+  const unknownNode = connect();
+  unknownNode.open('node99');
   const impostor = connect({ nodeId: 'node2' as NodeId });
   impostor.open('node1');
-  const rude = connect();
-  rude.send({ kind: 'heartbeat', sessionId: 'none' });
-  const confused = await join('node2');
-  confused.send({ kind: 'heartbeat', sessionId: 'none' });
+  const withoutSession = connect();
+  withoutSession.send({ kind: 'heartbeat', sessionId: 'none' });
+  const wrongSession = await join('node2');
+  wrongSession.send({ kind: 'heartbeat', sessionId: 'none' });
   await settle();
-  expect(stranger.take()).toEqual(['ended removed']);
-  expect(impostor.take()).toEqual(['ended the certificate of this connection is of node node2, not of node1']);
-  expect(rude.take()).toEqual(['ended session invalid']);
-  expect(confused.take()).toEqual(['ended session invalid']);
+  expect(unknownNode.take()).toEqual(['ended removed']);
+  expect(impostor.take()).toEqual(['ended the certificate of this connection belongs to node node2, not to node1']);
+  expect(withoutSession.take()).toEqual(['ended session invalid']);
+  expect(wrongSession.take()).toEqual(['ended session invalid']);
 });
 
-test('a connection that opens no session is closed', async () => {
+test('closes a connection that does not open a session', async () => {
   const { connect, clock } = setUp();
   const silent = connect();
   clock.advance(10_000);
@@ -221,12 +221,12 @@ test('a connection that opens no session is closed', async () => {
   expect(silent.closed).toBe('no session was opened within 10000 ms');
 });
 
-test('heartbeats keep a node up; three periods without word make it down, and a new session up again', async () => {
+test('marks a node down after three missed heartbeat periods, and ready on a new session', async () => {
   const { store, clock, join } = setUp();
   const agent = await join();
   for (let beat = 0; beat < 4; beat++) {
     clock.advance(2_900);
-    agent.send({ kind: 'heartbeat', sessionId: agent.joined });
+    agent.send({ kind: 'heartbeat', sessionId: agent.joinedSessionId });
     await settle();
   }
   expect(agent.take()).toEqual(Array(4).fill('heartbeatAck'));
@@ -243,7 +243,7 @@ test('heartbeats keep a node up; three periods without word make it down, and a 
   expect(node(store).Status.State).toBe('ready');
 });
 
-test('under a new leader nodes are unknown, and have time to find it; one that is down stays so', async () => {
+test('gives nodes a grace period as unknown under a new leader and leaves down nodes unchanged', async () => {
   const nodes = [{}, { state: 'down' }, { state: 'unknown' }, { state: 'disconnected' }] as const;
   const { store, clock, join } = setUp({ nodes });
   const { Revision } = node(store, 'node2').Internal;
@@ -264,7 +264,7 @@ test('under a new leader nodes are unknown, and have time to find it; one that i
   expect(node(store, 'node2').Internal.Revision).toBe(Revision);
 });
 
-test('who was heard of under a new leader is missed after three periods, whoever is still waited for', async () => {
+test('applies the normal heartbeat timeout to a node that reconnected to a new leader', async () => {
   const { store, clock, join } = setUp({ nodes: 2 });
   await join('node1');
   clock.advance(3_000);
@@ -276,7 +276,7 @@ test('who was heard of under a new leader is missed after three periods, whoever
   expect(node(store, 'node1').Internal.DownSince).toBeUndefined();
 });
 
-test('a shorter period counts for a node once it was told of it', async () => {
+test('applies a shorter heartbeat period only after the agent has received it', async () => {
   const { store, clock, join } = setUp();
   const cluster = store.cluster() ?? expect.unreachable('no cluster');
   const setPeriod = (seconds: number) => {
@@ -292,97 +292,109 @@ test('a shorter period counts for a node once it was told of it', async () => {
     await settle();
     return node(store, 'node1').Status.State;
   };
-  const beat = { kind: 'heartbeat', sessionId: agent.joined } as const;
+  const beat = { kind: 'heartbeat', sessionId: agent.joinedSessionId } as const;
   await stateAfter(beat, 50_000);
   setPeriod(1);
   expect(await stateAfter({ ...beat, kind: 'statuses', batch: 1, statuses: [] }, 19_000)).toBe('ready');
 });
 
-test('agents are told the period of the spec, or a little less, so that they do not beat together', async () => {
+test('sends agents the configured heartbeat period with up to 10% jitter', async () => {
   const { store, join } = setUp();
   const cluster = store.cluster();
   const agent = await join();
-  const told = async (HeartbeatPeriod: number) => {
+  const announcedPeriod = async (HeartbeatPeriod: number) => {
     if (cluster === undefined) throw new Error('no cluster');
     const object = { ...cluster, Spec: { ...cluster.Spec, Dispatcher: { HeartbeatPeriod } } };
     write(store, [{ kind: 'put', table: 'cluster', object }]);
-    agent.send({ kind: 'heartbeat', sessionId: agent.joined });
+    agent.send({ kind: 'heartbeat', sessionId: agent.joinedSessionId });
     await settle();
-    const answer = agent.heard.splice(0).at(-1);
-    return answer?.kind === 'heartbeatAck' ? answer.heartbeatPeriodMs : undefined;
+    const ack = agent.received.splice(0).at(-1);
+    return ack?.kind === 'heartbeatAck' ? ack.heartbeatPeriodMs : undefined;
   };
   for (let beat = 0; beat < 10; beat++) {
     for (const [period, low, high] of [
       [0, 900, 1_000],
       [20_000_000_000, 18_000, 20_000],
     ] as const) {
-      const answer = await told(period);
-      expect(answer).toBeGreaterThanOrEqual(low);
-      expect(answer).toBeLessThanOrEqual(high);
+      const ack = await announcedPeriod(period);
+      expect(ack).toBeGreaterThanOrEqual(low);
+      expect(ack).toBeLessThanOrEqual(high);
     }
   }
 });
 
-test('a node that opens sessions all the time is slowed down', async () => {
+test('rate-limits a node that opens sessions repeatedly', async () => {
   const { clock, join, connect } = setUp();
   for (let opened = 0; opened < 3; opened++) await join();
-  const tooOften = async () => {
+  const tryOpen = async () => {
     const agent = connect();
     agent.open();
     await settle();
     return agent.take()[0];
   };
-  expect(await tooOften()).toMatch(/^ended node node1 exceeded rate limit .* copy of its state directory/);
+  expect(await tryOpen()).toMatch(/^ended node node1 exceeded rate limit .* copy of its state directory/);
   await join('node2');
   clock.advance(8_000);
-  expect(await tooOften()).toMatch(/^ended node node1 exceeded rate limit .* copy of its state directory/);
+  expect(await tryOpen()).toMatch(/^ended node node1 exceeded rate limit .* copy of its state directory/);
   clock.advance(1);
-  expect(await tooOften()).toBe('session');
+  expect(await tryOpen()).toBe('session');
 });
 
-test('a node is written only when something about it changed', async () => {
+test('writes a node only when it has changed', async () => {
   const { store, join } = setUp();
   const agent = await join();
   const { Revision } = node(store).Internal;
-  agent.send({ kind: 'description', sessionId: agent.joined, description: { ...description } });
-  agent.send({ kind: 'heartbeat', sessionId: agent.joined });
+  agent.send({ kind: 'description', sessionId: agent.joinedSessionId, description: { ...description } });
+  agent.send({ kind: 'heartbeat', sessionId: agent.joinedSessionId });
   await settle();
   expect(node(store).Internal.Revision).toBe(Revision);
-  agent.send({ kind: 'description', sessionId: agent.joined, description: { ...description, Hostname: 'beta' } });
+  agent.send({
+    kind: 'description',
+    sessionId: agent.joinedSessionId,
+    description: { ...description, Hostname: 'beta' },
+  });
   await settle();
   expect(node(store).Description?.Hostname).toBe('beta');
 });
 
-test('a node that can not be written is tried again', async () => {
+test('retries a failed node write', async () => {
   const { store, clock, connect, proposer, log } = setUp({ nodes: [{ state: 'down' }] });
-  proposer.mood = 'refused';
+  proposer.mode = 'rejected';
   connect().open();
   await settle();
-  expect(log.events).toContain('warn node not written');
-  proposer.mood = 'good';
+  expect(log.events).toContain('warn failed to write node status');
+  proposer.mode = 'normal';
   clock.advance(1_000);
   await settle();
   expect(node(store).Status.State).toBe('ready');
 });
 
-test('news of a node that no entry can hold is dropped, and the next is written', async () => {
+test('drops a node update that is too large for an entry and writes the next one', async () => {
   const { store, clock, join, proposer, log } = setUp();
   const agent = await join();
   const submit = proposer.submit.bind(proposer);
   proposer.submit = () => Promise.reject(storeError('transaction-too-large', { size: '2 MB', limit: '1 MB' }));
-  agent.send({ kind: 'description', sessionId: agent.joined, description: { ...description, Hostname: 'huge' } });
+  agent.send({
+    kind: 'description',
+    sessionId: agent.joinedSessionId,
+    description: { ...description, Hostname: 'huge' },
+  });
   await settle();
-  expect(log.events).toContain('error news of a node dropped');
+  expect(log.events).toContain('error dropped a node update that cannot be committed');
   proposer.submit = submit;
   clock.advance(1_000);
   await settle();
   expect(node(store).Description?.Hostname).toBe('alpha');
-  agent.send({ kind: 'description', sessionId: agent.joined, description: { ...description, Hostname: 'beta' } });
+  agent.send({
+    kind: 'description',
+    sessionId: agent.joinedSessionId,
+    description: { ...description, Hostname: 'beta' },
+  });
   await settle();
   expect(node(store).Description?.Hostname).toBe('beta');
 });
 
-test('a removed node is told to forget the swarm', async () => {
+test('ends the session of a removed node with the reason removed', async () => {
   const { store, join, dispatcher } = setUp();
   const agent = await join();
   write(store, [{ kind: 'remove', table: 'node', id: 'node1' }]);
@@ -391,7 +403,7 @@ test('a removed node is told to forget the swarm', async () => {
   expect(dispatcher.sessionCount).toBe(0);
 });
 
-test('a dispatcher that stops ends its sessions and takes no more', async () => {
+test('closes all sessions and rejects new ones after stop', async () => {
   const { dispatcher, join, connect, store } = setUp();
   const agent = await join();
   dispatcher.stop('this manager is stopping');
@@ -403,7 +415,7 @@ test('a dispatcher that stops ends its sessions and takes no more', async () => 
   expect(node(store).Status.State).toBe('ready');
 });
 
-test('a leader that goes in good order leaves word that its nodes look for another', async () => {
+test('marks its nodes as disconnected on a graceful shutdown', async () => {
   const { dispatcher, join, store } = setUp();
   const agent = await join();
   await dispatcher.disconnect('this manager is stopping');
@@ -413,7 +425,7 @@ test('a leader that goes in good order leaves word that its nodes look for anoth
   expect(node(store, 'node2').Status.State).toBe('unknown');
 });
 
-test('a node that joins and never speaks goes down', async () => {
+test('marks a node down if it joins but never opens a session', async () => {
   const { store, clock } = setUp({});
   write(store, [put('node', nodeObject({ state: 'unknown' }))]);
   clock.advance(15_000);
@@ -421,16 +433,18 @@ test('a node that joins and never speaks goes down', async () => {
   expect(node(store).Status.State).toBe('down');
 });
 
-test('a message at which the dispatcher fails ends its own connection alone, and the log says why', async () => {
+test('closes only the connection whose message caused an error, and logs the error', async () => {
   const { connect, join, store, log } = setUp();
   const agent = await join('node2');
   store.cluster = () => {
     throw new Error('broken');
   };
   const other = connect();
-  other.send({ kind: 'askTrust', version: 1 });
+  other.send({ kind: 'trustRequest', version: 1 });
   await settle();
-  expect(other.closed).toBe('the manager failed at a message of kind askTrust: its log says why');
+  expect(other.closed).toBe(
+    "the manager failed to handle a message of kind trustRequest; see the manager's log for details",
+  );
   expect(agent.closed).toBeUndefined();
-  expect(log.facts.at(-1)).toMatchObject({ kind: 'askTrust', error: 'broken' });
+  expect(log.fields.at(-1)).toMatchObject({ kind: 'trustRequest', error: 'broken' });
 });

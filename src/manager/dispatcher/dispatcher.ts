@@ -3,7 +3,7 @@ import type { NodeId, TaskId } from '../../model/index.ts';
 import type { Fence, LogOptions, LogRecord, ManagerConnection } from '../../rpc/index.ts';
 import type { Changed, Commit } from '../../store/index.ts';
 import { AssignmentPublisher } from './assignments/publisher.ts';
-import { Withdrawals } from './endpoints/drainer.ts';
+import { EndpointDrainer } from './endpoints/drainer.ts';
 import { LivenessTracker } from './liveness/tracker.ts';
 import { taskLogs } from './logs/task-logs.ts';
 import type { DispatcherOptions, Peer } from './options.ts';
@@ -11,7 +11,7 @@ import { ConnectionAcceptor } from './sessions/acceptor.ts';
 import { ClusterInfoPublisher } from './sessions/cluster-info.ts';
 import { SessionManager } from './sessions/session-manager.ts';
 import { SessionTable } from './sessions/session-table.ts';
-import { StatusIntake } from './sessions/status-updates.ts';
+import { StatusUpdater } from './sessions/status-updates.ts';
 
 /** The manager's side of agent sessions. It starts and stops its components together and passes store changes to them. */
 export class Dispatcher {
@@ -22,9 +22,9 @@ export class Dispatcher {
   readonly #liveness: LivenessTracker;
   readonly #assignments: AssignmentPublisher;
   readonly #clusterInfo: ClusterInfoPublisher;
-  readonly #statuses: StatusIntake;
+  readonly #statuses: StatusUpdater;
   /** Removes the endpoints of stopping tasks from the load balancers. */
-  readonly withdrawals: Withdrawals;
+  readonly drainer: EndpointDrainer;
   #isRunning = false;
 
   constructor(options: DispatcherOptions) {
@@ -39,18 +39,18 @@ export class Dispatcher {
       onFailed: (session, reason) => this.#sessionManager.close(session, reason),
     });
     this.#clusterInfo = new ClusterInfoPublisher(shared);
-    this.#statuses = new StatusIntake(options);
-    this.withdrawals = new Withdrawals({
+    this.#statuses = new StatusUpdater(options);
+    this.drainer = new EndpointDrainer({
       ...options,
-      followers: (network) => this.#assignments.subscribers(network),
-      tell: (nodeId, tasks) => this.#sessions.get(nodeId)?.send({ kind: 'withdrawn', tasks }),
+      subscribers: (network) => this.#assignments.subscribers(network),
+      notifyDrained: (nodeId, tasks) => this.#sessions.get(nodeId)?.send({ kind: 'drained', tasks }),
     });
     this.#sessionManager = new SessionManager({
       ...shared,
       liveness: this.#liveness,
       assignments: this.#assignments,
       clusterInfo: this.#clusterInfo,
-      drainer: this.withdrawals,
+      drainer: this.drainer,
       statuses: this.#statuses,
     });
     this.#acceptor = new ConnectionAcceptor({
@@ -65,7 +65,7 @@ export class Dispatcher {
     this.#isRunning = true;
     this.#clusterInfo.reset();
     this.#assignments.start();
-    this.withdrawals.start((nodeId) => this.#sessions.has(nodeId));
+    this.drainer.start((nodeId) => this.#sessions.has(nodeId));
     this.#statuses.start();
     this.#liveness.start();
   }
@@ -76,7 +76,7 @@ export class Dispatcher {
     this.#sessionManager.closeAll(reason);
     this.#acceptor.resetAllRateLimits();
     this.#assignments.stop();
-    this.withdrawals.clear();
+    this.drainer.clear();
     this.#liveness.stop();
     this.#statuses.stop();
   }
@@ -90,7 +90,7 @@ export class Dispatcher {
   }
 
   /** Resolves when every pending write of a node's status has been attempted once. */
-  nodesWritten(): Promise<void> {
+  flushNodeStatuses(): Promise<void> {
     return this.#liveness.flushed();
   }
 
@@ -100,7 +100,7 @@ export class Dispatcher {
   }
 
   /** Must be called synchronously for every commit. */
-  noteCommit(commit: Commit): void {
+  onCommit(commit: Commit): void {
     if (!this.#isRunning) return;
     for (const changed of commit.changes) {
       try {
@@ -108,19 +108,22 @@ export class Dispatcher {
       } catch (error) {
         // An error that escaped here would be fatal for the state machine, and the remaining changes would not be dispatched.
         const { table, id } = changed;
-        this.#options.log.error({ index: commit.index, table, id, error: messageOf(error) }, 'commit not dispatched');
+        this.#options.log.error(
+          { index: commit.index, table, id, error: messageOf(error) },
+          'failed to dispatch commit',
+        );
       }
     }
     this.#assignments.flushSoon();
-    if (this.#clusterInfo.haveManagersChanged) this.withdrawals.noteManagers();
-    this.withdrawals.noteCommit();
+    if (this.#clusterInfo.haveManagersChanged) this.drainer.onManagersChanged();
+    this.drainer.onCommit();
     this.#clusterInfo.onCommit(commit);
   }
 
   /** Resynchronizes every agent after a snapshot has replaced the contents of the store. */
-  noteRestored(): void {
+  onRestored(): void {
     this.#assignments.start();
-    this.withdrawals.start((nodeId) => this.#sessions.has(nodeId));
+    this.drainer.start((nodeId) => this.#sessions.has(nodeId));
     for (const session of [...this.#sessions.values()]) {
       const node = this.#options.view.get('node', session.nodeId);
       if (node === undefined) {
@@ -128,7 +131,7 @@ export class Dispatcher {
         continue;
       }
       this.#sessionManager.onNodeChanged(undefined, node);
-      if (!session.isEnded) this.#sessionManager.sendFullState(session, node);
+      if (!session.isClosed) this.#sessionManager.sendFullState(session, node);
     }
   }
 
@@ -155,12 +158,12 @@ export class Dispatcher {
   #onChange(changed: Changed): void {
     this.#assignments.onChange(changed);
     if (changed.table === 'task') {
-      if (this.#sessions.has(changed.after?.NodeID)) this.withdrawals.noteTask(changed);
+      if (this.#sessions.has(changed.after?.NodeID)) this.drainer.onTaskChanged(changed);
     } else if (changed.table === 'node') {
       const { before, after } = changed;
       if (after !== undefined) this.#sessionManager.onNodeChanged(before, after);
       else if (before !== undefined) this.#onNodeRemoved(before.ID);
-      this.withdrawals.noteNode(before, after);
+      this.drainer.onNodeChanged(before, after);
     }
   }
 

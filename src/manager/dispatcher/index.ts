@@ -1,16 +1,20 @@
 /**
- * The manager's side of agent sessions: who is there, what each should run, what each reports.
- * - Every manager that has contact with a leader holds sessions; the node says which one holds its own, and that one says when it is lost.
- *   Nodes whose manager is gone are the leader's (`UnheldNodes`): they get time to find another one.
- * - The newest session of a node wins. A node without a word for three heartbeat periods is down.
- * - Assignments come complete once, then as increments chained by fences; a status alone sends nothing back.
- * - A task gets its stop signal when all nodes of its networks have taken it out of their balancers, or had some seconds for that.
- * - Reports are acknowledged only when they are committed.
+ * The manager's side of agent sessions. It tracks which nodes are alive, sends them their assignments, and records
+ * their status updates.
+ * - Every manager that is in contact with a leader accepts sessions. The node object records its session owner, and
+ *   that manager reports when the node is lost. The leader tracks nodes whose manager is gone (`unowned-nodes.ts`) and
+ *   gives them time to find another one.
+ * - A node's newest session replaces any older one. A node that is silent for three heartbeat periods is marked down.
+ * - Assignments are sent in full once, and then as incremental updates chained by fences. A status-only change is not
+ *   sent back.
+ * - A task receives its stop signal once all nodes on its networks have removed it from their load balancers, or after
+ *   a timeout of several seconds.
+ * - Status updates are acknowledged only after they are committed.
  */
 
 export { Dispatcher } from './dispatcher.ts';
-export type { AskManager } from './endpoints/drain-round.ts';
-export { factsOfNetwork, toldNetworks } from './endpoints/records.ts';
-export { UnheldNodes } from './liveness/unowned-nodes.ts';
+export type { QueryManager } from './endpoints/drain-round.ts';
+export { recordsForNetwork, subscribedNetworks } from './endpoints/records.ts';
+export { UnownedNodes } from './liveness/unowned-nodes.ts';
 export type { DispatcherOptions, Peer } from './options.ts';
 export { NO_CONTACT } from './sessions/acceptor.ts';

@@ -5,13 +5,13 @@ import type { Fence, RemoteManager } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Admission } from '../membership/index.ts';
 import type { Proposer } from '../proposer.ts';
-import type { AskManager } from './endpoints/drain-round.ts';
+import type { QueryManager } from './endpoints/drain-round.ts';
 
-/** What the connection itself shows of the other side. */
+/** The identity of the remote side, as established by the connection itself. */
 export interface Peer {
-  /** From the agent's certificate; absent inside one process. */
+  /** Taken from the agent's certificate. Absent for in-process connections. */
   readonly nodeId?: NodeId;
-  /** Without port. */
+  /** The remote address, without the port. */
   readonly address?: string;
 }
 
@@ -23,19 +23,22 @@ export interface DispatcherOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly storeNow: () => Instant;
-  /** Time in which this process ran, ms: silence is measured by it. */
-  readonly awakeNow: () => Instant;
-  /** The place in the cluster's history that `view` shows. */
+  /** Returns the process uptime in milliseconds, excluding suspensions. Heartbeat timeouts are measured with it. */
+  readonly uptimeNow: () => Instant;
+  /** Returns the position in the cluster's history that `view` reflects. */
   readonly fence: () => Fence;
-  /** Resolves when `view` shows all that was committed before this call. */
+  /** Resolves when `view` includes everything that was committed before this call. */
   readonly caughtUp: () => Promise<void>;
   readonly nextTurn: NextTurn;
   readonly log: ManagerLog;
-  readonly admission: Pick<Admission, 'trust' | 'join' | 'refusals'>;
-  /** Those that an agent may have its session with; the same list as long as they are the same. */
+  readonly admission: Pick<Admission, 'trust' | 'join' | 'rejections'>;
+  /** Returns the managers that agents may connect to. It returns the same array until the set changes. */
   readonly managers: () => readonly RemoteManager[];
-  /** Asks another manager whether its nodes know of a change; absent where there is no way to others. */
-  readonly askManager?: AskManager;
-  /** Tasks of one message of assignments: `MAX_PART_TASKS` unless a test wants fewer. */
-  readonly partTasks?: number;
+  /**
+   * Queries another manager about whether its nodes have applied a change. Absent if other managers cannot be
+   * contacted.
+   */
+  readonly queryManager?: QueryManager;
+  /** The maximum number of tasks per assignments message. Defaults to `MAX_CHUNK_TASKS`; tests use smaller values. */
+  readonly maxChunkTasks?: number;
 }

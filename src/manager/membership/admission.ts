@@ -1,26 +1,29 @@
 import { type Clock, type Random, RucheError } from '../../base/index.ts';
-import { certify, GuessLimiter, type Rate, RateLimit, roleOfToken, trustedRoots } from '../../ca/index.ts';
+import { certify, JoinLimiter, type Rate, RateLimit, roleOfToken, trustedRoots } from '../../ca/index.ts';
 import {
   type Cluster,
-  levelRefusal,
+  featureLevelError,
   type Node,
   type NodeId,
   type NodeRole,
   newId,
-  peerOf,
+  rateLimitKey,
   rucheVersionOf,
 } from '../../model/index.ts';
 import type { ManagerLog } from '../../replication/index.ts';
-import { type AgentMessage, type ManagerMessage, RefusalLog, type RemoteManager } from '../../rpc/index.ts';
+import { type AgentMessage, type ManagerMessage, RejectionLog, type RemoteManager } from '../../rpc/index.ts';
 import { storeError, type Transaction, type View } from '../../store/index.ts';
 import { managerError } from '../errors.ts';
 import type { Proposer } from '../proposer.ts';
 
-/** Each change of the cluster's settings meanwhile takes one. */
+/** The limit on join attempts. Each concurrent update of the cluster object causes a retry. */
 const MAX_ATTEMPTS = 10;
 
-/** Nodes that one address may make: a whole site may stand behind it, and one machine with a token must not fill the cluster's state. */
-const JOINS: Rate = { burst: 10_000, pauseMs: 1_000 };
+/**
+ * The rate limit on joins per address. The burst is large because a whole site may be behind one NAT address. The limit
+ * keeps a single host with a token from filling the cluster state.
+ */
+const JOIN_RATE: Rate = { burst: 10_000, intervalMs: 1_000 };
 
 export type JoinMessage = Extract<AgentMessage, { kind: 'join' }>;
 
@@ -28,44 +31,49 @@ export interface AdmissionOptions {
   readonly view: View;
   readonly proposer: Pick<Proposer, 'submit'>;
   readonly clock: Clock;
-  /** For certificates. */
+  /** The wall clock, used for certificate validity. */
   readonly wall: Pick<Clock, 'now'>;
   readonly random: Random;
   readonly log: ManagerLog;
-  /** Those that a node may have its session with. */
+  /** Returns the managers with which a node can open a session. */
   readonly managers: () => readonly RemoteManager[];
-  /** Nodes that one address may make, where a test wants fewer. */
+  /** Overrides the rate limit on joins per address, for tests. */
   readonly joins?: Rate;
 }
 
-/** Lets machines join: who knows a token becomes a node in its role and gets a certificate. */
+/** Handles join requests. A host with a valid token becomes a node with the token's role and receives a certificate. */
 export class Admission {
   readonly #options: AdmissionOptions;
-  readonly #guesses = new GuessLimiter();
-  readonly #joins: RateLimit;
-  /** Of machines and nodes that this manager turned away: a flood of them is told of by its number. */
-  readonly refusals: RefusalLog;
+  readonly #tokenFailures = new JoinLimiter();
+  readonly #joinLimit: RateLimit;
+  /** Logs rejected joins and sessions. Repeated rejections are summarized as a count. */
+  readonly rejections: RejectionLog;
 
   constructor(options: AdmissionOptions) {
-    const { clock, log, joins = JOINS } = options;
+    const { clock, log, joins = JOIN_RATE } = options;
     this.#options = options;
-    this.#joins = new RateLimit(joins);
-    this.refusals = new RefusalLog(clock, (event) => log.warn({ ...event }, 'node not let in'));
+    this.#joinLimit = new RateLimit(joins);
+    this.rejections = new RejectionLog(clock, (event) => log.warn({ ...event }, 'node rejected'));
   }
 
-  /** Tells of nobody any more. */
+  /** Stops logging rejections. */
   stop(): void {
-    this.refusals.stop();
+    this.rejections.stop();
   }
 
-  /** What a joiner compares with the fingerprint in its token before it tells the token. */
+  /**
+   * Returns the root certificate. A joining node checks it against the fingerprint in its token before it sends the
+   * token.
+   */
   trust(): ManagerMessage {
     return { kind: 'trust', version: 1, rootCertificate: this.#options.view.cluster()?.Internal.RootCACert ?? '' };
   }
 
   /**
-   * Makes the node, or says why not; `peerAddress` is where the machine asks from, without port. Never rejects. A node whose answer is lost
-   * never comes, and shows as down.
+   * Creates the node, or returns the reason for rejecting it. Never rejects. If the response is lost, the node never
+   * connects and is eventually shown as down.
+   *
+   * @param peerAddress The source address of the request, without a port.
    */
   async join(message: JoinMessage, peerAddress = ''): Promise<ManagerMessage> {
     const { random, log } = this.#options;
@@ -73,49 +81,56 @@ export class Admission {
     try {
       const nodeId = newId(random) as NodeId;
       for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-        const { cluster, role } = this.#check(message.token, peerAddress);
+        const { cluster, role } = this.#checkToken(message.token, peerAddress);
         if (role === 'manager' && message.listenProblem !== undefined)
-          throw managerError('join-manager-deaf', { reason: message.listenProblem });
-        const tooOldOrNew = levelRefusal(cluster.Internal, rucheVersionOf(message.description));
-        if (tooOldOrNew !== undefined) throw tooOldOrNew;
-        if (attempt === 0) this.#count(peerAddress);
+          throw managerError('join-listen-failed', { reason: message.listenProblem });
+        const versionError = featureLevelError(cluster.Internal, rucheVersionOf(message.description));
+        if (versionError !== undefined) throw versionError;
+        if (attempt === 0) this.#checkRateLimit(peerAddress);
         const node = newNode(nodeId, role, { ...message, address: message.address ?? peerAddress });
-        const answer = await this.#admit(cluster, node, message.request);
-        if (answer === undefined) continue;
+        const response = await this.#admit(cluster, node, message.request);
+        if (response === undefined) continue;
         log.info({ nodeId, hostname, address: peerAddress }, 'node joined');
-        return answer;
+        return response;
       }
-      throw storeError('changed-meanwhile', { object: 'the cluster' });
+      throw storeError('concurrent-update', { object: 'the cluster' });
     } catch (error) {
-      const why = error instanceof RucheError ? error : managerError('join-failed');
-      if (why !== error) log.error({ address: peerAddress, error }, 'join failed');
-      this.refusals.note({ address: peerAddress, hostname }, why);
-      return { kind: 'joinRefused', why: why.code === 'join-token-wrong' ? 'token' : 'other', text: why.message };
+      const rejection = error instanceof RucheError ? error : managerError('join-failed');
+      if (rejection !== error) log.error({ address: peerAddress, error }, 'failed to handle join request');
+      this.rejections.record({ address: peerAddress, hostname }, rejection);
+      return {
+        kind: 'joinRejected',
+        reason: rejection.code === 'join-token-invalid' ? 'token' : 'other',
+        text: rejection.message,
+      };
     }
   }
 
-  /** The cluster that the token is of, and what it makes of a machine. */
-  #check(token: string, peerAddress: string): { readonly cluster: Cluster; readonly role: NodeRole } {
+  /** Validates a join token, and returns the cluster and the role that the token grants. */
+  #checkToken(token: string, peerAddress: string): { readonly cluster: Cluster; readonly role: NodeRole } {
     const { view, clock } = this.#options;
-    const waitMs = this.#guesses.waitMs(peerAddress, clock.now());
-    if (waitMs > 0) throw managerError('join-too-often', { seconds: Math.ceil(waitMs / 1000) });
+    const waitMs = this.#tokenFailures.waitMs(peerAddress, clock.now());
+    if (waitMs > 0) throw managerError('join-attempts-too-many', { seconds: Math.ceil(waitMs / 1000) });
     const cluster = view.cluster();
     const role = cluster && roleOfToken(token, cluster);
     if (cluster !== undefined && role !== undefined) return { cluster, role };
-    this.#guesses.noteFailure(peerAddress, clock.now());
-    throw managerError('join-token-wrong');
+    this.#tokenFailures.recordFailure(peerAddress, clock.now());
+    throw managerError('join-token-invalid');
   }
 
-  #count(peerAddress: string): void {
-    const waitMs = this.#joins.take(peerOf(peerAddress), this.#options.clock.now());
+  #checkRateLimit(peerAddress: string): void {
+    const waitMs = this.#joinLimit.take(rateLimitKey(peerAddress), this.#options.clock.now());
     if (waitMs > 0) throw managerError('joins-too-many', { seconds: Math.ceil(waitMs / 1000) });
   }
 
-  /** Nothing when the cluster is not what the token was compared with any more: it may have other tokens by now. */
-  async #admit(cluster: Cluster, unlisted: Node, request: string): Promise<ManagerMessage | undefined> {
+  /**
+   * Issues the certificate and stores the node. Returns `undefined` if the cluster object changed after the token was
+   * checked, because the tokens may have been rotated.
+   */
+  async #admit(cluster: Cluster, uncertified: Node, request: string): Promise<ManagerMessage | undefined> {
     const { proposer, wall, managers } = this.#options;
-    const { certificate, node } = await certify({ cluster, node: unlisted, request, now: wall.now() });
-    const { applied } = await proposer.submit(birthOf(node, cluster), 'request');
+    const { certificate, node } = await certify({ cluster, node: uncertified, request, now: wall.now() });
+    const { applied } = await proposer.submit(createNodeTransaction(node, cluster), 'request');
     if (!applied) return undefined;
     const { ID: nodeId, Status } = node;
     const address = Status.Addr ?? '';
@@ -128,7 +143,7 @@ export class Admission {
 function newNode(nodeId: NodeId, role: NodeRole, { availability, description, address = '' }: JoinMessage): Node {
   return {
     ID: nodeId,
-    // Stamped by the store as it applies.
+    // The store sets these fields when it applies the write.
     Version: { Index: 0 },
     CreatedAt: '',
     UpdatedAt: '',
@@ -139,7 +154,7 @@ function newNode(nodeId: NodeId, role: NodeRole, { availability, description, ad
   };
 }
 
-function birthOf(node: Node, { ID: id, Internal: { Revision: revision } }: Cluster): Transaction {
+function createNodeTransaction(node: Node, { ID: id, Internal: { Revision: revision } }: Cluster): Transaction {
   return {
     preconditions: [
       { kind: 'absent', table: 'node', id: node.ID },

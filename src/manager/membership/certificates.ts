@@ -1,5 +1,12 @@
 import { type Clock, messageOf, RucheError } from '../../base/index.ts';
-import { type CertificateFacts, certificateSeen, certify, type Rate, RateLimit, trustedRoots } from '../../ca/index.ts';
+import {
+  type CertificateInfo,
+  certify,
+  type Rate,
+  RateLimit,
+  recordCertificateUse,
+  trustedRoots,
+} from '../../ca/index.ts';
 import type { Cluster, Node, NodeId } from '../../model/index.ts';
 import type { ManagerLog } from '../../replication/index.ts';
 import { rpcError } from '../../rpc/index.ts';
@@ -7,85 +14,110 @@ import { storeError, type Transaction, type View } from '../../store/index.ts';
 import { managerError } from '../errors.ts';
 import type { Proposer } from '../proposer.ts';
 
-/** The node changes with every heartbeat that changes its state: so often it is read again. */
+/**
+ * The limit on write attempts. A heartbeat that changes the node's state also updates the node object, which causes a
+ * retry.
+ */
 const MAX_ATTEMPTS = 10;
 
-/** Certificates that one node gets: each is a write of the cluster. Its role may change some times in a row, and its root. */
-const RENEWALS: Rate = { burst: 20, pauseMs: 60_000 };
+/**
+ * The rate limit on renewals per node, because each one is a Raft write. The burst allows for several role changes or
+ * CA rotations in a row.
+ */
+const RENEWAL_RATE: Rate = { burst: 20, intervalMs: 60_000 };
 
-export interface CertificatesOptions {
+export interface CertificateIssuerOptions {
   readonly view: View;
   readonly proposer: Pick<Proposer, 'submit'>;
   readonly clock: Clock;
-  /** For certificates. */
+  /** The wall clock, used for certificate validity. */
   readonly wall: Pick<Clock, 'now'>;
   readonly log: ManagerLog;
-  /** Resolves when `view` shows all that the cluster knew at the call. */
+  /** Resolves once `view` reflects everything that was committed before the call. */
   readonly caughtUp: () => Promise<void>;
 }
 
 export interface NewCertificate {
-  /** With its intermediates, PEM. */
+  /** The certificate and its intermediates, in PEM format. */
   readonly certificate: string;
   readonly rootCertificates: readonly string[];
 }
 
-/** The certificates of nodes that there are. Any manager signs; all know from the log which are good. */
-export class Certificates {
-  readonly #options: CertificatesOptions;
-  readonly #renewals = new RateLimit(RENEWALS);
+/**
+ * Renews the certificates of existing nodes. Any manager can sign, and the store records which certificates are valid.
+ */
+export class CertificateIssuer {
+  readonly #options: CertificateIssuerOptions;
+  readonly #renewals = new RateLimit(RENEWAL_RATE);
 
-  constructor(options: CertificatesOptions) {
+  constructor(options: CertificateIssuerOptions) {
     this.#options = options;
   }
 
   /**
-   * A new certificate for a node, in the role that it has now. The one that it asks with, `shown`, is good until the new one is seen. Rejects
-   * with `renewals-too-many` when it has had many lately, with `peer-removed` where there is no such node, with `certificate-refused` where
-   * `shown` is good no more, and with what the log refuses.
+   * Issues a new certificate for the node's current role. `peerCertificate`, which authenticated the request, stays
+   * valid until the node first presents the new one.
+   *
+   * @throws `renewals-too-many` if the node is rate-limited, `peer-removed` if the node does not exist,
+   *   `certificate-refused` if `peerCertificate` has been replaced, or the error of a failed Raft write.
    */
-  async renew(nodeId: NodeId, request: string, shown: CertificateFacts): Promise<NewCertificate> {
+  async renew(nodeId: NodeId, request: string, peerCertificate: CertificateInfo): Promise<NewCertificate> {
     const { clock, wall, log, caughtUp } = this.#options;
     const waitMs = this.#renewals.take(nodeId, clock.now());
     if (waitMs > 0) throw managerError('renewals-too-many', { nodeId, seconds: Math.ceil(waitMs / 1000) });
-    // This manager may be behind, and the node, or its certificate, news to it.
-    if (this.#find(nodeId, shown) instanceof RucheError) await caughtUp();
+    // This manager may be lagging and not know the node or its certificate yet.
+    if (this.#find(nodeId, peerCertificate) instanceof RucheError) await caughtUp();
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-      const found = this.#find(nodeId, shown);
+      const found = this.#find(nodeId, peerCertificate);
       if (found instanceof RucheError) throw found;
       const { cluster, before } = found;
-      const { certificate, node } = await certify({ cluster, node: before, request, shown, now: wall.now() });
+      const { certificate, node } = await certify({
+        cluster,
+        node: before,
+        request,
+        presented: peerCertificate,
+        now: wall.now(),
+      });
       if (!(await this.#write(before, node))) continue;
       log.info({ nodeId, role: node.Internal.Role }, 'certificate renewed');
       return { certificate, rootCertificates: trustedRoots(cluster) };
     }
-    throw storeError('changed-meanwhile', { object: `node ${nodeId}` });
+    throw storeError('concurrent-update', { object: `node ${nodeId}` });
   }
 
-  /** A node has shown this certificate: those before it are good no more. What can't be written now is when it comes again. */
-  noteSeen(shown: CertificateFacts): void {
+  /**
+   * Records that a node presented this certificate, which revokes its older ones. A failed write is retried the next
+   * time the node presents it.
+   */
+  recordSeen(peerCertificate: CertificateInfo): void {
     const { view, log } = this.#options;
-    const node = view.get('node', shown.nodeId);
-    if (node === undefined || isReplaced(node, shown)) return;
-    const next = certificateSeen(node, shown);
+    const node = view.get('node', peerCertificate.nodeId);
+    if (node === undefined || isReplaced(node, peerCertificate)) return;
+    const next = recordCertificateUse(node, peerCertificate);
     if (next === node) return;
     this.#write(node, next).catch((error: unknown) =>
-      log.info({ nodeId: node.ID, error: messageOf(error) }, 'older certificates stay good'),
+      log.info({ nodeId: node.ID, error: messageOf(error) }, "failed to revoke the node's older certificates"),
     );
   }
 
-  /** The node that asks; or why it gets no certificate. */
-  #find(nodeId: NodeId, shown: CertificateFacts): { readonly cluster: Cluster; readonly before: Node } | RucheError {
+  /** Returns the requesting node and its cluster, or the error that denies the renewal. */
+  #find(
+    nodeId: NodeId,
+    peerCertificate: CertificateInfo,
+  ): { readonly cluster: Cluster; readonly before: Node } | RucheError {
     const { view } = this.#options;
     const [cluster, before] = [view.cluster(), view.get('node', nodeId)];
     if (cluster === undefined || before === undefined) return rpcError('peer-removed', { nodeId });
-    // While there is no leader managers are let in by the root: what was replaced must not lead to a new one.
-    return isReplaced(before, shown)
-      ? rpcError('certificate-refused', { problem: `the node has another one than ${shown.fingerprint}` })
+    // Without a leader, managers are authenticated by the root CA alone, so a replaced certificate can get this far. It
+    // must not be renewed.
+    return isReplaced(before, peerCertificate)
+      ? rpcError('certificate-rejected', {
+          problem: `the node's certificate ${peerCertificate.fingerprint} has been replaced`,
+        })
       : { cluster, before };
   }
 
-  /** False when the node was written meanwhile. */
+  /** Returns false if the node was modified concurrently. */
   async #write(before: Node, after: Node): Promise<boolean> {
     const { ID: id, Internal } = before;
     const transaction: Transaction = {
@@ -96,8 +128,14 @@ export class Certificates {
   }
 }
 
-/** One that is newer than all that are listed is none of them: the state may be from before it was issued. */
-function isReplaced({ Internal: { Certificates = [] } }: Node, { fingerprint, validFrom }: CertificateFacts): boolean {
-  const isListed = Certificates.some(({ Fingerprint }) => Fingerprint === fingerprint);
-  return !isListed && Certificates.some(({ ValidFrom }) => ValidFrom >= validFrom);
+/**
+ * Whether a certificate has been superseded. An unlisted certificate that is newer than all listed ones has not been,
+ * because the state may predate it.
+ */
+function isReplaced(
+  { Internal: { Certificates: certificates = [] } }: Node,
+  { fingerprint, validFrom }: CertificateInfo,
+): boolean {
+  const isListed = certificates.some(({ Fingerprint }) => Fingerprint === fingerprint);
+  return !isListed && certificates.some(({ ValidFrom }) => ValidFrom >= validFrom);
 }

@@ -1,7 +1,9 @@
-/** Who becomes a node of the cluster. */
+/**
+ * Cluster membership: joining nodes, renewing their certificates, and keeping the Raft members in line with node roles.
+ */
 
 export { Admission, type AdmissionOptions } from './admission.ts';
-export { Certificates, type NewCertificate } from './certificates.ts';
-export { MemberKeeper } from './member-reconciler.ts';
-export { Members } from './raft-members.ts';
+export { CertificateIssuer, type NewCertificate } from './certificates.ts';
+export { MemberReconciler } from './member-reconciler.ts';
+export { RaftMembers } from './raft-members.ts';
 export { RemoteManagers } from './remote-managers.ts';

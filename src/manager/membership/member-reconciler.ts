@@ -1,20 +1,23 @@
 import { type Cancel, type Clock, type Instant, messageOf, RucheError } from '../../base/index.ts';
-import { concernsMembers, type MemberChange, planMembers } from '../../control/index.ts';
+import { affectsMembership, type MemberChange, planMembers } from '../../control/index.ts';
 import type { Node, NodeId } from '../../model/index.ts';
 import type { ManagerLog, NextTurn } from '../../replication/index.ts';
 import type { Commit, View } from '../../store/index.ts';
 import type { Proposer } from '../proposer.ts';
-import type { Members } from './raft-members.ts';
+import type { RaftMembers } from './raft-members.ts';
 
-/** Between two looks at who can be reached, ms; while a change is to be made, shorter: members catch up in between. */
-const LOOK_MS = 1_000;
-const CHANGING_LOOK_MS = 200;
+/**
+ * The interval between reachability checks, in milliseconds. It is shorter while a membership change is pending,
+ * because the change may be waiting for a member to catch up.
+ */
+const POLL_INTERVAL_MS = 1_000;
+const PENDING_POLL_INTERVAL_MS = 200;
 
-/** Until a leader that could not hand over tries again, ms: nothing is written while it tries. */
-const HAND_OVER_REST_MS = 10_000;
+/** The delay before retrying a failed leadership transfer, in milliseconds. Writes are blocked during each attempt. */
+const TRANSFER_RETRY_MS = 10_000;
 
-export interface MemberKeeperOptions {
-  readonly members: Pick<Members, 'seen' | 'change' | 'handOver'>;
+export interface MemberReconcilerOptions {
+  readonly members: Pick<RaftMembers, 'membership' | 'change' | 'transferLeadership'>;
   readonly view: View;
   readonly proposer: Pick<Proposer, 'submitAll'>;
   readonly clock: Clock;
@@ -23,90 +26,96 @@ export interface MemberKeeperOptions {
 }
 
 /**
- * Brings the members of the log to the roles of the nodes as long as this manager leads, and shows on the nodes who leads and who can be
- * reached. All that it decides on is in the store and the log: a new leader goes on with what it finds.
+ * Runs on the leader and reconciles Raft membership with node roles. It also records the leader and each manager's
+ * reachability on the node objects. All of its input is in the store and the Raft configuration, so a new leader can
+ * continue where the old one stopped.
  */
-export class MemberKeeper {
-  readonly #options: MemberKeeperOptions;
-  /** Nodes that are managers, or should be. */
-  readonly #concerned = new Set<NodeId>();
+export class MemberReconciler {
+  readonly #options: MemberReconcilerOptions;
+  /** The nodes that are managers or are being promoted. */
+  readonly #managerIds = new Set<NodeId>();
   #isRunning = false;
-  #isActing = false;
-  #isMarked = false;
-  #handsOverAt: Instant = 0;
-  #alarm: Cancel = () => undefined;
-  /** Why nothing could be changed last: it is told once. */
-  #reason = '';
+  #isReconciling = false;
+  #isDirty = false;
+  #nextTransferAt: Instant = 0;
+  #cancelTimer: Cancel = () => undefined;
+  /** The reason why the last change failed, kept so that it is logged only once. */
+  #lastFailureReason = '';
 
-  constructor(options: MemberKeeperOptions) {
+  constructor(options: MemberReconcilerOptions) {
     this.#options = options;
   }
 
-  /** A leadership begins. Walks all nodes, once. */
+  /** Starts reconciling when this manager becomes the leader. Scans all nodes once. */
   start(): void {
     this.#isRunning = true;
-    this.#handsOverAt = 0;
-    for (const node of this.#options.view.list('node')) if (concernsMembers(node)) this.#concerned.add(node.ID);
-    this.#look();
+    this.#nextTransferAt = 0;
+    for (const node of this.#options.view.list('node')) if (affectsMembership(node)) this.#managerIds.add(node.ID);
+    this.#scheduleReconcile();
   }
 
   stop(): void {
     this.#isRunning = false;
-    this.#alarm();
-    this.#concerned.clear();
+    this.#cancelTimer();
+    this.#managerIds.clear();
   }
 
-  /** Every commit, in the turn that applied it. */
-  noteCommit({ changes }: Commit): void {
+  /** Must be called synchronously for every commit. */
+  onCommit({ changes }: Commit): void {
     if (!this.#isRunning) return;
     for (const { table, before, after } of changes) {
       if (table !== 'node') continue;
-      const isConcerned = after !== undefined && concernsMembers(after);
-      if (isConcerned) this.#concerned.add(after.ID);
-      else if (before !== undefined && !this.#concerned.delete(before.ID)) continue;
-      this.#look();
+      const isManager = after !== undefined && affectsMembership(after);
+      if (isManager) this.#managerIds.add(after.ID);
+      else if (before !== undefined && !this.#managerIds.delete(before.ID)) continue;
+      this.#scheduleReconcile();
     }
   }
 
-  #look(): void {
-    this.#isMarked = true;
-    if (this.#isActing) return;
-    this.#isActing = true;
-    this.#alarm();
-    // In a later turn: this may be within apply.
-    this.#options.nextTurn().then(() => this.#actWhileMarked());
+  #scheduleReconcile(): void {
+    this.#isDirty = true;
+    if (this.#isReconciling) return;
+    this.#isReconciling = true;
+    this.#cancelTimer();
+    // Yield to the event loop first, because the store may be in the middle of applying an entry.
+    this.#options.nextTurn().then(() => this.#reconcileWhileDirty());
   }
 
-  async #actWhileMarked(): Promise<void> {
+  async #reconcileWhileDirty(): Promise<void> {
     let isChanging = false;
-    while (this.#isMarked && this.#isRunning) {
-      this.#isMarked = false;
-      const [acted] = await Promise.allSettled([this.#act()]);
-      isChanging = acted.status === 'fulfilled' && acted.value;
-      // A bug here must not end each leader in turn.
-      if (acted.status === 'rejected')
-        this.#options.log.error({ error: messageOf(acted.reason) }, 'members of the log not kept');
+    while (this.#isDirty && this.#isRunning) {
+      this.#isDirty = false;
+      const [result] = await Promise.allSettled([this.#reconcile()]);
+      isChanging = result.status === 'fulfilled' && result.value;
+      // Log the error instead of throwing, so that a bug here does not crash each successive leader.
+      if (result.status === 'rejected')
+        this.#options.log.error({ error: messageOf(result.reason) }, 'failed to reconcile Raft membership');
     }
-    this.#isActing = false;
+    this.#isReconciling = false;
     if (!this.#isRunning) return;
-    this.#alarm = this.#options.clock.after(isChanging ? CHANGING_LOOK_MS : LOOK_MS, () => this.#look());
+    this.#cancelTimer = this.#options.clock.after(isChanging ? PENDING_POLL_INTERVAL_MS : POLL_INTERVAL_MS, () =>
+      this.#scheduleReconcile(),
+    );
   }
 
-  /** Whether members are to change. */
-  async #act(): Promise<boolean> {
+  /** Runs one reconcile pass and returns whether membership changes are pending. */
+  async #reconcile(): Promise<boolean> {
     const { members, proposer } = this.#options;
-    const seen = members.seen();
-    const { writes, changes, handsOver } = planMembers(this.#nodes([...seen.voters, ...seen.learners]), seen);
-    // What was not written is decided anew by the next look.
+    const membership = members.membership();
+    const { writes, changes, transferLeadership } = planMembers(
+      this.#nodes([...membership.voters, ...membership.learners]),
+      membership,
+    );
+    // The next pass recomputes any writes that fail.
     if (writes.length > 0) await proposer.submitAll(writes, 'control');
     if (!this.#isRunning) return false;
     for (const change of changes) if (await this.#change(change)) break;
-    if (handsOver) await this.#handOver();
+    if (transferLeadership) await this.#transferLeadership();
     return changes.length > 0;
   }
 
   *#nodes(members: readonly string[]): Generator<Node> {
-    for (const id of new Set([...this.#concerned, ...members])) {
+    for (const id of new Set([...this.#managerIds, ...members])) {
       const node = this.#options.view.get('node', id);
       if (node !== undefined) yield node;
     }
@@ -115,27 +124,31 @@ export class MemberKeeper {
   async #change(change: MemberChange): Promise<boolean> {
     const { members, log } = this.#options;
     const isDone = await this.#attempt(() => members.change(change));
-    if (isDone) log.info({ ...change }, 'members of the log change');
+    if (isDone) log.info({ ...change }, 'changing Raft membership');
     return isDone;
   }
 
-  async #handOver(): Promise<void> {
+  async #transferLeadership(): Promise<void> {
     const { clock, members, log } = this.#options;
-    if (clock.now() < this.#handsOverAt) return;
-    this.#handsOverAt = clock.now() + HAND_OVER_REST_MS;
-    if (await this.#attempt(() => members.handOver())) log.info({}, 'lead handed over: this manager becomes a worker');
+    if (clock.now() < this.#nextTransferAt) return;
+    this.#nextTransferAt = clock.now() + TRANSFER_RETRY_MS;
+    if (await this.#attempt(() => members.transferLeadership()))
+      log.info({}, 'transferred leadership because this manager is being demoted');
   }
 
-  /** Most refusals pass: a change is under way, a member has not caught up, another one is away. */
-  async #attempt(work: () => Promise<void>): Promise<boolean> {
+  /**
+   * Runs an operation and returns whether it succeeded. Most errors are transient: another change is in flight, a
+   * member has not caught up, or a member is unreachable.
+   */
+  async #attempt(operation: () => Promise<void>): Promise<boolean> {
     try {
-      await work();
+      await operation();
       return true;
     } catch (error) {
       if (!(error instanceof RucheError)) throw error;
       const reason = messageOf(error);
-      if (reason !== this.#reason) this.#options.log.info({ reason }, 'members of the log stay as they are');
-      this.#reason = reason;
+      if (reason !== this.#lastFailureReason) this.#options.log.info({ reason }, 'Raft membership change postponed');
+      this.#lastFailureReason = reason;
       return false;
     }
   }

@@ -1,9 +1,9 @@
-import type { LogMembers, MemberChange } from '../../control/index.ts';
+import type { MemberChange, MembershipView } from '../../control/index.ts';
 import type { MemberId, MemberStatus, Status } from '../../raft/index.ts';
 import { isStalled, type MemberLog, TICK_MS } from '../../replication/index.ts';
 
-/** Who shares the log. They follow the roles of the nodes (`MemberKeeper`): nobody else changes them. */
-export class Members {
+/** Reads and changes the Raft membership. Only `MemberReconciler` makes changes, following the roles of the nodes. */
+export class RaftMembers {
   readonly #id: MemberId;
   readonly #log: Pick<MemberLog, 'changeMembers' | 'status' | 'transferLeadership'>;
 
@@ -12,45 +12,54 @@ export class Members {
     this.#log = log;
   }
 
-  /** What this member knows of the log and of those who share it. */
+  /** Returns this member's view of the Raft log and of the other members. */
   status(): Status {
     return this.#log.status();
   }
 
-  /** Whether this is the only one that has a say: nobody else could tell it anything. */
-  isAlone(): boolean {
+  /** Whether this member is the only voter, in which case no other member can have newer state. */
+  isSoleVoter(): boolean {
     const { voters } = this.#log.status().configuration;
     return voters.length === 1 && voters[0] === this.#id;
   }
 
-  /** This member included. That others are reachable only their leader knows: it hears them, and they hold what is committed or soon will. */
-  seen(): LogMembers {
+  /**
+   * Returns the voters, learners and reachable members, including this one. Only the leader knows reachability. A
+   * member is reachable if it responds and has, or will soon have, all committed entries.
+   */
+  membership(): MembershipView {
     const { voters, learners } = this.#log.status().configuration;
-    return { leader: this.#id, voters, learners, reachable: this.#heard((other) => !isStalled(other)) };
+    return { leader: this.#id, voters, learners, reachable: this.#activeMembers((other) => !isStalled(other)) };
   }
 
-  /** The reachable ones, and those whose disks take nothing: they still tell of the nodes that they hold. */
-  heard(): ReadonlySet<MemberId> {
-    return this.#heard(() => true);
+  /**
+   * Returns the reachable members plus those whose disks have stalled. A stalled member still reports on the nodes
+   * whose sessions it owns.
+   */
+  activeMembers(): ReadonlySet<MemberId> {
+    return this.#activeMembers(() => true);
   }
 
-  #heard(counts: (other: MemberStatus) => boolean): ReadonlySet<MemberId> {
-    const heard = this.#log.status().others.filter(({ isActive, state }) => isActive && state !== 'snapshot');
-    return new Set([this.#id, ...heard.filter(counts).map(({ id }) => id)]);
+  #activeMembers(predicate: (other: MemberStatus) => boolean): ReadonlySet<MemberId> {
+    const active = this.#log.status().others.filter(({ isActive, state }) => isActive && state !== 'snapshot');
+    return new Set([this.#id, ...active.filter(predicate).map(({ id }) => id)]);
   }
 
-  /** For how long a manager was not heard, ms, as far as this leader knows. */
+  /** Returns how long this leader has not heard from a member, in milliseconds. */
   silentMs(id: MemberId): number {
-    return (this.#log.status().others.find((other) => other.id === id)?.quietTicks ?? 0) * TICK_MS;
+    return (this.#log.status().others.find((other) => other.id === id)?.inactiveTicks ?? 0) * TICK_MS;
   }
 
-  /** Begins a change, one at a time. Rejects with a `RucheError` where it can't be made now, or would leave too few members that can be reached. */
+  /**
+   * Starts a membership change. Only one can be in flight. Rejects with a `RucheError` if the change is not possible
+   * now or would leave too few reachable members.
+   */
   change(change: MemberChange): Promise<void> {
     return this.#log.changeMembers([change]);
   }
 
-  /** Rejects with a `RucheError` where nobody can take the lead. */
-  handOver(): Promise<void> {
+  /** Rejects with a `RucheError` if no other member can take over as leader. */
+  transferLeadership(): Promise<void> {
     return this.#log.transferLeadership();
   }
 }

@@ -11,20 +11,22 @@ import {
   map,
   pointer,
   string,
+  stringEnum,
   struct,
   uint32,
   uint64,
-  word,
 } from '../json/schema.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 
-/** Where nodes take each other's packets of networks, unless `docker swarm init --data-path-port` names another port. */
+/** The UDP port for VXLAN traffic, unless `docker swarm init --data-path-port` sets another. */
 export const DEFAULT_DATA_PATH_PORT = 4789;
 
 /** Prefix length of the subnets that are allocated from the default address pool. */
 export const DEFAULT_SUBNET_SIZE = 24;
 
-/** The cluster's settings. `POST /swarm/update` replaces them whole; init merges what is given over the defaults. */
+/**
+ * The cluster's settings. `POST /swarm/update` replaces all of them, whereas init merges the request over the defaults.
+ */
 export const swarmSpecSchema = struct('Spec', {
   Name: string(),
   Labels: always(map(string())),
@@ -70,7 +72,7 @@ export const swarmInitRequestSchema = struct('InitRequest', {
   ForceNewCluster: bool(),
   Spec: swarmSpecSchema,
   AutoLockManagers: bool(),
-  Availability: word('swarm.NodeAvailability', 'active', 'pause', 'drain'),
+  Availability: stringEnum('swarm.NodeAvailability', 'active', 'pause', 'drain'),
   DefaultAddrPool: list(string()),
   SubnetSize: uint32(),
 });
@@ -82,85 +84,100 @@ export const swarmJoinRequestSchema = struct('JoinRequest', {
   DataPathAddr: string(),
   RemoteAddrs: list(string()),
   JoinToken: string(),
-  Availability: word('swarm.NodeAvailability', 'active', 'pause', 'drain'),
+  Availability: stringEnum('swarm.NodeAvailability', 'active', 'pause', 'drain'),
 });
 export type SwarmJoinRequest = Static<typeof swarmJoinRequestSchema>;
 
 export const swarmUnlockRequestSchema = struct('UnlockRequest', { UnlockKey: string() });
 export type SwarmUnlockRequest = Static<typeof swarmUnlockRequestSchema>;
 
-/** Of our own, not Docker's. */
+/** A Ruche extension that is not part of the Docker API. */
 export const backupRequestSchema = struct('BackupRequest', { Passphrase: string() });
 
 export interface ClusterInternal extends InternalMeta {
-  /** PEM. The key signs node certificates; it is sealed with the log and never shown. */
+  /**
+   * The root CA certificate and key, in PEM format. The key signs node certificates. It is encrypted with the Raft log
+   * and never exposed.
+   */
   readonly RootCACert: string;
   readonly RootCAKey: string;
   readonly WorkerJoinToken: string;
   readonly ManagerJoinToken: string;
-  /** Present while the root is being replaced. */
+  /** Present while a root CA rotation is in progress. */
   readonly RootRotation?: RootRotation;
-  /** Roots before this one, newest first. */
+  /** The previous root CAs, newest first. */
   readonly FormerRoots?: readonly FormerRoot[];
-  /** Nodes that were removed and may still have the certificate of a manager. */
+  /** Removed nodes that may still have a valid manager certificate. */
   readonly FormerManagers?: readonly FormerManager[];
-  /** `Spec.CAConfig.ForceRotate` of the last change of the root: another number there asks for a new one. */
+  /**
+   * The value of `Spec.CAConfig.ForceRotate` at the last root CA rotation. A different value in the spec requests a new
+   * rotation.
+   */
   readonly LastForcedRotation?: number;
-  /** `SWMKEY-1-…`; present while managers lock what they keep on disk. */
+  /** The `SWMKEY-1-…` key. Present while autolock is enabled. */
   readonly UnlockKey?: string;
-  /** Raised by restore and force-new-cluster; agents refuse what comes from an older one. */
+  /** Incremented by a restore and by force-new-cluster. Agents reject messages from an older epoch. */
   readonly Epoch: number;
-  /** What the cluster may use: all managers, and the workers that are there, can do it. It never goes back. */
+  /** The feature level that all managers and all available workers support. It never decreases. */
   readonly FeatureLevel: number;
-  /** A version of Ruche that can do it. */
+  /** A Ruche version that supports `FeatureLevel`. */
   readonly FeatureVersion?: string;
-  /** So many nodes vanished together that what they ran is left there for a while; kept until the next time. */
-  readonly Brake?: {
-    /** Store time at which the first was lost … */
+  /**
+   * Set when so many nodes are lost together that rescheduling their tasks is paused. It remains until the next pause
+   * replaces it.
+   */
+  readonly EvictionPause?: {
+    /** The store time at which the first node was lost. */
     readonly Since: Instant;
-    /** … and until which tasks on nodes that were lost since then are not replaced. */
+    /** The store time until which tasks on the nodes lost after `Since` are not replaced. */
     readonly Until: Instant;
-    /** Nodes that vanished, and that there were. */
+    /** The number of nodes that were lost, out of `Total`. */
     readonly Lost: number;
-    readonly Of: number;
+    readonly Total: number;
   };
-  /** VXLAN ids of networks that were removed, and that no other network gets yet. */
-  readonly RestingVxlanIds?: readonly RestingVxlanIds[];
+  /** The VXLAN IDs of removed networks that cannot be reused yet. */
+  readonly VxlanIdCooldowns?: readonly VxlanIdCooldown[];
 }
 
-/** The root to be; it signs already. All PEM but the tokens, which count from the end of the rotation on. */
+/**
+ * The new root CA, which already signs certificates. Certificates and keys are in PEM format. The tokens take effect
+ * when the rotation completes.
+ */
 export interface RootRotation {
   readonly CACert: string;
   readonly CAKey: string;
-  /** `CACert` signed by the root before, for nodes that trust only that one. */
+  /** `CACert` cross-signed by the previous root, for nodes that only trust that root. */
   readonly CrossSignedCACert: string;
   readonly WorkerJoinToken: string;
   readonly ManagerJoinToken: string;
 }
 
-/** Leads nodes that were away during a rotation from the root that they know to the one after it; PEM. */
+/** A previous root CA, in PEM format. It allows a node that missed a rotation to verify the next root. */
 export interface FormerRoot {
   readonly CACert: string;
-  /** The root after this one, signed by this one. */
+  /** The next root, cross-signed by this one. */
   readonly CrossSignedCACert: string;
 }
 
-/** It can show the certificate of a manager up to a wall time, ms. */
+/** A removed manager whose certificate stays valid until `Until`, a wall-clock time in milliseconds. */
 export interface FormerManager {
   readonly ID: NodeId;
   readonly Until: Instant;
 }
 
-/** They rest until no task of the network is left, and no shorter than up to a store time. */
-export interface RestingVxlanIds {
+/**
+ * The VXLAN IDs of a removed network. They cannot be reused until the network has no tasks left and the store time
+ * `Until` has passed.
+ */
+export interface VxlanIdCooldown {
   readonly Network: NetworkId;
-  /** It was the network of published ports. */
+  /** Whether the removed network was the ingress network. */
   readonly IsIngress?: true;
   readonly Ids: readonly number[];
   readonly Until: Instant;
 }
 
-/** The one object that describes the cluster itself; its name is `default`. */
+/** The singleton object that describes the cluster. Its name is `default`. */
 export interface Cluster extends Meta {
   readonly ID: ClusterId;
   readonly Spec: SwarmSpec;

@@ -4,18 +4,24 @@ import type { NodeDescription, RucheVersion } from '../node/node.ts';
 import type { ClusterInternal } from './cluster.ts';
 
 /**
- * The feature levels of clusters that this version of Ruche can take part in. What older versions would not understand, in the log or in what nodes
- * say, is a level of its own: it is written only where `ClusterInternal.FeatureLevel` has come to it. See docs/checklists/new-feature-level.md.
+ * The range of cluster feature levels that this version of Ruche supports. Any change to Raft entries or node messages
+ * that older versions would not understand needs a new level, and is only used once `ClusterInternal.FeatureLevel` has
+ * reached it. See docs/checklists/new-feature-level.md.
  */
 export const featureLevels = { OldestLevel: 1, NewestLevel: 1 } as const satisfies Partial<RucheVersion>;
 
-/** What a node said last that it runs. Before there were levels versions said nothing, and can take part in the first. */
+/**
+ * Returns the version that a node last reported. Versions that predate feature levels report nothing and support level
+ * 1.
+ */
 export function rucheVersionOf(description: NodeDescription | undefined): RucheVersion {
   return description?.Internal?.Ruche ?? { Version: '0.1.0', OldestLevel: 1, NewestLevel: 1 };
 }
 
-/** Why a version can't take part in a cluster, and which one to install; nothing when it can. */
-export function levelRefusal(
+/**
+ * Returns an error if a version does not support the cluster's feature level. The error says which version to install.
+ */
+export function featureLevelError(
   cluster: Pick<ClusterInternal, 'FeatureLevel' | 'FeatureVersion'> | undefined,
   { Version: version, OldestLevel: oldest, NewestLevel: newest }: RucheVersion,
 ): RucheError | undefined {

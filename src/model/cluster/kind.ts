@@ -1,4 +1,4 @@
-import { type Shown, show } from '../json/api-form.ts';
+import { type ApiObject, toApiObject } from '../json/api-form.ts';
 import { always, bool, list, string, struct, uint32 } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
 import { metaFields } from '../meta.ts';
@@ -7,13 +7,13 @@ import { type Cluster, DEFAULT_DATA_PATH_PORT, DEFAULT_SUBNET_SIZE, swarmSpecSch
 export const clusterKind: Kind<Cluster> = {
   nameOf: (cluster) => cluster.Spec.Name,
   indexes: {},
-  present: (cluster, apiMinor) => show(clusterApiSchema, clusterView(cluster), apiMinor),
+  present: (cluster, apiMinor) => toApiObject(clusterApiSchema, clusterView(cluster), apiMinor),
 };
 
 /** Returns the cluster with its join tokens. Only `GET /swarm` reveals them. */
-export function presentSwarm(cluster: Cluster, apiMinor: number): Shown {
+export function presentSwarm(cluster: Cluster, apiMinor: number): ApiObject {
   const { WorkerJoinToken: Worker, ManagerJoinToken: Manager } = cluster.Internal;
-  return show(swarmApiSchema, { ...clusterView(cluster), JoinTokens: { Worker, Manager } }, apiMinor);
+  return toApiObject(swarmApiSchema, { ...clusterView(cluster), JoinTokens: { Worker, Manager } }, apiMinor);
 }
 
 const clusterFields = {
@@ -33,7 +33,7 @@ const swarmApiSchema = struct('Swarm', {
   JoinTokens: always(struct('JoinTokens', { Worker: always(string()), Manager: always(string()) })),
 });
 
-/** The shown cluster: an address pool and port that nobody chose are shown as what they then are. */
+/** Fills in the defaults for the address pool, subnet size and data path port. */
 function clusterView(cluster: Cluster) {
   const { DefaultAddrPool, SubnetSize, DataPathPort } = cluster;
   return {

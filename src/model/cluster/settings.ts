@@ -1,46 +1,55 @@
-import { msOf, parseDuration } from '../duration.ts';
+import { nanosToMs, parseDuration } from '../duration.ts';
 import { checkLabels, type LabelRule } from '../service/labels.ts';
 import type { SwarmSpec } from './cluster.ts';
 
-/** Swarm's is 5 s: a dead node is to be noticed within 3 s, not within 15. */
+/** Swarm's default is 5 s. Ruche uses 1 s to detect a failed node within 3 s instead of 15 s. */
 const DEFAULT_HEARTBEAT_MS = 1_000;
 const DEFAULT_CERTIFICATE_EXPIRY_MS = 90 * 24 * 3_600_000;
 const DEFAULT_SNAPSHOT_INTERVAL = 10_000;
 
-/** Tasks kept per slot, the live one among them; negative = all. `POST /swarm/update` without the field means 0. */
+/**
+ * Returns the number of tasks retained per slot, including the current one. A negative value retains all. If `POST
+ * /swarm/update` omits the field, it is 0.
+ */
 export function taskHistoryLimit(spec: SwarmSpec): number {
   return Number(spec.Orchestration?.TaskHistoryRetentionLimit ?? 0);
 }
 
-/** How often agents tell that they live, in whole ms. */
+/** Returns the agent heartbeat period in whole milliseconds. */
 export function heartbeatPeriodMs(spec: SwarmSpec): number {
-  const ms = Math.ceil(msOf(spec.Dispatcher?.HeartbeatPeriod ?? 0));
+  const ms = Math.ceil(nanosToMs(spec.Dispatcher?.HeartbeatPeriod ?? 0));
   return ms === 0 ? DEFAULT_HEARTBEAT_MS : ms;
 }
 
-/** How long a node's certificate is valid. */
+/** Returns the validity period of node certificates in milliseconds. */
 export function certificateExpiryMs(spec: SwarmSpec): number {
-  const ms = msOf(spec.CAConfig?.NodeCertExpiry ?? 0);
+  const ms = nanosToMs(spec.CAConfig?.NodeCertExpiry ?? 0);
   return ms === 0 ? DEFAULT_CERTIFICATE_EXPIRY_MS : ms;
 }
 
-/** Log entries between two snapshots. Swarm takes 0 for "never", which fills the disk: here it means the default. */
+/**
+ * Returns the number of Raft entries between snapshots. Swarm treats 0 as "never", which fills the disk, so Ruche uses
+ * the default instead.
+ */
 export function snapshotInterval(spec: SwarmSpec): number {
-  const given = Number(spec.Raft?.SnapshotInterval ?? 0);
-  return given === 0 ? DEFAULT_SNAPSHOT_INTERVAL : given;
+  const configured = Number(spec.Raft?.SnapshotInterval ?? 0);
+  return configured === 0 ? DEFAULT_SNAPSHOT_INTERVAL : configured;
 }
 
-/** Log entries that a snapshot leaves in the managers' memory, so that one that is a little behind needs no snapshot. */
+/**
+ * Returns the number of Raft entries kept in memory after a snapshot, so that a slightly lagging follower can catch up
+ * without one.
+ */
 export function entriesForSlowFollowers(spec: SwarmSpec): number {
   return Number(spec.Raft?.LogEntriesForSlowFollowers ?? 0);
 }
 
-/** Snapshots that managers keep on their disks beside the newest: `--max-snapshots`. */
+/** Returns the number of snapshots that managers retain in addition to the newest (`--max-snapshots`). */
 export function oldSnapshots(spec: SwarmSpec): number {
   return Number(spec.Raft?.KeepOldSnapshots ?? 0);
 }
 
-/** The settings of a new swarm, before what init gives is laid over them. */
+/** The default settings of a new swarm. The init request is merged over them. */
 export const defaultSwarmSpec: SwarmSpec = {
   Name: 'default',
   Orchestration: { TaskHistoryRetentionLimit: 5 },
@@ -55,23 +64,23 @@ export const defaultSwarmSpec: SwarmSpec = {
   CAConfig: { NodeCertExpiry: 7_776_000_000_000_000 },
 };
 
-/** Settings of the cluster that Swarm does not have, as labels of its spec. */
+/** Cluster settings that Swarm does not have. They are set as labels on the swarm spec. */
 export const clusterLabels = {
   'ruche.eviction.pause': {
     type: 'duration',
     default: '30s',
-    meaning:
-      'how long tasks are left where they are when more than a third of the nodes, and at least three, vanish together; 0s replaces them at once',
+    description:
+      'Sets how long Ruche waits before rescheduling tasks when more than a third of the nodes, and at least three, become unreachable together. A value of 0s reschedules them immediately.',
   },
 } as const satisfies Readonly<Record<string, LabelRule>>;
 
-/** Refuses labels of ours that the cluster does not have, and values of the wrong type. */
+/** Throws if the spec has an unknown `ruche.` label or an invalid value for a known one. */
 export function checkClusterLabels(spec: SwarmSpec): void {
   checkLabels(spec.Labels ?? {}, clusterLabels);
 }
 
-/** How long re-scheduling is held when many nodes vanish together, ms; 0 is not at all. */
-export function brakeHoldMs(spec: SwarmSpec): number {
+/** Returns how long rescheduling is paused when many nodes are lost together, in milliseconds. 0 disables the pause. */
+export function evictionPauseMs(spec: SwarmSpec): number {
   const label = 'ruche.eviction.pause';
-  return msOf(parseDuration(spec.Labels?.[label] ?? clusterLabels[label].default) ?? 0);
+  return nanosToMs(parseDuration(spec.Labels?.[label] ?? clusterLabels[label].default) ?? 0);
 }

@@ -3,53 +3,58 @@ import { formatDuration } from '../duration.ts';
 import { modelError } from '../errors.ts';
 import { canonical } from '../json/canonical.ts';
 import { parsePrefix } from '../network/address.ts';
-import { specialMeaning } from '../network/special-ranges.ts';
+import { specialRangeConflict } from '../network/special-ranges.ts';
 import { isAvailability } from '../node/validate.ts';
 import { DEFAULT_SUBNET_SIZE, type SwarmInitRequest, type SwarmSpec, swarmSpecSchema } from './cluster.ts';
 import { checkClusterLabels, defaultSwarmSpec } from './settings.ts';
 
 const MIN_CERTIFICATE_EXPIRY_NS = 3_600_000_000_000;
-/** 100 ms: three shorter ones pass while a disk is slow, and the node counts as down. */
+/** 100 ms. With a shorter period, a slow disk can cause three missed heartbeats, which marks the node as down. */
 const MIN_HEARTBEAT_NS = 100_000_000;
 const MAX_SUBNET_SIZE = 29;
 
 /**
- * The settings of a swarm as `POST /swarm/update` replaces them: what is left out becomes zero. The default log driver is forgotten,
- * as in Swarm, and a signing certificate and key never become part of the spec.
+ * Returns the canonical spec for `POST /swarm/update`, in which omitted fields become zero. The default log driver is
+ * dropped, as in Swarm. The signing certificate and key are never stored in the spec.
  */
 export function canonicalSwarmSpec(spec: SwarmSpec, apiMinor?: number): SwarmSpec {
   const { TaskDefaults: _, CAConfig = {}, ...rest } = canonical(swarmSpecSchema, spec, apiMinor);
-  const { SigningCACert: _certificate, SigningCAKey: _key, ...shownCa } = CAConfig;
+  const { SigningCACert: _certificate, SigningCAKey: _key, ...publicCaConfig } = CAConfig;
   return canonical(swarmSpecSchema, {
     ...rest,
-    CAConfig: shownCa,
+    CAConfig: publicCaConfig,
     Name: 'default',
     Orchestration: { TaskHistoryRetentionLimit: rest.Orchestration?.TaskHistoryRetentionLimit ?? 0 },
     Raft: { ...rest.Raft, KeepOldSnapshots: rest.Raft?.KeepOldSnapshots ?? 0 },
   });
 }
 
-/** The settings of a new swarm: what init gives and is not zero, over the defaults. */
-export function initialSwarmSpec(given: SwarmSpec, autoLockManagers = false, apiMinor?: number): SwarmSpec {
-  const bare = canonical(swarmSpecSchema, given, apiMinor);
-  const EncryptionConfig = { AutoLockManagers: autoLockManagers || bare.EncryptionConfig?.AutoLockManagers === true };
+/** Returns the spec of a new swarm: the nonzero fields of the init request, merged over the defaults. */
+export function initialSwarmSpec(requested: SwarmSpec, autoLockManagers = false, apiMinor?: number): SwarmSpec {
+  const canonicalSpec = canonical(swarmSpecSchema, requested, apiMinor);
+  const EncryptionConfig = {
+    AutoLockManagers: autoLockManagers || canonicalSpec.EncryptionConfig?.AutoLockManagers === true,
+  };
   return canonicalSwarmSpec({
-    ...bare,
-    Orchestration: { ...defaultSwarmSpec.Orchestration, ...bare.Orchestration },
-    Raft: { ...defaultSwarmSpec.Raft, ...bare.Raft },
-    Dispatcher: { ...defaultSwarmSpec.Dispatcher, ...bare.Dispatcher },
-    CAConfig: { ...defaultSwarmSpec.CAConfig, ...bare.CAConfig },
+    ...canonicalSpec,
+    Orchestration: { ...defaultSwarmSpec.Orchestration, ...canonicalSpec.Orchestration },
+    Raft: { ...defaultSwarmSpec.Raft, ...canonicalSpec.Raft },
+    Dispatcher: { ...defaultSwarmSpec.Dispatcher, ...canonicalSpec.Dispatcher },
+    CAConfig: { ...defaultSwarmSpec.CAConfig, ...canonicalSpec.CAConfig },
     EncryptionConfig,
   });
 }
 
-/** A swarm's settings as `POST /swarm/update` stores them. The signing certificate and key are the caller's to take out before. */
-export function acceptSwarmSpec(sent: SwarmSpec, apiMinor?: number): SwarmSpec {
-  checkSwarmName(sent);
-  checkExternalAuthorities(sent);
-  checkSettings(sent);
-  checkClusterLabels(sent);
-  return canonicalSwarmSpec(sent, apiMinor);
+/**
+ * Validates the body of `POST /swarm/update` and returns the spec to store. The caller must extract the signing
+ * certificate and key first.
+ */
+export function acceptSwarmSpec(requested: SwarmSpec, apiMinor?: number): SwarmSpec {
+  checkSwarmName(requested);
+  checkExternalAuthorities(requested);
+  checkSettings(requested);
+  checkClusterLabels(requested);
+  return canonicalSwarmSpec(requested, apiMinor);
 }
 
 function checkSwarmName(spec: SwarmSpec): void {
@@ -66,17 +71,17 @@ function checkSettings(spec: SwarmSpec): void {
   const { NodeCertExpiry = 0, SigningCAKey = '', SigningCACert = '' } = spec.CAConfig ?? {};
   if (NodeCertExpiry !== 0 && NodeCertExpiry < MIN_CERTIFICATE_EXPIRY_NS)
     throw modelError('certificate-expiry-too-short');
-  // Recorded: Docker answers this even when both are there but the certificate is none.
+  // Docker also returns this error when both are present but the certificate is invalid (recorded behavior).
   if (SigningCAKey !== '' && !SigningCACert.includes('-----BEGIN')) throw modelError('signing-certificate-missing');
   const heartbeat = spec.Dispatcher?.HeartbeatPeriod ?? 0;
   if (heartbeat < 0) throw modelError('heartbeat-negative');
   if (heartbeat !== 0 && heartbeat < MIN_HEARTBEAT_NS) {
-    const what = `a heartbeat period of ${formatDuration(heartbeat)} is too short for nodes to keep`;
-    throw modelError('never-works', { what: `${what}: use ${formatDuration(MIN_HEARTBEAT_NS)} or more` });
+    const problem = `a heartbeat period of ${formatDuration(heartbeat)} is too short`;
+    throw modelError('spec-unusable', { reason: `${problem}: use ${formatDuration(MIN_HEARTBEAT_NS)} or more` });
   }
 }
 
-/** Refuses what init refuses of a request besides its addresses, with the statuses of Docker (400 and 500). */
+/** Validates an init request, except for its addresses. Errors have the same status codes as Docker's (400 and 500). */
 export function checkInitRequest(request: SwarmInitRequest): void {
   const spec = request.Spec ?? {};
   checkSwarmName(spec);
@@ -91,7 +96,7 @@ export function checkInitRequest(request: SwarmInitRequest): void {
     checkSettings(spec);
   } catch (cause) {
     if (!(cause instanceof RucheError)) throw cause;
-    throw modelError('init-settings-refused', { why: cause.message, cause });
+    throw modelError('init-settings-invalid', { reason: cause.message, cause });
   }
 }
 
@@ -102,7 +107,8 @@ function checkAddressPools(pools: readonly string[], subnetSize: number): void {
     if (prefix === undefined) throw modelError('address-pool-invalid', { pool });
     if (size > MAX_SUBNET_SIZE) throw modelError('subnet-size-invalid', { size });
     if (prefix.length > size) throw modelError('address-pool-too-small', { pool, size });
-    const meaning = specialMeaning(prefix);
-    if (meaning !== undefined) throw modelError('never-works', { what: `default address pool ${pool} ${meaning}` });
+    const conflict = specialRangeConflict(prefix);
+    if (conflict !== undefined)
+      throw modelError('spec-unusable', { reason: `default address pool ${pool} ${conflict}` });
   }
 }

@@ -1,15 +1,15 @@
 import type { Static } from 'typebox';
 import { modelError } from '../errors.ts';
 import type { ConfigId } from '../ids.ts';
-import { show } from '../json/api-form.ts';
+import { toApiObject } from '../json/api-form.ts';
 import { canonical } from '../json/canonical.ts';
 import { always, bytes, map, since, string, struct } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
 import { type InternalMeta, type Meta, metaFields } from '../meta.ts';
 import { checkSecretName } from '../names.ts';
-import { checkTemplating, driverSchema, isWithin } from '../secret/payload.ts';
+import { checkTemplating, driverSchema, isValidDataSize } from '../secret/payload.ts';
 
-/** Swarm's limit, exclusive. */
+/** Swarm's size limit. The data must be strictly smaller. */
 const CONFIG_LIMIT_BYTES = 1000 * 1024;
 
 export const configSpecSchema = struct('ConfigSpec', {
@@ -32,7 +32,7 @@ export const configKind: Kind<Config> = {
   nameOf: (config) => config.Spec.Name,
   lookupIgnoresCase: true,
   indexes: {},
-  present: (config, apiMinor) => show(configApiSchema, config, apiMinor),
+  present: (config, apiMinor) => toApiObject(configApiSchema, config, apiMinor),
   events: {},
   countInMetrics: true,
 };
@@ -41,11 +41,11 @@ export function canonicalConfigSpec(spec: ConfigSpec, apiMinor?: number): Config
   return canonical(configSpecSchema, spec, apiMinor);
 }
 
-/** A new config's spec as it is stored. */
-export function acceptConfigSpec(sent: ConfigSpec, apiMinor?: number): ConfigSpec {
-  const spec = canonicalConfigSpec(sent, apiMinor);
+/** Validates the spec of a new config and returns it in its stored form. */
+export function acceptConfigSpec(requested: ConfigSpec, apiMinor?: number): ConfigSpec {
+  const spec = canonicalConfigSpec(requested, apiMinor);
   checkSecretName(spec.Name);
-  if (!isWithin(spec.Data, CONFIG_LIMIT_BYTES)) throw modelError('config-data-size');
+  if (!isValidDataSize(spec.Data, CONFIG_LIMIT_BYTES)) throw modelError('config-data-size');
   checkTemplating(spec);
   return spec;
 }

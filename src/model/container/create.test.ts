@@ -13,17 +13,17 @@ test.each([
   ['{"HostConfig":{"Mounts":[{"Target":1}]}}', 'Go struct field Mount.HostConfig.Mounts.Target of type string'],
   ['{"HostConfig":{"Memory":1e30}}', 'json: cannot unmarshal number 1e30 into Go struct field'],
   ['{"Labels":{"a":{}}}', 'json: cannot unmarshal object into Go struct field CreateRequest.Labels of type string'],
-])('a container asked for by %s is refused in words of Go', (text, message) => {
+])("rejects the container config %s with Go's error message", (text, message) => {
   expect(() => decodeJson(containerCreateSchema, text)).toThrow(message);
 });
 
-test('a command may be one text, as in Docker', () => {
+test('accepts a command as a single string, as Docker does', () => {
   const text = '{"Image":"i","Cmd":"date","Entrypoint":null,"Volumes":{"/v":{}},"Unknown":1}';
   expect(decodeJson(containerCreateSchema, text)).toEqual({ Image: 'i', Cmd: ['date'], Volumes: { '/v': {} } });
   expect(() => decodeJson(execCreateSchema, '{"Cmd":"date"}')).toThrow('cannot unmarshal string into Go struct field');
 });
 
-test('what no engine of ours can do arrives, so that it is refused by its name', () => {
+test('decodes unsupported fields so that they can be rejected by name', () => {
   const config = { Privileged: true, Devices: [{ PathOnHost: '/dev/kvm' }], ShmSize: 1, VolumesFrom: ['other'] };
   const decoded = decodeJson(containerCreateSchema, JSON.stringify({ HostConfig: config }));
   expect(decoded.HostConfig).toEqual(config);

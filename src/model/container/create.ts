@@ -7,11 +7,11 @@ import {
   map,
   pointer,
   string,
+  stringEnum,
   stringOrList,
   struct,
   uint16,
   uint64,
-  word,
 } from '../json/schema.ts';
 import { healthcheckSchema, mountSchema } from '../service/container-spec.ts';
 
@@ -19,7 +19,9 @@ const weightDevice = struct('blkiodev.WeightDevice', { Path: string(), Weight: u
 const throttleDevice = struct('blkiodev.ThrottleDevice', { Path: string(), Rate: uint64() });
 const portBinding = struct('nat.PortBinding', { HostIp: string(), HostPort: string() });
 
-/** Also what no engine of ours can do: it is refused by its name, not dropped. */
+/**
+ * Includes the fields that Ruche does not support, so that they are rejected by name instead of being silently dropped.
+ */
 const hostConfigSchema = struct('container.HostConfig', {
   Binds: list(string()),
   ContainerIDFile: string(),
@@ -56,7 +58,7 @@ const hostConfigSchema = struct('container.HostConfig', {
   ShmSize: int64(),
   Sysctls: map(string()),
   Runtime: string(),
-  Isolation: word('container.Isolation', 'default', 'process', 'hyperv'),
+  Isolation: stringEnum('container.Isolation', 'default', 'process', 'hyperv'),
   CpuShares: int64(),
   Memory: int64(),
   NanoCpus: int64(),

@@ -1,29 +1,35 @@
 import { modelError } from '../errors.ts';
 
-/** Characters that functions may take and give: a daemon does nothing else meanwhile, at worst for 25 ms a million. */
-const CHARACTERS = 8 * 1024 * 1024;
+/**
+ * The total number of characters that template functions may consume and produce. Expansion blocks the event loop for
+ * up to 25 ms per million characters.
+ */
+const BUDGET_CHARACTERS = 8 * 1024 * 1024;
 
-/** To read a word of an action and work it out takes as long as so many characters. */
-const CHARACTERS_A_WORD = 100;
+/** The cost of parsing and evaluating one word of an action, expressed in characters. */
+const CHARACTERS_PER_WORD = 100;
 
-/** The work that templates may take together: those of one spec, or the files of one task. A limit for each alone is none for thousands. */
+/**
+ * Limits the total work for all templates of one spec, or all templated files of one task. A limit per template would
+ * not bound the work for thousands of templates.
+ */
 export class TemplateBudget {
-  #left = CHARACTERS;
+  #remaining = BUDGET_CHARACTERS;
 
-  get isSpent(): boolean {
-    return this.#left < 0;
+  get isExhausted(): boolean {
+    return this.#remaining < 0;
   }
 
-  /** Throws `template-invalid` once there is none left. */
+  /** Throws `template-invalid` once the budget is exhausted. */
   spend(characters: number): void {
-    this.#left -= characters;
-    if (this.isSpent)
+    this.#remaining -= characters;
+    if (this.isExhausted)
       throw modelError('template-invalid', {
-        why: 'template: expansion: the templates take too much work together: make them fewer or simpler',
+        reason: 'template: expansion: the templates are too expensive to evaluate: use fewer or simpler templates',
       });
   }
 
   spendWord(): void {
-    this.spend(CHARACTERS_A_WORD);
+    this.spend(CHARACTERS_PER_WORD);
   }
 }

@@ -2,11 +2,11 @@ import { RucheError } from '../../base/index.ts';
 import { modelError } from '../errors.ts';
 import { TemplateBudget } from './budget.ts';
 import { builtins, MAX_EXPANDED_CHARACTERS, type TemplateFunction } from './functions.ts';
-import { lineOf } from './lex.ts';
-import { type Operand, type Part, type Pipe, parseTemplate } from './parse.ts';
+import { lineNumberAt } from './lex.ts';
+import { type Operand, type Pipe, parseTemplate, type TemplateNode } from './parse.ts';
 import { isStruct, isTrue, print, type StructValue, type Value } from './values.ts';
 
-/** What the placeholders of a task's spec stand for. */
+/** The values that are available to templates in a task spec. */
 export interface TemplateContext {
   readonly Service: { readonly ID: string; readonly Name: string; readonly Labels?: Readonly<Record<string, string>> };
   readonly Node: {
@@ -14,18 +14,22 @@ export interface TemplateContext {
     readonly Hostname: string;
     readonly Platform: { readonly Architecture: string; readonly OS: string };
   };
-  /** `Slot` is the slot's number, or the node's id where tasks have none. */
+  /** `Slot` is the slot number, or the node ID for tasks that have no slot. */
   readonly Task: { readonly ID: string; readonly Name: string; readonly Slot: string };
 }
 
-/** Functions beside the built-in ones, e.g. `secret` in a templated config. */
+/** Functions in addition to the built-in ones, such as `secret` in a templated config. */
 export type ExtraFunctions = Readonly<Record<string, (argument: string) => string>>;
 
 /**
- * Expands the placeholders of Go's text/template in a text (behaviour reference 8.5). Has fields, pipelines, literals, parentheses,
- * `if`, `with`, comments, trimming, Go's functions for texts and Swarm's `join`; not `range`, variables and named templates, which are
- * refused by name. Throws a refusal with Go's text; a missing label is an error, `index` gives an empty text for it. So is what grows
- * beyond 1 MiB on the way, or takes more work than is left in `budget`.
+ * Expands a Go text/template string, as Swarm does for service specs, secrets and configs.
+ *
+ * It supports fields, pipelines, literals, parentheses, `if`, `with`, comments, trim markers, Go's string functions and
+ * Swarm's `join`. It rejects `range`, variables and named templates. Accessing a missing label as a field is an error,
+ * whereas `index` returns an empty string.
+ *
+ * @throws `template-invalid` with Go's message if the template is invalid. Also thrown if an intermediate result
+ *   exceeds 1 MiB or `budget` is exhausted.
  */
 export function expandTemplate(
   text: string,
@@ -36,11 +40,11 @@ export function expandTemplate(
   if (!text.includes('{{')) return text;
   const functions: Record<string, TemplateFunction> = { ...builtins };
   for (const [name, call] of Object.entries(extra)) functions[name] = (argument = '') => call(print(argument));
-  const parts = parseTemplate(text, new Set(Object.keys(functions)), budget);
-  return new Evaluator(text, functions, budget).all(parts, rootOf(context));
+  const nodes = parseTemplate(text, new Set(Object.keys(functions)), budget);
+  return new Evaluator(text, functions, budget).evaluate(nodes, rootValue(context));
 }
 
-function rootOf({ Service, Node, Task }: TemplateContext): StructValue {
+function rootValue({ Service, Node, Task }: TemplateContext): StructValue {
   const Labels = new Map(Object.entries(Service.Labels ?? {}));
   return {
     type: '*template.Context',
@@ -73,18 +77,18 @@ class Evaluator {
     this.#functions = functions;
   }
 
-  all(parts: readonly Part[], dot: Value): string {
+  evaluate(nodes: readonly TemplateNode[], dot: Value): string {
     let text = '';
-    for (const part of parts) text = this.#limited(text + this.#part(part, dot));
+    for (const node of nodes) text = this.#checkLength(text + this.#evaluateNode(node, dot));
     return text;
   }
 
-  #part(part: Part, dot: Value): string {
-    if (part.kind === 'text') return part.text;
-    const value = this.#pipe(part.pipe, dot);
-    if (part.kind === 'output') return this.#paidFor(print(value));
-    if (!isTrue(value)) return this.all(part.otherwise, dot);
-    return this.all(part.then, part.kind === 'with' ? value : dot);
+  #evaluateNode(node: TemplateNode, dot: Value): string {
+    if (node.kind === 'text') return node.text;
+    const value = this.#pipe(node.pipe, dot);
+    if (node.kind === 'output') return this.#charge(print(value));
+    if (!isTrue(value)) return this.evaluate(node.otherwise, dot);
+    return this.evaluate(node.then, node.kind === 'with' ? value : dot);
   }
 
   #pipe(pipe: Pipe, dot: Value): Value {
@@ -110,10 +114,10 @@ class Evaluator {
     return value;
   }
 
-  #field(value: Value, name: string, at: number, source: string): Value {
+  #field(value: Value, name: string, offset: number, source: string): Value {
     if (value instanceof Map) {
       const entry: string | undefined = value.get(name);
-      if (entry === undefined) throw this.#error(at, source, `map has no entry for key ${JSON.stringify(name)}`);
+      if (entry === undefined) throw this.#error(offset, source, `map has no entry for key ${JSON.stringify(name)}`);
       return entry;
     }
     if (isStruct(value)) {
@@ -121,38 +125,38 @@ class Evaluator {
       if (field !== undefined) return field;
     }
     const type = isStruct(value) ? value.type : goTypeOf(value);
-    throw this.#error(at, source, `can't evaluate field ${name} in type ${type}`);
+    throw this.#error(offset, source, `can't evaluate field ${name} in type ${type}`);
   }
 
-  #call(name: string, at: number, values: readonly Value[]): Value {
+  #call(name: string, offset: number, values: readonly Value[]): Value {
     const call = this.#functions[name];
-    for (const value of values) this.#paidFor(print(value));
+    for (const value of values) this.#charge(print(value));
     try {
       const value = call === undefined ? '' : call(...values);
-      return typeof value === 'string' ? this.#paidFor(this.#limited(value)) : value;
+      return typeof value === 'string' ? this.#charge(this.#checkLength(value)) : value;
     } catch (cause) {
       if (!(cause instanceof Error) || cause instanceof RucheError) throw cause;
-      throw this.#error(at, name, `error calling ${name}: ${cause.message}`);
+      throw this.#error(offset, name, `error calling ${name}: ${cause.message}`);
     }
   }
 
-  #paidFor(text: string): string {
+  #charge(text: string): string {
     this.#budget.spend(text.length);
     return text;
   }
 
-  #limited(text: string): string {
+  #checkLength(text: string): string {
     if (text.length <= MAX_EXPANDED_CHARACTERS) return text;
     throw modelError('template-invalid', {
-      why: `template: expansion: it grows beyond ${MAX_EXPANDED_CHARACTERS} characters`,
+      reason: `template: expansion: the result exceeds ${MAX_EXPANDED_CHARACTERS} characters`,
     });
   }
 
-  #error(at: number, source: string, why: string): RucheError {
-    const column = at - (this.#text.lastIndexOf('\n', Math.max(0, at - 1)) + 1);
-    const place = `${lineOf(this.#text, at)}:${column}`;
+  #error(offset: number, source: string, reason: string): RucheError {
+    const column = offset - (this.#text.lastIndexOf('\n', Math.max(0, offset - 1)) + 1);
+    const position = `${lineNumberAt(this.#text, offset)}:${column}`;
     return modelError('template-invalid', {
-      why: `template: expansion:${place}: executing "expansion" at <${source}>: ${why}`,
+      reason: `template: expansion:${position}: executing "expansion" at <${source}>: ${reason}`,
     });
   }
 }

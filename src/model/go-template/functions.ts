@@ -1,18 +1,21 @@
 import { isTrue, print, type Value } from './values.ts';
 
-/** What a template may come to: an environment variable or a path is far shorter, and each step of one may double what it was given. */
+/**
+ * The limit on the length of an expanded template. Environment variables and paths are far shorter, but each step of a
+ * template can double its input.
+ */
 export const MAX_EXPANDED_CHARACTERS = 1024 * 1024;
 
-/** A function of a template; an `Error` that it throws is worded as Go's and gets its place from the evaluator. */
+/** A template function. It throws errors with Go's wording, and the evaluator adds the position. */
 export type TemplateFunction = (...values: readonly Value[]) => Value;
 
-/** Go's built-in functions that make sense for texts, and Swarm's `join`. */
+/** The built-in Go functions that apply to strings, plus Swarm's `join`. */
 export const builtins: Readonly<Record<string, TemplateFunction>> = {
   and: (...values) => values.find((value) => !isTrue(value)) ?? values.at(-1) ?? '',
   or: (...values) => values.find(isTrue) ?? values.at(-1) ?? '',
   not: (value = '') => !isTrue(value),
-  eq: (first, ...others) => others.some((other) => same(first, other)),
-  ne: (first, second) => !same(first, second),
+  eq: (first, ...others) => others.some((other) => isEqual(first, other)),
+  ne: (first, second) => !isEqual(first, second),
   lt: (a, b) => compare(a, b) < 0,
   le: (a, b) => compare(a, b) <= 0,
   gt: (a, b) => compare(a, b) > 0,
@@ -53,7 +56,7 @@ function escaped(values: readonly Value[], special: RegExp, replace: (found: str
   return values.map(print).join('').replaceAll(special, replace);
 }
 
-function same(a: Value | undefined, b: Value | undefined): boolean {
+function isEqual(a: Value | undefined, b: Value | undefined): boolean {
   if (typeof a !== typeof b || typeof a === 'object') throw new Error('incompatible types for comparison');
   return a === b;
 }
@@ -71,7 +74,7 @@ function lengthOf(value: Value = ''): number {
   throw new Error(`len of type ${typeof value}`);
 }
 
-/** Of a map the entry, empty when there is none; of a list the element. */
+/** Returns an element of a list or an entry of a map. A missing map entry yields an empty string. */
 function index(value: Value = '', ...keys: readonly Value[]): Value {
   let found = value;
   for (const key of keys) {
@@ -95,7 +98,7 @@ function slice(value: Value = '', from: Value = 0, to?: Value): Value {
 
 function printf(format: Value = '', ...values: readonly Value[]): string {
   let used = 0;
-  return print(format).replaceAll(/%(.)/gu, (_whole, verb: string) => {
+  return print(format).replaceAll(/%(.)/gu, (_match, verb: string) => {
     if (verb === '%') return '%';
     const value = values[used++];
     if (value === undefined) return `%!${verb}(MISSING)`;
@@ -107,11 +110,12 @@ function printf(format: Value = '', ...values: readonly Value[]): string {
   });
 }
 
-/** Swarm's `join`: the separator first, then texts or lists of them. */
+/** Swarm's `join`, which takes the separator followed by strings or lists of strings. */
 function join(separator: Value = '', ...parts: readonly Value[]): string {
   const texts = parts.flatMap((part) => (Array.isArray(part) ? part : [part])).map(print);
-  const between = print(separator);
-  // The one function that can give thousands of times what it takes.
-  if (between.length * (texts.length - 1) > MAX_EXPANDED_CHARACTERS) throw new Error('it grows too large');
-  return texts.join(between);
+  const separatorText = print(separator);
+  // Check the size up front, because this is the only function whose output can be thousands of times larger than its
+  // input.
+  if (separatorText.length * (texts.length - 1) > MAX_EXPANDED_CHARACTERS) throw new Error('the result is too large');
+  return texts.join(separatorText);
 }

@@ -2,34 +2,34 @@ import type { RucheError } from '../../base/index.ts';
 import { modelError } from '../errors.ts';
 import type { TemplateBudget } from './budget.ts';
 
-/** A word inside an action; `at` counts characters from the template's start. */
+/** A token inside an action. `at` is its character offset from the start of the template. */
 export interface Token {
   readonly kind: 'field' | 'dot' | 'word' | 'string' | 'number' | '(' | ')' | '|';
   readonly text: string;
   readonly at: number;
 }
 
-/** A template as a row of texts and actions. */
-export type Piece =
+/** A template is a sequence of segments, each of which is literal text or an action. */
+export type Segment =
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'action'; readonly tokens: readonly Token[]; readonly line: number };
 
-/** The largest config fits. */
+/** Large enough for the largest config. */
 const MAX_TEMPLATE_CHARACTERS = 1024 * 1024;
 
-/** An error as Go's template package words it, of the template that Swarm calls `expansion`. */
-export function templateError(line: number, why: string): RucheError {
-  return modelError('template-invalid', { why: `template: expansion:${line}: ${why}` });
+/** Creates an error in the format of Go's template package. Swarm names its template `expansion`. */
+export function templateError(line: number, reason: string): RucheError {
+  return modelError('template-invalid', { reason: `template: expansion:${line}: ${reason}` });
 }
 
-const tokenForm =
+const TOKEN_PATTERN =
   /\s+|(?<field>\.[\p{L}_][\p{L}\p{N}_]*)|(?<word>[\p{L}_$][\p{L}\p{N}_]*)|(?<number>[+-]?\d+(?:\.\d+)?)|(?<string>"(?:[^"\\\n]|\\.)*"|`[^`]*`)|(?<sign>[().|])/uy;
 
-/** Cuts a template into its pieces. Actions that end or begin with `-` take the white space beside them away. */
-export function cutTemplate(text: string, budget: TemplateBudget): readonly Piece[] {
+/** Splits a template into segments. The trim markers `{{-` and `-}}` remove the adjacent whitespace. */
+export function lexTemplate(text: string, budget: TemplateBudget): readonly Segment[] {
   if (text.length > MAX_TEMPLATE_CHARACTERS)
-    throw templateError(1, `longer than ${MAX_TEMPLATE_CHARACTERS} characters`);
-  const pieces: Piece[] = [];
+    throw templateError(1, `the template exceeds ${MAX_TEMPLATE_CHARACTERS} characters`);
+  const segments: Segment[] = [];
   let at = 0;
   let trimsNext = false;
   let [line, countedTo] = [1, 0];
@@ -38,12 +38,12 @@ export function cutTemplate(text: string, budget: TemplateBudget): readonly Piec
     const end = open === -1 ? text.length : open;
     const trimsBefore = /^\{\{-\s/.test(text.slice(open, open + 4)) && open !== -1;
     const plain = trimmed(text.slice(at, end), trimsNext, trimsBefore);
-    if (plain !== '') pieces.push({ kind: 'text', text: plain });
-    if (open === -1) return pieces;
+    if (plain !== '') segments.push({ kind: 'text', text: plain });
+    if (open === -1) return segments;
     const action = readAction(text, open + (trimsBefore ? 3 : 2), budget);
     line += text.slice(countedTo, open).split('\n').length - 1;
     countedTo = open;
-    if (action.tokens !== undefined) pieces.push({ kind: 'action', tokens: action.tokens, line });
+    if (action.tokens !== undefined) segments.push({ kind: 'action', tokens: action.tokens, line });
     at = action.end;
     trimsNext = action.trimsAfter;
   }
@@ -55,7 +55,7 @@ function trimmed(text: string, start: boolean, end: boolean): string {
 }
 
 interface Action {
-  /** Absent for a comment. */
+  /** `undefined` if the action is a comment. */
   readonly tokens: readonly Token[] | undefined;
   readonly end: number;
   readonly trimsAfter: boolean;
@@ -73,20 +73,20 @@ function readAction(text: string, start: number, budget: TemplateBudget): Action
     if (text.startsWith('}}', at)) return { tokens, end: at + 2, trimsAfter: false };
     if (/^\s-\}\}/.test(text.slice(at, at + 4))) return { tokens, end: at + 4, trimsAfter: true };
     budget.spendWord();
-    tokenForm.lastIndex = at;
-    const match = tokenForm.exec(text);
-    if (match === null) throw brokenAction(text, at);
-    const token = tokenOf(match, at);
+    TOKEN_PATTERN.lastIndex = at;
+    const match = TOKEN_PATTERN.exec(text);
+    if (match === null) throw actionSyntaxError(text, at);
+    const token = toToken(match, at);
     if (token !== undefined) tokens.push(token);
-    // White space before a closing `-}}` belongs to that mark.
+    // The whitespace before a closing `-}}` is part of the trim marker.
     at =
-      token === undefined && /^-\}\}/.test(text.slice(tokenForm.lastIndex))
-        ? tokenForm.lastIndex - 1
-        : tokenForm.lastIndex;
+      token === undefined && /^-\}\}/.test(text.slice(TOKEN_PATTERN.lastIndex))
+        ? TOKEN_PATTERN.lastIndex - 1
+        : TOKEN_PATTERN.lastIndex;
   }
 }
 
-function tokenOf(match: RegExpExecArray, at: number): Token | undefined {
+function toToken(match: RegExpExecArray, at: number): Token | undefined {
   const { field, word, number, string, sign } = match.groups ?? {};
   if (field !== undefined) return { kind: 'field', text: field.slice(1), at };
   if (word !== undefined) return { kind: 'word', text: word, at };
@@ -96,8 +96,8 @@ function tokenOf(match: RegExpExecArray, at: number): Token | undefined {
   return sign === '(' || sign === ')' || sign === '|' ? { kind: sign, text: sign, at } : undefined;
 }
 
-function brokenAction(text: string, at: number): RucheError {
-  const line = lineOf(text, at);
+function actionSyntaxError(text: string, at: number): RucheError {
+  const line = lineNumberAt(text, at);
   const character = text.at(at);
   if (character === undefined) return templateError(line, 'unclosed action');
   if (character === '"') return templateError(line, 'unterminated quoted string');
@@ -106,7 +106,7 @@ function brokenAction(text: string, at: number): RucheError {
   return templateError(line, `unexpected bad character U+${code} '${character}' in command`);
 }
 
-/** The line, from 1, of a place in a text. */
-export function lineOf(text: string, at: number): number {
+/** Returns the 1-based line number of an offset in a string. */
+export function lineNumberAt(text: string, at: number): number {
   return text.slice(0, at).split('\n').length;
 }

@@ -1,21 +1,21 @@
 import type { TemplateBudget } from './budget.ts';
-import { cutTemplate, lineOf, type Piece, type Token, templateError } from './lex.ts';
+import { lexTemplate, lineNumberAt, type Segment, type Token, templateError } from './lex.ts';
 
-export type Part =
+export type TemplateNode =
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'output'; readonly pipe: Pipe }
   | {
       readonly kind: 'if' | 'with';
       readonly pipe: Pipe;
-      readonly then: readonly Part[];
-      readonly otherwise: readonly Part[];
+      readonly then: readonly TemplateNode[];
+      readonly otherwise: readonly TemplateNode[];
     };
 
-/** Commands, each of which gets the result of the one before as its last argument. */
+/** A pipeline of commands. Each command receives the result of the previous one as its last argument. */
 export type Pipe = ReadonlyArray<readonly Operand[]>;
 
 export type Operand =
-  /** `names` are looked up one after another, from the dot or from the result of `base`. */
+  /** A field chain. `names` are resolved in order, starting from the dot or from the result of `base`. */
   | {
       readonly kind: 'fields';
       readonly base?: Pipe;
@@ -26,74 +26,80 @@ export type Operand =
   | { readonly kind: 'literal'; readonly value: string | number | boolean }
   | { readonly kind: 'function'; readonly name: string; readonly at: number };
 
-/** What Go's templates have and values of a container's spec hardly need; refused by name. */
+/** Go template keywords that container specs rarely need. They are rejected with an error that names them. */
 const unsupported = new Set(['range', 'define', 'template', 'block', 'break', 'continue', 'nil', 'call']);
 
-/** Parentheses within each other; and `if` or `with`, of which each `else if` is one more. Both are read by recursion. */
+/**
+ * Limits on nesting depth, because the parser is recursive. Each `if`, `with` and `else if` counts as one branch level.
+ */
 const MAX_PARENTHESES = 32;
 const MAX_BRANCHES = 500;
 
-/** Parses a template of Go's text/template; `functions` are the names that it may call. */
-export function parseTemplate(text: string, functions: ReadonlySet<string>, budget: TemplateBudget): readonly Part[] {
+/** Parses a Go text/template string. `functions` lists the functions that the template may call. */
+export function parseTemplate(
+  text: string,
+  functions: ReadonlySet<string>,
+  budget: TemplateBudget,
+): readonly TemplateNode[] {
   const parser = new Parser(text, functions, budget);
-  return parser.all();
+  return parser.parse();
 }
 
 class Parser {
   readonly #text: string;
   readonly #functions: ReadonlySet<string>;
-  readonly #pieces: readonly Piece[];
+  readonly #segments: readonly Segment[];
   #next = 0;
 
   constructor(text: string, functions: ReadonlySet<string>, budget: TemplateBudget) {
     this.#text = text;
     this.#functions = functions;
-    this.#pieces = cutTemplate(text, budget);
+    this.#segments = lexTemplate(text, budget);
   }
 
-  all(): readonly Part[] {
-    const { parts, ended } = this.#list(0);
-    if (ended !== undefined) throw templateError(ended.line, `unexpected {{${ended.word}}}`);
-    return parts;
+  parse(): readonly TemplateNode[] {
+    const { nodes, terminator } = this.#list(0);
+    if (terminator !== undefined) throw templateError(terminator.line, `unexpected {{${terminator.word}}}`);
+    return nodes;
   }
 
-  /** Parts up to the end of the template, or up to an action that ends a list. */
+  /** Parses nodes until the end of the template, or until an `end` or `else` action. */
   #list(depth: number): {
-    readonly parts: readonly Part[];
-    readonly ended?: { readonly word: string; readonly line: number; readonly rest: readonly Token[] };
+    readonly nodes: readonly TemplateNode[];
+    readonly terminator?: { readonly word: string; readonly line: number; readonly rest: readonly Token[] };
   } {
-    const parts: Part[] = [];
+    const nodes: TemplateNode[] = [];
     for (;;) {
-      const piece = this.#pieces[this.#next++];
-      if (piece === undefined) return { parts };
-      if (piece.kind === 'text') {
-        parts.push(piece);
+      const segment = this.#segments[this.#next++];
+      if (segment === undefined) return { nodes };
+      if (segment.kind === 'text') {
+        nodes.push(segment);
         continue;
       }
-      const [first, ...rest] = piece.tokens;
-      if (first === undefined) throw templateError(piece.line, 'missing value for command');
+      const [first, ...rest] = segment.tokens;
+      if (first === undefined) throw templateError(segment.line, 'missing value for command');
       const word = first.kind === 'word' ? first.text : '';
-      if (word === 'end' || word === 'else') return { parts, ended: { word, line: piece.line, rest } };
-      if (word === 'if' || word === 'with') parts.push(this.#branch(word, rest, piece.line, depth + 1));
-      else parts.push({ kind: 'output', pipe: this.#pipe(piece.tokens, piece.line) });
+      if (word === 'end' || word === 'else') return { nodes, terminator: { word, line: segment.line, rest } };
+      if (word === 'if' || word === 'with') nodes.push(this.#branch(word, rest, segment.line, depth + 1));
+      else nodes.push({ kind: 'output', pipe: this.#pipe(segment.tokens, segment.line) });
     }
   }
 
-  #branch(kind: 'if' | 'with', tokens: readonly Token[], line: number, depth: number): Part {
-    if (depth > MAX_BRANCHES) throw templateError(line, `more than ${MAX_BRANCHES} branches within each other`);
+  #branch(kind: 'if' | 'with', tokens: readonly Token[], line: number, depth: number): TemplateNode {
+    if (depth > MAX_BRANCHES) throw templateError(line, `more than ${MAX_BRANCHES} nested branches`);
     if (tokens.length === 0) throw templateError(line, `missing value for ${kind}`);
     const pipe = this.#pipe(tokens, line);
-    const { parts: then, ended } = this.#list(depth);
-    if (ended === undefined) throw templateError(line, 'unexpected EOF');
-    if (ended.word === 'end') return { kind, pipe, then, otherwise: [] };
-    const [chained, ...rest] = ended.rest;
+    const { nodes: then, terminator } = this.#list(depth);
+    if (terminator === undefined) throw templateError(line, 'unexpected EOF');
+    if (terminator.word === 'end') return { kind, pipe, then, otherwise: [] };
+    const [chained, ...rest] = terminator.rest;
     if (chained?.kind === 'word' && (chained.text === 'if' || chained.text === 'with')) {
-      return { kind, pipe, then, otherwise: [this.#branch(chained.text, rest, ended.line, depth + 1)] };
+      return { kind, pipe, then, otherwise: [this.#branch(chained.text, rest, terminator.line, depth + 1)] };
     }
     const other = this.#list(depth);
-    if (other.ended?.word !== 'end')
-      throw templateError(line, other.ended === undefined ? 'unexpected EOF' : 'expected end; found {{else}}');
-    return { kind, pipe, then, otherwise: other.parts };
+    if (other.terminator?.word !== 'end')
+      throw templateError(line, other.terminator === undefined ? 'unexpected EOF' : 'expected end; found {{else}}');
+    return { kind, pipe, then, otherwise: other.nodes };
   }
 
   #pipe(tokens: readonly Token[], line: number): Pipe {
@@ -123,7 +129,7 @@ class Parser {
     if (token.kind === 'number') return { operand: { kind: 'literal', value: Number(token.text) }, next: at + 1 };
     if (token.kind === 'word') return { operand: this.#word(token, line), next: at + 1 };
     if (token.kind === '(') {
-      const close = closingOf(tokens, at, line);
+      const close = findClosingParen(tokens, at, line);
       const base = this.#pipe(tokens.slice(at + 1, close), line);
       return this.#fields(tokens, close + 1, { base, names: [], at: token.at });
     }
@@ -132,7 +138,10 @@ class Parser {
     return this.#fields(tokens, at + 1, { names: [token.text], at: token.at });
   }
 
-  /** Takes the fields that stand right behind an operand. Go reports a chain of them at the place of its second. */
+  /**
+   * Parses the fields that directly follow an operand. Go reports errors in a field chain at the position of its second
+   * element.
+   */
   #fields(
     tokens: readonly Token[],
     from: number,
@@ -144,8 +153,8 @@ class Parser {
     for (;;) {
       const token = tokens[next];
       const before = tokens[next - 1];
-      const ends = before === undefined ? 0 : before.at + before.text.length + (before.kind === 'field' ? 1 : 0);
-      if (token?.kind !== 'field' || token.at !== ends) break;
+      const previousEnd = before === undefined ? 0 : before.at + before.text.length + (before.kind === 'field' ? 1 : 0);
+      if (token?.kind !== 'field' || token.at !== previousEnd) break;
       if (next === from) at = token.at;
       names.push(token.text);
       next++;
@@ -168,16 +177,16 @@ class Parser {
       return String(JSON.parse(token.text));
     } catch (cause) {
       if (!(cause instanceof SyntaxError)) throw cause;
-      throw templateError(lineOf(this.#text, token.at) || line, 'invalid syntax');
+      throw templateError(lineNumberAt(this.#text, token.at) || line, 'invalid syntax');
     }
   }
 }
 
-function closingOf(tokens: readonly Token[], open: number, line: number): number {
+function findClosingParen(tokens: readonly Token[], open: number, line: number): number {
   let depth = 0;
   for (let at = open; at < tokens.length; at++) {
     if (tokens[at]?.kind === '(' && ++depth > MAX_PARENTHESES)
-      throw templateError(line, `more than ${MAX_PARENTHESES} parentheses within each other`);
+      throw templateError(line, `more than ${MAX_PARENTHESES} nested parentheses`);
     if (tokens[at]?.kind === ')' && --depth === 0) return at;
   }
   throw templateError(line, 'unclosed left paren');

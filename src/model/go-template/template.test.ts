@@ -9,7 +9,7 @@ const context: TemplateContext = {
   Task: { ID: 'tid', Name: 'web.3.tid', Slot: '3' },
 };
 
-describe('a template expands', () => {
+describe('template expansion', () => {
   test.each([
     ['plain', 'plain'],
     ['{{.Service.Name}}-{{.Task.Slot}}', 'web-3'],
@@ -36,19 +36,19 @@ describe('a template expands', () => {
     expect(expandTemplate(text, context)).toBe(expanded);
   });
 
-  test('with the functions of configs', () => {
+  test('supports the extra functions of templated configs', () => {
     expect(expandTemplate('{{env "A"}}', context, { env: (name) => `<${name}>` })).toBe('<A>');
   });
 });
 
-test('a template that grows without end is refused before it fills the memory', () => {
+test('rejects a template with unbounded output before it exhausts memory', () => {
   const doubled = `{{with "0123456789"}}${'{{with printf "%s%s" . .}}'.repeat(40)}{{.}}${'{{end}}'.repeat(41)}`;
   const repeated = `{{with printf "%s%s" "${'x'.repeat(60_000)}" ""}}${'{{.}}'.repeat(30_000)}{{end}}`;
   for (const text of [doubled, repeated])
-    expect(() => expandTemplate(text, context)).toThrow('it grows beyond 1048576 characters');
+    expect(() => expandTemplate(text, context)).toThrow('the result exceeds 1048576 characters');
 });
 
-describe('a template is refused with the words of Go', () => {
+describe("invalid templates are rejected with Go's error messages", () => {
   const type = 'struct { ID string; Hostname string; Platform template.Platform }';
   test.each([
     ['{{', 'template: expansion:1: unclosed action'],
@@ -77,12 +77,12 @@ describe('a template is refused with the words of Go', () => {
       '{{.Node.constructor}}',
       `template: expansion:1:7: executing "expansion" at <.Node.constructor>: can't evaluate field constructor in type ${type}`,
     ],
-  ])('%j', (text, why) => {
-    expect(() => expandTemplate(text, context)).toThrow(why);
+  ])('%j', (text, message) => {
+    expect(() => expandTemplate(text, context)).toThrow(message);
   });
 
-  test('whatever it is', () => {
-    const near = fc.string({
+  test('arbitrary input never throws anything but a RucheError', () => {
+    const templateLike = fc.string({
       unit: fc.constantFrom(
         '{{',
         '}}',
@@ -108,7 +108,7 @@ describe('a template is refused with the words of Go', () => {
       maxLength: 12,
     });
     fc.assert(
-      fc.property(near, (text) => {
+      fc.property(templateLike, (text) => {
         try {
           expandTemplate(text, context);
         } catch (error) {
@@ -120,7 +120,7 @@ describe('a template is refused with the words of Go', () => {
   });
 });
 
-test('a container is expanded where Swarm expands it', () => {
+test('expands the same container fields as Swarm', () => {
   const container = {
     Image: '{{.Node.ID}}',
     Args: ['{{.Node.ID}}'],
@@ -149,23 +149,24 @@ test('a container is expanded where Swarm expands it', () => {
   });
 });
 
-describe('a template that would hold up the daemon is refused', () => {
+describe('rejects templates that would block the daemon', () => {
   const nested = (open: string, inner: string, close: string, depth: number) =>
     open.repeat(depth) + inner + close.repeat(depth);
 
   test.each([
-    ['parentheses within each other', `{{${nested('(', '1', ')', 20_000)}}}`],
-    ['branches within each other', nested('{{if 1}}', 'x', '{{end}}', 501)],
-    ['branches within each other', `{{if 0}}${'{{else if 0}}'.repeat(500)}{{end}}`],
-    ['too much work', '{{1}}'.repeat(100_000)],
-    ['it grows too large', `{{join "${'x'.repeat(100_000)}" ${'1 '.repeat(4_000)}}}`],
+    ['nested parentheses', `{{${nested('(', '1', ')', 20_000)}}}`],
+    ['nested branches', nested('{{if 1}}', 'x', '{{end}}', 501)],
+    ['nested branches', `{{if 0}}${'{{else if 0}}'.repeat(500)}{{end}}`],
+    ['too expensive to evaluate', '{{1}}'.repeat(100_000)],
+    ['the result is too large', `{{join "${'x'.repeat(100_000)}" ${'1 '.repeat(4_000)}}}`],
   ])('%s (%#)', (reason, text) => {
     expect(() => expandTemplate(text, context)).toThrow(reason);
   });
 
-  test('and so are many that are light alone', () => {
-    const Env = (count: number) => Array.from({ length: count }, (_, at) => `A${at}={{"\\\\"${'|js'.repeat(17)}}}`);
+  test('many templates that are each within the budget', () => {
+    const Env = (count: number) =>
+      Array.from({ length: count }, (_, index) => `A${index}={{"\\\\"${'|js'.repeat(17)}}}`);
     expect(expandContainer({ Env: Env(1) }, context).Env?.[0]).toHaveLength(3 + 2 ** 17);
-    expect(() => expandContainer({ Env: Env(150) }, context)).toThrow('too much work');
+    expect(() => expandContainer({ Env: Env(150) }, context)).toThrow('too expensive to evaluate');
   });
 });

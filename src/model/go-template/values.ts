@@ -1,4 +1,4 @@
-/** A struct of Go as templates see it; `type` is how Go's messages call it. */
+/** A Go struct as a template sees it. `type` is its name in Go's error messages. */
 export interface StructValue {
   readonly type: string;
   readonly fields: Readonly<Record<string, Value>>;
@@ -6,14 +6,14 @@ export interface StructValue {
 
 export type Value = string | number | boolean | ReadonlyMap<string, string> | readonly string[] | StructValue;
 
-/** Whether `if` takes the value for true: it is not its type's zero. */
+/** Whether `if` treats the value as true, which it does unless the value is zero or empty. */
 export function isTrue(value: Value): boolean {
   if (value instanceof Map) return value.size > 0;
   if (Array.isArray(value)) return value.length > 0;
   return typeof value === 'object' ? true : value !== '' && value !== 0 && value !== false;
 }
 
-/** A value as Go's `%v` prints it. */
+/** Formats a value as Go's `%v` does. */
 export function print(value: Value): string {
   if (value instanceof Map) {
     const entries = [...value].sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, entry]) => `${key}:${entry}`);

@@ -1,66 +1,66 @@
 import type { Static, TSchema } from 'typebox';
-import { factsOf, fieldsOf, type GoFacts } from './schema.ts';
+import { fieldsOf, type GoTypeInfo, goTypeInfo } from './schema.ts';
 
-/** For API versions: a version that has every field. */
+/** An API minor version that is newer than every field. */
 export const NEWEST_MINOR = Number.MAX_SAFE_INTEGER;
 
 /**
- * The one form in which equal wishes are stored, so that comparing two of them says whether a wish changed:
- * - fields that the schema does not have, or that are newer than the client's API version, are dropped;
- * - what Go can't tell from absent is absent: empty texts, lists and maps, zero numbers that are no pointers, structs that are no
- *   pointers and hold nothing;
- * - fields stand in the schema's order, keys of maps in the order of their characters, as Go prints them.
+ * Returns the canonical form in which specs are stored, so that comparing two specs shows whether anything changed:
+ * - Fields that are not in the schema, or are newer than the client's API version, are dropped.
+ * - Values that Go cannot distinguish from absent are dropped: empty strings, lists and maps, and non-pointer numbers
+ *   and structs that are zero.
+ * - Fields are in schema order and map keys are sorted, as Go encodes them.
  */
 export function canonical<T extends TSchema>(schema: T, value: Static<T>, apiMinor: number = NEWEST_MINOR): Static<T> {
-  // A value of the schema's type without some of its optional fields is of that type.
-  return structOf(factsOf(schema), value, apiMinor) as Static<T>;
+  // The cast is safe, because removing optional fields does not change the type.
+  return canonicalStruct(goTypeInfo(schema), value, apiMinor) as Static<T>;
 }
 
-/** A field's canonical value; `undefined` when it says nothing. */
-function canonicalField(facts: GoFacts, value: unknown, apiMinor: number): unknown {
-  if (value === undefined || value === null || (facts.since ?? facts.takenSince ?? 0) > apiMinor) return undefined;
-  if (facts.properties !== undefined) {
-    const fields = structOf(facts, value, apiMinor);
-    return facts.presence === 'always' && Object.keys(fields).length === 0 ? undefined : fields;
+/** Returns the canonical value of a field, or `undefined` if the field should be omitted. */
+function canonicalField(info: GoTypeInfo, value: unknown, apiMinor: number): unknown {
+  if (value === undefined || value === null || (info.since ?? info.writableSince ?? 0) > apiMinor) return undefined;
+  if (info.properties !== undefined) {
+    const fields = canonicalStruct(info, value, apiMinor);
+    return info.presence === 'always' && Object.keys(fields).length === 0 ? undefined : fields;
   }
-  if (facts.presence === 'pointer' || facts.presence === 'nullable') return value;
-  if (facts.items !== undefined) return listOf(factsOf(facts.items), value, apiMinor);
-  if (facts.additionalProperties !== undefined) return mapOf(value);
+  if (info.presence === 'pointer' || info.presence === 'nullable') return value;
+  if (info.items !== undefined) return canonicalList(goTypeInfo(info.items), value, apiMinor);
+  if (info.additionalProperties !== undefined) return canonicalMap(value);
   return value === '' || value === 0 || value === 0n || value === false ? undefined : value;
 }
 
-function structOf(facts: GoFacts, value: unknown, apiMinor: number): Readonly<Record<string, unknown>> {
+function canonicalStruct(info: GoTypeInfo, value: unknown, apiMinor: number): Readonly<Record<string, unknown>> {
   const fields: Record<string, unknown> = {};
-  const given = value as Readonly<Record<string, unknown>>; // the caller's types say so
-  for (const [name, schema] of fieldsOf(facts)) {
-    const field = canonicalField(schema, given[name], apiMinor);
+  const input = value as Readonly<Record<string, unknown>>;
+  for (const [name, schema] of fieldsOf(info)) {
+    const field = canonicalField(schema, input[name], apiMinor);
     if (field !== undefined) fields[name] = field;
   }
   return fields;
 }
 
-function listOf(items: GoFacts, value: unknown, apiMinor: number): unknown {
-  const elements = value as readonly unknown[]; // the caller's types say so
+function canonicalList(items: GoTypeInfo, value: unknown, apiMinor: number): unknown {
+  const elements = value as readonly unknown[];
   if (elements.length === 0) return undefined;
-  if (items.properties !== undefined) return elements.map((element) => structOf(items, element ?? {}, apiMinor));
+  if (items.properties !== undefined) return elements.map((element) => canonicalStruct(items, element ?? {}, apiMinor));
   return elements;
 }
 
-function mapOf(value: unknown): unknown {
-  const entries = Object.entries(value as Readonly<Record<string, unknown>>); // the caller's types say so
+function canonicalMap(value: unknown): unknown {
+  const entries = Object.entries(value as Readonly<Record<string, unknown>>);
   if (entries.length === 0) return undefined;
   return Object.fromEntries(entries.sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0)));
 }
 
 /**
- * Whether two values in canonical form are the same by content. A field that is absent and one that is `undefined` are; an integer has
- * one form (`bigint` beyond 2^53, `number` below), so that equal ones are identical.
+ * Compares two canonical values by content. An absent field equals an `undefined` one. Integers can be compared
+ * directly, because each has one representation: `bigint` beyond 2^53 and `number` otherwise.
  */
 export function equalCanonical(a: unknown, b: unknown): boolean {
   if (a === b || Object.is(a, b)) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
   if (Array.isArray(a) || Array.isArray(b)) return equalLists(a, b);
-  const left = a as Readonly<Record<string, unknown>>; // both are plain objects here
+  const left = a as Readonly<Record<string, unknown>>; // Both are plain objects here.
   const right = b as Readonly<Record<string, unknown>>;
   let fields = 0;
   for (const name of Object.keys(left)) {
@@ -74,5 +74,5 @@ export function equalCanonical(a: unknown, b: unknown): boolean {
 
 function equalLists(a: unknown, b: unknown): boolean {
   if (!Array.isArray(a) || !Array.isArray(b) || a.length !== b.length) return false;
-  return a.every((item, at) => equalCanonical(item, b[at]));
+  return a.every((item, index) => equalCanonical(item, b[index]));
 }

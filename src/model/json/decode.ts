@@ -2,92 +2,97 @@ import type { Static, TSchema } from 'typebox';
 import { assert, type RucheError } from '../../base/index.ts';
 import { modelError } from '../errors.ts';
 import { parseTimestamp } from '../timestamp.ts';
-import { factsOf, type GoFacts, type GoType, integerRange } from './schema.ts';
+import { type GoType, type GoTypeInfo, goTypeInfo, integerRange } from './schema.ts';
 import { type Json, parseJson } from './syntax.ts';
 
-/** Larger than any document of the API; a config's data is at most 1.4 million characters. */
+/** Larger than any valid API document. The data of a config is at most 1.4 million characters. */
 const MAX_DOCUMENT_CHARACTERS = 16_000_000;
 
 /**
- * Reads a request's body by its schema as Go's encoding/json does, so that errors have the words that clients know (400):
- * - field names match exactly, else without case; of repeated ones the last wins, objects and maps under them merge;
- * - unknown fields are ignored, `null` leaves a field absent; in a list or map it is the type's zero;
- * - a wrong type, a fraction or an integer beyond the Go type is refused, the first in the document's order named;
- * - integers beyond 2^53 come out as `bigint`;
- * - what stands after the document is refused.
+ * Decodes a request body as Go's encoding/json does, so that clients get the 400 errors that they know from Docker:
+ * - Field names match exactly or else case-insensitively. The last duplicate wins, except that objects and maps are
+ *   merged.
+ * - Unknown fields are ignored. `null` leaves a field absent, and becomes the zero value in a list or map.
+ * - A wrong type, a fraction or an out-of-range integer is rejected. The error names the first one in the document.
+ * - Integers beyond 2^53 are returned as `bigint`.
+ * - Content after the document is rejected.
  */
 export function decodeJson<T extends TSchema>(schema: T, text: string): Static<T> {
   if (text.length > MAX_DOCUMENT_CHARACTERS) throw modelError('json-too-large', { limit: MAX_DOCUMENT_CHARACTERS });
-  // Checked against the schema field by field below; the types of the two derive from one definition.
-  return decode(factsOf(schema), parseJson(text), { path: '' }, undefined) as Static<T>;
+  // The cast is safe, because `decode` checks every field against the schema from which the type is derived.
+  return decode(goTypeInfo(schema), parseJson(text), { path: '' }, undefined) as Static<T>;
 }
 
-/** Where the decoder stands: Go names the innermost struct and the path of fields from the outermost. */
-interface Place {
+/** The decoder's position for error messages. Go reports the innermost struct and the field path from the root. */
+interface Position {
   readonly struct?: string;
   readonly path: string;
 }
 
-function decode(facts: GoFacts, json: Json, place: Place, before: unknown): unknown {
-  if (json.kind === 'null') return place.path === '' && facts.properties !== undefined ? {} : undefined;
-  if (facts.properties !== undefined) return decodeStruct(facts, facts.properties, json, place, before);
-  if (facts.additionalProperties !== undefined)
-    return decodeMap(facts, facts.additionalProperties, json, place, before);
-  if (facts.items !== undefined) {
-    if (facts.takesOne === true && json.kind === 'string') return [json.value];
-    if (json.kind !== 'array') throw mismatch(json, facts, place);
-    const items = factsOf(facts.items);
-    return json.items.map((item) => (item.kind === 'null' ? zeroOf(items) : decode(items, item, place, undefined)));
+function decode(info: GoTypeInfo, json: Json, position: Position, before: unknown): unknown {
+  if (json.kind === 'null') return position.path === '' && info.properties !== undefined ? {} : undefined;
+  if (info.properties !== undefined) return decodeStruct(info, info.properties, json, position, before);
+  if (info.additionalProperties !== undefined)
+    return decodeMap(info, info.additionalProperties, json, position, before);
+  if (info.items !== undefined) {
+    if (info.acceptsSingleString === true && json.kind === 'string') return [json.value];
+    if (json.kind !== 'array') throw mismatch(json, info, position);
+    const items = goTypeInfo(info.items);
+    return json.items.map((item) =>
+      item.kind === 'null' ? zeroValue(items) : decode(items, item, position, undefined),
+    );
   }
-  return decodeScalar(facts, json, place);
+  return decodeScalar(info, json, position);
 }
 
 function decodeStruct(
-  facts: GoFacts,
+  info: GoTypeInfo,
   properties: Readonly<Record<string, TSchema>>,
   json: Json,
-  place: Place,
+  position: Position,
   before: unknown,
 ): unknown {
-  if (json.kind !== 'object') throw mismatch(json, facts, place);
+  if (json.kind !== 'object') throw mismatch(json, info, position);
   const decoded: Record<string, unknown> = { ...asRecord(before) };
-  const struct = shortName(facts);
+  const struct = shortName(info);
   for (const [key, value] of json.members) {
-    const name = fieldNamed(properties, key);
+    const name = findField(properties, key);
     if (name === undefined) continue;
     const schema = properties[name];
-    assert(schema !== undefined, 'a field has a schema', { name });
-    const path = place.path === '' ? name : `${place.path}.${name}`;
-    const result = decode(factsOf(schema), value, { struct, path }, decoded[name]);
+    assert(schema !== undefined, 'the field has a schema', { name });
+    const path = position.path === '' ? name : `${position.path}.${name}`;
+    const result = decode(goTypeInfo(schema), value, { struct, path }, decoded[name]);
     if (result !== undefined) decoded[name] = result;
-    // Go's null empties pointers, lists and maps but leaves plain values as they are.
-    else if (holdsNil(factsOf(schema))) delete decoded[name];
+    // In Go, null clears pointers, lists and maps but leaves other values unchanged.
+    else if (isNillable(goTypeInfo(schema))) delete decoded[name];
   }
   return decoded;
 }
 
-function decodeMap(facts: GoFacts, values: TSchema, json: Json, place: Place, before: unknown): unknown {
-  if (json.kind !== 'object') throw mismatch(json, facts, place);
+function decodeMap(info: GoTypeInfo, values: TSchema, json: Json, position: Position, before: unknown): unknown {
+  if (json.kind !== 'object') throw mismatch(json, info, position);
   const decoded = new Map(Object.entries(asRecord(before)));
-  const inner = factsOf(values);
+  const inner = goTypeInfo(values);
   for (const [key, value] of json.members) {
-    // The log's codec would give it back under another name.
+    // The Raft log's codec would rename this key when decoding it.
     if (key === '__proto__')
-      throw modelError('never-works', { what: `the key "${key}" in ${place.path} can't be kept: choose another` });
-    decoded.set(key, value.kind === 'null' ? zeroOf(inner) : decode(inner, value, place, undefined));
+      throw modelError('spec-unusable', {
+        reason: `the key "${key}" in ${position.path} is not supported: use a different key`,
+      });
+    decoded.set(key, value.kind === 'null' ? zeroValue(inner) : decode(inner, value, position, undefined));
   }
   return Object.fromEntries(decoded);
 }
 
-function decodeScalar(facts: GoFacts, json: Json, place: Place): unknown {
-  const goType = facts.goType ?? 'string';
+function decodeScalar(info: GoTypeInfo, json: Json, position: Position): unknown {
+  const goType = info.goType ?? 'string';
   if (goType === 'bool') {
-    if (json.kind !== 'bool') throw mismatch(json, facts, place);
+    if (json.kind !== 'bool') throw mismatch(json, info, position);
     return json.value;
   }
-  if (goType === 'float32' || goType === 'float64') return decodeFloat(goType, facts, json, place);
-  if (facts.type === 'integer') return decodeInteger(goType, facts, json, place);
-  if (json.kind !== 'string') throw mismatch(json, facts, place);
+  if (goType === 'float32' || goType === 'float64') return decodeFloat(goType, info, json, position);
+  if (info.type === 'integer') return decodeInteger(goType, info, json, position);
+  if (json.kind !== 'string') throw mismatch(json, info, position);
   if (goType === '[]uint8') return readBase64(json.value);
   if (goType === 'time.Time' && parseTimestamp(json.value) === undefined) {
     throw modelError('json-time', { value: json.value });
@@ -95,29 +100,29 @@ function decodeScalar(facts: GoFacts, json: Json, place: Place): unknown {
   return json.value;
 }
 
-function decodeInteger(goType: GoType, facts: GoFacts, json: Json, place: Place): number | bigint {
-  if (json.kind !== 'number') throw mismatch(json, facts, place);
-  const [least, most] = integerRange(goType);
-  if (!/^-?\d+$/.test(json.text) || (least === 0n && json.text.startsWith('-')))
-    throw mismatch(json, facts, place, json.text);
-  const near = Number(json.text);
-  if (Number.isSafeInteger(near) && near >= least && near <= most) return near === 0 ? 0 : near;
-  // More digits than any 64-bit integer has are out of range without counting them.
-  const exact = json.text.length > 20 ? most + 1n : BigInt(json.text);
-  if (exact < least || exact > most) throw mismatch(json, facts, place, json.text);
+function decodeInteger(goType: GoType, info: GoTypeInfo, json: Json, position: Position): number | bigint {
+  if (json.kind !== 'number') throw mismatch(json, info, position);
+  const [min, max] = integerRange(goType);
+  if (!/^-?\d+$/.test(json.text) || (min === 0n && json.text.startsWith('-')))
+    throw mismatch(json, info, position, json.text);
+  const asNumber = Number(json.text);
+  if (Number.isSafeInteger(asNumber) && asNumber >= min && asNumber <= max) return asNumber === 0 ? 0 : asNumber;
+  // A number that is longer than any 64-bit integer is out of range, so skip the conversion.
+  const exact = json.text.length > 20 ? max + 1n : BigInt(json.text);
+  if (exact < min || exact > max) throw mismatch(json, info, position, json.text);
   return exact;
 }
 
-function decodeFloat(goType: GoType, facts: GoFacts, json: Json, place: Place): number {
-  if (json.kind !== 'number') throw mismatch(json, facts, place);
+function decodeFloat(goType: GoType, info: GoTypeInfo, json: Json, position: Position): number {
+  if (json.kind !== 'number') throw mismatch(json, info, position);
   const value = Number(json.text);
   if (goType === 'float64') {
-    if (!Number.isFinite(value)) throw mismatch(json, facts, place, json.text);
+    if (!Number.isFinite(value)) throw mismatch(json, info, position, json.text);
     return value;
   }
   const rounded = Math.fround(value);
-  if (!Number.isFinite(rounded)) throw mismatch(json, facts, place, json.text);
-  // The shortest decimal that means the same float32, as Go prints it.
+  if (!Number.isFinite(rounded)) throw mismatch(json, info, position, json.text);
+  // Find the shortest decimal that represents the same float32, as Go prints it.
   for (let digits = 1; digits < 9; digits++) {
     const short = Number(rounded.toPrecision(digits));
     if (Math.fround(short) === rounded) return short;
@@ -125,42 +130,42 @@ function decodeFloat(goType: GoType, facts: GoFacts, json: Json, place: Place): 
   return Number(rounded.toPrecision(9));
 }
 
-/** The field that a key means: the one of exactly this name, else one that differs in case only. */
-function fieldNamed(properties: Readonly<Record<string, TSchema>>, key: string): string | undefined {
+/** Returns the field that a key refers to, preferring an exact match over a case-insensitive one. */
+function findField(properties: Readonly<Record<string, TSchema>>, key: string): string | undefined {
   if (Object.hasOwn(properties, key)) return key;
   const lowered = key.toLowerCase();
   return Object.keys(properties).find((name) => name.toLowerCase() === lowered);
 }
 
-function mismatch(json: Json, facts: GoFacts, place: Place, digits?: string): RucheError {
-  const what = json.kind === 'number' && digits !== undefined ? `number ${digits}` : json.kind;
-  const field = place.struct === undefined ? undefined : `${place.struct}.${place.path}`;
-  return modelError('json-type', { value: what, field, type: goTypeOf(facts) });
+function mismatch(json: Json, info: GoTypeInfo, position: Position, digits?: string): RucheError {
+  const valueKind = json.kind === 'number' && digits !== undefined ? `number ${digits}` : json.kind;
+  const field = position.struct === undefined ? undefined : `${position.struct}.${position.path}`;
+  return modelError('json-type', { value: valueKind, field, type: goTypeOf(info) });
 }
 
-/** Go's name of a schema's type, e.g. `map[string]string`. */
-function goTypeOf(facts: GoFacts): string {
-  if (facts.goStruct !== undefined) return facts.goStruct;
-  if (facts.items !== undefined) return `[]${goTypeOf(factsOf(facts.items))}`;
-  if (facts.additionalProperties !== undefined) return `map[string]${goTypeOf(factsOf(facts.additionalProperties))}`;
-  return facts.goName ?? facts.goType ?? 'string';
+/** Returns the Go type name for a schema, such as `map[string]string`. */
+function goTypeOf(info: GoTypeInfo): string {
+  if (info.goStruct !== undefined) return info.goStruct;
+  if (info.items !== undefined) return `[]${goTypeOf(goTypeInfo(info.items))}`;
+  if (info.additionalProperties !== undefined) return `map[string]${goTypeOf(goTypeInfo(info.additionalProperties))}`;
+  return info.goName ?? info.goType ?? 'string';
 }
 
-function shortName(facts: GoFacts): string {
-  return facts.goStruct?.slice(facts.goStruct.indexOf('.') + 1) ?? '';
+function shortName(info: GoTypeInfo): string {
+  return info.goStruct?.slice(info.goStruct.indexOf('.') + 1) ?? '';
 }
 
-function holdsNil(facts: GoFacts): boolean {
-  if (facts.properties !== undefined) return facts.presence !== 'always';
-  const isPointer = facts.presence === 'pointer' || facts.presence === 'nullable';
-  return isPointer || facts.items !== undefined || facts.additionalProperties !== undefined;
+function isNillable(info: GoTypeInfo): boolean {
+  if (info.properties !== undefined) return info.presence !== 'always';
+  const isPointer = info.presence === 'pointer' || info.presence === 'nullable';
+  return isPointer || info.items !== undefined || info.additionalProperties !== undefined;
 }
 
-function zeroOf(facts: GoFacts): unknown {
-  if (facts.properties !== undefined || facts.additionalProperties !== undefined) return {};
-  if (facts.items !== undefined) return [];
-  if (facts.type === 'string') return '';
-  return facts.type === 'boolean' ? false : 0;
+function zeroValue(info: GoTypeInfo): unknown {
+  if (info.properties !== undefined || info.additionalProperties !== undefined) return {};
+  if (info.items !== undefined) return [];
+  if (info.type === 'string') return '';
+  return info.type === 'boolean' ? false : 0;
 }
 
 function asRecord(value: unknown): Readonly<Record<string, unknown>> {
@@ -170,28 +175,28 @@ function asRecord(value: unknown): Readonly<Record<string, unknown>> {
 const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';
 
 /**
- * Base64 in the form that Go writes, so that equal data is equal text. Refuses what Go's standard decoder refuses, at the same byte;
- * as there, line breaks are skipped and bits beyond the last byte mean nothing.
+ * Normalizes base64 to the form that Go writes, so that equal data yields equal strings. It rejects the same input as
+ * Go's standard decoder, at the same offset. Like Go, it skips line breaks and ignores the bits after the last byte.
  */
 function readBase64(text: string): string {
-  const bare = text.replaceAll(/[\r\n]/g, '');
-  if (bare.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(bare)) return withoutSpareBits(bare);
-  const offsets = [...text].flatMap((character, at) => (character === '\r' || character === '\n' ? [] : [at]));
-  const offsetOf = (at: number) => offsets[at] ?? text.length;
-  const bad = bare.search(/[^A-Za-z0-9+/]/);
-  if (bad === -1) throw modelError('json-base64', { offset: offsetOf(bare.length - (bare.length % 4)) });
-  const isPadding = bare[bad] === '=' && bad % 4 >= 2;
+  const stripped = text.replaceAll(/[\r\n]/g, '');
+  if (stripped.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(stripped)) return clearTrailingBits(stripped);
+  const offsets = [...text].flatMap((character, index) => (character === '\r' || character === '\n' ? [] : [index]));
+  const offsetOf = (index: number) => offsets[index] ?? text.length;
+  const bad = stripped.search(/[^A-Za-z0-9+/]/);
+  if (bad === -1) throw modelError('json-base64', { offset: offsetOf(stripped.length - (stripped.length % 4)) });
+  const isPadding = stripped[bad] === '=' && bad % 4 >= 2;
   if (!isPadding) throw modelError('json-base64', { offset: offsetOf(bad) });
   const padding = 4 - (bad % 4);
-  if (padding === 2 && bare[bad + 1] === undefined) throw modelError('json-base64', { offset: text.length });
-  if (padding === 2 && bare[bad + 1] !== '=') throw modelError('json-base64', { offset: offsetOf(bad + 1) - 1 });
+  if (padding === 2 && stripped[bad + 1] === undefined) throw modelError('json-base64', { offset: text.length });
+  if (padding === 2 && stripped[bad + 1] !== '=') throw modelError('json-base64', { offset: offsetOf(bad + 1) - 1 });
   throw modelError('json-base64', { offset: offsetOf(bad + padding) });
 }
 
-function withoutSpareBits(text: string): string {
+function clearTrailingBits(text: string): string {
   const padding = text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0;
   if (padding === 0) return text;
   const last = text.length - padding - 1;
-  const kept = alphabet.indexOf(text.charAt(last)) & (padding === 2 ? 0x30 : 0x3c);
-  return text.slice(0, last) + alphabet.charAt(kept) + '='.repeat(padding);
+  const digit = alphabet.indexOf(text.charAt(last)) & (padding === 2 ? 0x30 : 0x3c);
+  return text.slice(0, last) + alphabet.charAt(digit) + '='.repeat(padding);
 }

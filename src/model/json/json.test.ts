@@ -20,7 +20,7 @@ const sample = struct('Sample', {
   Inner: struct('Inner', { Value: string(), Other: string() }),
 });
 
-const refusal = (text: string, schema: TSchema = sample): string => {
+const decodeError = (text: string, schema: TSchema = sample): string => {
   try {
     decodeJson(schema, text);
   } catch (error) {
@@ -30,7 +30,7 @@ const refusal = (text: string, schema: TSchema = sample): string => {
   return 'accepted';
 };
 
-describe('syntax errors have the words of Go', () => {
+describe("syntax errors use Go's messages", () => {
   test.each([
     ['', 'got EOF while reading request body'],
     [' \n', 'got EOF while reading request body'],
@@ -55,18 +55,18 @@ describe('syntax errors have the words of Go', () => {
     ['{}{}', 'unexpected content after JSON'],
     ['['.repeat(5000), 'exceeded max depth'],
   ])('%j', (text, message) => {
-    expect(refusal(text)).toBe(`invalid: ${message}`);
+    expect(decodeError(text)).toBe(`invalid: ${message}`);
   });
 
-  test('of whole texts differ where Go differs', () => {
+  test("follow Go's Unmarshal when the source is a complete string", () => {
     expect(() => parseJson('', 'text')).toThrow('unexpected end of JSON input');
     expect(() => parseJson('{}x', 'text')).toThrow("invalid character 'x' after top-level value");
   });
 
-  test('a text is JSON for us exactly when it is for JavaScript', () => {
-    const near = fc.string({ unit: fc.constantFrom(...'{}[]",:\\ntrueflas01.eE+- '), maxLength: 12 });
+  test('occur for exactly the inputs that JSON.parse rejects', () => {
+    const jsonLike = fc.string({ unit: fc.constantFrom(...'{}[]",:\\ntrueflas01.eE+- '), maxLength: 12 });
     fc.assert(
-      fc.property(fc.oneof(near, fc.json()), (text) => {
+      fc.property(fc.oneof(jsonLike, fc.json()), (text) => {
         let isJson = true;
         try {
           JSON.parse(text);
@@ -82,7 +82,7 @@ describe('syntax errors have the words of Go', () => {
   });
 });
 
-describe('wrong types are named as by Go', () => {
+describe("type errors use Go's messages", () => {
   test.each([
     ['[]', 'array into Go value of type swarm.Sample'],
     ['{"Name":5}', 'number into Go struct field Sample.Name of type string'],
@@ -101,7 +101,7 @@ describe('wrong types are named as by Go', () => {
     ['{"Data":5}', 'number into Go struct field Sample.Data of type []uint8'],
     ['{"Name":5,"Flag":"x"}', 'number into Go struct field Sample.Name of type string'],
   ])('%s', (text, message) => {
-    expect(refusal(text)).toBe(`invalid: json: cannot unmarshal ${message}`);
+    expect(decodeError(text)).toBe(`invalid: json: cannot unmarshal ${message}`);
   });
 
   test.each([
@@ -112,17 +112,17 @@ describe('wrong types are named as by Go', () => {
     ['aGVs=', 4],
     ['aa=a', 2],
     ['aa==aa', 4],
-  ])('base64 %s breaks at byte %d', (data, offset) => {
-    expect(refusal(`{"Data":"${data}"}`)).toBe(`invalid: illegal base64 data at input byte ${offset}`);
+  ])('rejects the base64 %s at byte %d', (data, offset) => {
+    expect(decodeError(`{"Data":"${data}"}`)).toBe(`invalid: illegal base64 data at input byte ${offset}`);
   });
 
-  test('a time that is none is refused', () => {
-    expect(refusal('{"At":"noon"}')).toContain('parsing time "noon"');
+  test('rejects an invalid time', () => {
+    expect(decodeError('{"At":"noon"}')).toContain('parsing time "noon"');
   });
 });
 
 describe('decoding', () => {
-  test('matches names exactly first, then without case; the last wins', () => {
+  test('matches field names case-insensitively and uses the last duplicate', () => {
     expect(decodeJson(sample, '{"name":"a","NAME":"b"}')).toEqual({ Name: 'b' });
     expect(decodeJson(sample, '{"Name":"a","name":"b","Name":"c"}')).toEqual({ Name: 'c' });
   });
@@ -137,7 +137,7 @@ describe('decoding', () => {
     });
   });
 
-  test('takes null for absent, and for zero inside lists and maps', () => {
+  test('treats null as absent, and as the zero value inside lists and maps', () => {
     expect(decodeJson(sample, 'null')).toEqual({});
     expect(decodeJson(sample, '{"Name":null,"Inner":null,"Labels":{"a":null},"Words":[null]}')).toEqual({
       Labels: { a: '' },
@@ -146,19 +146,19 @@ describe('decoding', () => {
     expect(decodeJson(sample, '{"Labels":{"a":"1"},"Name":"n","Labels":null,"Name":null}')).toEqual({ Name: 'n' });
   });
 
-  test('ignores unknown fields, among them those of JavaScript objects', () => {
+  test('ignores unknown fields, including Object.prototype properties', () => {
     expect(decodeJson(sample, '{"Foo":{"x":[1]},"__proto__":{"Name":"x"},"constructor":1,"toString":2}')).toEqual({});
   });
 
-  test('refuses the one key of a map that the store would rename', () => {
+  test('rejects the map key __proto__, which the store would rename', () => {
     expect(() => decodeJson(sample, '{"Labels":{"__proto__":"x"}}')).toThrow('the key "__proto__" in Labels');
   });
 
-  test('keeps integers to the digit', () => {
-    const at = (text: string) => decodeJson(sample, `{"Count":${text}}`).Count;
-    expect(at('9007199254740991')).toBe(9007199254740991);
-    expect(at('9007199254740993')).toBe(9007199254740993n);
-    expect(at('18446744073709551615')).toBe(18446744073709551615n);
+  test('preserves 64-bit integers exactly', () => {
+    const decodeField = (text: string) => decodeJson(sample, `{"Count":${text}}`).Count;
+    expect(decodeField('9007199254740991')).toBe(9007199254740991);
+    expect(decodeField('9007199254740993')).toBe(9007199254740993n);
+    expect(decodeField('18446744073709551615')).toBe(18446744073709551615n);
     expect(decodeJson(sample, '{"Signed":-0}').Signed).toBe(0);
     fc.assert(
       fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (Signed) => {
@@ -167,7 +167,7 @@ describe('decoding', () => {
     );
   });
 
-  test('rounds to float32 and prints it shortest', () => {
+  test('rounds a float32 to its shortest decimal form', () => {
     expect(decodeJson(sample, '{"Ratio":0.1}').Ratio).toBe(0.1);
     expect(decodeJson(sample, '{"Ratio":0.123456789}').Ratio).toBe(0.12345679);
   });
@@ -176,20 +176,20 @@ describe('decoding', () => {
     expect(decodeJson(sample, '{"Name":"\\ud800x"}').Name).toBe('\ufffdx');
   });
 
-  test('writes base64 as Go does', () => {
-    const at = (text: string) => decodeJson(sample, JSON.stringify({ Data: text })).Data;
-    expect(at('aGVs\r\nbG8=')).toBe('aGVsbG8=');
-    expect(at('aGVsbG9=')).toBe('aGVsbG8=');
-    expect(at('aH==')).toBe('aA==');
+  test('normalizes base64 as Go does', () => {
+    const decodeField = (text: string) => decodeJson(sample, JSON.stringify({ Data: text })).Data;
+    expect(decodeField('aGVs\r\nbG8=')).toBe('aGVsbG8=');
+    expect(decodeField('aGVsbG9=')).toBe('aGVsbG8=');
+    expect(decodeField('aH==')).toBe('aA==');
     fc.assert(
       fc.property(fc.uint8Array(), (data) => {
         const text = Buffer.from(data).toString('base64');
-        expect(at(text)).toBe(text);
+        expect(decodeField(text)).toBe(text);
       }),
     );
   });
 
-  test('has schemas of all bodies', () => {
+  test('decodes service, swarm and secret specs', () => {
     expect(decodeJson(serviceSpecSchema, '{"tasktemplate":{"containerspec":{"image":"x"}}}')).toEqual({
       TaskTemplate: { ContainerSpec: { Image: 'x' } },
     });

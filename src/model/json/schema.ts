@@ -1,12 +1,12 @@
 import { type Static, type TSchema, Unsafe } from 'typebox';
 
 /**
- * Integers of Go's 64-bit types. A `number` while it is safe, a `bigint` beyond 2^53, so that what a client sent comes back
- * to the digit. Arithmetic goes through the accessors of the model, which give plain numbers.
+ * A value of one of Go's 64-bit integer types. It is a `number` up to 2^53 and a `bigint` beyond that, so that client
+ * values round-trip exactly. For arithmetic, use the model's accessors, which return plain numbers.
  */
 export type Integer = number | bigint;
 
-/** Go's name of a field's type: it decides what the decoder accepts and what its message says. */
+/** The Go type of a field. It determines what the decoder accepts and how its errors are worded. */
 export type GoType =
   | 'string'
   | 'bool'
@@ -24,85 +24,105 @@ export type GoType =
   | 'time.Time';
 
 /**
- * When Go's encoder writes a field. By default (`omitempty`) when it is not the type's zero; structs, which are pointers then, when
- * they are set, be it to `{}`.
- * - `always`: with its zero when absent; a map then as `{}`, a struct, which is no pointer then, with what it always has.
- * - `pointer`: when it is set, be it to zero.
- * - `nullable`: a pointer that prints `null` when absent.
+ * Controls when Go's encoder writes a field. By default (`omitempty`), a field is written unless it has its zero value.
+ * A struct is then a pointer, and is written whenever it is set, even to `{}`.
+ * - `always`: an absent field is written as its zero value. A map becomes `{}`, and a struct (not a pointer) has only
+ *   its `always` fields.
+ * - `pointer`: the field is written whenever it is set, even to zero.
+ * - `nullable`: like `pointer`, but an absent field is written as `null`.
  */
 export type Presence = 'always' | 'pointer' | 'nullable';
 
-/** What this module's builders put into a schema besides JSON Schema's own words. */
-export interface GoFacts {
+/** The JSON Schema keywords and Go-specific annotations that this module's builders put in a schema. */
+export interface GoTypeInfo {
   readonly type: 'string' | 'boolean' | 'integer' | 'number' | 'array' | 'object';
   readonly goType?: GoType;
-  /** Of string types with a name, e.g. `swarm.NodeRole`. */
+  /** The name of a named string type, such as `swarm.NodeRole`. */
   readonly goName?: string;
-  /** With package, e.g. `swarm.ServiceSpec`. */
+  /** The package-qualified struct name, such as `swarm.ServiceSpec`. */
   readonly goStruct?: string;
   readonly items?: TSchema;
   readonly additionalProperties?: TSchema;
   readonly properties?: Readonly<Record<string, TSchema>>;
   readonly presence?: Presence;
-  /** A list for which one text alone may stand. */
-  readonly takesOne?: boolean;
-  /** Minor of the API version that brought the field: taken off what older clients send and are shown. */
+  /** Whether a single string is accepted in place of the list. */
+  readonly acceptsSingleString?: boolean;
+  /**
+   * The API minor version that introduced the field. For older clients, the field is removed from both requests and
+   * responses.
+   */
   readonly since?: number;
-  /** The same, but shown to all: Docker takes it off what older clients send alone. */
-  readonly takenSince?: number;
+  /**
+   * Like `since`, but the field is only removed from the requests of older clients, as Docker does. All clients can
+   * read it.
+   */
+  readonly writableSince?: number;
 }
 
-/** A schema's facts. Every schema of the model is made by the builders below, which write just these. */
-export const factsOf = (schema: TSchema): GoFacts => schema as unknown as GoFacts;
+/**
+ * Returns the Go type information of a schema. The cast is safe, because every model schema comes from the builders
+ * below.
+ */
+export const goTypeInfo = (schema: TSchema): GoTypeInfo => schema as unknown as GoTypeInfo;
 
-const fieldLists = new WeakMap<GoFacts, ReadonlyArray<readonly [name: string, facts: GoFacts]>>();
+const fieldLists = new WeakMap<GoTypeInfo, ReadonlyArray<readonly [name: string, info: GoTypeInfo]>>();
 
-/** The fields of a struct's schema in order; none for others. Kept per schema: every object shown walks them. */
-export function fieldsOf(facts: GoFacts): ReadonlyArray<readonly [name: string, facts: GoFacts]> {
-  const known = fieldLists.get(facts);
-  if (known !== undefined) return known;
-  const fields = Object.entries(facts.properties ?? {}).map(([name, schema]) => [name, factsOf(schema)] as const);
-  fieldLists.set(facts, fields);
+/**
+ * Returns the fields of a struct schema in order, or an empty list for other schemas. The result is cached, because
+ * every API response iterates over it.
+ */
+export function fieldsOf(info: GoTypeInfo): ReadonlyArray<readonly [name: string, info: GoTypeInfo]> {
+  const cached = fieldLists.get(info);
+  if (cached !== undefined) return cached;
+  const fields = Object.entries(info.properties ?? {}).map(([name, schema]) => [name, goTypeInfo(schema)] as const);
+  fieldLists.set(info, fields);
   return fields;
 }
 
 const integer = (goType: GoType) => Unsafe<Integer>({ type: 'integer', goType });
-const small = (goType: GoType) => Unsafe<number>({ type: 'integer', goType });
+const smallInteger = (goType: GoType) => Unsafe<number>({ type: 'integer', goType });
 
 /**
- * Builders of schemas for what clients send. The schema is the only definition of an object: its TypeScript type, its decoder,
- * its canonical form, what clients see of it and its page in the API reference derive from it. Every field of a Go struct may be
- * absent, so `struct` makes all optional. Fields stand in the order in which Go prints them.
+ * Schema builders for the objects that clients send. The schema is the only definition of an object: its TypeScript
+ * type, decoder, canonical form, API representation and reference page are all derived from it. Any field of a Go
+ * struct may be absent, so `struct` makes all fields optional. Fields are listed in the order in which Go encodes them.
  */
 export const string = () => Unsafe<string>({ type: 'string', goType: 'string' });
 export const bool = () => Unsafe<boolean>({ type: 'boolean', goType: 'bool' });
 export const int = () => integer('int');
 export const int64 = () => integer('int64');
 export const uint64 = () => integer('uint64');
-export const uint32 = () => small('uint32');
-export const uint16 = () => small('uint16');
+export const uint32 = () => smallInteger('uint32');
+export const uint16 = () => smallInteger('uint16');
 export const float32 = () => Unsafe<number>({ type: 'number', goType: 'float32' });
-/** Nanoseconds, int64. */
+/** A duration in nanoseconds, as an int64. */
 export const duration = () => integer('time.Duration');
 /** Permission bits as a decimal integer. */
-export const fileMode = () => small('fs.FileMode');
-/** Base64 in JSON; kept as that text, padded and in the standard alphabet. */
+export const fileMode = () => smallInteger('fs.FileMode');
+/** Binary data. It is stored as in JSON, as a padded base64 string in the standard alphabet. */
 export const bytes = () => Unsafe<string>({ type: 'string', goType: '[]uint8', contentEncoding: 'base64' });
-/** RFC 3339 with up to nine digits of a second. */
+/** An RFC 3339 time with up to nine fractional digits. */
 export const time = () => Unsafe<string>({ type: 'string', goType: 'time.Time', format: 'date-time' });
-/** One of Go's named string types with known values; the decoder takes any string, validation names the bad one. */
-export const word = <const T extends readonly string[]>(goName: string, ...values: T) =>
+/**
+ * A named Go string type with known values. The decoder accepts any string, so that validation can report the invalid
+ * value.
+ */
+export const stringEnum = <const T extends readonly string[]>(goName: string, ...values: T) =>
   Unsafe<T[number]>({ type: 'string', goType: 'string', goName, examples: values });
 export const list = <T extends TSchema>(items: T) => Unsafe<ReadonlyArray<Static<T>>>({ type: 'array', items });
-/** A command, as Docker's `strslice`: one text alone is a list of one. */
-export const stringOrList = () => Unsafe<readonly string[]>({ type: 'array', items: string(), takesOne: true });
+/** A command, like Docker's `strslice`: a single string is decoded as a list with one element. */
+export const stringOrList = () =>
+  Unsafe<readonly string[]>({ type: 'array', items: string(), acceptsSingleString: true });
 export const map = <T extends TSchema>(values: T) =>
   Unsafe<Readonly<Record<string, Static<T>>>>({ type: 'object', additionalProperties: values });
 
 type Fields = Readonly<Record<string, TSchema>>;
 type Struct<F extends Fields> = { readonly [K in keyof F]?: Static<F[K]> };
 
-/** A Go struct; `goName` is what Go's messages call it, e.g. `ServiceSpec`, with its package where that is not `swarm`. */
+/**
+ * A Go struct. `goName` is its name in Go's error messages, such as `ServiceSpec`. Include the package unless it is
+ * `swarm`.
+ */
 export const struct = <F extends Fields>(goName: string, fields: F) =>
   Unsafe<Struct<F>>({
     type: 'object',
@@ -110,19 +130,20 @@ export const struct = <F extends Fields>(goName: string, fields: F) =>
     properties: fields,
   });
 
-const marked = <T extends TSchema>(schema: T, facts: Partial<GoFacts>) =>
-  Unsafe<Static<T>>({ ...factsOf(schema), ...facts });
+const annotate = <T extends TSchema>(schema: T, info: Partial<GoTypeInfo>) =>
+  Unsafe<Static<T>>({ ...goTypeInfo(schema), ...info });
 
-/** The field is printed whether set or not. */
-export const always = <T extends TSchema>(schema: T) => marked(schema, { presence: 'always' });
-/** A pointer in Go: absent and zero differ. */
-export const pointer = <T extends TSchema>(schema: T) => marked(schema, { presence: 'pointer' });
-/** A pointer that prints `null` when absent. */
-export const nullable = <T extends TSchema>(schema: T) => marked(schema, { presence: 'nullable' });
-/** The field came with API version 1.`minor`. */
-export const since = <T extends TSchema>(minor: number, schema: T) => marked(schema, { since: minor });
-/** Taken from clients of this API version on, shown to all. */
-export const takenSince = <T extends TSchema>(minor: number, schema: T) => marked(schema, { takenSince: minor });
+/** Marks a field that is encoded even when it is not set. */
+export const always = <T extends TSchema>(schema: T) => annotate(schema, { presence: 'always' });
+/** Marks a field that is a pointer in Go, so absent and zero are different. */
+export const pointer = <T extends TSchema>(schema: T) => annotate(schema, { presence: 'pointer' });
+/** Marks a pointer field that is encoded as `null` when absent. */
+export const nullable = <T extends TSchema>(schema: T) => annotate(schema, { presence: 'nullable' });
+/** Marks a field that was added in API version 1.`minor`. */
+export const since = <T extends TSchema>(minor: number, schema: T) => annotate(schema, { since: minor });
+/** Marks a field that clients can only set from API version 1.`minor` on, but that all clients can read. */
+export const writableSince = <T extends TSchema>(minor: number, schema: T) =>
+  annotate(schema, { writableSince: minor });
 
 const signed = (bits: bigint) => [-(2n ** (bits - 1n)), 2n ** (bits - 1n) - 1n] as const;
 const unsigned = (bits: bigint) => [0n, 2n ** bits - 1n] as const;
@@ -137,7 +158,7 @@ const ranges = new Map<GoType, readonly [bigint, bigint]>([
   ['uint8', unsigned(8n)],
 ]);
 
-/** The least and the most that an integer of this type of Go's can be. */
-export function integerRange(goType: GoType): readonly [least: bigint, most: bigint] {
+/** Returns the minimum and maximum values of a Go integer type. */
+export function integerRange(goType: GoType): readonly [min: bigint, max: bigint] {
   return ranges.get(goType) ?? signed(64n);
 }

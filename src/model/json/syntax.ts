@@ -1,8 +1,9 @@
 import { modelError } from '../errors.ts';
 
 /**
- * JSON as written: members in order with duplicates, numbers as their digits. Go decodes keys one after another, the last one wins
- * and objects under a repeated key merge, so a parsed JavaScript object would know too little.
+ * A JSON syntax tree that preserves member order, duplicate keys and the digits of numbers. Go decodes keys in order,
+ * letting the last duplicate win and merging duplicate objects, which cannot be reproduced from a plain JavaScript
+ * object.
  */
 export type Json =
   | { readonly kind: 'null' }
@@ -13,15 +14,15 @@ export type Json =
   | { readonly kind: 'object'; readonly members: ReadonlyArray<readonly [string, Json]> };
 
 /**
- * `stream`: the body of a request, as Go's Decoder words its errors; anything but white space after the document is refused.
- * `text`: a whole text, as Go's Unmarshal words them.
+ * Selects the wording of errors. `stream` is for request bodies and follows Go's `Decoder`; only whitespace may follow
+ * the document. `text` is for complete strings and follows Go's `Unmarshal`.
  */
 export type JsonSource = 'stream' | 'text';
 
-/** Deeper than any object of the API by far; a recursive reader must stop somewhere. Go stops at 10 000. */
+/** The nesting limit for the recursive parser, far deeper than any API object. Go's limit is 10,000. */
 const MAX_DEPTH = 200;
 
-/** Reads one JSON document; what is none is refused (400) with the text that Go's scanner has for it. */
+/** Parses one JSON document. Invalid input is rejected (400) with the message of Go's scanner. */
 export function parseJson(text: string, source: JsonSource = 'stream'): Json {
   const reader = new Reader(text, source);
   return reader.document();
@@ -38,7 +39,7 @@ const literals = new Map<string, readonly [string, Json]>([
 class Reader {
   readonly #text: string;
   readonly #source: JsonSource;
-  #at = 0;
+  #offset = 0;
 
   constructor(text: string, source: JsonSource) {
     this.#text = text;
@@ -47,10 +48,11 @@ class Reader {
 
   document(): Json {
     this.#skipSpace();
-    if (this.#at >= this.#text.length) throw modelError(this.#source === 'stream' ? 'json-empty' : 'json-ended');
+    if (this.#offset >= this.#text.length)
+      throw modelError(this.#source === 'stream' ? 'json-empty' : 'json-unexpected-end');
     const value = this.#value(0);
     this.#skipSpace();
-    if (this.#at < this.#text.length) {
+    if (this.#offset < this.#text.length) {
       if (this.#source === 'stream') throw modelError('json-trailing');
       this.#unexpected('after top-level value');
     }
@@ -69,135 +71,135 @@ class Reader {
   }
 
   #object(depth: number): Json {
-    this.#at++;
+    this.#offset++;
     const members: (readonly [string, Json])[] = [];
-    if (this.#peekSkipping() === '}') {
-      this.#at++;
+    if (this.#peekAfterSpace() === '}') {
+      this.#offset++;
       return { kind: 'object', members };
     }
     for (;;) {
-      if (this.#peekSkipping() !== '"') this.#unexpected('looking for beginning of object key string');
+      if (this.#peekAfterSpace() !== '"') this.#unexpected('looking for beginning of object key string');
       const key = this.#string();
-      if (this.#peekSkipping() !== ':') this.#unexpected('after object key');
-      this.#at++;
-      this.#peekSkipping();
+      if (this.#peekAfterSpace() !== ':') this.#unexpected('after object key');
+      this.#offset++;
+      this.#peekAfterSpace();
       members.push([key, this.#value(depth + 1)]);
-      const next = this.#peekSkipping();
+      const next = this.#peekAfterSpace();
       if (next !== ',' && next !== '}') this.#unexpected('after object key:value pair');
-      this.#at++;
+      this.#offset++;
       if (next === '}') return { kind: 'object', members };
     }
   }
 
   #array(depth: number): Json {
-    this.#at++;
+    this.#offset++;
     const items: Json[] = [];
-    if (this.#peekSkipping() === ']') {
-      this.#at++;
+    if (this.#peekAfterSpace() === ']') {
+      this.#offset++;
       return { kind: 'array', items };
     }
     for (;;) {
-      this.#peekSkipping();
+      this.#peekAfterSpace();
       items.push(this.#value(depth + 1));
-      const next = this.#peekSkipping();
+      const next = this.#peekAfterSpace();
       if (next !== ',' && next !== ']') this.#unexpected('after array element');
-      this.#at++;
+      this.#offset++;
       if (next === ']') return { kind: 'array', items };
     }
   }
 
-  /** Reads a string; Go replaces halves of surrogate pairs that stand alone. */
+  /** Reads a string. Lone surrogates are replaced, as in Go. */
   #string(): string {
-    const start = this.#at++;
+    const start = this.#offset++;
     let isPlain = true;
     for (;;) {
-      const code = this.#text.charCodeAt(this.#at);
+      const code = this.#text.charCodeAt(this.#offset);
       if (code === 0x22) break;
-      if (Number.isNaN(code)) this.#ended();
+      if (Number.isNaN(code)) this.#unexpectedEnd();
       if (code < 0x20) this.#unexpected('in string literal');
       if (code === 0x5c) {
         isPlain = false;
         this.#escape();
-      } else this.#at++;
+      } else this.#offset++;
     }
-    this.#at++;
-    if (isPlain) return this.#text.slice(start + 1, this.#at - 1);
-    const value: unknown = JSON.parse(this.#text.slice(start, this.#at));
+    this.#offset++;
+    if (isPlain) return this.#text.slice(start + 1, this.#offset - 1);
+    const value: unknown = JSON.parse(this.#text.slice(start, this.#offset));
     return String(value).toWellFormed();
   }
 
   #escape(): void {
-    this.#at++;
+    this.#offset++;
     const kind = this.#peek();
     if (kind !== 'u') {
       if (!escapes.has(kind)) this.#unexpected('in string escape code');
-      this.#at++;
+      this.#offset++;
       return;
     }
-    this.#at++;
+    this.#offset++;
     for (let digits = 0; digits < 4; digits++) {
       if (!/^[0-9a-fA-F]$/.test(this.#peek())) this.#unexpected('in \\u hexadecimal character escape');
-      this.#at++;
+      this.#offset++;
     }
   }
 
   #number(): Json {
-    const start = this.#at;
-    if (this.#text[this.#at] === '-') {
-      this.#at++;
+    const start = this.#offset;
+    if (this.#text[this.#offset] === '-') {
+      this.#offset++;
       if (!isDigit(this.#peek())) this.#unexpected('in numeric literal');
     }
-    if (this.#text[this.#at] === '0') this.#at++;
+    if (this.#text[this.#offset] === '0') this.#offset++;
     else this.#digits();
-    if (this.#text[this.#at] === '.') {
-      this.#at++;
+    if (this.#text[this.#offset] === '.') {
+      this.#offset++;
       if (!isDigit(this.#peek())) this.#unexpected('after decimal point in numeric literal');
       this.#digits();
     }
-    if (this.#text[this.#at] === 'e' || this.#text[this.#at] === 'E') {
-      this.#at++;
-      if (this.#peek() === '+' || this.#peek() === '-') this.#at++;
+    if (this.#text[this.#offset] === 'e' || this.#text[this.#offset] === 'E') {
+      this.#offset++;
+      if (this.#peek() === '+' || this.#peek() === '-') this.#offset++;
       if (!isDigit(this.#peek())) this.#unexpected('in exponent of numeric literal');
       this.#digits();
     }
-    return { kind: 'number', text: this.#text.slice(start, this.#at) };
+    return { kind: 'number', text: this.#text.slice(start, this.#offset) };
   }
 
   #digits(): void {
-    while (isDigit(this.#text[this.#at] ?? '')) this.#at++;
+    while (isDigit(this.#text[this.#offset] ?? '')) this.#offset++;
   }
 
   #literal(word: string, value: Json): Json {
     for (const expected of word) {
       if (this.#peek() !== expected) this.#unexpected(`in literal ${word} (expecting '${expected}')`);
-      this.#at++;
+      this.#offset++;
     }
     return value;
   }
 
   #skipSpace(): void {
     for (;;) {
-      const code = this.#text.charCodeAt(this.#at);
+      const code = this.#text.charCodeAt(this.#offset);
       if (code !== 0x20 && code !== 0x0a && code !== 0x0d && code !== 0x09) return;
-      this.#at++;
+      this.#offset++;
     }
   }
 
-  #peekSkipping(): string {
+  #peekAfterSpace(): string {
     this.#skipSpace();
     return this.#peek();
   }
 
   #peek(): string {
-    return this.#text[this.#at] ?? this.#ended();
+    return this.#text[this.#offset] ?? this.#unexpectedEnd();
   }
 
-  #ended(): never {
-    throw modelError(this.#source === 'stream' ? 'json-cut' : 'json-ended');
+  #unexpectedEnd(): never {
+    throw modelError(this.#source === 'stream' ? 'json-truncated' : 'json-unexpected-end');
   }
 
   #unexpected(where: string): never {
-    throw modelError('json-syntax', { character: quoteCharacter(this.#text.codePointAt(this.#at) ?? 0), where });
+    throw modelError('json-syntax', { character: quoteCharacter(this.#text.codePointAt(this.#offset) ?? 0), where });
   }
 }
 
@@ -205,7 +207,7 @@ function isDigit(character: string): boolean {
   return character >= '0' && character <= '9' && character.length === 1;
 }
 
-const named = new Map([
+const escapeNames = new Map([
   [0x07, '\\a'],
   [0x08, '\\b'],
   [0x0c, '\\f'],
@@ -217,10 +219,10 @@ const named = new Map([
   [0x5c, '\\\\'],
 ]);
 
-/** Go's scanner sees bytes and quotes the first one of a character, so `ä` is shown as `'Ã'`. */
+/** Go's scanner works on bytes and quotes the first byte of a character, so `ä` appears as `'Ã'`. */
 function quoteCharacter(codePoint: number): string {
   const byte = firstByte(codePoint);
-  const name = named.get(byte);
+  const name = escapeNames.get(byte);
   if (name !== undefined) return `'${name}'`;
   if (byte < 0x20 || byte === 0x7f) return `'\\x${byte.toString(16).padStart(2, '0')}'`;
   return `'${String.fromCharCode(byte)}'`;
@@ -232,16 +234,16 @@ function firstByte(codePoint: number): number {
   return codePoint < 0x10000 ? 0xe0 | (codePoint >> 12) : 0xf0 | (codePoint >> 18);
 }
 
-// The compiler's library lacks `JSON.rawJSON` (ECMAScript proposal at stage 4, in V8 since 11.4).
+// TypeScript's library does not declare `JSON.rawJSON` (a stage 4 ECMAScript proposal, available since V8 11.4).
 const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
 
-/** JSON of a document that may hold integers beyond 2^53, which come out to the digit. Absent fields are left out. */
+/** Encodes a value as JSON, writing integers beyond 2^53 exactly. Absent fields are omitted. */
 export function encodeJson(value: unknown): string {
   try {
     return JSON.stringify(value);
   } catch (error) {
-    // JSON knows no bigint. Rare, so the common case does not pay for a replacer, which would triple its cost.
+    // `JSON.stringify` throws on a bigint. Those are rare, so only this path uses a replacer, which triples the cost.
     if (!(error instanceof TypeError)) throw error;
-    return JSON.stringify(value, (_key, part) => (typeof part === 'bigint' ? rawJSON(part.toString()) : part));
+    return JSON.stringify(value, (_key, nested) => (typeof nested === 'bigint' ? rawJSON(nested.toString()) : nested));
   }
 }

@@ -1,6 +1,6 @@
 import type { TSchema } from 'typebox';
 import { Build } from 'typebox/schema';
-import type { Nonconformity } from './conform.ts';
+import type { SchemaViolation } from './conform.ts';
 
 /** The JSON Schema keywords that lead to nested values. */
 interface Structure {
@@ -18,7 +18,7 @@ const validators = new WeakMap<TSchema, { Check(value: unknown): boolean }>();
  * A schema is compiled on first use, so defining one adds nothing to start-up time. Violations are also located with compiled validators, because
  * TypeBox's error reporter interprets the schema and would let a large invalid message block the event loop.
  */
-export function findViolation(schema: TSchema, value: unknown): Nonconformity | undefined {
+export function findViolation(schema: TSchema, value: unknown): SchemaViolation | undefined {
   return isValid(schema, value) ? undefined : locate(schema, value, '');
 }
 
@@ -31,7 +31,7 @@ function isValid(schema: TSchema, value: unknown): boolean {
   return validator.Check(value);
 }
 
-function locate(schema: TSchema, value: unknown, at: string): Nonconformity {
+function locate(schema: TSchema, value: unknown, at: string): SchemaViolation {
   const { properties = {}, required = [], items, description, ...constraints } = schema as Structure;
   if (Array.isArray(value)) {
     const index = items === undefined ? -1 : value.findIndex((item) => !isValid(items, item));

@@ -8,9 +8,9 @@ import {
   overlaps,
   parseAddress,
   parsePrefix,
-  peerOf,
   prefixContains,
-  sizeOf,
+  prefixSize,
+  rateLimitKey,
 } from '../index.ts';
 
 describe('addresses', () => {
@@ -38,13 +38,13 @@ describe('addresses', () => {
     'fe80::1%eth0',
     '1:2:3:4:5:6:7:8:9',
     'g::',
-  ])('%j is none', (text) => expect(parseAddress(text)).toBeUndefined());
+  ])('rejects %j', (text) => expect(parseAddress(text)).toBeUndefined());
 
-  test('lie in subnets', () => {
+  test('are matched against subnets, and invalid subnets are rejected', () => {
     const subnet = parsePrefix('10.40.0.5/24');
     expect(subnet?.length).toBe(24);
-    const holds = (address: string) => prefixContains(subnet, parseAddress(address));
-    expect([holds('10.40.0.9'), holds('10.41.0.9'), holds('::1')]).toEqual([true, false, false]);
+    const contains = (address: string) => prefixContains(subnet, parseAddress(address));
+    expect([contains('10.40.0.9'), contains('10.41.0.9'), contains('::1')]).toEqual([true, false, false]);
     for (const text of ['x', '10.0.0.0', '10.0.0.0/33', '10.0.0.0/-1', 'fd00::/200', '10.0.0.0/8/8', '10.0.0.0/08']) {
       expect(parsePrefix(text)).toBeUndefined();
       expect(isCidr(text)).toBe(false);
@@ -55,7 +55,7 @@ describe('addresses', () => {
 
 const prefix = (text: string) => {
   const parsed = parsePrefix(text);
-  if (parsed === undefined) throw new Error(`${text} is a prefix`);
+  if (parsed === undefined) throw new Error(`${text} is not a valid prefix`);
   return parsed;
 };
 
@@ -68,12 +68,12 @@ test.each([
   ['2001:db8:0:1:1:1:1:1', '2001:db8:0:1:1:1:1:1'],
   ['1:0:0:2:0:0:0:0', '1:0:0:2::'],
   ['FD00::A', 'fd00::a'],
-])('%s is written %s', (sent, shown) => {
+])('formats %s as %s', (sent, formatted) => {
   const address = parseAddress(sent);
-  expect(address && formatAddress(address)).toBe(shown);
+  expect(address && formatAddress(address)).toBe(formatted);
 });
 
-test('any address is read as it was written', () => {
+test('round-trips random IPv6 addresses through formatting and parsing', () => {
   const random = new SeededRandom(1);
   for (let round = 0; round < 2_000; round++) {
     let value = 0n;
@@ -84,10 +84,10 @@ test('any address is read as it was written', () => {
   }
 });
 
-test('bits of a host are dropped', () => {
+test('clears the host bits of a prefix', () => {
   expect(formatPrefix(prefix('10.40.0.5/24'))).toBe('10.40.0.0/24');
   expect(formatPrefix(prefix('fd00:1::5/64'))).toBe('fd00:1::/64');
-  expect([sizeOf(prefix('10.0.0.0/24')), sizeOf(prefix('10.0.0.0/0'))]).toEqual([256n, 2n ** 32n]);
+  expect([prefixSize(prefix('10.0.0.0/24')), prefixSize(prefix('10.0.0.0/0'))]).toEqual([256n, 2n ** 32n]);
   expect(parsePrefix('x')).toBeUndefined();
 });
 
@@ -104,18 +104,18 @@ test.each([
 });
 
 test('identifies a peer by its IPv4 address or its IPv6 /64', () => {
-  expect(peerOf('::ffff:10.0.0.1')).toBe(peerOf('10.0.0.1'));
-  expect(peerOf('10.0.0.2')).not.toBe(peerOf('10.0.0.1'));
-  expect(peerOf('fe80::1%eth0')).toBe(peerOf('fe80::2'));
-  expect(peerOf('fd00:0:0:1::1')).not.toBe(peerOf('fd00::1'));
+  expect(rateLimitKey('::ffff:10.0.0.1')).toBe(rateLimitKey('10.0.0.1'));
+  expect(rateLimitKey('10.0.0.2')).not.toBe(rateLimitKey('10.0.0.1'));
+  expect(rateLimitKey('fe80::1%eth0')).toBe(rateLimitKey('fe80::2'));
+  expect(rateLimitKey('fd00:0:0:1::1')).not.toBe(rateLimitKey('fd00::1'));
 });
 
-test('a network is stored without what only its creation needs', () => {
+test('omits request-only and empty fields from a stored network spec', () => {
   const sent = { Name: 'n', CheckDuplicate: true, Scope: 'swarm', Labels: {}, IPAM: { Config: [] }, Attachable: true };
   expect(acceptNetworkSpec(sent, 51)).toEqual({ Name: 'n', Driver: 'overlay', IPAM: {}, Attachable: true });
 });
 
-describe('networks that Swarm accepts and never allocates', () => {
+describe('networks that Swarm accepts but can never allocate', () => {
   const accept = (spec: object) => () => acceptNetworkSpec({ Name: 'n', ...spec }, 51);
   const subnets = (...texts: readonly string[]) => ({ IPAM: { Config: texts.map((Subnet) => ({ Subnet })) } });
   const list = (value: string) => ({ Options: { 'com.docker.network.driver.overlay.vxlanid_list': value } });
@@ -124,14 +124,17 @@ describe('networks that Swarm accepts and never allocates', () => {
     [{ EnableIPv4: false }, 'IPv4 or IPv6 must be enabled'],
     [subnets('10.1.0.0/16', '10.1.2.0/24'), 'subnets 10.1.0.0/16 and 10.1.2.0/24 overlap'],
     [subnets('10.1.0.0/30'), 'subnet 10.1.0.0/30 is too small'],
-    [{ ...subnets('10.1.0.0/24'), EnableIPv4: false, EnableIPv6: true }, 'subnet 10.1.0.0/24 is of IPv4'],
-    [list('5000,5000'), 'named twice'],
-    [list('5000,5001'), '2 VXLAN ids are named for 1 subnet'],
-    [list('x'), '"x" is no VXLAN id'],
-    [list('16777216'), 'is no VXLAN id'],
-  ])('%j is refused', (spec, text) => expect(accept(spec)).toThrow(text));
+    [
+      { ...subnets('10.1.0.0/24'), EnableIPv4: false, EnableIPv6: true },
+      'subnet 10.1.0.0/24 is IPv4, but IPv4 is disabled',
+    ],
+    [list('5000,5000'), 'listed twice'],
+    [list('5000,5001'), '2 VXLAN IDs were specified for 1 subnet'],
+    [list('x'), 'invalid VXLAN ID "x"'],
+    [list('16777216'), 'invalid VXLAN ID'],
+  ])('rejects %j', (spec, text) => expect(accept(spec)).toThrow(text));
 
-  test('others are taken', () => {
+  test('still accepts valid networks', () => {
     for (const spec of [list('5000'), { ...subnets('10.1.0.0/24', 'fd00::/64'), ...list('7') }, { EnableIPv6: true }]) {
       expect(accept(spec)).not.toThrow();
     }

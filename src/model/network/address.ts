@@ -2,13 +2,13 @@ import ipaddr from 'ipaddr.js';
 
 export type Family = 4 | 6;
 
-/** An IP address as a number. */
+/** An IP address in numeric form. */
 export interface IpAddress {
   readonly family: Family;
   readonly value: bigint;
 }
 
-/** A block of addresses: `base` is its first one, `length` counts the leading bits that all share. */
+/** A CIDR prefix. `base` is its first address and `length` is the prefix length in bits. */
 export interface Prefix {
   readonly family: Family;
   readonly base: bigint;
@@ -65,14 +65,14 @@ export function prefixContains(prefix: Prefix | undefined, address: IpAddress | 
   );
 }
 
-/** How many addresses a block has. */
-export function sizeOf({ family, length }: Prefix): bigint {
+/** Returns the number of addresses in a prefix. */
+export function prefixSize({ family, length }: Prefix): bigint {
   return 1n << BigInt(BITS[family] - length);
 }
 
-/** Whether two blocks have an address in common. */
+/** Whether two prefixes have an address in common. */
 export function overlaps(a: Prefix, b: Prefix): boolean {
-  return a.family === b.family && a.base < b.base + sizeOf(b) && b.base < a.base + sizeOf(a);
+  return a.family === b.family && a.base < b.base + prefixSize(b) && b.base < a.base + prefixSize(a);
 }
 
 export function formatPrefix({ family, base, length }: Prefix): string {
@@ -92,7 +92,7 @@ export function formatIpv4(value: number): string {
 }
 
 /** The key by which a remote address is rate-limited: its IPv4 address, or its IPv6 /64, because one host controls at least that much. */
-export function peerOf(address: string): string {
+export function rateLimitKey(address: string): string {
   const parsed = parseAddress(address.replace(/%.*$/, ''));
   if (parsed === undefined) return address;
   // A dual-stack socket reports IPv4 peers in ::ffff:0:0/96.
@@ -100,25 +100,27 @@ export function peerOf(address: string): string {
   return isIpv4 ? formatIpv4(Number(parsed.value & 0xffff_ffffn)) : (parsed.value >> 64n).toString(16);
 }
 
-/** Whether it is the asker's own, in whichever network namespace that is. */
+/** Whether an address is a loopback address, which is only reachable within one network namespace. */
 export function isLoopbackAddress(address: string): boolean {
   return /^(127\.|::1$)/.test(address);
 }
 
 /**
- * Whether one of a container's name servers is in its own networks, given as subnets or as the container's addresses there. Nobody outside reaches such a
- * server, so the container asks all of them by itself.
+ * Whether any of a container's DNS servers is on one of the container's own networks. Such a server is unreachable from
+ * the host, so the container must query all of its servers directly. `subnets` may be subnets or the container's
+ * addresses in CIDR notation.
  */
-export function hasOwnNameServer(nameServers: readonly string[], subnets: readonly string[]): boolean {
+export function hasNameServerInSubnets(nameServers: readonly string[], subnets: readonly string[]): boolean {
   return nameServers.some((server) =>
     subnets.some((subnet) => prefixContains(parsePrefix(subnet), parseAddress(server))),
   );
 }
 
 /**
- * Whom a container's node asks for it, of the name servers that it was given: those in the container itself nobody else can ask. `undefined` when it was
- * given none: then those of the node.
+ * Returns the configured DNS servers to which the node forwards a container's queries. Loopback servers are excluded,
+ * because only the container can reach them. Returns `undefined` if none are configured, in which case the host's
+ * servers are used.
  */
-export function askedByNode(nameServers: readonly string[]): readonly string[] | undefined {
+export function upstreamNameServers(nameServers: readonly string[]): readonly string[] | undefined {
   return nameServers.length === 0 ? undefined : nameServers.filter((address) => !isLoopbackAddress(address));
 }

@@ -1,4 +1,4 @@
-import type { Shown } from '../json/api-form.ts';
+import type { ApiObject } from '../json/api-form.ts';
 import type { Kind } from '../kind.ts';
 import type { Network } from './network.ts';
 
@@ -11,11 +11,13 @@ export const networkKind: Kind<Network> = {
   countInMetrics: true,
 };
 
-/** API version whose networks say whether they have IPv4. */
+/** The API minor version that added `EnableIPv4` to networks. */
 const IPV4_FLAG_MINOR = 48;
 
-/** A swarm network as a manager shows it. Until it is allocated it has neither driver nor addresses. */
-function presentNetwork(network: Network, apiMinor: number): Shown {
+/**
+ * Returns the API representation of a swarm network. The driver and subnets are empty until the network is allocated.
+ */
+function presentNetwork(network: Network, apiMinor: number): ApiObject {
   const { Spec, Allocated } = network;
   const ipam = Allocated?.IPAM;
   return {

@@ -1,10 +1,11 @@
 import { parseAddress } from './address.ts';
 
 /**
- * The MAC of whoever has these addresses: every node computes it, and none has to ask. Of the last 32 bits of the first IPv4 address, else of
- * the first one, behind the prefix that Docker uses.
+ * Derives an endpoint's MAC address from its IP addresses, so that every node can compute it without ARP. The MAC is
+ * Docker's `02:42` prefix followed by the first IPv4 address, or by the last 32 bits of the first address if none is
+ * IPv4.
  */
-export function macOf(addresses: readonly string[]): string {
+export function deriveMac(addresses: readonly string[]): string {
   const parsed = addresses.flatMap((address) => parseAddress(address.split('/', 1)[0] ?? '') ?? []);
   const first = parsed.find(({ family }) => family === 4) ?? parsed[0];
   const last = Number((first?.value ?? 0n) & 0xffff_ffffn);

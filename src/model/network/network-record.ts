@@ -1,99 +1,107 @@
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../ids.ts';
-import type { Balance, MeshMode } from '../service/labels.ts';
+import type { BalancingAlgorithm, MeshMode } from '../service/labels.ts';
 import type { NetworkSettings, TunnelKey } from './network.ts';
 
-/** Bytes that a packet between nodes may have, where a node does not tell. */
-export const USUAL_DATA_PATH_MTU = 1500;
+/** The data path MTU in bytes that is assumed for a node that does not report one. */
+export const DEFAULT_DATA_PATH_MTU = 1500;
 
-/** What a node is told of the networks that it is part of: enough to pass packets on, and no more. */
-export type NetworkFact = NetworkFacts | NodeInNetwork | TaskInNetwork | ServiceInNetwork;
+/**
+ * A record that a node receives about a network that it is attached to. Records contain only what is needed to forward
+ * traffic.
+ */
+export type EndpointRecord = NetworkRecord | NodeInNetwork | TaskInNetwork | ServiceInNetwork;
 
-interface AnyFact {
+interface BaseRecord {
   readonly Network: NetworkId;
 }
 
-export interface NetworkFacts extends AnyFact {
+export interface NetworkRecord extends BaseRecord {
   readonly Kind: 'network';
   readonly Name: string;
   readonly VxlanID: number;
-  /** UDP port at which all nodes take its packets. */
+  /** The UDP port on which all nodes receive VXLAN traffic. */
   readonly DataPathPort: number;
   readonly Subnets: readonly string[];
-  /** Bytes of a packet between nodes, or on a bridge of one node, where the user chose them. */
+  /**
+   * The user-configured MTU in bytes. It applies to packets between nodes, or to the bridge of a node-local network.
+   */
   readonly MTU?: number;
-  /** Bytes that a packet may have between any two nodes; only of the network of published ports, of which a node does not know all others. */
+  /**
+   * The MTU in bytes that works between any two nodes. Only set for the ingress network, where a node does not know all
+   * of its peers.
+   */
   readonly DataPathMTU?: number;
   readonly Internal: boolean;
-  /** It is that of published ports. */
+  /** Whether this is the ingress network. */
   readonly Ingress: boolean;
-  /** Between nodes its packets go through tunnels alone. */
+  /** Set if traffic between nodes may only use encrypted tunnels. */
   readonly Encrypted?: true;
-  /** Of a network that each node has for itself: it has no subnets here, and no VXLAN id. */
+  /** Set for a node-local network, which has no subnets or VXLAN ID in this record. */
   readonly Driver?: NodeDriver;
 }
 
-/** Who carries a network on the nodes, and how. */
+/** The driver and settings of a node-local network. */
 export interface NodeDriver extends NetworkSettings {
   readonly Name: string;
-  /** The network of each node that has the settings instead. */
+  /** The config-only network on each node that provides the settings instead. */
   readonly ConfigFrom?: string;
 }
 
-/** A node that runs tasks in the network, or the one that is told. */
-export interface NodeInNetwork extends AnyFact {
+/** A node that runs tasks in the network, or the node that receives this record. */
+export interface NodeInNetwork extends BaseRecord {
   readonly Kind: 'node';
   readonly ID: NodeId;
-  /** With the prefix length of their subnets, as all addresses here. */
+  /** In CIDR notation with the subnet's prefix length, like all addresses in these records. */
   readonly Addresses: readonly string[];
-  /** Where other nodes send the packets of networks for it. */
+  /** The address to which other nodes send overlay traffic for this node. */
   readonly DataPathAddr: string;
-  /** Bytes that a packet between nodes may have there, where the node tells. */
+  /** The node's data path MTU in bytes, if it reports one. */
   readonly DataPathMTU?: number;
-  /** Its kernel is in no network: its tasks are reached through its published ports alone. */
-  readonly LacksNetworks?: true;
-  /** Only in an encrypted network: the keys of its tunnels, that to be used first. */
+  /** Set if the node does not implement overlay networks. Its tasks are only reachable through its published ports. */
+  readonly OverlayUnsupported?: true;
+  /** The node's tunnel keys, with the preferred key first. Only set in an encrypted network. */
   readonly TunnelKeys?: readonly TunnelKey[];
 }
 
-/** A network of the cluster with the addresses that one node has there itself. */
-export interface NodeEnd {
-  readonly network: NetworkFacts;
+/** A cluster network together with one node's own addresses in it. */
+export interface NodeNetworkAttachment {
+  readonly network: NetworkRecord;
   readonly addresses: readonly string[];
 }
 
-export interface TaskInNetwork extends AnyFact {
+export interface TaskInNetwork extends BaseRecord {
   readonly Kind: 'task';
   readonly ID: TaskId;
   readonly NodeID: NodeId;
   readonly ServiceID: ServiceId;
   readonly Addresses: readonly string[];
-  /** Which of the task's networks this is, from 0. */
+  /** The zero-based position of this network among the task's networks. */
   readonly Interface: number;
-  /** Of its slot; 0 of a global service. */
+  /** The task's slot, or 0 for a global service. */
   readonly Slot: number;
-  /** Whether it takes connections to the service. */
+  /** Whether the task receives connections for its service. */
   readonly IsServing: boolean;
-  /** What its container calls itself; while it serves. */
+  /** The name by which the task's container identifies itself. Only set while the task is serving. */
   readonly Container?: string;
-  /** Of a container that was started by hand: its name, and others that it has in this network. */
+  /** For a standalone container, its name and its aliases in this network. */
   readonly Names?: readonly string[];
-  /** Whom its node asks for all names that are none of its networks; absent: whom the node asks for itself. */
+  /** The DNS servers to which the node forwards the task's external queries. If absent, the host's servers are used. */
   readonly NameServers?: readonly string[];
 }
 
-export interface ServiceInNetwork extends AnyFact {
+export interface ServiceInNetwork extends BaseRecord {
   readonly Kind: 'service';
   readonly ID: ServiceId;
-  /** Its own, and others that it has in this network. */
+  /** The service's name and its aliases in this network. */
   readonly Names: readonly string[];
   readonly VirtualIPs: readonly string[];
-  readonly Balance: Balance;
-  /** Those that every node publishes; only in the network of published ports. */
-  readonly Ports: readonly PublishedPortFact[];
+  readonly Balance: BalancingAlgorithm;
+  /** The ports that every node publishes. Only used in the ingress network. */
+  readonly Ports: readonly PublishedPortRecord[];
 }
 
-export interface PublishedPortFact {
-  /** Where the user gave it one. */
+export interface PublishedPortRecord {
+  /** The port's name, if the user set one. */
   readonly Name?: string;
   readonly Protocol: 'tcp' | 'udp' | 'sctp';
   readonly PublishedPort: number;
@@ -101,11 +109,11 @@ export interface PublishedPortFact {
   readonly Mode: MeshMode;
 }
 
-type Named =
-  | Pick<NetworkFacts, 'Kind' | 'Network'>
+type RecordIdentity =
+  | Pick<NetworkRecord, 'Kind' | 'Network'>
   | Pick<NodeInNetwork | TaskInNetwork | ServiceInNetwork, 'Kind' | 'Network' | 'ID'>;
 
-/** Names a fact; that of the network itself begins all others of it. */
-export function networkFactKey(fact: Named): string {
-  return fact.Kind === 'network' ? fact.Network : `${fact.Network} ${fact.Kind} ${fact.ID}`;
+/** Returns the unique key of a record. The key of the network record is a prefix of all other keys in that network. */
+export function endpointRecordKey(record: RecordIdentity): string {
+  return record.Kind === 'network' ? record.Network : `${record.Network} ${record.Kind} ${record.ID}`;
 }

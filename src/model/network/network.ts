@@ -35,10 +35,13 @@ export const networkCreateSchema = struct('types.NetworkCreateRequest', {
 });
 export type NetworkSpec = Static<typeof networkCreateSchema>;
 
-/** What a driver is told of a network; also all that a network of settings alone has, from which others take them. */
+/**
+ * The settings that are passed to a network driver. They are also all that a config-only network provides to other
+ * networks.
+ */
 export type NetworkSettings = Pick<NetworkSpec, 'EnableIPv6' | 'IPAM' | 'Options'>;
 
-/** Addresses that a task or node has in a network, each with the prefix length of its subnet; one a family. */
+/** The addresses of a task or node in a network, in CIDR notation. There is one per address family. */
 export interface NetworkAttachment {
   readonly Network: NetworkId;
   readonly Addresses: readonly string[];
@@ -46,21 +49,21 @@ export interface NetworkAttachment {
 
 export interface NetworkInternal extends InternalMeta {
   /**
-   * Addresses of objects that were deleted, and until when nobody else gets them. What ended but is still there (a task, a node's
-   * attachment) says that by itself.
+   * The addresses of deleted objects that cannot be reused yet. For objects that have terminated but still exist (a
+   * task, or a node's attachment), the cooldown is derived from the object itself.
    */
-  readonly Resting?: readonly RestingAddress[];
-  /** Why it could not be allocated yet; absent once it is. */
-  readonly Waiting?: string;
+  readonly Cooldowns?: readonly AddressCooldown[];
+  /** The reason why the network could not be allocated yet. Absent once it is allocated. */
+  readonly PendingReason?: string;
 }
 
-export interface RestingAddress {
+export interface AddressCooldown {
   readonly Address: string;
-  /** Store time. */
+  /** The store time at which the cooldown ends. */
   readonly Until: Instant;
 }
 
-/** A swarm-scoped network. Allocation fills `Allocated`; until then the network has no addresses to give. */
+/** A swarm-scoped network. It cannot assign addresses until the allocator has set `Allocated`. */
 export interface Network extends Meta {
   readonly ID: NetworkId;
   readonly Spec: NetworkSpec;
@@ -71,14 +74,17 @@ export interface Network extends Meta {
   readonly Internal: NetworkInternal;
 }
 
-/** One of the two keys by which the nodes of encrypted networks know each other; they take turns. */
+/**
+ * One of the two keys with which a node authenticates in encrypted networks. Key rotation alternates between the two
+ * slots.
+ */
 export interface TunnelKey {
   readonly Slot: 0 | 1;
-  /** Of WireGuard: 32 bytes in base64. */
+  /** A WireGuard public key: 32 bytes in base64. */
   readonly PublicKey: string;
 }
 
-/** 32 bytes in base64, written in the one way in which WireGuard writes them. */
+/** Matches 32 bytes in canonical base64, as WireGuard writes them. */
 const PUBLIC_KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
 
 export function isTunnelPublicKey(text: string): boolean {

@@ -4,58 +4,69 @@ import type { NetworkId } from '../ids.ts';
 import type { ServiceSpec } from '../service/service-spec.ts';
 import type { NetworkSpec } from './network.ts';
 
-/** The option by which a user chooses the VXLAN ids of a network, and by which it shows them: comma-separated. */
+/** The driver option that sets and shows a network's VXLAN IDs, as a comma-separated list. */
 export const VXLAN_OPTION = 'com.docker.network.driver.overlay.vxlanid_list';
 
-/** Of the ids given by the cluster itself; users may also choose lower ones. As Swarm's. */
+/** The start of the range of automatically allocated VXLAN IDs, as in Swarm. Users may also choose lower IDs. */
 export const FIRST_VXLAN_ID = 4096;
 export const LAST_VXLAN_ID = 2 ** 24 - 1;
 
 /**
- * How long an address rests, ms of store time, between the end of what had it and its next owner. By then every node that is up was
- * told that it is gone (an increment takes well below a second), and one that was not heard of for three heartbeats counts as down:
- * nobody sends what is meant for the old owner to the new one.
+ * The cooldown before a released address is reused, in milliseconds of store time. Within this time, every healthy node
+ * learns of the release (an update takes well under a second), and a node that misses three heartbeats is marked down.
+ * No node therefore sends the old owner's traffic to the new owner.
  */
-export const ADDRESS_REST_MS = 5_000;
+export const ADDRESS_COOLDOWN_MS = 5_000;
 
-/** When an address may be given again whose owner ended at this store time. */
-export function restsUntil(endedAt: Instant): Instant {
-  return endedAt + ADDRESS_REST_MS;
+/** Returns the store time at which an address can be reused, given when its owner terminated. */
+export function cooldownEnd(endedAt: Instant): Instant {
+  return endedAt + ADDRESS_COOLDOWN_MS;
 }
 
-/** Networks that are a mode of the container: every node has them, no manager gives addresses in them. */
+/**
+ * Networks that are really container network modes. Every node has them, and managers do not allocate addresses in
+ * them.
+ */
 export const predefinedNetworks = ['host', 'bridge'] as const;
 
-/** The option by which users choose how large packets are. */
+/** The driver option that sets a network's MTU. */
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
 
-/** Bytes: what each family needs of a link, and what is left of the largest packet within VXLAN and a tunnel. */
-export const MTUS = { least4: 68, least6: 1_280, most: 65_000 } as const;
+/**
+ * MTU limits in bytes: the minimum for each address family, and the maximum that leaves room for VXLAN and tunnel
+ * headers.
+ */
+export const MTU_LIMITS = { minIpv4: 68, minIpv6: 1_280, max: 65_000 } as const;
 
-/** Of `bridge` on the embedded engine, in the form that Docker gives to networks of one machine. */
+/** The ID of the embedded engine's `bridge` network, in the format that Docker uses for local networks. */
 export const LOCAL_BRIDGE_ID = 'e2b63536c35279becc621041b4cc82aae5c67747c2acfe3a9c134e787d53054b' as NetworkId;
 
 export function isPredefinedNetwork(target: string): boolean {
   return predefinedNetworks.some((name) => name === target);
 }
 
-/** Whether a network's addresses are given by the cluster; else by the driver of each node. */
+/** Whether managers allocate the network's addresses. Otherwise the driver on each node does. */
 export function isClusterWide(spec: NetworkSpec): boolean {
   return (spec.Driver ?? 'overlay') === 'overlay';
 }
 
-/** Whether its packets may leave a node only where nobody can read them: the option is there, whatever it says. */
+/**
+ * Whether traffic between nodes must be encrypted. The presence of the `encrypted` option enables this, regardless of
+ * its value.
+ */
 export function isEncrypted({ Options }: NetworkSpec): boolean {
   return Options !== undefined && Object.hasOwn(Options, 'encrypted');
 }
 
-/** Whether a service publishes a port on every node, and so has a part in the ingress network. */
+/** Whether a service publishes a port in ingress mode, which attaches it to the ingress network. */
 export function usesIngress(spec: Pick<ServiceSpec, 'EndpointSpec'>): boolean {
   return (spec.EndpointSpec?.Ports ?? []).some(({ PublishMode }) => PublishMode !== 'host');
 }
 
-/** The VXLAN ids that a network's options ask for; none when the cluster is to choose. */
-export function chosenVxlanIds(options: Readonly<Record<string, string>> | undefined): readonly number[] {
+/**
+ * Returns the VXLAN IDs that a network's options request, or an empty list if they should be allocated automatically.
+ */
+export function requestedVxlanIds(options: Readonly<Record<string, string>> | undefined): readonly number[] {
   const text = options?.[VXLAN_OPTION] ?? '';
   if (text === '') return [];
   return text.split(',').map((part) => {

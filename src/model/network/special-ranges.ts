@@ -1,24 +1,30 @@
 import { formatPrefix, overlaps, type Prefix, parsePrefix } from './address.ts';
 
-/** Blocks whose addresses mean something else to every kernel, so that nothing could be sent to them (RFC 6890). */
-const special = (
+/**
+ * Special-purpose address ranges (RFC 6890). The kernel treats them specially, so containers could not be reached at
+ * them.
+ */
+const specialRanges = (
   [
-    ['0.0.0.0/8', 'stands for no address'],
-    ['127.0.0.0/8', 'is every machine’s own loopback'],
-    ['169.254.0.0/16', 'is for single links, as those of a node to its networks'],
-    ['224.0.0.0/4', 'is for multicast'],
+    ['0.0.0.0/8', 'is reserved for unspecified addresses'],
+    ['127.0.0.0/8', 'is the loopback range'],
+    ['169.254.0.0/16', 'is the link-local range'],
+    ['224.0.0.0/4', 'is the multicast range'],
     ['240.0.0.0/4', 'is reserved'],
-    ['::/127', 'stands for no address and the loopback'],
-    ['fe80::/10', 'is for single links'],
-    ['ff00::/8', 'is for multicast'],
+    ['::/127', 'contains the unspecified and loopback addresses'],
+    ['fe80::/10', 'is the link-local range'],
+    ['ff00::/8', 'is the multicast range'],
   ] as const
-).flatMap(([block, meaning]) => {
+).flatMap(([block, purpose]) => {
   const prefix = parsePrefix(block);
-  return prefix === undefined ? [] : [{ prefix, meaning }];
+  return prefix === undefined ? [] : [{ prefix, purpose }];
 });
 
-/** Why no network can have these addresses, as the end of a sentence about them; `undefined` when it can. */
-export function specialMeaning(prefix: Prefix): string | undefined {
-  const found = special.find((one) => overlaps(one.prefix, prefix));
-  return found && `overlaps ${formatPrefix(found.prefix)}, which ${found.meaning}`;
+/**
+ * Returns why a prefix cannot be used for a network, phrased to follow the prefix in a sentence, or `undefined` if it
+ * can be used.
+ */
+export function specialRangeConflict(prefix: Prefix): string | undefined {
+  const found = specialRanges.find((range) => overlaps(range.prefix, prefix));
+  return found && `overlaps ${formatPrefix(found.prefix)}, which ${found.purpose}`;
 }

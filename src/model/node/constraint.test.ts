@@ -49,7 +49,7 @@ describe('a node', () => {
     expect(matchesConstraints(parseConstraints([expression]), node)).toBe(false);
   });
 
-  test('must satisfy all', () => {
+  test('must satisfy every constraint', () => {
     expect(matchesConstraints(parseConstraints(['node.id==abc', 'node.role==worker']), node)).toBe(false);
     expect(matchesConstraints([], node)).toBe(true);
   });
@@ -63,10 +63,10 @@ test.each([
   ['==x', "key '' is invalid"],
   ['node labels.x==1', "key 'node labels.x' is invalid"],
   ['node.role==a!=b', "value 'a!=b' is invalid"],
-])('%j is refused', (expression, text) => {
+])('rejects %j', (expression, text) => {
   expect(() => parseConstraints([expression])).toThrow(`rpc error: code = Unknown desc = ${text}`);
 });
 
-test.each(['constructor==x', '__proto__!=x'])('%s has a key that nobody knows, like any other', (expression) => {
+test.each(['constructor==x', '__proto__!=x'])('%s is treated like any other unknown key', (expression) => {
   expect(matchesConstraints(parseConstraints([expression]), node)).toBe(false);
 });

@@ -4,7 +4,7 @@ import { genericResourceEnv, parseGenericResources } from './generic-resources.t
 const named = (Kind: string, Value: string) => ({ NamedResourceSpec: { Kind, Value } });
 const discrete = (Kind: string, Value: number) => ({ DiscreteResourceSpec: { Kind, Value } });
 
-test('names and numbers as Docker writes them', () => {
+test("parses named and discrete resources in Docker's syntax", () => {
   expect(parseGenericResources(['gpu=UUID1', 'gpu=UUID2', 'ssd=4'])).toEqual([
     named('gpu', 'UUID1'),
     named('gpu', 'UUID2'),
@@ -20,11 +20,11 @@ test.each([
   ['gpu=a,b'],
   ['gpu=a', 'gpu=1'],
   ['gpu=1', 'gpu=2'],
-])('%j %j is refused', (...texts) => {
+])('rejects %j %j', (...texts) => {
   expect(parseGenericResources(texts)).toBeUndefined();
 });
 
-test('a container is told by one variable a kind', () => {
+test('sets one environment variable per resource kind', () => {
   expect(genericResourceEnv([named('gpu', 'UUID1'), named('gpu', 'UUID2'), discrete('ssd', 3)])).toEqual([
     'DOCKER_RESOURCE_GPU=UUID1,UUID2',
     'DOCKER_RESOURCE_SSD=3',

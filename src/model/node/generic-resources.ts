@@ -1,19 +1,19 @@
 import type { GenericResource } from '../service/service-spec.ts';
 
-const WHOLE = /^\d{1,15}$/;
+const INTEGER_PATTERN = /^\d{1,15}$/;
 
 /**
- * Generic resources as Docker's `node-generic-resources` writes them, `gpu=UUID1` and `gpu=UUID2` for named ones, `ssd=4` for a
- * number; `undefined` when a text is none of these, or a kind is given both ways or its number twice.
+ * Parses Docker's `node-generic-resources` syntax: `gpu=UUID1` and `gpu=UUID2` for named resources, and `ssd=4` for a
+ * count. Returns `undefined` if an entry is malformed, if a kind is both named and counted, or if it has two counts.
  */
 export function parseGenericResources(texts: readonly string[]): readonly GenericResource[] | undefined {
   const named = new Map<string, Set<string>>();
   const discrete = new Map<string, number>();
   for (const text of texts) {
-    const mark = text.indexOf('=');
-    const [kind, value] = [text.slice(0, Math.max(0, mark)).trim(), text.slice(mark + 1).trim()];
+    const separator = text.indexOf('=');
+    const [kind, value] = [text.slice(0, Math.max(0, separator)).trim(), text.slice(separator + 1).trim()];
     if (kind === '' || value === '' || /\s|,/.test(kind + value)) return undefined;
-    if (WHOLE.test(value)) {
+    if (INTEGER_PATTERN.test(value)) {
       if (discrete.has(kind)) return undefined;
       discrete.set(kind, Number(value));
     } else named.set(kind, (named.get(kind) ?? new Set()).add(value));
@@ -25,12 +25,15 @@ export function parseGenericResources(texts: readonly string[]): readonly Generi
   ];
 }
 
-/** What a container is told of the resources that its task was given, as Docker does: `DOCKER_RESOURCE_GPU=UUID1,UUID2`. */
+/**
+ * Returns the environment variables that tell a container about its generic resources, as in Docker:
+ * `DOCKER_RESOURCE_GPU=UUID1,UUID2`.
+ */
 export function genericResourceEnv(resources: readonly GenericResource[]): readonly string[] {
   const values = new Map<string, string[]>();
   for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of resources) {
     const kind = (named?.Kind ?? discrete?.Kind ?? '').toUpperCase();
     values.set(kind, [...(values.get(kind) ?? []), String(named?.Value ?? discrete?.Value ?? '')]);
   }
-  return [...values].map(([kind, each]) => `DOCKER_RESOURCE_${kind}=${each.join(',')}`);
+  return [...values].map(([kind, kindValues]) => `DOCKER_RESOURCE_${kind}=${kindValues.join(',')}`);
 }

@@ -1,4 +1,4 @@
-import { show } from '../json/api-form.ts';
+import { toApiObject } from '../json/api-form.ts';
 import { always, bool, string, struct } from '../json/schema.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import { metaFields } from '../meta.ts';
@@ -7,7 +7,7 @@ import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
 export const nodeKind: Kind<Node> = {
   nameOf: (node) => node.Description?.Hostname,
   indexes: {},
-  present: (node, apiMinor) => show(nodeApiSchema, node, apiMinor),
+  present: (node, apiMinor) => toApiObject(nodeApiSchema, node, apiMinor),
   events: {
     attributes: (before, after) => ({
       ...changedAttribute('availability', before.Spec.Availability, after.Spec.Availability),

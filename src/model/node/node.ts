@@ -1,7 +1,7 @@
 import type { Static } from 'typebox';
 import type { Instant } from '../../base/index.ts';
 import type { NodeId } from '../ids.ts';
-import { always, int64, list, map, string, struct, word } from '../json/schema.ts';
+import { always, int64, list, map, string, stringEnum, struct } from '../json/schema.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { NetworkAttachment, TunnelKey } from '../network/network.ts';
 import { genericResourceSchema } from '../service/container-spec.ts';
@@ -9,13 +9,13 @@ import { genericResourceSchema } from '../service/container-spec.ts';
 export const nodeSpecSchema = struct('NodeSpec', {
   Name: string(),
   Labels: always(map(string())),
-  Role: word('swarm.NodeRole', 'worker', 'manager'),
-  Availability: word('swarm.NodeAvailability', 'active', 'pause', 'drain'),
+  Role: stringEnum('swarm.NodeRole', 'worker', 'manager'),
+  Availability: stringEnum('swarm.NodeAvailability', 'active', 'pause', 'drain'),
 });
 export type NodeSpec = Static<typeof nodeSpecSchema>;
 export type NodeRole = 'worker' | 'manager';
 
-/** What a machine says of itself when its agent opens a session. */
+/** The description of its host that an agent sends when it opens a session. */
 export const nodeDescriptionSchema = struct('NodeDescription', {
   Hostname: string(),
   Platform: always(struct('Platform', { Architecture: string(), OS: string() })),
@@ -38,40 +38,49 @@ export const nodeDescriptionSchema = struct('NodeDescription', {
   ),
 });
 export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
-  /** What managers need to know and clients do not see. */
+  /** Information for managers that is not exposed to clients. */
   readonly Internal?: {
     readonly Ranges?: readonly NodeRange[];
-    /** Host and port at which the node's manager listens, or would if it had one: others learn from it where a manager went. */
+    /**
+     * The host and port on which the node's manager listens, or would listen after a promotion. Other nodes use it to
+     * find a manager whose address changed.
+     */
     readonly ManagerAddr?: string;
     readonly Ruche?: RucheVersion;
     readonly DataPath?: DataPath;
-    /** Of its tunnels, that to be used first; absent where the machine has no WireGuard, so that it can be in no encrypted network. */
+    /**
+     * The node's tunnel keys, with the preferred key first. Absent if the host has no WireGuard support, in which case
+     * it cannot join encrypted networks.
+     */
     readonly TunnelKeys?: readonly TunnelKey[];
-    /** Ports such as `tcp/22` that all other nodes publish: here a program listens there. */
-    readonly KeptPorts?: readonly string[];
-    /** It can be in no overlay network, and leads published ports by itself. */
-    readonly LacksNetworks?: true;
+    /**
+     * Ports such as `tcp/22` that all other nodes publish but this node cannot, because a local process listens on
+     * them.
+     */
+    readonly ConflictingPorts?: readonly string[];
+    /** Set if the node cannot join overlay networks and forwards its published ports by itself. */
+    readonly OverlayUnsupported?: true;
   };
 };
 
-/** How a node's networks reach other nodes. */
+/** The path that a node's overlay traffic takes to other nodes. */
 export interface DataPath {
-  /** Absent where it is the address by which others know the node. */
+  /** Absent if it is the same as the node's advertised address. */
   readonly Address?: string;
-  /** Bytes that a packet may have there, where the machine tells. */
+  /** The MTU in bytes, if the host reports one. */
   readonly MTU?: number;
 }
 
-/** What runs on a node, and the feature levels of clusters that it can take part in. */
+/** The Ruche version that a node runs, and the cluster feature levels that it supports. */
 export interface RucheVersion {
   readonly Version: string;
   readonly OldestLevel: number;
   readonly NewestLevel: number;
 }
 
-/** Addresses that a machine reaches or has by itself, so that no network of the cluster may have them. */
+/** An address range that a host uses or routes, which cluster networks must not overlap. */
 export interface NodeRange {
-  /** In CIDR form. */
+  /** The range in CIDR notation. */
   readonly Prefix: string;
   readonly Kind: 'address' | 'route';
   readonly Interface: string;
@@ -82,45 +91,56 @@ export type NodeState = 'unknown' | 'down' | 'ready' | 'disconnected';
 export interface NodeStatus {
   readonly State: NodeState;
   readonly Message?: string;
-  /** The address that the manager sees the agent at, without port. */
+  /** The agent's address as seen by the manager, without a port. */
   readonly Addr?: string;
 }
 
 export interface NodeInternal extends InternalMeta {
-  /** What the node's certificate says now; `Spec.Role` is the wish. */
+  /** The node's current role, as in its certificate. `Spec.Role` is the desired role. */
   readonly Role: NodeRole;
-  /** Swarm stores `pending` after any update through its API; kept, see the behaviour reference 1.5. */
+  /** Swarm stores `pending` after any update through its API, and Ruche does the same. */
   readonly Membership: 'accepted' | 'pending';
-  /** The newest session of the node's agent, as long as nobody found it to be over. */
+  /** The ID of the agent's newest session, until a manager detects that it has ended. */
   readonly SessionID?: string;
-  /** Of the machine that opened its last session: a copy of that machine has another. */
+  /** The boot ID of the host that opened the last session. A clone of that host has a different one. */
   readonly BootID?: string;
-  /** The manager that holds that session, and says when the node is lost. */
-  readonly Holder?: NodeId;
-  /** Store time, ms, at which the node was found to be down; its tasks are given up for lost a day later. */
+  /** The manager that owns the session and is responsible for marking the node as down. */
+  readonly SessionOwner?: NodeId;
+  /** The store time in milliseconds at which the node was marked down. Its tasks are orphaned a day later. */
   readonly DownSince?: number;
-  /** The manager that found it to be down, and how many nodes that one missed at the time, this one included. */
-  readonly Lost?: { readonly By: NodeId; readonly With: number };
-  /** Those that the node may show: the one in use and, behind it, one that was issued since and not seen yet. */
+  /**
+   * The manager that marked the node down, and the number of nodes that this manager had lost at the time, including
+   * this one.
+   */
+  readonly MarkedDown?: { readonly By: NodeId; readonly LostCount: number };
+  /**
+   * The certificates that the node may present: the one in use, followed by a newer one that it has not presented yet.
+   */
   readonly Certificates?: readonly NodeCertificate[];
-  /** Wall time, ms, at which the last certificate ends that was issued to it as a manager, whoever has it now. */
-  readonly ManagerUntil?: Instant;
-  /** `CertIssuerPublicKey` of the root of which the node was asked to get a certificate. */
-  readonly WantedIssuer?: string;
-  /** The node's own addresses in networks of which it runs a task, and in the ingress network. */
+  /**
+   * The wall-clock time in milliseconds at which the node's last manager certificate expires, regardless of who has
+   * that certificate now.
+   */
+  readonly ManagerCertExpiry?: Instant;
+  /** The `CertIssuerPublicKey` of the root CA from which the node must obtain a certificate. */
+  readonly DesiredIssuer?: string;
+  /** The node's own addresses in the ingress network and in each network in which it runs a task. */
   readonly Attachments?: readonly NodeAttachment[];
 }
 
 export interface NodeCertificate {
-  /** SHA-256, hex. */
+  /** The SHA-256 fingerprint in hex. */
   readonly Fingerprint: string;
-  /** Wall time, ms, as the next. */
+  /** `ValidFrom` and `ValidUntil` are wall-clock times in milliseconds. */
   readonly ValidFrom: Instant;
   readonly ValidUntil: Instant;
 }
 
 export interface NodeAttachment extends NetworkAttachment {
-  /** Store time since which the node runs nothing there: it is kept for a while, then given up. */
+  /**
+   * The store time since which the node has run no tasks in the network. The attachment is released after a grace
+   * period.
+   */
   readonly IdleSince?: Instant;
 }
 
@@ -129,7 +149,7 @@ export interface Node extends Meta {
   readonly Spec: NodeSpec;
   readonly Description?: NodeDescription;
   readonly Status: NodeStatus;
-  /** Set while the node is a member of the managers' log; joined with leadership when shown. */
+  /** Set while the node is a Raft member. */
   readonly ManagerStatus?: {
     readonly Leader?: boolean;
     readonly Reachability: 'unknown' | 'unreachable' | 'reachable';

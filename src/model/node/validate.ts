@@ -3,30 +3,30 @@ import { modelError } from '../errors.ts';
 import { canonical } from '../json/canonical.ts';
 import { type NodeSpec, nodeSpecSchema } from './node.ts';
 
-/** A node's spec as it is stored; an update needs the whole of it. */
-export function acceptNodeSpec(sent: NodeSpec): NodeSpec {
-  const role: string = sent.Role ?? '';
+/** Validates a node spec and returns it in its stored form. An update must contain the complete spec. */
+export function acceptNodeSpec(requested: NodeSpec): NodeSpec {
+  const role: string = requested.Role ?? '';
   if (!['worker', 'manager'].includes(role.toLowerCase())) throw modelError('node-role-invalid', { value: role });
-  const availability: string = sent.Availability ?? '';
+  const availability: string = requested.Availability ?? '';
   if (!isAvailability(availability)) throw modelError('node-availability-invalid', { value: availability });
-  return canonicalNodeSpec(sent);
+  return canonicalNodeSpec(requested);
 }
 
-export function isAvailability(word: string): boolean {
-  return ['active', 'pause', 'drain'].includes(word.toLowerCase());
+export function isAvailability(value: string): boolean {
+  return ['active', 'pause', 'drain'].includes(value.toLowerCase());
 }
 
 export function canonicalNodeSpec(spec: NodeSpec): NodeSpec {
   return canonical(nodeSpecSchema, {
     ...spec,
-    // Swarm compares these words without case; `checkNodeSpec` refused all others.
+    // Swarm compares these values case-insensitively. `acceptNodeSpec` has already rejected invalid ones.
     ...(spec.Role && { Role: spec.Role.toLowerCase() === 'manager' ? 'manager' : 'worker' }),
-    ...(spec.Availability && { Availability: availabilityOf(spec.Availability) }),
+    ...(spec.Availability && { Availability: normalizeAvailability(spec.Availability) }),
   });
 }
 
-function availabilityOf(word: string): 'active' | 'pause' | 'drain' {
-  const found = (['active', 'pause', 'drain'] as const).find((known) => known === word.toLowerCase());
-  assert(found !== undefined, 'an availability was checked', { word });
+function normalizeAvailability(value: string): 'active' | 'pause' | 'drain' {
+  const found = (['active', 'pause', 'drain'] as const).find((candidate) => candidate === value.toLowerCase());
+  assert(found !== undefined, 'the availability has been validated', { value });
   return found;
 }

@@ -7,42 +7,47 @@ export const driverSchema = struct('Driver', { Name: string(), Options: map(stri
 
 export type PayloadKind = 'secret' | 'config';
 
-/** What a secret or config holds, as a node gets it for its tasks. It never changes under its id. */
+/** The content of a secret or config, as it is sent to a node. The content for a given ID never changes. */
 export interface Payload {
   readonly ID: string;
-  /** Base64. */
+  /** The data in base64. */
   readonly Data: string;
-  /** To be expanded for each task. */
+  /** Whether the data is a template that is expanded for each task. */
   readonly IsTemplate: boolean;
 }
 
-/** The payload of a stored secret or config. */
+/** Returns the payload of a stored secret or config. */
 export function payloadOf({ ID, Spec, Internal }: Secret | Config): Payload {
   const Data = 'Data' in Internal ? Internal.Data : 'Data' in Spec ? Spec.Data : undefined;
   return { ID, Data: Data ?? '', IsTemplate: Spec.Templating?.Name === 'golang' };
 }
 
-/** Refuses an update of a secret or config that changes more than labels; data may be left out or sent again as it is. */
+/**
+ * Throws if an update of a secret or config changes anything but labels. The data may be omitted or resent unchanged.
+ */
 export function checkOnlyLabels(
   stored: { readonly Name?: string; readonly Data?: string },
-  sent: { readonly Name?: string; readonly Data?: string },
+  requested: { readonly Name?: string; readonly Data?: string },
 ): void {
-  const isSameData = sent.Data === undefined || sent.Data === '' || sent.Data === stored.Data;
-  if (sent.Name !== stored.Name || !isSameData) throw modelError('only-labels');
+  const isSameData = requested.Data === undefined || requested.Data === '' || requested.Data === stored.Data;
+  if (requested.Name !== stored.Name || !isSameData) throw modelError('only-labels');
 }
 
-/** Swarm takes any driver and fails when a task starts; refused here on purpose. An empty one means none. */
+/**
+ * Deliberately rejects unknown templating drivers, which Swarm accepts and then fails on when a task starts. An empty
+ * name means no templating.
+ */
 export function checkTemplating({ Templating }: { readonly Templating?: { readonly Name?: string } }): void {
   const name = Templating?.Name ?? '';
   if (name !== '' && name !== 'golang') {
-    throw modelError('never-works', {
-      what: `unknown templating driver ${JSON.stringify(name)}: the only one is golang`,
+    throw modelError('spec-unusable', {
+      reason: `unknown templating driver ${JSON.stringify(name)}: only golang is supported`,
     });
   }
 }
 
-/** Whether base64 holds at least one byte and fewer than `limit`. */
-export function isWithin(data: string | undefined, limit: number): boolean {
+/** Whether base64 data decodes to at least one byte and fewer than `limit` bytes. */
+export function isValidDataSize(data: string | undefined, limit: number): boolean {
   if (data === undefined) return false;
   const padding = data.endsWith('==') ? 2 : data.endsWith('=') ? 1 : 0;
   const bytes = (data.length / 4) * 3 - padding;

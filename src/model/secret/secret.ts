@@ -1,15 +1,15 @@
 import type { Static } from 'typebox';
 import { modelError } from '../errors.ts';
 import type { SecretId } from '../ids.ts';
-import { show } from '../json/api-form.ts';
+import { toApiObject } from '../json/api-form.ts';
 import { canonical } from '../json/canonical.ts';
 import { always, bytes, map, since, string, struct } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
 import { type InternalMeta, type Meta, metaFields } from '../meta.ts';
 import { checkSecretName } from '../names.ts';
-import { checkTemplating, driverSchema, isWithin } from './payload.ts';
+import { checkTemplating, driverSchema, isValidDataSize } from './payload.ts';
 
-/** Swarm's limit, exclusive. */
+/** Swarm's size limit. The data must be strictly smaller. */
 const SECRET_LIMIT_BYTES = 500 * 1024;
 
 export const secretSpecSchema = struct('SecretSpec', {
@@ -21,7 +21,7 @@ export const secretSpecSchema = struct('SecretSpec', {
 });
 export type SecretSpec = Static<typeof secretSpecSchema>;
 
-/** `Spec.Data` is absent here: what must not leave the server stands under `Internal`. */
+/** A stored secret. Its data is under `Internal` instead of `Spec`, so that it is never exposed to clients. */
 export interface Secret extends Meta {
   readonly ID: SecretId;
   readonly Spec: Omit<SecretSpec, 'Data'>;
@@ -44,7 +44,7 @@ export const secretKind: Kind<Secret> = {
   nameOf: (secret) => secret.Spec.Name,
   lookupIgnoresCase: true,
   indexes: {},
-  present: (secret, apiMinor) => show(secretApiSchema, secret, apiMinor),
+  present: (secret, apiMinor) => toApiObject(secretApiSchema, secret, apiMinor),
   events: {},
   countInMetrics: true,
 };
@@ -53,16 +53,16 @@ export function canonicalSecretSpec(spec: SecretSpec, apiMinor?: number): Secret
   return canonical(secretSpecSchema, spec, apiMinor);
 }
 
-/** A new secret's spec as it is stored. */
-export function acceptSecretSpec(sent: SecretSpec, apiMinor?: number): SecretSpec {
-  const spec = canonicalSecretSpec(sent, apiMinor);
+/** Validates the spec of a new secret and returns it in its stored form. */
+export function acceptSecretSpec(requested: SecretSpec, apiMinor?: number): SecretSpec {
+  const spec = canonicalSecretSpec(requested, apiMinor);
   checkSecretName(spec.Name);
   if (spec.Driver !== undefined) {
     const name = spec.Driver.Name ?? '';
     if (name === '') throw modelError('secret-driver-name');
     throw modelError('secret-driver-unknown', { name });
   }
-  if (!isWithin(spec.Data, SECRET_LIMIT_BYTES)) throw modelError('secret-data-size');
+  if (!isValidDataSize(spec.Data, SECRET_LIMIT_BYTES)) throw modelError('secret-data-size');
   checkTemplating(spec);
   return spec;
 }

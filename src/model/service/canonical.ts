@@ -10,32 +10,31 @@ import {
   type UpdateConfig,
 } from './service-spec.ts';
 
-/** Below this minor a service's networks may stand at the top of its spec. */
+/** Before this API minor version, networks may be set at the top level of a service spec. */
 const NETWORKS_MOVED_MINOR = 44;
 
 /**
- * The form in which a service's spec is stored, of one that passed `checkServiceSpec`: what Swarm's conversion makes of it, so that a
- * GET shows what Swarm would show. `apiMinor` is the version that the client speaks: fields newer than it are dropped.
- * `canonicalServiceSpec(canonicalServiceSpec(spec))` is `canonicalServiceSpec(spec)`.
+ * Returns the stored form of a valid service spec. It applies the same conversions as Swarm, so that a GET returns what
+ * Swarm would. Fields newer than the client's `apiMinor` are dropped. The function is idempotent.
  */
 export function canonicalServiceSpec(spec: ServiceSpec, apiMinor: number = NEWEST_MINOR): ServiceSpec {
   return convertedServiceSpec(canonical(serviceSpecSchema, spec, apiMinor), apiMinor);
 }
 
-/** The same, of a spec in the schema's own canonical form. */
-export function convertedServiceSpec(bare: ServiceSpec, apiMinor: number): ServiceSpec {
-  const TaskTemplate = canonicalTask(bare.TaskTemplate ?? {});
-  const { Networks, ...rest } = bare;
+/** Like `canonicalServiceSpec`, for a spec that has already been through `canonical`. */
+export function convertedServiceSpec(spec: ServiceSpec, apiMinor: number): ServiceSpec {
+  const TaskTemplate = canonicalTask(spec.TaskTemplate ?? {});
+  const { Networks, ...rest } = spec;
   const keepsNetworks = apiMinor < NETWORKS_MOVED_MINOR || apiMinor === NEWEST_MINOR;
   const usesLegacy = keepsNetworks && TaskTemplate.Networks === undefined && Networks !== undefined;
   return canonical(serviceSpecSchema, {
     ...rest,
     ...(usesLegacy && { Networks }),
     TaskTemplate,
-    Mode: canonicalMode(bare.Mode ?? {}),
-    ...(bare.UpdateConfig && { UpdateConfig: canonicalRollout(bare.UpdateConfig) }),
-    ...(bare.RollbackConfig && { RollbackConfig: canonicalRollout(bare.RollbackConfig) }),
-    ...(bare.EndpointSpec && { EndpointSpec: canonicalEndpoint(bare.EndpointSpec) }),
+    Mode: canonicalMode(spec.Mode ?? {}),
+    ...(spec.UpdateConfig && { UpdateConfig: canonicalRollout(spec.UpdateConfig) }),
+    ...(spec.RollbackConfig && { RollbackConfig: canonicalRollout(spec.RollbackConfig) }),
+    ...(spec.EndpointSpec && { EndpointSpec: canonicalEndpoint(spec.EndpointSpec) }),
   });
 }
 
@@ -61,13 +60,13 @@ function canonicalContainer(container: ContainerSpec): ContainerSpec {
   };
 }
 
-/** Of the options of a bind Swarm keeps two; `Consistency` is dropped whole. */
+/** Swarm keeps only two of the bind options, and drops `Consistency`. */
 function canonicalMount(mount: Mount): Mount {
   const { Consistency: _, BindOptions, Type, ...rest } = mount;
-  const Propagation = lowered(BindOptions?.Propagation, 'rprivate');
+  const Propagation = lowercaseOr(BindOptions?.Propagation, 'rprivate');
   return {
     ...rest,
-    Type: lowered(Type, 'bind'),
+    Type: lowercaseOr(Type, 'bind'),
     ...(BindOptions && {
       BindOptions: { Propagation, ...(BindOptions.NonRecursive === true && { NonRecursive: true }) },
     }),
@@ -101,7 +100,7 @@ function canonicalEndpoint(endpoint: EndpointSpec): EndpointSpec {
 
 const protocols = ['tcp', 'udp', 'sctp'] as const;
 
-/** An unknown protocol is tcp and an unknown mode ingress, as in Swarm. */
+/** As in Swarm, an unknown protocol becomes tcp and an unknown publish mode becomes ingress. */
 function canonicalPort(port: PortConfig): PortConfig {
   return {
     ...port,
@@ -110,7 +109,7 @@ function canonicalPort(port: PortConfig): PortConfig {
   };
 }
 
-/** Swarm compares some words without case; validation has refused all others before. */
-function lowered<T extends string>(value: T | undefined, otherwise: T): T {
-  return value === undefined ? otherwise : (value.toLowerCase() as T);
+/** Swarm compares some enum values case-insensitively. Validation has already rejected invalid ones. */
+function lowercaseOr<T extends string>(value: T | undefined, fallback: T): T {
+  return value === undefined ? fallback : (value.toLowerCase() as T);
 }

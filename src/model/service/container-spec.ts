@@ -13,21 +13,21 @@ import {
   pointer,
   since,
   string,
+  stringEnum,
   struct,
   uint64,
-  word,
 } from '../json/schema.ts';
 
-/** Where a mount of a task comes from and how it is made; `Type` decides which of the options apply. */
+/** A mount in a task's container. `Type` determines which of the options apply. */
 export const mountSchema = struct('mount.Mount', {
-  Type: word('mount.Type', 'bind', 'volume', 'tmpfs', 'npipe', 'cluster', 'image'),
+  Type: stringEnum('mount.Type', 'bind', 'volume', 'tmpfs', 'npipe', 'cluster', 'image'),
   Source: string(),
   Target: string(),
   ReadOnly: bool(),
-  /** Accepted and forgotten, as in Swarm. */
+  /** Accepted but discarded, as in Swarm. */
   Consistency: string(),
   BindOptions: struct('mount.BindOptions', {
-    Propagation: word('mount.Propagation', 'private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'),
+    Propagation: stringEnum('mount.Propagation', 'private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'),
     NonRecursive: bool(),
     CreateMountpoint: bool(),
     ReadOnlyNonRecursive: bool(),
@@ -98,13 +98,19 @@ const privilegesSchema = struct('Privileges', {
   ),
   Seccomp: since(
     44,
-    struct('SeccompOpts', { Mode: word('swarm.SeccompMode', 'default', 'unconfined', 'custom'), Profile: bytes() }),
+    struct('SeccompOpts', {
+      Mode: stringEnum('swarm.SeccompMode', 'default', 'unconfined', 'custom'),
+      Profile: bytes(),
+    }),
   ),
-  AppArmor: since(44, struct('AppArmorOpts', { Mode: word('swarm.AppArmorMode', 'default', 'disabled') })),
+  AppArmor: since(44, struct('AppArmorOpts', { Mode: stringEnum('swarm.AppArmorMode', 'default', 'disabled') })),
   NoNewPrivileges: since(44, always(bool())),
 });
 
-/** What runs in a task's container. `Command` is the entry point, `Args` its arguments, as in the Docker Engine API. */
+/**
+ * The container that a task runs. As in the Docker Engine API, `Command` is the entrypoint and `Args` are its
+ * arguments.
+ */
 export const containerSpecSchema = struct('ContainerSpec', {
   Image: string(),
   Labels: map(string()),
@@ -128,7 +134,7 @@ export const containerSpecSchema = struct('ContainerSpec', {
   DNSConfig: struct('DNSConfig', { Nameservers: list(string()), Search: list(string()), Options: list(string()) }),
   Secrets: list(secretReferenceSchema),
   Configs: list(configReferenceSchema),
-  Isolation: word('container.Isolation', 'default', 'process', 'hyperv'),
+  Isolation: stringEnum('container.Isolation', 'default', 'process', 'hyperv'),
   Sysctls: since(40, map(string())),
   CapabilityAdd: since(41, list(string())),
   CapabilityDrop: since(41, list(string())),
@@ -159,7 +165,7 @@ export const resourcesSchema = struct('ResourceRequirements', {
 export type ResourceRequirements = Static<typeof resourcesSchema>;
 
 export const restartPolicySchema = struct('RestartPolicy', {
-  Condition: word('swarm.RestartPolicyCondition', 'none', 'on-failure', 'any'),
+  Condition: stringEnum('swarm.RestartPolicyCondition', 'none', 'on-failure', 'any'),
   Delay: pointer(duration()),
   MaxAttempts: pointer(uint64()),
   Window: pointer(duration()),

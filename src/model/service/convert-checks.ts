@@ -2,20 +2,20 @@ import { modelError } from '../errors.ts';
 import type { ContainerSpec, Mount } from './container-spec.ts';
 import type { ServiceSpec, TaskSpec, UpdateConfig } from './service-spec.ts';
 
-/** API version that brought mounts of cluster volumes. */
+/** The API minor version that added cluster volume mounts. */
 const CLUSTER_MOUNTS_MINOR = 42;
 
 /**
- * What Docker's engine refuses while it converts a service's spec, before the store's API looks at it; in its order, plain texts
- * without gRPC prefix.
+ * Runs the checks that Docker Engine makes while it converts a service spec, before SwarmKit sees it. They run in
+ * Docker's order, and their messages have no gRPC prefix.
  */
 export function checkConversion(spec: ServiceSpec, apiMinor: number): void {
   const task = spec.TaskTemplate ?? {};
   checkRuntime(spec, task, apiMinor);
-  checkWord(task.RestartPolicy?.Condition, ['any', 'none', 'on-failure'], 'restart-condition-invalid');
+  checkEnum(task.RestartPolicy?.Condition, ['any', 'none', 'on-failure'], 'restart-condition-invalid');
   checkRollout(spec.UpdateConfig);
   checkRollout(spec.RollbackConfig);
-  checkWord(spec.EndpointSpec?.Mode, ['vip', 'dnsrr'], 'resolution-mode-invalid');
+  checkEnum(spec.EndpointSpec?.Mode, ['vip', 'dnsrr'], 'resolution-mode-invalid');
   const { Replicated, Global, ReplicatedJob, GlobalJob } = spec.Mode ?? {};
   const modes = [Replicated, Global, ReplicatedJob, GlobalJob].filter((mode) => mode !== undefined);
   if (modes.length > 1) throw modelError('service-modes');
@@ -38,17 +38,17 @@ function checkContainer(container: ContainerSpec, apiMinor: number): void {
   const { CredentialSpec, Seccomp, AppArmor } = container.Privileges ?? {};
   if (CredentialSpec !== undefined) {
     const { Config = '', File = '', Registry = '' } = CredentialSpec;
-    const why = credentialProblem(Config, File, Registry);
-    if (why !== undefined) throw modelError('credential-spec-invalid', { why });
+    const reason = credentialProblem(Config, File, Registry);
+    if (reason !== undefined) throw modelError('credential-spec-invalid', { reason });
   }
-  checkWord(Seccomp?.Mode, ['default', 'unconfined', 'custom'], 'seccomp-mode-invalid');
-  checkWord(AppArmor?.Mode, ['default', 'disabled'], 'apparmor-mode-invalid');
+  checkEnum(Seccomp?.Mode, ['default', 'unconfined', 'custom'], 'seccomp-mode-invalid');
+  checkEnum(AppArmor?.Mode, ['default', 'disabled'], 'apparmor-mode-invalid');
   for (const { File, Runtime } of container.Configs ?? []) {
     if (File === undefined && Runtime === undefined) {
-      throw modelError('config-reference-invalid', { why: 'either File or Runtime should be set' });
+      throw modelError('config-reference-invalid', { reason: 'either File or Runtime should be set' });
     }
     if (File !== undefined && Runtime !== undefined) {
-      throw modelError('config-reference-invalid', { why: 'cannot specify both File and Runtime' });
+      throw modelError('config-reference-invalid', { reason: 'cannot specify both File and Runtime' });
     }
   }
   for (const mount of container.Mounts ?? []) checkMount(mount, apiMinor);
@@ -75,11 +75,11 @@ function checkMount(mount: Mount, apiMinor: number): void {
 }
 
 function checkRollout(config: UpdateConfig | undefined): void {
-  checkWord(config?.FailureAction, ['pause', 'continue', 'rollback'], 'update-action-invalid');
-  checkWord(config?.Order, ['stop-first', 'start-first'], 'update-order-invalid');
+  checkEnum(config?.FailureAction, ['pause', 'continue', 'rollback'], 'update-action-invalid');
+  checkEnum(config?.Order, ['stop-first', 'start-first'], 'update-order-invalid');
 }
 
-type WordCode =
+type EnumErrorCode =
   | 'restart-condition-invalid'
   | 'resolution-mode-invalid'
   | 'seccomp-mode-invalid'
@@ -87,6 +87,6 @@ type WordCode =
   | 'update-action-invalid'
   | 'update-order-invalid';
 
-function checkWord(value: string | undefined, known: readonly string[], code: WordCode): void {
-  if (value !== undefined && value !== '' && !known.includes(value)) throw modelError(code, { value });
+function checkEnum(value: string | undefined, allowed: readonly string[], code: EnumErrorCode): void {
+  if (value !== undefined && value !== '' && !allowed.includes(value)) throw modelError(code, { value });
 }

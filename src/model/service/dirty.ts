@@ -3,10 +3,10 @@ import { matchesConstraints, parseConstraints } from '../node/constraint.ts';
 import type { Node } from '../node/node.ts';
 import type { TaskTemplate } from '../task-template/task-template.ts';
 
-/** How far two templates of a service are apart: `placement` = in nothing else. */
+/** How two task templates of a service differ. `placement` means that they differ in placement only. */
 export type TemplateDifference = 'none' | 'placement' | 'other';
 
-/** Compares what tasks are made from; the service's name and labels are not part of it. */
+/** Compares the parts of two templates that affect tasks. The service's name and labels are ignored. */
 export function templateDifference(old: TaskTemplate, current: TaskTemplate): TemplateDifference {
   if (!equalCanonical(old.EndpointSpec, current.EndpointSpec)) return 'other';
   const { Placement: oldPlacement, ...oldRest } = old.Spec;
@@ -16,10 +16,11 @@ export function templateDifference(old: TaskTemplate, current: TaskTemplate): Te
 }
 
 /**
- * Whether a task whose template differs so from the service's `current` one may stay (behaviour reference 5.2): in nothing, or in
- * placement only while its node satisfies the new constraints. Preferences, platforms and the maximum per node don't count.
+ * Whether a task can keep running although its template differs from `current`. As in SwarmKit, it can if there is no
+ * difference, or if only the placement changed and its node satisfies the new constraints. Preferences, platforms and
+ * the per-node replica limit are ignored.
  */
-export function mayTaskStay(difference: TemplateDifference, current: TaskTemplate, node: Node | undefined): boolean {
+export function canKeepTask(difference: TemplateDifference, current: TaskTemplate, node: Node | undefined): boolean {
   if (difference !== 'placement') return difference === 'none';
   return node !== undefined && matchesConstraints(parseConstraints(current.Spec.Placement?.Constraints ?? []), node);
 }

@@ -1,4 +1,4 @@
-import { show } from '../json/api-form.ts';
+import { toApiObject } from '../json/api-form.ts';
 import { always, list, string, struct, time } from '../json/schema.ts';
 import { changedAttribute, distinctKeys, type Kind } from '../kind.ts';
 import { metaFields, versionSchema } from '../meta.ts';
@@ -31,7 +31,7 @@ export const serviceKind: Kind<Service, 'secret' | 'config' | 'network' | 'port'
   present: (service, apiMinor) => {
     const Spec = serviceSpecView(service.Spec);
     const PreviousSpec = service.PreviousSpec && serviceSpecView(service.PreviousSpec);
-    return show(serviceApiSchema, { ...service, Spec, PreviousSpec }, apiMinor);
+    return toApiObject(serviceApiSchema, { ...service, Spec, PreviousSpec }, apiMinor);
   },
   events: {
     attributes: (before, after) => ({
@@ -67,7 +67,7 @@ const serviceApiSchema = struct('Service', {
   JobStatus: struct('JobStatus', { JobIteration: always(versionSchema), LastExecution: time() }),
 });
 
-/** A service's spec with what Swarm's conversion always fills in. */
+/** Adds the defaults that Swarm fills in when it converts a service spec. */
 function serviceSpecView(spec: ServiceSpec): ServiceSpec {
   const task = spec.TaskTemplate ?? {};
   return { ...spec, TaskTemplate: { ...taskSpecView(task), Runtime: task.Runtime ?? 'container' } };

@@ -4,7 +4,7 @@ import { meshModeOf } from './policies.ts';
 
 const modesOf = (text: string) => [80, 8080].map((port) => meshModeOf({ Labels: { 'ruche.mesh': text } }, port));
 
-test('a label says for all published ports, or for single ones, how clients are let in', () => {
+test('sets the mesh mode for all published ports or for individual ones', () => {
   expect(meshModeOf({}, 80)).toBe('keep');
   expect(modesOf('snat')).toEqual(['snat', 'snat']);
   expect(modesOf('8080=local')).toEqual(['keep', 'local']);
@@ -20,6 +20,6 @@ test.each([
   '70000=snat',
   'snat,local',
   '80=snat,80=local',
-])('%j is refused', (value) => {
+])('rejects %j', (value) => {
   expect(() => checkLabels({ 'ruche.mesh': value })).toThrow('keep, snat or local');
 });

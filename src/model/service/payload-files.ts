@@ -2,25 +2,25 @@ import { modelError } from '../errors.ts';
 import type { PayloadKind } from '../secret/payload.ts';
 import type { ContainerSpec } from './container-spec.ts';
 
-/** The highest id of a user or group: the next one means "leave it as it is" to the kernel. */
+/** The highest valid UID or GID. The kernel interprets the next value as "leave unchanged". */
 const MAX_OWNER_ID = 2 ** 32 - 2;
-/** Of a file's name, as the kernel has it. */
+/** The kernel's limit on the length of a file name. */
 const MAX_NAME_BYTES = 255;
 const PERMISSIONS = 0o777;
 
-/** Directories of every container. */
-const neverFiles: ReadonlySet<string> = new Set(['/', '/proc', '/sys', '/dev']);
+/** Directories that exist in every container and so cannot be targets. */
+const reservedPaths: ReadonlySet<string> = new Set(['/', '/proc', '/sys', '/dev']);
 
-const folders: Readonly<Record<PayloadKind, string>> = { secret: '/run/secrets', config: '/' };
+const defaultDirectories: Readonly<Record<PayloadKind, string>> = { secret: '/run/secrets', config: '/' };
 
-/** A secret or config as a file of a container. */
+/** A secret or config that is mounted as a file in a container. */
 export interface PayloadFile {
   readonly kind: PayloadKind;
   readonly id: string;
   readonly name: string;
-  /** As the spec names the file, and templates do. */
+  /** The file name as written in the spec. Templates refer to the file by this name. */
   readonly target: string;
-  /** In the container: absolute, without `.` and `..`. */
+  /** The absolute, normalized path in the container. */
   readonly path: string;
   readonly uid: number;
   readonly gid: number;
@@ -30,51 +30,57 @@ export interface PayloadFile {
 type FileTarget = NonNullable<NonNullable<ContainerSpec['Configs']>[number]['File']>;
 
 /**
- * The files that a container gets, secrets first (behaviour reference 8.4). Refuses, with `never-works`, an owner that is no number and
- * a target that is no file: Swarm takes these and fails each task.
+ * Returns the files that a container receives, secrets first, as in Swarm.
+ *
+ * @throws `spec-unusable` if an owner is not numeric or a target is not a valid file path. Swarm accepts these and then
+ *   fails every task.
  */
 export function payloadFiles({ Secrets = [], Configs = [] }: ContainerSpec): readonly PayloadFile[] {
   return [
     ...Secrets.flatMap(({ SecretID = '', SecretName = '', File }) =>
-      File === undefined ? [] : fileOf('secret', SecretID, SecretName, File),
+      File === undefined ? [] : toPayloadFile('secret', SecretID, SecretName, File),
     ),
     ...Configs.flatMap(({ ConfigID = '', ConfigName = '', File }) =>
-      File === undefined ? [] : fileOf('config', ConfigID, ConfigName, File),
+      File === undefined ? [] : toPayloadFile('config', ConfigID, ConfigName, File),
     ),
   ];
 }
 
-/** Refuses what `payloadFiles` does, and two files of which one is in the way of the other. */
+/** Throws for the same specs as `payloadFiles`, and if one file's path equals or contains another's. */
 export function checkPayloadFiles(container: ContainerSpec): void {
-  // So sorted, a path stands right before those below it.
+  // After sorting, each path directly precedes the paths below it.
   const files = payloadFiles(container)
-    .map(({ kind, name, path }) => ({ who: `${kind} ${name} at ${path}`, key: `${path}/` }))
+    .map(({ kind, name, path }) => ({ description: `${kind} ${name} at ${path}`, key: `${path}/` }))
     .sort((a, b) => Number(a.key > b.key) - Number(a.key < b.key));
-  for (const [at, { who, key }] of files.entries()) {
-    const next = files[at + 1];
+  for (const [index, { description, key }] of files.entries()) {
+    const next = files[index + 1];
     if (next?.key.startsWith(key))
-      throw modelError('never-works', { what: `${who} is in the way of ${next.who}: give one another target` });
+      throw modelError('spec-unusable', {
+        reason: `${description} conflicts with ${next.description}: use a different target for one of them`,
+      });
   }
 }
 
-function fileOf(kind: PayloadKind, id: string, name: string, file: FileTarget): PayloadFile {
+function toPayloadFile(kind: PayloadKind, id: string, name: string, file: FileTarget): PayloadFile {
   const { Name: target = '', UID = '', GID = '', Mode = 0 } = file;
-  const path = cleanPath(target.startsWith('/') ? target : `${folders[kind]}/${target}`);
-  if (neverFiles.has(path) || path.includes('\0') || path.split('/').some((part) => part.length > MAX_NAME_BYTES))
-    throw modelError('never-works', { what: `the target ${JSON.stringify(target)} of ${kind} ${name} names no file` });
+  const path = cleanPath(target.startsWith('/') ? target : `${defaultDirectories[kind]}/${target}`);
+  if (reservedPaths.has(path) || path.includes('\0') || path.split('/').some((part) => part.length > MAX_NAME_BYTES))
+    throw modelError('spec-unusable', {
+      reason: `the target ${JSON.stringify(target)} of ${kind} ${name} is not a valid file path`,
+    });
   const uid = ownerId(UID, `uid of ${kind} ${name}`);
   const gid = ownerId(GID, `gid of ${kind} ${name}`);
   return { kind, id, name, target, path, uid, gid, mode: Mode & PERMISSIONS };
 }
 
-function ownerId(text: string, what: string): number {
+function ownerId(text: string, field: string): number {
   if (/^[0-9]*$/.test(text) && Number(text) <= MAX_OWNER_ID) return Number(text);
-  throw modelError('never-works', {
-    what: `the ${what} is ${JSON.stringify(text)}: give a number up to ${MAX_OWNER_ID}, names are not looked up`,
+  throw modelError('spec-unusable', {
+    reason: `the ${field} is ${JSON.stringify(text)}: use a number up to ${MAX_OWNER_ID}, because names are not resolved`,
   });
 }
 
-/** An absolute path without `.`, `..` and needless slashes. */
+/** Normalizes a path to an absolute one without `.`, `..` or redundant slashes. */
 export function cleanPath(path: string): string {
   const parts: string[] = [];
   for (const part of path.split('/')) {

@@ -15,19 +15,19 @@ import {
   updatePolicy,
 } from '../index.ts';
 
-describe('defaults of', () => {
-  test('an absent restart policy', () => {
+describe('default values', () => {
+  test('apply to an absent restart policy', () => {
     expect(restartPolicy({})).toEqual({ condition: 'any', delayMs: 5000, maxAttempts: 0, windowMs: 0 });
     expect(restartPolicy({ RestartPolicy: { Delay: 0 } }).delayMs).toBe(0);
   });
 
-  test('an absent and an empty update config differ in parallelism only', () => {
+  test('differ only in parallelism between an absent and an empty update config', () => {
     const rules = { delayMs: 0, failureAction: 'pause', monitorMs: 5000, maxFailureRatio: 0, order: 'stop-first' };
     expect(updatePolicy({})).toEqual({ parallelism: 1, ...rules });
     expect(rollbackPolicy({ RollbackConfig: {} })).toEqual({ parallelism: 0, ...rules });
   });
 
-  test('the modes', () => {
+  test('apply to service modes', () => {
     expect(desiredReplicas({})).toBe(1);
     expect(desiredReplicas({ Mode: { Replicated: { Replicas: 0 } } })).toBe(0);
     expect(desiredReplicas({ Mode: { Global: {} } })).toBe(0);
@@ -36,7 +36,7 @@ describe('defaults of', () => {
     expect(serviceModeKind({ Mode: { GlobalJob: {} } })).toBe('global-job');
   });
 
-  test('grace, resources and networks', () => {
+  test('apply to the stop grace period, resources and networks', () => {
     expect(stopGraceMs({})).toBe(10_000);
     expect(stopGraceMs({ StopGracePeriod: 0 })).toBe(0);
     expect(stopGraceMs({ StopGracePeriod: -1 })).toBe(0);
@@ -45,22 +45,22 @@ describe('defaults of', () => {
     expect(taskNetworks({ Networks: [{ Target: 'a' }] })).toEqual([{ Target: 'a' }]);
   });
 
-  test('the swarm', () => {
+  test('apply to swarm settings', () => {
     expect(taskHistoryLimit({})).toBe(0);
     expect(heartbeatPeriodMs({})).toBe(1000);
     expect(heartbeatPeriodMs({ Dispatcher: { HeartbeatPeriod: 1_000_000 } })).toBe(1);
-    // Messages count whole milliseconds.
+    // Agent messages carry whole milliseconds.
     expect(heartbeatPeriodMs({ Dispatcher: { HeartbeatPeriod: 1_500_400_000 } })).toBe(1501);
   });
 });
 
-describe('how tasks leave a drained node', () => {
-  test('in the order of updates, with ten minutes for the replacement', () => {
+describe('drain policy', () => {
+  test('defaults to the update order and a timeout of ten minutes', () => {
     expect(drainPolicy({})).toEqual({ order: 'stop-first', timeoutMs: 600_000 });
     expect(drainPolicy({ UpdateConfig: { Order: 'start-first' } }).order).toBe('start-first');
   });
 
-  test('as labels say where there are any', () => {
+  test('can be overridden with labels', () => {
     const Labels = { 'ruche.drain.order': 'start-first', 'ruche.drain.timeout': '1m30s' };
     expect(drainPolicy({ Labels })).toEqual({ order: 'start-first', timeoutMs: 90_000 });
     const other = { Labels: { 'ruche.drain.order': 'stop-first' }, UpdateConfig: { Order: 'start-first' as const } };

@@ -1,9 +1,9 @@
-import { msOf, nanosecondsOf, parseDuration } from '../duration.ts';
+import { msToNanos, nanosToMs, parseDuration } from '../duration.ts';
 import type { ContainerSpec, GenericResource } from './container-spec.ts';
-import { type Balance, balances, labelOf, type MeshMode, parseMeshModes } from './labels.ts';
+import { type BalancingAlgorithm, balancingAlgorithms, labelValue, type MeshMode, parseMeshModes } from './labels.ts';
 import type { ServiceSpec, TaskSpec, UpdateConfig } from './service-spec.ts';
 
-/** Swarm's defaults (behaviour reference 1.9), for blocks and fields that a spec leaves out. */
+/** Swarm's defaults for the blocks and fields that a spec omits. */
 const DEFAULT_RESTART_DELAY_MS = 5_000;
 const DEFAULT_MONITOR_MS = 5_000;
 const DEFAULT_STOP_GRACE_MS = 10_000;
@@ -16,14 +16,17 @@ export function serviceModeKind(spec: ServiceSpec): ServiceModeKind {
   return spec.Mode?.GlobalJob === undefined ? 'replicated' : 'global-job';
 }
 
-/** Slots that a replicated service shall have; for a replicated job the completions that it shall reach. 0 for global modes. */
+/**
+ * Returns the number of slots of a replicated service, or the required completions of a replicated job. Returns 0 for
+ * global modes.
+ */
 export function desiredReplicas(spec: ServiceSpec): number {
   const job = spec.Mode?.ReplicatedJob;
   if (job !== undefined) return Number(job.TotalCompletions ?? maxConcurrent(spec));
   return serviceModeKind(spec) === 'replicated' ? Number(spec.Mode?.Replicated?.Replicas ?? 1) : 0;
 }
 
-/** Tasks of a replicated job that may run at once. */
+/** Returns the number of tasks of a replicated job that may run concurrently. */
 export function maxConcurrent(spec: ServiceSpec): number {
   return Number(spec.Mode?.ReplicatedJob?.MaxConcurrent ?? 1);
 }
@@ -31,24 +34,24 @@ export function maxConcurrent(spec: ServiceSpec): number {
 export interface RestartRules {
   readonly condition: 'none' | 'on-failure' | 'any';
   readonly delayMs: number;
-  /** 0 = without limit. */
+  /** 0 means unlimited. */
   readonly maxAttempts: number;
-  /** 0 = all attempts count. */
+  /** 0 means that all attempts count, however old. */
   readonly windowMs: number;
 }
 
 export function restartPolicy(spec: TaskSpec): RestartRules {
-  const given = spec.RestartPolicy ?? {};
+  const config = spec.RestartPolicy ?? {};
   return {
-    condition: given.Condition ?? 'any',
-    delayMs: given.Delay === undefined ? DEFAULT_RESTART_DELAY_MS : msOf(given.Delay),
-    maxAttempts: Number(given.MaxAttempts ?? 0),
-    windowMs: msOf(given.Window ?? 0),
+    condition: config.Condition ?? 'any',
+    delayMs: config.Delay === undefined ? DEFAULT_RESTART_DELAY_MS : nanosToMs(config.Delay),
+    maxAttempts: Number(config.MaxAttempts ?? 0),
+    windowMs: nanosToMs(config.Window ?? 0),
   };
 }
 
 export interface RolloutRules {
-  /** Slots changed at once; 0 = all. */
+  /** The number of slots that are updated concurrently. 0 means all. */
   readonly parallelism: number;
   readonly delayMs: number;
   readonly failureAction: 'pause' | 'continue' | 'rollback';
@@ -65,76 +68,82 @@ export function rollbackPolicy(spec: ServiceSpec): RolloutRules {
   return rolloutRules(spec.RollbackConfig);
 }
 
-// Without the block one slot at a time; with the block but without the field all at once, as in Swarm.
-function rolloutRules(given: UpdateConfig | undefined): RolloutRules {
-  const monitorMs = msOf(given?.Monitor ?? 0);
+// As in Swarm, parallelism is 1 if the whole block is absent, but unlimited if only the field is absent.
+function rolloutRules(config: UpdateConfig | undefined): RolloutRules {
+  const monitorMs = nanosToMs(config?.Monitor ?? 0);
   return {
-    parallelism: given === undefined ? 1 : Number(given.Parallelism ?? 0),
-    delayMs: msOf(given?.Delay ?? 0),
-    failureAction: given?.FailureAction ?? 'pause',
+    parallelism: config === undefined ? 1 : Number(config.Parallelism ?? 0),
+    delayMs: nanosToMs(config?.Delay ?? 0),
+    failureAction: config?.FailureAction ?? 'pause',
     monitorMs: monitorMs === 0 ? DEFAULT_MONITOR_MS : monitorMs,
-    maxFailureRatio: given?.MaxFailureRatio ?? 0,
-    order: given?.Order ?? 'stop-first',
+    maxFailureRatio: config?.MaxFailureRatio ?? 0,
+    order: config?.Order ?? 'stop-first',
   };
 }
 
 export interface DrainRules {
   readonly order: 'stop-first' | 'start-first';
-  /** How long a task waits for its replacement to run where that starts first. */
+  /** With `start-first`, how long a task waits for its replacement to start running. */
   readonly timeoutMs: number;
 }
 
-/** How the service's tasks leave a node that is drained: in the order of its updates unless a label says another. */
+/**
+ * Returns how a service's tasks move off a drained node. The order follows the update config unless a label overrides
+ * it.
+ */
 export function drainPolicy(spec: ServiceSpec): DrainRules {
-  const order = labelOf(spec, 'ruche.drain.order');
+  const order = labelValue(spec, 'ruche.drain.order');
   return {
     order: order === 'stop-first' || order === 'start-first' ? order : updatePolicy(spec).order,
-    timeoutMs: msOf(parseDuration(labelOf(spec, 'ruche.drain.timeout')) ?? 0),
+    timeoutMs: nanosToMs(parseDuration(labelValue(spec, 'ruche.drain.timeout')) ?? 0),
   };
 }
 
-/** Which of its tasks gets a connection to the service. */
-export function balanceOf(spec: ServiceSpec): Balance {
-  const wanted = labelOf(spec, 'ruche.lb');
-  return balances.find((balance) => balance === wanted) ?? 'round-robin';
+/** Returns the service's load-balancing algorithm. */
+export function balancingAlgorithmOf(spec: ServiceSpec): BalancingAlgorithm {
+  const requested = labelValue(spec, 'ruche.lb');
+  return balancingAlgorithms.find((algorithm) => algorithm === requested) ?? 'round-robin';
 }
 
-/** How the nodes let clients of one of its published ports in. */
+/** Returns the routing mesh mode for one of the service's published ports. */
 export function meshModeOf(spec: ServiceSpec, published: number): MeshMode {
-  const modes = parseMeshModes(labelOf(spec, 'ruche.mesh'));
+  const modes = parseMeshModes(labelValue(spec, 'ruche.mesh'));
   return modes?.get(published) ?? modes?.get(0) ?? 'keep';
 }
 
-/** How long a task may be on a node that is down before it is replaced. */
+/** Returns how long a task may remain on a node that is down before it is replaced. */
 export function unreachableTimeoutMs(spec: ServiceSpec): number {
-  return msOf(parseDuration(labelOf(spec, 'ruche.unreachable.timeout')) ?? 0);
+  return nanosToMs(parseDuration(labelValue(spec, 'ruche.unreachable.timeout')) ?? 0);
 }
 
-/** How long a new task of a roll-out may take from its creation until it runs; `undefined`: as long as it takes, as in Swarm. */
+/**
+ * Returns how long a new task may take from creation to running during an update. `undefined` means no deadline, as in
+ * Swarm.
+ */
 export function updateDeadlineMs(spec: ServiceSpec): number | undefined {
-  const deadline = parseDuration(labelOf(spec, 'ruche.update.deadline'));
-  return deadline === undefined ? undefined : msOf(deadline);
+  const deadline = parseDuration(labelValue(spec, 'ruche.update.deadline'));
+  return deadline === undefined ? undefined : nanosToMs(deadline);
 }
 
-/** Time between the stop signal and the kill; 0 kills at once. */
+/** Returns the time between the stop signal and SIGKILL. 0 kills the container immediately. */
 export function stopGraceMs(spec: ContainerSpec): number {
-  return spec.StopGracePeriod === undefined ? DEFAULT_STOP_GRACE_MS : Math.max(0, msOf(spec.StopGracePeriod));
+  return spec.StopGracePeriod === undefined ? DEFAULT_STOP_GRACE_MS : Math.max(0, nanosToMs(spec.StopGracePeriod));
 }
 
 export interface Reservations {
-  /** 1 CPU = 1e9. */
+  /** One CPU is 1e9. */
   readonly nanoCpus: number;
   readonly memoryBytes: number;
   readonly generic: readonly GenericResource[];
 }
 
-/** What the scheduler sets aside on a node; 0 = nothing. */
+/** Returns the resources that the scheduler reserves for a task. 0 means no reservation. */
 export function reservations(spec: TaskSpec): Reservations {
-  const given = spec.Resources?.Reservations ?? {};
+  const config = spec.Resources?.Reservations ?? {};
   return {
-    nanoCpus: Number(given.NanoCPUs ?? 0),
-    memoryBytes: Number(given.MemoryBytes ?? 0),
-    generic: given.GenericResources ?? [],
+    nanoCpus: Number(config.NanoCPUs ?? 0),
+    memoryBytes: Number(config.MemoryBytes ?? 0),
+    generic: config.GenericResources ?? [],
   };
 }
 
@@ -144,41 +153,52 @@ export interface ResourceLimits {
   readonly pids: number;
 }
 
-/** What a container may use at most; 0 = without limit. */
+/** Returns the resource limits of a task's container. 0 means unlimited. */
 export function limits(spec: TaskSpec): ResourceLimits {
-  const given = spec.Resources?.Limits ?? {};
+  const config = spec.Resources?.Limits ?? {};
   return {
-    nanoCpus: Number(given.NanoCPUs ?? 0),
-    memoryBytes: Number(given.MemoryBytes ?? 0),
-    pids: Number(given.Pids ?? 0),
+    nanoCpus: Number(config.NanoCPUs ?? 0),
+    memoryBytes: Number(config.MemoryBytes ?? 0),
+    pids: Number(config.Pids ?? 0),
   };
 }
 
-/** Tasks of a service that may run on one node; 0 = any number. */
+/** Returns the limit on a service's tasks per node. 0 means unlimited. */
 export function maxReplicasPerNode(spec: TaskSpec): number {
   return Number(spec.Placement?.MaxReplicas ?? 0);
 }
 
-/** The networks that the service's tasks join: the template's, else those of the field that clients below API 1.44 use. */
+/**
+ * Returns the networks that a service's tasks join: those in the task template, or else those in the top-level field
+ * used before API 1.44.
+ */
 export function taskNetworks(spec: ServiceSpec) {
-  const own = spec.TaskTemplate?.Networks ?? [];
-  return own.length > 0 ? own : (spec.Networks ?? []);
+  const fromTemplate = spec.TaskTemplate?.Networks ?? [];
+  return fromTemplate.length > 0 ? fromTemplate : (spec.Networks ?? []);
 }
 
-/** What the service's tasks are made from: the networks always stand in it, also where the client named them at the top. */
+/**
+ * Returns the spec for a service's tasks. It always includes the networks, even if the client set them at the top
+ * level.
+ */
 export function taskSpecOf(spec: ServiceSpec): TaskSpec {
-  const own = spec.TaskTemplate ?? {};
+  const fromTemplate = spec.TaskTemplate ?? {};
   const networks = taskNetworks(spec);
-  return networks.length === (own.Networks ?? []).length ? own : { ...own, Networks: networks };
+  return networks.length === (fromTemplate.Networks ?? []).length
+    ? fromTemplate
+    : { ...fromTemplate, Networks: networks };
 }
 
-/** A spec with the defaults of 1.9 written out, for `GET /services/{id}?insertDefaults=true`. Not for storing. */
+/**
+ * Returns a spec with Swarm's defaults filled in, for `GET /services/{id}?insertDefaults=true`. The result must not be
+ * stored.
+ */
 export function withDefaults(spec: ServiceSpec): ServiceSpec {
   const { Name, Labels, TaskTemplate = {}, Mode, UpdateConfig, RollbackConfig, ...rest } = spec;
   const filled = {
     TaskTemplate: taskWithDefaults(TaskTemplate),
-    UpdateConfig: rolloutWithDefaults(UpdateConfig, nanosecondsOf(updatePolicy(spec).monitorMs)),
-    RollbackConfig: rolloutWithDefaults(RollbackConfig, nanosecondsOf(rollbackPolicy(spec).monitorMs)),
+    UpdateConfig: rolloutWithDefaults(UpdateConfig, msToNanos(updatePolicy(spec).monitorMs)),
+    RollbackConfig: rolloutWithDefaults(RollbackConfig, msToNanos(rollbackPolicy(spec).monitorMs)),
   };
   return { ...(Name && { Name }), ...(Labels && { Labels }), ...filled, ...(Mode && { Mode }), ...rest };
 }
@@ -190,14 +210,14 @@ function taskWithDefaults(task: TaskSpec): TaskSpec {
     Resources: {},
     Placement: {},
     ...task,
-    RestartPolicy: { Condition: condition, Delay: nanosecondsOf(delayMs), MaxAttempts: maxAttempts, ...RestartPolicy },
+    RestartPolicy: { Condition: condition, Delay: msToNanos(delayMs), MaxAttempts: maxAttempts, ...RestartPolicy },
     ...(ContainerSpec && {
-      ContainerSpec: { StopGracePeriod: nanosecondsOf(stopGraceMs(ContainerSpec)), DNSConfig: {}, ...ContainerSpec },
+      ContainerSpec: { StopGracePeriod: msToNanos(stopGraceMs(ContainerSpec)), DNSConfig: {}, ...ContainerSpec },
     }),
   };
 }
 
-function rolloutWithDefaults(given: UpdateConfig | undefined, monitor: number): UpdateConfig {
-  const bare = given ?? { Parallelism: 1 };
-  return { FailureAction: 'pause', Order: 'stop-first', ...bare, Monitor: given?.Monitor ?? monitor };
+function rolloutWithDefaults(config: UpdateConfig | undefined, monitor: number): UpdateConfig {
+  const base = config ?? { Parallelism: 1 };
+  return { FailureAction: 'pause', Order: 'stop-first', ...base, Monitor: config?.Monitor ?? monitor };
 }

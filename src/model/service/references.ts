@@ -3,7 +3,7 @@ import type { ContainerSpec } from './container-spec.ts';
 import { checkPayloadFiles } from './payload-files.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
-/** A secret or config that a service's spec refers to; the store must have one with this id and name. */
+/** A reference from a service spec to a secret or config. Both the ID and the name must match a stored object. */
 export interface Reference {
   readonly id: string;
   readonly name: string;
@@ -11,21 +11,23 @@ export interface Reference {
 
 interface FileReference extends Reference {
   readonly file: { readonly Name?: string } | undefined;
-  /** Needs no file: a config that only a credential spec uses. */
+  /** Whether this is a config that only a credential spec uses, which needs no file. */
   readonly isRuntime: boolean;
 }
 
-/** The secrets that a container's spec refers to. */
+/** Returns the secrets that a container spec references. */
 export function secretReferences(container: ContainerSpec): readonly Reference[] {
   return secretsOf(container).map(({ id, name }) => ({ id, name }));
 }
 
-/** The configs that a container's spec refers to. */
+/** Returns the configs that a container spec references. */
 export function configReferences(container: ContainerSpec): readonly Reference[] {
   return configsOf(container).map(({ id, name }) => ({ id, name }));
 }
 
-/** Refuses references for which `exists` says no, naming all of them (Swarm's `checkSecretExistence`). */
+/**
+ * Throws an error that lists all references for which `exists` returns false, like SwarmKit's `checkSecretExistence`.
+ */
 export function checkReferencesExist(
   object: 'secret' | 'config',
   references: readonly Reference[],
@@ -34,10 +36,13 @@ export function checkReferencesExist(
   const missing = references.filter((reference) => !exists(reference));
   if (missing.length === 0) return;
   const names = missing.map(({ name }) => name).join(', ');
-  throw modelError('references-not-found', { object, names, isMany: missing.length > 1 });
+  throw modelError('references-not-found', { object, names, isPlural: missing.length > 1 });
 }
 
-/** Refuses to remove a secret or config that the current spec of a service refers to, naming the services (Swarm's text). */
+/**
+ * Throws Swarm's "in use" error, listing the services, if the current spec of any service references the secret or
+ * config.
+ */
 export function checkUnused(
   object: 'secret' | 'config',
   target: Reference,
@@ -50,19 +55,22 @@ export function checkUnused(
     if (references.some(({ id }) => id === target.id)) users.push(Spec.Name ?? '');
   }
   if (users.length === 0) return;
-  const facts = { object, name: target.name, services: users.sort().join(', '), isMany: users.length > 1 };
-  throw modelError('object-in-use', facts);
+  const params = { object, name: target.name, services: users.sort().join(', '), isPlural: users.length > 1 };
+  throw modelError('object-in-use', params);
 }
 
-/** Refuses references to secrets and configs that Swarm calls malformed, and a credential spec whose config is not among them. */
+/**
+ * Throws if a secret or config reference is malformed under Swarm's rules, or if a credential spec uses a config that
+ * is not referenced.
+ */
 export function checkReferences(container: ContainerSpec): void {
   checkFiles('secret', secretsOf(container));
   checkFiles('config', configsOf(container));
   checkPayloadFiles(container);
   const id = container.Privileges?.CredentialSpec?.Config ?? '';
   if (id === '') return;
-  const isThere = configsOf(container).some((config) => config.isRuntime && config.id === id);
-  if (!isThere) throw modelError('credential-config-missing', { id });
+  const isReferenced = configsOf(container).some((config) => config.isRuntime && config.id === id);
+  if (!isReferenced) throw modelError('credential-config-missing', { id });
 }
 
 function secretsOf(container: ContainerSpec): readonly FileReference[] {
@@ -78,15 +86,15 @@ function configsOf(container: ContainerSpec): readonly FileReference[] {
 }
 
 function checkFiles(object: 'secret' | 'config', references: readonly FileReference[]): void {
-  const takenBy = new Map<string, string>();
+  const nameByTarget = new Map<string, string>();
   for (const { id, name, file, isRuntime } of references) {
     if (id === '' || name === '') throw modelError('reference-malformed', { object });
     if (isRuntime) continue;
     if (file === undefined) throw modelError('reference-no-target', { object });
     const target = file.Name ?? '';
     if (target === '') throw modelError('reference-no-file-name', { object });
-    const first = takenBy.get(target);
+    const first = nameByTarget.get(target);
     if (first !== undefined) throw modelError('reference-conflict', { object, first, second: name, target });
-    takenBy.set(target, name);
+    nameByTarget.set(target, name);
   }
 }

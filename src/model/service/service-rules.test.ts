@@ -1,14 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import {
   acceptServiceSpec,
+  canKeepTask,
   canonicalServiceSpec,
   checkPortConflicts,
   checkReferencesExist,
   checkUnused,
   decodeJson,
   equalCanonical,
+  findUnsupportedField,
   isImageName,
-  mayTaskStay,
   type Node,
   type NodeId,
   type ServiceId,
@@ -18,61 +19,60 @@ import {
   type TaskSpec,
   type TaskTemplate,
   templateDifference,
-  unbuiltField,
 } from '../index.ts';
 import { checkLabels } from './labels.ts';
 
-const service = (more: ServiceSpec = {}): ServiceSpec => ({
+const service = (overrides: ServiceSpec = {}): ServiceSpec => ({
   Name: 'web',
   TaskTemplate: { ContainerSpec: { Image: 'busybox' } },
-  ...more,
+  ...overrides,
 });
-const mayStay = (old: TaskTemplate, current: TaskTemplate, node: Node | undefined) =>
-  mayTaskStay(templateDifference(old, current), current, node);
+const canKeep = (old: TaskTemplate, current: TaskTemplate, node: Node | undefined) =>
+  canKeepTask(templateDifference(old, current), current, node);
 const accepted = (spec: ServiceSpec) => acceptServiceSpec(spec, 51);
 
 describe('ports', () => {
-  const holder = (PublishMode: 'ingress' | 'host') => ({
+  const portOwner = (PublishMode: 'ingress' | 'host') => ({
     ID: 'id1' as ServiceId,
     Spec: accepted(service({ EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080, PublishMode }] } })),
   });
-  const wanting = (port: object) => accepted(service({ EndpointSpec: { Ports: [{ TargetPort: 80, ...port }] } }));
+  const specWithPort = (port: object) => accepted(service({ EndpointSpec: { Ports: [{ TargetPort: 80, ...port }] } }));
 
-  test('held as ingress conflict with either mode', () => {
+  test('in ingress mode conflict with both modes', () => {
     const text = "port '8080' is already in use by service 'web' (id1) as an ingress port";
-    expect(() => checkPortConflicts(wanting({ PublishedPort: 8080 }), [holder('ingress')])).toThrow(text);
+    expect(() => checkPortConflicts(specWithPort({ PublishedPort: 8080 }), [portOwner('ingress')])).toThrow(text);
     expect(() =>
-      checkPortConflicts(wanting({ PublishedPort: 8080, PublishMode: 'host' }), [holder('ingress')]),
+      checkPortConflicts(specWithPort({ PublishedPort: 8080, PublishMode: 'host' }), [portOwner('ingress')]),
     ).toThrow(text);
   });
 
-  test('held on hosts conflict with ingress only', () => {
-    expect(() => checkPortConflicts(wanting({ PublishedPort: 8080 }), [holder('host')])).toThrow(
+  test('in host mode conflict with ingress mode only', () => {
+    expect(() => checkPortConflicts(specWithPort({ PublishedPort: 8080 }), [portOwner('host')])).toThrow(
       'as a host-published port',
     );
     expect(() =>
-      checkPortConflicts(wanting({ PublishedPort: 8080, PublishMode: 'host' }), [holder('host')]),
+      checkPortConflicts(specWithPort({ PublishedPort: 8080, PublishMode: 'host' }), [portOwner('host')]),
     ).not.toThrow();
   });
 
-  test('that were given out conflict as well; other protocols and dynamic ports do not', () => {
+  test('that were allocated also conflict, but other protocols and dynamic ports do not', () => {
     const Ports = [{ TargetPort: 80, PublishedPort: 30000, Protocol: 'tcp', PublishMode: 'ingress' } as const];
-    const dynamic = { ID: 'id2' as ServiceId, Spec: wanting({}), Endpoint: { Ports } };
-    expect(() => checkPortConflicts(wanting({ PublishedPort: 30000 }), [dynamic])).toThrow("port '30000'");
-    expect(() => checkPortConflicts(wanting({ PublishedPort: 30000, Protocol: 'udp' }), [dynamic])).not.toThrow();
-    expect(() => checkPortConflicts(wanting({}), [dynamic])).not.toThrow();
+    const dynamic = { ID: 'id2' as ServiceId, Spec: specWithPort({}), Endpoint: { Ports } };
+    expect(() => checkPortConflicts(specWithPort({ PublishedPort: 30000 }), [dynamic])).toThrow("port '30000'");
+    expect(() => checkPortConflicts(specWithPort({ PublishedPort: 30000, Protocol: 'udp' }), [dynamic])).not.toThrow();
+    expect(() => checkPortConflicts(specWithPort({}), [dynamic])).not.toThrow();
   });
 });
 
-test('more replicas than any cluster holds are refused, the most that are taken are not', () => {
+test('accepts the maximum number of replicas and rejects more', () => {
   const withReplicas = (Replicas: number | bigint) => accepted(service({ Mode: { Replicated: { Replicas } } }));
   expect(withReplicas(100_000).Mode).toEqual({ Replicated: { Replicas: 100_000 } });
-  expect(() => withReplicas(4_294_967_295)).toThrow('a service may have 100000 replicas, not 4294967295');
+  expect(() => withReplicas(4_294_967_295)).toThrow('a service may have at most 100000 replicas, not 4294967295');
   expect(() => withReplicas(2n ** 63n - 1n)).toThrow('not 9223372036854775807');
   expect(() => withReplicas(2n ** 63n)).toThrow('Number of replicas must be non-negative');
 });
 
-test('references that do not exist are all named', () => {
+test('lists all missing references in the error', () => {
   const File = { Name: 'a' };
   const container = {
     Secrets: [
@@ -86,7 +86,7 @@ test('references that do not exist are all named', () => {
   expect(() => checkReferencesExist('secret', references, () => true)).not.toThrow();
 });
 
-test('what services use is not removed', () => {
+test('rejects removing a config that services use', () => {
   const using = (Name: string, ConfigID: string) => ({
     Spec: { Name, TaskTemplate: { ContainerSpec: { Configs: [{ ConfigID, ConfigName: 'n', File: { Name: 'f' } }] } } },
   });
@@ -107,21 +107,21 @@ describe('fields newer than the client', () => {
   });
 
   test('are dropped', () => {
-    const at = (minor: number) => canonicalServiceSpec(sent, minor);
-    expect(at(39).TaskTemplate?.ContainerSpec).toEqual({ Image: 'a' });
-    expect(at(40).TaskTemplate?.ContainerSpec).toEqual({ Image: 'a', Sysctls: { a: 'b' } });
-    expect(at(51).TaskTemplate?.ContainerSpec).toEqual(container);
-    expect(at(40).Mode).toEqual({ Replicated: { Replicas: 1 } });
-    expect(at(41).Mode).toEqual({ ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } });
+    const forVersion = (minor: number) => canonicalServiceSpec(sent, minor);
+    expect(forVersion(39).TaskTemplate?.ContainerSpec).toEqual({ Image: 'a' });
+    expect(forVersion(40).TaskTemplate?.ContainerSpec).toEqual({ Image: 'a', Sysctls: { a: 'b' } });
+    expect(forVersion(51).TaskTemplate?.ContainerSpec).toEqual(container);
+    expect(forVersion(40).Mode).toEqual({ Replicated: { Replicas: 1 } });
+    expect(forVersion(41).Mode).toEqual({ ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } });
   });
 
-  test('before anything is checked', () => {
+  test('are dropped before validation', () => {
     const twoModes = service({ Mode: { Global: {}, GlobalJob: {} } });
     expect(acceptServiceSpec(twoModes, 40).Mode).toEqual({ Global: {} });
     expect(() => acceptServiceSpec(twoModes, 41)).toThrow('must specify only one service mode');
   });
 
-  test('and networks at the top are taken below 1.44 only', () => {
+  test('top-level networks are only accepted before API 1.44', () => {
     expect(canonicalServiceSpec(sent, 43).Networks).toEqual([{ Target: 'n' }]);
     expect(canonicalServiceSpec(sent, 44).Networks).toBeUndefined();
     const both = { ...sent, TaskTemplate: { ...sent.TaskTemplate, Networks: [{ Target: 'm' }] } };
@@ -129,7 +129,7 @@ describe('fields newer than the client', () => {
   });
 });
 
-test('equal wishes are equal, however they are written', () => {
+test('equivalent specs have the same canonical form', () => {
   const texts = [
     '{"Name":"a","TaskTemplate":{"ContainerSpec":{"Image":"x"}}}',
     '{"Name":"a","Labels":{},"TaskTemplate":{"ContainerSpec":{"Image":"x","Env":[],"Labels":null,"Isolation":"DEFAULT","TTY":false},"ForceUpdate":0,"Runtime":"container"},"Mode":{"Replicated":{}},"Networks":[]}',
@@ -139,14 +139,14 @@ test('equal wishes are equal, however they are written', () => {
   expect(equalCanonical(first, { ...second, Labels: { a: 'b' } })).toBe(false);
 });
 
-describe('a task stays', () => {
-  const template = (Spec: TaskSpec, more: Partial<TaskTemplate> = {}): TaskTemplate => ({
+describe('an existing task', () => {
+  const template = (Spec: TaskSpec, overrides: Partial<TaskTemplate> = {}): TaskTemplate => ({
     ServiceID: 's' as ServiceId,
     SpecVersion: 1,
     ServiceName: 'web',
     Spec,
     Internal: { Revision: 1 },
-    ...more,
+    ...overrides,
   });
   const old = template({ ContainerSpec: { Image: 'a', Env: ['A', 'B'] } });
   const node: Node = {
@@ -159,69 +159,70 @@ describe('a task stays', () => {
     Internal: { Revision: 1, Role: 'worker', Membership: 'accepted' },
   };
 
-  test('when only name, labels and credentials of its service changed', () => {
+  test("is kept when only its service's name, labels and credentials change", () => {
     const changed = template(old.Spec, {
       ServiceName: 'x',
       ServiceLabels: { a: 'b' },
       Credentials: { RegistryAuth: 'r' },
     });
-    expect(mayStay(old, changed, node)).toBe(true);
+    expect(canKeep(old, changed, node)).toBe(true);
   });
 
-  test('when its node satisfies new constraints', () => {
+  test('is kept when its node satisfies the new constraints', () => {
     const placed = (constraint: string) => template({ ...old.Spec, Placement: { Constraints: [constraint] } });
     expect(templateDifference(old, placed('node.labels.zone==a'))).toBe('placement');
-    expect(mayStay(old, placed('node.labels.zone==a'), node)).toBe(true);
-    expect(mayStay(old, placed('node.labels.zone==b'), node)).toBe(false);
-    expect(mayStay(placed('node.labels.zone==b'), old, node)).toBe(true);
-    expect(mayStay(old, placed('node.labels.zone==a'), undefined)).toBe(false);
+    expect(canKeep(old, placed('node.labels.zone==a'), node)).toBe(true);
+    expect(canKeep(old, placed('node.labels.zone==b'), node)).toBe(false);
+    expect(canKeep(placed('node.labels.zone==b'), old, node)).toBe(true);
+    expect(canKeep(old, placed('node.labels.zone==a'), undefined)).toBe(false);
   });
 
   test.each([
-    ['another order of variables', template({ ContainerSpec: { Image: 'a', Env: ['B', 'A'] } })],
+    ['reordered environment variables', template({ ContainerSpec: { Image: 'a', Env: ['B', 'A'] } })],
     ['a forced update', template({ ...old.Spec, ForceUpdate: 1 })],
-    ['another endpoint', template(old.Spec, { EndpointSpec: { Mode: 'dnsrr' } })],
-  ])('not with %s', (_what, changed) => {
-    expect(mayStay(old, changed, node)).toBe(false);
+    ['a changed endpoint spec', template(old.Spec, { EndpointSpec: { Mode: 'dnsrr' } })],
+  ])('is replaced after %s', (_name, changed) => {
+    expect(canKeep(old, changed, node)).toBe(false);
   });
 });
 
-describe('labels of ours', () => {
-  const rules = { 'ruche.weight': { type: 'integer', default: '1', meaning: 'share' } } as const;
+describe('ruche.* labels', () => {
+  const rules = { 'ruche.weight': { type: 'integer', default: '1', description: 'share' } } as const;
 
-  test('that do not exist are refused with the nearest that does', () => {
+  test('are rejected with a suggestion when they are unknown', () => {
     expect(() => checkLabels({ 'ruche.wieght': '1' }, rules)).toThrow('did you mean "ruche.weight"?');
     expect(() => checkLabels({ 'ruche.drain.oder': 'x' })).toThrow('did you mean "ruche.drain.order"?');
   });
 
-  test('take values of their type; labels of others are free', () => {
+  test('must have values of the right type, while other labels are not checked', () => {
     expect(() => checkLabels({ 'ruche.weight': '3', 'traefik.x': '' }, rules)).not.toThrow();
-    expect(() => checkLabels({ 'ruche.weight': 'many' }, rules)).toThrow('is not a whole number');
+    expect(() => checkLabels({ 'ruche.weight': 'many' }, rules)).toThrow('is not an integer');
     expect(() => checkLabels({ 'ruche.drain.order': 'start-last' })).toThrow('is not stop-first or start-first');
     expect(() => checkLabels({ 'ruche.drain.timeout': '10' })).toThrow('is not a duration such as 1m30s');
     expect(() => checkLabels({ 'ruche.drain.timeout': '0' })).not.toThrow();
-    for (const none of ['0', '0s'])
-      expect(() => checkLabels({ 'ruche.update.deadline': none })).toThrow('is not above 0');
+    for (const zero of ['0', '0s'])
+      expect(() => checkLabels({ 'ruche.update.deadline': zero })).toThrow('is not a positive duration');
   });
 });
 
-describe('what is not built yet', () => {
-  test('is named', () => {
-    const withTask = (more: TaskSpec) => accepted(service({ TaskTemplate: { ...service().TaskTemplate, ...more } }));
-    expect(unbuiltField(withTask({ LogDriver: { Name: 'syslog' } }))).toBe(
+describe('unsupported features', () => {
+  test('are reported by name', () => {
+    const withTask = (overrides: TaskSpec) =>
+      accepted(service({ TaskTemplate: { ...service().TaskTemplate, ...overrides } }));
+    expect(findUnsupportedField(withTask({ LogDriver: { Name: 'syslog' } }))).toBe(
       '--log-driver (TaskTemplate.LogDriver: log drivers other than json-file, local and none)',
     );
     const mounting = (type: 'cluster' | 'npipe') =>
       withTask({ ContainerSpec: { Image: 'a', Mounts: [{ Type: type, Source: 's', Target: '/t' }] } });
-    expect(unbuiltField(mounting('cluster'))).toContain('--mount type=cluster');
-    expect(unbuiltField(mounting('npipe'))).toContain('--mount type=npipe');
+    expect(findUnsupportedField(mounting('cluster'))).toContain('--mount type=cluster');
+    expect(findUnsupportedField(mounting('npipe'))).toContain('--mount type=npipe');
   });
 
-  test('is not among what every service has', () => {
-    expect(unbuiltField(accepted(service()))).toBeUndefined();
-    expect(unbuiltField(accepted(service({ Networks: [{ Target: 'n' }] })))).toBeUndefined();
-    expect(unbuiltField(accepted(service({ Mode: { Global: {} } })))).toBeUndefined();
-    expect(unbuiltField(accepted(service({ Mode: { GlobalJob: {} } })))).toBeUndefined();
+  test('are not reported for ordinary services', () => {
+    expect(findUnsupportedField(accepted(service()))).toBeUndefined();
+    expect(findUnsupportedField(accepted(service({ Networks: [{ Target: 'n' }] })))).toBeUndefined();
+    expect(findUnsupportedField(accepted(service({ Mode: { Global: {} } })))).toBeUndefined();
+    expect(findUnsupportedField(accepted(service({ Mode: { GlobalJob: {} } })))).toBeUndefined();
   });
 });
 
@@ -229,14 +230,14 @@ describe('health checks', () => {
   const checked = (Test: string[]) => () =>
     accepted(service({ TaskTemplate: { ContainerSpec: { Image: 'a', Healthcheck: { Test } } } }));
 
-  test('of every kind are taken, and one that leaves its command to the image', () => {
+  test('are accepted for every type, and when the command comes from the image', () => {
     for (const test of [['NONE'], ['CMD', 'true'], ['CMD-SHELL', 'true || false'], []])
       expect(checked(test)).not.toThrow();
   });
 
-  test('that could never run are refused', () => {
-    expect(checked(['FOO', 'x'])).toThrow('unknown kind of health check "FOO": use CMD, CMD-SHELL or NONE');
-    expect(checked(['CMD'])).toThrow('a health check of kind CMD needs a command');
+  test('are rejected if they could never run', () => {
+    expect(checked(['FOO', 'x'])).toThrow('unknown health check type "FOO": use CMD, CMD-SHELL or NONE');
+    expect(checked(['CMD'])).toThrow('a health check of type CMD needs a command');
   });
 });
 
@@ -249,7 +250,7 @@ describe('image names', () => {
     'UPPER/a',
     'a@sha256:'.concat('a'.repeat(64)),
     'x.y/z__a-b.c',
-  ])('%s is one', (name) => expect(isImageName(name)).toBe(true));
+  ])('accepts %s', (name) => expect(isImageName(name)).toBe(true));
   test.each([
     '',
     'A',
@@ -263,5 +264,5 @@ describe('image names', () => {
     'a/',
     'b'.repeat(300),
     'a'.repeat(64),
-  ])('%j is none', (name) => expect(isImageName(name)).toBe(false));
+  ])('rejects %j', (name) => expect(isImageName(name)).toBe(false));
 });

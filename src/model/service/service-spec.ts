@@ -9,11 +9,11 @@ import {
   pointer,
   since,
   string,
+  stringEnum,
   struct,
-  takenSince,
   uint32,
   uint64,
-  word,
+  writableSince,
 } from '../json/schema.ts';
 import { containerSpecSchema, genericResourceSchema, resourcesSchema, restartPolicySchema } from './container-spec.ts';
 
@@ -50,48 +50,48 @@ export const taskSpecSchema = struct('TaskSpec', {
   Networks: list(networkAttachmentSchema),
   LogDriver: struct('Driver', { Name: string(), Options: map(string()) }),
   ForceUpdate: always(uint64()),
-  Runtime: word('swarm.RuntimeType', 'container', 'plugin', 'attachment'),
+  Runtime: stringEnum('swarm.RuntimeType', 'container', 'plugin', 'attachment'),
 });
 export type TaskSpec = Static<typeof taskSpecSchema>;
 
 const updateConfigSchema = struct('UpdateConfig', {
   Parallelism: always(uint64()),
   Delay: duration(),
-  FailureAction: word('string', 'pause', 'continue', 'rollback'),
+  FailureAction: stringEnum('string', 'pause', 'continue', 'rollback'),
   Monitor: duration(),
   MaxFailureRatio: always(float32()),
-  Order: word('string', 'stop-first', 'start-first'),
+  Order: stringEnum('string', 'stop-first', 'start-first'),
 });
 export type UpdateConfig = Static<typeof updateConfigSchema>;
 
 export const portConfigSchema = struct('PortConfig', {
   Name: string(),
-  Protocol: word('swarm.PortConfigProtocol', 'tcp', 'udp', 'sctp'),
+  Protocol: stringEnum('swarm.PortConfigProtocol', 'tcp', 'udp', 'sctp'),
   TargetPort: uint32(),
   PublishedPort: uint32(),
-  PublishMode: word('swarm.PortConfigPublishMode', 'ingress', 'host'),
+  PublishMode: stringEnum('swarm.PortConfigPublishMode', 'ingress', 'host'),
 });
 export type PortConfig = Static<typeof portConfigSchema>;
 
 export const endpointSpecSchema = struct('EndpointSpec', {
-  Mode: word('swarm.ResolutionMode', 'vip', 'dnsrr'),
+  Mode: stringEnum('swarm.ResolutionMode', 'vip', 'dnsrr'),
   Ports: list(portConfigSchema),
 });
 export type EndpointSpec = Static<typeof endpointSpecSchema>;
 
-/** Exactly one mode may be given; none means replicated with one replica. */
+/** At most one mode may be set. The default is replicated with one replica. */
 const serviceModeSchema = struct('ServiceMode', {
   Replicated: struct('ReplicatedService', { Replicas: pointer(uint64()) }),
   Global: struct('GlobalService', {}),
-  ReplicatedJob: takenSince(
+  ReplicatedJob: writableSince(
     41,
     struct('ReplicatedJob', { MaxConcurrent: pointer(uint64()), TotalCompletions: pointer(uint64()) }),
   ),
-  GlobalJob: takenSince(41, struct('GlobalJob', {})),
+  GlobalJob: writableSince(41, struct('GlobalJob', {})),
 });
 export type ServiceMode = Static<typeof serviceModeSchema>;
 
-/** The user's wish for a service. */
+/** The desired state of a service. */
 export const serviceSpecSchema = struct('ServiceSpec', {
   Name: string(),
   Labels: always(map(string())),
@@ -99,7 +99,7 @@ export const serviceSpecSchema = struct('ServiceSpec', {
   Mode: always(serviceModeSchema),
   UpdateConfig: updateConfigSchema,
   RollbackConfig: updateConfigSchema,
-  /** Honoured below API 1.44 when the template has none. */
+  /** Only used before API 1.44, and only if the task template has no networks. */
   Networks: list(networkAttachmentSchema),
   EndpointSpec: endpointSpecSchema,
 });

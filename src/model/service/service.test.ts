@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { ServiceId } from '../ids.ts';
 import type { Service } from './service.ts';
-import { withNextRun } from './service.ts';
+import { withNextJobIteration } from './service.ts';
 import type { ServiceMode } from './service-spec.ts';
 
 const serviceOf = (Mode: ServiceMode): Service => ({
@@ -13,14 +13,17 @@ const serviceOf = (Mode: ServiceMode): Service => ({
   Internal: { Revision: 1, SpecVersion: 1 },
 });
 
-test.each([{ ReplicatedJob: {} }, { GlobalJob: {} }])('every accepted spec of %j is a run: 0, 1, 2 …', (mode) => {
-  const first = withNextRun(serviceOf(mode), undefined, '2026-01-01T00:00:00Z');
+test.each([
+  { ReplicatedJob: {} },
+  { GlobalJob: {} },
+])('each accepted spec of %j starts the next job iteration, counting from 0', (mode) => {
+  const first = withNextJobIteration(serviceOf(mode), undefined, '2026-01-01T00:00:00Z');
   expect(first.JobStatus).toEqual({ JobIteration: { Index: 0 }, LastExecution: '2026-01-01T00:00:00Z' });
-  const second = withNextRun(serviceOf(mode), first, '2026-01-02T00:00:00Z');
+  const second = withNextJobIteration(serviceOf(mode), first, '2026-01-02T00:00:00Z');
   expect(second.JobStatus).toEqual({ JobIteration: { Index: 1 }, LastExecution: '2026-01-02T00:00:00Z' });
 });
 
-test('other services have no runs', () => {
+test('services that are not jobs have no job status', () => {
   for (const mode of [{ Global: {} }, { Replicated: {} }, {}])
-    expect(withNextRun(serviceOf(mode), undefined, '2026-01-01T00:00:00Z').JobStatus).toBeUndefined();
+    expect(withNextJobIteration(serviceOf(mode), undefined, '2026-01-01T00:00:00Z').JobStatus).toBeUndefined();
 });

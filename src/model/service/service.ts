@@ -24,31 +24,34 @@ export interface Endpoint {
   readonly VirtualIPs?: ReadonlyArray<{ readonly NetworkID: NetworkId; readonly Addr: string }>;
 }
 
-/** Credentials that a client sent for pulling this service's image: the value of X-Registry-Auth as sent. */
+/** The credentials for pulling a service's image: the unmodified value of the client's X-Registry-Auth header. */
 export interface PullCredentials {
   readonly RegistryAuth: string;
 }
 
 export interface ServiceInternal extends InternalMeta {
-  /** With the service's id it names the task template: the log index of the spec that brought it. A later one of the same template keeps it. */
+  /**
+   * The Raft index of the spec that introduced the current task template. Together with the service ID, it identifies
+   * the template. A later spec with the same template does not change it.
+   */
   readonly SpecVersion: number;
-  /** Where that template had given way to another: the log index of the spec that brought it back. */
-  readonly SpecBackAt?: number;
-  /** The template that `PreviousSpec` had, for rollback. */
+  /** If the template was replaced and later restored, the Raft index of the spec that restored it. */
+  readonly SpecRestoredAt?: number;
+  /** The template version of `PreviousSpec`, used for rollback. */
   readonly PreviousSpecVersion?: number;
   readonly Credentials?: PullCredentials;
   readonly PreviousCredentials?: PullCredentials;
-  /** How the roll-out of the current spec fares; a new spec begins a new one. */
+  /** The progress of the current spec's rollout. A new spec starts a new rollout. */
   readonly Rollout?: Rollout;
 }
 
-/** What a roll-out's next leader must know of it: the failure ratio is counted over both. */
+/** The rollout state that is persisted so that the failure ratio is counted across leader changes. */
 export interface Rollout {
-  /** `Version.Index` of the service when its spec was accepted. */
+  /** The service's `Version.Index` when the spec was accepted. */
   readonly Version: number;
-  /** Slots that were to be changed when it began. */
+  /** The number of slots that needed updating when the rollout started. */
   readonly Slots: number;
-  /** Tasks of this roll-out that ended before or within the monitor period. */
+  /** The tasks of this rollout that terminated before or during the monitor period. */
   readonly Failed: readonly TaskId[];
 }
 
@@ -58,23 +61,25 @@ export interface Service extends Meta {
   readonly PreviousSpec?: ServiceSpec;
   readonly Endpoint?: Endpoint;
   readonly UpdateStatus?: UpdateStatus;
-  /** Of jobs only: their present run, the first is 0. */
+  /** Only set for jobs. It identifies the current iteration, starting at 0. */
   readonly JobStatus?: { readonly JobIteration: { readonly Index: number }; readonly LastExecution?: Timestamp };
   readonly Internal: ServiceInternal;
 }
 
-/** Whether a service's tasks run to their end, instead of for ever. */
+/** Whether a service is a job, whose tasks run to completion. */
 export function isJob(spec: ServiceSpec): boolean {
   const mode = serviceModeKind(spec);
   return mode === 'replicated-job' || mode === 'global-job';
 }
 
 /**
- * A service whose spec was just accepted, with the run of the job that this begins: every accepted spec, whatever it changes, runs a
- * job again. `before` is the service as it was. Others have no run.
+ * Starts the next iteration of a job whose spec was just accepted. Every accepted spec reruns a job, regardless of what
+ * changed. Other services are returned unchanged.
+ *
+ * @param before The service before the update, or `undefined` if it is new.
  */
-export function withNextRun(service: Service, before: Service | undefined, at: Timestamp): Service {
+export function withNextJobIteration(service: Service, before: Service | undefined, now: Timestamp): Service {
   if (!isJob(service.Spec)) return service;
   const Index = before?.JobStatus === undefined ? 0 : before.JobStatus.JobIteration.Index + 1;
-  return { ...service, JobStatus: { JobIteration: { Index }, LastExecution: at } };
+  return { ...service, JobStatus: { JobIteration: { Index }, LastExecution: now } };
 }

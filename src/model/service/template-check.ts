@@ -4,21 +4,21 @@ import { TemplateBudget } from '../go-template/budget.ts';
 import { expandTemplate, type TemplateContext } from '../go-template/expand.ts';
 import type { ContainerSpec, Mount } from './container-spec.ts';
 
-/** Stands in for the task that will be: no labels are known yet, so a label that a template needs must be read with `index`. */
-const dummy: TemplateContext = {
+/** A placeholder for the future task. It has no labels, so templates must use `index` to read a label. */
+const placeholderContext: TemplateContext = {
   Service: { ID: 'serviceid', Name: 'servicename' },
   Node: { ID: 'nodeid', Hostname: 'node-hostname', Platform: { Architecture: 'x86_64', OS: 'linux' } },
   Task: { ID: 'taskid', Name: 'taskname', Slot: '1' },
 };
 
-/** Refuses placeholders that can't be expanded (Swarm's best-effort check at create). */
+/** Throws if a template cannot be expanded, like Swarm's best-effort check at service creation. */
 export function checkTemplates(container: ContainerSpec): void {
-  expandContainer(container, dummy);
+  expandContainer(container, placeholderContext);
 }
 
 /**
- * A container's spec with the placeholders of its mounts, variables and host name expanded, in Swarm's order. A refusal names the
- * value that can't be.
+ * Expands the templates in a container's mounts, environment and hostname, in the same order as Swarm. An error names
+ * the value that failed.
  */
 export function expandContainer(container: ContainerSpec, context: TemplateContext): ContainerSpec {
   const budget = new TemplateBudget();
@@ -26,28 +26,30 @@ export function expandContainer(container: ContainerSpec, context: TemplateConte
   const { Mounts, Env, Hostname } = container;
   return {
     ...container,
-    ...(Mounts && { Mounts: within('mounts', () => Mounts.map((mount) => expandMount(mount, expand))) }),
-    ...(Env && { Env: within('env', () => Env.map((entry) => expandEntry(entry, expand))) }),
-    ...(Hostname !== undefined && { Hostname: within('hostname', () => expand(Hostname)) }),
+    ...(Mounts && { Mounts: withSectionContext('mounts', () => Mounts.map((mount) => expandMount(mount, expand))) }),
+    ...(Env && { Env: withSectionContext('env', () => Env.map((entry) => expandEntry(entry, expand))) }),
+    ...(Hostname !== undefined && { Hostname: withSectionContext('hostname', () => expand(Hostname)) }),
   };
 }
 
 function expandEntry(entry: string, expand: (text: string) => string): string {
-  const at = entry.indexOf('=');
-  if (at === -1) return entry;
-  return entry.slice(0, at + 1) + about('env', entry, () => expand(entry.slice(at + 1)));
+  const separator = entry.indexOf('=');
+  if (separator === -1) return entry;
+  return entry.slice(0, separator + 1) + withValueContext('env', entry, () => expand(entry.slice(separator + 1)));
 }
 
 function expandMount(mount: Mount, expand: (text: string) => string): Mount {
   const { Source, Target, VolumeOptions } = mount;
-  const expandAll = (what: string, texts: Readonly<Record<string, string>>) =>
-    Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, about(what, text, () => expand(text))]));
+  const expandAll = (field: string, texts: Readonly<Record<string, string>>) =>
+    Object.fromEntries(
+      Object.entries(texts).map(([key, text]) => [key, withValueContext(field, text, () => expand(text))]),
+    );
   const { Labels, DriverConfig } = VolumeOptions ?? {};
   const Options = DriverConfig?.Options;
   return {
     ...mount,
-    ...(Source !== undefined && { Source: about('mount source', Source, () => expand(Source)) }),
-    ...(Target !== undefined && { Target: about('mount target', Target, () => expand(Target)) }),
+    ...(Source !== undefined && { Source: withValueContext('mount source', Source, () => expand(Source)) }),
+    ...(Target !== undefined && { Target: withValueContext('mount target', Target, () => expand(Target)) }),
     ...(VolumeOptions && {
       VolumeOptions: {
         ...VolumeOptions,
@@ -58,19 +60,19 @@ function expandMount(mount: Mount, expand: (text: string) => string): Mount {
   };
 }
 
-function about<T>(what: string, text: string, make: () => T): T {
-  return prefixed(`expanding ${what} ${JSON.stringify(text)}`, make);
+function withValueContext<T>(field: string, text: string, expand: () => T): T {
+  return withErrorPrefix(`expanding ${field} ${JSON.stringify(text)}`, expand);
 }
 
-function within<T>(what: string, make: () => T): T {
-  return prefixed(`expanding ${what} failed`, make);
+function withSectionContext<T>(field: string, expand: () => T): T {
+  return withErrorPrefix(`expanding ${field} failed`, expand);
 }
 
-function prefixed<T>(prefix: string, make: () => T): T {
+function withErrorPrefix<T>(prefix: string, expand: () => T): T {
   try {
-    return make();
+    return expand();
   } catch (cause) {
     if (!(cause instanceof RucheError) || cause.code !== 'template-invalid') throw cause;
-    throw modelError('template-invalid', { why: `${prefix}: ${cause.params.why}`, cause });
+    throw modelError('template-invalid', { reason: `${prefix}: ${cause.params.reason}`, cause });
   }
 }

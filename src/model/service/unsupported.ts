@@ -1,13 +1,15 @@
 import type { ServiceSpec } from './service-spec.ts';
 
-/** A part of a service's spec that may not be built yet. What is not built is refused by name (501), never ignored. */
+/**
+ * A service spec feature that may not be implemented. Unsupported features are rejected by name (501), never ignored.
+ */
 interface Feature {
-  /** The field as clients write it. */
+  /** The path of the field in the API. */
   readonly path: string;
-  /** What users of `docker service` write for it. */
+  /** The corresponding `docker service` option. */
   readonly option: string;
-  readonly built: boolean;
-  /** What is missing. */
+  readonly isSupported: boolean;
+  /** A description of the feature for the error message. */
   readonly reason: string;
   readonly isUsed: (spec: ServiceSpec) => boolean;
 }
@@ -16,54 +18,57 @@ const container = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec ?? {};
 const hasMount = (spec: ServiceSpec, type: string) => (container(spec).Mounts ?? []).some(({ Type }) => Type === type);
 const logDrivers = new Set(['', 'none', 'json-file', 'local']);
 
-/** One line per feature; whoever builds it sets `built`. */
+/** Set `isSupported` when you implement a feature. */
 const features: readonly Feature[] = [
   {
     path: 'Mode.Global',
     option: '--mode global',
-    built: true,
+    isSupported: true,
     reason: 'one task per node',
     isUsed: ({ Mode }) => Mode?.Global !== undefined,
   },
   {
     path: 'TaskTemplate.PluginSpec',
-    option: 'a service of a plugin',
-    built: false,
-    reason: 'services of plugins',
+    option: 'plugin services',
+    isSupported: false,
+    reason: 'the plugin runtime',
     isUsed: ({ TaskTemplate }) => TaskTemplate?.PluginSpec !== undefined,
   },
   {
     path: 'TaskTemplate.ContainerSpec.Privileges.CredentialSpec',
     option: '--credential-spec',
-    built: false,
-    reason: 'credential specs, which exist on Windows only',
+    isSupported: false,
+    reason: 'credential specs, which only exist on Windows',
     isUsed: (spec) => container(spec).Privileges?.CredentialSpec !== undefined,
   },
   {
     path: 'TaskTemplate.ContainerSpec.Mounts.Type',
     option: '--mount type=cluster',
-    built: false,
-    reason: 'mounts of cluster volumes',
+    isSupported: false,
+    reason: 'cluster volume mounts',
     isUsed: (spec) => hasMount(spec, 'cluster'),
   },
   {
     path: 'TaskTemplate.ContainerSpec.Mounts.Type',
     option: '--mount type=npipe',
-    built: false,
-    reason: 'mounts of named pipes, which exist on Windows only',
+    isSupported: false,
+    reason: 'named pipe mounts, which only exist on Windows',
     isUsed: (spec) => hasMount(spec, 'npipe'),
   },
   {
     path: 'TaskTemplate.LogDriver',
     option: '--log-driver',
-    built: false,
+    isSupported: false,
     reason: 'log drivers other than json-file, local and none',
     isUsed: ({ TaskTemplate }) => !logDrivers.has(TaskTemplate?.LogDriver?.Name ?? ''),
   },
 ];
 
-/** The first part of a spec in canonical form whose effect is not built yet, as people and as clients call it; `undefined` when all are. */
-export function unbuiltField(spec: ServiceSpec): string | undefined {
-  const missing = features.find((feature) => !feature.built && feature.isUsed(spec));
+/**
+ * Returns the CLI option and API path of the first unsupported feature in a canonical spec, or `undefined` if there is
+ * none.
+ */
+export function findUnsupportedField(spec: ServiceSpec): string | undefined {
+  const missing = features.find((feature) => !feature.isSupported && feature.isUsed(spec));
   return missing === undefined ? undefined : `${missing.option} (${missing.path}: ${missing.reason})`;
 }

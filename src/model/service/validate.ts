@@ -6,7 +6,7 @@ import { parseConstraints } from '../node/constraint.ts';
 import { convertedServiceSpec } from './canonical.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import { checkConversion } from './convert-checks.ts';
-import { checkPossible } from './feasibility.ts';
+import { checkFeasible } from './feasibility.ts';
 import { checkLabels } from './labels.ts';
 import { checkReferences } from './references.ts';
 import {
@@ -22,23 +22,24 @@ import { checkTemplates } from './template-check.ts';
 const MIN_NANO_CPUS = 1e6;
 const MIN_MEMORY_BYTES = 4 * 1024 * 1024;
 const MIN_HEALTH_NS = 1_000_000;
-/** Swarm keeps counts as unsigned and refuses those that would be negative as signed. */
+/** Swarm stores counts as unsigned integers and rejects those that would be negative as signed integers. */
 const MAX_COUNT = 2n ** 63n - 1n;
 
 /**
- * A service's spec as it is stored, of one that a client sent and that has a name. Refuses what Swarm refuses, in the order in which
- * Swarm checks and with its texts; what other objects have to say (name taken, ports, secrets, networks) is the caller's to check.
+ * Validates a named service spec from a client and returns it in its stored form. The checks have the same order and
+ * messages as Swarm's. The caller must run the checks that involve other objects: name and port conflicts, secrets and
+ * networks.
  */
-export function acceptServiceSpec(sent: ServiceSpec, apiMinor: number): ServiceSpec {
-  // What an older client can't mean is taken away before anything is checked.
-  const bare = canonical(serviceSpecSchema, sent, apiMinor);
-  checkConversion(bare, apiMinor);
-  const spec = convertedServiceSpec(bare, apiMinor);
+export function acceptServiceSpec(requested: ServiceSpec, apiMinor: number): ServiceSpec {
+  // Drop the fields that are newer than the client's API version before validating.
+  const canonicalSpec = canonical(serviceSpecSchema, requested, apiMinor);
+  checkConversion(canonicalSpec, apiMinor);
+  const spec = convertedServiceSpec(canonicalSpec, apiMinor);
   checkServiceSpec(spec);
   return spec;
 }
 
-/** Refuses what the store's API of Swarm refuses of a spec in canonical form, then what can never work. */
+/** Runs SwarmKit's control API checks on a canonical spec, and then rejects specs that could never work. */
 export function checkServiceSpec(spec: ServiceSpec): void {
   checkDnsName(spec.Name);
   checkTask(spec.TaskTemplate ?? {});
@@ -48,7 +49,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   } else checkUpdate(spec.UpdateConfig);
   checkEndpoint(spec.EndpointSpec);
   checkLabels(spec.Labels ?? {});
-  checkPossible(spec);
+  checkFeasible(spec);
 }
 
 function checkTask(task: TaskSpec): void {
@@ -74,7 +75,7 @@ function checkResources(resources: ResourceRequirements): void {
   if (resources.SwapBytes !== undefined && memory === 0) throw modelError('swap-without-limit');
 }
 
-/** A float as Go's `%g` prints it. */
+/** Formats a float as Go's `%g` does. */
 function formatFloat(value: number): string {
   const [mantissa, exponent = '0'] = value.toExponential().split('e');
   if (value === 0 || (Number(exponent) >= -4 && Number(exponent) < 21)) return String(value);
@@ -130,7 +131,7 @@ function checkEndpoint(endpoint: EndpointSpec | undefined): void {
   }
 }
 
-/** Longest text that is looked at; the grammar allows 255 characters of name, 128 of tag and a digest. */
+/** The longest reference that is parsed. The grammar allows a name of 255 characters, a tag of 128 and a digest. */
 const MAX_IMAGE_CHARACTERS = 1024;
 const MAX_NAME_CHARACTERS = 255;
 
@@ -139,18 +140,20 @@ const domain =
 const component = '[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*';
 const tag = ':[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}';
 const digest = '@[A-Za-z][A-Za-z0-9]*(?:[-_+.][A-Za-z][A-Za-z0-9]*)*:[0-9a-fA-F]{32,}';
-const form = new RegExp(`^((?:(?:${domain})/)?${component}(?:/${component})*)(?:${tag})?(?:${digest})?$`);
+const REFERENCE_PATTERN = new RegExp(`^((?:(?:${domain})/)?${component}(?:/${component})*)(?:${tag})?(?:${digest})?$`);
 
-/** Whether a text names an image (the grammar of distribution's references, with Docker's short names). */
+/**
+ * Whether a string is a valid image reference in the distribution/reference grammar, including Docker's short names.
+ */
 export function isImageName(text: string): boolean {
-  // 64 hex digits would be taken for an image's id.
+  // A string of 64 hex digits would be mistaken for an image ID.
   if (text.length > MAX_IMAGE_CHARACTERS || /^[a-f0-9]{64}$/.test(text)) return false;
-  const name = form.exec(qualified(text))?.[1];
+  const name = REFERENCE_PATTERN.exec(withDefaultRegistry(text))?.[1];
   return name !== undefined && name.length <= MAX_NAME_CHARACTERS;
 }
 
-/** With the domain that Docker adds to names that have none. */
-function qualified(text: string): string {
+/** Adds Docker's default registry to a name that has no domain. */
+function withDefaultRegistry(text: string): string {
   const slash = text.indexOf('/');
   if (slash === -1) return `docker.io/library/${text}`;
   const first = text.slice(0, slash);

@@ -6,13 +6,13 @@ import type { PullCredentials } from '../service/service.ts';
 import type { EndpointSpec, TaskSpec } from '../service/service-spec.ts';
 
 /**
- * What all tasks of one spec version of a service share: immutable, kept while the service or a task refers to it.
- * Key in the store: `templateKey(ServiceID, SpecVersion)`.
+ * The immutable spec that all tasks of one service version share. It is retained while the service or a task refers to
+ * it. Its key in the store is `templateKey(ServiceID, SpecVersion)`.
  */
 export interface TaskTemplate {
   readonly ServiceID: ServiceId;
   readonly SpecVersion: number;
-  /** The service's name and labels then, for container labels and names. */
+  /** The service's name and labels at this version. Container names and labels are derived from them. */
   readonly ServiceName: string;
   readonly ServiceLabels?: Readonly<Record<string, string>>;
   readonly Spec: TaskSpec;

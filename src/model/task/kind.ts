@@ -1,6 +1,6 @@
 import { Type } from 'typebox';
 import type { NetworkId } from '../ids.ts';
-import { show } from '../json/api-form.ts';
+import { toApiObject } from '../json/api-form.ts';
 import { always, bool, int, list, map, since, string, struct, time } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
 import { metaFields, versionSchema } from '../meta.ts';
@@ -31,11 +31,11 @@ export const taskKind: Kind<Task, 'startAfter'> = {
     }));
     const { Attachment } = task.Internal;
     const Spec = Attachment === undefined ? taskSpecView(template?.Spec ?? {}) : attachmentSpec(Attachment);
-    return show(taskApiSchema, { ...task, Spec, NetworksAttachments }, apiMinor);
+    return toApiObject(taskApiSchema, { ...task, Spec, NetworksAttachments }, apiMinor);
   },
 };
 
-/** A network as tasks show it, which is not how it shows itself. */
+/** The API representation of a network inside a task, which differs from the response of `GET /networks`. */
 const attachedNetworkApiSchema = struct('Network', {
   ...metaFields,
   Spec: always(
@@ -88,7 +88,7 @@ const taskApiSchema = struct('Task', {
   Volumes: since(42, always(list(string()))),
 });
 
-/** A network that is gone is known by its id alone. */
+/** A network that has been deleted is reported by its ID only. */
 function attachedNetwork(ID: NetworkId, network: Network | undefined) {
   if (network === undefined) return { ID };
   const { Spec, Allocated } = network;
@@ -111,7 +111,7 @@ function attachedNetwork(ID: NetworkId, network: Network | undefined) {
   };
 }
 
-/** As Swarm has it for a container that was started by hand. */
+/** The task spec that Swarm reports for a standalone container's network attachment. */
 function attachmentSpec({ ContainerID, Network }: TaskAttachment): TaskSpec {
   return { NetworkAttachmentSpec: { ContainerID }, Networks: [{ Target: Network }], Runtime: 'attachment' };
 }

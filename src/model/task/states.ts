@@ -1,6 +1,6 @@
 /**
- * A task's states in order, as Swarm numbers them (swarmkit api/types.proto); the gaps are Swarm's. `remove` is only ever
- * desired, `orphaned` only ever observed. An observed or desired state never goes down.
+ * Task states in order, with SwarmKit's numbering (api/types.proto). `remove` is only a desired state, and `orphaned`
+ * is only an observed state. Neither the observed nor the desired state ever moves backward.
  */
 export const taskStateOrder = {
   new: 0,
@@ -21,15 +21,15 @@ export const taskStateOrder = {
 
 export type TaskState = keyof typeof taskStateOrder;
 
-/** The states that an orchestrator may ask for. */
+/** The states that an orchestrator may set as a task's desired state. */
 export type DesiredState = 'ready' | 'running' | 'complete' | 'shutdown' | 'remove';
 
-/** Negative when `a` comes before `b`, 0 when equal, positive when after. */
+/** Returns a negative number if `a` comes before `b`, 0 if they are equal, and a positive number otherwise. */
 export function compareStates(a: TaskState, b: TaskState): number {
   return taskStateOrder[a] - taskStateOrder[b];
 }
 
-/** Whether a task has ended: it will not run again. */
+/** Whether a task in this state will never run again. */
 export function isTerminal(state: TaskState): boolean {
   return compareStates(state, 'running') > 0;
 }

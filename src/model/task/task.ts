@@ -12,54 +12,66 @@ export interface ContainerStatus {
 }
 
 export interface TaskStatus {
-  /** When the observer saw it, by its own clock. */
+  /** When the state was observed, by the clock of the node that observed it. */
   readonly Timestamp: Timestamp;
   readonly State: TaskState;
-  /** Why the task is where it is; never empty. */
+  /** Explains the current state. Never empty. */
   readonly Message: string;
   readonly Err?: string;
   readonly ContainerStatus?: ContainerStatus;
   readonly PortStatus?: { readonly Ports?: readonly PortConfig[] };
-  /** It still runs, and is being stopped because its health check failed: it takes no new connections. Ours, and not shown. */
+  /**
+   * The task is still running, but is being stopped after a failed health check and receives no new connections. The
+   * API does not expose this field.
+   */
   readonly IsFailing?: true;
 }
 
-/** Whose tasks are containers that were started by hand. */
-export const NO_SERVICE = '' as ServiceId; // brands that there is none
+/** The service ID of network attachment tasks, which represent standalone containers. */
+export const NO_SERVICE = '' as ServiceId;
 
-/** What a container that was started by hand is to have. */
+/** The network attachment that a standalone container requests. */
 export interface TaskAttachment {
   readonly Network: NetworkId;
-  /** Empty until it runs. */
+  /** Empty until the container runs. */
   readonly ContainerID: string;
-  /** What others call it there: its own name first. */
+  /** The container's DNS names on the network: its own name, then its aliases. */
   readonly Names?: readonly string[];
-  /** Whom its node asks for all names that are none of its networks, where it was given any. */
+  /** The container's custom DNS servers, if any. The node forwards queries for external names to them. */
   readonly NameServers?: readonly string[];
-  /** Those that it asks for; of other families, any. */
+  /** The requested IP addresses. Any free address is allocated for a family that is not listed. */
   readonly Addresses?: readonly string[];
 }
 
 export interface TaskInternal extends InternalMeta {
-  /** With ServiceID: the key of the task's template. */
+  /** Together with `ServiceID`, this is the key of the task's template. */
   readonly SpecVersion: number;
-  /** Store time when the observed state was reached: later news of the same state leave it. Agents' clocks do not decide. */
+  /**
+   * Store time at which the task entered its observed state. Later reports of the same state do not change it, and
+   * agent clocks are not used.
+   */
   readonly AppliedAt: Instant;
-  /** Of one that ran and does no more: store time when it began to. */
+  /** Store time at which the task started running. Set when the task leaves the `running` state. */
   readonly RanSince?: Instant;
-  /** A replacement held at desired `ready`: not started before this store time … */
+  /** For a replacement whose desired state is `ready`: the earliest store time at which it may start. */
   readonly StartAt?: Instant;
-  /** … nor before this older task of the slot has ended, … */
+  /** For such a replacement: the older task in the slot that must stop first. */
   readonly StartAfter?: TaskId;
-  /** … but no later than this store time. */
+  /** For such a replacement: the store time at which it starts even if the older task has not stopped. */
   readonly StartBy?: Instant;
-  /** A task of a replicated job: its slots are numbered from 0, so that its number alone does not tell it from a global service's. */
+  /**
+   * Set on tasks of replicated jobs. Their slots start at 0, so the slot number alone does not distinguish them from
+   * tasks of a global service.
+   */
   readonly HasSlot?: true;
-  /** It leaves its drained node once another task of the slot runs, and no later than this store time. */
+  /** The task leaves its drained node once another task in the slot is running, or at this store time at the latest. */
   readonly LeaveBy?: Instant;
-  /** It is a container that somebody started by hand, on one network, and of no service. */
+  /** Set if the task attaches a standalone container to one network. Such a task belongs to no service. */
   readonly Attachment?: TaskAttachment;
-  /** Created by a roll-out, not by scaling or a restart: its failure counts for the roll-out of the service's version that it is younger than. */
+  /**
+   * Set if a rolling update created the task, as opposed to scaling or a restart. A failure of the task counts against
+   * the update if the task was created after that service version.
+   */
   readonly ByUpdate?: true;
 }
 
@@ -69,30 +81,39 @@ export interface Task extends Meta {
   readonly Name?: string;
   readonly Labels?: Readonly<Record<string, string>>;
   readonly ServiceID: ServiceId;
-  /** 1 … n in replicated services, 0 … n-1 in replicated jobs; 0 in global ones, whose slot is the node. */
+  /**
+   * 1 to n for replicated services and 0 to n-1 for replicated jobs. Always 0 for global services, where the node
+   * identifies the slot.
+   */
   readonly Slot: number;
   readonly NodeID?: NodeId;
   readonly Status: TaskStatus;
   readonly DesiredState: DesiredState;
   readonly NetworksAttachments?: readonly NetworkAttachment[];
   readonly GenericResources?: readonly GenericResource[];
-  /** Of jobs only: the run that it belongs to. */
+  /** For jobs only: the job execution that the task belongs to. */
   readonly JobIteration?: { readonly Index: number };
   readonly Internal: TaskInternal;
 }
 
-/** The internal part of a task that is observed in this state at this store time. News of the state that it is in does not make it younger. */
+/**
+ * Returns the task's internal fields after `state` is observed at store time `now`. A repeated report of the current
+ * state changes nothing.
+ */
 export function observedAt({ Status, Internal }: Task, state: TaskState, now: Instant): TaskInternal {
   if (state === Status.State) return Internal;
   return { ...Internal, ...(Status.State === 'running' && { RanSince: Internal.AppliedAt }), AppliedAt: now };
 }
 
-/** Store time when a task was first seen running, whether it still does or not; `undefined` where it never was. */
+/**
+ * Returns the store time at which the task was first observed running, even if it has since stopped, or `undefined` if
+ * it never ran.
+ */
 export function runningSince({ Status, Internal }: Task): Instant | undefined {
   return Status.State === 'running' ? Internal.AppliedAt : Internal.RanSince;
 }
 
-/** Labels by which a task's container is found again. They override a user's of the same name, as in Swarm. */
+/** Labels that identify a task's container. As in Swarm, they override user labels with the same name. */
 export const TASK_LABEL = 'com.docker.swarm.task';
 export const TASK_ID_LABEL = 'com.docker.swarm.task.id';
 export const TASK_NAME_LABEL = 'com.docker.swarm.task.name';
@@ -100,8 +121,8 @@ export const NODE_ID_LABEL = 'com.docker.swarm.node.id';
 export const SERVICE_ID_LABEL = 'com.docker.swarm.service.id';
 export const SERVICE_NAME_LABEL = 'com.docker.swarm.service.name';
 
-/** The task of a container with these labels. */
+/** Returns the ID of the task that owns a container with these labels. */
 export function taskIdOf(labels: Readonly<Record<string, string>> | undefined): TaskId | undefined {
-  // Brands the id that an agent wrote into the label.
+  // The agent wrote a task ID into this label.
   return labels?.[TASK_ID_LABEL] as TaskId | undefined;
 }

@@ -1,16 +1,16 @@
 import type { Static } from 'typebox';
 import type { NodeId, VolumeId } from '../ids.ts';
-import { show } from '../json/api-form.ts';
+import { toApiObject } from '../json/api-form.ts';
 import { canonical } from '../json/canonical.ts';
-import { always, int64, list, map, string, struct, word } from '../json/schema.ts';
+import { always, int64, list, map, string, stringEnum, struct } from '../json/schema.ts';
 import type { Kind } from '../kind.ts';
 import { type InternalMeta, type Meta, metaFields } from '../meta.ts';
 
 export const clusterVolumeSpecSchema = struct('volume.ClusterVolumeSpec', {
   Group: string(),
   AccessMode: struct('volume.AccessMode', {
-    Scope: word('volume.Scope', 'single', 'multi'),
-    Sharing: word('volume.SharingMode', 'none', 'readonly', 'onewriter', 'all'),
+    Scope: stringEnum('volume.Scope', 'single', 'multi'),
+    Sharing: stringEnum('volume.SharingMode', 'none', 'readonly', 'onewriter', 'all'),
     MountVolume: struct('volume.TypeMount', { FsType: string(), MountFlags: list(string()) }),
     BlockVolume: struct('volume.TypeBlock', {}),
   }),
@@ -20,7 +20,7 @@ export const clusterVolumeSpecSchema = struct('volume.ClusterVolumeSpec', {
   }),
   CapacityRange: struct('volume.CapacityRange', { RequiredBytes: int64(), LimitBytes: int64() }),
   Secrets: list(struct('volume.Secret', { Key: string(), Secret: string() })),
-  Availability: word('volume.Availability', 'active', 'pause', 'drain'),
+  Availability: stringEnum('volume.Availability', 'active', 'pause', 'drain'),
 });
 /** The body of `POST /volumes/create`. */
 export const volumeCreateSchema = struct('volume.VolumeCreateBody', {
@@ -35,7 +35,7 @@ export type ClusterVolumeSpec = Static<typeof clusterVolumeSpecSchema>;
 
 export type PublishState = 'pending-publish' | 'published' | 'pending-node-unpublish' | 'pending-controller-unpublish';
 
-/** A CSI volume of the cluster. */
+/** A CSI cluster volume. */
 export interface Volume extends Meta {
   readonly ID: VolumeId;
   readonly Name: string;
@@ -56,7 +56,7 @@ export const volumeKind: Kind<Volume> = {
   nameOf: (volume) => volume.Name,
   indexes: {},
   present: (volume, apiMinor) => ({
-    ClusterVolume: show(clusterVolumeApiSchema, volume, apiMinor),
+    ClusterVolume: toApiObject(clusterVolumeApiSchema, volume, apiMinor),
     CreatedAt: volume.CreatedAt,
     Driver: volume.Driver,
     Labels: volume.Labels ?? null,

@@ -4,110 +4,110 @@ import { createServer } from 'node:net';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { Forwarder } from './forwarder.ts';
-import { framed, messagesOf } from './message.ts';
-import type { Place } from './resolv-conf.ts';
+import { framed, readMessages } from './message.ts';
+import type { ServerAddress } from './resolv-conf.ts';
 
-const question = Buffer.from('0007010000010000000000000161076578616d706c650000010001', 'hex');
-const answerWith = (code: number) => {
-  const answer = Buffer.from(question);
-  answer[2] = 0x81;
-  answer[3] = code;
-  return answer;
+const query = Buffer.from('0007010000010000000000000161076578616d706c650000010001', 'hex');
+const responseWith = (code: number) => {
+  const response = Buffer.from(query);
+  response[2] = 0x81;
+  response[3] = code;
+  return response;
 };
 
-/** A name server of the machine: it answers what the test says, when it says it. */
+/** A fake upstream DNS server. The test decides what it responds and when. */
 class Upstream {
   readonly socket: Socket = createSocket('udp4');
 
-  async open(): Promise<Place> {
+  async open(): Promise<ServerAddress> {
     await once(this.socket.bind(0, '127.0.0.1'), 'listening');
     return { address: '127.0.0.1', port: this.socket.address().port };
   }
 
-  async asked(): Promise<(answer: Buffer) => void> {
+  async nextQuery(): Promise<(response: Buffer) => void> {
     const [message, from]: [Buffer, RemoteInfo] = (await once(this.socket, 'message')) as [Buffer, RemoteInfo];
-    expect(message).toEqual(question);
-    return (answer) => this.socket.send(answer, from.port, from.address);
+    expect(message).toEqual(query);
+    return (response) => this.socket.send(response, from.port, from.address);
   }
 }
 
 let clock: ManualClock;
 let upstreams: readonly [Upstream, Upstream];
-let places: readonly Place[];
+let servers: readonly ServerAddress[];
 let forwarder: Forwarder;
 beforeEach(async () => {
   clock = new ManualClock();
   upstreams = [new Upstream(), new Upstream()];
-  places = await Promise.all(upstreams.map((one) => one.open()));
-  forwarder = new Forwarder({ clock, servers: async () => places });
+  servers = await Promise.all(upstreams.map((upstream) => upstream.open()));
+  forwarder = new Forwarder({ clock, servers: async () => servers });
 });
 afterEach(() => {
   for (const { socket } of upstreams) socket.close();
 });
 
-const ask = (client = 'a', isStream = false) => forwarder.ask({ client, message: question, isStream, mostMs: 4_500 });
+const forward = (client = 'a', isTcp = false) => forwarder.forward({ client, message: query, isTcp, timeoutMs: 4_500 });
 
-test('the second server is asked when the first one is slow, and whoever answers first is heard', async () => {
-  const answer = ask();
-  const tell = await upstreams[0].asked();
-  const second = upstreams[1].asked();
+test('queries the second server when the first is slow and uses the first response', async () => {
+  const response = forward();
+  const respond = await upstreams[0].nextQuery();
+  const second = upstreams[1].nextQuery();
   clock.advance(1_000);
   await second;
-  // Whoever guesses does not know the number of the question.
-  tell(Buffer.concat([Buffer.from([1, 1]), answerWith(0).subarray(2)]));
-  tell(answerWith(0));
-  expect(await answer).toEqual(answerWith(0));
+  // A spoofed response has the wrong query ID.
+  respond(Buffer.concat([Buffer.from([1, 1]), responseWith(0).subarray(2)]));
+  respond(responseWith(0));
+  expect(await response).toEqual(responseWith(0));
 });
 
-test('one that can’t say is followed by the next at once; when none can, the first one’s word is passed on', async () => {
-  const answer = ask();
-  (await upstreams[0].asked())(answerWith(2));
-  (await upstreams[1].asked())(answerWith(5));
-  expect(await answer).toEqual(answerWith(2));
-  places = [{ address: '127.0.0.1', port: 1 }];
-  expect(await ask()).toBeUndefined();
-  expect(await ask('a', true)).toBeUndefined();
-  places = [];
-  expect(await ask()).toBeUndefined();
+test('tries the next server immediately after an error and returns the first error if all fail', async () => {
+  const response = forward();
+  (await upstreams[0].nextQuery())(responseWith(2));
+  (await upstreams[1].nextQuery())(responseWith(5));
+  expect(await response).toEqual(responseWith(2));
+  servers = [{ address: '127.0.0.1', port: 1 }];
+  expect(await forward()).toBeUndefined();
+  expect(await forward('a', true)).toBeUndefined();
+  servers = [];
+  expect(await forward()).toBeUndefined();
 });
 
-test('who names servers is heard by these alone', async () => {
-  const answer = forwarder.ask({
+test('queries only the custom servers if the request has any', async () => {
+  const response = forwarder.forward({
     client: 'a',
-    message: question,
-    isStream: false,
-    mostMs: 4_500,
-    servers: places.slice(1),
+    message: query,
+    isTcp: false,
+    timeoutMs: 4_500,
+    servers: servers.slice(1),
   });
-  (await upstreams[1].asked())(answerWith(2));
-  expect(await answer).toEqual(answerWith(2));
+  (await upstreams[1].nextQuery())(responseWith(2));
+  expect(await response).toEqual(responseWith(2));
 });
 
-test('nobody is waited for longer than was said', async () => {
-  const answer = ask();
-  await upstreams[0].asked();
+test('gives up after the timeout', async () => {
+  const response = forward();
+  await upstreams[0].nextQuery();
   clock.advance(4_500);
-  expect(await answer).toBeUndefined();
-  expect(clock.nextAlarm()).toBeUndefined();
+  expect(await response).toBeUndefined();
+  expect(clock.nextTimer()).toBeUndefined();
 });
 
-test('a client with too many questions under way takes nothing from others', async () => {
-  const many = Array.from({ length: 201 }, () => ask('greedy'));
+test('rejects a client over its in-flight limit without affecting other clients', async () => {
+  const many = Array.from({ length: 201 }, () => forward('greedy'));
   expect(await Promise.race(many)).toBeUndefined();
-  const answer = ask('modest');
-  upstreams[0].socket.on('message', (_, from) => upstreams[0].socket.send(answerWith(0), from.port, from.address));
-  expect(await answer).toEqual(answerWith(0));
+  const response = forward('modest');
+  upstreams[0].socket.on('message', (_, from) => upstreams[0].socket.send(responseWith(0), from.port, from.address));
+  expect(await response).toEqual(responseWith(0));
   clock.advance(4_500);
   await Promise.all(many);
 });
 
-test('what was asked on a connection is asked on one', async () => {
+test('forwards a TCP query over TCP', async () => {
   const server = createServer(async (stream) => {
-    for await (const message of messagesOf(stream)) if (message.equals(question)) stream.write(framed(answerWith(0)));
+    for await (const message of readMessages(stream)) if (message.equals(query)) stream.write(framed(responseWith(0)));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  // Of TCP.
-  places = [{ address: '127.0.0.1', port: (server.address() as { readonly port: number }).port }];
-  expect(await ask('a', true)).toEqual(answerWith(0));
+  // A TCP server's address is always an object.
+  servers = [{ address: '127.0.0.1', port: (server.address() as { readonly port: number }).port }];
+  expect(await forward('a', true)).toEqual(responseWith(0));
   server.close();
 });

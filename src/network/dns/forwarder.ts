@@ -1,131 +1,134 @@
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
 import type { Cancel, Clock } from '../../base/index.ts';
-import { framed, messagesOf } from './message.ts';
-import { Shares } from './quota.ts';
-import type { Place } from './resolv-conf.ts';
+import { framed, readMessages } from './message.ts';
+import { Quota } from './quota.ts';
+import type { ServerAddress } from './resolv-conf.ts';
 
-/** A server that says nothing for so long is not waited for alone, ms. */
-const PATIENCE_MS = 1_000;
-/** How often anybody is asked, the first server again where there are fewer. */
-const MOST_TRIES = 4;
-/** Questions under way, of all tasks and of one. */
-const MOST_WAITING = 2_000;
-const MOST_OF_ONE = 200;
+/** The next server is queried if there is no response within this time. */
+const ATTEMPT_DELAY_MS = 1_000;
+/** The number of timed attempts per query. Servers are queried again if there are fewer servers than attempts. */
+const MAX_ATTEMPTS = 4;
+/** Limits on in-flight queries, in total and per client. */
+const MAX_IN_FLIGHT = 2_000;
+const MAX_IN_FLIGHT_PER_CLIENT = 200;
 
-/** Answers of a server that can't say: another may. */
-const failures: ReadonlySet<number> = new Set([2, 4, 5]);
+/** SERVFAIL, NOTIMP and REFUSED. Another server may be able to answer the query. */
+const failureCodes: ReadonlySet<number> = new Set([2, 4, 5]);
 
-type Told = (answer: Buffer | undefined) => void;
-type Ask = (server: Place, told: Told) => Cancel;
+type ResponseCallback = (response: Buffer | undefined) => void;
+type SendQuery = (server: ServerAddress, onResponse: ResponseCallback) => Cancel;
 
 export interface ForwarderOptions {
   readonly clock: Clock;
-  /** Those of the machine, in the order in which they are asked. */
-  readonly servers: () => Promise<readonly Place[]>;
+  /** The host's DNS servers, in the order in which they are queried. */
+  readonly servers: () => Promise<readonly ServerAddress[]>;
 }
 
-export interface Forwarded {
+export interface ForwardRequest {
   readonly client: string;
   readonly message: Buffer;
-  readonly isStream: boolean;
-  /** How long an answer is worth waiting for. */
-  readonly mostMs: number;
-  /** Instead of those of the machine. */
-  readonly servers?: readonly Place[] | undefined;
+  readonly isTcp: boolean;
+  /** How long to wait for a response, in milliseconds. */
+  readonly timeoutMs: number;
+  /** Overrides the host's DNS servers. */
+  readonly servers?: readonly ServerAddress[] | undefined;
 }
 
-/** Asks other name servers, the machine's own unless told otherwise. Questions and answers are passed on as they came. */
+/** Forwards DNS queries to upstream servers, by default the host's. Queries and responses are relayed unchanged. */
 export class Forwarder {
   readonly #options: ForwarderOptions;
-  readonly #shares = new Shares(MOST_WAITING, MOST_OF_ONE);
+  readonly #quota = new Quota(MAX_IN_FLIGHT, MAX_IN_FLIGHT_PER_CLIENT);
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
   }
 
-  /** `undefined` when nobody can say, or too many questions are under way. */
-  async ask({ client, message, isStream, mostMs, servers }: Forwarded): Promise<Buffer | undefined> {
-    const giveBack = this.#shares.take(client);
-    if (giveBack === undefined) return undefined;
+  /** Resolves with `undefined` if no server responds or too many queries are in flight. */
+  async forward({ client, message, isTcp, timeoutMs, servers }: ForwardRequest): Promise<Buffer | undefined> {
+    const release = this.#quota.tryAcquire(client);
+    if (release === undefined) return undefined;
     try {
-      return await this.#first(servers ?? (await this.#options.servers()), mostMs, (server, told) =>
-        isStream ? byStream(server, message, told) : byDatagram(server, message, told),
+      return await this.#firstResponse(servers ?? (await this.#options.servers()), timeoutMs, (server, onResponse) =>
+        isTcp ? queryOverTcp(server, message, onResponse) : queryOverUdp(server, message, onResponse),
       );
     } finally {
-      giveBack();
+      release();
     }
   }
 
-  /** The first good answer, else the first bad one. Who is slow may still be the first when others were asked as well. */
-  #first(servers: readonly Place[], mostMs: number, ask: Ask): Promise<Buffer | undefined> {
+  /**
+   * Resolves with the first successful response, or else the first error response. A slow server can still win after
+   * others have been queried.
+   */
+  #firstResponse(servers: readonly ServerAddress[], timeoutMs: number, send: SendQuery): Promise<Buffer | undefined> {
     const { clock } = this.#options;
     const { promise, resolve } = Promise.withResolvers<Buffer | undefined>();
-    const cancels: Cancel[] = [clock.after(mostMs, () => resolve(bad))];
-    let [tries, open] = [0, 0];
-    let bad: Buffer | undefined;
+    const cancels: Cancel[] = [clock.after(timeoutMs, () => resolve(errorResponse))];
+    let [attempts, inFlight] = [0, 0];
+    let errorResponse: Buffer | undefined;
     const next = (): void => {
-      const server = servers[tries % servers.length];
+      const server = servers[attempts % servers.length];
       if (server === undefined) {
         resolve(undefined);
         return;
       }
-      tries++;
-      open++;
-      if (tries < MOST_TRIES) cancels.push(clock.after(PATIENCE_MS * tries, next));
-      const told: Told = (answer) => {
-        open--;
-        if (answer !== undefined && !failures.has((answer[3] ?? 0) & 15)) return resolve(answer);
-        bad ??= answer;
-        if (tries < servers.length) next();
-        else if (open === 0) resolve(bad);
+      attempts++;
+      inFlight++;
+      if (attempts < MAX_ATTEMPTS) cancels.push(clock.after(ATTEMPT_DELAY_MS * attempts, next));
+      const onResponse: ResponseCallback = (response) => {
+        inFlight--;
+        if (response !== undefined && !failureCodes.has((response[3] ?? 0) & 15)) return resolve(response);
+        errorResponse ??= response;
+        if (attempts < servers.length) next();
+        else if (inFlight === 0) resolve(errorResponse);
       };
-      cancels.push(ask(server, told));
+      cancels.push(send(server, onResponse));
     };
     next();
     return promise.finally(() => {
-      // Who is cancelled says so, and nobody else is to be asked then.
-      tries = Number.POSITIVE_INFINITY;
+      // Canceling a query can invoke its callback, which must not start another attempt.
+      attempts = Number.POSITIVE_INFINITY;
       for (const cancel of cancels) cancel();
     });
   }
 }
 
-/** From a port of its own, which nobody can guess. */
-function byDatagram({ address, port }: Place, message: Uint8Array, told: Told): Cancel {
+/** Each query uses its own socket, so that an attacker cannot predict the source port. */
+function queryOverUdp({ address, port }: ServerAddress, message: Uint8Array, onResponse: ResponseCallback): Cancel {
   const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4');
-  const tell = once(told);
-  socket.on('message', (answer) => {
-    if (isAnswerTo(answer, message)) tell(answer);
+  const respondOnce = once(onResponse);
+  socket.on('message', (response) => {
+    if (isResponseTo(response, message)) respondOnce(response);
   });
-  socket.on('error', () => tell(undefined));
-  // Called with an error where there is no way there.
+  socket.on('error', () => respondOnce(undefined));
+  // The callback receives an error if there is no route to the server.
   socket.connect(port, address, (error?: unknown) => {
     if (error === undefined) socket.send(message);
-    else tell(undefined);
+    else respondOnce(undefined);
   });
   return () => socket.close();
 }
 
-function byStream({ address, port }: Place, message: Uint8Array, told: Told): Cancel {
+function queryOverTcp({ address, port }: ServerAddress, message: Uint8Array, onResponse: ResponseCallback): Cancel {
   const stream = connect(port, address);
   stream.write(framed(message));
   const read = async () => {
-    for await (const answer of messagesOf(stream)) if (isAnswerTo(answer, message)) return answer;
+    for await (const response of readMessages(stream)) if (isResponseTo(response, message)) return response;
     return undefined;
   };
-  read().then(told, () => told(undefined));
+  read().then(onResponse, () => onResponse(undefined));
   return () => stream.destroy();
 }
 
-function once(told: Told): Told {
-  let isTold = false;
-  return (answer) => {
-    if (!isTold) told(answer);
-    isTold = true;
+function once(onResponse: ResponseCallback): ResponseCallback {
+  let isCalled = false;
+  return (response) => {
+    if (!isCalled) onResponse(response);
+    isCalled = true;
   };
 }
 
-function isAnswerTo(answer: Uint8Array, { 0: high, 1: low }: Uint8Array): boolean {
-  return answer.length >= 12 && answer[0] === high && answer[1] === low;
+function isResponseTo(response: Uint8Array, { 0: high, 1: low }: Uint8Array): boolean {
+  return response.length >= 12 && response[0] === high && response[1] === low;
 }

@@ -1,50 +1,54 @@
-import { type PublishedPortFact, parsePrefix, type ServiceId } from '../../model/index.ts';
+import { type PublishedPortRecord, parsePrefix, type ServiceId } from '../../model/index.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
 import { type Answer, codes, labelsOf, nameData, type Query, types, wireName } from './message.ts';
-import type { Names } from './records.ts';
-import { type NamedTask, type NetworkNames, nameOfTask } from './zone.ts';
+import type { DnsRecords } from './records.ts';
+import { taskDnsName, type Zone, type ZoneTask } from './zone.ts';
 
-export const noSuchName: Answer = { code: codes.noSuchName, records: [] };
-/** Nobody could say. */
-export const failed: Answer = { code: codes.failed, records: [] };
+export const nxDomain: Answer = { code: codes.nxDomain, records: [] };
+/** The answer when no upstream server responds. */
+export const serverFailure: Answer = { code: codes.serverFailure, records: [] };
 
 const REVERSE = wireName('arpa');
 const UNDERSCORE = '_'.charCodeAt(0);
-/** Of a task's id, which ends its name. */
+/** The length of a task ID, which is the last label of a task's DNS name. */
 const ID_LENGTH = 25;
 
 /**
- * The answer to a question of a task that is in these networks; `undefined` where others have to be asked. They are not asked for what can only be
- * a name of ours, whether it is there or not. Hot path: bench `dns`.
+ * Answers a query from a task on these networks, or returns `undefined` if the query must be forwarded. Names that can
+ * only belong to the cluster are never forwarded, even if they do not exist. This is a hot path (see the `dns`
+ * benchmark).
  */
-export function answerOf(names: Names, networks: readonly NetworkNames[], query: Query): Answer | undefined {
+export function lookup(recordStore: DnsRecords, networks: readonly Zone[], query: Query): Answer | undefined {
   const { name, type } = query;
   if (!query.isInternet) return undefined;
   for (const network of networks) {
-    const found = network.hasNames ? network.addresses(name) : undefined;
-    if (found !== undefined) return { code: codes.fine, records: found.filter((record) => record.type === type) };
+    const found = network.servesNames ? network.addresses(name) : undefined;
+    if (found !== undefined) return { code: codes.noError, records: found.filter((record) => record.type === type) };
   }
-  if (name.charCodeAt(1) === UNDERSCORE) return portOf(names, networks, query);
-  if (name.endsWith(REVERSE)) return ownerOf(networks, query);
-  // The name of a task that is gone: no domain of the world has an end of that length.
-  return name.charCodeAt(name.length - ID_LENGTH - 1) === ID_LENGTH ? noSuchName : undefined;
+  if (name.charCodeAt(1) === UNDERSCORE) return lookupSrv(recordStore, networks, query);
+  if (name.endsWith(REVERSE)) return lookupPtr(networks, query);
+  // No public top-level domain is as long as a task ID, so this is the name of a task that no longer exists.
+  return name.charCodeAt(name.length - ID_LENGTH - 1) === ID_LENGTH ? nxDomain : undefined;
 }
 
-/** `_http._tcp.web`: where in the network a published port leads, by its name or by its number outside. */
-function portOf(names: Names, networks: readonly NetworkNames[], { name, type }: Query): Answer | undefined {
+/**
+ * Answers an SRV query such as `_http._tcp.web` with the target of a published port. The first label is the port's name
+ * or published number.
+ */
+function lookupSrv(recordStore: DnsRecords, networks: readonly Zone[], { name, type }: Query): Answer | undefined {
   const [port = '', protocol = '', ...host] = labelsOf(name);
-  const isAsked = ({ Name, Protocol, PublishedPort }: PublishedPortFact) =>
+  const matches = ({ Name, Protocol, PublishedPort }: PublishedPortRecord) =>
     protocol === `_${Protocol}` && (port === `_${PublishedPort}` || port === `_${Name?.toLowerCase()}`);
   for (const network of networks) {
-    const targets = network.hasNames ? targetsOf(network, host.join('.')) : undefined;
+    const targets = network.servesNames ? srvTargets(network, host.join('.')) : undefined;
     if (targets === undefined) continue;
     const records = targets.flatMap(({ service, target }) =>
-      names
+      recordStore
         .portsOf(service)
-        .filter(isAsked)
-        .map(({ TargetPort }) => ({ type: types.SRV, data: portData(TargetPort, target) })),
+        .filter(matches)
+        .map(({ TargetPort }) => ({ type: types.SRV, data: srvData(TargetPort, target) })),
     );
-    return records.length === 0 ? noSuchName : { code: codes.fine, records: type === types.SRV ? records : [] };
+    return records.length === 0 ? nxDomain : { code: codes.noError, records: type === types.SRV ? records : [] };
   }
   return undefined;
 }
@@ -54,43 +58,49 @@ interface Target {
   readonly target: string;
 }
 
-/** A service at its address, or each of the tasks that the name stands for; `undefined` where the network does not know it. */
-function targetsOf(network: NetworkNames, host: string): readonly Target[] | undefined {
+/**
+ * Returns the service itself if it has a VIP, or else each task that the name resolves to. Returns `undefined` if the
+ * name is not in the zone.
+ */
+function srvTargets(network: Zone, host: string): readonly Target[] | undefined {
   const name = wireName(host);
-  const ofTasks = (tasks: Iterable<NamedTask>): readonly Target[] =>
-    [...tasks].map((task) => ({ service: task.fact.ServiceID, target: nameOfTask(task) ?? '' }));
+  const taskTargets = (tasks: Iterable<ZoneTask>): readonly Target[] =>
+    [...tasks].map((task) => ({ service: task.record.ServiceID, target: taskDnsName(task) ?? '' }));
   const services = [...network.services(name)];
   if (services.length === 0) {
     const tasks = network.tasks(name);
-    return tasks && ofTasks(tasks);
+    return tasks && taskTargets(tasks);
   }
-  return services.flatMap(({ fact, own, tasks }) =>
-    fact !== undefined && own.length > 0 ? [{ service: fact.ID, target: host }] : ofTasks(tasks.values()),
+  return services.flatMap(({ record, vips, tasks }) =>
+    record !== undefined && vips.length > 0 ? [{ service: record.ID, target: host }] : taskTargets(tasks.values()),
   );
 }
 
-// port   | u16 priority | u16 weight | u16 port | name |
-function portData(port: number, target: string): Buffer {
+// SRV record data: | u16 priority | u16 weight | u16 port | name |
+function srvData(port: number, target: string): Buffer {
   const head = Buffer.alloc(6);
   head.writeUInt16BE(port, 4);
   return Buffer.concat([head, nameData(target)]);
 }
 
-/** `4.3.2.1.in-addr.arpa`: who has 1.2.3.4. The addresses of our networks are nobody else's. */
-function ownerOf(networks: readonly NetworkNames[], { name, type }: Query): Answer | undefined {
-  const text = reversed(labelsOf(name));
+/**
+ * Answers a reverse query such as `4.3.2.1.in-addr.arpa`. Queries for addresses in the task's networks are never
+ * forwarded.
+ */
+function lookupPtr(networks: readonly Zone[], { name, type }: Query): Answer | undefined {
+  const text = addressFromReverseName(labelsOf(name));
   const address = parsePrefix(`${text}/${text.includes(':') ? 128 : 32}`);
   if (address === undefined) return undefined;
   for (const network of networks) {
-    const owner = network.hasNames ? network.nameOf(text) : undefined;
+    const owner = network.servesNames ? network.nameOf(text) : undefined;
     if (owner !== undefined)
-      return { code: codes.fine, records: type === types.PTR ? [{ type, data: nameData(owner) }] : [] };
+      return { code: codes.noError, records: type === types.PTR ? [{ type, data: nameData(owner) }] : [] };
   }
-  return text === NAME_SERVER || networks.some((network) => network.owns(address)) ? noSuchName : undefined;
+  return text === NAME_SERVER || networks.some((network) => network.containsAddress(address)) ? nxDomain : undefined;
 }
 
-/** The address of which this is the name; empty when it is no whole one. */
-function reversed(labels: readonly string[]): string {
+/** Converts a reverse DNS name to its address. Returns an empty string if the name is not a complete address. */
+function addressFromReverseName(labels: readonly string[]): string {
   const [, zone, ...digits] = labels.toReversed();
   if (zone === 'in-addr' && digits.length === 4) return digits.join('.');
   if (zone === 'ip6' && digits.length === 32) return digits.join('').match(/.{4}/g)?.join(':') ?? '';

@@ -1,140 +1,158 @@
 /**
- * As much of DNS as it takes to answer. What is read is one question, in which no name is ever compressed; what is written repeats it as it came.
+ * A minimal DNS codec (RFC 1035). It parses a single question without name compression, and copies that question into
+ * the response.
  *
  *   message   | u16 id | u16 flags | u16 questions | u16 answers | u16 authorities | u16 additionals | question | records |
  *   question  | name | u16 type | u16 class |
- *   record    | name | u16 type | u16 class | u32 seconds to keep | u16 length | data |
- *   name      | u8 length | label | … | 0 |     or u16 0xc000 + where in the message it stands
+ *   record    | name | u16 type | u16 class | u32 TTL | u16 length | data |
+ *   name      | u8 length | label | … | 0 |, or a pointer: u16 0xc000 + offset in the message
  */
 const HEADER_BYTES = 12;
-const MOST_LABEL_BYTES = 63;
-const MOST_NAME_BYTES = 255;
+const MAX_LABEL_BYTES = 63;
+const MAX_NAME_BYTES = 255;
 
-/** Resource types that are answered. */
+/** The supported record types. */
 export const types = { A: 1, PTR: 12, AAAA: 28, SRV: 33 } as const;
 const OPT = 41;
-const INTERNET = 1;
+const CLASS_IN = 1;
 
-/** How an answer ends. */
-export const codes = { fine: 0, unreadable: 1, failed: 2, noSuchName: 3, notBuilt: 4 } as const;
+/** DNS response codes (RCODE). */
+export const codes = { noError: 0, formatError: 1, serverFailure: 2, nxDomain: 3, notImplemented: 4 } as const;
 
-/** What a client takes in a datagram that does not say it, and what any gets: more would travel in pieces. */
-const FEW_BYTES = 512;
-const MOST_BYTES = 1_232;
-/** On a connection. */
-export const MOST_STREAM_BYTES = 0xffff;
+/**
+ * The UDP payload limit for clients without EDNS, and the upper limit for all clients, which avoids IP fragmentation.
+ */
+const DEFAULT_UDP_BYTES = 512;
+const MAX_UDP_BYTES = 1_232;
+/** The message size limit over TCP. */
+export const MAX_TCP_BYTES = 0xffff;
 
-/** How long a client may remember an answer, s: tasks come and go. */
-const KEEP_S = 1;
+/** The TTL is short because tasks are replaced frequently. */
+const TTL_SECONDS = 1;
 
 export interface Query {
-  /** In small letters, as it stands in messages but for the end: see `wireName`. */
+  /** The lowercase name in wire format, without the terminating zero. See `wireName`. */
   readonly name: string;
   readonly type: number;
-  /** Whether it is of the class of all addresses and names; others are long out of use. */
+  /** Whether the class is IN. The other classes are obsolete. */
   readonly isInternet: boolean;
-  /** Where in the message the question ends. */
+  /** The offset at which the question section ends. */
   readonly end: number;
-  /** Whether the client knows of extensions (EDNS), and is told of ours. */
-  readonly isExtended: boolean;
-  /** What it takes in a datagram. */
-  readonly mostBytes: number;
+  /** Whether the query uses EDNS. If so, the response has an OPT record too. */
+  readonly hasEdns: boolean;
+  /** The largest UDP response that the client accepts. */
+  readonly maxBytes: number;
 }
 
 export interface Answer {
   readonly code: number;
-  readonly records: readonly Resource[];
+  readonly records: readonly ResourceRecord[];
 }
 
-export interface Resource {
+export interface ResourceRecord {
   readonly type: number;
   readonly data: Uint8Array;
 }
 
-/** The question of a message; `undefined` when it has none that can be answered. */
+/** Parses a query. Returns `undefined` if the message is malformed or unsupported. */
 export function readQuery(message: Buffer): Query | undefined {
-  // A question of the usual kind, and a single one.
+  // Only a standard query with exactly one question is supported.
   if (message.length < HEADER_BYTES + 5 || ((message[2] ?? 0) & 0xf8) !== 0 || message.readUInt16BE(4) !== 1)
     return undefined;
-  let at = HEADER_BYTES;
-  for (let length = message[at] ?? 0; length !== 0; length = message[at] ?? 0) {
-    at += length + 1;
-    if (length > MOST_LABEL_BYTES || at - HEADER_BYTES >= MOST_NAME_BYTES || at >= message.length) return undefined;
+  let offset = HEADER_BYTES;
+  for (let length = message[offset] ?? 0; length !== 0; length = message[offset] ?? 0) {
+    offset += length + 1;
+    if (length > MAX_LABEL_BYTES || offset - HEADER_BYTES >= MAX_NAME_BYTES || offset >= message.length)
+      return undefined;
   }
-  const end = at + 5;
+  const end = offset + 5;
   if (end > message.length) return undefined;
-  // Of what may follow, extensions come first: a name of no labels, their type, and the bytes that the client takes.
-  const isExtended = message.length >= end + 11 && message[end] === 0 && message.readUInt16BE(end + 1) === OPT;
+  // An OPT record is expected directly after the question. It has the root name, the OPT type, and the client's UDP
+  // payload size.
+  const hasEdns = message.length >= end + 11 && message[end] === 0 && message.readUInt16BE(end + 1) === OPT;
   return {
-    name: message.toString('latin1', HEADER_BYTES, at).toLowerCase(),
-    type: message.readUInt16BE(at + 1),
-    isInternet: message.readUInt16BE(at + 3) === INTERNET,
+    name: message.toString('latin1', HEADER_BYTES, offset).toLowerCase(),
+    type: message.readUInt16BE(offset + 1),
+    isInternet: message.readUInt16BE(offset + 3) === CLASS_IN,
     end,
-    isExtended,
-    mostBytes: isExtended ? Math.min(MOST_BYTES, Math.max(FEW_BYTES, message.readUInt16BE(end + 3))) : FEW_BYTES,
+    hasEdns,
+    maxBytes: hasEdns
+      ? Math.min(MAX_UDP_BYTES, Math.max(DEFAULT_UDP_BYTES, message.readUInt16BE(end + 3)))
+      : DEFAULT_UDP_BYTES,
   };
 }
 
-export interface Form {
-  readonly mostBytes: number;
-  /** Which of the records comes first, counted on and on: clients go to the first. */
-  readonly turn: number;
+export interface ResponseOptions {
+  readonly maxBytes: number;
+  /**
+   * A counter that selects the first record. Clients use the first address, so rotating the records spreads the load.
+   */
+  readonly rotation: number;
 }
 
-/** The answer to a question. What does not fit is left out, and the client told to ask again on a connection. Hot path: bench `dns`. */
-export function writeAnswer(
+/**
+ * Encodes a response. Records that do not fit are omitted and the TC flag is set, so that the client retries over TCP.
+ * This is a hot path (see the `dns` benchmark).
+ */
+export function writeResponse(
   message: Buffer,
-  { end, isExtended }: Query,
+  { end, hasEdns }: Query,
   { code, records }: Answer,
-  { mostBytes, turn }: Form,
+  { maxBytes, rotation }: ResponseOptions,
 ): Buffer {
-  const first = records.length === 0 ? 0 : turn % records.length;
-  let size = end + (isExtended ? 11 : 0);
+  const first = records.length === 0 ? 0 : rotation % records.length;
+  let size = end + (hasEdns ? 11 : 0);
   let count = 0;
   for (; count < records.length; count++) {
-    const { data } = records[(first + count) % records.length] as Resource; // below their number
-    if (size + 12 + data.length > mostBytes) break;
+    const { data } = records[(first + count) % records.length] as ResourceRecord; // The index is in range.
+    if (size + 12 + data.length > maxBytes) break;
     size += 12 + data.length;
   }
-  const answer = Buffer.allocUnsafe(size);
-  message.copy(answer, 0, 0, end);
-  // An answer, by who knows; cut off; whether others were to be asked is repeated.
-  answer[2] = 0x84 | (count < records.length ? 0x02 : 0) | ((message[2] ?? 0) & 0x01);
-  answer[3] = 0x80 | code;
-  answer.writeUInt16BE(count, 6);
-  answer.writeUInt16BE(0, 8);
-  answer.writeUInt16BE(isExtended ? 1 : 0, 10);
-  let at = end;
+  const response = Buffer.allocUnsafe(size);
+  message.copy(response, 0, 0, end);
+  // Set QR and AA, set TC if truncated, and copy RD from the query.
+  response[2] = 0x84 | (count < records.length ? 0x02 : 0) | ((message[2] ?? 0) & 0x01);
+  response[3] = 0x80 | code;
+  response.writeUInt16BE(count, 6);
+  response.writeUInt16BE(0, 8);
+  response.writeUInt16BE(hasEdns ? 1 : 0, 10);
+  let offset = end;
   for (let index = 0; index < count; index++) {
-    const { type, data } = records[(first + index) % records.length] as Resource; // as above
-    answer.writeUInt16BE(0xc000 | HEADER_BYTES, at);
-    answer.writeUInt16BE(type, at + 2);
-    answer.writeUInt16BE(INTERNET, at + 4);
-    answer.writeUInt32BE(KEEP_S, at + 6);
-    answer.writeUInt16BE(data.length, at + 10);
-    answer.set(data, at + 12);
-    at += 12 + data.length;
+    const { type, data } = records[(first + index) % records.length] as ResourceRecord; // The index is in range.
+    response.writeUInt16BE(0xc000 | HEADER_BYTES, offset);
+    response.writeUInt16BE(type, offset + 2);
+    response.writeUInt16BE(CLASS_IN, offset + 4);
+    response.writeUInt32BE(TTL_SECONDS, offset + 6);
+    response.writeUInt16BE(data.length, offset + 10);
+    response.set(data, offset + 12);
+    offset += 12 + data.length;
   }
-  if (isExtended) {
-    answer.fill(0, at);
-    answer.writeUInt16BE(OPT, at + 1);
-    answer.writeUInt16BE(MOST_BYTES, at + 3);
+  if (hasEdns) {
+    response.fill(0, offset);
+    response.writeUInt16BE(OPT, offset + 1);
+    response.writeUInt16BE(MAX_UDP_BYTES, offset + 3);
   }
-  return answer;
+  return response;
 }
 
-/** The answer to what is no question that can be read; nothing to answers, or two servers could go on for ever. */
-export function writeRefusal(message: Buffer): Buffer | undefined {
+/**
+ * Encodes the error response to an invalid query. Returns `undefined` if the message is itself a response, because two
+ * servers could otherwise loop forever.
+ */
+export function writeErrorResponse(message: Buffer): Buffer | undefined {
   const [, , flags = 0] = message;
   if (message.length < HEADER_BYTES || (flags & 0x80) !== 0) return undefined;
-  const answer = Buffer.alloc(HEADER_BYTES);
-  message.copy(answer, 0, 0, 2);
-  answer[2] = 0x80 | flags;
-  answer[3] = (flags & 0x78) === 0 ? codes.unreadable : codes.notBuilt;
-  return answer;
+  const response = Buffer.alloc(HEADER_BYTES);
+  message.copy(response, 0, 0, 2);
+  response[2] = 0x80 | flags;
+  response[3] = (flags & 0x78) === 0 ? codes.formatError : codes.notImplemented;
+  return response;
 }
 
-/** A name as it stands in messages, but for the end: each label behind its length. By it names are looked up, in small letters. */
+/**
+ * Converts a name to lowercase wire format (length-prefixed labels) without the terminating zero. This form is the
+ * lookup key.
+ */
 export function wireName(name: string): string {
   return name
     .split('.')
@@ -143,37 +161,37 @@ export function wireName(name: string): string {
     .toLowerCase();
 }
 
-/** The labels of such a name. */
+/** Splits a name in wire format into its labels. */
 export function labelsOf(wire: string): readonly string[] {
   const labels: string[] = [];
-  for (let at = 0; at < wire.length; at += wire.charCodeAt(at) + 1)
-    labels.push(wire.slice(at + 1, at + 1 + wire.charCodeAt(at)));
+  for (let offset = 0; offset < wire.length; offset += wire.charCodeAt(offset) + 1)
+    labels.push(wire.slice(offset + 1, offset + 1 + wire.charCodeAt(offset)));
   return labels;
 }
 
-/** A name as the data of a record. */
+/** Encodes a name as record data. */
 export function nameData(name: string): Buffer {
   return Buffer.from(`${wireName(name)}\0`, 'latin1');
 }
 
-// Messages on a connection: | u16 length | message | …
+// Adds the TCP framing: | u16 length | message |
 
 export function framed(message: Uint8Array): Buffer {
-  const whole = Buffer.allocUnsafe(message.length + 2);
-  whole.writeUInt16BE(message.length);
-  whole.set(message, 2);
-  return whole;
+  const frame = Buffer.allocUnsafe(message.length + 2);
+  frame.writeUInt16BE(message.length);
+  frame.set(message, 2);
+  return frame;
 }
 
-/** The messages of a connection. At most one is held that is not whole yet. */
-export async function* messagesOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let rest: Buffer = Buffer.alloc(0);
+/** Yields the messages of a TCP connection. At most one incomplete message is buffered. */
+export async function* readMessages(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let buffered: Buffer = Buffer.alloc(0);
   for await (const chunk of stream) {
-    rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
-    while (rest.length >= 2 && rest.length >= rest.readUInt16BE() + 2) {
-      const end = rest.readUInt16BE() + 2;
-      yield rest.subarray(2, end);
-      rest = rest.subarray(end);
+    buffered = buffered.length === 0 ? chunk : Buffer.concat([buffered, chunk]);
+    while (buffered.length >= 2 && buffered.length >= buffered.readUInt16BE() + 2) {
+      const end = buffered.readUInt16BE() + 2;
+      yield buffered.subarray(2, end);
+      buffered = buffered.subarray(end);
     }
   }
 }

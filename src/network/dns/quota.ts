@@ -1,26 +1,29 @@
-/** Bounds how much of something is in use, by all and by each: who takes all of its own leaves the others theirs. */
-export class Shares {
-  readonly #mostOfAll: number;
-  readonly #mostOfOne: number;
-  readonly #taken = new Map<string, number>();
-  #all = 0;
+/** Limits the use of a resource in total and per owner, so that one owner cannot starve the others. */
+export class Quota {
+  readonly #maxTotal: number;
+  readonly #maxPerOwner: number;
+  readonly #usedByOwner = new Map<string, number>();
+  #total = 0;
 
-  constructor(mostOfAll: number, mostOfOne: number) {
-    this.#mostOfAll = mostOfAll;
-    this.#mostOfOne = mostOfOne;
+  constructor(maxTotal: number, maxPerOwner: number) {
+    this.#maxTotal = maxTotal;
+    this.#maxPerOwner = maxPerOwner;
   }
 
-  /** What gives it back, to be called once; `undefined` when there is none left for this one. */
-  take(owner: string): (() => void) | undefined {
-    const taken = this.#taken.get(owner) ?? 0;
-    if (this.#all >= this.#mostOfAll || taken >= this.#mostOfOne) return undefined;
-    this.#all++;
-    this.#taken.set(owner, taken + 1);
+  /**
+   * Acquires one unit and returns a release function that must be called once. Returns `undefined` if a limit is
+   * reached.
+   */
+  tryAcquire(owner: string): (() => void) | undefined {
+    const used = this.#usedByOwner.get(owner) ?? 0;
+    if (this.#total >= this.#maxTotal || used >= this.#maxPerOwner) return undefined;
+    this.#total++;
+    this.#usedByOwner.set(owner, used + 1);
     return () => {
-      this.#all--;
-      const left = (this.#taken.get(owner) ?? 1) - 1;
-      if (left === 0) this.#taken.delete(owner);
-      else this.#taken.set(owner, left);
+      this.#total--;
+      const remaining = (this.#usedByOwner.get(owner) ?? 1) - 1;
+      if (remaining === 0) this.#usedByOwner.delete(owner);
+      else this.#usedByOwner.set(owner, remaining);
     };
   }
 }

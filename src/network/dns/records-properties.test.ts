@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
-import { asked } from '../../../test/support/network/dns.ts';
+import { createLookup } from '../../../test/support/network/dns.ts';
 import {
-  type NetworkFact,
+  type EndpointRecord,
+  endpointRecordKey,
   type NetworkId,
   type NodeId,
-  networkFactKey,
   type ServiceId,
   type TaskId,
 } from '../../model/index.ts';
@@ -20,8 +20,8 @@ const idOf = (service: string, number: number) => `${service}${number}`.padStart
 const addressOf = (network: string, service: string, number: number) =>
   `10.0.${network}.${services.indexOf(service as ServiceId) * 10 + number}`;
 
-/** All facts that there may be, each there or not, and in one of two forms. */
-const possible: readonly (readonly NetworkFact[])[] = networks.flatMap((Network) => [
+/** Every possible record with its variants. A generated state has at most one variant of each. */
+const possible: readonly (readonly EndpointRecord[])[] = networks.flatMap((Network) => [
   [
     {
       Kind: 'network',
@@ -34,12 +34,12 @@ const possible: readonly (readonly NetworkFact[])[] = networks.flatMap((Network)
       Ingress: false,
     },
   ],
-  ...services.flatMap((ID): readonly (readonly NetworkFact[])[] => [
+  ...services.flatMap((ID): readonly (readonly EndpointRecord[])[] => [
     [[], [`${addressOf(Network, ID, 9)}/24`]].map((VirtualIPs) => {
       return { Kind: 'service', Network, ID, Names: [ID, 'any'], VirtualIPs, Balance: 'random', Ports: [] };
     }),
     ...numbers.map((Slot) =>
-      [true, false].map((IsServing): NetworkFact => {
+      [true, false].map((IsServing): EndpointRecord => {
         const more = { NodeID: nodeId, Interface: Number(Network), Addresses: [`${addressOf(Network, ID, Slot)}/24`] };
         return { Kind: 'task', Network, ID: idOf(ID, Slot), ServiceID: ID, Slot, IsServing, ...more };
       }),
@@ -48,53 +48,53 @@ const possible: readonly (readonly NetworkFact[])[] = networks.flatMap((Network)
 ]);
 
 const states = fc.array(
-  fc.tuple(...possible.map((forms) => fc.option(fc.constantFrom(...forms)))).map((facts) => {
-    const there = facts.filter((fact) => fact !== null);
-    return new Map(there.map((fact) => [networkFactKey(fact), fact]));
+  fc.tuple(...possible.map((variants) => fc.option(fc.constantFrom(...variants)))).map((records) => {
+    const present = records.filter((record) => record !== null);
+    return new Map(present.map((record) => [endpointRecordKey(record), record]));
   }),
   { minLength: 1, maxLength: 4 },
 );
 
-const questions = [...services, 'any'].flatMap((name) => [name, `tasks.${name}`]);
-const ownNames = services.flatMap((service) => numbers.map((slot) => `${service}.${slot}.${idOf(service, slot)}`));
+const serviceNames = [...services, 'any'].flatMap((name) => [name, `tasks.${name}`]);
+const taskNames = services.flatMap((service) => numbers.map((slot) => `${service}.${slot}.${idOf(service, slot)}`));
 
-test('whatever happened before, nobody is told of what is not there now, nor of networks of others', () => {
+test('never resolves to removed records or to other networks, after any sequence of updates', () => {
   fc.assert(
     fc.property(states, (steps) => {
       const resolver = new Resolver({ clock: new ManualClock(), servers: async () => [] });
-      let before = new Map<string, NetworkFact>();
-      for (const [at, facts] of steps.entries()) {
-        const changed = [...facts].flatMap(([key, fact]) => (before.get(key) === fact ? [] : [fact]));
-        const gone = [...before.keys()].filter((key) => !facts.has(key));
-        resolver.know({ nodeId, isWhole: at === 0, changed, gone });
-        before = facts;
+      let before = new Map<string, EndpointRecord>();
+      for (const [index, records] of steps.entries()) {
+        const changed = [...records].flatMap(([key, record]) => (before.get(key) === record ? [] : [record]));
+        const removed = [...before.keys()].filter((key) => !records.has(key));
+        resolver.update({ nodeId, isFull: index === 0, changed, removed });
+        before = records;
       }
-      const anew = new Resolver({ clock: new ManualClock(), servers: async () => [] });
-      anew.know({ nodeId, isWhole: true, changed: [...before.values()].reverse(), gone: [] });
-      const asking = clientsOf([...before.values()]);
-      const all = asking.flatMap((client) => [...questions, ...ownNames].map((name) => ({ ...client, name })));
-      const [ask, askAnew] = [asked(resolver), asked(anew)];
-      const answers = all.map(({ address, name }) => [ask(address, name)].flat());
-      expect(answers).toEqual(all.map(({ address, name }) => [askAnew(address, name)].flat()));
-      const isWrong = (address: string, at: number) => address !== 'NXDOMAIN' && !all[at]?.mayFind.has(address);
-      expect(all.filter((_, at) => answers[at]?.some((address) => isWrong(address, at)))).toEqual([]);
+      const fresh = new Resolver({ clock: new ManualClock(), servers: async () => [] });
+      fresh.update({ nodeId, isFull: true, changed: [...before.values()].reverse(), removed: [] });
+      const clients = clientsOf([...before.values()]);
+      const all = clients.flatMap((client) => [...serviceNames, ...taskNames].map((name) => ({ ...client, name })));
+      const [resolve, resolveFresh] = [createLookup(resolver), createLookup(fresh)];
+      const answers = all.map(({ address, name }) => [resolve(address, name)].flat());
+      expect(answers).toEqual(all.map(({ address, name }) => [resolveFresh(address, name)].flat()));
+      const isWrong = (address: string, index: number) => address !== 'NXDOMAIN' && !all[index]?.allowed.has(address);
+      expect(all.filter((_, index) => answers[index]?.some((address) => isWrong(address, index)))).toEqual([]);
     }),
     { numRuns: 50 },
   );
 });
 
-/** The tasks that ask, each with all that there is in its networks. */
-function clientsOf(facts: readonly NetworkFact[]) {
-  const tasks = facts.filter((fact) => fact.Kind === 'task');
+/** Returns the querying tasks, each with the addresses that it may resolve. */
+function clientsOf(records: readonly EndpointRecord[]) {
+  const tasks = records.filter((record) => record.Kind === 'task');
   return tasks.map(({ ID, Addresses: [address = ''] }) => {
-    const own = new Set(tasks.filter((task) => task.ID === ID).map(({ Network }) => Network));
-    const mayFind = new Set(facts.filter(({ Network }) => own.has(Network)).flatMap(addressesToFind));
-    return { address: address.replace('/24', ''), mayFind };
+    const joined = new Set(tasks.filter((task) => task.ID === ID).map(({ Network }) => Network));
+    const allowed = new Set(records.filter(({ Network }) => joined.has(Network)).flatMap(resolvableAddresses));
+    return { address: address.replace('/24', ''), allowed };
   });
 }
 
-function addressesToFind(fact: NetworkFact): readonly string[] {
+function resolvableAddresses(record: EndpointRecord): readonly string[] {
   const texts =
-    fact.Kind === 'service' ? fact.VirtualIPs : fact.Kind === 'task' && fact.IsServing ? fact.Addresses : [];
+    record.Kind === 'service' ? record.VirtualIPs : record.Kind === 'task' && record.IsServing ? record.Addresses : [];
   return texts.map((text) => text.replace('/24', ''));
 }

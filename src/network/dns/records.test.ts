@@ -1,24 +1,28 @@
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
-import { asked } from '../../../test/support/network/dns.ts';
+import { createLookup } from '../../../test/support/network/dns.ts';
 import {
-  type NetworkFact,
+  type EndpointRecord,
   type NetworkId,
   NO_SERVICE,
   type NodeId,
-  type PublishedPortFact,
+  type PublishedPortRecord,
   type ServiceId,
   type TaskId,
   type TaskInNetwork,
 } from '../../model/index.ts';
-import { Names } from './records.ts';
+import { DnsRecords } from './records.ts';
 import { Resolver } from './resolver.ts';
 
 const front = 'front' as NetworkId;
 const back = 'back' as NetworkId;
 const ingress = 'ingress' as NetworkId;
 
-const network = (Network: NetworkId, Subnet: string, more: { Internal?: true; Ingress?: true } = {}): NetworkFact => ({
+const network = (
+  Network: NetworkId,
+  Subnet: string,
+  overrides: { Internal?: true; Ingress?: true } = {},
+): EndpointRecord => ({
   Kind: 'network',
   Name: Network,
   Network,
@@ -27,7 +31,7 @@ const network = (Network: NetworkId, Subnet: string, more: { Internal?: true; In
   Subnets: [Subnet],
   Internal: false,
   Ingress: false,
-  ...more,
+  ...overrides,
 });
 const service = (Network: NetworkId, id: string, VirtualIPs: readonly string[], ...aliases: string[]) => ({
   Kind: 'service' as const,
@@ -36,11 +40,11 @@ const service = (Network: NetworkId, id: string, VirtualIPs: readonly string[], 
   Names: [id, ...aliases],
   VirtualIPs,
   Balance: 'round-robin' as const,
-  Ports: [] as readonly PublishedPortFact[],
+  Ports: [] as readonly PublishedPortRecord[],
 });
-/** Tasks have ids of the usual length, which end in their number; odd ones run here. */
+/** Pads a name to the length of a task ID. Tasks whose names end in 1 run on this node. */
 const idOf = (name: string) => name.padStart(25, '0') as TaskId;
-const task = (Network: NetworkId, name: string, address: string, IsServing = true): NetworkFact => ({
+const task = (Network: NetworkId, name: string, address: string, IsServing = true): EndpointRecord => ({
   Kind: 'task',
   Network,
   ID: idOf(name),
@@ -53,8 +57,8 @@ const task = (Network: NetworkId, name: string, address: string, IsServing = tru
   ...(IsServing && { Container: `c${name}`.padEnd(12, '0') }),
 });
 
-/** web is in both networks, shop in front alone and without a virtual address, data in back alone, which is internal. */
-const facts: readonly NetworkFact[] = [
+/** `web` is on both networks. `shop` is only on `front` and has no VIP. `data` is only on `back`, which is internal. */
+const records: readonly EndpointRecord[] = [
   network(front, '10.0.1.0/24'),
   network(back, '10.0.2.0/24', { Internal: true }),
   network(ingress, '10.0.0.0/24', { Ingress: true }),
@@ -83,103 +87,109 @@ const facts: readonly NetworkFact[] = [
   task(ingress, 'mail1', '10.0.0.41'),
   { ...task(front, 'byhand2', '10.0.1.51'), ServiceID: NO_SERVICE, Names: ['mine', 'db'] } as TaskInNetwork,
 ];
-const [web, shop, data, mail] = ['10.0.1.11', '10.0.1.21', '10.0.2.31', '10.0.0.41'];
+const [web, shop, data, ingressOnly] = ['10.0.1.11', '10.0.1.21', '10.0.2.31', '10.0.0.41'];
 
 const resolver = new Resolver({ clock: new ManualClock(), servers: async () => [] });
-resolver.know({ nodeId: 'here' as NodeId, isWhole: true, changed: facts, gone: [] });
-const ask = asked(resolver);
+resolver.update({ nodeId: 'here' as NodeId, isFull: true, changed: records, removed: [] });
+const resolve = createLookup(resolver);
 
-test('a service leads to its address, or without one to its tasks; of tasks only those that serve', () => {
-  expect(ask(shop, 'web')).toEqual(['10.0.1.2']);
-  expect(ask(shop, 'WEB')).toEqual(['10.0.1.2']);
-  expect(ask(shop, 'web', 'AAAA')).toEqual(['fd00::2']);
-  expect(ask(shop, 'tasks.web')).toEqual(['10.0.1.11']);
-  expect(ask(web, 'shop')).toEqual(['10.0.1.21', '10.0.1.22']);
-  expect(ask(web, 'www')).toEqual(['10.0.1.2', '10.0.1.21', '10.0.1.22']);
-  expect(ask(web, 'tasks.shop.example.org')).toEqual(['10.0.1.21', '10.0.1.22']);
+test('resolves a service to its VIP, or to its serving tasks if it has none', () => {
+  expect(resolve(shop, 'web')).toEqual(['10.0.1.2']);
+  expect(resolve(shop, 'WEB')).toEqual(['10.0.1.2']);
+  expect(resolve(shop, 'web', 'AAAA')).toEqual(['fd00::2']);
+  expect(resolve(shop, 'tasks.web')).toEqual(['10.0.1.11']);
+  expect(resolve(web, 'shop')).toEqual(['10.0.1.21', '10.0.1.22']);
+  expect(resolve(web, 'www')).toEqual(['10.0.1.2', '10.0.1.21', '10.0.1.22']);
+  expect(resolve(web, 'tasks.shop.example.org')).toEqual(['10.0.1.21', '10.0.1.22']);
 });
 
-test('a task has a name, and its container that of its host', () => {
-  expect(ask(web, `shop.2.${idOf('shop2')}`)).toEqual(['10.0.1.22']);
-  expect(ask(web, `web.2.${idOf('shop2')}`)).toBe('NXDOMAIN');
-  expect(ask(web, 'cshop2000000')).toEqual(['10.0.1.22']);
-  expect(ask(data, 'cshop2000000')).toBe('NXDOMAIN');
+test("resolves a task by its name and by its container's hostname", () => {
+  expect(resolve(web, `shop.2.${idOf('shop2')}`)).toEqual(['10.0.1.22']);
+  expect(resolve(web, `web.2.${idOf('shop2')}`)).toBe('NXDOMAIN');
+  expect(resolve(web, 'cshop2000000')).toEqual(['10.0.1.22']);
+  expect(resolve(data, 'cshop2000000')).toBe('NXDOMAIN');
 });
 
-test('a container that was started by hand has the names that people gave it', () => {
-  for (const name of ['mine', 'DB', 'cbyhand20000']) expect(ask(web, name)).toEqual(['10.0.1.51']);
-  expect(ask(web, '51.1.0.10.in-addr.arpa', 'PTR')).toEqual(['mine']);
-  expect(ask(data, 'mine')).toBe('NXDOMAIN');
+test('resolves a standalone container by its name and aliases', () => {
+  for (const name of ['mine', 'DB', 'cbyhand20000']) expect(resolve(web, name)).toEqual(['10.0.1.51']);
+  expect(resolve(web, '51.1.0.10.in-addr.arpa', 'PTR')).toEqual(['mine']);
+  expect(resolve(data, 'mine')).toBe('NXDOMAIN');
 });
 
-test('a task hears of its own networks alone, and of none in that of published ports', () => {
-  expect(ask(web, 'data')).toEqual(['10.0.2.9']);
-  expect(ask(shop, 'data')).toBe('others are asked');
-  expect(ask(data, 'shop')).toBe('NXDOMAIN');
-  expect(ask(data, 'web')).toEqual(['10.0.2.2']);
-  expect(ask(mail, 'web')).toBe('others are asked');
-  for (const stranger of ['10.0.1.12', '10.0.1.22', '192.0.2.1']) expect(ask(stranger, 'web')).toBe('no answer');
+test("resolves names only on the client's networks, and none on the ingress network", () => {
+  expect(resolve(web, 'data')).toEqual(['10.0.2.9']);
+  expect(resolve(shop, 'data')).toBe('forwarded upstream');
+  expect(resolve(data, 'shop')).toBe('NXDOMAIN');
+  expect(resolve(data, 'web')).toEqual(['10.0.2.2']);
+  expect(resolve(ingressOnly, 'web')).toBe('forwarded upstream');
+  for (const unknownClient of ['10.0.1.12', '10.0.1.22', '192.0.2.1'])
+    expect(resolve(unknownClient, 'web')).toBe('no answer');
 });
 
-test('a task that is in no network hears the names of the world, and none of the cluster', () => {
-  for (const name of ['example.org', 'web']) expect(ask('169.254.0.7', name)).toBe('others are asked');
-  expect(ask('169.254.255.2', 'example.org')).toBe('no answer');
+test('forwards all queries of a task without networks', () => {
+  for (const name of ['example.org', 'web']) expect(resolve('169.254.0.7', name)).toBe('forwarded upstream');
+  expect(resolve('169.254.255.2', 'example.org')).toBe('no answer');
 });
 
-test('an address has the name of its task or service; of ours nobody else is asked', () => {
-  expect(ask(web, '22.1.0.10.in-addr.arpa', 'PTR')).toEqual([`shop.2.${idOf('shop2')}`]);
-  expect(ask(web, '2.1.0.10.in-addr.arpa', 'PTR')).toEqual(['web']);
-  expect(ask(web, '2.1.0.10.in-addr.arpa', 'A')).toEqual([]);
+test("answers reverse queries and does not forward those for the client's subnets", () => {
+  expect(resolve(web, '22.1.0.10.in-addr.arpa', 'PTR')).toEqual([`shop.2.${idOf('shop2')}`]);
+  expect(resolve(web, '2.1.0.10.in-addr.arpa', 'PTR')).toEqual(['web']);
+  expect(resolve(web, '2.1.0.10.in-addr.arpa', 'A')).toEqual([]);
   const six = `${'2'.padEnd(28, '0').split('').join('.')}.0.0.d.f.ip6.arpa`;
-  expect(ask(web, six, 'PTR')).toEqual(['web']);
-  expect(ask(web, '99.1.0.10.in-addr.arpa', 'PTR')).toBe('NXDOMAIN');
-  expect(ask(shop, '9.2.0.10.in-addr.arpa', 'PTR')).toBe('others are asked');
-  expect(ask(web, '53.255.254.169.in-addr.arpa', 'PTR')).toBe('NXDOMAIN');
-  expect(ask(web, '1.1.1.1.in-addr.arpa', 'PTR')).toBe('others are asked');
-  expect(ask(web, '0.10.in-addr.arpa', 'PTR')).toBe('others are asked');
+  expect(resolve(web, six, 'PTR')).toEqual(['web']);
+  expect(resolve(web, '99.1.0.10.in-addr.arpa', 'PTR')).toBe('NXDOMAIN');
+  expect(resolve(shop, '9.2.0.10.in-addr.arpa', 'PTR')).toBe('forwarded upstream');
+  expect(resolve(web, '53.255.254.169.in-addr.arpa', 'PTR')).toBe('NXDOMAIN');
+  expect(resolve(web, '1.1.1.1.in-addr.arpa', 'PTR')).toBe('forwarded upstream');
+  expect(resolve(web, '0.10.in-addr.arpa', 'PTR')).toBe('forwarded upstream');
 });
 
-test('a published port says where it leads, by its name or its number', () => {
-  expect(ask(shop, '_http._tcp.web', 'SRV')).toEqual(['web:80']);
-  expect(ask(shop, '_8080._tcp.www', 'SRV')).toEqual(['www:80']);
-  expect(ask(shop, '_53._udp.tasks.web', 'SRV')).toEqual([`web.1.${idOf('web1')}:5353`]);
-  expect(ask(web, '_8081._tcp.shop', 'SRV')).toEqual([1, 2].map((at) => `shop.${at}.${idOf(`shop${at}`)}:81`));
-  expect(ask(shop, '_http._udp.web', 'SRV')).toBe('NXDOMAIN');
-  expect(ask(shop, '_http._tcp.web', 'A')).toEqual([]);
-  expect(ask(shop, '_ldap._tcp.example.org', 'SRV')).toBe('others are asked');
+test('answers SRV queries by the name or number of a published port', () => {
+  expect(resolve(shop, '_http._tcp.web', 'SRV')).toEqual(['web:80']);
+  expect(resolve(shop, '_8080._tcp.www', 'SRV')).toEqual(['www:80']);
+  expect(resolve(shop, '_53._udp.tasks.web', 'SRV')).toEqual([`web.1.${idOf('web1')}:5353`]);
+  expect(resolve(web, '_8081._tcp.shop', 'SRV')).toEqual(
+    [1, 2].map((index) => `shop.${index}.${idOf(`shop${index}`)}:81`),
+  );
+  expect(resolve(shop, '_http._udp.web', 'SRV')).toBe('NXDOMAIN');
+  expect(resolve(shop, '_http._tcp.web', 'A')).toEqual([]);
+  expect(resolve(shop, '_ldap._tcp.example.org', 'SRV')).toBe('forwarded upstream');
 });
 
-test('what a name does not have is an empty answer at once; others are asked for all else, but not for who is in internal networks alone', () => {
-  expect(ask(shop, 'shop', 'MX')).toEqual([]);
-  expect(ask(data, 'data', 'AAAA')).toEqual([]);
-  expect(ask(web, 'example.org')).toBe('others are asked');
-  expect(ask(data, 'example.org')).toBe('NXDOMAIN');
+test('returns an empty answer for a missing record type and forwards other names, except from internal networks', () => {
+  expect(resolve(shop, 'shop', 'MX')).toEqual([]);
+  expect(resolve(data, 'data', 'AAAA')).toEqual([]);
+  expect(resolve(web, 'example.org')).toBe('forwarded upstream');
+  expect(resolve(data, 'example.org')).toBe('NXDOMAIN');
 });
 
-test('a task may want others to be asked than its machine asks, in whichever of its networks it asks', () => {
-  const names = new Names('here' as NodeId);
-  const choosing = (fact: NetworkFact) => ({ ...fact, NameServers: ['192.0.2.53'] }) as NetworkFact;
-  names.change([], [...facts, choosing(task(front, 'own1', '10.0.1.61')), choosing(task(back, 'own1', '10.0.2.61'))]);
+test("uses a task's custom DNS servers for queries from any of its addresses", () => {
+  const recordStore = new DnsRecords('here' as NodeId);
+  const withNameServers = (record: EndpointRecord) => ({ ...record, NameServers: ['192.0.2.53'] }) as EndpointRecord;
+  recordStore.update(
+    [],
+    [...records, withNameServers(task(front, 'own1', '10.0.1.61')), withNameServers(task(back, 'own1', '10.0.2.61'))],
+  );
   for (const address of ['10.0.1.61', '10.0.2.61', 'fd00::61'])
-    expect(names.nameServersOf(address)).toEqual(['192.0.2.53']);
-  expect(names.nameServersOf(shop)).toBeUndefined();
+    expect(recordStore.nameServersOf(address)).toEqual(['192.0.2.53']);
+  expect(recordStore.nameServersOf(shop)).toBeUndefined();
 });
 
-test('who changes goes by what was said last', () => {
+test('applies incremental and full updates', () => {
   const changing = new Resolver({ clock: new ManualClock(), servers: async () => [] });
   const nodeId = 'here' as NodeId;
-  changing.know({ nodeId, isWhole: true, changed: facts, gone: [] });
-  const askNow = asked(changing);
-  changing.know({
+  changing.update({ nodeId, isFull: true, changed: records, removed: [] });
+  const resolveUpdated = createLookup(changing);
+  changing.update({
     nodeId,
-    isWhole: false,
+    isFull: false,
     changed: [task(front, 'shop2', '10.0.1.22', false)],
-    gone: [`front service web`],
+    removed: [`front service web`],
   });
-  expect(askNow(shop, 'shop')).toEqual(['10.0.1.21']);
-  expect(askNow(shop, 'www')).toEqual(['10.0.1.21']);
-  expect(askNow(shop, 'web')).toBe('others are asked');
-  expect(askNow(shop, '11.1.0.10.in-addr.arpa', 'PTR')).toBe('NXDOMAIN');
-  changing.know({ nodeId, isWhole: true, changed: [], gone: [] });
-  expect(askNow(shop, 'shop')).toBe('no answer');
+  expect(resolveUpdated(shop, 'shop')).toEqual(['10.0.1.21']);
+  expect(resolveUpdated(shop, 'www')).toEqual(['10.0.1.21']);
+  expect(resolveUpdated(shop, 'web')).toBe('forwarded upstream');
+  expect(resolveUpdated(shop, '11.1.0.10.in-addr.arpa', 'PTR')).toBe('NXDOMAIN');
+  changing.update({ nodeId, isFull: true, changed: [], removed: [] });
+  expect(resolveUpdated(shop, 'shop')).toBe('no answer');
 });

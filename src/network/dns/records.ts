@@ -1,99 +1,100 @@
 import {
-  type NetworkFact,
+  type EndpointRecord,
+  endpointRecordKey,
   type NetworkId,
   type NodeId,
-  networkFactKey,
-  type PublishedPortFact,
+  type PublishedPortRecord,
   type ServiceId,
   type TaskId,
   type TaskInNetwork,
 } from '../../model/index.ts';
-import { bare } from '../plan/names.ts';
-import { NetworkNames } from './zone.ts';
+import { stripPrefixLength } from '../plan/names.ts';
+import { Zone } from './zone.ts';
 
-/** A task in each of its networks, by its interfaces. */
-type Places = readonly TaskInNetwork[];
+/** A task's endpoints, sorted by interface index. */
+type Endpoints = readonly TaskInNetwork[];
 
 /**
- * The names that a node's tasks can ask for: in each of its networks a task finds the services and tasks that are there, and nothing of
- * others.
+ * The DNS records for a node's tasks. A task can resolve only the services and tasks on the networks that it is
+ * attached to.
  */
-export class Names {
+export class DnsRecords {
   readonly #nodeId: NodeId;
-  readonly #facts = new Map<string, NetworkFact>();
-  readonly #networks = new Map<NetworkId, NetworkNames>();
-  /** Of this node's tasks, which are the ones who ask. */
-  readonly #places = new Map<TaskId, Places>();
-  readonly #byAddress = new Map<string, Places>();
-  /** They are told of with the network of published ports alone, whichever the service is in. */
-  readonly #ports = new Map<ServiceId, readonly PublishedPortFact[]>();
+  readonly #records = new Map<string, EndpointRecord>();
+  readonly #zones = new Map<NetworkId, Zone>();
+  /** The endpoints of this node's tasks, which are the DNS clients. */
+  readonly #localEndpoints = new Map<TaskId, Endpoints>();
+  readonly #byAddress = new Map<string, Endpoints>();
+  /** Published ports arrive only in a service's ingress record, but SRV queries on all its networks need them. */
+  readonly #ports = new Map<ServiceId, readonly PublishedPortRecord[]>();
 
   constructor(nodeId: NodeId) {
     this.#nodeId = nodeId;
   }
 
-  /** What is gone goes first: an address may have another owner already. */
-  change(gone: Iterable<string>, changed: Iterable<NetworkFact>): void {
-    for (const key of gone) this.#delete(key);
-    for (const fact of changed) {
-      const key = networkFactKey(fact);
+  /** Applies an update. Removals go first, because an address may already have a new owner. */
+  update(removed: Iterable<string>, changed: Iterable<EndpointRecord>): void {
+    for (const key of removed) this.#delete(key);
+    for (const record of changed) {
+      const key = endpointRecordKey(record);
       this.#delete(key);
-      this.#facts.set(key, fact);
-      this.#apply(fact, true);
+      this.#records.set(key, record);
+      this.#apply(record, true);
     }
   }
 
-  /** The networks of the task of this node that has the address: of a name that several know, the first one's counts. */
-  networksOf(address: string): readonly NetworkNames[] | undefined {
-    return this.#byAddress.get(address)?.flatMap(({ Network }) => this.#networks.get(Network) ?? []);
+  /** Returns the zones of the local task that has this address. If several zones have a name, the first one wins. */
+  zonesFor(address: string): readonly Zone[] | undefined {
+    return this.#byAddress.get(address)?.flatMap(({ Network }) => this.#zones.get(Network) ?? []);
   }
 
-  /** Whom the task that has the address wants to be asked for names of others; `undefined` where it has no wish. */
+  /** Returns the custom DNS servers of the task that has this address, or `undefined` if it has none. */
   nameServersOf(address: string): readonly string[] | undefined {
     return this.#byAddress.get(address)?.[0]?.NameServers;
   }
 
-  portsOf(service: ServiceId): readonly PublishedPortFact[] {
+  portsOf(service: ServiceId): readonly PublishedPortRecord[] {
     return this.#ports.get(service) ?? [];
   }
 
   #delete(key: string): void {
-    const fact = this.#facts.get(key);
-    if (fact === undefined) return;
-    this.#facts.delete(key);
-    this.#apply(fact, false);
+    const record = this.#records.get(key);
+    if (record === undefined) return;
+    this.#records.delete(key);
+    this.#apply(record, false);
   }
 
-  #apply(fact: NetworkFact, isThere: boolean): void {
-    const network = this.#networks.get(fact.Network) ?? new NetworkNames();
-    this.#networks.set(fact.Network, network);
-    switch (fact.Kind) {
+  #apply(record: EndpointRecord, isPresent: boolean): void {
+    const zone = this.#zones.get(record.Network) ?? new Zone();
+    this.#zones.set(record.Network, zone);
+    switch (record.Kind) {
       case 'network':
-        network.setNetwork(isThere ? fact : undefined);
+        zone.setNetwork(isPresent ? record : undefined);
         break;
       case 'service':
-        network.setService(fact.ID, isThere ? fact : undefined);
-        if (fact.Ports.length === 0) break;
-        if (isThere) this.#ports.set(fact.ID, fact.Ports);
-        else this.#ports.delete(fact.ID);
+        zone.setService(record.ID, isPresent ? record : undefined);
+        if (record.Ports.length === 0) break;
+        if (isPresent) this.#ports.set(record.ID, record.Ports);
+        else this.#ports.delete(record.ID);
         break;
       case 'task':
-        network.setTask(fact.ID, isThere ? fact : undefined);
-        if (fact.NodeID === this.#nodeId) this.#place(fact, isThere);
+        zone.setTask(record.ID, isPresent ? record : undefined);
+        if (record.NodeID === this.#nodeId) this.#updateLocalEndpoint(record, isPresent);
         break;
       case 'node':
         break;
     }
-    if (network.isEmpty) this.#networks.delete(fact.Network);
+    if (zone.isEmpty) this.#zones.delete(record.Network);
   }
 
-  #place(fact: TaskInNetwork, isThere: boolean): void {
-    const before = this.#places.get(fact.ID) ?? [];
-    const others = before.filter(({ Network }) => Network !== fact.Network);
-    const places = isThere ? [...others, fact].sort((a, b) => a.Interface - b.Interface) : others;
-    if (places.length > 0) this.#places.set(fact.ID, places);
-    else this.#places.delete(fact.ID);
-    for (const address of fact.Addresses) this.#byAddress.delete(bare(address));
-    for (const { Addresses } of places) for (const address of Addresses) this.#byAddress.set(bare(address), places);
+  #updateLocalEndpoint(record: TaskInNetwork, isPresent: boolean): void {
+    const before = this.#localEndpoints.get(record.ID) ?? [];
+    const others = before.filter(({ Network }) => Network !== record.Network);
+    const endpoints = isPresent ? [...others, record].sort((a, b) => a.Interface - b.Interface) : others;
+    if (endpoints.length > 0) this.#localEndpoints.set(record.ID, endpoints);
+    else this.#localEndpoints.delete(record.ID);
+    for (const address of record.Addresses) this.#byAddress.delete(stripPrefixLength(address));
+    for (const { Addresses } of endpoints)
+      for (const address of Addresses) this.#byAddress.set(stripPrefixLength(address), endpoints);
   }
 }

@@ -1,26 +1,28 @@
 import { readFile } from 'node:fs/promises';
 
-/** Where a server of names listens. */
-export interface Place {
+/** The address of a DNS server. */
+export interface ServerAddress {
   readonly address: string;
   readonly port: number;
 }
 
 const FILE = '/etc/resolv.conf';
 const PORT = 53;
-/** As resolver libraries: those behind them are never asked. */
-const MOST_SERVERS = 3;
+/** Resolver libraries also ignore all servers after the first three. */
+const MAX_SERVERS = 3;
 
-/** The name servers that this machine asks now. Reads a small file: who writes it, and whether in place, differs between systems. */
-export async function machineNameServers(file = FILE): Promise<readonly Place[]> {
+/**
+ * Returns the host's current DNS servers. The file is read on every call, because systems differ in how they update it.
+ */
+export async function hostNameServers(file = FILE): Promise<readonly ServerAddress[]> {
   const text = await readFile(file, 'utf8').catch((error: unknown) => {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return '';
     throw error;
   });
-  return nameServersAt(text.split('\n').flatMap((line) => /^\s*nameserver\s+(\S+)/.exec(line)?.[1] ?? []));
+  return toServerAddresses(text.split('\n').flatMap((line) => /^\s*nameserver\s+(\S+)/.exec(line)?.[1] ?? []));
 }
 
-/** Those that are asked of a list. */
-export function nameServersAt(addresses: readonly string[]): readonly Place[] {
-  return addresses.slice(0, MOST_SERVERS).map((address) => ({ address, port: PORT }));
+/** Returns the servers from this list that are queried. */
+export function toServerAddresses(addresses: readonly string[]): readonly ServerAddress[] {
+  return addresses.slice(0, MAX_SERVERS).map((address) => ({ address, port: PORT }));
 }

@@ -1,70 +1,79 @@
 import type { Clock } from '../../base/index.ts';
 import type { NodeId } from '../../model/index.ts';
-import type { NamesNews } from '../netd/protocol.ts';
-import { ALONE_SUBNET } from '../plan/default-bridge.ts';
-import { isIn } from '../plan/names.ts';
-import { type Forwarded, Forwarder } from './forwarder.ts';
-import { answerOf, failed, noSuchName } from './lookup.ts';
-import { MOST_STREAM_BYTES, type Query, readQuery, writeAnswer, writeRefusal } from './message.ts';
-import { Names } from './records.ts';
-import { nameServersAt, type Place } from './resolv-conf.ts';
-import type { NetworkNames } from './zone.ts';
+import type { UpdateRecords } from '../netd/protocol.ts';
+import { DEFAULT_BRIDGE_SUBNET } from '../plan/default-bridge.ts';
+import { subnetContains } from '../plan/names.ts';
+import { Forwarder, type ForwardRequest } from './forwarder.ts';
+import { lookup, nxDomain, serverFailure } from './lookup.ts';
+import { MAX_TCP_BYTES, type Query, readQuery, writeErrorResponse, writeResponse } from './message.ts';
+import { DnsRecords } from './records.ts';
+import { type ServerAddress, toServerAddresses } from './resolv-conf.ts';
+import type { Zone } from './zone.ts';
 
-/** Others are waited for no longer than this, ms: clients give up after 5 s, and are to hear why. */
-const PATIENCE_MS = 4_500;
-/** For a name without a dot, ms: it may be one of the machine's neighbours, but rather is a service that is not there yet. */
-const SHORT_PATIENCE_MS = 300;
+/** The timeout for upstream servers. Clients give up after 5 seconds and should receive an error before that. */
+const FORWARD_TIMEOUT_MS = 4_500;
+/**
+ * The timeout for a single-label name. It could be a host on the local network, but is more likely a service that does
+ * not exist yet.
+ */
+const SINGLE_LABEL_TIMEOUT_MS = 300;
 
-/** Of a task that only its machine is linked to: it finds the names of the world, and no others. */
-const none: readonly NetworkNames[] = [];
+/** The zones of a task without networks, which can resolve only external names. */
+const noZones: readonly Zone[] = [];
 
 export interface ResolverOptions {
   readonly clock: Clock;
-  /** Who is asked for all other names, in this order, unless a task has name servers of its own. */
-  readonly servers: () => Promise<readonly Place[]>;
+  /** The upstream servers, in order. A task's custom DNS servers override them. */
+  readonly servers: () => Promise<readonly ServerAddress[]>;
 }
 
-/** The answers to the questions of this node's tasks: what their networks know at once, all else as other name servers say. */
+/** Resolves DNS queries from this node's tasks. Cluster names are answered locally, and other queries are forwarded. */
 export class Resolver {
   readonly #forwarder: Forwarder;
-  #names = new Names('' as NodeId);
-  #turn = 0;
+  #records = new DnsRecords('' as NodeId);
+  #rotation = 0;
 
   constructor(options: ResolverOptions) {
     this.#forwarder = new Forwarder(options);
   }
 
-  know({ nodeId, isWhole, changed, gone }: Omit<NamesNews, 'kind'>): void {
-    if (isWhole) this.#names = new Names(nodeId);
-    this.#names.change(gone, changed);
+  update({ nodeId, isFull, changed, removed }: Omit<UpdateRecords, 'kind'>): void {
+    if (isFull) this.#records = new DnsRecords(nodeId);
+    this.#records.update(removed, changed);
   }
 
-  /** `undefined` where none is due; a promise where others are asked. `client` is the address of who asks. Hot path: bench `dns`. */
-  answer(message: Buffer, client: string, isStream: boolean): Buffer | undefined | Promise<Buffer> {
-    const networks = this.#names.networksOf(client) ?? (isIn(ALONE_SUBNET, client) ? none : undefined);
-    // Strangers are not answered: the address is there for tasks alone.
-    if (networks === undefined) return undefined;
+  /**
+   * Returns the response, a promise if the query is forwarded, or `undefined` if it is ignored. `client` is the source
+   * address. This is a hot path (see the `dns` benchmark).
+   */
+  resolve(message: Buffer, client: string, isTcp: boolean): Buffer | undefined | Promise<Buffer> {
+    const zones =
+      this.#records.zonesFor(client) ?? (subnetContains(DEFAULT_BRIDGE_SUBNET, client) ? noZones : undefined);
+    // The server is only for tasks, so other clients are ignored.
+    if (zones === undefined) return undefined;
     const query = readQuery(message);
-    if (query === undefined) return writeRefusal(message);
-    const own = answerOf(this.#names, networks, query);
-    const answer = own ?? (networks === none || networks.some(({ isOpen }) => isOpen) ? undefined : noSuchName);
+    if (query === undefined) return writeErrorResponse(message);
+    const localAnswer = lookup(this.#records, zones, query);
+    const answer =
+      localAnswer ??
+      (zones === noZones || zones.some(({ allowsForwarding }) => allowsForwarding) ? undefined : nxDomain);
     if (answer !== undefined) {
-      const mostBytes = isStream ? MOST_STREAM_BYTES : query.mostBytes;
-      return writeAnswer(message, query, answer, { mostBytes, turn: this.#turn++ });
+      const maxBytes = isTcp ? MAX_TCP_BYTES : query.maxBytes;
+      return writeResponse(message, query, answer, { maxBytes, rotation: this.#rotation++ });
     }
-    return this.#forward(query, { message, client, isStream });
+    return this.#forward(query, { message, client, isTcp });
   }
 
-  async #forward(query: Query, forwarded: Omit<Forwarded, 'mostMs' | 'servers'>): Promise<Buffer> {
+  async #forward(query: Query, request: Omit<ForwardRequest, 'timeoutMs' | 'servers'>): Promise<Buffer> {
     const hasDot = query.name.length > query.name.charCodeAt(0) + 1;
-    const own = this.#names.nameServersOf(forwarded.client);
-    const servers = own && nameServersAt(own);
-    const mostMs = hasDot ? PATIENCE_MS : SHORT_PATIENCE_MS;
-    const answer = await this.#forwarder.ask({ ...forwarded, mostMs, servers });
+    const customServers = this.#records.nameServersOf(request.client);
+    const servers = customServers && toServerAddresses(customServers);
+    const timeoutMs = hasDot ? FORWARD_TIMEOUT_MS : SINGLE_LABEL_TIMEOUT_MS;
+    const answer = await this.#forwarder.forward({ ...request, timeoutMs, servers });
     if (answer !== undefined) return answer;
-    return writeAnswer(forwarded.message, query, hasDot ? failed : noSuchName, {
-      mostBytes: MOST_STREAM_BYTES,
-      turn: 0,
+    return writeResponse(request.message, query, hasDot ? serverFailure : nxDomain, {
+      maxBytes: MAX_TCP_BYTES,
+      rotation: 0,
     });
   }
 }

@@ -5,16 +5,16 @@ import { decode, encode, type Packet } from 'dns-packet';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { unusedPort } from '../../../test/support/network/ports.ts';
-import type { NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
+import type { EndpointRecord, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
 import { Resolver } from './resolver.ts';
-import { NameServer } from './server.ts';
+import { DnsServer } from './server.ts';
 
 const Network = 'demo' as NetworkId;
 const NodeID = 'here' as NodeId;
 const ServiceID = 'web' as ServiceId;
-/** More than a datagram of the usual size holds; the asking task is on loopback. */
-const addresses = ['127.0.0.1', ...Array.from({ length: 60 }, (_, at) => `10.0.1.${at + 10}`)];
-const facts: readonly NetworkFact[] = [
+/** More addresses than fit in a default-size datagram. The querying task has the loopback address. */
+const addresses = ['127.0.0.1', ...Array.from({ length: 60 }, (_, index) => `10.0.1.${index + 10}`)];
+const records: readonly EndpointRecord[] = [
   {
     Kind: 'network',
     Name: 'demo',
@@ -35,14 +35,14 @@ const facts: readonly NetworkFact[] = [
     Ports: [],
   },
   ...addresses.map(
-    (address, at): NetworkFact => ({
+    (address, index): EndpointRecord => ({
       ...{
         Kind: 'task',
         Network,
         NodeID,
         ServiceID,
-        ID: `t${at}` as TaskId,
-        Slot: at + 1,
+        ID: `t${index}` as TaskId,
+        Slot: index + 1,
         Interface: 0,
         IsServing: true,
       },
@@ -51,24 +51,24 @@ const facts: readonly NetworkFact[] = [
   ),
 ];
 
-let server: NameServer;
+let server: DnsServer;
 let warnings: unknown[];
 beforeEach(async () => {
   warnings = [];
-  const log = { warn: (...said: readonly unknown[]) => void warnings.push(said) };
-  // One that the kernel chooses for datagrams may be that of a connection.
-  const place = { address: '127.0.0.1', port: unusedPort() };
+  const log = { warn: (...args: readonly unknown[]) => void warnings.push(args) };
+  // A port that the kernel chooses for UDP may be in use for TCP.
+  const listenAddress = { address: '127.0.0.1', port: unusedPort() };
   const resolver = new Resolver({ clock: new ManualClock(), servers: async () => [] });
-  resolver.know({ nodeId: NodeID, isWhole: true, changed: facts, gone: [] });
-  server = new NameServer({ resolver, log, place });
-  await server.hold();
+  resolver.update({ nodeId: NodeID, isFull: true, changed: records, removed: [] });
+  server = new DnsServer({ resolver, log, listenAddress });
+  await server.listen();
 });
 afterEach(() => void server.close());
 
-const question = (name: string, more: Partial<Packet> = {}) =>
-  encode({ type: 'query', id: 9, questions: [{ type: 'A', name }], ...more });
+const query = (name: string, overrides: Partial<Packet> = {}) =>
+  encode({ type: 'query', id: 9, questions: [{ type: 'A', name }], ...overrides });
 
-async function byDatagram(message: Buffer) {
+async function queryOverUdp(message: Buffer) {
   const socket = createSocket('udp4');
   socket.send(message, server.port, '127.0.0.1');
   const [answer]: Buffer[] = await once(socket, 'message');
@@ -76,14 +76,14 @@ async function byDatagram(message: Buffer) {
   return decode(answer ?? Buffer.alloc(0));
 }
 
-test('a datagram is answered; what it does not hold is asked for on a connection', async () => {
-  expect((await byDatagram(question('web'))).answers).toMatchObject([{ data: '10.0.1.2' }]);
-  expect(await byDatagram(question('tasks.web'))).toMatchObject({ flag_tc: true });
+test('answers over UDP and serves a truncated response in full over TCP', async () => {
+  expect((await queryOverUdp(query('web'))).answers).toMatchObject([{ data: '10.0.1.2' }]);
+  expect(await queryOverUdp(query('tasks.web'))).toMatchObject({ flag_tc: true });
   const stream = connect(server.port, '127.0.0.1');
   const length = Buffer.alloc(2);
-  const message = question('tasks.web');
+  const message = query('tasks.web');
   length.writeUInt16BE(message.length);
-  // In pieces, as a network may bring them.
+  // Split the messages across writes, as a network may do.
   stream.write(length.subarray(0, 1));
   stream.write(Buffer.concat([length.subarray(1), message, length, message]));
   let answer = Buffer.alloc(0);
@@ -94,7 +94,7 @@ test('a datagram is answered; what it does not hold is asked for on a connection
   expect(decode(answer.subarray(2, 2 + answer.readUInt16BE())).answers).toHaveLength(61);
 });
 
-test('whoever sends nonsense, or breaks off, leaves it answering', async () => {
+test('keeps serving after malformed messages and connection resets', async () => {
   const socket = createSocket('udp4');
   for (let size = 0; size < 60; size++) socket.send(Buffer.alloc(size, 0xc0 + size), server.port, '127.0.0.1');
   for (const bytes of [Buffer.from([0, 5, 1]), Buffer.from([0, 2, 0xff, 0xff])]) {
@@ -103,7 +103,7 @@ test('whoever sends nonsense, or breaks off, leaves it answering', async () => {
     stream.write(bytes);
     stream.resetAndDestroy();
   }
-  expect((await byDatagram(question('web'))).answers).toHaveLength(1);
+  expect((await queryOverUdp(query('web'))).answers).toHaveLength(1);
   socket.close();
   expect(warnings).toEqual([]);
 });

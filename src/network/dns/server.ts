@@ -3,140 +3,143 @@ import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { messageOf } from '../../base/index.ts';
-import type { Duty, Held } from '../netd/handoff.ts';
-import { NAMES_PORT } from '../plan/host-rules.ts';
+import type { HandoffSocket, NetdService } from '../netd/handoff.ts';
+import { DNS_PORT } from '../plan/host-rules.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
-import { framed, messagesOf } from './message.ts';
-import { Shares } from './quota.ts';
-import type { Place } from './resolv-conf.ts';
+import { framed, readMessages } from './message.ts';
+import { Quota } from './quota.ts';
+import type { ServerAddress } from './resolv-conf.ts';
 import type { Resolver } from './resolver.ts';
 
-/** Questions that may wait while others have the processor, as far as the kernel allows. */
+/** The receive buffer holds queries while this process waits for the CPU. The kernel may cap its size. */
 const BUFFER_BYTES = 4 * 1024 * 1024;
-/** A client that says nothing on its connection is let go, ms. */
-const IDLE_MS = 10_000;
-/** Connections, of all tasks and of one. */
-const MOST_STREAMS = 1_000;
-const MOST_OF_ONE = 100;
+/** An idle TCP connection is closed after this time. */
+const IDLE_TIMEOUT_MS = 10_000;
+/** Limits on TCP connections, in total and per client. */
+const MAX_CONNECTIONS = 1_000;
+const MAX_CONNECTIONS_PER_CLIENT = 100;
 
-export interface NameServerOptions {
+export interface DnsServerOptions {
   readonly resolver: Resolver;
-  readonly log: { warn(facts: Readonly<Record<string, unknown>>, event: string): void };
-  /** Instead of where tasks ask; port 0 is any. */
-  readonly place?: Place;
+  readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
+  /** Overrides the default listen address. Port 0 selects a free port. */
+  readonly listenAddress?: ServerAddress;
 }
 
-type Asker = Pick<RemoteInfo, 'address' | 'port'>;
+type ClientAddress = Pick<RemoteInfo, 'address' | 'port'>;
 
-/** A question that waits for others, also as the next keeper gets it: the same in every version. */
-interface Begun extends Asker {
-  /** In base 64. */
+/**
+ * A forwarded query that is still in flight. It is passed to the next netd on an upgrade, so the format must stay
+ * compatible.
+ */
+interface PendingQuery extends ClientAddress {
+  /** The query, encoded as base64. */
   readonly message: string;
 }
 
-/** Where this node's tasks ask for names. */
-export class NameServer implements Duty {
-  readonly #options: NameServerOptions;
-  readonly #shares = new Shares(MOST_STREAMS, MOST_OF_ONE);
-  readonly #begun = new Set<Begun>();
-  #datagrams: Datagrams | undefined;
-  #streams: Server | undefined;
+/** The embedded DNS server for this node's tasks. */
+export class DnsServer implements NetdService {
+  readonly #options: DnsServerOptions;
+  readonly #quota = new Quota(MAX_CONNECTIONS, MAX_CONNECTIONS_PER_CLIENT);
+  readonly #pending = new Set<PendingQuery>();
+  #udp: Datagrams | undefined;
+  #tcp: Server | undefined;
 
-  constructor(options: NameServerOptions) {
+  constructor(options: DnsServerOptions) {
     this.#options = options;
   }
 
-  /** While it listens. */
+  /** The port that the server listens on, or 0 if it is closed. */
   get port(): number {
-    return this.#datagrams?.address().port ?? 0;
+    return this.#udp?.address().port ?? 0;
   }
 
-  /** Rejects when the address is not there, or the port is taken. */
-  async hold(): Promise<void> {
-    const { address, port } = this.#options.place ?? { address: NAME_SERVER, port: NAMES_PORT };
-    if (this.#datagrams === undefined) {
-      const datagrams = createSocket({ type: 'udp4', recvBufferSize: BUFFER_BYTES });
+  /** Opens the sockets that are not open yet. Rejects if the address does not exist or the port is in use. */
+  async listen(): Promise<void> {
+    const { address, port } = this.#options.listenAddress ?? { address: NAME_SERVER, port: DNS_PORT };
+    if (this.#udp === undefined) {
+      const udp = createSocket({ type: 'udp4', recvBufferSize: BUFFER_BYTES });
       try {
-        await once(datagrams.bind(port, address), 'listening');
+        await once(udp.bind(port, address), 'listening');
       } catch (error) {
-        // Node.js leaves it open.
-        datagrams.close();
+        // Node.js leaves the socket open when `bind` fails.
+        udp.close();
         throw error;
       }
-      this.adopt('datagrams', datagrams);
+      this.adopt('udp', udp);
     }
-    if (this.#streams === undefined) {
-      const streams = createServer();
-      await once(streams.listen(this.port, address), 'listening');
-      this.adopt('streams', streams);
+    if (this.#tcp === undefined) {
+      const tcp = createServer();
+      await once(tcp.listen(this.port, address), 'listening');
+      this.adopt('tcp', tcp);
     }
   }
 
-  *held(): Iterable<readonly [string, Held]> {
-    if (this.#datagrams !== undefined) yield ['datagrams', this.#datagrams];
-    if (this.#streams !== undefined) yield ['streams', this.#streams];
+  *sockets(): Iterable<readonly [string, HandoffSocket]> {
+    if (this.#udp !== undefined) yield ['udp', this.#udp];
+    if (this.#tcp !== undefined) yield ['tcp', this.#tcp];
   }
 
-  adopt(name: string, socket: Held): void {
-    socket.on('error', (error: Error) => this.#options.log.warn({ error: error.message }, 'name server'));
-    if (name === 'datagrams' && socket instanceof Datagrams) {
-      this.#datagrams = socket.on('message', (message, from) => this.#answer(message, from));
-    } else if (name === 'streams' && !(socket instanceof Datagrams)) {
-      this.#streams = socket.on('connection', (stream) => this.#serve(stream));
+  adopt(name: string, socket: HandoffSocket): void {
+    socket.on('error', (error: Error) => this.#options.log.warn({ error: error.message }, 'DNS server socket error'));
+    if (name === 'udp' && socket instanceof Datagrams) {
+      this.#udp = socket.on('message', (message, from) => this.#respond(message, from));
+    } else if (name === 'tcp' && !(socket instanceof Datagrams)) {
+      this.#tcp = socket.on('connection', (stream) => this.#serve(stream));
     } else socket.close();
   }
 
-  /** Connections go on until their clients have what they asked for. */
-  close(): readonly Begun[] {
-    this.#datagrams?.close();
-    this.#streams?.close();
-    this.#datagrams = undefined;
-    this.#streams = undefined;
-    return [...this.#begun];
+  /** Stops listening and returns the in-flight queries. Open TCP connections are still served. */
+  close(): readonly PendingQuery[] {
+    this.#udp?.close();
+    this.#tcp?.close();
+    this.#udp = undefined;
+    this.#tcp = undefined;
+    return [...this.#pending];
   }
 
-  finish(begun: unknown): void {
-    for (const question of begun as readonly Begun[]) this.#answer(Buffer.from(question.message, 'base64'), question);
+  resume(pending: unknown): void {
+    for (const query of pending as readonly PendingQuery[]) this.#respond(Buffer.from(query.message, 'base64'), query);
   }
 
-  /** Hot path: bench `dns`. */
-  #answer(message: Buffer, from: Asker): void {
-    const answer = this.#options.resolver.answer(message, from.address, false);
-    if (answer instanceof Promise) void this.#answerLater(answer, message, from);
-    else if (answer !== undefined) this.#datagrams?.send(answer, from.port, from.address);
+  /** This is a hot path (see the `dns` benchmark). */
+  #respond(message: Buffer, from: ClientAddress): void {
+    const response = this.#options.resolver.resolve(message, from.address, false);
+    if (response instanceof Promise) void this.#respondLater(response, message, from);
+    else if (response !== undefined) this.#udp?.send(response, from.port, from.address);
   }
 
-  async #answerLater(answer: Promise<Buffer>, message: Buffer, { address, port }: Asker): Promise<void> {
-    const begun = { message: message.toString('base64'), address, port };
-    this.#begun.add(begun);
+  async #respondLater(response: Promise<Buffer>, message: Buffer, { address, port }: ClientAddress): Promise<void> {
+    const pending = { message: message.toString('base64'), address, port };
+    this.#pending.add(pending);
     try {
-      this.#datagrams?.send(await answer, port, address);
+      this.#udp?.send(await response, port, address);
     } catch (error) {
-      this.#options.log.warn({ error: messageOf(error) }, 'question for a name not answered');
+      this.#options.log.warn({ error: messageOf(error) }, 'failed to answer DNS query');
     } finally {
-      this.#begun.delete(begun);
+      this.#pending.delete(pending);
     }
   }
 
-  /** Questions of one connection, one after the other. A client that breaks off is nobody's trouble but its own. */
+  /** Serves the queries of one TCP connection in order. Errors from a client that disconnects are ignored. */
   #serve(stream: Socket): void {
     const client = stream.remoteAddress ?? '';
-    const giveBack = this.#shares.take(client);
-    if (giveBack === undefined) {
+    const release = this.#quota.tryAcquire(client);
+    if (release === undefined) {
       stream.destroy();
       return;
     }
     const { resolver } = this.#options;
-    stream.setTimeout(IDLE_MS, () => stream.destroy());
-    // Who has asked all that it wants may close its half before it is answered.
+    stream.setTimeout(IDLE_TIMEOUT_MS, () => stream.destroy());
+    // A client may half-close the connection before it has received all responses.
     stream.allowHalfOpen = true;
-    const answers = async function* (questions: AsyncIterable<Buffer>) {
-      for await (const message of messagesOf(questions)) {
-        const answer = await resolver.answer(message, client, true);
-        if (answer === undefined) return;
-        yield framed(answer);
+    const responses = async function* (queries: AsyncIterable<Buffer>) {
+      for await (const message of readMessages(queries)) {
+        const response = await resolver.resolve(message, client, true);
+        if (response === undefined) return;
+        yield framed(response);
       }
     };
-    pipeline(stream, answers, stream).then(giveBack, giveBack);
+    pipeline(stream, responses, stream).then(release, release);
   }
 }

@@ -1,5 +1,5 @@
 import {
-  type NetworkFacts,
+  type NetworkRecord,
   overlaps,
   type Prefix,
   parseAddress,
@@ -10,13 +10,13 @@ import {
   type TaskInNetwork,
   taskDisplayName,
 } from '../../model/index.ts';
-import { bare } from '../plan/names.ts';
-import { type Resource, types, wireName } from './message.ts';
+import { stripPrefixLength } from '../plan/names.ts';
+import { type ResourceRecord, types, wireName } from './message.ts';
 
 const none: ReadonlySet<never> = new Set();
 
-/** Several values under a key. Keys without any are forgotten. */
-class Buckets<V> {
+/** A multimap. A key is deleted with its last value. */
+class MultiMap<V> {
   readonly #sets = new Map<string, Set<V>>();
 
   get(key: string): ReadonlySet<V> {
@@ -39,158 +39,166 @@ class Buckets<V> {
 const TASKS_PREFIX = wireName('tasks');
 const TASK_ID_LENGTH = 25;
 
-/** A service, or what is known of it as yet: its tasks may come first. */
-export interface NamedService {
-  fact?: ServiceInNetwork;
-  /** Its own addresses; none where its name leads to its tasks. */
-  own: readonly Resource[];
-  /** Those that take connections. */
-  readonly tasks: Map<TaskId, NamedTask>;
+/** A service in a zone. Its tasks may arrive before its record. */
+export interface ZoneService {
+  record?: ServiceInNetwork;
+  /** The service's VIP records. Empty if its name resolves to its tasks (DNS round robin). */
+  vips: readonly ResourceRecord[];
+  /** The tasks that accept connections. */
+  readonly tasks: Map<TaskId, ZoneTask>;
 }
 
-export interface NamedTask {
-  readonly fact: TaskInNetwork;
-  readonly service: NamedService;
-  readonly addresses: readonly Resource[];
+export interface ZoneTask {
+  readonly record: TaskInNetwork;
+  readonly service: ZoneService;
+  readonly addresses: readonly ResourceRecord[];
 }
 
-/** The names of one network, kept fact by fact: a change costs what it is itself, however many others there are. */
-export class NetworkNames {
-  readonly #services = new Map<ServiceId, NamedService>();
-  readonly #tasks = new Map<string, NamedTask>();
-  readonly #byName = new Buckets<NamedService>();
-  /** By the ids that containers have in their hostnames. */
-  readonly #byContainer = new Map<string, NamedTask>();
-  /** Containers that were started by hand, by what people call them. */
-  readonly #byOwnName = new Buckets<NamedTask>();
-  readonly #byAddress = new Map<string, NamedService | NamedTask>();
-  #fact: NetworkFacts | undefined;
+/** The DNS names of one network. Updates are incremental, so their cost does not depend on the size of the zone. */
+export class Zone {
+  readonly #services = new Map<ServiceId, ZoneService>();
+  readonly #tasks = new Map<string, ZoneTask>();
+  readonly #byName = new MultiMap<ZoneService>();
+  /** Tasks by the short container ID, which is their default hostname. */
+  readonly #byContainer = new Map<string, ZoneTask>();
+  /** Standalone containers by name and alias. */
+  readonly #byContainerName = new MultiMap<ZoneTask>();
+  readonly #byAddress = new Map<string, ZoneService | ZoneTask>();
+  #network: NetworkRecord | undefined;
   #subnets: readonly Prefix[] = [];
 
   get isEmpty(): boolean {
-    return this.#fact === undefined && this.#services.size === 0;
+    return this.#network === undefined && this.#services.size === 0;
   }
 
-  /** Whether it has names at all: every published service is in the network of published ports, and none has one there. */
-  get hasNames(): boolean {
-    return this.#fact?.Ingress === false;
+  /** False for the ingress network, which contains every service that publishes a port but provides no DNS names. */
+  get servesNames(): boolean {
+    return this.#network?.Ingress === false;
   }
 
-  /** Whether the machine's own name servers may hear what its tasks ask for. */
-  get isOpen(): boolean {
-    return this.#fact?.Internal === false;
+  /** Whether queries from this network may be forwarded to upstream servers. */
+  get allowsForwarding(): boolean {
+    return this.#network?.Internal === false;
   }
 
-  /** Whether its addresses are of this one, so that nobody else knows their names. */
-  owns(address: Prefix): boolean {
+  /** Whether the address is in one of this network's subnets, which means that no upstream server can resolve it. */
+  containsAddress(address: Prefix): boolean {
     return this.#subnets.some((subnet) => overlaps(subnet, address));
   }
 
-  setNetwork(fact: NetworkFacts | undefined): void {
-    this.#fact = fact;
-    this.#subnets = fact?.Subnets.flatMap((subnet) => parsePrefix(subnet) ?? []) ?? [];
+  setNetwork(record: NetworkRecord | undefined): void {
+    this.#network = record;
+    this.#subnets = record?.Subnets.flatMap((subnet) => parsePrefix(subnet) ?? []) ?? [];
   }
 
-  setService(id: ServiceId, fact: ServiceInNetwork | undefined): void {
-    const service = this.#service(id);
-    for (const name of service.fact?.Names ?? []) this.#byName.delete(wireName(name), service);
-    for (const { data } of service.own) this.#byAddress.delete(keyOf(data));
-    if (fact === undefined) delete service.fact;
-    else service.fact = fact;
-    service.own = addressesOf(fact?.VirtualIPs ?? []);
-    for (const name of fact?.Names ?? []) this.#byName.add(wireName(name), service);
-    for (const { data } of service.own) this.#byAddress.set(keyOf(data), service);
-    this.#forgetEmpty(id, service);
+  setService(id: ServiceId, record: ServiceInNetwork | undefined): void {
+    const service = this.#getOrCreateService(id);
+    for (const name of service.record?.Names ?? []) this.#byName.delete(wireName(name), service);
+    for (const { data } of service.vips) this.#byAddress.delete(keyOf(data));
+    if (record === undefined) delete service.record;
+    else service.record = record;
+    service.vips = addressRecords(record?.VirtualIPs ?? []);
+    for (const name of record?.Names ?? []) this.#byName.add(wireName(name), service);
+    for (const { data } of service.vips) this.#byAddress.set(keyOf(data), service);
+    this.#deleteIfEmpty(id, service);
   }
 
-  /** Nobody finds a task that takes no connections. */
-  setTask(id: TaskId, fact: TaskInNetwork | undefined): void {
+  /** Only tasks that accept connections are resolvable. */
+  setTask(id: TaskId, record: TaskInNetwork | undefined): void {
     const before = this.#tasks.get(id);
     if (before !== undefined) {
       const { service, addresses } = before;
       this.#tasks.delete(id);
       service.tasks.delete(id);
       for (const { data } of addresses) this.#byAddress.delete(keyOf(data));
-      this.#byContainer.delete(wireName(before.fact.Container ?? ''));
-      for (const name of before.fact.Names ?? []) this.#byOwnName.delete(wireName(name), before);
-      this.#forgetEmpty(before.fact.ServiceID, service);
+      this.#byContainer.delete(wireName(before.record.Container ?? ''));
+      for (const name of before.record.Names ?? []) this.#byContainerName.delete(wireName(name), before);
+      this.#deleteIfEmpty(before.record.ServiceID, service);
     }
-    if (fact === undefined || !fact.IsServing) return;
-    const service = this.#service(fact.ServiceID);
-    const task: NamedTask = { fact, service, addresses: addressesOf(fact.Addresses) };
+    if (record === undefined || !record.IsServing) return;
+    const service = this.#getOrCreateService(record.ServiceID);
+    const task: ZoneTask = { record, service, addresses: addressRecords(record.Addresses) };
     this.#tasks.set(id, task);
     service.tasks.set(id, task);
     for (const { data } of task.addresses) this.#byAddress.set(keyOf(data), task);
-    if (fact.Container !== undefined) this.#byContainer.set(wireName(fact.Container), task);
-    for (const name of fact.Names ?? []) this.#byOwnName.add(wireName(name), task);
+    if (record.Container !== undefined) this.#byContainer.set(wireName(record.Container), task);
+    for (const name of record.Names ?? []) this.#byContainerName.add(wireName(name), task);
   }
 
-  /** What a name leads to; `undefined` when it is none of this network. */
-  addresses(name: string): readonly Resource[] | undefined {
+  /** Returns the address records for a name, or `undefined` if the name is not in this zone. */
+  addresses(name: string): readonly ResourceRecord[] | undefined {
     const services = this.#byName.get(name);
     if (services.size > 0) {
-      const lists = [...services].map((service) => (service.own.length > 0 ? service.own : addressesOfAll(service)));
+      const lists = [...services].map((service) =>
+        service.vips.length > 0 ? service.vips : taskAddressRecords(service),
+      );
       return lists.length === 1 ? lists[0] : lists.flat();
     }
     const tasks = this.tasks(name);
     return tasks?.flatMap(({ addresses }) => addresses);
   }
 
-  /** The services that have a name, as their own or another. */
-  services(name: string): ReadonlySet<NamedService> {
+  /** Returns the services that have this name or alias. */
+  services(name: string): ReadonlySet<ZoneService> {
     return this.#byName.get(name);
   }
 
-  /** The tasks that a name stands for: `tasks.SERVICE`, a task's own, that of a container that was started by hand, or the id of one. */
-  tasks(name: string): readonly NamedTask[] | undefined {
+  /**
+   * Returns the tasks that a name resolves to. The name may be `tasks.SERVICE`, a task name, a standalone container's
+   * name, or a container ID.
+   */
+  tasks(name: string): readonly ZoneTask[] | undefined {
     if (name.startsWith(TASKS_PREFIX)) {
       const services = this.#byName.get(name.slice(TASKS_PREFIX.length));
       if (services.size > 0) return [...services].flatMap(({ tasks }) => [...tasks.values()]);
     }
     const task = this.#tasks.get(name.slice(-TASK_ID_LENGTH));
-    if (task !== undefined && wireName(nameOfTask(task) ?? '') === name) return [task];
-    const named = this.#byOwnName.get(name);
+    if (task !== undefined && wireName(taskDnsName(task) ?? '') === name) return [task];
+    const named = this.#byContainerName.get(name);
     if (named.size > 0) return [...named];
     const found = this.#byContainer.get(name);
     return found === undefined ? undefined : [found];
   }
 
-  /** The name of whoever has an address. */
+  /** Returns the name of the service or task that has this address. */
   nameOf(address: string): string | undefined {
     const owner = this.#byAddress.get(keyOf(addressData(address)));
-    return owner !== undefined && 'service' in owner ? nameOfTask(owner) : owner?.fact?.Names[0];
+    return owner !== undefined && 'service' in owner ? taskDnsName(owner) : owner?.record?.Names[0];
   }
 
-  #service(id: ServiceId): NamedService {
-    const known = this.#services.get(id);
-    if (known !== undefined) return known;
-    const service: NamedService = { own: [], tasks: new Map() };
+  #getOrCreateService(id: ServiceId): ZoneService {
+    const existing = this.#services.get(id);
+    if (existing !== undefined) return existing;
+    const service: ZoneService = { vips: [], tasks: new Map() };
     this.#services.set(id, service);
     return service;
   }
 
-  #forgetEmpty(id: ServiceId, { fact, tasks }: NamedService): void {
-    if (fact === undefined && tasks.size === 0) this.#services.delete(id);
+  #deleteIfEmpty(id: ServiceId, { record, tasks }: ZoneService): void {
+    if (record === undefined && tasks.size === 0) this.#services.delete(id);
   }
 }
 
-/** None while the service is not known, or the container that was started by hand not described. */
-export function nameOfTask({ fact: { ID, Slot, NodeID, Names }, service }: NamedTask): string | undefined {
-  const [ServiceName] = service.fact?.Names ?? [];
+/**
+ * Returns a task's DNS name, or `undefined` if its service record or its standalone container's name has not arrived
+ * yet.
+ */
+export function taskDnsName({ record: { ID, Slot, NodeID, Names }, service }: ZoneTask): string | undefined {
+  const [ServiceName] = service.record?.Names ?? [];
   return ServiceName === undefined ? Names?.[0] : taskDisplayName({ ID, Slot, NodeID, ServiceName });
 }
 
-function addressesOfAll({ tasks }: NamedService): readonly Resource[] {
+function taskAddressRecords({ tasks }: ZoneService): readonly ResourceRecord[] {
   return [...tasks.values()].flatMap(({ addresses }) => addresses);
 }
 
-function addressesOf(texts: readonly string[]): readonly Resource[] {
+function addressRecords(texts: readonly string[]): readonly ResourceRecord[] {
   return texts.map(addressData).map((data) => ({ type: data.length === 4 ? types.A : types.AAAA, data }));
 }
 
-/** The bytes of an address, which may have the length of its subnet behind it; none of what is no address. */
+/** Returns the bytes of an address, ignoring any prefix length. The result is empty if the address is invalid. */
 function addressData(text: string): Uint8Array {
-  const address = parseAddress(bare(text));
+  const address = parseAddress(stripPrefixLength(text));
   if (address === undefined) return new Uint8Array();
   const digits = address.value.toString(16).padStart(address.family === 4 ? 8 : 32, '0');
   return Uint8Array.from(digits.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16));

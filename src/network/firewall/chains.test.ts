@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { chainsOfOthers, isUserChainEmpty, ledTo, notPassing, passing } from './chains.ts';
+import { acceptCommands, foreignChains, isUserChainEmpty, lastJumpTarget, removeAcceptCommands } from './chains.ts';
 
-const chain = (table: string, name: string, more: object = { hook: 'forward', type: 'filter' }) => ({
-  chain: { family: table.split(' ')[0], table: table.split(' ')[1], name, ...more },
+const chain = (table: string, name: string, overrides: object = { hook: 'forward', type: 'filter' }) => ({
+  chain: { family: table.split(' ')[0], table: table.split(' ')[1], name, ...overrides },
 });
 
-test('every chain of others that can drop what is taken or passed on counts', () => {
+test('finds every foreign chain that can drop input or forwarded packets', () => {
   const nftables = [
     { metainfo: { version: '1.0.6' } },
     chain('ip filter', 'FORWARD'),
@@ -17,7 +17,7 @@ test('every chain of others that can drop what is taken or passed on counts', ()
     chain('inet ruche-user', 'asked'),
     chain('inet ruche_doctor', 'any'),
   ];
-  expect(chainsOfOthers(JSON.stringify({ nftables }))).toEqual([
+  expect(foreignChains(JSON.stringify({ nftables }))).toEqual([
     'ip filter FORWARD',
     'ip filter INPUT',
     'inet firewalld filter_FORWARD',
@@ -26,23 +26,28 @@ test('every chain of others that can drop what is taken or passed on counts', ()
 
 const listed = (chain: string, ...rules: readonly string[]) =>
   `table ip filter {\n\tchain ${chain} { # handle 1\n\t\ttype filter hook forward priority filter; policy drop;\n${rules
-    .map((rule, at) => `\t\t${rule} # handle ${at + 2}\n`)
+    .map((rule, index) => `\t\t${rule} # handle ${index + 2}\n`)
     .join('')}\t}\n}`;
-const ours = ['iifname', 'oifname'].map((way) => `${way} "ruche.*" counter packets 0 bytes 0 accept comment "ruche"`);
-const rules = (place: string) =>
-  ['iifname', 'oifname'].map((way) => `${place} ${way} "ruche.*" counter accept comment "ruche"`);
+const managed = ['iifname', 'oifname'].map(
+  (match) => `${match} "ruche.*" counter packets 0 bytes 0 accept comment "ruche"`,
+);
+const rules = (command: string) =>
+  ['iifname', 'oifname'].map((match) => `${command} ${match} "ruche.*" counter accept comment "ruche"`);
 
-test('packets of networks pass where a chain has nothing against them, not where it drops them on purpose', () => {
+test("inserts accept rules after a chain's explicit rules and before its catch-all", () => {
   const chain = 'ip filter FORWARD';
-  const [users, refusal] = ['counter packets 7 bytes 420 jump DOCKER-USER', 'counter packets 0 bytes 0 reject'];
-  expect(passing(chain, listed('FORWARD'))).toEqual(rules(`add rule ${chain}`));
-  expect(passing(chain, listed('FORWARD', users))).toEqual(rules(`add rule ${chain}`));
-  expect(passing(chain, listed('FORWARD', users, ...ours))).toEqual([]);
-  expect(passing(chain, listed('FORWARD', users, refusal))).toEqual(rules(`insert rule ${chain} handle 3`));
-  expect(passing(chain, listed('FORWARD', users, ...ours, refusal))).toEqual([]);
+  const [users, dropRule] = ['counter packets 7 bytes 420 jump DOCKER-USER', 'counter packets 0 bytes 0 reject'];
+  expect(acceptCommands(chain, listed('FORWARD'))).toEqual(rules(`add rule ${chain}`));
+  expect(acceptCommands(chain, listed('FORWARD', users))).toEqual(rules(`add rule ${chain}`));
+  expect(acceptCommands(chain, listed('FORWARD', users, ...managed))).toEqual([]);
+  expect(acceptCommands(chain, listed('FORWARD', users, dropRule))).toEqual(rules(`insert rule ${chain} handle 3`));
+  expect(acceptCommands(chain, listed('FORWARD', users, ...managed, dropRule))).toEqual([]);
   const removal = [2, 3].map((handle) => `delete rule ${chain} handle ${handle}`);
-  expect(passing(chain, listed('FORWARD', ...ours, users))).toEqual([...removal, ...rules(`add rule ${chain}`)]);
-  expect(notPassing(chain, listed('FORWARD', ...ours, users))).toEqual(removal);
+  expect(acceptCommands(chain, listed('FORWARD', ...managed, users))).toEqual([
+    ...removal,
+    ...rules(`add rule ${chain}`),
+  ]);
+  expect(removeAcceptCommands(chain, listed('FORWARD', ...managed, users))).toEqual(removal);
 });
 
 test.each([
@@ -54,9 +59,9 @@ test.each([
   'xt match "comment" counter packets 0 bytes 0 xt target "REJECT"',
   'jump refuse comment "!fw4: Handle"',
   'counter packets 0 bytes 0 goto refuse',
-])('they pass ahead of a last rule that refuses everything: %s', (refusal) => {
+])('inserts accept rules before a final rule that drops everything: %s', (dropRule) => {
   const chain = 'ip filter FORWARD';
-  const refuse = listed(
+  const rejectChain = listed(
     'refuse',
     'ip daddr 224.0.0.0/4 counter packets 0 bytes 0 drop',
     'limit rate 3/minute log prefix "no "',
@@ -64,9 +69,10 @@ test.each([
     'reject comment "!fw4: Reject any other traffic"',
   );
   const users = 'ip saddr 192.0.2.0/24 drop';
-  const passingIn = (listing: string) => passing(chain, listing, ledTo(chain, listing) && refuse);
-  expect(passingIn(listed('FORWARD', users, refusal))).toEqual(rules(`insert rule ${chain} handle 3`));
-  expect(passingIn(listed('FORWARD', users, ...ours, refusal))).toEqual([]);
+  const commandsFor = (listing: string) =>
+    acceptCommands(chain, listing, lastJumpTarget(chain, listing) && rejectChain);
+  expect(commandsFor(listed('FORWARD', users, dropRule))).toEqual(rules(`insert rule ${chain} handle 3`));
+  expect(commandsFor(listed('FORWARD', users, ...managed, dropRule))).toEqual([]);
 });
 
 test.each([
@@ -77,40 +83,46 @@ test.each([
   'log prefix "drop"',
   'meta l4proto tcp jump users',
   'jump users',
-])('they pass behind a last rule that refuses on purpose, or nothing: %s', (rule) => {
+])('appends accept rules after a final rule that is conditional or drops nothing: %s', (rule) => {
   const chain = 'inet filter forward';
   const users = listed('users', 'ip saddr 192.0.2.7 accept', 'drop');
-  expect(passing(chain, listed('forward', rule), users)).toEqual(rules(`add rule ${chain}`));
+  expect(acceptCommands(chain, listed('forward', rule), users)).toEqual(rules(`add rule ${chain}`));
 });
 
-test('the chain to which the last rule of others leaves everything is in the same table', () => {
+test('finds the jump target of the last foreign rule in the same table', () => {
   const chain = 'inet fw4 forward';
-  expect(ledTo(chain, listed('forward', 'jump handle_reject', ...ours))).toBe('inet fw4 handle_reject');
-  expect(ledTo(chain, listed('forward', 'jump handle_reject', 'iifname "eth0" jump users'))).toBeUndefined();
-  expect(ledTo(chain, listed('forward'))).toBeUndefined();
+  expect(lastJumpTarget(chain, listed('forward', 'jump handle_reject', ...managed))).toBe('inet fw4 handle_reject');
+  expect(lastJumpTarget(chain, listed('forward', 'jump handle_reject', 'iifname "eth0" jump users'))).toBeUndefined();
+  expect(lastJumpTarget(chain, listed('forward'))).toBeUndefined();
 });
 
-test('they pass behind the rules of ufw, before it logs the rest as blocked and may refuse it', () => {
+test("inserts accept rules after ufw's rules and before its logging and reject chains", () => {
   const chain = 'ip filter FORWARD';
   const jumps = (...names: readonly string[]) =>
     names.map((name) => `counter packets 7 bytes 420 jump ufw-${name}-forward`);
-  const [own, rest] = [jumps('before-logging', 'before', 'after'), jumps('after-logging', 'reject', 'track')];
-  expect(passing(chain, listed('FORWARD', ...own, ...rest))).toEqual(rules(`insert rule ${chain} handle 5`));
-  expect(passing(chain, listed('FORWARD', ...own, ...rest, 'drop'))).toEqual(rules(`insert rule ${chain} handle 5`));
-  expect(passing(chain, listed('FORWARD', ...own, ...ours, ...rest))).toEqual([]);
+  const [ufwRules, rest] = [jumps('before-logging', 'before', 'after'), jumps('after-logging', 'reject', 'track')];
+  expect(acceptCommands(chain, listed('FORWARD', ...ufwRules, ...rest))).toEqual(
+    rules(`insert rule ${chain} handle 5`),
+  );
+  expect(acceptCommands(chain, listed('FORWARD', ...ufwRules, ...rest, 'drop'))).toEqual(
+    rules(`insert rule ${chain} handle 5`),
+  );
+  expect(acceptCommands(chain, listed('FORWARD', ...ufwRules, ...managed, ...rest))).toEqual([]);
   const users = 'ip saddr 192.0.2.0/24 drop';
-  expect(passing(chain, listed('FORWARD', ...own, ...rest, users))).toEqual(rules(`add rule ${chain}`));
+  expect(acceptCommands(chain, listed('FORWARD', ...ufwRules, ...rest, users))).toEqual(rules(`add rule ${chain}`));
 });
 
-test('in the chain of firewalld they pass first: it refuses by zone what it does not know', () => {
+test("inserts accept rules first in firewalld's chain, whose zones reject unmatched packets", () => {
   const chain = 'inet firewalld filter_FORWARD';
   const zones = 'jump filter_FORWARD_ZONES';
-  expect(passing(chain, listed('filter_FORWARD', zones, 'reject'))).toEqual(rules(`insert rule ${chain} handle 2`));
-  expect(passing(chain, listed('filter_FORWARD', ...ours, zones, 'reject'))).toEqual([]);
-  expect(passing(chain, listed('filter_FORWARD', zones, ...ours))).toHaveLength(4);
+  expect(acceptCommands(chain, listed('filter_FORWARD', zones, 'reject'))).toEqual(
+    rules(`insert rule ${chain} handle 2`),
+  );
+  expect(acceptCommands(chain, listed('filter_FORWARD', ...managed, zones, 'reject'))).toEqual([]);
+  expect(acceptCommands(chain, listed('filter_FORWARD', zones, ...managed))).toHaveLength(4);
 });
 
-test('the chain of users is empty as long as they put nothing there', () => {
+test('treats the user chain as empty until it has a rule', () => {
   expect(isUserChainEmpty('table inet ruche-user {\n\tchain ruche-user { # handle 1\n\t}\n}')).toBe(true);
   expect(
     isUserChainEmpty('table inet ruche-user {\n\tchain ruche-user { # handle 1\n\t\tdrop # handle 4\n\t}\n}'),

@@ -1,50 +1,59 @@
-import { TO_PUBLISHED_PORT } from '../plan/host-rules.ts';
+import { PUBLISHED_PORT_MARK } from '../plan/host-rules.ts';
 import { LINK_PREFIX } from '../plan/names.ts';
-import { DOCTOR_TABLE, tableOf } from '../plan/rules.ts';
+import { DOCTOR_TABLE, tableName } from '../plan/rules.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
-import { countOnPurpose, type Wording } from './drop-rules.ts';
+import { countExplicitRules, type RuleSyntax } from './drop-rules.ts';
 
-/** The chain of people who run the machine, and its table: made once, and never changed by us. */
+/**
+ * The name of the chain, and of its table, for the administrator's own rules. Ruche creates the chain and never changes
+ * its rules.
+ */
 export const USER_CHAIN = 'ruche-user';
 const USER_TABLE = `inet ${USER_CHAIN}`;
 
-/** Tells our rules in the chains of others. */
+/** Identifies Ruche's rules in other firewalls' chains. */
 const MARK = 'comment "ruche"';
 
-/** Over IPv4 connections to published ports are passed on; over IPv6 the machine takes them, after our rules have marked them. */
-const askers = [
+/**
+ * The base chains that jump to the user chain. IPv4 connections to published ports are forwarded. IPv6 connections are
+ * marked by Ruche's rules and accepted by the host itself.
+ */
+const entryChains = [
   {
     name: 'asked',
     hook: 'forward priority filter - 2',
-    which: `ct state new ct status dnat oifname "${LINK_PREFIX}*"`,
+    match: `ct state new ct status dnat oifname "${LINK_PREFIX}*"`,
   },
-  { name: 'asked6', hook: 'input priority 101', which: `meta mark & ${TO_PUBLISHED_PORT} != 0 meta nfproto ipv6` },
+  { name: 'asked6', hook: 'input priority 101', match: `meta mark & ${PUBLISHED_PORT_MARK} != 0 meta nfproto ipv6` },
 ];
 
-/** The chain is asked for each connection before a published port lets it in; whatever it drops stays out. What is in it stays. */
-export const userChain = [
+/**
+ * The nft commands that send every new connection to a published port through the user chain, which may drop it.
+ * Existing rules in the user chain are preserved.
+ */
+export const createUserChain = [
   `add table ${USER_TABLE}`,
   `add chain ${USER_TABLE} ${USER_CHAIN}`,
-  ...askers.flatMap(({ name, hook, which }) => [
+  ...entryChains.flatMap(({ name, hook, match }) => [
     `add chain ${USER_TABLE} ${name} { type filter hook ${hook}; }`,
     `flush chain ${USER_TABLE} ${name}`,
-    `add rule ${USER_TABLE} ${name} ${which} jump ${USER_CHAIN}`,
+    `add rule ${USER_TABLE} ${name} ${match} jump ${USER_CHAIN}`,
   ]),
 ];
 
-/** Whether nft lists the user's chain without a rule: then nobody misses it. */
+/** Whether the listed user chain has no rules, in which case it can be deleted. */
 export function isUserChainEmpty(listing: string): boolean {
-  // Behind the brace stands the chain's handle.
+  // The chain's handle follows the opening brace.
   return /chain ruche-user \{[^\n]*\s*\}/.test(listing);
 }
 
-export const withoutUserChain = [`delete table ${USER_TABLE}`];
-export const unaskedUserChain = askers.flatMap(({ name }) =>
+export const deleteUserChain = [`delete table ${USER_TABLE}`];
+export const detachUserChain = entryChains.flatMap(({ name }) =>
   ['add', 'flush', 'delete'].map((verb) => `${verb} chain ${USER_TABLE} ${name}`),
 );
 
-/** As `nft -j list chains` has it. */
-interface Listed {
+/** An entry in the output of `nft -j list chains`. */
+interface ListedChain {
   readonly chain?: {
     readonly family: string;
     readonly table: string;
@@ -54,91 +63,105 @@ interface Listed {
   };
 }
 
-/** Chains of others through which every packet goes that the machine takes or passes on: each of them can drop what all others let through. */
-export function chainsOfOthers(json: string): readonly string[] {
-  return filtersAt(['forward', 'input'], json);
+/**
+ * Returns other firewalls' filter chains on the input and forward hooks. Any one of them can drop a packet that all the
+ * others accept.
+ */
+export function foreignChains(json: string): readonly string[] {
+  return foreignFilterChains(['forward', 'input'], json);
 }
 
-/** Whether there is a chain of others that judges what the machine itself takes or sends. */
-export function guardsMachine(json: string): boolean {
-  return filtersAt(['input', 'output'], json).length > 0;
+/** Whether another firewall has a chain that filters the host's own input or output. */
+export function filtersHostTraffic(json: string): boolean {
+  return foreignFilterChains(['input', 'output'], json).length > 0;
 }
 
-function filtersAt(hooks: readonly string[], json: string): readonly string[] {
-  // What nft says of itself.
-  const { nftables } = JSON.parse(json) as { readonly nftables: readonly Listed[] };
-  const ours = [tableOf('inet'), USER_TABLE, DOCTOR_TABLE];
+function foreignFilterChains(hooks: readonly string[], json: string): readonly string[] {
+  // The output of nft is trusted.
+  const { nftables } = JSON.parse(json) as { readonly nftables: readonly ListedChain[] };
+  const managed = [tableName('inet'), USER_TABLE, DOCTOR_TABLE];
   return nftables.flatMap(({ chain }) => {
     if (chain?.type !== 'filter' || !hooks.includes(chain.hook ?? '') || !['ip', 'inet'].includes(chain.family))
       return [];
     const table = `${chain.family} ${chain.table}`;
-    return ours.includes(table) ? [] : [`${table} ${chain.name}`];
+    return managed.includes(table) ? [] : [`${table} ${chain.name}`];
   });
 }
 
-/** Decides by the zones of links, and refuses in each what none of its rules knows: behind that nothing is asked any more. */
-const ZONED = 'inet firewalld ';
+/** firewalld dispatches by zone, and each zone rejects unmatched packets, so later rules are never reached. */
+const FIREWALLD_PREFIX = 'inet firewalld ';
 
 const COUNTER = String.raw`counter(?: packets \d+ bytes \d+| name \S+)`;
 const LOG = String.raw`log(?: prefix "[^"]*"| (?:group|snaplen|queue-threshold|level) \w+| flags (?:tcp |ip )?[\w,]+)*`;
-// Where nft was built without the extensions of iptables it shows their names alone.
-const ASIDE = `(?:${COUNTER}|${LOG}|xt match "comment"|xt target "N?F?LOG")`;
+// An nft that was built without xtables support prints only the names of iptables extensions.
+const NON_TERMINAL = `(?:${COUNTER}|${LOG}|xt match "comment"|xt target "N?F?LOG")`;
 const COMMENT = '(?: comment ".*")?$';
-const REFUSAL = `(?:drop|reject(?: with [\\w -]+)?|xt target "REJECT")${COMMENT}`;
-const wording: Wording = {
-  refusal: new RegExp(`^(?:${ASIDE} )*${REFUSAL}`),
-  lead: new RegExp(`^(?:${ASIDE} )*(?:jump|goto) (\\S+)${COMMENT}`),
-  noPass: new RegExp(`(?:^| )(?:${REFUSAL}|${ASIDE}${COMMENT})`),
+const DROP = `(?:drop|reject(?: with [\\w -]+)?|xt target "REJECT")${COMMENT}`;
+const syntax: RuleSyntax = {
+  dropsAll: new RegExp(`^(?:${NON_TERMINAL} )*${DROP}`),
+  jump: new RegExp(`^(?:${NON_TERMINAL} )*(?:jump|goto) (\\S+)${COMMENT}`),
+  neverAccepts: new RegExp(`(?:^| )(?:${DROP}|${NON_TERMINAL}${COMMENT})`),
 };
 
-/** The chain to which the last rule of others leaves everything, if it does: `passing` wants to see that one as well. */
-export function ledTo(chain: string, listing: string): string | undefined {
-  const last = rulesOf(listing).findLast((rule) => !isOurs(rule));
-  const name = wording.lead.exec(last?.text ?? '')?.[1];
+/**
+ * Returns the chain that the last foreign rule jumps to unconditionally, if any. `acceptCommands` needs that chain's
+ * listing too.
+ */
+export function lastJumpTarget(chain: string, listing: string): string | undefined {
+  const last = parseRules(listing).findLast((rule) => !isManaged(rule));
+  const name = syntax.jump.exec(last?.text ?? '')?.[1];
   return name && chain.replace(/\S+$/, name);
 }
 
 /**
- * The lines that let packets of our networks through a chain, where its listing does not show them in their place: behind all that the chain says on
- * purpose, ahead of what it does with the rest.
+ * Returns the nft commands that make a chain accept traffic of Ruche's networks, or none if the rules are already in
+ * position. The rules go after the chain's explicit rules and before its catch-all rules.
  */
-export function passing(chain: string, listing: string, ledListing = ''): readonly string[] {
-  const ways = /^\s+type filter hook input /m.test(listing) ? TO_NAMES : THROUGH;
-  const rules = rulesOf(listing);
-  const [others, ours] = [rules.filter((rule) => !isOurs(rule)), rules.filter(isOurs)];
-  const [said, led] = [others.map(({ text }) => text), rulesOf(ledListing).map(({ text }) => text)];
-  const next = others[chain.startsWith(ZONED) ? 0 : countOnPurpose(said, led, wording)];
+export function acceptCommands(chain: string, listing: string, targetListing = ''): readonly string[] {
+  const matches = /^\s+type filter hook input /m.test(listing) ? DNS_MATCHES : FORWARD_MATCHES;
+  const rules = parseRules(listing);
+  const [foreign, managed] = [rules.filter((rule) => !isManaged(rule)), rules.filter(isManaged)];
+  const [foreignTexts, targetTexts] = [
+    foreign.map(({ text }) => text),
+    parseRules(targetListing).map(({ text }) => text),
+  ];
+  const next = foreign[chain.startsWith(FIREWALLD_PREFIX) ? 0 : countExplicitRules(foreignTexts, targetTexts, syntax)];
   const end = next === undefined ? rules.length : rules.indexOf(next);
-  const inPlace = rules.slice(0, end).slice(-ways.length).filter(isOurs);
-  if (ours.length === ways.length && inPlace.length === ways.length) return [];
-  const place = next === undefined ? `add rule ${chain}` : `insert rule ${chain} handle ${next.handle}`;
-  return [...notPassing(chain, listing), ...ways.map((way) => `${place} ${way} counter accept ${MARK}`)];
+  const inPosition = rules.slice(0, end).slice(-matches.length).filter(isManaged);
+  if (managed.length === matches.length && inPosition.length === matches.length) return [];
+  const command = next === undefined ? `add rule ${chain}` : `insert rule ${chain} handle ${next.handle}`;
+  return [
+    ...removeAcceptCommands(chain, listing),
+    ...matches.map((match) => `${command} ${match} counter accept ${MARK}`),
+  ];
 }
 
-/** The lines that take these away. */
-export function notPassing(chain: string, listing: string): readonly string[] {
-  return rulesOf(listing)
-    .filter(isOurs)
+/** Returns the nft commands that remove Ruche's rules from a chain. */
+export function removeAcceptCommands(chain: string, listing: string): readonly string[] {
+  return parseRules(listing)
+    .filter(isManaged)
     .map(({ handle }) => `delete rule ${chain} handle ${handle}`);
 }
 
-const THROUGH = ['iifname', 'oifname'].map((way) => `${way} "${LINK_PREFIX}*"`);
-/** Of the machine itself tasks need its name server alone; our own rules let nothing but questions go there. */
-const TO_NAMES = [`iifname "${LINK_PREFIX}*" ip daddr ${NAME_SERVER}`];
+const FORWARD_MATCHES = ['iifname', 'oifname'].map((match) => `${match} "${LINK_PREFIX}*"`);
+/**
+ * The only host service that tasks need is the DNS server. Ruche's own rules allow only DNS traffic to that address.
+ */
+const DNS_MATCHES = [`iifname "${LINK_PREFIX}*" ip daddr ${NAME_SERVER}`];
 
 interface ListedRule {
   readonly text: string;
   readonly handle: string;
 }
 
-/** Without the chain's own line, which ends with a handle as well. */
-function rulesOf(listing: string): readonly ListedRule[] {
+/** Parses a chain's rules. Skips the chain's own line, which also ends with a handle. */
+function parseRules(listing: string): readonly ListedRule[] {
   return [...listing.matchAll(/^\s+(.*[^{\s]) # handle (\d+)$/gm)].map(([, text = '', handle = '']) => ({
     text,
     handle,
   }));
 }
 
-function isOurs({ text }: ListedRule): boolean {
+function isManaged({ text }: ListedRule): boolean {
   return text.includes(MARK);
 }

@@ -1,30 +1,47 @@
-/** How a tool prints the rules that let nothing pass. */
-export interface Wording {
-  /** Refuses whatever comes to it. */
-  readonly refusal: RegExp;
-  /** Leaves whatever comes to it to another chain, the name of which is the first group. */
-  readonly lead: RegExp;
-  /** Refuses, or only logs, what its conditions say. */
-  readonly noPass: RegExp;
+/** Patterns for how a firewall tool prints the rules that accept nothing. */
+export interface RuleSyntax {
+  /** Matches a rule that drops or rejects unconditionally. */
+  readonly dropsAll: RegExp;
+  /** Matches an unconditional jump. The first group is the target chain. */
+  readonly jump: RegExp;
+  /** Matches a rule that only drops, rejects or logs, with or without conditions. */
+  readonly neverAccepts: RegExp;
 }
 
-/** The last chains of ufw: they log all that came so far as blocked, and do with it what its default says. */
+/** ufw's final chains, which log all remaining packets as blocked and apply the default policy. */
 const UFW_ENDING = /^ufw-after-logging-\w+ ufw-reject-\w+ ufw-track-\w+$/;
 const UFW_ENDING_RULES = 3;
 
-/** How many of a chain's rules say something on purpose; those behind them deal with the rest. `led`: the rules to which the last one leads. */
-export function countOnPurpose(rules: readonly string[], led: readonly string[], wording: Wording): number {
-  const before = refusesAll(rules.at(-1) ?? '', led, wording) ? rules.slice(0, -1) : rules;
-  const ending = before.slice(-UFW_ENDING_RULES).map((rule) => wording.lead.exec(rule)?.[1]);
+/**
+ * Counts a chain's explicit rules. The rules after them are catch-all rules.
+ *
+ * @param targetRules The rules of the chain that the last rule jumps to.
+ */
+export function countExplicitRules(
+  rules: readonly string[],
+  targetRules: readonly string[],
+  syntax: RuleSyntax,
+): number {
+  const before = isCatchAllDrop(rules.at(-1) ?? '', targetRules, syntax) ? rules.slice(0, -1) : rules;
+  const ending = before.slice(-UFW_ENDING_RULES).map((rule) => syntax.jump.exec(rule)?.[1]);
   return before.length - (UFW_ENDING.test(ending.join(' ')) ? UFW_ENDING_RULES : 0);
 }
 
 /**
- * Whether a rule refuses all that came so far: a policy, written as a rule. It may do so in a chain of its own (`led`), as those of OpenWrt and
- * Shorewall do; one that also lets something pass says what it drops on purpose, and does not count.
+ * Whether a rule drops all remaining packets and so acts as the chain's policy. It may do so by jumping to another
+ * chain, as in OpenWrt and Shorewall. A target chain that also accepts some packets counts as an explicit rule.
  */
-function refusesAll(rule: string, led: readonly string[], { refusal, lead, noPass }: Wording): boolean {
-  if (refusal.test(rule)) return true;
-  const last = led.at(-1);
-  return lead.test(rule) && last !== undefined && refusal.test(last) && led.every((one) => noPass.test(one));
+function isCatchAllDrop(
+  rule: string,
+  targetRules: readonly string[],
+  { dropsAll, jump, neverAccepts }: RuleSyntax,
+): boolean {
+  if (dropsAll.test(rule)) return true;
+  const last = targetRules.at(-1);
+  return (
+    jump.test(rule) &&
+    last !== undefined &&
+    dropsAll.test(last) &&
+    targetRules.every((targetRule) => neverAccepts.test(targetRule))
+  );
 }

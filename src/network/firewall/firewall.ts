@@ -1,126 +1,133 @@
 import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
-import type { RunOnText } from '../kernel/kernel.ts';
+import type { RunWithInput } from '../kernel/kernel.ts';
 import {
-  chainsOfOthers,
-  guardsMachine,
+  acceptCommands,
+  createUserChain,
+  deleteUserChain,
+  detachUserChain,
+  filtersHostTraffic,
+  foreignChains,
   isUserChainEmpty,
-  ledTo,
-  notPassing,
-  passing,
+  lastJumpTarget,
+  removeAcceptCommands,
   USER_CHAIN,
-  unaskedUserChain,
-  userChain,
-  withoutUserChain,
 } from './chains.ts';
-import { legacyGuardsMachine, legacyNotPassing, legacyPassing } from './iptables-legacy.ts';
+import { legacyAcceptCommands, legacyFiltersHostTraffic, legacyRemoveAcceptCommands } from './iptables-legacy.ts';
 
-/** Who reloads a firewall takes our rules out of it: so long after, ms, they are back. A look takes 5 ms of a processor for each chain. */
-const LOOK_MS = 5_000;
+/** The interval at which Ruche restores rules that a firewall reload removed. A check costs 5 ms of CPU per chain. */
+const CHECK_INTERVAL_MS = 5_000;
 
-/** Where the iptables of old keep their tables; nft does not see them. */
-const LEGACY = '/proc/net/ip_tables_names';
+/** Lists the iptables-legacy tables, which nft cannot see. */
+const LEGACY_TABLES_PATH = '/proc/net/ip_tables_names';
 
 export interface FirewallOptions {
-  readonly run: RunOnText;
+  readonly run: RunWithInput;
   readonly clock: Clock;
-  readonly log: { warn(facts: Readonly<Record<string, unknown>>, event: string): void };
-  /** Called when `isThere` has changed. */
+  readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
+  /** Called when `isPresent` has changed. */
   readonly onChange: () => void;
 }
 
 /**
- * Has the machine's other firewalls let packets of our networks through that none of their rules is about, and asks the chain of the people who run
- * the machine before a published port lets anybody in.
+ * Makes the host's other firewalls accept traffic of Ruche's networks unless one of their explicit rules matches it.
+ * Also sends new connections to published ports through the administrator's `ruche-user` chain.
  */
 export class Firewall {
   readonly #options: FirewallOptions;
   #isOpen = false;
-  /** An earlier process may have left them. */
+  /** Initially true, because an earlier daemon may have left rules. */
   #hasRules = true;
-  /** What went wrong at the last look: said once, not every few seconds. */
-  #trouble = '';
-  #isThere: boolean | undefined;
-  #cancelLook: Cancel = () => undefined;
+  /** The error of the last check, so that it is logged only once. */
+  #loggedError = '';
+  #isPresent: boolean | undefined;
+  #cancelCheck: Cancel = () => undefined;
   #opened: Promise<void> = Promise.resolve();
-  #last: Promise<void> = Promise.resolve();
+  #lastCheck: Promise<void> = Promise.resolve();
 
   constructor(options: FirewallOptions) {
     this.#options = options;
   }
 
-  /** Whether others judge what the machine itself takes or sends. So it is taken to be before the first look, and stays: firewalls are empty while they are reloaded. */
-  get isThere(): boolean {
-    return this.#isThere ?? true;
+  /**
+   * Whether another firewall filters the host's own traffic. True until the first check. Once a firewall has been
+   * detected the value stays true, because firewalls are empty during a reload.
+   */
+  get isPresent(): boolean {
+    return this.#isPresent ?? true;
   }
 
-  /** Resolves when packets pass, and sees to it that they go on to. */
+  /** Installs the accept rules and keeps restoring them until `close`. */
   open(): Promise<void> {
     if (!this.#isOpen) {
       this.#isOpen = true;
       this.#hasRules = true;
-      this.#opened = this.#last.then(() => this.#look());
-      this.#last = this.#opened;
+      this.#opened = this.#lastCheck.then(() => this.#check());
+      this.#lastCheck = this.#opened;
     }
     return this.#opened;
   }
 
-  /** Ends this process's part; the rules stay. */
+  /** Stops the periodic checks. The rules stay in place. */
   close(): void {
     this.#isOpen = false;
-    this.#cancelLook();
+    this.#cancelCheck();
   }
 
-  /** Takes all rules of ours away; the user's chain stays where there is something in it. */
+  /** Removes all of Ruche's rules. The user chain is preserved if it has rules. */
   async remove(): Promise<void> {
     this.close();
-    await this.#last;
+    await this.#lastCheck;
     if (!this.#hasRules) return;
     this.#hasRules = false;
     const user = await this.#list(`chain inet ${USER_CHAIN} ${USER_CHAIN}`);
-    if (user !== '') await this.#nft(isUserChainEmpty(user) ? withoutUserChain : unaskedUserChain);
-    await this.#change(notPassing, legacyNotPassing);
+    if (user !== '') await this.#nft(isUserChainEmpty(user) ? deleteUserChain : detachUserChain);
+    await this.#updateChains(removeAcceptCommands, legacyRemoveAcceptCommands);
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { clock, log } = this.#options;
     try {
-      await this.#nft(userChain);
-      await this.#change(passing, legacyPassing);
-      this.#trouble = '';
+      await this.#nft(createUserChain);
+      await this.#updateChains(acceptCommands, legacyAcceptCommands);
+      this.#loggedError = '';
     } catch (error) {
-      const trouble = messageOf(error);
-      if (trouble !== this.#trouble) log.warn({ error: trouble }, 'another firewall may hold up packets of networks');
-      this.#trouble = trouble;
+      const message = messageOf(error);
+      if (message !== this.#loggedError)
+        log.warn({ error: message }, 'failed to update the host firewall; it may drop container traffic');
+      this.#loggedError = message;
     }
     if (!this.#isOpen) return;
-    this.#cancelLook = clock.after(LOOK_MS, () => {
-      this.#last = this.#look();
+    this.#cancelCheck = clock.after(CHECK_INTERVAL_MS, () => {
+      this.#lastCheck = this.#check();
     });
   }
 
-  async #change(linesOf: typeof passing, legacyLinesOf: typeof legacyPassing): Promise<void> {
+  async #updateChains(
+    buildCommands: typeof acceptCommands,
+    buildLegacyCommands: typeof legacyAcceptCommands,
+  ): Promise<void> {
     const { run } = this.#options;
     const chains = await run(['nft', '-j', 'list', 'chains'], '');
-    const change = async (chain: string) => {
+    const updateChain = async (chain: string) => {
       const listing = await this.#list(`chain ${chain}`);
-      const led = ledTo(chain, listing);
-      await this.#nft(linesOf(chain, listing, led && (await this.#list(`chain ${led}`))));
+      const target = lastJumpTarget(chain, listing);
+      await this.#nft(buildCommands(chain, listing, target && (await this.#list(`chain ${target}`))));
     };
-    const changeLegacy = async () => {
-      const listing = await run(['sh', '-s'], `! grep -qs filter ${LEGACY} || iptables-legacy -S\n`);
-      this.#note(legacyGuardsMachine(listing));
-      const lines = listing === '' ? [] : legacyLinesOf(listing);
+    const updateLegacy = async () => {
+      const listing = await run(['sh', '-s'], `! grep -qs filter ${LEGACY_TABLES_PATH} || iptables-legacy -S\n`);
+      this.#recordDetection(legacyFiltersHostTraffic(listing));
+      const lines = listing === '' ? [] : buildLegacyCommands(listing);
       if (lines.length > 0)
         await run(['iptables-legacy-restore', '--noflush'], `*filter\n${lines.join('\n')}\nCOMMIT\n`);
     };
-    if (guardsMachine(chains)) this.#note(true);
-    // Some programs let nobody else change theirs.
-    const changes = await Promise.allSettled([...chainsOfOthers(chains).map(change), changeLegacy()]);
+    if (filtersHostTraffic(chains)) this.#recordDetection(true);
+    // Some firewalls lock their tables, which must not prevent updating the other chains.
+    const changes = await Promise.allSettled([...foreignChains(chains).map(updateChain), updateLegacy()]);
     const failed = changes.find(({ status }) => status === 'rejected');
     if (failed?.status === 'rejected') throw failed.reason;
   }
 
-  /** Empty where it is not there. */
+  /** Returns an empty string if the object does not exist. */
   #list(what: string): Promise<string> {
     return this.#options.run(['sh', '-s'], `nft -a list ${what} 2> /dev/null || :\n`);
   }
@@ -129,9 +136,9 @@ export class Firewall {
     if (lines.length > 0) await this.#options.run(['nft', '-f', '-'], `${lines.join('\n')}\n`);
   }
 
-  #note(isSeen: boolean): void {
-    const before = this.isThere;
-    this.#isThere ||= isSeen;
-    if (this.#isOpen && this.isThere !== before) this.#options.onChange();
+  #recordDetection(isDetected: boolean): void {
+    const before = this.isPresent;
+    this.#isPresent ||= isDetected;
+    if (this.#isOpen && this.isPresent !== before) this.#options.onChange();
   }
 }

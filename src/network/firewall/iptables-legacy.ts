@@ -1,56 +1,59 @@
 import { LINK_PREFIX } from '../plan/names.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
-import { countOnPurpose, type Wording } from './drop-rules.ts';
+import { countExplicitRules, type RuleSyntax } from './drop-rules.ts';
 
-/** By chain, as `iptables -S` prints them. */
-const OURS = Object.entries({
-  FORWARD: ['-i', '-o'].map((way) => `${way} ${LINK_PREFIX}+ -j ACCEPT`),
+/** Ruche's rules by chain, as `iptables -S` prints them. */
+const MANAGED_RULES = Object.entries({
+  FORWARD: ['-i', '-o'].map((flag) => `${flag} ${LINK_PREFIX}+ -j ACCEPT`),
   INPUT: [`-d ${NAME_SERVER}/32 -i ${LINK_PREFIX}+ -j ACCEPT`],
 });
 
 const COMMENT = String.raw`(?:-m comment --comment (?:"(?:\\.|[^"\\])*"|\S+) )?`;
-const REFUSAL = String.raw`-j (?:DROP|REJECT(?: --reject-with \S+)?)$`;
-const wording: Wording = {
-  refusal: new RegExp(`^${COMMENT}${REFUSAL}`),
-  lead: new RegExp(`^${COMMENT}-[jg] (\\S+)$`),
-  noPass: new RegExp(`(?:^| )(?:${REFUSAL}|-j N?F?LOG\\b)`),
+const DROP = String.raw`-j (?:DROP|REJECT(?: --reject-with \S+)?)$`;
+const syntax: RuleSyntax = {
+  dropsAll: new RegExp(`^${COMMENT}${DROP}`),
+  jump: new RegExp(`^${COMMENT}-[jg] (\\S+)$`),
+  neverAccepts: new RegExp(`(?:^| )(?:${DROP}|-j N?F?LOG\\b)`),
 };
 
 /**
- * The lines for `iptables-restore` that let packets of our networks through, where `iptables -S` does not show that in its place: behind all that
- * the chain says on purpose, ahead of what it does with the rest.
+ * Returns the `iptables-restore` commands that accept traffic of Ruche's networks, or none if the rules are already in
+ * position. The rules go after a chain's explicit rules and before its catch-all rules.
  */
-export function legacyPassing(listing: string): readonly string[] {
-  return OURS.flatMap(([chain, ours]) => {
-    const rules = rulesOf(listing, chain);
-    // Nobody keeps anything from this machine.
+export function legacyAcceptCommands(listing: string): readonly string[] {
+  return MANAGED_RULES.flatMap(([chain, managed]) => {
+    const rules = parseRules(listing, chain);
+    // The INPUT chain accepts everything, so no rule is needed.
     if (chain === 'INPUT' && rules.length === 0 && !listing.includes('-P INPUT DROP')) return [];
-    const others = rules.filter((rule) => !ours.includes(rule));
-    const last = others.at(-1) ?? '';
-    const led = rulesOf(listing, wording.lead.exec(last)?.[1]);
-    const place = countOnPurpose(others, led, wording);
-    if (rules.join('\n') === others.toSpliced(place, 0, ...ours).join('\n')) return [];
-    return [...removing(listing, chain, ours), ...ours.map((rule, at) => `-I ${chain} ${place + at + 1} ${rule}`)];
+    const foreign = rules.filter((rule) => !managed.includes(rule));
+    const last = foreign.at(-1) ?? '';
+    const targetRules = parseRules(listing, syntax.jump.exec(last)?.[1]);
+    const position = countExplicitRules(foreign, targetRules, syntax);
+    if (rules.join('\n') === foreign.toSpliced(position, 0, ...managed).join('\n')) return [];
+    return [
+      ...deleteCommands(listing, chain, managed),
+      ...managed.map((rule, index) => `-I ${chain} ${position + index + 1} ${rule}`),
+    ];
   });
 }
 
-/** Whether `iptables -S` shows anything that judges what the machine itself takes or sends. */
-export function legacyGuardsMachine(listing: string): boolean {
+/** Whether the output of `iptables -S` filters the host's own input or output. */
+export function legacyFiltersHostTraffic(listing: string): boolean {
   return /^-(?:A (?:INPUT|OUTPUT)|P (?:INPUT|OUTPUT) DROP)(?: |$)/m.test(listing);
 }
 
-/** The lines that take these away. */
-export function legacyNotPassing(listing: string): readonly string[] {
-  return OURS.flatMap(([chain, ours]) => removing(listing, chain, ours));
+/** Returns the `iptables-restore` commands that remove Ruche's rules. */
+export function legacyRemoveAcceptCommands(listing: string): readonly string[] {
+  return MANAGED_RULES.flatMap(([chain, managed]) => deleteCommands(listing, chain, managed));
 }
 
-function removing(listing: string, chain: string, ours: readonly string[]): readonly string[] {
-  return rulesOf(listing, chain)
-    .filter((rule) => ours.includes(rule))
+function deleteCommands(listing: string, chain: string, managed: readonly string[]): readonly string[] {
+  return parseRules(listing, chain)
+    .filter((rule) => managed.includes(rule))
     .map((rule) => `-D ${chain} ${rule}`);
 }
 
-function rulesOf(listing: string, chain: string | undefined): readonly string[] {
+function parseRules(listing: string, chain: string | undefined): readonly string[] {
   const start = `-A ${chain} `;
   // A rule without conditions and target ends with the chain's name.
   const lines = listing.split('\n').map((line) => `${line} `);

@@ -1,183 +1,190 @@
 import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
 import type { Item } from '../plan/items.ts';
 import type { NodePlan } from '../plan/plan.ts';
-import { commandOf, type RunOnText } from './kernel.ts';
-import { areTunnelsAsPlanned, settingsOf, tunnelsOf, tunnelsScript } from './read-state.ts';
-import type { OpenSwitch, Switches } from './sysctls.ts';
+import { commandLine, type RunWithInput } from './kernel.ts';
+import { sysctlItems, tunnelLinks, tunnelsMatchPlan, tunnelsScript } from './read-state.ts';
+import type { OpenSysctl, Sysctls } from './sysctls.ts';
 
-/** Between two rounds, ms: of the two seconds in which damage is mended the other is for that. */
-const ROUND_MS = 1_000;
+/** The polling interval. Drift should be repaired within two seconds, which leaves one second for the repair. */
+const POLL_INTERVAL_MS = 1_000;
 
-const SEEN_LATE = 'switches that others change are seen late';
+const READ_FAILED_MESSAGE = 'failed to read sysctls; drift detection may be delayed';
 
-export interface PatrolOptions {
-  readonly switches: Switches;
-  readonly run: RunOnText;
+export interface DriftPollerOptions {
+  readonly sysctls: Sysctls;
+  readonly run: RunWithInput;
   readonly clock: Clock;
-  readonly log: { warn(facts: Readonly<Record<string, unknown>>, event: string): void };
-  /** Something is not as planned any more in these namespaces. */
-  readonly onDamage: (namespaces: readonly string[]) => void;
+  readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
+  /** Called when these namespaces no longer match the plan. */
+  readonly onDrift: (namespaces: readonly string[]) => void;
 }
 
-/** What a round reads. */
+/** The state that each poll reads. */
 interface Watched {
-  /** By namespace and name: their planned values. */
-  readonly switches: ReadonlyMap<string, ReadonlyMap<string, string>>;
-  /** The namespaces that have any. */
+  /** The planned sysctl values, by namespace and name. */
+  readonly sysctls: ReadonlyMap<string, ReadonlyMap<string, string>>;
+  /** The plans of the namespaces that have tunnels. */
   readonly tunnels: NodePlan;
 }
 
 type Unopened = ReadonlyArray<readonly [namespace: string, names: readonly string[]]>;
 
 /**
- * Reads once a second what the kernel tells nobody of: switches, from files that stay open, and the ports and peers of tunnels. For these
- * alone programs are started in each round: a shell, and in it two `wg` and a `tr` for each tunnel.
+ * Polls once per second for drift that the kernel sends no events for: sysctls, and the ports and peers of WireGuard
+ * tunnels. Sysctls are read from files that stay open. Only tunnels need child processes on each poll: one shell, plus
+ * two `wg` and one `tr` per tunnel.
  */
-export class Patrol {
-  readonly #options: PatrolOptions;
+export class DriftPoller {
+  readonly #options: DriftPollerOptions;
   #plan: NodePlan = new Map();
-  /** Made by the first round after a change. */
+  /** Computed by the first poll after a change. */
   #watched: Watched | undefined;
-  /** By namespace and name; none where it was not there or could not be read, which is tried again after the next change. */
-  readonly #open = new Map<string, Map<string, OpenSwitch | undefined>>();
+  /**
+   * The open files by namespace and name. The value is `undefined` if a sysctl was missing or unreadable. It is retried
+   * after the next change.
+   */
+  readonly #open = new Map<string, Map<string, OpenSysctl | undefined>>();
   #isChanging = false;
-  /** A round fell into a change. */
+  /** Whether a poll was postponed because a change was in progress. */
   #isDue = false;
   #isOpening = false;
-  #isAsking = false;
-  #cancelRound: Cancel | undefined;
+  #isCheckingTunnels = false;
+  #cancelPoll: Cancel | undefined;
 
-  constructor(options: PatrolOptions) {
+  constructor(options: DriftPollerOptions) {
     this.#options = options;
   }
 
-  /** From now on this is planned, and in the making until `attend`. */
+  /** Sets a new plan and pauses polling until `resume`. */
   expect(plan: NodePlan): void {
     this.#plan = plan;
     this.#watched = undefined;
     this.#isChanging = true;
   }
 
-  /** All that is planned is there. */
-  attend(): void {
+  /** Resumes polling after the plan has been applied. */
+  resume(): void {
     this.#isChanging = false;
-    if (this.#isDue) this.#round();
-    else this.#cancelRound ??= this.#options.clock.after(ROUND_MS, () => this.#round());
+    if (this.#isDue) this.#poll();
+    else this.#cancelPoll ??= this.#options.clock.after(POLL_INTERVAL_MS, () => this.#poll());
   }
 
   close(): void {
-    this.#cancelRound?.();
-    this.#cancelRound = undefined;
+    this.#cancelPoll?.();
+    this.#cancelPoll = undefined;
     this.#isDue = false;
     this.expect(new Map());
-    this.#closeSwitches(() => true);
+    this.#closeSysctls(() => true);
   }
 
-  #round(): void {
+  #poll(): void {
     this.#isDue = this.#isChanging;
     if (this.#isDue) return;
-    this.#cancelRound = this.#options.clock.after(ROUND_MS, () => this.#round());
-    const damaged = this.#readSwitches();
-    // What is about to be mended is not read twice.
-    if (!this.#isOpening) void this.#openSwitches(this.#unopened().filter(([namespace]) => !damaged.has(namespace)));
-    if (!this.#isAsking) void this.#askTunnels();
+    this.#cancelPoll = this.#options.clock.after(POLL_INTERVAL_MS, () => this.#poll());
+    const drifted = this.#readSysctls();
+    // Skip the namespaces that are about to be repaired, so that they are not reported twice.
+    if (!this.#isOpening) void this.#openSysctls(this.#unopened().filter(([namespace]) => !drifted.has(namespace)));
+    if (!this.#isCheckingTunnels) void this.#checkTunnels();
   }
 
-  #watchedNow(): Watched {
+  #currentWatched(): Watched {
     if (this.#watched !== undefined) return this.#watched;
-    const watched = watchedOf(this.#plan);
-    this.#closeSwitches((namespace, name, one) => one === undefined || !watched.switches.get(namespace)?.has(name));
+    const watched = watchedState(this.#plan);
+    this.#closeSysctls((namespace, name, sysctl) => sysctl === undefined || !watched.sysctls.get(namespace)?.has(name));
     this.#watched = watched;
     return watched;
   }
 
-  /** Tells of the namespaces where one is turned, and gives them. */
-  #readSwitches(): ReadonlySet<string> {
-    const { switches } = this.#watchedNow();
-    const damaged = new Set<string>();
-    // One that differs is opened anew as well: its namespace may have lost its name to another.
-    this.#closeSwitches((namespace, name, one) => {
-      if (one === undefined) return false;
+  /** Reports and returns the namespaces in which a sysctl differs from the plan. */
+  #readSysctls(): ReadonlySet<string> {
+    const { sysctls } = this.#currentWatched();
+    const drifted = new Set<string>();
+    // A sysctl that differs is also reopened, because its namespace may have been replaced by one with the same name.
+    this.#closeSysctls((namespace, name, sysctl) => {
+      if (sysctl === undefined) return false;
       try {
-        const value = one.read();
-        if (value === switches.get(namespace)?.get(name)) return false;
-        if (value !== undefined) damaged.add(namespace);
+        const value = sysctl.read();
+        if (value === sysctls.get(namespace)?.get(name)) return false;
+        if (value !== undefined) drifted.add(namespace);
         return true;
       } catch (error) {
-        this.#options.log.warn({ namespace, name, error: messageOf(error) }, SEEN_LATE);
-        one.close();
+        this.#options.log.warn({ namespace, name, error: messageOf(error) }, READ_FAILED_MESSAGE);
+        sysctl.close();
         this.#open.get(namespace)?.set(name, undefined);
         return false;
       }
     });
-    if (damaged.size > 0) this.#options.onDamage([...damaged]);
-    return damaged;
+    if (drifted.size > 0) this.#options.onDrift([...drifted]);
+    return drifted;
   }
 
-  #closeSwitches(isOver: (namespace: string, name: string, one: OpenSwitch | undefined) => boolean): void {
+  #closeSysctls(shouldClose: (namespace: string, name: string, sysctl: OpenSysctl | undefined) => boolean): void {
     for (const [namespace, open] of this.#open) {
-      for (const [name, one] of open) {
-        if (!isOver(namespace, name, one)) continue;
-        one?.close();
+      for (const [name, sysctl] of open) {
+        if (!shouldClose(namespace, name, sysctl)) continue;
+        sysctl?.close();
         open.delete(name);
       }
       if (open.size === 0) this.#open.delete(namespace);
     }
   }
 
-  /** Opens those that are new, and reads them at once. */
-  async #openSwitches(unopened: Unopened): Promise<void> {
+  /** Opens the new sysctls and reads them immediately. */
+  async #openSysctls(unopened: Unopened): Promise<void> {
     if (unopened.length === 0) return;
     this.#isOpening = true;
     for (const [namespace, names] of unopened) {
-      const opened = await this.#options.switches.open(namespace, names).catch((error: unknown) => {
-        if (this.#plan.has(namespace)) this.#options.log.warn({ namespace, error: messageOf(error) }, SEEN_LATE);
+      const opened = await this.#options.sysctls.open(namespace, names).catch((error: unknown) => {
+        if (this.#plan.has(namespace))
+          this.#options.log.warn({ namespace, error: messageOf(error) }, READ_FAILED_MESSAGE);
         return undefined;
       });
       const fresh = names.map((name) => [name, opened?.get(name)] as const);
       this.#open.set(namespace, new Map([...(this.#open.get(namespace) ?? []), ...fresh]));
-      if (!this.#plan.has(namespace)) this.#closeSwitches((other) => other === namespace);
+      if (!this.#plan.has(namespace)) this.#closeSysctls((other) => other === namespace);
     }
     this.#isOpening = false;
-    if (!this.#isChanging) this.#readSwitches();
+    if (!this.#isChanging) this.#readSysctls();
   }
 
   #unopened(): Unopened {
     const directories = new Map<string, boolean>();
     const isInKernel = (name: string) => {
       const directory = name.slice(0, name.indexOf('/'));
-      if (!directories.has(directory)) directories.set(directory, this.#options.switches.has(directory));
+      if (!directories.has(directory)) directories.set(directory, this.#options.sysctls.has(directory));
       return directories.get(directory);
     };
-    return [...this.#watchedNow().switches].flatMap(([namespace, planned]) => {
+    return [...this.#currentWatched().sysctls].flatMap(([namespace, planned]) => {
       const names = [...planned.keys()].filter((name) => !this.#open.get(namespace)?.has(name) && isInKernel(name));
       return names.length === 0 ? [] : [[namespace, names] as const];
     });
   }
 
-  async #askTunnels(): Promise<void> {
-    const { onDamage, run } = this.#options;
-    this.#isAsking = true;
-    for (const [namespace, planned] of this.#watchedNow().tunnels) {
-      const [answer] = await Promise.allSettled([run(commandOf({ program: 'sh', namespace }), tunnelsScript(planned))]);
-      // Why they can't be asked is found, and told, by who mends them.
-      const isSo = (items: readonly Item[]) =>
-        answer.status === 'fulfilled' && areTunnelsAsPlanned(answer.value, items);
-      // We may have changed them ourselves meanwhile.
-      const now = this.#plan.get(namespace);
-      if (now !== undefined && !isSo(planned) && !isSo(now)) onDamage([namespace]);
+  async #checkTunnels(): Promise<void> {
+    const { onDrift, run } = this.#options;
+    this.#isCheckingTunnels = true;
+    for (const [namespace, planned] of this.#currentWatched().tunnels) {
+      const [result] = await Promise.allSettled([
+        run(commandLine({ program: 'sh', namespace }), tunnelsScript(planned)),
+      ]);
+      // A failed query counts as drift. The reconciler then finds and reports the cause.
+      const matches = (items: readonly Item[]) =>
+        result.status === 'fulfilled' && tunnelsMatchPlan(result.value, items);
+      // The plan may have changed during the query.
+      const current = this.#plan.get(namespace);
+      if (current !== undefined && !matches(planned) && !matches(current)) onDrift([namespace]);
     }
-    this.#isAsking = false;
+    this.#isCheckingTunnels = false;
   }
 }
 
-function watchedOf(plan: NodePlan): Watched {
-  const switches = [...plan].flatMap(([namespace, items]) => {
-    const values = settingsOf(items).map(({ name, value }) => [name, value] as const);
+function watchedState(plan: NodePlan): Watched {
+  const sysctls = [...plan].flatMap(([namespace, items]) => {
+    const values = sysctlItems(items).map(({ name, value }) => [name, value] as const);
     return values.length === 0 ? [] : [[namespace, new Map(values)] as const];
   });
   return {
-    switches: new Map(switches),
-    tunnels: new Map([...plan].filter(([, items]) => tunnelsOf(items).length > 0)),
+    sysctls: new Map(sysctls),
+    tunnels: new Map([...plan].filter(([, items]) => tunnelLinks(items).length > 0)),
   };
 }

@@ -1,36 +1,42 @@
 import type { Item } from '../plan/items.ts';
 
-/** What the kernel tells of a change of something. */
-export interface Told {
-  /** Without the device: `ip monitor` names those of other namespaces as if they were its own. */
+/** A change that the kernel reports. */
+export interface KernelChange {
+  /**
+   * Identifies the object, without its device. `ip monitor` resolves device names of other namespaces in its own
+   * namespace, so they are wrong.
+   */
   readonly subject: string;
-  /** How it is now; absent when it is gone. */
-  readonly now?: string;
+  /** The object's new state. Absent if the object was deleted. */
+  readonly state?: string;
 }
 
-export interface KernelEvent extends Told {
-  /** By the machine's numbers; none for its own namespace. */
+export interface KernelEvent extends KernelChange {
+  /** The namespace ID (nsid) as seen from the host. Absent for the host namespace. */
   readonly namespaceId?: number;
 }
 
-/** What events say that leave an item as it is planned; none for what the kernel tells nobody of. */
-export function toldOf(item: Item): readonly Told[] {
+/**
+ * Returns the events that leave an item in its planned state. The list is empty if `ip monitor` does not report such
+ * items.
+ */
+export function expectedChanges(item: Item): readonly KernelChange[] {
   switch (item.kind) {
     case 'link':
-      return [{ subject: `link ${item.name}`, now: linkState(item.mtu, item.master, true) }];
+      return [{ subject: `link ${item.name}`, state: linkState(item.mtu, item.master, true) }];
     case 'address':
-      return [{ subject: `address ${item.address}`, now: '' }];
+      return [{ subject: `address ${item.address}`, state: '' }];
     case 'route':
-      return [{ subject: `route ${item.to}`, now: item.via ?? '' }];
-    case 'neighbour':
-      return [{ subject: `neighbour ${item.address}`, now: item.mac }];
+      return [{ subject: `route ${item.to}`, state: item.via ?? '' }];
+    case 'neighbor':
+      return [{ subject: `neighbor ${item.address}`, state: item.mac }];
     case 'forwarding':
       return [
-        { subject: `forwarding ${item.mac}`, now: item.node },
-        { subject: `bridging ${item.mac}`, now: '' },
+        { subject: `forwarding ${item.mac}`, state: item.node },
+        { subject: `bridging ${item.mac}`, state: '' },
       ];
     case 'setting':
-      return item.name === 'ipv4/ip_forward' ? [{ subject: FORWARDING, now: item.value }] : [];
+      return item.name === 'ipv4/ip_forward' ? [{ subject: FORWARDING, state: item.value }] : [];
     case 'rules':
     case 'peer':
       return [];
@@ -43,47 +49,47 @@ function linkState(mtu: number, master: string | undefined, isUp: boolean): stri
   return `mtu ${mtu} master ${master ?? 'none'} ${isUp ? 'up' : 'down'}`;
 }
 
-type Found = Readonly<Partial<Record<string, string>>>;
+type MatchGroups = Readonly<Partial<Record<string, string>>>;
 
-/** The lines that `ip -o monitor` writes of what may be planned, and what they tell. */
-const LINES: ReadonlyArray<readonly [RegExp, (found: Found) => Told]> = [
+/** The relevant line formats of `ip -o monitor`, each with its parser. */
+const LINES: ReadonlyArray<readonly [RegExp, (groups: MatchGroups) => KernelChange]> = [
   [
     /^\d+: (?<name>[^:@\s]+)(@\S+)?: <(?<flags>\S*)> mtu (?<mtu>\d+)( .*?master (?<master>\S+))?/,
     ({ name, flags = '', mtu, master }) => ({
       subject: `link ${name}`,
-      now: linkState(Number(mtu), master, flags.split(',').includes('UP')),
+      state: linkState(Number(mtu), master, flags.split(',').includes('UP')),
     }),
   ],
-  [/^\d+: \S+ +inet6? (?<address>\S+)/, ({ address }) => ({ subject: `address ${address}`, now: '' })],
-  [/^inet all forwarding (?<value>\w+)/, ({ value }) => ({ subject: FORWARDING, now: value === 'on' ? '1' : '0' })],
+  [/^\d+: \S+ +inet6? (?<address>\S+)/, ({ address }) => ({ subject: `address ${address}`, state: '' })],
+  [/^inet all forwarding (?<value>\w+)/, ({ value }) => ({ subject: FORWARDING, state: value === 'on' ? '1' : '0' })],
   [
     /^(?<node>\S+) dev \S+ lladdr (?<mac>\S+) NOARP/,
-    ({ node = '', mac }) => ({ subject: `forwarding ${mac}`, now: node }),
+    ({ node = '', mac }) => ({ subject: `forwarding ${mac}`, state: node }),
   ],
-  [/^dev \S+ lladdr (?<mac>\S+) NOARP/, ({ mac }) => ({ subject: `bridging ${mac}`, now: '' })],
+  [/^dev \S+ lladdr (?<mac>\S+) NOARP/, ({ mac }) => ({ subject: `bridging ${mac}`, state: '' })],
   [
     /^(?<address>\S+) dev \S+ lladdr (?<mac>\S+) PERMANENT/,
-    ({ address, mac = '' }) => ({ subject: `neighbour ${address}`, now: mac }),
+    ({ address, mac = '' }) => ({ subject: `neighbor ${address}`, state: mac }),
   ],
-  // Any other state is that of an entry which the kernel learnt.
-  [/^(?<address>\S+) dev \S+ (lladdr \S+ )?[A-Z]+ *$/, ({ address }) => ({ subject: `neighbour ${address}` })],
+  // Any other state means that the kernel learned the entry dynamically.
+  [/^(?<address>\S+) dev \S+ (lladdr \S+ )?[A-Z]+ *$/, ({ address }) => ({ subject: `neighbor ${address}` })],
   [
     /^(?<to>default|[\da-f][\da-f:./]*)( via (?<via>\S+))? dev \S+(?!.* table )/,
-    ({ to, via = '' }) => ({ subject: `route ${to}`, now: via }),
+    ({ to, via = '' }) => ({ subject: `route ${to}`, state: via }),
   ],
 ];
 
-/** Nothing for what no plan has. */
-export function eventOf(line: string): KernelEvent | undefined {
-  const [, id = '', gone, text = ''] = /^\[nsid (\w+)\](Deleted )?(.*)$/.exec(line) ?? [];
-  for (const [pattern, tell] of LINES) {
-    const found = pattern.exec(text)?.groups;
-    if (found === undefined) continue;
-    const { subject, now } = tell(found);
+/** Parses a line of `ip monitor`. Returns `undefined` for objects that never appear in a plan. */
+export function parseEvent(line: string): KernelEvent | undefined {
+  const [, id = '', deleted, text = ''] = /^\[nsid (\w+)\](Deleted )?(.*)$/.exec(line) ?? [];
+  for (const [pattern, parse] of LINES) {
+    const groups = pattern.exec(text)?.groups;
+    if (groups === undefined) continue;
+    const { subject, state } = parse(groups);
     return {
       ...(id !== 'current' && { namespaceId: Number(id) }),
       subject,
-      ...(gone === undefined && now !== undefined && { now }),
+      ...(deleted === undefined && state !== undefined && { state }),
     };
   }
   return undefined;

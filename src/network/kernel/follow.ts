@@ -3,40 +3,40 @@ import { type ChildProcess, spawn } from '../../os/index.ts';
 import type { Follow } from './watch.ts';
 
 /**
- * Runs it as a child that never outlives this process, however that ends; an interrupt from the terminal is for this one alone. One that can't be
- * started has ended, which is never told within this call.
+ * Runs a command as a child process that is killed when this process exits for any reason. The child does not receive
+ * interrupts from the terminal. A failure to start is reported as an exit, always asynchronously.
  */
-export const followProgram: Follow = (command, { data, end }) => {
-  let isCancelled = false;
+export const followProcess: Follow = (command, { data, end }) => {
+  let isCanceled = false;
   let child: ChildProcess | undefined;
-  const tell = (why: string) => {
-    if (!isCancelled) end(why);
+  const notifyExit = (reason: string) => {
+    if (!isCanceled) end(reason);
   };
   try {
     child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], {
       stdio: ['ignore', 'pipe', 'pipe'],
       detached: true,
     });
-    listen(child, data, tell);
+    listen(child, data, notifyExit);
   } catch (error) {
-    // Node.js throws some failures, as that of a fork without memory, and emits the others.
-    queueMicrotask(() => tell(messageOf(error)));
+    // Node.js throws some spawn errors, such as ENOMEM, and emits the others.
+    queueMicrotask(() => notifyExit(messageOf(error)));
   }
   return () => {
-    isCancelled = true;
+    isCanceled = true;
     if (child?.pid !== undefined) child.kill('SIGKILL');
   };
 };
 
-function listen(child: ChildProcess, data: (chunk: Buffer) => void, end: (why: string) => void): void {
-  let said = '';
+function listen(child: ChildProcess, data: (chunk: Buffer) => void, end: (reason: string) => void): void {
+  let lastError = '';
   child.on('error', (error) => {
-    said = error.message;
+    lastError = error.message;
   });
-  child.on('close', (code, signal) => end(said || `it ended with ${code ?? signal}`));
-  // It has neither where no descriptor was left.
+  child.on('close', (code, signal) => end(lastError || `exited with ${code ?? signal}`));
+  // The streams are missing if the process ran out of file descriptors.
   child.stdout?.on('data', data);
   child.stderr?.on('data', (chunk) => {
-    said = String(chunk).trim();
+    lastError = String(chunk).trim();
   });
 }

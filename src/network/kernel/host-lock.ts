@@ -5,118 +5,128 @@ import { isRetryable, RucheError } from '../../base/index.ts';
 import { replaceFile, tryLock } from '../../os/index.ts';
 import { networkError } from '../errors.ts';
 import { isOwnNamespace, LINK_PREFIX } from '../plan/names.ts';
-import type { RunOnText } from './kernel.ts';
+import type { RunWithInput } from './kernel.ts';
 
-/** Locked, never read: each network namespace has this file, nobody but root can open it, and nothing is left behind. */
+/**
+ * This file is only locked, never read. It exists in every network namespace, only root can open it, and locking it
+ * leaves nothing behind.
+ */
 const LOCK = '/proc/sys/net/ipv4/tcp_fastopen_key';
 const FORWARDING = '/proc/sys/net/ipv4/ip_forward';
 
-export interface MachineHoldOptions {
-  readonly run: RunOnText;
-  /** Begins the names of this daemon's namespaces. */
+export interface HostLockOptions {
+  readonly run: RunWithInput;
+  /** The prefix of this daemon's namespace names. */
   readonly owner: string;
   /**
-   * A file that is there as long as the machine forwards for us alone, with the links that it had when it did not. It goes with a restart of the
-   * machine, as its switches do. Absent for who leaves the switch alone.
+   * A marker file that exists while IP forwarding is enabled only on Ruche's behalf. It lists the host's links from
+   * before forwarding was enabled. Like the sysctl, it does not survive a reboot. Omit it if the daemon never enables
+   * forwarding.
    */
-  readonly notePath?: string;
-  /** Instead of that of all daemons. */
+  readonly markerPath?: string;
+  /** Overrides the lock file that all daemons share. */
   readonly lockPath?: string;
-  /** Instead of the machine's switch. */
+  /** Overrides the path of the `ip_forward` sysctl. */
   readonly forwardingPath?: string;
 }
 
 /**
- * The machine's own namespace, of which networks have rules, links and a switch: a second daemon there would take them for left behind. Who gives
- * up its networks for good leaves the switch as it was.
+ * An exclusive lock on the host's network namespace. A second daemon would treat this daemon's rules and links as
+ * leftovers and remove them. The lock also records whether Ruche enabled IP forwarding, so that the setting can be
+ * restored when the node leaves.
  */
-export class MachineHold {
-  readonly #options: MachineHoldOptions;
+export class HostLock {
+  readonly #options: HostLockOptions;
   readonly #forwardingPath: string;
-  /** The descriptor with the lock. */
-  #holder: number | undefined;
-  #taking: Promise<void> | undefined;
-  /** Links between which the machine passed nothing on when it was taken. */
-  closedLinks: readonly string[] = [];
+  /** The file descriptor that holds the lock. */
+  #lockFd: number | undefined;
+  #acquiring: Promise<void> | undefined;
+  /** The links between which the host did not forward packets before Ruche enabled forwarding. */
+  isolatedLinks: readonly string[] = [];
 
-  constructor(options: MachineHoldOptions) {
+  constructor(options: HostLockOptions) {
     this.#options = options;
     this.#forwardingPath = options.forwardingPath ?? FORWARDING;
   }
 
-  /** Whether the machine passed nothing on until this daemon, or an earlier one in its place, needed it to. */
-  get forwardsForUs(): boolean {
-    const { notePath } = this.#options;
-    return notePath !== undefined && existsSync(notePath);
+  /** Whether IP forwarding was disabled until this daemon, or a predecessor, needed it. */
+  get ownsForwarding(): boolean {
+    const { markerPath } = this.#options;
+    return markerPath !== undefined && existsSync(markerPath);
   }
 
-  /** To be called before anything is changed. Rejects with `networks-of-another-daemon`, or `network-not-as-planned`. */
-  take(): Promise<void> {
-    this.#taking ??= this.#take().finally(() => {
-      this.#taking = undefined;
+  /**
+   * Acquires the lock. Call this before changing anything. Rejects with `host-network-locked` or
+   * `network-setup-failed`.
+   */
+  acquire(): Promise<void> {
+    this.#acquiring ??= this.#acquire().finally(() => {
+      this.#acquiring = undefined;
     });
-    return this.#taking;
+    return this.#acquiring;
   }
 
-  /** Takes it unless another daemon has it. */
-  async isOurs(): Promise<boolean> {
+  /** Acquires the lock and returns true, or returns false if another daemon owns the host. */
+  async tryAcquire(): Promise<boolean> {
     try {
-      await this.take();
+      await this.acquire();
       return true;
     } catch (error) {
-      if (error instanceof RucheError && error.code === 'networks-of-another-daemon') return false;
+      if (error instanceof RucheError && error.code === 'host-network-locked') return false;
       throw error;
     }
   }
 
-  async #take(): Promise<void> {
-    if (this.#holder !== undefined) return;
-    const holder = openSync(this.#options.lockPath ?? LOCK, 'r');
+  async #acquire(): Promise<void> {
+    if (this.#lockFd !== undefined) return;
+    const fd = openSync(this.#options.lockPath ?? LOCK, 'r');
     try {
-      if (!(await tryLock(holder))) throw networkError('networks-of-another-daemon');
-      await this.#refuseLinksOfOthers();
-      await this.#noteClosedLinks();
+      if (!(await tryLock(fd))) throw networkError('host-network-locked');
+      await this.#rejectForeignLinks();
+      await this.#recordIsolatedLinks();
     } catch (cause) {
-      closeSync(holder);
-      throw isRetryable(cause) ? cause : networkError('network-not-as-planned', { cause });
+      closeSync(fd);
+      throw isRetryable(cause) ? cause : networkError('network-setup-failed', { cause });
     }
-    this.#holder = holder;
+    this.#lockFd = fd;
   }
 
-  /** Tasks of a daemon that is away for a while still need their links. */
-  async #refuseLinksOfOthers(): Promise<void> {
+  /** Rejects if another daemon has links. Its tasks still need them while that daemon is down. */
+  async #rejectForeignLinks(): Promise<void> {
     const { owner, run } = this.#options;
     const links = await run(['ip', '-o', 'link', 'show', 'type', 'veth'], '');
     for (const [, name = '', namespace = ''] of links.matchAll(/^\d+: (\S+) .* link-netns (\S+)/gm))
       if (name.startsWith(LINK_PREFIX) && !isOwnNamespace(owner, namespace))
-        throw networkError('networks-of-another-daemon', { namespace });
+        throw networkError('host-network-locked', { namespace });
   }
 
-  async #noteClosedLinks(): Promise<void> {
-    const { notePath } = this.#options;
-    if (notePath === undefined) return;
+  async #recordIsolatedLinks(): Promise<void> {
+    const { markerPath } = this.#options;
+    if (markerPath === undefined) return;
     if ((await readFile(this.#forwardingPath, 'latin1')).trim() === '0')
-      await replaceFile(notePath, linksOfMachine().join('\n'));
-    this.closedLinks = (await ifThere(notePath)).split('\n').filter((name) => name !== '');
+      await replaceFile(markerPath, hostLinks().join('\n'));
+    this.isolatedLinks = (await readOrEmpty(markerPath)).split('\n').filter((name) => name !== '');
   }
 
-  /** For the next process. */
+  /** Releases the lock for the next daemon. */
   release(): void {
-    if (this.#holder !== undefined) closeSync(this.#holder);
-    this.#holder = undefined;
+    if (this.#lockFd !== undefined) closeSync(this.#lockFd);
+    this.#lockFd = undefined;
   }
 
-  /** To be called when nothing of ours is left. */
-  async giveBack(): Promise<void> {
-    const { notePath } = this.#options;
-    this.closedLinks = [];
-    if (notePath === undefined || !this.forwardsForUs) return;
-    if (!(await this.#doOthersForward())) await writeFile(this.#forwardingPath, '0');
-    await rm(notePath);
+  /** Restores the IP forwarding setting. Call this after all networks have been removed. */
+  async restoreForwarding(): Promise<void> {
+    const { markerPath } = this.#options;
+    this.isolatedLinks = [];
+    if (markerPath === undefined || !this.ownsForwarding) return;
+    if (!(await this.#othersNeedForwarding())) await writeFile(this.#forwardingPath, '0');
+    await rm(markerPath);
   }
 
-  /** Docker, virtual machines and labs have rules or bridges, and found the machine forwarding already. */
-  async #doOthersForward(): Promise<boolean> {
+  /**
+   * Docker, virtual machines and labs have nft tables or bridges, and may rely on forwarding that they found enabled.
+   */
+  async #othersNeedForwarding(): Promise<boolean> {
     const { run } = this.#options;
     return (
       (await run(['nft', 'list', 'tables'], '')) + (await run(['ip', '-o', 'link', 'show', 'type', 'bridge'], '')) !==
@@ -125,12 +135,12 @@ export class MachineHold {
   }
 }
 
-/** Those with addresses but for loopback, as far as their names are such as nft reads. */
-function linksOfMachine(): readonly string[] {
+/** Returns the host's links that have addresses, except for loopback and names that are unsafe to pass to nft. */
+function hostLinks(): readonly string[] {
   return Object.keys(networkInterfaces()).filter((name) => name !== 'lo' && /^[\w.@-]+$/.test(name));
 }
 
-async function ifThere(path: string): Promise<string> {
+async function readOrEmpty(path: string): Promise<string> {
   try {
     return await readFile(path, 'latin1');
   } catch (error) {

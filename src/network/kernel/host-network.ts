@@ -1,21 +1,27 @@
 import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import type { NodeRange } from '../../model/index.ts';
-import { rangesOf } from './ranges.ts';
+import { parseRanges } from './ranges.ts';
 
-/** As much of a table of routes is read: some thousand. What a router of the internet has beyond is of no cluster's addresses. */
+/**
+ * The limit for reading a routing table, enough for a few thousand routes. Larger tables belong to internet routers,
+ * and their other routes are irrelevant to cluster addresses.
+ */
 const MAX_TABLE_BYTES = 256 * 1024;
 
-/** What this machine has and reaches by itself. Reads two files of the kernel, 0.2 ms. */
-export function machineRanges(): readonly NodeRange[] {
+/** Returns the host's own addresses and routed ranges. Reads two /proc files, which takes about 0.2 ms. */
+export function hostRanges(): readonly NodeRange[] {
   const addresses = Object.entries(networkInterfaces()).flatMap(([name, all = []]) =>
     all.map(({ address }) => ({ name, address })),
   );
-  return rangesOf({ addresses, routes4: head('/proc/net/route'), routes6: head('/proc/net/ipv6_route') });
+  return parseRanges({ addresses, routes4: readHead('/proc/net/route'), routes6: readHead('/proc/net/ipv6_route') });
 }
 
-/** The first whole lines of a file; nothing of one that is not there, as without IPv6. */
-function head(path: string): string {
+/**
+ * Returns the first complete lines of a file, or an empty string if it does not exist, for example when IPv6 is
+ * disabled.
+ */
+function readHead(path: string): string {
   let file: number;
   try {
     file = openSync(path, 'r');
@@ -26,7 +32,7 @@ function head(path: string): string {
   try {
     const buffer = Buffer.allocUnsafe(MAX_TABLE_BYTES);
     let length = 0;
-    // The kernel gives a page or so at a time.
+    // The kernel returns about one page per read.
     for (let read = -1; read !== 0 && length < buffer.length; length += read)
       read = readSync(file, buffer, length, buffer.length - length, null);
     const text = buffer.toString('latin1', 0, length);
@@ -36,16 +42,16 @@ function head(path: string): string {
   }
 }
 
-/** Bytes that a packet may have on the device with this address; nothing where there is none. Reads one file of the kernel. */
+/** Returns the MTU of the device that has this address, or `undefined` if it cannot be determined. */
 export function mtuAt(address: string): number | undefined {
   const [name] =
-    Object.entries(networkInterfaces()).find(([, all = []]) => all.some((one) => one.address === address)) ?? [];
+    Object.entries(networkInterfaces()).find(([, all = []]) => all.some((entry) => entry.address === address)) ?? [];
   if (name === undefined) return undefined;
   try {
-    // The only place that tells it to a process in its own namespace without a program.
+    // This is the only way to read the MTU in the current network namespace without starting a process.
     return Number(readFileSync(`/proc/sys/net/ipv6/conf/${name}/mtu`, 'latin1'));
   } catch (cause) {
-    // Without IPv6.
+    // The file does not exist if IPv6 is disabled.
     if (cause instanceof Error && 'code' in cause && cause.code === 'ENOENT') return undefined;
     throw cause;
   }

@@ -1,48 +1,56 @@
 import { networkError } from '../errors.ts';
 import type { Batch } from '../plan/commands.ts';
-import { differences, leadsTo, type NodeState, unsettledTasks, withoutLinks } from '../plan/diff.ts';
+import { diffPlan, linkedNamespaces, type NodeState, unconvergedTaskNamespaces, withoutLinks } from '../plan/diff.ts';
 import type { Item, Link } from '../plan/items.ts';
-import { LINK_PREFIX, MACHINE } from '../plan/names.ts';
+import { HOST_NAMESPACE, LINK_PREFIX } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
 import { FAMILIES, type RuleSet } from '../plan/rules.ts';
-import { itemsOf, readingScript } from './read-state.ts';
+import { parseState, readStateScript } from './read-state.ts';
 
-/** Runs a program of the operating system on a text; gives what it wrote. Rejects with what it said when it fails. */
-export type RunOnText = (command: readonly string[], input: string) => Promise<string>;
+/** Runs a command with `input` on stdin and returns its stdout. Rejects with its error output if it fails. */
+export type RunWithInput = (command: readonly string[], input: string) => Promise<string>;
 
 /**
- * Looks again after each change: what came in between, or a line that failed because somebody else had done it, is mended by the next one. So
- * often a change is tried before it is told as failed.
+ * The number of attempts before a change fails. The state is read again after each attempt, so the next one repairs
+ * concurrent changes and commands that failed because another process had already run them.
  */
-const MOST_ROUNDS = 5;
-/** Tasks whose namespaces differ or can't be read even then are left out, which leaves a round to make the rest, and one to look at it. */
-const ROUNDS_FOR_ALL = MOST_ROUNDS - 2;
+const MAX_ROUNDS = 5;
+/**
+ * After this many rounds, task namespaces that still differ or cannot be read are excluded. That leaves one round to
+ * apply the rest of the plan and one to verify it.
+ */
+const ROUNDS_BEFORE_EXCLUSION = MAX_ROUNDS - 2;
 
 export interface KernelOptions {
-  readonly run: RunOnText;
-  /** Names of all namespaces of the machine. */
+  readonly run: RunWithInput;
+  /** Lists all named network namespaces on the host. */
   readonly list: () => Promise<readonly string[]>;
   /** Whether a namespace is a sandbox of this daemon. */
   readonly isSandbox: (namespace: string) => boolean;
 }
 
-/** What there is, and the namespaces of tasks that can't be read: who may change its network can fill it with more than anybody reads. */
-export interface Look {
+/**
+ * The actual state, and the task namespaces that could not be read. A container with CAP_NET_ADMIN can create more
+ * objects than the output limit allows.
+ */
+export interface ObservedState {
   readonly state: NodeState;
-  readonly unread: ReadonlySet<string>;
+  readonly unreadable: ReadonlySet<string>;
 }
 
-/** The networks of a node in its kernel. */
+/** Reads a node's network state from the kernel and applies plans to it. */
 export class NetworkKernel {
   readonly #options: KernelOptions;
-  /** Unknown at first, and while it changes. */
-  #made: NodePlan | undefined;
-  #doubted: ReadonlySet<string> | 'all' = new Set();
+  /** The last applied plan. Undefined at first and during a change. */
+  #applied: NodePlan | undefined;
+  #invalidated: ReadonlySet<string> | 'all' = new Set();
   #linksUp: Promise<void> = Promise.resolve();
-  #leftOut: ReadonlySet<string> = new Set();
-  /** What failed last before a task was left out, if anything did. */
-  whyLeftOut: unknown;
-  /** By family and namespace: the rules that were given last, and how nft lists them; unknown until the first look after that. */
+  #excluded: ReadonlySet<string> = new Set();
+  /** The last error, if any, before a task's namespace was excluded. */
+  exclusionCause: unknown;
+  /**
+   * The last applied rules and their nft listing, by family and namespace. The listing is filled in by the next read.
+   */
   readonly #rules = new Map<string, { readonly rules: RuleSet; listing?: string }>();
 
   constructor(options: KernelOptions) {
@@ -50,140 +58,156 @@ export class NetworkKernel {
   }
 
   /**
-   * The namespaces of tasks that can't be made as planned: a container that may change its network put something in the way. They are tried again
-   * when there is doubt about all namespaces, and hold up nobody else until then.
+   * Task namespaces to which the plan cannot be applied, because a container with CAP_NET_ADMIN has made a conflicting
+   * change. They are skipped so that they do not block other tasks, and are retried when all namespaces are
+   * invalidated.
    */
-  get leftOut(): ReadonlySet<string> {
-    return this.#leftOut;
+  get excluded(): ReadonlySet<string> {
+    return this.#excluded;
   }
 
   /**
-   * Makes the kernel hold what is planned, and nothing else of ours. Rejects with `network-not-as-planned`. Looks at what is there for the first
-   * time, where there is doubt, and where a change fails: else what was made last is known to be there, and only what differs from it is work.
+   * Applies the plan and removes all other objects that Ruche manages. Rejects with `network-setup-failed`.
+   *
+   * The kernel state is read on the first call, for invalidated namespaces, and after a failed change. Otherwise the
+   * plan is compared with the last applied plan.
    */
-  async make(wanted: NodePlan): Promise<void> {
-    if (this.#doubted === 'all') this.#leftOut = new Set();
-    let plan = without(wanted, this.#leftOut);
-    const doubted = this.#doubted === 'all' ? new Set<string>() : this.#doubted;
-    let made = this.#doubted === 'all' ? undefined : this.#made;
-    this.#doubted = new Set();
-    this.#made = undefined;
+  async reconcile(desired: NodePlan): Promise<void> {
+    if (this.#invalidated === 'all') this.#excluded = new Set();
+    let plan = without(desired, this.#excluded);
+    const invalidated = this.#invalidated === 'all' ? new Set<string>() : this.#invalidated;
+    let applied = this.#invalidated === 'all' ? undefined : this.#applied;
+    this.#invalidated = new Set();
+    this.#applied = undefined;
     let failure: unknown;
-    for (let round = 0; round < MOST_ROUNDS; round++) {
-      const isSure = made !== undefined && doubted.size === 0;
-      const [looked] = await Promise.allSettled([this.#look(plan, made, doubted)]);
-      if (looked.status === 'rejected') {
-        // Most likely a namespace went while it was looked at.
-        failure = looked.reason;
-        made = undefined;
+    for (let round = 0; round < MAX_ROUNDS; round++) {
+      const isFromCache = applied !== undefined && invalidated.size === 0;
+      const [observed] = await Promise.allSettled([this.#observe(plan, applied, invalidated)]);
+      if (observed.status === 'rejected') {
+        // Most likely a namespace was removed while it was being read.
+        failure = observed.reason;
+        applied = undefined;
         continue;
       }
-      let { state } = looked.value;
-      const { unread } = looked.value;
-      if (round >= ROUNDS_FOR_ALL) {
-        const unsettled = unread.union(new Set(unsettledTasks(plan, state, this.#options.isSandbox)));
-        if (unsettled.size > 0) this.whyLeftOut = failure;
-        this.#leftOut = this.#leftOut.union(unsettled);
-        [plan, state] = [without(plan, unsettled), without(state, unsettled)];
+      let { state } = observed.value;
+      const { unreadable } = observed.value;
+      if (round >= ROUNDS_BEFORE_EXCLUSION) {
+        const unconverged = unreadable.union(new Set(unconvergedTaskNamespaces(plan, state, this.#options.isSandbox)));
+        if (unconverged.size > 0) this.exclusionCause = failure;
+        this.#excluded = this.#excluded.union(unconverged);
+        [plan, state] = [without(plan, unconverged), without(state, unconverged)];
       }
-      const stages = differences(plan, state, this.#options.isSandbox);
+      const stages = diffPlan(plan, state, this.#options.isSandbox);
       const { done, failures } = await this.#run(stages, round > 0);
       const isDone = failures.length === 0;
-      // Namespaces of tasks that came since the look hold nothing yet.
-      const reached = new Map([...plan].filter(([name]) => this.#options.isSandbox(name) || state.has(name)));
-      if ((stages.length === 0 && unread.isSubsetOf(this.#leftOut)) || (isSure && isDone)) {
-        this.#made = reached;
+      // Task namespaces that were created after the read are still empty.
+      const appliedPlan = new Map([...plan].filter(([name]) => this.#options.isSandbox(name) || state.has(name)));
+      if ((stages.length === 0 && unreadable.isSubsetOf(this.#excluded)) || (isFromCache && isDone)) {
+        this.#applied = appliedPlan;
         return;
       }
       failure = failures[0];
-      if (!isSure)
-        for (const one of stages.flat()) {
-          const { program, namespace = MACHINE } = one;
-          if (program === 'nft') this.#noteRules(namespace, done.has(one) ? plan.get(namespace) : undefined);
+      if (!isFromCache)
+        for (const batch of stages.flat()) {
+          const { program, namespace = HOST_NAMESPACE } = batch;
+          if (program === 'nft') this.#recordRules(namespace, done.has(batch) ? plan.get(namespace) : undefined);
         }
-      made = isDone && made !== undefined ? reached : undefined;
+      applied = isDone && applied !== undefined ? appliedPlan : undefined;
     }
-    throw networkError('network-not-as-planned', { cause: failure });
+    throw networkError('network-setup-failed', { cause: failure });
   }
 
-  /** Whether there is a sandbox, also of an earlier process that did not get to its removal. Reads one directory. */
+  /** Whether any sandbox exists, including one that an earlier daemon did not remove. Reads one directory. */
   async hasSandboxes(): Promise<boolean> {
     return (await this.#options.list()).some(this.#options.isSandbox);
   }
 
-  /** Somebody else may have changed something in these namespaces, or anywhere: the next `make` looks at what is there. */
-  doubt(namespaces?: readonly string[]): void {
-    if (namespaces === undefined) this.#doubted = 'all';
-    else if (this.#doubted !== 'all') this.#doubted = new Set([...this.#doubted, ...namespaces]);
+  /**
+   * Marks these namespaces (by default, all) as possibly changed by another process, so that the next `reconcile` reads
+   * them.
+   */
+  invalidate(namespaces?: readonly string[]): void {
+    if (namespaces === undefined) this.#invalidated = 'all';
+    else if (this.#invalidated !== 'all') this.#invalidated = new Set([...this.#invalidated, ...namespaces]);
   }
 
-  /** A namespace of this name is new, whatever there was before it. */
-  noteNew(namespace: string): void {
-    if (this.#leftOut.has(namespace)) this.#leftOut = this.#leftOut.difference(new Set([namespace]));
-    if (this.#made === undefined) return;
-    const made = new Map(this.#made);
-    made.delete(namespace);
-    this.#made = made;
+  /** Records that this namespace was just created, and discards what is cached under its name. */
+  markCreated(namespace: string): void {
+    if (this.#excluded.has(namespace)) this.#excluded = this.#excluded.difference(new Set([namespace]));
+    if (this.#applied === undefined) return;
+    const applied = new Map(this.#applied);
+    applied.delete(namespace);
+    this.#applied = applied;
   }
 
-  /** What there is: of what is in doubt as it is read, of all else as it was made. */
-  async #look(plan: NodePlan, made: NodePlan | undefined, doubted: ReadonlySet<string>): Promise<Look> {
-    if (made === undefined) return this.read(plan);
-    const there = new Set([MACHINE, ...(await this.#options.list())]);
-    const known = stillThere(made, plan, there);
-    if (doubted.size === 0) return { state: known, unread: new Set() };
-    const { state, unread } = await this.read(plan, doubted.union(neverSeen(made, plan, there)));
-    return { state: new Map([...without(known, unread), ...state]), unread };
+  /**
+   * Returns the actual state. Invalidated namespaces are read from the kernel, and the others are taken from the last
+   * applied plan.
+   */
+  async #observe(
+    plan: NodePlan,
+    applied: NodePlan | undefined,
+    invalidated: ReadonlySet<string>,
+  ): Promise<ObservedState> {
+    if (applied === undefined) return this.read(plan);
+    const existing = new Set([HOST_NAMESPACE, ...(await this.#options.list())]);
+    const cached = remainingState(applied, plan, existing);
+    if (invalidated.size === 0) return { state: cached, unreadable: new Set() };
+    const { state, unreadable } = await this.read(plan, invalidated.union(newNamespaces(applied, plan, existing)));
+    return { state: new Map([...without(cached, unreadable), ...state]), unreadable };
   }
 
-  /** What there is of what is planned, and of ours besides; in these namespaces alone, if any are named. */
-  async read(plan: NodePlan, only?: ReadonlySet<string>): Promise<Look> {
+  /**
+   * Reads the planned namespaces and all other sandboxes from the kernel. `only` restricts the read to those
+   * namespaces.
+   */
+  async read(plan: NodePlan, only?: ReadonlySet<string>): Promise<ObservedState> {
     const { list, isSandbox } = this.#options;
-    const there = (await list()).filter((name) => plan.has(name) || isSandbox(name));
-    const names = [MACHINE, ...there].filter((name) => only?.has(name) !== false);
-    const unread = new Set<string>();
+    const existing = (await list()).filter((name) => plan.has(name) || isSandbox(name));
+    const names = [HOST_NAMESPACE, ...existing].filter((name) => only?.has(name) !== false);
+    const unreadable = new Set<string>();
     const read = await Promise.all(
       names.map(async (name) => {
         try {
-          return [[name, await this.#readOne(name, plan.get(name) ?? [])] as const];
+          return [[name, await this.#readNamespace(name, plan.get(name) ?? [])] as const];
         } catch (error) {
-          if (name === MACHINE || isSandbox(name)) throw error;
-          unread.add(name);
+          if (name === HOST_NAMESPACE || isSandbox(name)) throw error;
+          unreadable.add(name);
           return [];
         }
       }),
     );
-    return { state: new Map(read.flat()), unread };
+    return { state: new Map(read.flat()), unreadable };
   }
 
-  /** What there is of ours in the machine's own namespace, whoever made it. */
-  readMachine(): Promise<readonly Item[]> {
-    return this.#readOne(MACHINE, []);
+  /** Reads Ruche's objects in the host namespace, including those that an earlier daemon created. */
+  readHost(): Promise<readonly Item[]> {
+    return this.#readNamespace(HOST_NAMESPACE, []);
   }
 
-  async #readOne(namespace: string, planned: readonly Item[]): Promise<readonly Item[]> {
+  async #readNamespace(namespace: string, planned: readonly Item[]): Promise<readonly Item[]> {
     const text = await this.#options.run(
-      commandOf({ program: 'sh', ...(namespace !== MACHINE && { namespace }) }),
-      readingScript(planned),
+      commandLine({ program: 'sh', ...(namespace !== HOST_NAMESPACE && { namespace }) }),
+      readStateScript(planned),
     );
-    return itemsOf({
+    return parseState({
       text,
       planned,
-      isOurs: (device) => namespace !== MACHINE || device.startsWith(LINK_PREFIX),
-      rulesOf: (family, listing) => this.#rulesOf(`${family} ${namespace}`, listing),
+      isManaged: (device) => namespace !== HOST_NAMESPACE || device.startsWith(LINK_PREFIX),
+      knownRules: (family, listing) => this.#cachedRules(`${family} ${namespace}`, listing),
     });
   }
 
-  /** Nothing is known of rules that somebody changed, or that an earlier process gave. */
-  #rulesOf(table: string, listing: string): RuleSet | undefined {
-    const given = this.#rules.get(table);
-    if (given === undefined) return undefined;
-    given.listing ??= listing;
-    return given.listing === listing ? given.rules : undefined;
+  /** Returns `undefined` if another process has changed the table or an earlier daemon created it. */
+  #cachedRules(table: string, listing: string): RuleSet | undefined {
+    const cached = this.#rules.get(table);
+    if (cached === undefined) return undefined;
+    cached.listing ??= listing;
+    return cached.listing === listing ? cached.rules : undefined;
   }
 
-  /** Called after they were given; `planned` is absent where it is not known whether they were. */
-  #noteRules(namespace: string, planned: readonly Item[] | undefined): void {
+  /** Records the rules that were just applied. `planned` is undefined if it is unknown whether they took effect. */
+  #recordRules(namespace: string, planned: readonly Item[] | undefined): void {
     for (const family of FAMILIES) {
       const rules = planned?.find((item) => item.kind === 'rules' && item.family === family);
       if (rules?.kind === 'rules' && rules.rules !== undefined)
@@ -192,66 +216,74 @@ export class NetworkKernel {
     }
   }
 
-  /** Runs what has no part in what is planned. A namespace that is gone needs nothing any more. */
+  /** Runs commands that are not part of the plan. Errors are ignored, because a namespace may have been removed. */
   async runAll(batches: readonly Batch[]): Promise<void> {
-    await Promise.allSettled(batches.map((one) => this.#options.run(commandOf(one), one.text)));
+    await Promise.allSettled(batches.map((batch) => this.#options.run(commandLine(batch), batch.text)));
   }
 
-  /** Resolves when all links that were made pass packets on: who is told of a change need not wait for those of new tasks. */
-  async linksUp(): Promise<void> {
+  /**
+   * Resolves when all new links forward packets. This is separate from `reconcile`, so that acknowledging an update
+   * does not wait for the links of new tasks.
+   */
+  async waitForLinksUp(): Promise<void> {
     await this.#linksUp;
   }
 
-  /** Gives the programs what they are to do, stage by stage. */
+  /** Runs the batches stage by stage. */
   async apply(stages: readonly (readonly Batch[])[]): Promise<void> {
     const { failures } = await this.#run(stages, false);
     if (failures.length > 0) throw failures[0];
   }
 
-  /** Ends with the stage in which something fails; `isForced`: goes on with all that it does not concern. */
+  /**
+   * Stops after the first stage that has a failure. With `isForced`, continues with the remaining commands and stages.
+   */
   async #run(
     stages: readonly (readonly Batch[])[],
     isForced: boolean,
   ): Promise<{ readonly done: ReadonlySet<Batch>; readonly failures: readonly unknown[] }> {
-    // What is for one task goes no further there: another device than ours may have the name.
-    const isShared = ({ namespace = MACHINE }: Batch) => namespace === MACHINE || this.#options.isSandbox(namespace);
-    const run = (one: Batch) => this.#options.run(commandOf(one, isForced && isShared(one)), one.text);
+    // Batches for a task's namespace are never forced, because the container may have its own device with the same
+    // name.
+    const isShared = ({ namespace = HOST_NAMESPACE }: Batch) =>
+      namespace === HOST_NAMESPACE || this.#options.isSandbox(namespace);
+    const run = (batch: Batch) => this.#options.run(commandLine(batch, isForced && isShared(batch)), batch.text);
     const done = new Set<Batch>();
     const failures: unknown[] = [];
     for (const stage of stages) {
       const waits = stage.filter(({ program }) => program === 'wait');
       await Promise.all(
         stage
-          .filter((one) => !waits.includes(one))
-          .map((one) =>
-            run(one).then(
-              () => done.add(one),
+          .filter((batch) => !waits.includes(batch))
+          .map((batch) =>
+            run(batch).then(
+              () => done.add(batch),
               (error: unknown) => failures.push(error),
             ),
           ),
       );
       if (failures.length > 0 && !isForced) break;
-      // One whose namespace has gone meanwhile is waited for no more.
+      // Errors are ignored, because the link's namespace may have been removed.
       if (waits.length > 0)
-        this.#linksUp = Promise.allSettled([this.#linksUp, ...waits.map((one) => this.#untilUp(one))]).then(
+        this.#linksUp = Promise.allSettled([this.#linksUp, ...waits.map((batch) => this.#waitUntilUp(batch))]).then(
           () => undefined,
         );
     }
     return { done, failures };
   }
 
-  /** Since Linux 6.8 the kernel looks at a link again when it is asked for it, so that the first answer is enough. */
-  async #untilUp(one: Batch): Promise<void> {
+  /** Since Linux 6.8, querying a link refreshes its operational state, so the first query is usually enough. */
+  async #waitUntilUp(batch: Batch): Promise<void> {
     const { run } = this.#options;
-    // It fails where one of them is gone.
-    const states = await run(commandOf(one), one.text).catch(() => 'state UNKNOWN');
-    if (/state (?!UP )/.test(states)) await run(commandOf({ ...one, program: 'sh' }), askingUntilUp(one.text));
+    // The command fails if one of the links has been removed.
+    const states = await run(commandLine(batch), batch.text).catch(() => 'state UNKNOWN');
+    if (/state (?!UP )/.test(states))
+      await run(commandLine({ ...batch, program: 'sh' }), waitUntilUpScript(batch.text));
   }
 }
 
-/** At most 2 s. One that is gone is not waited for. */
-function askingUntilUp(questions: string): string {
-  const states = `printf '%s' '${questions}' | ip -o -force -batch - 2> /dev/null`;
+/** Returns a script that polls for up to 2 seconds until the links are up. Missing links are ignored. */
+function waitUntilUpScript(queries: string): string {
+  const states = `printf '%s' '${queries}' | ip -o -force -batch - 2> /dev/null`;
   return `i=0; while ${states} | grep -qv 'state UP' && [ $i -lt 200 ]; do i=$((i+1)); sleep 0.01; done\n`;
 }
 
@@ -259,25 +291,31 @@ function without(items: NodeState, namespaces: ReadonlySet<string>): NodeState {
   return namespaces.size === 0 ? items : new Map([...items].filter(([name]) => !namespaces.has(name)));
 }
 
-/** What is left of what was made: with a namespace go all links that lead into it. One that is new holds nothing of ours. */
-function stillThere(made: NodePlan, plan: NodePlan, there: ReadonlySet<string>): NodeState {
-  const isLeft = (link: Link) => leadsTo(link).every((namespace) => made.has(namespace) && there.has(namespace));
-  const names = [...new Set([...made.keys(), ...plan.keys()])].filter((name) => there.has(name));
-  return new Map(names.map((name) => [name, withoutLinks(made.get(name) ?? [], isLeft)]));
+/**
+ * Returns what remains of the applied plan. Removing a namespace removes all links into it, and a new namespace is
+ * empty.
+ */
+function remainingState(applied: NodePlan, plan: NodePlan, existing: ReadonlySet<string>): NodeState {
+  const isRemaining = (link: Link) =>
+    linkedNamespaces(link).every((namespace) => applied.has(namespace) && existing.has(namespace));
+  const names = [...new Set([...applied.keys(), ...plan.keys()])].filter((name) => existing.has(name));
+  return new Map(names.map((name) => [name, withoutLinks(applied.get(name) ?? [], isRemaining)]));
 }
 
 /**
- * The namespaces that came since the last plan was made, and those that are to be linked to them. An engine may have put a link there: with one of
- * its ends read and the other taken for missing, it would be deleted as broken.
+ * Returns the namespaces that were created since the last applied plan, and those that are to be linked to them. The
+ * engine may have put a link there. If only one end were read, the link would look broken and be deleted.
  */
-function neverSeen(made: NodePlan, plan: NodePlan, there: ReadonlySet<string>): ReadonlySet<string> {
-  const isNew = (namespace: string) => there.has(namespace) && !made.has(namespace);
-  const leadsToNew = (item: Item) => item.kind === 'link' && leadsTo(item).some(isNew);
-  return new Set([...plan].flatMap(([name, items]) => (isNew(name) || items.some(leadsToNew) ? name : [])));
+function newNamespaces(applied: NodePlan, plan: NodePlan, existing: ReadonlySet<string>): ReadonlySet<string> {
+  const isNew = (namespace: string) => existing.has(namespace) && !applied.has(namespace);
+  const linksToNew = (item: Item) => item.kind === 'link' && linkedNamespaces(item).some(isNew);
+  return new Set([...plan].flatMap(([name, items]) => (isNew(name) || items.some(linksToNew) ? name : [])));
 }
 
-/** The program of a batch, which reads the batch's text; `isForced`: goes on behind a line that fails. */
-export function commandOf({ program, namespace }: Omit<Batch, 'text'>, isForced = false): readonly string[] {
+/**
+ * Returns the command line that reads a batch from stdin. With `isForced`, the command continues after a line fails.
+ */
+export function commandLine({ program, namespace }: Omit<Batch, 'text'>, isForced = false): readonly string[] {
   const inside = namespace === undefined ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
   switch (program) {
     case 'ip':

@@ -2,16 +2,16 @@ import { access, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { NetworkNamespaces, type RunProgram } from './namespaces.ts';
+import { NetworkNamespaces, type RunCommand } from './namespaces.ts';
 
 const { signal } = new AbortController();
 let directory = '';
 let ran: string[] = [];
-const run: RunProgram = async (file, args) => {
+const run: RunCommand = async (file, args) => {
   ran.push([file, ...args].join(' '));
   return { code: 0, stderr: '' };
 };
-const byHand = ['ip netns add task1', 'ip -n task1 link set lo up'];
+const ipNetnsCommands = ['ip netns add task1', 'ip -n task1 link set lo up'];
 
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-netns-'));
@@ -19,29 +19,29 @@ beforeEach(async () => {
 });
 afterEach(() => rm(directory, { recursive: true, force: true }));
 
-test('before the directory is a mount, ip makes it one with the first namespace', async () => {
-  expect(await new NetworkNamespaces(run, directory).make('task1', signal)).toBe(join(directory, 'task1'));
-  expect(ran).toEqual(byHand);
+test('uses ip netns add while the directory is not a mount point', async () => {
+  expect(await new NetworkNamespaces(run, directory).create('task1', signal)).toBe(join(directory, 'task1'));
+  expect(ran).toEqual(ipNetnsCommands);
 });
 
-test('a name without namespace, left by a making that was cut short, is made anew', async () => {
+test('recreates a namespace whose creation was interrupted', async () => {
   const path = join(directory, 'task1');
   await writeFile(path, '');
-  await new NetworkNamespaces(run, directory).make('task1', signal);
-  expect(ran).toEqual(byHand);
+  await new NetworkNamespaces(run, directory).create('task1', signal);
+  expect(ran).toEqual(ipNetnsCommands);
   await expect(access(path)).rejects.toMatchObject({ code: 'ENOENT' });
 });
 
-test('where the directory is a mount, one program makes a namespace with loopback up', async () => {
-  // The kernel shows only true mounts; /dev is one, with room for a name.
+test('creates a namespace with loopback up in one command once the directory is a mount point', async () => {
+  // This test needs a real mount point that is writable, such as /dev/shm.
   const name = `ruche-netns-${process.pid}`;
   const path = `/dev/shm/${name}`;
   const namespaces = new NetworkNamespaces(run, '/dev/shm');
   try {
-    expect(await namespaces.make(name, signal)).toBe(path);
+    expect(await namespaces.create(name, signal)).toBe(path);
     expect(ran).toEqual([`unshare --net=${path} ip link set lo up`]);
-    // Nothing was mounted over it: as if the making had been cut short.
-    await namespaces.make(name, signal);
+    // Nothing was mounted on the file, which looks like an interrupted creation.
+    await namespaces.create(name, signal);
     expect(ran).toHaveLength(2);
     expect(ran[1]).toBe(ran[0]);
   } finally {
@@ -49,14 +49,14 @@ test('where the directory is a mount, one program makes a namespace with loopbac
   }
 });
 
-test('what is gone is not removed again; what a program says is told', async () => {
+test('skips removing a missing namespace and reports command errors', async () => {
   await new NetworkNamespaces(run, directory).remove('task1', signal);
   expect(ran).toEqual([]);
-  const failing: RunProgram = async () => ({ code: 1, stderr: 'no room\n' });
+  const failing: RunCommand = async () => ({ code: 1, stderr: 'no space left\n' });
   const namespaces = new NetworkNamespaces(failing, directory);
-  await expect(namespaces.make('task1', signal)).rejects.toMatchObject({
+  await expect(namespaces.create('task1', signal)).rejects.toMatchObject({
     code: 'network-namespace-failed',
-    params: { why: 'no room' },
+    params: { reason: 'no space left' },
   });
-  await expect(namespaces.make('../etc', signal)).rejects.toMatchObject({ code: 'network-namespace-name-invalid' });
+  await expect(namespaces.create('../etc', signal)).rejects.toMatchObject({ code: 'network-namespace-name-invalid' });
 });

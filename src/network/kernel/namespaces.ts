@@ -1,12 +1,15 @@
 import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { networkError } from '../errors.ts';
 
-/** Where `ip netns` keeps named namespaces; the directory is a shared mount, so that a removal reaches every mount namespace. */
+/**
+ * The directory in which `ip netns` keeps named namespaces. It is a shared mount, so a removal propagates to every
+ * mount namespace.
+ */
 const NAMESPACE_DIRECTORY = '/run/netns';
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$/;
 
-/** Runs a program of the operating system to its end. */
-export type RunProgram = (
+/** Runs a command and waits for it to exit. */
+export type RunCommand = (
   file: string,
   args: readonly string[],
   signal: AbortSignal,
@@ -17,109 +20,112 @@ interface Call {
   readonly signal: AbortSignal;
 }
 
-function codeOf(cause: unknown): unknown {
+function errorCode(cause: unknown): unknown {
   return cause instanceof Error && 'code' in cause ? cause.code : undefined;
 }
 
-async function isThere(path: string): Promise<boolean> {
+async function exists(path: string): Promise<boolean> {
   try {
     await stat(path);
     return true;
   } catch (cause) {
-    if (codeOf(cause) === 'ENOENT') return false;
+    if (errorCode(cause) === 'ENOENT') return false;
     throw cause;
   }
 }
 
-/** Named network namespaces, each with loopback up, where `ip netns` has them and shows them. */
+/**
+ * Creates and removes named network namespaces that are compatible with `ip netns`. Each has its loopback interface up.
+ */
 export class NetworkNamespaces {
-  readonly #run: RunProgram;
+  readonly #run: RunCommand;
   readonly #directory: string;
-  /** The directory is a mount of its own, as the first `ip netns add` after a start of the machine makes it. */
-  #isPrepared = false;
+  /** Whether the directory is a mount point. The first `ip netns add` after a boot makes it one. */
+  #isMounted = false;
 
-  /** `run` runs `ip` and `unshare`. */
-  constructor(run: RunProgram, directory = NAMESPACE_DIRECTORY) {
+  /** @param run Runs `ip` and `unshare`. */
+  constructor(run: RunCommand, directory = NAMESPACE_DIRECTORY) {
     this.#run = run;
     this.#directory = directory;
   }
 
-  /** Path of a namespace, whether it is there or not. */
+  /** Returns the path of a namespace, whether or not it exists. */
   path(name: string): string {
     if (!NAME.test(name)) throw networkError('network-namespace-name-invalid', { name });
     return `${this.#directory}/${name}`;
   }
 
   /**
-   * Makes a namespace and returns its path. One of this name that is there already, for example from before a crash, is used as it
-   * is, unless its making was cut short and left a name without namespace. 3 ms: one program; by `ip netns add` it would be two.
+   * Creates a namespace and returns its path. An existing namespace, for example from before a crash, is reused. A
+   * leftover file from an interrupted creation is replaced. This takes about 3 ms with one `unshare` call, whereas `ip
+   * netns add` would need a second command.
    */
-  async make(name: string, signal: AbortSignal): Promise<string> {
+  async create(name: string, signal: AbortSignal): Promise<string> {
     const path = this.path(name);
     const call = { name, signal };
-    if (!(await this.#prepared())) await this.#makeFirst(call, path);
+    if (!(await this.#isDirectoryMounted())) await this.#createWithIpNetns(call, path);
     else if (await this.#reserve(path))
-      await this.#program(call, 'unshare', [`--net=${path}`, 'ip', 'link', 'set', 'lo', 'up']);
+      await this.#runChecked(call, 'unshare', [`--net=${path}`, 'ip', 'link', 'set', 'lo', 'up']);
     else await this.#loopbackUp(call);
     return path;
   }
 
-  /** Names of all namespaces of the machine, whoever made them. */
+  /** Lists all named namespaces on the host, including those that Ruche did not create. */
   async list(): Promise<readonly string[]> {
-    return (await isThere(this.#directory)) ? readdir(this.#directory) : [];
+    return (await exists(this.#directory)) ? readdir(this.#directory) : [];
   }
 
-  /** Removes it; one that is gone is what was wanted. Processes in it keep it alive until they end. */
+  /** Removes a namespace if it exists. Processes inside keep it alive until they exit. */
   async remove(name: string, signal: AbortSignal): Promise<void> {
-    if (await isThere(this.path(name))) await this.#program({ name, signal }, 'ip', ['netns', 'delete', name]);
+    if (await exists(this.path(name))) await this.#runChecked({ name, signal }, 'ip', ['netns', 'delete', name]);
   }
 
-  async #prepared(): Promise<boolean> {
-    if (this.#isPrepared) return true;
+  async #isDirectoryMounted(): Promise<boolean> {
+    if (this.#isMounted) return true;
     const mounts = await readFile('/proc/self/mountinfo', 'utf8');
-    this.#isPrepared = mounts.split('\n').some((line) => line.split(' ')[4] === this.#directory);
-    return this.#isPrepared;
+    this.#isMounted = mounts.split('\n').some((line) => line.split(' ')[4] === this.#directory);
+    return this.#isMounted;
   }
 
-  async #makeFirst(call: Call, path: string): Promise<void> {
-    if ((await isThere(path)) && !(await this.#isNamespace(path))) await rm(path, { force: true });
-    if (!(await isThere(path))) await this.#program(call, 'ip', ['netns', 'add', call.name]);
+  async #createWithIpNetns(call: Call, path: string): Promise<void> {
+    if ((await exists(path)) && !(await this.#isNamespace(path))) await rm(path, { force: true });
+    if (!(await exists(path))) await this.#runChecked(call, 'ip', ['netns', 'add', call.name]);
     await this.#loopbackUp(call);
   }
 
   #loopbackUp(call: Call): Promise<void> {
-    return this.#program(call, 'ip', ['-n', call.name, 'link', 'set', 'lo', 'up']);
+    return this.#runChecked(call, 'ip', ['-n', call.name, 'link', 'set', 'lo', 'up']);
   }
 
-  /** Makes the empty file over which the namespace is mounted. False when the namespace is there. */
+  /** Creates the empty file on which the namespace is mounted. Returns false if the namespace already exists. */
   async #reserve(path: string): Promise<boolean> {
     try {
       await writeFile(path, '', { flag: 'wx', mode: 0o444 });
       return true;
     } catch (cause) {
-      // One that is no namespace was left by a making that was cut short.
-      if (codeOf(cause) === 'EEXIST') return !(await this.#isNamespace(path));
+      // A file that is not a namespace was left by an interrupted creation.
+      if (errorCode(cause) === 'EEXIST') return !(await this.#isNamespace(path));
       throw cause;
     }
   }
 
-  /** A name that is still on the directory's own device has nothing mounted over it. */
+  /** Nothing is mounted on a file that is on the same device as its directory. */
   async #isNamespace(path: string): Promise<boolean> {
-    const [file, around] = await Promise.all([stat(path), stat(this.#directory)]);
-    return file.dev !== around.dev;
+    const [file, directory] = await Promise.all([stat(path), stat(this.#directory)]);
+    return file.dev !== directory.dev;
   }
 
-  async #program({ name, signal }: Call, file: string, args: readonly string[]): Promise<void> {
-    let why: string;
+  async #runChecked({ name, signal }: Call, file: string, args: readonly string[]): Promise<void> {
+    let reason: string;
     let cause: unknown;
     try {
       const { code, stderr } = await this.#run(file, args, signal);
       if (code === 0) return;
-      why = stderr.trim();
+      reason = stderr.trim();
     } catch (failure) {
       cause = failure;
-      why = failure instanceof Error ? failure.message : String(failure);
+      reason = failure instanceof Error ? failure.message : String(failure);
     }
-    throw networkError('network-namespace-failed', { name, why, cause });
+    throw networkError('network-namespace-failed', { name, reason, cause });
   }
 }

@@ -1,13 +1,16 @@
-import { SIGNATURE, tableOf } from '../plan/rules.ts';
+import { SIGNATURE, tableName } from '../plan/rules.ts';
 
-/** Of linux/netlink.h and linux/netfilter: what goes on in nftables, in all namespaces that the machine has a number for. */
+/**
+ * Constants from linux/netlink.h and linux/netfilter, for monitoring nftables in all namespaces that have an ID on the
+ * host.
+ */
 const [NETLINK, RAW, NETFILTER, OPTIONS] = [16, 3, 12, 270];
 const SUBSYSTEM = 10;
 const [NEW_CHAIN, NEW_GENERATION] = [3, 15].map((message) => (SUBSYSTEM << 8) | message);
 
 /**
- * Writes the kernel's messages as they are; `nft monitor` would hear of one namespace alone. The address names the group of nftables, the
- * options are all namespaces, and no end when it is told more than it can read.
+ * A command that prints raw nftables netlink messages. `nft monitor` would cover only one namespace. The address
+ * selects the nftables multicast group. The socket options are NETLINK_LISTEN_ALL_NSID and NETLINK_NO_ENOBUFS.
  */
 export const RULES_MONITOR = [
   'socat',
@@ -17,39 +20,43 @@ export const RULES_MONITOR = [
   '-',
 ];
 
-const OUR_TABLE = Buffer.from(`${tableOf('inet').split(' ')[1]}\0`);
-const OUR_SIGNATURE = Buffer.from(`${SIGNATURE}\0`);
+const MANAGED_TABLE = Buffer.from(`${tableName('inet').split(' ')[1]}\0`);
+const SIGNATURE_BYTES = Buffer.from(`${SIGNATURE}\0`);
 const HEADER_BYTES = 16;
 
-/** Transactions whose end has not come; where the kernel dropped messages it never does. */
-const MAX_OPEN = 1_024;
+/** The limit on incomplete transactions. A transaction never completes if the kernel dropped its last message. */
+const MAX_OPEN_TRANSACTIONS = 1_024;
 
 /**
- * Takes what the monitor writes and calls back when another's transaction changed anything in a table of ours.
+ * Returns a parser for the monitor's output. It calls `onChanged` when another process's transaction has changed one of
+ * Ruche's tables. Each message is aligned to 4 bytes:
  *
- *     message: | u32 length | u16 type | u16 flags | u32 sequence | u32 port | u8 family … attributes |   aligned to 4 bytes
+ *   | u32 length | u16 type | u16 flags | u32 sequence | u32 port | u8 family … attributes |
  */
-export function changesByOthers(onChanged: () => void): (chunk: Buffer) => void {
-  let rest: Buffer = Buffer.alloc(0);
-  /** Whether each is signed, by the port of its sender: those of several namespaces come mixed. */
+export function detectForeignChanges(onChanged: () => void): (chunk: Buffer) => void {
+  let buffered: Buffer = Buffer.alloc(0);
+  /**
+   * Whether each open transaction has Ruche's signature, by the sender's netlink port. Transactions from different
+   * namespaces are interleaved.
+   */
   const open = new Map<number, boolean>();
-  const take = (message: Buffer): void => {
+  const handleMessage = (message: Buffer): void => {
     const [type, port] = [message.readUInt16LE(4), message.readUInt32LE(12)];
     if (type === NEW_GENERATION) {
       if (open.get(port) === false) onChanged();
       open.delete(port);
-    } else if (open.get(port) !== true && message.includes(OUR_TABLE)) {
-      if (open.size >= MAX_OPEN) open.clear();
-      open.set(port, type === NEW_CHAIN && message.includes(OUR_SIGNATURE));
+    } else if (open.get(port) !== true && message.includes(MANAGED_TABLE)) {
+      if (open.size >= MAX_OPEN_TRANSACTIONS) open.clear();
+      open.set(port, type === NEW_CHAIN && message.includes(SIGNATURE_BYTES));
     }
   };
   return (chunk) => {
-    rest = Buffer.concat([rest, chunk]);
-    while (rest.length >= HEADER_BYTES) {
-      const length = (rest.readUInt32LE(0) + 3) & ~3;
-      if (rest.length < length) return;
-      take(rest.subarray(0, length));
-      rest = rest.subarray(length);
+    buffered = Buffer.concat([buffered, chunk]);
+    while (buffered.length >= HEADER_BYTES) {
+      const length = (buffered.readUInt32LE(0) + 3) & ~3;
+      if (buffered.length < length) return;
+      handleMessage(buffered.subarray(0, length));
+      buffered = buffered.subarray(length);
     }
   };
 }

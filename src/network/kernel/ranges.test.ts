@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { machineRanges } from './host-network.ts';
-import { MAX_RANGES, rangesOf } from './ranges.ts';
+import { hostRanges } from './host-network.ts';
+import { MAX_RANGES, parseRanges } from './ranges.ts';
 
 const header = 'Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n';
 const route4 = (name: string, destination: string, mask: string) =>
@@ -8,8 +8,8 @@ const route4 = (name: string, destination: string, mask: string) =>
 const route6 = (destination: string, length: string, name: string) =>
   `${destination} ${length} ${'0'.repeat(32)} 00 ${'0'.repeat(32)} 00000100 00000001 00000000 00000001     ${name}\n`;
 
-test('routes and addresses, widest first, without what every machine has', () => {
-  const ranges = rangesOf({
+test('lists routes and addresses widest first, without the ranges that every host has', () => {
+  const ranges = parseRanges({
     addresses: [
       { name: 'lo', address: '127.0.0.1' },
       { name: 'eth0', address: '192.0.2.2' },
@@ -39,13 +39,13 @@ test('routes and addresses, widest first, without what every machine has', () =>
   ]);
 });
 
-test('are few, whatever a machine has, and damaged lines are passed over', () => {
+test('limits the number of ranges and skips malformed lines', () => {
   const hex = (value: number) => value.toString(16).padStart(2, '0').toUpperCase();
-  const many = Array.from({ length: 300 }, (_, at) => route4('eth0', `0001${hex(at % 256)}0A`, '00FFFFFF'));
+  const many = Array.from({ length: 300 }, (_, index) => route4('eth0', `0001${hex(index % 256)}0A`, '00FFFFFF'));
   const routes4 = `${header + many.join('')}eth0\tzz\n`;
-  expect(rangesOf({ addresses: [], routes4, routes6: 'x y\n' })).toHaveLength(MAX_RANGES);
+  expect(parseRanges({ addresses: [], routes4, routes6: 'x y\n' })).toHaveLength(MAX_RANGES);
 });
 
-test('this machine tells its own', () => {
-  for (const { Prefix, Interface } of machineRanges()) expect([Prefix, Interface]).not.toContain('');
+test('reads the ranges of this host', () => {
+  for (const { Prefix, Interface } of hostRanges()) expect([Prefix, Interface]).not.toContain('');
 });

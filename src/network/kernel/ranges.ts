@@ -2,20 +2,23 @@ import { formatPrefix, type NodeRange, type Prefix, parseAddress, parsePrefix } 
 
 import { LINK_PREFIX } from '../plan/names.ts';
 
-/** Ranges of one node; more are not told. Kept by width, so that what is left out is the narrowest. */
+/** The maximum number of ranges that a node reports. The narrowest ranges are dropped first. */
 export const MAX_RANGES = 128;
 
-/** Routes at least so wide stand for "everywhere else", as the default route does, also where VPNs cut it in two or four. */
-const WIDEST_LENGTH = 3;
+/**
+ * Routes with a shorter prefix are treated as default routes. VPNs split the default route into two or four such
+ * routes.
+ */
+const MIN_PREFIX_LENGTH = 3;
 
-/** Of every machine, and of none of the networks that a cluster would choose. */
+/** Ranges that every host has and that a cluster would never choose for a network. */
 const ignored = ['127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/4', '::1/128', 'fe80::/10', 'ff00::/8'].flatMap(
   (text) => parsePrefix(text) ?? [],
 );
 
-/** What a machine says of its network, as it is read there. */
-export interface MachineNetwork {
-  /** Addresses of interfaces. */
+/** The raw network configuration of a host. */
+export interface HostNetwork {
+  /** The addresses of the host's interfaces. */
   readonly addresses: ReadonlyArray<{ readonly name: string; readonly address: string }>;
   /** `/proc/net/route` */
   readonly routes4: string;
@@ -23,11 +26,17 @@ export interface MachineNetwork {
   readonly routes6: string;
 }
 
-/** The addresses that a machine has and the ranges that it reaches by routes of its own, widest first. */
-export function rangesOf({ addresses, routes4, routes6 }: MachineNetwork): readonly NodeRange[] {
+/** Returns a host's addresses and the ranges that it has specific routes to, widest first. */
+export function parseRanges({ addresses, routes4, routes6 }: HostNetwork): readonly NodeRange[] {
   const ranges = new Map<string, NodeRange & { readonly length: number }>();
   const add = (prefix: Prefix | undefined, Kind: NodeRange['Kind'], Interface: string) => {
-    if (prefix === undefined || prefix.length < WIDEST_LENGTH || isOwn(Interface) || isIgnored(prefix)) return;
+    if (
+      prefix === undefined ||
+      prefix.length < MIN_PREFIX_LENGTH ||
+      isLoopbackOrManaged(Interface) ||
+      isIgnored(prefix)
+    )
+      return;
     const text = formatPrefix(prefix);
     if (!ranges.has(text)) ranges.set(text, { Prefix: text, Kind, Interface, length: prefix.length });
   };
@@ -54,26 +63,26 @@ function lines(text: string): readonly string[] {
   return text.split('\n').filter((line) => line !== '');
 }
 
-/** Loopback, and what is there for the networks themselves. */
-function isOwn(link: string): boolean {
+/** Whether the link is the loopback interface or one of Ruche's. */
+function isLoopbackOrManaged(link: string): boolean {
   return link === 'lo' || link.startsWith(LINK_PREFIX);
 }
 
 function isIgnored({ family, base, length }: Prefix): boolean {
-  return ignored.some((one) => {
-    const hostBits = BigInt((family === 4 ? 32 : 128) - one.length);
-    return one.family === family && length >= one.length && base >> hostBits === one.base >> hostBits;
+  return ignored.some((range) => {
+    const hostBits = BigInt((family === 4 ? 32 : 128) - range.length);
+    return range.family === family && length >= range.length && base >> hostBits === range.base >> hostBits;
   });
 }
 
-/** Eight hex digits, the first byte of the address last. */
+/** Parses an IPv4 prefix from little-endian hexadecimal fields. */
 function prefix4(destination: string, mask: string): Prefix | undefined {
   if (!/^[0-9A-F]{8}$/i.test(destination) || !/^[0-9A-F]{8}$/i.test(mask)) return undefined;
-  const length = swapped(mask).toString(2).replaceAll('0', '').length;
-  return { family: 4, base: BigInt(swapped(destination)), length };
+  const length = parseLittleEndianHex(mask).toString(2).replaceAll('0', '').length;
+  return { family: 4, base: BigInt(parseLittleEndianHex(destination)), length };
 }
 
-function swapped(hex: string): number {
+function parseLittleEndianHex(hex: string): number {
   return Number.parseInt(hex.match(/../g)?.reverse().join('') ?? '', 16);
 }
 

@@ -1,25 +1,28 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { MACHINE } from '../plan/names.ts';
-import { followProgram } from './follow.ts';
-import { kernelSwitches } from './sysctls.ts';
+import { HOST_NAMESPACE } from '../plan/names.ts';
+import { followProcess } from './follow.ts';
+import { kernelSysctls } from './sysctls.ts';
 import type { Follow } from './watch.ts';
 
-const THERE = 'ipv4/conf/lo/forwarding';
+const EXISTING = 'ipv4/conf/lo/forwarding';
 
-test('who holds switches starts no program, whose files would be taken for those that are not there', async () => {
-  const heard = Promise.withResolvers<{ readonly pid: number; readonly passOn: () => void }>();
+test('stops the helper shell without starting a program whose files could be mistaken for missing sysctls', async () => {
+  const started = Promise.withResolvers<{ readonly pid: number; readonly deliver: () => void }>();
   const follow: Follow = (command, { data, end }) =>
-    followProgram(command, { data: (chunk) => heard.resolve({ pid: Number(chunk), passOn: () => data(chunk) }), end });
-  const opening = kernelSwitches(follow).open(MACHINE, ['ipv4/conf/gone/forwarding', THERE]);
-  const { pid, passOn } = await heard.promise;
+    followProcess(command, {
+      data: (chunk) => started.resolve({ pid: Number(chunk), deliver: () => data(chunk) }),
+      end,
+    });
+  const opening = kernelSysctls(follow).open(HOST_NAMESPACE, ['ipv4/conf/gone/forwarding', EXISTING]);
+  const { pid, deliver } = await started.promise;
   try {
     await expect.poll(() => readFileSync(`/proc/${pid}/stat`, 'latin1')).toContain('(sh) T');
   } finally {
-    passOn();
+    deliver();
   }
   const opened = await opening;
-  const values = [...opened].map(([name, one]) => [name, one.read()]);
-  for (const one of opened.values()) one.close();
-  expect(values).toEqual([[THERE, readFileSync(`/proc/sys/net/${THERE}`, 'latin1').trim()]]);
+  const values = [...opened].map(([name, sysctl]) => [name, sysctl.read()]);
+  for (const sysctl of opened.values()) sysctl.close();
+  expect(values).toEqual([[EXISTING, readFileSync(`/proc/sys/net/${EXISTING}`, 'latin1').trim()]]);
 });

@@ -1,44 +1,52 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs';
-import { MACHINE } from '../plan/names.ts';
+import { HOST_NAMESPACE } from '../plan/names.ts';
 import type { Follow } from './watch.ts';
 
-/** A file below /proc/sys/net. It stays that of the namespace in which it was opened, and does not keep that alive. */
-export interface OpenSwitch {
-  /** Nothing once it has gone with its device or its namespace; throws where it can't be read for another reason. */
+/**
+ * An open file under /proc/sys/net. It stays bound to the namespace in which it was opened, but does not keep that
+ * namespace alive.
+ */
+export interface OpenSysctl {
+  /** Returns `undefined` if the device or namespace has been removed. Throws on other errors. */
   read(): string | undefined;
   close(): void;
 }
 
-/** The switches of all namespaces, by their names below /proc/sys/net. */
-export interface Switches {
-  /** Whether the kernel has those of a directory such as `bridge` now: they come with a module. */
+/** Access to the sysctls of any namespace. Names are paths relative to /proc/sys/net. */
+export interface Sysctls {
+  /**
+   * Whether a directory such as `bridge` currently exists. Some directories appear only when a kernel module is loaded.
+   */
   has(directory: string): boolean;
-  /** Those that are there. Rejects where the namespace is not. */
-  open(namespace: string, names: readonly string[]): Promise<ReadonlyMap<string, OpenSwitch>>;
+  /** Opens the sysctls that exist. Rejects if the namespace does not exist. */
+  open(namespace: string, names: readonly string[]): Promise<ReadonlyMap<string, OpenSysctl>>;
 }
 
 const DIRECTORY = '/proc/sys/net';
-/** Those that each shell can name. */
+/** The file descriptors that every POSIX shell can redirect. */
 const DESCRIPTORS = [3, 4, 5, 6, 7, 8, 9];
 
-/** This process can enter no namespace: a shell opens the files there, and is ended as soon as they are taken over. */
-export function kernelSwitches(follow: Follow): Switches {
+/**
+ * Node.js cannot enter a network namespace, so a shell opens the files there. The shell is killed once this process has
+ * reopened them through /proc.
+ */
+export function kernelSysctls(follow: Follow): Sysctls {
   return {
     has: (directory) => existsSync(`${DIRECTORY}/${directory}`),
     async open(namespace, names) {
-      const opened = new Map<string, OpenSwitch>();
+      const opened = new Map<string, OpenSysctl>();
       try {
-        for (let at = 0; at < names.length; at += DESCRIPTORS.length) {
-          const some = names.slice(at, at + DESCRIPTORS.length);
-          await whileHeld(follow, holding(namespace, some), (pid) => {
-            for (const [place, name] of some.entries()) {
-              const descriptor = unlessGone(() => openSync(`/proc/${pid}/fd/${DESCRIPTORS[place]}`, 'r'));
-              if (descriptor !== undefined) opened.set(name, switchAt(descriptor));
+        for (let index = 0; index < names.length; index += DESCRIPTORS.length) {
+          const chunk = names.slice(index, index + DESCRIPTORS.length);
+          await withProcess(follow, openSysctlsCommand(namespace, chunk), (pid) => {
+            for (const [index, name] of chunk.entries()) {
+              const descriptor = ignoreMissing(() => openSync(`/proc/${pid}/fd/${DESCRIPTORS[index]}`, 'r'));
+              if (descriptor !== undefined) opened.set(name, sysctlFromDescriptor(descriptor));
             }
           });
         }
       } catch (error) {
-        for (const one of opened.values()) one.close();
+        for (const sysctl of opened.values()) sysctl.close();
         throw error;
       }
       return opened;
@@ -46,34 +54,40 @@ export function kernelSwitches(follow: Follow): Switches {
   };
 }
 
-/** Says its process id when it has opened them, and stops: a program that it started would open files on the descriptors that stayed free. */
-function holding(namespace: string, names: readonly string[]): readonly string[] {
-  const lines = names.map((name, at) => `command exec ${DESCRIPTORS[at]}< ${DIRECTORY}/${name}`);
-  const inside = namespace === MACHINE ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
+/**
+ * Returns a shell command that opens the sysctls, prints its PID and stops itself. It must not start another program,
+ * which would reuse the descriptors that stayed free.
+ */
+function openSysctlsCommand(namespace: string, names: readonly string[]): readonly string[] {
+  const lines = names.map((name, index) => `command exec ${DESCRIPTORS[index]}< ${DIRECTORY}/${name}`);
+  const inside = namespace === HOST_NAMESPACE ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
   return [...inside, 'sh', '-c', [...lines, 'echo $$', 'kill -STOP $$'].join('\n')];
 }
 
-async function whileHeld(follow: Follow, command: readonly string[], use: (pid: number) => void): Promise<void> {
+async function withProcess(follow: Follow, command: readonly string[], use: (pid: number) => void): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<Buffer>();
-  const end = follow(command, { data: resolve, end: (why) => reject(new Error(why)) });
+  const stop = follow(command, { data: resolve, end: (reason) => reject(new Error(reason)) });
   try {
     use(Number(String(await promise)));
   } finally {
-    end();
+    stop();
   }
 }
 
-/** Ours are single digits; what is longer differs from them in its beginning. */
-const value = Buffer.alloc(16);
+/** Planned values are single digits, so the first bytes are enough to detect a difference. */
+const readBuffer = Buffer.alloc(16);
 
-function switchAt(descriptor: number): OpenSwitch {
+function sysctlFromDescriptor(descriptor: number): OpenSysctl {
   return {
-    read: () => unlessGone(() => value.toString('latin1', 0, readSync(descriptor, value, 0, value.length, 0)).trim()),
+    read: () =>
+      ignoreMissing(() =>
+        readBuffer.toString('latin1', 0, readSync(descriptor, readBuffer, 0, readBuffer.length, 0)).trim(),
+      ),
     close: () => closeSync(descriptor),
   };
 }
 
-function unlessGone<T>(use: () => T): T | undefined {
+function ignoreMissing<T>(use: () => T): T | undefined {
   try {
     return use();
   } catch (error) {

@@ -1,200 +1,219 @@
 import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
 import type { Item } from '../plan/items.ts';
-import { MACHINE } from '../plan/names.ts';
+import { HOST_NAMESPACE } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
-import { eventOf, toldOf } from './events.ts';
-import type { RunOnText } from './kernel.ts';
-import { Patrol } from './drift-poller.ts';
-import { changesByOthers, RULES_MONITOR } from './nft-events.ts';
-import type { Switches } from './sysctls.ts';
+import { DriftPoller } from './drift-poller.ts';
+import { expectedChanges, parseEvent } from './events.ts';
+import type { RunWithInput } from './kernel.ts';
+import { detectForeignChanges, RULES_MONITOR } from './nft-events.ts';
+import type { Sysctls } from './sysctls.ts';
 
-/** Runs a program that goes on; calls back for what it writes, and once when it has ended by itself. Gives what ends it. */
+/**
+ * Starts a long-running command and returns a function that kills it. `data` receives its output, and `end` is called
+ * once if it exits on its own.
+ */
 export type Follow = (
   command: readonly string[],
-  heard: { readonly data: (chunk: Buffer) => void; readonly end: (why: string) => void },
+  handlers: { readonly data: (chunk: Buffer) => void; readonly end: (reason: string) => void },
 ) => Cancel;
 
-/** Between the first sign of damage and the look, ms: what a hand does, and what we do ourselves, comes in several steps. */
+/**
+ * The delay between the first sign of drift and the report. Manual changes and Ruche's own changes both take several
+ * steps.
+ */
 const SETTLE_MS = 250;
-/** Between two looks, ms: another program that wants something else must not cost a processor. */
-const REST_MS = 1_000;
-/** Before a program that ended is started again, ms. */
+/** The minimum time between two reports, so that a process that keeps undoing the plan cannot saturate a CPU. */
+const MIN_REPORT_INTERVAL_MS = 1_000;
+/** The delay before a monitor that has exited is restarted. */
 const RETRY_MS = 5_000;
 
-/** Of links, addresses, routes and neighbours in all namespaces that the machine has a number for. */
+/** Monitors links, addresses, routes and neighbors in all namespaces that have an ID on the host. */
 const MONITOR = ['ip', '-o', 'monitor', 'all-nsid', 'link', 'address', 'route', 'neigh', 'netconf'];
 
 export interface KernelWatchOptions {
   readonly follow: Follow;
-  readonly switches: Switches;
-  readonly run: RunOnText;
+  readonly sysctls: Sysctls;
+  readonly run: RunWithInput;
   readonly clock: Clock;
-  readonly log: { warn(facts: Readonly<Record<string, unknown>>, event: string): void };
-  /** Something there is not as planned any more, in these namespaces; without any: wherever rules are. */
-  readonly onDamage: (namespaces: readonly string[] | undefined) => void;
+  readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
+  /** Called when these namespaces no longer match the plan. `undefined` means any namespace that has nft rules. */
+  readonly onDrift: (namespaces: readonly string[] | undefined) => void;
 }
 
 /**
- * Hears from the kernel when something that is planned changes, whoever did it. What we change ourselves is as planned in the end, and no
- * damage. What the kernel does not tell of is left to a `Patrol`, whose rounds are all the work there is as long as nothing changes.
+ * Detects drift from the plan by watching kernel events. Ruche's own changes end in the planned state, so they are not
+ * reported. A `DriftPoller` covers what the kernel sends no events for, and is the only work done while nothing
+ * changes.
  */
 export class KernelWatch {
   readonly #options: KernelWatchOptions;
-  readonly #patrol: Patrol;
+  readonly #poller: DriftPoller;
   #plan: NodePlan = new Map();
-  /** By namespace: how each subject is told of while it is as planned. Made when the first event of a namespace comes. */
-  readonly #told = new Map<string, ReadonlyMap<string, string | undefined>>();
-  /** By the numbers under which the kernel tells of them. */
+  /** The planned state of each subject, by namespace. It is computed when the first event for a namespace arrives. */
+  readonly #expected = new Map<string, ReadonlyMap<string, string | undefined>>();
+  /** Namespace names by ID (nsid). */
   #namespaces: ReadonlyMap<number, string> = new Map();
-  /** By namespace: the subjects that are not as planned. */
-  readonly #damaged = new Map<string, Set<string>>();
-  /** Rules were lost or changed, nobody knows where: it is looked first where the packets of all tasks pass, and then everywhere. */
-  #lostRules: 'crossings' | 'everywhere' | undefined;
+  /** The subjects that differ from the plan, by namespace. */
+  readonly #drifted = new Map<string, Set<string>>();
+  /**
+   * Set when nft rules were changed in an unknown namespace. The shared namespaces are checked first, and then all
+   * namespaces.
+   */
+  #lostRules: 'shared' | 'everywhere' | undefined;
   #isChanging = false;
-  readonly #programs = new Map<readonly string[], Cancel>();
-  #cancelLook: Cancel | undefined;
+  readonly #monitors = new Map<readonly string[], Cancel>();
+  #cancelReport: Cancel | undefined;
 
   constructor(options: KernelWatchOptions) {
     this.#options = options;
-    this.#patrol = new Patrol(options);
+    this.#poller = new DriftPoller(options);
   }
 
-  /** From now on this is planned, and in the making until `attend`: nothing is damage as long as we are at it ourselves. */
+  /** Sets a new plan. No drift is reported until `resume`, because the plan is still being applied. */
   expect(plan: NodePlan): void {
     this.#plan = plan;
-    this.#told.clear();
+    this.#expected.clear();
     this.#isChanging = true;
-    this.#patrol.expect(plan);
-    if (this.#programs.size > 0) return;
+    this.#poller.expect(plan);
+    if (this.#monitors.size > 0) return;
     const onLost = () => {
-      this.#lostRules = 'crossings';
-      this.#lookSoon();
+      this.#lostRules = 'shared';
+      this.#scheduleReport();
     };
-    this.#begin(MONITOR, () => byLine((line) => this.#hear(line)));
-    this.#begin(RULES_MONITOR, () => changesByOthers(onLost));
+    this.#startMonitor(MONITOR, () => byLine((line) => this.#handleLine(line)));
+    this.#startMonitor(RULES_MONITOR, () => detectForeignChanges(onLost));
   }
 
-  /** All that is planned is there: has the kernel tell also of the namespaces that are new. */
-  async attend(): Promise<void> {
+  /**
+   * Resumes reporting after the plan has been applied. Assigns IDs to new namespaces, so that the kernel sends their
+   * events.
+   */
+  async resume(): Promise<void> {
     const { run, log } = this.#options;
     this.#isChanging = false;
-    this.#patrol.attend();
-    this.#lookSoon();
-    const known = new Set([MACHINE, ...this.#namespaces.values()]);
-    const lines = [...this.#plan.keys()].filter((name) => !known.has(name)).map((name) => `netns set ${name} auto\n`);
+    this.#poller.resume();
+    this.#scheduleReport();
+    const registered = new Set([HOST_NAMESPACE, ...this.#namespaces.values()]);
+    const lines = [...this.#plan.keys()]
+      .filter((name) => !registered.has(name))
+      .map((name) => `netns set ${name} auto\n`);
     if (lines.length === 0) return;
     try {
-      // One that has a number already, or is not there yet, holds up no other.
+      // `-force` skips namespaces that already have an ID or do not exist yet.
       const script = 'ip -force -batch - 2> /dev/null; ip -j netns list-id';
-      // As `ip` writes it.
-      const list = JSON.parse(await run(['sh', '-c', script], lines.join(''))) as readonly Numbered[];
+      // The output of `ip` is trusted.
+      const list = JSON.parse(await run(['sh', '-c', script], lines.join(''))) as readonly NamespaceIdEntry[];
       this.#namespaces = new Map(list.flatMap(({ nsid, name }) => (name === undefined ? [] : [[nsid, name] as const])));
     } catch (error) {
-      log.warn({ error: messageOf(error) }, 'changes of networks by others may be seen late');
+      log.warn({ error: messageOf(error) }, 'failed to assign namespace IDs; drift detection may be delayed');
     }
   }
 
-  /** Where it hears of changes. */
+  /** The namespaces that are being watched. */
   get namespaces(): readonly string[] {
     return [...this.#plan.keys()];
   }
 
   close(): void {
-    this.#patrol.close();
-    for (const cancel of this.#programs.values()) cancel();
-    this.#programs.clear();
-    this.#cancelLook?.();
-    this.#cancelLook = undefined;
-    this.#damaged.clear();
+    this.#poller.close();
+    for (const cancel of this.#monitors.values()) cancel();
+    this.#monitors.clear();
+    this.#cancelReport?.();
+    this.#cancelReport = undefined;
+    this.#drifted.clear();
     this.#lostRules = undefined;
   }
 
-  #begin(command: readonly string[], reader: () => (chunk: Buffer) => void): void {
+  #startMonitor(command: readonly string[], reader: () => (chunk: Buffer) => void): void {
     const { clock, follow, log } = this.#options;
-    const end = (why: string) => {
-      log.warn({ program: command[0], why }, 'changes of networks by others are seen late');
-      this.#programs.set(
+    const end = (reason: string) => {
+      log.warn({ program: command[0], reason }, 'network monitor exited; drift detection may be delayed');
+      this.#monitors.set(
         command,
-        clock.after(RETRY_MS, () => this.#begin(command, reader)),
+        clock.after(RETRY_MS, () => this.#startMonitor(command, reader)),
       );
     };
-    this.#programs.set(command, follow(command, { data: reader(), end }));
+    this.#monitors.set(command, follow(command, { data: reader(), end }));
   }
 
-  #hear(line: string): void {
-    const event = eventOf(line);
+  #handleLine(line: string): void {
+    const event = parseEvent(line);
     if (event === undefined) return;
-    const { namespaceId, subject, now } = event;
-    const namespace = namespaceId === undefined ? MACHINE : this.#namespaces.get(namespaceId);
+    const { namespaceId, subject, state } = event;
+    const namespace = namespaceId === undefined ? HOST_NAMESPACE : this.#namespaces.get(namespaceId);
     if (namespace === undefined) return;
     const planned = this.#plannedIn(namespace);
     if (!planned.has(subject)) return;
-    const damaged = this.#damaged.get(namespace) ?? new Set();
-    if (now === planned.get(subject)) damaged.delete(subject);
-    else this.#damaged.set(namespace, damaged.add(subject));
-    if (damaged.size > 0) this.#lookSoon();
+    const drifted = this.#drifted.get(namespace) ?? new Set();
+    if (state === planned.get(subject)) drifted.delete(subject);
+    else this.#drifted.set(namespace, drifted.add(subject));
+    if (drifted.size > 0) this.#scheduleReport();
   }
 
-  /** The machine and its sandboxes: few, whereas a look at all tasks takes seconds on a busy machine. */
-  #crossings(): readonly string[] {
+  /**
+   * Returns the host namespace and the sandboxes. There are few of them, whereas reading every task's namespace takes
+   * seconds on a busy host.
+   */
+  #sharedNamespaces(): readonly string[] {
     const hasBridge = (items: readonly Item[]) => items.some((item) => item.kind === 'link' && item.type === 'bridge');
     return [...this.#plan].flatMap(([namespace, items]) =>
-      namespace === MACHINE || hasBridge(items) ? [namespace] : [],
+      namespace === HOST_NAMESPACE || hasBridge(items) ? [namespace] : [],
     );
   }
 
   #plannedIn(namespace: string): ReadonlyMap<string, string | undefined> {
-    const known = this.#told.get(namespace);
-    if (known !== undefined) return known;
-    const told = (this.#plan.get(namespace) ?? []).flatMap(toldOf);
+    const cached = this.#expected.get(namespace);
+    if (cached !== undefined) return cached;
+    const expected = (this.#plan.get(namespace) ?? []).flatMap(expectedChanges);
     const planned = new Map<string, string | undefined>();
     const ambiguous = new Set<string>();
-    for (const { subject, now } of told) {
+    for (const { subject, state } of expected) {
       if (planned.has(subject)) ambiguous.add(subject);
-      planned.set(subject, now);
+      planned.set(subject, state);
     }
-    // Of an address that several links have nobody knows which of them has lost it: it goes with its link.
+    // If several links have the same address, an event does not show which link lost it. The removal of the link is
+    // still detected.
     for (const subject of ambiguous) planned.delete(subject);
-    this.#told.set(namespace, planned);
+    this.#expected.set(namespace, planned);
     return planned;
   }
 
-  #lookSoon(): void {
-    this.#cancelLook ??= this.#options.clock.after(SETTLE_MS, () => this.#look());
+  #scheduleReport(): void {
+    this.#cancelReport ??= this.#options.clock.after(SETTLE_MS, () => this.#report());
   }
 
-  #look(): void {
-    const { clock, onDamage } = this.#options;
-    this.#cancelLook = undefined;
+  #report(): void {
+    const { clock, onDrift } = this.#options;
+    this.#cancelReport = undefined;
     if (this.#isChanging) return;
-    const namespaces = [...this.#damaged].flatMap(([namespace, subjects]) => {
-      // What went a moment before it was taken out of the plan is no loss.
+    const namespaces = [...this.#drifted].flatMap(([namespace, subjects]) => {
+      // An object that was removed just before it left the plan is not drift.
       const planned = this.#plannedIn(namespace);
       return [...subjects].some((subject) => planned.has(subject)) ? [namespace] : [];
     });
     const lost = this.#lostRules;
     if (namespaces.length === 0 && lost === undefined) return;
-    // One that was made anew has another number.
+    // A recreated namespace has a new ID.
     this.#namespaces = new Map();
-    const crossings = lost === 'crossings' ? this.#crossings() : [];
-    onDamage(lost === 'everywhere' ? undefined : [...new Set([...namespaces, ...crossings])]);
-    this.#damaged.clear();
-    this.#lostRules = lost === 'crossings' ? 'everywhere' : undefined;
-    this.#cancelLook = clock.after(REST_MS, () => this.#look());
+    const shared = lost === 'shared' ? this.#sharedNamespaces() : [];
+    onDrift(lost === 'everywhere' ? undefined : [...new Set([...namespaces, ...shared])]);
+    this.#drifted.clear();
+    this.#lostRules = lost === 'shared' ? 'everywhere' : undefined;
+    this.#cancelReport = clock.after(MIN_REPORT_INTERVAL_MS, () => this.#report());
   }
 }
 
-/** A namespace as `ip netns` lists it; without a name where it has none. */
-interface Numbered {
+/** An entry in the output of `ip netns list-id`. Unnamed namespaces have no `name`. */
+interface NamespaceIdEntry {
   readonly nsid: number;
   readonly name?: string;
 }
 
-function byLine(hear: (line: string) => void): (chunk: Buffer) => void {
-  let rest = '';
+function byLine(onLine: (line: string) => void): (chunk: Buffer) => void {
+  let buffered = '';
   return (chunk) => {
-    const lines = `${rest}${chunk}`.split('\n');
-    rest = lines.pop() ?? '';
-    for (const line of lines) hear(line);
+    const lines = `${buffered}${chunk}`.split('\n');
+    buffered = lines.pop() ?? '';
+    for (const line of lines) onLine(line);
   };
 }

@@ -1,85 +1,85 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import type { Clock, Line } from '../../base/index.ts';
+import type { Channel, Clock } from '../../base/index.ts';
 import { networkError } from '../errors.ts';
-import { lineOver, type Order, type Reply } from './protocol.ts';
+import { type NetdReply, type NetdRequest, socketChannel } from './protocol.ts';
 
-/** A keeper that says nothing for so long hangs, ms. The longest that it is busy is while it starts another one. */
-const PATIENCE_MS = 10_000;
+/** netd is considered stuck if it does not respond within this time. Its slowest request is starting a successor. */
+const RESPONSE_TIMEOUT_MS = 10_000;
 
-type Note = Extract<Reply, { readonly kind: 'note' }>;
+type LogReply = Extract<NetdReply, { readonly kind: 'log' }>;
 
-export interface KeeperLinkOptions {
+export interface NetdConnectionOptions {
   readonly clock: Clock;
-  readonly onNote: (note: Note) => void;
-  readonly onEnd: (link: KeeperLink) => void;
+  readonly onLog: (entry: LogReply) => void;
+  readonly onClose: (connection: NetdConnection) => void;
 }
 
-/** A daemon's connection to its keeper. */
-export class KeeperLink {
-  /** Names what the keeper runs. */
+/** A daemon's connection to netd. */
+export class NetdConnection {
+  /** The ID of the program version that netd is running. */
   program = '';
   readonly #socket: Socket;
-  readonly #line: Line<Order, Reply>;
-  readonly #options: KeeperLinkOptions;
-  /** In the order of the answers that they wait for; the first is that of the greeting. */
-  readonly #waiting: PromiseWithResolvers<readonly string[]>[] = [];
+  readonly #channel: Channel<NetdRequest, NetdReply>;
+  readonly #options: NetdConnectionOptions;
+  /** The pending requests, in the order of their responses. The first entry waits for `hello`. */
+  readonly #pending: PromiseWithResolvers<readonly string[]>[] = [];
 
-  private constructor(socket: Socket, options: KeeperLinkOptions) {
+  private constructor(socket: Socket, options: NetdConnectionOptions) {
     this.#socket = socket;
     this.#options = options;
-    this.#line = lineOver(socket);
-    let why = 'it ended';
+    this.#channel = socketChannel(socket);
+    let reason = 'the connection was closed';
     socket.on('error', (error) => {
-      why = error.message;
+      reason = error.message;
     });
     socket.on('close', () => {
-      for (const { reject } of this.#waiting.splice(0)) reject(networkError('network-keeper-failed', { why }));
-      options.onEnd(this);
+      for (const { reject } of this.#pending.splice(0)) reject(networkError('netd-failed', { reason }));
+      options.onClose(this);
     });
-    this.#line.listen((reply) => this.#take(reply));
+    this.#channel.listen((reply) => this.#handleReply(reply));
   }
 
-  /** `undefined` where nobody listens. */
-  static async open(path: string, options: KeeperLinkOptions): Promise<KeeperLink | undefined> {
+  /** Connects to netd. Resolves with `undefined` if no process is listening on the socket. */
+  static async open(path: string, options: NetdConnectionOptions): Promise<NetdConnection | undefined> {
     const socket = connect(path);
     try {
       await once(socket, 'connect');
     } catch {
       return undefined;
     }
-    const link = new KeeperLink(socket, options);
-    await link.#answer();
-    return link;
+    const connection = new NetdConnection(socket, options);
+    await connection.#waitForReply();
+    return connection;
   }
 
-  /** Resolves when the order is carried out, with the ports that could not be held. */
-  ask(order: Order): Promise<readonly string[]> {
-    this.#line.post(order);
-    return this.#answer();
+  /** Sends a request. Resolves when it is complete, with the ports that netd could not bind. */
+  request(message: NetdRequest): Promise<readonly string[]> {
+    this.#channel.post(message);
+    return this.#waitForReply();
   }
 
   close(): void {
     this.#socket.destroy();
   }
 
-  #answer(): Promise<readonly string[]> {
-    const waiting = Promise.withResolvers<readonly string[]>();
-    this.#waiting.push(waiting);
-    const error = networkError('network-keeper-failed', { why: 'it hangs' });
-    const cancel = this.#options.clock.after(PATIENCE_MS, () => this.#socket.destroy(error));
-    return waiting.promise.finally(cancel);
+  #waitForReply(): Promise<readonly string[]> {
+    const pending = Promise.withResolvers<readonly string[]>();
+    this.#pending.push(pending);
+    const error = networkError('netd-failed', { reason: 'the request timed out' });
+    const cancel = this.#options.clock.after(RESPONSE_TIMEOUT_MS, () => this.#socket.destroy(error));
+    return pending.promise.finally(cancel);
   }
 
-  #take(reply: Reply): void {
-    if (reply.kind === 'note') {
-      this.#options.onNote(reply);
+  #handleReply(reply: NetdReply): void {
+    if (reply.kind === 'log') {
+      this.#options.onLog(reply);
       return;
     }
-    const waiting = this.#waiting.shift();
+    const pending = this.#pending.shift();
     if (reply.kind === 'hello') this.program = reply.program;
-    const { error: why, taken = [] } = reply.kind === 'done' ? reply : {};
-    if (why === undefined) waiting?.resolve(taken);
-    else waiting?.reject(networkError('network-keeper-failed', { why }));
+    const { error: reason, portsInUse = [] } = reply.kind === 'done' ? reply : {};
+    if (reason === undefined) pending?.resolve(portsInUse);
+    else pending?.reject(networkError('netd-failed', { reason }));
   }
 }

@@ -2,64 +2,72 @@ import type { Socket } from 'node:dgram';
 import type { Server } from 'node:net';
 import type { ChildProcess } from '../../os/index.ts';
 
-/** What can be handed from one process to another. */
-export type Held = Socket | Server;
+/** A socket that can be passed to another process. */
+export type HandoffSocket = Socket | Server;
 
 /**
- * Something that a keeper does for its node, also while no daemon runs. What it holds goes to the next keeper as it is, so that nobody who asks
- * meanwhile is refused or forgotten.
+ * A service that netd provides even while no daemon is running. On an upgrade, its sockets are passed to the next netd,
+ * so that no request is refused or lost.
  */
-export interface Duty {
-  /** Its sockets. What they are called is the same in every version. */
-  held(): Iterable<readonly [name: string, socket: Held]>;
-  /** Takes a socket of the keeper before. Who does not listen to it within this call loses what comes. One that it does not know it closes. */
-  adopt(name: string, socket: Held): void;
-  /** Opens what it lacks. */
-  hold(): Promise<void>;
-  /** Gives its sockets up, and what it had begun on them that another has to finish: something for JSON, or a promise of it. */
+export interface NetdService {
+  /** The service's sockets. Their names must be the same in every version. */
+  sockets(): Iterable<readonly [name: string, socket: HandoffSocket]>;
+  /**
+   * Takes over a socket from the previous netd. The service must attach its listeners synchronously, or traffic is
+   * lost. It must close a socket whose name it does not recognize.
+   */
+  adopt(name: string, socket: HandoffSocket): void;
+  /** Opens the sockets that are not open yet. */
+  listen(): Promise<void>;
+  /** Closes the sockets. Returns the unfinished work for the next netd as a JSON value, or a promise of one. */
   close(): unknown;
-  /** Finishes what `close` of the keeper before gave, perhaps of another version. */
-  finish(begun: unknown): void;
+  /** Resumes the work that `close` returned in the previous netd, which may be a different version. */
+  resume(pending: unknown): void;
 }
 
-/** By names that are the same in every version. */
-export type Duties = Readonly<Record<string, Duty>>;
+/** The services by name. The names must be the same in every version. */
+export type NetdServices = Readonly<Record<string, NetdService>>;
 
-/** What a keeper passes on over the channel to its successor, once that one says that it knows enough to go on. */
-type Passed =
-  | { readonly kind: 'socket'; readonly duty: string; readonly name: string }
-  | { readonly kind: 'rest'; readonly begun: Readonly<Record<string, unknown>> };
+/** The IPC messages that netd sends to its successor once the successor reports that it is ready. */
+type HandoffMessage =
+  | { readonly kind: 'socket'; readonly serviceName: string; readonly name: string }
+  | { readonly kind: 'pending'; readonly pending: Readonly<Record<string, unknown>> };
 
-/** Hands over all that the duties hold. For a moment both read from the same sockets, and each question comes to one of them. */
-export async function passOn(duties: Duties, successor: ChildProcess): Promise<void> {
-  const send = (message: Passed, socket?: Held) =>
+/**
+ * Passes all sockets and unfinished work to the successor. Both processes briefly read from the same sockets, and each
+ * request reaches one of them.
+ */
+export async function handOff(services: NetdServices, successor: ChildProcess): Promise<void> {
+  const send = (message: HandoffMessage, socket?: HandoffSocket) =>
     new Promise<void>((resolve, reject) =>
       successor.send(message, socket, undefined, (error) => (error === null ? resolve() : reject(error))),
     );
-  for (const [duty, one] of Object.entries(duties))
-    for (const [name, socket] of one.held()) await send({ kind: 'socket', duty, name }, socket);
-  const begun = await Promise.all(Object.entries(duties).map(async ([duty, one]) => [duty, await one.close()]));
-  await send({ kind: 'rest', begun: Object.fromEntries(begun) });
+  for (const [serviceName, service] of Object.entries(services))
+    for (const [name, socket] of service.sockets()) await send({ kind: 'socket', serviceName, name }, socket);
+  const pending = await Promise.all(
+    Object.entries(services).map(async ([serviceName, service]) => [serviceName, await service.close()]),
+  );
+  await send({ kind: 'pending', pending: Object.fromEntries(pending) });
 }
 
-/** Resolves when the duties have all that the keeper before this one held; at once where there was none. */
-export async function takeOver(duties: Duties): Promise<void> {
+/** Resolves when the services have received everything from the previous netd, or immediately if there is none. */
+export async function takeOver(services: NetdServices): Promise<void> {
   if (!process.connected) return;
   const { promise, resolve } = Promise.withResolvers<void>();
   process.on('message', (message, socket) => {
-    // Nobody but `passOn` has the other end.
-    const passed = message as Passed;
-    if (passed.kind === 'socket') {
-      const held = socket as Held;
-      const duty = duties[passed.duty];
-      if (duty === undefined) held.close();
-      else duty.adopt(passed.name, held);
+    // Only `handOff` writes to this channel.
+    const handoff = message as HandoffMessage;
+    if (handoff.kind === 'socket') {
+      const received = socket as HandoffSocket;
+      const service = services[handoff.serviceName];
+      if (service === undefined) received.close();
+      else service.adopt(handoff.name, received);
       return;
     }
-    for (const [duty, begun] of Object.entries(passed.begun)) duties[duty]?.finish(begun);
+    for (const [service, pending] of Object.entries(handoff.pending)) services[service]?.resume(pending);
     resolve();
   });
-  // It is gone, and what it held is free.
+  // The previous netd has exited, so its ports are free.
   process.once('disconnect', resolve);
   process.send?.('ready to take over', undefined, undefined, () => undefined);
   await promise;

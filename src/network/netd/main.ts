@@ -2,11 +2,11 @@
 
 import type { Clock } from '../../base/index.ts';
 import { helperArguments, notifyReady } from '../../os/index.ts';
-import { machineNameServers } from '../dns/resolv-conf.ts';
+import { hostNameServers } from '../dns/resolv-conf.ts';
 import { Resolver } from '../dns/resolver.ts';
-import { NameServer } from '../dns/server.ts';
-import { PortHolder } from '../ports/port-binder.ts';
-import { Keeper } from './server.ts';
+import { DnsServer } from '../dns/server.ts';
+import { PortBinder } from '../ports/port-binder.ts';
+import { NetdServer } from './server.ts';
 
 const clock: Clock = {
   now: () => performance.now(),
@@ -18,15 +18,15 @@ const clock: Clock = {
 
 async function main(): Promise<void> {
   const [path = '', program = ''] = helperArguments();
-  // Its socket is for daemons of the same user.
+  // Only daemons of the same user may connect to the socket.
   process.umask(0o077);
-  const log = { warn: (facts: Readonly<Record<string, unknown>>, event: string) => keeper.note(facts, event) };
-  const resolver = new Resolver({ clock, servers: () => machineNameServers() });
-  const names = new NameServer({ resolver, log });
-  const ports = new PortHolder(clock);
-  const keeper = new Keeper({ path, program, resolver, names, ports });
-  process.on('uncaughtExceptionMonitor', ({ stack }) => keeper.note({ error: stack }, 'keeper of the node crashed'));
-  await keeper.listen();
+  const log = { warn: (fields: Readonly<Record<string, unknown>>, message: string) => netd.log(fields, message) };
+  const resolver = new Resolver({ clock, servers: () => hostNameServers() });
+  const dns = new DnsServer({ resolver, log });
+  const ports = new PortBinder(clock);
+  const netd = new NetdServer({ path, program, resolver, dns, ports });
+  process.on('uncaughtExceptionMonitor', ({ stack }) => netd.log({ error: stack }, 'netd crashed'));
+  await netd.listen();
   notifyReady();
 }
 

@@ -1,66 +1,72 @@
 import type { Socket } from 'node:net';
-import type { Line } from '../../base/index.ts';
-import type { NetworkFact, NodeId } from '../../model/index.ts';
+import type { Channel } from '../../base/index.ts';
+import type { EndpointRecord, NodeId } from '../../model/index.ts';
 import { type ChildProcess, type HelperProgram, startHelperProcess } from '../../os/index.ts';
-import type { Relay } from '../ports/backends.ts';
+import type { RelayConfig } from '../ports/backends.ts';
 
 /**
- * What is said between a daemon and its node's keeper: one JSON text a line, over a socket in the run directory. The keeper begins with
- * `hello`, and answers each order with `done`, in order. A keeper only ever serves daemons that brought its program, so all of it may change
- * but for `hello` and `make-successor`, by which any daemon replaces any older keeper.
+ * The protocol between a daemon and netd: one JSON message per line, over a Unix socket in the run directory. netd
+ * first sends `hello`, and then answers each request with `done`, in order.
+ *
+ * A daemon only uses a netd of its own version, so the protocol may change freely. The exceptions are `hello` and
+ * `start-successor`, which any daemon uses to replace any older netd.
  */
-export type Order = NamesNews | KeepPorts | Hold | MakeSuccessor;
+export type NetdRequest = UpdateRecords | BindPorts | Listen | StartSuccessor;
 
-/** What of the facts by which names are answered is new. */
-export interface NamesNews {
-  readonly kind: 'know-names';
+/** Updates the records from which DNS queries are answered. */
+export interface UpdateRecords {
+  readonly kind: 'update-records';
   readonly nodeId: NodeId;
-  /** Nothing that was known before holds any more. */
-  readonly isWhole: boolean;
-  readonly changed: readonly NetworkFact[];
-  /** By their keys. */
-  readonly gone: readonly string[];
+  /** If true, the update replaces all existing records. */
+  readonly isFull: boolean;
+  readonly changed: readonly EndpointRecord[];
+  /** The keys of the removed records. */
+  readonly removed: readonly string[];
 }
 
-/** Holds ports of the machine such as `tcp/8080`, and no others. */
-export interface KeepPorts {
-  readonly kind: 'keep-ports';
+/** Binds exactly these host ports, such as `tcp/8080`, and releases all others. */
+export interface BindPorts {
+  readonly kind: 'bind-ports';
   readonly ports: readonly string[];
-  /** Addresses or subnets of the machine at which they are published, besides loopback; none: all. */
+  /**
+   * The host addresses or subnets on which the ports are published, in addition to loopback. Empty means all addresses.
+   */
   readonly addresses: readonly string[];
-  /** Absent where the kernel leads them. */
-  readonly relay?: Relay | undefined;
+  /** Absent if the kernel forwards the ports. */
+  readonly relay?: RelayConfig | undefined;
 }
 
-/** Opens the sockets that it lacks, or takes over those of the keeper before. */
-export interface Hold {
-  readonly kind: 'hold';
+/** Takes over the previous netd's sockets and opens any that are missing. */
+export interface Listen {
+  readonly kind: 'listen';
 }
 
-/** Starts another keeper, which is fed next and then takes over its sockets. */
-export interface MakeSuccessor {
-  readonly kind: 'make-successor';
+/** Starts a new netd. The daemon then configures it, and it takes over the sockets. */
+export interface StartSuccessor {
+  readonly kind: 'start-successor';
   readonly program: HelperProgram;
 }
 
-export type Reply =
+export type NetdReply =
   | { readonly kind: 'hello'; readonly program: string }
-  /** `taken`: ports that it can't hold, for a program has them. */
-  | { readonly kind: 'done'; readonly error?: string; readonly taken?: readonly string[] }
-  | { readonly kind: 'note'; readonly facts: Readonly<Record<string, unknown>>; readonly event: string };
+  /** `portsInUse` lists the ports that netd could not bind because other processes are using them. */
+  | { readonly kind: 'done'; readonly error?: string; readonly portsInUse?: readonly string[] }
+  | { readonly kind: 'log'; readonly fields: Readonly<Record<string, unknown>>; readonly message: string };
 
-/** Both ends of the socket are this node's own: what comes is trusted. */
-export function lineOver<Out, In>(socket: Socket): Line<Out, In> {
+/**
+ * Wraps a socket in a channel of JSON lines. Messages are not validated, because both ends are trusted local processes.
+ */
+export function socketChannel<Out, In>(socket: Socket): Channel<Out, In> {
   return {
     post: (message) => void socket.write(`${JSON.stringify(message)}\n`),
     listen: (receive) => {
-      let pieces: string[] = [];
+      let chunks: string[] = [];
       socket.setEncoding('utf8').on('data', (text: string) => {
         const [first = '', ...rest] = text.split('\n');
-        pieces.push(first);
+        chunks.push(first);
         for (const next of rest) {
-          receive(JSON.parse(pieces.join('')) as In);
-          pieces = [next];
+          receive(JSON.parse(chunks.join('')) as In);
+          chunks = [next];
         }
       });
     },

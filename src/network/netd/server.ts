@@ -1,123 +1,126 @@
 import { once } from 'node:events';
 import { renameSync, statSync, unwatchFile, watchFile } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
-import { type Line, messageOf } from '../../base/index.ts';
+import { type Channel, messageOf } from '../../base/index.ts';
 import { type ChildProcess, type HelperProgram, releaseHelper, waitUntilReady } from '../../os/index.ts';
 import type { Resolver } from '../dns/resolver.ts';
-import type { NameServer } from '../dns/server.ts';
-import type { PortHolder } from '../ports/port-binder.ts';
-import { type Duties, passOn, takeOver } from './handoff.ts';
-import { lineOver, type Order, type Reply, startNetd } from './protocol.ts';
+import type { DnsServer } from '../dns/server.ts';
+import type { PortBinder } from '../ports/port-binder.ts';
+import { handOff, type NetdServices, takeOver } from './handoff.ts';
+import { type NetdReply, type NetdRequest, socketChannel, startNetd } from './protocol.ts';
 
-/** How often it looks whether daemons can still find it, ms. */
-const LOOK_MS = 1_000;
-/** Connections that clients keep open are closed so long after another took over, ms. */
+/** The interval at which netd checks that its socket file is still in place. */
+const SOCKET_CHECK_INTERVAL_MS = 1_000;
+/** After a handoff, open client connections are served for at most this long. */
 const LINGER_MS = 10_000;
 
-export interface KeeperOptions {
-  /** Where daemons connect. */
+export interface NetdServerOptions {
+  /** The path of the Unix socket that daemons connect to. */
   readonly path: string;
-  /** The name of the program that it runs. */
+  /** The ID of the program version that this process is running. */
   readonly program: string;
-  /** Learns what daemons tell. */
+  /** Receives the records that daemons send. */
   readonly resolver: Resolver;
-  readonly names: NameServer;
-  readonly ports: PortHolder;
+  readonly dns: DnsServer;
+  readonly ports: PortBinder;
 }
 
 /**
- * The process that serves a node's tasks whether a daemon runs or not. Daemons connect and tell it what is new; without one it goes on with what
- * it knows. It ends when another has taken over, and when its socket is no longer where daemons look for it.
+ * The server in netd, the process that serves a node's tasks whether or not a daemon is running. Daemons connect to
+ * send updates, and without a daemon netd keeps using its last state. It exits after a successor has taken over, or
+ * when its socket file is removed or replaced.
  */
-export class Keeper {
-  readonly #options: KeeperOptions;
-  readonly #duties: Duties;
+export class NetdServer {
+  readonly #options: NetdServerOptions;
+  readonly #services: NetdServices;
   readonly #server: Server;
-  readonly #daemons = new Map<Socket, Line<Reply, Order>>();
-  #taken: Promise<void> | undefined;
+  readonly #daemons = new Map<Socket, Channel<NetdReply, NetdRequest>>();
+  #takenOver: Promise<void> | undefined;
   #hasSuccessor = false;
 
-  constructor(options: KeeperOptions) {
+  constructor(options: NetdServerOptions) {
     this.#options = options;
-    // Whatever else is to go on without a daemon becomes another duty here.
-    this.#duties = { names: options.names, ports: options.ports };
+    // Add a service here if it must keep running without a daemon.
+    this.#services = { dns: options.dns, ports: options.ports };
     this.#server = createServer((socket) => this.#serve(socket));
   }
 
   /** Resolves when daemons can connect. */
   async listen(): Promise<void> {
     const { path } = this.#options;
-    // Who closes a socket removes the file that it made: at `path` that may be a successor's by then.
-    const made = `${path}.${process.pid}`;
-    await once(this.#server.listen(made), 'listening');
-    renameSync(made, path);
+    // Closing a server unlinks the path that it was bound to. Bind to a temporary name, because `path` may belong to a
+    // successor by then.
+    const temporaryPath = `${path}.${process.pid}`;
+    await once(this.#server.listen(temporaryPath), 'listening');
+    renameSync(temporaryPath, path);
     const { ino } = statSync(path);
-    watchFile(path, { interval: LOOK_MS }, (now) => {
-      if (now.ino !== ino && !this.#hasSuccessor) process.exit();
+    watchFile(path, { interval: SOCKET_CHECK_INTERVAL_MS }, (stats) => {
+      if (stats.ino !== ino && !this.#hasSuccessor) process.exit();
     });
   }
 
-  /** Tells the daemon, if there is one. */
-  note(facts: Readonly<Record<string, unknown>>, event: string): void {
-    for (const line of this.#daemons.values()) line.post({ kind: 'note', facts, event });
+  /** Sends a log entry to the connected daemons, if any. */
+  log(fields: Readonly<Record<string, unknown>>, message: string): void {
+    for (const channel of this.#daemons.values()) channel.post({ kind: 'log', fields, message });
   }
 
   #serve(socket: Socket): void {
-    const line = lineOver<Reply, Order>(socket);
-    this.#daemons.set(socket, line);
-    // Of a daemon that was killed.
+    const channel = socketChannel<NetdReply, NetdRequest>(socket);
+    this.#daemons.set(socket, channel);
+    // Errors occur when a daemon is killed, and can be ignored.
     socket.on('error', () => undefined);
     socket.on('close', () => this.#daemons.delete(socket));
-    let before: Promise<unknown> = Promise.resolve();
-    line.listen((order) => {
-      before = before
-        .then(() => this.#obey(order))
+    let queue: Promise<unknown> = Promise.resolve();
+    channel.listen((request) => {
+      queue = queue
+        .then(() => this.#handleRequest(request))
         .then(
-          (taken) => line.post({ kind: 'done', taken }),
-          (error: unknown) => line.post({ kind: 'done', error: messageOf(error) }),
+          (portsInUse) => channel.post({ kind: 'done', portsInUse }),
+          (error: unknown) => channel.post({ kind: 'done', error: messageOf(error) }),
         );
     });
-    line.post({ kind: 'hello', program: this.#options.program });
+    channel.post({ kind: 'hello', program: this.#options.program });
   }
 
-  /** Gives the ports that it could not hold. */
-  async #obey(order: Order): Promise<readonly string[]> {
-    switch (order.kind) {
-      case 'know-names':
-        this.#options.resolver.know(order);
+  /** Executes a request and returns the ports that could not be bound. */
+  async #handleRequest(request: NetdRequest): Promise<readonly string[]> {
+    switch (request.kind) {
+      case 'update-records':
+        this.#options.resolver.update(request);
         return [];
-      case 'keep-ports':
-        // Before there may be clients.
-        this.#options.ports.lead(order.relay);
+      case 'bind-ports':
+        // Set the relay before any client can connect.
+        this.#options.ports.setRelayConfig(request.relay);
         await this.#takeOver();
-        return this.#options.ports.keep(order.ports, order.addresses);
-      case 'hold':
+        return this.#options.ports.bindPorts(request.ports, request.addresses);
+      case 'listen':
         await this.#takeOver();
-        for (const duty of Object.values(this.#duties)) await duty.hold();
+        for (const service of Object.values(this.#services)) await service.listen();
         return [];
-      case 'make-successor':
-        await this.#makeSuccessor(order.program);
+      case 'start-successor':
+        await this.#startSuccessor(request.program);
         return [];
     }
   }
 
   #takeOver(): Promise<void> {
-    this.#taken ??= takeOver(this.#duties);
-    return this.#taken;
+    this.#takenOver ??= takeOver(this.#services);
+    return this.#takenOver;
   }
 
-  async #makeSuccessor(program: HelperProgram): Promise<void> {
+  async #startSuccessor(program: HelperProgram): Promise<void> {
     this.#hasSuccessor = true;
     const successor = startNetd(program, this.#options.path);
     await waitUntilReady('netd', successor);
-    // Should the successor end before it has all, the daemon finds nobody, ends this one as well and begins anew.
+    // If the successor exits during the handoff, the daemon cannot connect. It then kills this process too and starts a
+    // new netd.
     void this.#retire(successor);
   }
 
   async #retire(successor: ChildProcess): Promise<void> {
     await once(successor, 'message');
     await this.#takeOver();
-    await passOn(this.#duties, successor);
+    await handOff(this.#services, successor);
     releaseHelper(successor);
     unwatchFile(this.#options.path);
     this.#server.close();

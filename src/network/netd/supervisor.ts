@@ -1,95 +1,98 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { Backoff, type Cancel, type Clock, messageOf, Semaphore, sleep } from '../../base/index.ts';
-import type { NetworkFact, NodeId } from '../../model/index.ts';
+import type { EndpointRecord, NodeId } from '../../model/index.ts';
 import { findHelperProcesses, helperProgram, killNow, releaseHelper, waitUntilReady } from '../../os/index.ts';
 import { networkError } from '../errors.ts';
-import type { Relay } from '../ports/backends.ts';
-import { KeeperLink } from './connection.ts';
+import type { RelayConfig } from '../ports/backends.ts';
+import { NetdConnection } from './connection.ts';
 import { startNetd } from './protocol.ts';
 
-/** Between two starts, ms: one that crashes again and again must not take a processor. */
-const PAUSE_MS = 1_000;
+/** The minimum time between two starts, so that a crash loop cannot saturate a CPU. */
+const MIN_START_INTERVAL_MS = 1_000;
 /** The backoff after a failed attempt to start or configure netd. */
-const RETRY_BACKOFF = { initialMs: PAUSE_MS, maxMs: 30_000 };
+const RETRY_BACKOFF = { initialMs: MIN_START_INTERVAL_MS, maxMs: 30_000 };
 /** The kernel reports only the exit of a child, so other processes are polled at this interval. */
 const EXIT_POLL_MS = 10;
 const MAX_EXIT_POLLS = 500;
 
-/** What a keeper is to go by. */
-export interface Wanted {
-  /** By their keys. */
-  readonly facts: ReadonlyMap<string, NetworkFact>;
+/** The desired configuration of netd. */
+export interface NetdConfig {
+  /** The endpoint records by key. */
+  readonly records: ReadonlyMap<string, EndpointRecord>;
   readonly nodeId: NodeId;
-  /** Its keys are ports such as `tcp/8080`. */
+  /** The keys are ports such as `tcp/8080`. */
   readonly ports: ReadonlyMap<string, unknown>;
-  /** At which they are published; none: all. */
+  /** The addresses on which the ports are published. Empty means all addresses. */
   readonly addresses: readonly string[];
-  /** Whether the machine has a link on which it is asked for names; it has unless told. */
+  /** Whether the host has a link with the DNS server's address. Defaults to true. */
   readonly isLinked?: boolean;
-  /** Only where the kernel does not lead them: such a node has no names to answer for either. */
-  readonly relay?: Relay | undefined;
+  /** Set only if the kernel does not forward the ports. Such a node does not serve DNS either. */
+  readonly relay?: RelayConfig | undefined;
 }
 
-export interface NodeKeeperOptions {
-  /** Of the socket at which the node's keeper listens, whichever daemon started it. */
+export interface NetdSupervisorOptions {
+  /** The path of netd's socket. It stays the same across daemon restarts. */
   readonly path: string;
   readonly clock: Clock;
-  readonly log: { warn(facts: Readonly<Record<string, unknown>>, event: string): void };
+  readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
 }
 
 /**
- * Sees to it that the node has a keeper, as long as it has networks, and that this is the one that belongs to this daemon: finds that of an
- * earlier daemon, has one of another version succeeded, and begins a new one as soon as one ends by itself.
+ * Keeps a netd of this daemon's version running while the node has networks. The supervisor reconnects to the netd of
+ * an earlier daemon, upgrades one of another version, and restarts one that exits.
  */
-export class NodeKeeper {
-  readonly #options: NodeKeeperOptions;
+export class NetdSupervisor {
+  readonly #options: NetdSupervisorOptions;
   readonly #program = helperProgram('netd');
-  #wanted: Wanted | undefined;
-  #link: KeeperLink | undefined;
-  /** What the keeper was told over that link. */
-  #told: Pick<Wanted, 'facts' | 'nodeId'> | undefined;
-  /** Over which the keeper was told that its address is there. */
-  #holding: KeeperLink | undefined;
+  #config: NetdConfig | undefined;
+  #connection: NetdConnection | undefined;
+  /** The records that were sent over the current connection. */
+  #sent: Pick<NetdConfig, 'records' | 'nodeId'> | undefined;
+  /** The connection over which `listen` has succeeded. */
+  #listening: NetdConnection | undefined;
   #startedAt = Number.NEGATIVE_INFINITY;
   readonly #backoff = new Backoff(RETRY_BACKOFF);
   #cancelRetry: Cancel | undefined;
   readonly #mutex = new Semaphore(1);
 
-  constructor(options: NodeKeeperOptions) {
+  constructor(options: NetdSupervisorOptions) {
     this.#options = options;
   }
 
-  /** Whether there may be one, also of an earlier daemon: it was begun and not ended. */
-  get isThere(): boolean {
+  /** Whether a netd may be running: this daemon or an earlier one started it and has not stopped it. */
+  get mayBeRunning(): boolean {
     return existsSync(this.#options.path);
   }
 
   /**
-   * Resolves when the keeper goes by this. Compares all facts with those of before, and tells it those that differ. Where it rejects it is tried
-   * again until `close`.
+   * Sends the configuration to netd and resolves when it is applied. Only changed records are sent. After a failure,
+   * the call rejects and the supervisor keeps retrying until `close`.
    */
-  async keep(wanted: Wanted): Promise<void> {
-    this.#wanted = wanted;
+  async configure(config: NetdConfig): Promise<void> {
+    this.#config = config;
     try {
-      await this.#mutex.run(() => this.#keep());
+      await this.#mutex.run(() => this.#configure());
       this.#backoff.reset();
     } catch (error) {
       this.#cancelRetry?.();
-      const restMs = this.#backoff.next();
-      if (this.#wanted !== undefined) this.#cancelRetry = this.#options.clock.after(restMs, () => this.#keepAgain());
+      const delayMs = this.#backoff.next();
+      if (this.#config !== undefined) this.#cancelRetry = this.#options.clock.after(delayMs, () => this.#reconfigure());
       throw error;
     }
   }
 
-  /** As `keep`, but for names only what is known of them: their address may not be there yet. Gives the ports that programs have. */
-  keepPorts(wanted: Wanted): Promise<readonly string[]> {
-    this.#wanted = wanted;
-    return this.#mutex.run(async () => (await this.#tell())?.taken ?? []);
+  /**
+   * Like `configure`, but does not start the DNS server, whose address may not exist yet. Returns the ports that other
+   * processes are using.
+   */
+  bindPorts(config: NetdConfig): Promise<readonly string[]> {
+    this.#config = config;
+    return this.#mutex.run(async () => (await this.#sendConfig())?.portsInUse ?? []);
   }
 
-  /** Ends it: the node has no networks any more. */
-  end(): Promise<void> {
+  /** Stops netd. Call this when the node no longer has networks. */
+  stop(): Promise<void> {
     this.close();
     return this.#mutex.run(async () => {
       const { clock, path } = this.#options;
@@ -98,102 +101,112 @@ export class NodeKeeper {
     });
   }
 
-  /** Leaves it alone, as it is. */
+  /** Disconnects from netd and leaves it running. */
   close(): void {
-    this.#wanted = undefined;
+    this.#config = undefined;
     this.#cancelRetry?.();
-    const link = this.#link;
-    this.#link = undefined;
-    link?.close();
+    const connection = this.#connection;
+    this.#connection = undefined;
+    connection?.close();
   }
 
-  async #keep(): Promise<void> {
-    const link = (await this.#tell())?.link;
-    if (link === undefined || link === this.#holding || this.#wanted?.relay !== undefined) return;
-    if (this.#wanted?.isLinked === false) return;
-    await link.ask({ kind: 'hold' });
-    this.#holding = link;
+  async #configure(): Promise<void> {
+    const connection = (await this.#sendConfig())?.connection;
+    if (connection === undefined || connection === this.#listening || this.#config?.relay !== undefined) return;
+    if (this.#config?.isLinked === false) return;
+    await connection.request({ kind: 'listen' });
+    this.#listening = connection;
   }
 
-  /** Nothing where the daemon has closed meanwhile. */
-  async #tell(): Promise<{ readonly link: KeeperLink; readonly taken: readonly string[] } | undefined> {
-    this.#link ??= await this.#find();
-    const link = this.#link;
-    if (this.#wanted === undefined) {
-      link.close();
+  /** Sends the records and ports. Returns `undefined` if the supervisor was closed in the meantime. */
+  async #sendConfig(): Promise<
+    { readonly connection: NetdConnection; readonly portsInUse: readonly string[] } | undefined
+  > {
+    this.#connection ??= await this.#connect();
+    const connection = this.#connection;
+    if (this.#config === undefined) {
+      connection.close();
       return undefined;
     }
-    const { facts, nodeId, ports, addresses, relay } = this.#wanted;
-    // Before it hears of networks a node may not know yet who it is.
-    const before = this.#told?.nodeId === nodeId ? this.#told.facts : undefined;
-    const changed = [...facts].flatMap(([key, fact]) => (before?.get(key) === fact ? [] : [fact]));
-    const gone = [...(before?.keys() ?? [])].filter((key) => !facts.has(key));
-    this.#told = { nodeId, facts: new Map(facts) };
-    if (before === undefined || changed.length + gone.length > 0)
-      await link.ask({ kind: 'know-names', nodeId, isWhole: before === undefined, changed, gone });
-    return { link, taken: await link.ask({ kind: 'keep-ports', ports: [...ports.keys()], addresses, relay }) };
+    const { records, nodeId, ports, addresses, relay } = this.#config;
+    // The node ID may be unknown until the first records arrive. A new ID requires a full update.
+    const before = this.#sent?.nodeId === nodeId ? this.#sent.records : undefined;
+    const changed = [...records].flatMap(([key, record]) => (before?.get(key) === record ? [] : [record]));
+    const removed = [...(before?.keys() ?? [])].filter((key) => !records.has(key));
+    this.#sent = { nodeId, records: new Map(records) };
+    if (before === undefined || changed.length + removed.length > 0)
+      await connection.request({ kind: 'update-records', nodeId, isFull: before === undefined, changed, removed });
+    return {
+      connection,
+      portsInUse: await connection.request({ kind: 'bind-ports', ports: [...ports.keys()], addresses, relay }),
+    };
   }
 
-  async #find(): Promise<KeeperLink> {
-    const found = (await this.#findEarlier()) ?? (await this.#start());
-    this.#told = undefined;
+  async #connect(): Promise<NetdConnection> {
+    const found = (await this.#connectToExisting()) ?? (await this.#start());
+    this.#sent = undefined;
     return found;
   }
 
-  /** That of an earlier daemon, or its successor; `undefined` where there is none that can go on. */
-  async #findEarlier(): Promise<KeeperLink | undefined> {
+  /**
+   * Connects to the netd of an earlier daemon and upgrades it if necessary. Returns `undefined` if there is no usable
+   * netd.
+   */
+  async #connectToExisting(): Promise<NetdConnection | undefined> {
     try {
-      const earlier = await this.#open();
-      if (earlier === undefined || earlier.program === this.#program.id) return earlier;
-      await earlier.ask({ kind: 'make-successor', program: this.#program });
-      earlier.close();
+      const existing = await this.#open();
+      if (existing === undefined || existing.program === this.#program.id) return existing;
+      await existing.request({ kind: 'start-successor', program: this.#program });
+      existing.close();
       return await this.#open();
     } catch (error) {
-      this.#options.log.warn({ error: messageOf(error) }, 'keeper of the node is replaced');
+      this.#options.log.warn({ error: messageOf(error) }, 'failed to reuse the running netd; replacing it');
       return undefined;
     }
   }
 
-  async #start(): Promise<KeeperLink> {
+  async #start(): Promise<NetdConnection> {
     const { clock, path } = this.#options;
-    const restMs = this.#startedAt + PAUSE_MS - clock.now();
-    if (restMs > 0) await sleep(clock, restMs);
+    const delayMs = this.#startedAt + MIN_START_INTERVAL_MS - clock.now();
+    if (delayMs > 0) await sleep(clock, delayMs);
     this.#startedAt = clock.now();
     await killNetd(path, clock);
     const child = startNetd(this.#program, path);
     try {
       await waitUntilReady('netd', child);
     } catch (cause) {
-      throw networkError('network-keeper-failed', { why: messageOf(cause), cause });
+      throw networkError('netd-failed', { reason: messageOf(cause), cause });
     }
     releaseHelper(child);
-    const link = await this.#open();
-    if (link === undefined) throw networkError('network-keeper-failed', { why: 'it ended' });
-    return link;
+    const connection = await this.#open();
+    if (connection === undefined) throw networkError('netd-failed', { reason: 'the process exited' });
+    return connection;
   }
 
-  #open(): Promise<KeeperLink | undefined> {
+  #open(): Promise<NetdConnection | undefined> {
     const { clock, log, path } = this.#options;
-    return KeeperLink.open(path, {
+    return NetdConnection.open(path, {
       clock,
-      onNote: ({ facts, event }) => log.warn(facts, event),
-      onEnd: (link) => this.#lose(link),
+      onLog: ({ fields, message }) => log.warn(fields, message),
+      onClose: (connection) => this.#handleDisconnect(connection),
     });
   }
 
-  /** At once, so that tasks miss it for no longer than it takes to start another. */
-  #lose(link: KeeperLink): void {
-    if (link !== this.#link) return;
-    this.#link = undefined;
-    if (this.#wanted === undefined) return;
-    this.#options.log.warn({}, 'keeper of the node ended');
-    this.#keepAgain();
+  /** Restarts netd immediately, to keep the outage for tasks short. */
+  #handleDisconnect(connection: NetdConnection): void {
+    if (connection !== this.#connection) return;
+    this.#connection = undefined;
+    if (this.#config === undefined) return;
+    this.#options.log.warn({}, 'netd exited; restarting it');
+    this.#reconfigure();
   }
 
-  #keepAgain(): void {
-    if (this.#wanted === undefined) return;
+  #reconfigure(): void {
+    if (this.#config === undefined) return;
     const { log } = this.#options;
-    this.keep(this.#wanted).catch((error: unknown) => log.warn({ error: messageOf(error) }, 'keeper of the node'));
+    this.configure(this.#config).catch((error: unknown) =>
+      log.warn({ error: messageOf(error) }, 'failed to configure netd'),
+    );
   }
 }
 
@@ -202,7 +215,7 @@ async function killNetd(path: string, clock: Clock): Promise<void> {
   for (let polls = 0; ; polls++) {
     const pids = await findHelperProcesses('netd', path);
     if (pids[0] === undefined) return;
-    if (polls === MAX_EXIT_POLLS) throw networkError('network-keeper-stays', { pid: pids[0] });
+    if (polls === MAX_EXIT_POLLS) throw networkError('netd-stop-failed', { pid: pids[0] });
     for (const pid of pids) killNow(pid);
     await sleep(clock, EXIT_POLL_MS);
   }

@@ -1,29 +1,34 @@
-import { macOf, parseAddress } from '../../model/index.ts';
-import type { KnownNetwork, LocalTask } from './desired-state.ts';
-import { bare, isIpv4, PORT_PREFIX, portOf } from './names.ts';
-import { busy, type RuleSet } from './rules.ts';
+import { deriveMac, parseAddress } from '../../model/index.ts';
+import type { DesiredNetwork, LocalTask } from './desired-state.ts';
+import { bridgePortName, isIpv4, PORT_PREFIX, stripPrefixLength } from './names.ts';
+import { preallocated, type RuleSet } from './rules.ts';
 import { NAME_SERVER } from './uplink.ts';
 
 /**
- * What a sandbox's bridge takes from its tasks: nothing under an address or MAC that is not the task's own, whatever it is allowed to do in its
- * own namespace. In the network of published ports tasks have no business with each other either, but answer the nodes.
+ * Returns the anti-spoofing rules for a sandbox's bridge. A task may send only from its own IP and MAC addresses,
+ * whatever capabilities it has. On the ingress network, tasks may reply to nodes but cannot reach each other.
  */
-export function frameRules({ tasks, remote, published }: KnownNetwork): RuleSet {
-  const isApart = published !== undefined;
+export function bridgeFilterRules({ tasks, remote, published }: DesiredNetwork): RuleSet {
+  const isIsolated = published !== undefined;
   const nodes = remote.filter(({ gateway }) => gateway === undefined).flatMap(({ addresses }) => addresses);
   return {
     family: 'bridge',
     sets: new Map([
       [
         'tasks',
-        busy({
+        preallocated({
           kind: 'map',
           type: 'ifname : verdict',
-          elements: tasks.map(({ id }) => `"${portOf(id)}" : goto ${chainOf(id)}`),
+          elements: tasks.map(({ id }) => `"${bridgePortName(id)}" : goto ${taskChainName(id)}`),
         }),
       ],
-      ...(isApart
-        ? [['nodes', { kind: 'set', type: 'ipv4_addr', elements: nodes.filter(isIpv4).map(bare) }] as const]
+      ...(isIsolated
+        ? [
+            [
+              'nodes',
+              { kind: 'set', type: 'ipv4_addr', elements: nodes.filter(isIpv4).map(stripPrefixLength) },
+            ] as const,
+          ]
         : []),
     ]),
     chains: new Map([
@@ -33,57 +38,65 @@ export function frameRules({ tasks, remote, published }: KnownNetwork): RuleSet 
           'type filter hook prerouting priority -300;',
           'iifname "vx0" accept',
           'iifname vmap @tasks',
-          // A port of which nothing is known yet.
+          // Drop frames from a port that is not in the map yet.
           `iifname "${PORT_PREFIX}*" drop`,
         ],
       ],
-      ...(isApart ? [['between_ports', toNodesAlone] as const] : []),
-      ...tasks.map((task) => [chainOf(task.id), ownAlone(task)] as const),
+      ...(isIsolated ? [['between_ports', ingressIsolationRules] as const] : []),
+      ...tasks.map((task) => [taskChainName(task.id), antiSpoofingRules(task)] as const),
     ]),
   };
 }
 
-const toNodesAlone = [
+const ingressIsolationRules = [
   'type filter hook forward priority 0; policy drop;',
   'oifname "vx0" ip daddr @nodes accept',
-  // The device to the other nodes itself answers who has an address.
+  // The VXLAN device answers ARP requests itself.
   'ether type arp accept',
 ];
 
-function chainOf(task: string): string {
+function taskChainName(task: string): string {
   return `from_${task}`;
 }
 
-/** A tenth of what a processor answers, and half of what may wait at once: a task that floods the node's name server leaves the others their part. */
-export const QUESTIONS = 'limit rate over 5000/second burst 250 packets';
+/**
+ * The per-task DNS rate limit, which keeps one task from starving the others. The rate is a tenth of what one CPU can
+ * answer, and the burst is half of what can be queued.
+ */
+export const DNS_RATE_LIMIT = 'limit rate over 5000/second burst 250 packets';
 
-function ownAlone({ addresses }: LocalTask): readonly string[] {
-  const mac = macOf(addresses);
-  const own4 = addresses.filter(isIpv4).map(bare).join(', ');
-  const own6 = addresses.filter((address) => !isIpv4(address)).map(bare);
+function antiSpoofingRules({ addresses }: LocalTask): readonly string[] {
+  const mac = deriveMac(addresses);
+  const ipv4Addresses = addresses.filter(isIpv4).map(stripPrefixLength).join(', ');
+  const ipv6Addresses = addresses.filter((address) => !isIpv4(address)).map(stripPrefixLength);
   return [
     `ether saddr != ${mac} drop`,
-    // Nearly all frames end here.
-    ...(own4 === '' ? [] : [`ip saddr { ${own4} } ip daddr != ${NAME_SERVER} accept`]),
-    `ip daddr ${NAME_SERVER} ${QUESTIONS} drop`,
-    ...(own4 === '' ? [] : [`ip saddr { ${own4} } accept`, `arp saddr ip { ${own4} } accept`]),
-    ...(own6.length === 0 ? [] : ownAlone6([linkLocalOf(mac), ...own6])),
+    // This rule matches almost all frames.
+    ...(ipv4Addresses === '' ? [] : [`ip saddr { ${ipv4Addresses} } ip daddr != ${NAME_SERVER} accept`]),
+    `ip daddr ${NAME_SERVER} ${DNS_RATE_LIMIT} drop`,
+    ...(ipv4Addresses === ''
+      ? []
+      : [`ip saddr { ${ipv4Addresses} } accept`, `arp saddr ip { ${ipv4Addresses} } accept`]),
+    ...(ipv6Addresses.length === 0 ? [] : antiSpoofingRules6([linkLocalAddress(mac), ...ipv6Addresses])),
     'drop',
   ];
 }
 
-/** Neighbours are told by a message's content who has an address, and by that of a router where everything else is. */
-function ownAlone6(own: readonly string[]): readonly string[] {
-  const targets = own.map((address) => `0x${(parseAddress(address)?.value ?? 0n).toString(16)}`).join(', ');
+/**
+ * Neighbor advertisements carry an address in their payload, and router advertisements and redirects change routes, so
+ * both are filtered too.
+ */
+function antiSpoofingRules6(addresses: readonly string[]): readonly string[] {
+  const targets = addresses.map((address) => `0x${(parseAddress(address)?.value ?? 0n).toString(16)}`).join(', ');
   return [
     'icmpv6 type { nd-router-advert, nd-redirect } drop',
     `icmpv6 type nd-neighbor-advert @th,64,128 != { ${targets} } drop`,
-    `ip6 saddr { ${own.join(', ')} } accept`,
+    `ip6 saddr { ${addresses.join(', ')} } accept`,
   ];
 }
 
-/** The address that the kernel gives to every device, made of its MAC. */
-function linkLocalOf(mac: string): string {
+/** Returns the IPv6 link-local address that the kernel derives from a MAC address (EUI-64). */
+function linkLocalAddress(mac: string): string {
   const [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0] = mac.split(':').map((byte) => Number.parseInt(byte, 16));
   const groups = [((a ^ 2) << 8) | b, (c << 8) | 0xff, 0xfe00 | d, (e << 8) | f];
   return `fe80::${groups.map((group) => group.toString(16)).join(':')}`;

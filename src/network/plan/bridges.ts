@@ -1,143 +1,156 @@
 import { baseError, RucheError } from '../../base/index.ts';
 import {
-  checkPossible,
+  checkAllocatable,
+  type EndpointRecord,
+  endpointRecordKey,
   formatAddress,
   formatPrefix,
   MTU_OPTION,
-  type NetworkFact,
-  type NetworkFacts,
   type NetworkId,
+  type NetworkRecord,
   type NetworkSettings,
   type NodeId,
-  networkFactKey,
   parseAddress,
   parsePrefix,
   type TaskId,
   type TaskInNetwork,
 } from '../../model/index.ts';
 import { networkError } from '../errors.ts';
-import { ownTasks } from './build-desired-state.ts';
+import { localTaskEndpoints } from './build-desired-state.ts';
 import { NO_VXLAN } from './desired-state.ts';
 import { freeAddress, gatewayOf, type Pool } from './device-link.ts';
-import { bare, doOverlap, isIpv4 } from './names.ts';
+import { isIpv4, rangesOverlap, stripPrefixLength } from './names.ts';
 import { UPLINK_MTU } from './uplink.ts';
 
-/** That of a task's link to a gateway bridge: behind those of all networks that it names. */
+/** The interface index of a task's link to a gateway bridge. It sorts after all the networks in the task's spec. */
 const GATEWAY_INTERFACE = 99;
 
-/** What a node has given out in one bridge. */
+/** The subnets and addresses that a node has allocated for one bridge. */
 export interface BridgeLease {
   readonly pools: readonly Pool[];
   readonly mtu: number;
-  /** One address of each pool. */
+  /** Each task has one address from each pool. */
   readonly tasks: Readonly<Record<TaskId, readonly string[]>>;
-  /** Those that were given last: one that came back is the last to be given again. */
+  /**
+   * The last address allocated from each pool. Allocation continues after it, so that a released address is reused
+   * last.
+   */
   readonly last: readonly string[];
 }
 
 export type BridgeLeases = Readonly<Record<NetworkId, BridgeLease>>;
 
-export interface BridgeSurroundings {
+export interface BridgeContext {
   readonly nodeId: NodeId;
-  /** Of a network that was made with `--config-only`; throws a `RucheError` where there is none. */
+  /** Returns the settings of a `--config-only` network. Throws a `RucheError` if it does not exist. */
   readonly settingsOf: (name: string) => NetworkSettings;
-  /** What the machine reaches by itself, in CIDR form. */
-  readonly reached: () => readonly string[];
+  /** The CIDR ranges that the host has routes to. */
+  readonly hostRoutes: () => readonly string[];
 }
 
-export interface Bridged {
-  readonly facts: ReadonlyMap<string, NetworkFact>;
+export interface BridgeAllocation {
+  readonly records: ReadonlyMap<string, EndpointRecord>;
   readonly leases: BridgeLeases;
-  /** Why tasks can't be in their bridges. */
-  readonly refusals: ReadonlyMap<TaskId, RucheError>;
+  /** The errors of tasks that cannot be attached to their bridges. */
+  readonly errors: ReadonlyMap<TaskId, RucheError>;
 }
 
 interface Bridge {
-  readonly network: NetworkFacts;
+  readonly network: NetworkRecord;
   readonly tasks: readonly TaskInNetwork[];
 }
 
 /**
- * What a node was told, with its bridges as networks in which it is the only node and gives the addresses itself: so they are planned, mended
- * and answered for as all others. There is one for each network of the driver `bridge`, and a gateway bridge beside each network whose tasks
- * would have IPv6 alone: the ways out and to names are of IPv4. Who had an address in `before` keeps it. Walks all facts.
+ * Adds a node's bridges to the managers' records. Each bridge becomes a network with only this node in it and locally
+ * allocated addresses, so that planning, repair and DNS treat it like any other network.
+ *
+ * There is one bridge for each network with the `bridge` driver. Each IPv6-only network also gets a gateway bridge,
+ * because outbound traffic and DNS use IPv4. Tasks keep the addresses that they had in `before`. The cost is linear in
+ * the number of records.
  */
 export function withBridges(
-  told: ReadonlyMap<string, NetworkFact>,
+  managerRecords: ReadonlyMap<string, EndpointRecord>,
   before: BridgeLeases,
-  surroundings: BridgeSurroundings,
-): Bridged {
+  context: BridgeContext,
+): BridgeAllocation {
   const leases: Record<NetworkId, BridgeLease> = {};
-  const refusals = new Map<TaskId, RucheError>();
-  const networks = [...told.values()].filter((fact) => fact.Kind === 'network');
-  if (!networks.some((network) => isBridge(network) || hasIpv6Alone(network))) return { facts: told, leases, refusals };
-  const own = ownTasks(told, surroundings.nodeId);
-  const bridges = [...namedBridges(networks, own), ...gatewayBridges(networks, own)];
-  const taken = networks.flatMap(({ Driver, Subnets }) => (Driver === undefined ? Subnets : []));
-  const made: NetworkFact[] = [];
-  const reached = surroundings.reached();
-  const kept = bridges.map((bridge) => keptLease(bridge, before, taken, reached));
-  taken.push(...reached, ...kept.flatMap((lease) => subnetsOf(lease?.pools ?? [])));
-  for (const [at, bridge] of bridges.entries()) {
+  const errors = new Map<TaskId, RucheError>();
+  const networks = [...managerRecords.values()].filter((record) => record.Kind === 'network');
+  if (!networks.some((network) => isBridge(network) || isIpv6Only(network)))
+    return { records: managerRecords, leases, errors };
+  const localTasks = localTaskEndpoints(managerRecords, context.nodeId);
+  const bridges = [...namedBridges(networks, localTasks), ...gatewayBridges(networks, localTasks)];
+  const inUse = networks.flatMap(({ Driver, Subnets }) => (Driver === undefined ? Subnets : []));
+  const bridgeRecords: EndpointRecord[] = [];
+  const hostRoutes = context.hostRoutes();
+  const retained = bridges.map((bridge) => retainedLease(bridge, before, inUse, hostRoutes));
+  inUse.push(...hostRoutes, ...retained.flatMap((lease) => subnetsOf(lease?.pools ?? [])));
+  for (const [index, bridge] of bridges.entries()) {
     const { network, tasks } = bridge;
-    const lease = kept[at] ?? refusalOr(() => newLease(network, taken, surroundings));
+    const lease = retained[index] ?? catchRucheError(() => newLease(network, inUse, context));
     if (lease instanceof RucheError) {
-      for (const { ID } of tasks) refusals.set(ID, lease);
+      for (const { ID } of tasks) errors.set(ID, lease);
       continue;
     }
-    const given = withAddresses(lease, tasks, reached, refusals);
-    leases[network.Network] = given;
-    taken.push(...subnetsOf(given.pools));
-    made.push(...factsOf(bridge, given, told, surroundings.nodeId));
+    const updated = withAddresses(lease, tasks, hostRoutes, errors);
+    leases[network.Network] = updated;
+    inUse.push(...subnetsOf(updated.pools));
+    bridgeRecords.push(...buildRecords(bridge, updated, managerRecords, context.nodeId));
   }
-  const facts = new Map([...told].filter(([, { Network }]) => leases[Network] === undefined));
-  for (const fact of made) facts.set(networkFactKey(fact), fact);
-  return { facts, leases, refusals };
+  const records = new Map([...managerRecords].filter(([, { Network }]) => leases[Network] === undefined));
+  for (const record of bridgeRecords) records.set(endpointRecordKey(record), record);
+  return { records, leases, errors };
 }
 
-/** Those that had addresses, are still there, and have others or none now. */
-export function displacedTasks(before: BridgeLeases, { leases, refusals }: Omit<Bridged, 'facts'>): readonly string[] {
+/** Returns the existing tasks whose addresses have changed or been lost. */
+export function displacedTasks(
+  before: BridgeLeases,
+  { leases, errors }: Omit<BridgeAllocation, 'records'>,
+): readonly string[] {
   return Object.entries(before).flatMap(([network, { tasks }]) =>
-    Object.entries(tasks).flatMap(([task, had]) => {
-      const has = leases[network as NetworkId]?.tasks[task as TaskId];
-      return (has === undefined ? refusals.has(task as TaskId) : has.join() !== had.join()) ? task : [];
+    Object.entries(tasks).flatMap(([task, previous]) => {
+      const current = leases[network as NetworkId]?.tasks[task as TaskId];
+      return (current === undefined ? errors.has(task as TaskId) : current.join() !== previous.join()) ? task : [];
     }),
   );
 }
 
-function isBridge({ Driver }: NetworkFacts): boolean {
+function isBridge({ Driver }: NetworkRecord): boolean {
   return Driver?.Name === 'bridge';
 }
 
-function hasIpv6Alone({ Driver, Subnets }: NetworkFacts): boolean {
+function isIpv6Only({ Driver, Subnets }: NetworkRecord): boolean {
   return Driver === undefined && !Subnets.some(isIpv4);
 }
 
-function namedBridges(networks: readonly NetworkFacts[], own: readonly TaskInNetwork[]): readonly Bridge[] {
+function namedBridges(networks: readonly NetworkRecord[], localTasks: readonly TaskInNetwork[]): readonly Bridge[] {
   return networks
     .filter(isBridge)
-    .map((network) => ({ network, tasks: own.filter(({ Network }) => Network === network.Network) }));
+    .map((network) => ({ network, tasks: localTasks.filter(({ Network }) => Network === network.Network) }));
 }
 
-/** Those who meet there share a network anyway, and it is as closed as that. Nobody has a name in it. */
-function gatewayBridges(networks: readonly NetworkFacts[], own: readonly TaskInNetwork[]): readonly Bridge[] {
+/**
+ * Returns the gateway bridges. A gateway bridge connects only tasks that already share a network, is internal if that
+ * network is, and has no DNS names.
+ */
+function gatewayBridges(networks: readonly NetworkRecord[], localTasks: readonly TaskInNetwork[]): readonly Bridge[] {
   const planned = networks.filter((network) => network.Driver === undefined || isBridge(network));
-  const withIpv4 = planned.filter((network) => !hasIpv6Alone(network));
-  const tasksIn = (some: readonly NetworkFacts[]) => {
-    const ids = new Set(some.map(({ Network }) => Network));
-    return new Set(own.flatMap(({ ID, Network }) => (ids.has(Network) ? ID : [])));
+  const withIpv4 = planned.filter((network) => !isIpv6Only(network));
+  const tasksIn = (subset: readonly NetworkRecord[]) => {
+    const ids = new Set(subset.map(({ Network }) => Network));
+    return new Set(localTasks.flatMap(({ ID, Network }) => (ids.has(Network) ? ID : [])));
   };
   const served = tasksIn(withIpv4.filter(({ Internal }) => !Internal));
-  const withNames = tasksIn(withIpv4);
-  const openFirst = networks
-    .filter(hasIpv6Alone)
+  const withDns = tasksIn(withIpv4);
+  const externalFirst = networks
+    .filter(isIpv6Only)
     .sort((a, b) => Number(a.Internal) - Number(b.Internal) || (a.Network < b.Network ? -1 : 1));
-  return openFirst.flatMap((network) => {
-    // Names of links are made of an id's beginning.
+  return externalFirst.flatMap((network) => {
+    // Link names use the start of the ID, so the derived ID must differ there.
     const Network = `4${network.Network.slice(0, -1)}` as NetworkId;
-    const tasks = own
+    const tasks = localTasks
       .filter((task) => task.Network === network.Network && !served.has(task.ID))
-      .filter(({ ID }) => !network.Internal || !withNames.has(ID))
+      .filter(({ ID }) => !network.Internal || !withDns.has(ID))
       .map((task) => ({ ...task, Network, Interface: GATEWAY_INTERFACE, IsServing: false }));
     for (const { ID } of tasks) served.add(ID);
     return tasks.length === 0 ? [] : { network: { ...network, Network }, tasks };
@@ -145,99 +158,107 @@ function gatewayBridges(networks: readonly NetworkFacts[], own: readonly TaskInN
 }
 
 /**
- * Nobody else knows these subnets. Where the cluster gives one to a network of its own the bridge gives way at once; where the machine
- * comes to reach it, when the last task that has an address there is gone.
+ * Returns the bridge's existing lease unless it conflicts. Only this node knows the lease's subnets. If the cluster
+ * allocates an overlapping subnet, the lease is dropped immediately. If the host gains an overlapping route, the lease
+ * is dropped after its last task is removed.
  */
-function keptLease(
+function retainedLease(
   { network, tasks }: Bridge,
   before: BridgeLeases,
-  ofCluster: readonly string[],
-  reached: readonly string[],
+  clusterSubnets: readonly string[],
+  hostRoutes: readonly string[],
 ): BridgeLease | undefined {
   const lease = before[network.Network];
   if (lease === undefined) return undefined;
-  const others = tasks.some(({ ID }) => ID in lease.tasks) ? ofCluster : [...ofCluster, ...reached];
-  return clashOf(lease.pools, others) === undefined ? lease : undefined;
+  const others = tasks.some(({ ID }) => ID in lease.tasks) ? clusterSubnets : [...clusterSubnets, ...hostRoutes];
+  return findConflict(lease.pools, others) === undefined ? lease : undefined;
 }
 
-function clashOf(pools: readonly Pool[], ranges: readonly string[]): RucheError | undefined {
+function findConflict(pools: readonly Pool[], ranges: readonly string[]): RucheError | undefined {
   for (const subnet of subnetsOf(pools)) {
-    const other = overlapIn(ranges, subnet);
-    if (other !== undefined) return unusable(`${subnet} overlaps ${other}, which is in use there`);
+    const other = findOverlap(ranges, subnet);
+    if (other !== undefined) return unusable(`${subnet} overlaps ${other}, which is already in use on the node`);
   }
   return undefined;
 }
 
-function newLease({ Driver }: NetworkFacts, taken: readonly string[], around: BridgeSurroundings): BridgeLease {
+function newLease({ Driver }: NetworkRecord, inUse: readonly string[], context: BridgeContext): BridgeLease {
   const settings: NetworkSettings =
-    Driver?.ConfigFrom === undefined ? (Driver ?? {}) : around.settingsOf(Driver.ConfigFrom);
-  checkPossible(settings);
+    Driver?.ConfigFrom === undefined ? (Driver ?? {}) : context.settingsOf(Driver.ConfigFrom);
+  checkAllocatable(settings);
   const { IPAM, Options = {}, EnableIPv6 } = settings;
   const { [MTU_OPTION]: mtu, ...others } = Options;
   const [unknown] = Object.keys(others);
-  if (unknown !== undefined) throw baseError('not-built-yet', { what: `the option ${unknown} of bridge networks` });
-  const { true: four = [], false: six = [] } = Object.groupBy(
+  if (unknown !== undefined) throw baseError('not-implemented', { what: `the option ${unknown} of bridge networks` });
+  const { true: ipv4Pools = [], false: ipv6Pools = [] } = Object.groupBy(
     (IPAM?.Config ?? []).filter(({ Subnet }) => Subnet),
     ({ Subnet = '' }) => String(isIpv4(Subnet)),
   );
-  if (four.length > 1 || six.length > 1) throw unusable('a bridge has one subnet of each family');
-  if (EnableIPv6 === true && six.length === 0) throw unusable('for IPv6 a bridge needs a --subnet');
-  const pools = [...(four.length > 0 ? four : [{ Subnet: freeSubnet(taken) }]), ...six].map(asKernelWrites);
-  const clash = clashOf(pools, taken);
-  if (clash !== undefined) throw clash;
+  if (ipv4Pools.length > 1 || ipv6Pools.length > 1)
+    throw unusable('a bridge can have only one subnet per address family');
+  if (EnableIPv6 === true && ipv6Pools.length === 0) throw unusable('IPv6 on a bridge requires an IPv6 --subnet');
+  const pools = [...(ipv4Pools.length > 0 ? ipv4Pools : [{ Subnet: freeSubnet(inUse) }]), ...ipv6Pools].map(
+    canonicalPool,
+  );
+  const conflict = findConflict(pools, inUse);
+  if (conflict !== undefined) throw conflict;
   return { pools, mtu: Number(mtu) || UPLINK_MTU, tasks: {}, last: [] };
 }
 
-/** What the kernel refuses, or lists in other words, would hold up all networks of the node. */
-function asKernelWrites(pool: Pool): Pool {
+/**
+ * Converts a pool to the kernel's canonical form. A value that the kernel rejects or prints differently would block all
+ * of the node's networks.
+ */
+function canonicalPool(pool: Pool): Pool {
   const [subnet, gateway] = [parsePrefix(pool.Subnet ?? ''), parseAddress(gatewayOf(pool))];
-  if (subnet === undefined || gateway === undefined) throw unusable(`${pool.Subnet} is no subnet with a gateway`);
+  if (subnet === undefined || gateway === undefined)
+    throw unusable(`${pool.Subnet} is not a valid subnet with a gateway`);
   return { ...pool, Subnet: formatPrefix(subnet), Gateway: formatAddress(gateway) };
 }
 
-/** Of the range that Docker takes its bridges from. */
-function freeSubnet(taken: readonly string[]): string {
+/** Finds a free subnet in the range that Docker uses for bridge networks. */
+function freeSubnet(inUse: readonly string[]): string {
   for (let second = 18; second < 32; second++)
     for (let third = 0; third < 256; third += 16) {
       const subnet = `172.${second}.${third}.0/20`;
-      if (overlapIn(taken, subnet) === undefined) return subnet;
+      if (findOverlap(inUse, subnet) === undefined) return subnet;
     }
-  throw unusable('all of 172.18.0.0 to 172.31.255.255 is in use there: give it a --subnet of IPv4');
+  throw unusable('no free subnet between 172.18.0.0 and 172.31.255.255: specify an IPv4 --subnet');
 }
 
 function withAddresses(
   lease: BridgeLease,
-  wanting: readonly TaskInNetwork[],
-  reached: readonly string[],
-  refusals: Map<TaskId, RucheError>,
+  endpoints: readonly TaskInNetwork[],
+  hostRoutes: readonly string[],
+  errors: Map<TaskId, RucheError>,
 ): BridgeLease {
   const tasks: Record<TaskId, readonly string[]> = {};
-  const taken = new Set(wanting.flatMap(({ ID }) => lease.tasks[ID] ?? []).map(bare));
+  const inUse = new Set(endpoints.flatMap(({ ID }) => lease.tasks[ID] ?? []).map(stripPrefixLength));
   let { last } = lease;
   const next = () => {
-    const addresses = lease.pools.map((pool, at) => freeAddress(pool, taken, last[at]));
-    last = addresses.map(bare);
-    for (const address of last) taken.add(address);
+    const addresses = lease.pools.map((pool, index) => freeAddress(pool, inUse, last[index]));
+    last = addresses.map(stripPrefixLength);
+    for (const address of last) inUse.add(address);
     return addresses;
   };
-  for (const { ID } of wanting) {
-    const addresses = lease.tasks[ID] ?? clashOf(lease.pools, reached) ?? refusalOr(next);
-    if (addresses instanceof RucheError) refusals.set(ID, addresses);
+  for (const { ID } of endpoints) {
+    const addresses = lease.tasks[ID] ?? findConflict(lease.pools, hostRoutes) ?? catchRucheError(next);
+    if (addresses instanceof RucheError) errors.set(ID, addresses);
     else tasks[ID] = addresses;
   }
   return { ...lease, tasks, last };
 }
 
-function factsOf(
+function buildRecords(
   { network, tasks }: Bridge,
   lease: BridgeLease,
-  told: ReadonlyMap<string, NetworkFact>,
+  managerRecords: ReadonlyMap<string, EndpointRecord>,
   nodeId: NodeId,
-): readonly NetworkFact[] {
+): readonly EndpointRecord[] {
   const { Driver: _driver, Encrypted: _encrypted, ...plain } = network;
   const { Network } = network;
   const gateways = lease.pools.map((pool) => `${gatewayOf(pool)}/${pool.Subnet?.split('/')[1]}`);
-  // A service without tasks here would hide its name in the asker's other networks.
+  // A service without local tasks would shadow the same name on the client's other networks.
   const services = new Set(tasks.flatMap(({ IsServing, ServiceID }) => (IsServing ? ServiceID : [])));
   return [
     { ...plain, VxlanID: NO_VXLAN, Subnets: subnetsOf(lease.pools), MTU: lease.mtu },
@@ -246,7 +267,7 @@ function factsOf(
       const Addresses = lease.tasks[task.ID];
       return Addresses === undefined ? [] : { ...task, Addresses };
     }),
-    ...[...services].flatMap((ID) => told.get(networkFactKey({ Kind: 'service', Network, ID })) ?? []),
+    ...[...services].flatMap((ID) => managerRecords.get(endpointRecordKey({ Kind: 'service', Network, ID })) ?? []),
   ];
 }
 
@@ -254,15 +275,15 @@ function subnetsOf(pools: readonly Pool[]): readonly string[] {
   return pools.map(({ Subnet = '' }) => Subnet);
 }
 
-function overlapIn(ranges: readonly string[], subnet: string): string | undefined {
-  return ranges.find((range) => doOverlap(range, subnet));
+function findOverlap(ranges: readonly string[], subnet: string): string | undefined {
+  return ranges.find((range) => rangesOverlap(range, subnet));
 }
 
-function unusable(why: string): RucheError {
-  return networkError('network-settings-unusable', { why });
+function unusable(reason: string): RucheError {
+  return networkError('network-settings-unusable', { reason });
 }
 
-function refusalOr<T>(decide: () => T): T | RucheError {
+function catchRucheError<T>(decide: () => T): T | RucheError {
   try {
     return decide();
   } catch (error) {

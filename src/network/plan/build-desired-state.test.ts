@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import type { NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
-import { knownNetworks } from './build-desired-state.ts';
+import type { EndpointRecord, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
+import { buildDesiredState } from './build-desired-state.ts';
 import { NO_VXLAN } from './desired-state.ts';
 
 const Network = 'demo' as NetworkId;
-const none = { alone: new Map(), hostPorts: new Map() };
-const network: NetworkFact = {
+const noAllocations = { defaultBridgeAddresses: new Map(), hostPorts: new Map() };
+const network: EndpointRecord = {
   Kind: 'network',
   Name: 'demo',
   Network,
@@ -16,7 +16,7 @@ const network: NetworkFact = {
   Ingress: false,
 };
 
-const node = (number: number, DataPathMTU?: number): NetworkFact => ({
+const node = (number: number, DataPathMTU?: number): EndpointRecord => ({
   Kind: 'node',
   Network,
   ID: `node${number}` as NodeId,
@@ -25,26 +25,28 @@ const node = (number: number, DataPathMTU?: number): NetworkFact => ({
   ...(DataPathMTU !== undefined && { DataPathMTU }),
 });
 
-/** What packets of tasks may have, as each of the nodes comes to it. */
-const mtus = (...facts: readonly NetworkFact[]) =>
+/** Returns the network MTU that each of two nodes computes. */
+const mtus = (...records: readonly EndpointRecord[]) =>
   [1, 2].map((number) => {
-    const { networks } = knownNetworks(facts, { owner: 'r', nodeId: `node${number}` as NodeId }, none);
+    const { networks } = buildDesiredState(records, { owner: 'r', nodeId: `node${number}` as NodeId }, noAllocations);
     return networks[0]?.mtu;
   });
 
-test('packets are as large as the data path of every node carries, unless the user chose; all nodes come to the same', () => {
+test('derives the same MTU on every node from the smallest data path MTU', () => {
   expect(mtus(network, node(1, 9000), node(2, 9000))).toEqual([8950, 8950]);
   expect(mtus(network, node(1, 9000), node(2, 1400))).toEqual([1350, 1350]);
   expect(mtus(network, node(1, 9000), node(2))).toEqual([1450, 1450]);
-  // Told by managers where a node does not know all others.
+  // The managers send this value when a node does not know all other nodes.
   expect(mtus({ ...network, DataPathMTU: 1500 }, node(1, 9000), node(2, 9000))).toEqual([1450, 1450]);
 });
 
-test('packets go to the port of the cluster', () => {
-  expect(knownNetworks([network, node(1)], { owner: 'r', nodeId: 'node1' as NodeId }, none).dataPath.port).toBe(7789);
+test("uses the cluster's data path port", () => {
+  expect(
+    buildDesiredState([network, node(1)], { owner: 'r', nodeId: 'node1' as NodeId }, noAllocations).dataPath.port,
+  ).toBe(7789);
 });
 
-test('a task whose first network has IPv6 alone goes out, and asks for names, through its next', () => {
+test("puts the default route on the next network if a task's first network is IPv6-only", () => {
   const six = 'six' as NetworkId;
   const nodeId = 'node1' as NodeId;
   const task = {
@@ -55,21 +57,22 @@ test('a task whose first network has IPv6 alone goes out, and asks for names, th
     NodeID: nodeId,
     IsServing: true,
   } as const;
-  const facts: readonly NetworkFact[] = [
+  const records: readonly EndpointRecord[] = [
     { ...network, Network: six, Subnets: ['fd00::/64'] },
     { ...task, Network: six, Interface: 0, Addresses: ['fd00::5/64'] },
     network,
     { ...task, Network, Interface: 1, Addresses: ['10.0.1.5/24'] },
   ];
-  const { networks } = knownNetworks(facts, { owner: 'r', nodeId }, none);
-  expect(networks.map(({ tasks }) => tasks[0]?.isWayOut)).toEqual([false, true]);
+  const { networks } = buildDesiredState(records, { owner: 'r', nodeId }, noAllocations);
+  expect(networks.map(({ tasks }) => tasks[0]?.hasDefaultRoute)).toEqual([false, true]);
 });
 
-test('the MTU of the option is that of the way between nodes, as in Swarm, and leaves tasks what their addresses need', () => {
-  const chosen = (MTU: number, more = {}) => mtus({ ...network, MTU, ...more }, node(1, 9000), node(2, 9000))[0];
-  expect(chosen(1450)).toBe(1400);
-  expect(chosen(1450, { Encrypted: true })).toBe(1300);
-  expect(chosen(1300, { Subnets: ['10.0.1.0/24', 'fd00::/64'] })).toBe(1280);
-  expect(chosen(68)).toBe(68);
-  expect(chosen(1450, { VxlanID: NO_VXLAN })).toBe(1450);
+test('subtracts the overhead from the MTU option, as Swarm does, but not below the minimum MTU', () => {
+  const mtuFor = (MTU: number, overrides = {}) =>
+    mtus({ ...network, MTU, ...overrides }, node(1, 9000), node(2, 9000))[0];
+  expect(mtuFor(1450)).toBe(1400);
+  expect(mtuFor(1450, { Encrypted: true })).toBe(1300);
+  expect(mtuFor(1300, { Subnets: ['10.0.1.0/24', 'fd00::/64'] })).toBe(1280);
+  expect(mtuFor(68)).toBe(68);
+  expect(mtuFor(1450, { VxlanID: NO_VXLAN })).toBe(1450);
 });

@@ -1,116 +1,133 @@
 import {
+  DEFAULT_DATA_PATH_MTU,
   DEFAULT_DATA_PATH_PORT,
-  MTUS,
-  type NetworkFact,
-  type NetworkFacts,
+  type EndpointRecord,
+  MTU_LIMITS,
   type NetworkId,
-  type NodeEnd,
+  type NetworkRecord,
   type NodeId,
   type NodeInNetwork,
+  type NodeNetworkAttachment,
   type ServiceInNetwork,
   type TaskId,
   type TaskInNetwork,
-  USUAL_DATA_PATH_MTU,
 } from '../../model/index.ts';
 import type {
-  AloneTask,
+  DefaultBridgeTask,
+  DesiredNetwork,
+  DesiredNetworks,
   HostPort,
-  KnownNetwork,
-  KnownNetworks,
+  LocalAllocations,
   LocalTask,
-  OwnTasks,
-  OwnTunnel,
+  LocalTunnel,
   PublishedPort,
   TunnelPeer,
 } from './desired-state.ts';
 import { NO_VXLAN } from './desired-state.ts';
-import { bare, isIpv4 } from './names.ts';
+import { isIpv4, stripPrefixLength } from './names.ts';
 import { TUNNEL_OVERHEAD, tunnelAddress, VXLAN6_OVERHEAD } from './wireguard.ts';
 
-/** What VXLAN adds to a packet of a task, where it is not encrypted. */
+/** The VXLAN overhead per packet on an unencrypted IPv4 data path, in bytes. */
 const VXLAN_OVERHEAD = 50;
 
-export interface Self {
+export interface LocalNode {
   readonly owner: string;
   readonly nodeId: NodeId;
-  readonly tunnels?: readonly OwnTunnel[] | undefined;
-  /** Where an engine that makes the namespaces of containers itself has put them, by address. */
-  readonly places?: ReadonlyMap<string, ContainerPlace>;
+  readonly tunnels?: readonly LocalTunnel[] | undefined;
+  /** The containers by address, for an engine that creates their namespaces itself. */
+  readonly containers?: ReadonlyMap<string, ContainerInterface>;
   readonly publishAddresses?: readonly string[];
 }
 
-/** An interface of a container. */
-export type ContainerPlace = Pick<LocalTask, 'namespace' | 'interface' | 'otherNameServers'>;
+/** The namespace and interface of a container's endpoint. */
+export type ContainerInterface = Pick<LocalTask, 'namespace' | 'interface' | 'otherNameServers'>;
 
-/** The facts of one network by their kind. */
-interface Facts {
-  network: NetworkFacts | undefined;
+/** The records of one network, grouped by kind. */
+interface GroupedRecords {
+  network: NetworkRecord | undefined;
   readonly nodes: NodeInNetwork[];
   readonly tasks: TaskInNetwork[];
   readonly services: ServiceInNetwork[];
 }
 
-/** The name of the namespace of a task. */
-export function namespaceOf(owner: string, taskId: string): string {
+/** Returns the name of a task's network namespace. */
+export function taskNamespace(owner: string, taskId: string): string {
   return `${owner}-${taskId}`;
 }
 
-/** The keys by which a node is known to the others of its encrypted networks. */
-export function ownKeysIn(facts: Iterable<NetworkFact>, nodeId: NodeId): ReadonlySet<string> {
-  const own = new Set<string>();
-  for (const fact of facts)
-    if (fact.Kind === 'node' && fact.ID === nodeId)
-      for (const { PublicKey } of fact.TunnelKeys ?? []) own.add(PublicKey);
-  return own;
+/** Returns the WireGuard public keys that the records list for this node. */
+export function localTunnelKeys(records: Iterable<EndpointRecord>, nodeId: NodeId): ReadonlySet<string> {
+  const keys = new Set<string>();
+  for (const record of records)
+    if (record.Kind === 'node' && record.ID === nodeId)
+      for (const { PublicKey } of record.TunnelKeys ?? []) keys.add(PublicKey);
+  return keys;
 }
 
-/** The tasks of a node, once for each of their networks. */
-export function ownTasks(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): readonly TaskInNetwork[] {
-  return [...facts.values()].filter((fact) => fact.Kind === 'task').filter(({ NodeID }) => NodeID === nodeId);
+/** Returns the endpoints of a node's tasks, one per task and network. */
+export function localTaskEndpoints(
+  records: ReadonlyMap<string, EndpointRecord>,
+  nodeId: NodeId,
+): readonly TaskInNetwork[] {
+  return [...records.values()].filter((record) => record.Kind === 'task').filter(({ NodeID }) => NodeID === nodeId);
 }
 
-/** The networks in which a node has addresses of its own. */
-export function ownEnds(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): readonly NodeEnd[] {
-  return [...facts.values()].flatMap((fact) => {
-    if (fact.Kind !== 'node' || fact.ID !== nodeId || fact.Addresses.length === 0) return [];
-    const network = facts.get(fact.Network);
-    return network?.Kind === 'network' ? [{ network, addresses: fact.Addresses }] : [];
+/** Returns a node's own endpoints, one for each network in which it has addresses. */
+export function localNodeEndpoints(
+  records: ReadonlyMap<string, EndpointRecord>,
+  nodeId: NodeId,
+): readonly NodeNetworkAttachment[] {
+  return [...records.values()].flatMap((record) => {
+    if (record.Kind !== 'node' || record.ID !== nodeId || record.Addresses.length === 0) return [];
+    const network = records.get(record.Network);
+    return network?.Kind === 'network' ? [{ network, addresses: record.Addresses }] : [];
   });
 }
 
-function placeOf({ ID, Interface, Addresses: [first = ''] }: TaskInNetwork, { owner, places }: Self): ContainerPlace {
-  return places?.get(bare(first)) ?? { namespace: namespaceOf(owner, ID), interface: Interface };
+function containerInterface(
+  { ID, Interface, Addresses: [first = ''] }: TaskInNetwork,
+  { owner, containers }: LocalNode,
+): ContainerInterface {
+  return containers?.get(stripPrefixLength(first)) ?? { namespace: taskNamespace(owner, ID), interface: Interface };
 }
 
-/** What follows for a node from all that it was told. Walks all facts. */
-export function knownNetworks(facts: Iterable<NetworkFact>, self: Self, own: OwnTasks): KnownNetworks {
-  const byNetwork = new Map<NetworkId, Facts>();
-  for (const fact of facts) {
-    const of = byNetwork.get(fact.Network) ?? { network: undefined, nodes: [], tasks: [], services: [] };
-    byNetwork.set(fact.Network, of);
-    if (fact.Kind === 'network') of.network = fact;
-    else if (fact.Kind === 'node') of.nodes.push(fact);
-    else if (fact.Kind === 'task') of.tasks.push(fact);
-    else of.services.push(fact);
+/**
+ * Builds a node's desired state from the managers' records and its local allocations. The cost is linear in the number
+ * of records.
+ */
+export function buildDesiredState(
+  records: Iterable<EndpointRecord>,
+  self: LocalNode,
+  allocations: LocalAllocations,
+): DesiredNetworks {
+  const byNetwork = new Map<NetworkId, GroupedRecords>();
+  for (const record of records) {
+    const group = byNetwork.get(record.Network) ?? { network: undefined, nodes: [], tasks: [], services: [] };
+    byNetwork.set(record.Network, group);
+    if (record.Kind === 'network') group.network = record;
+    else if (record.Kind === 'node') group.nodes.push(record);
+    else if (record.Kind === 'task') group.tasks.push(record);
+    else group.services.push(record);
   }
   const all = [...byNetwork.values()];
-  // Of overlay networks alone: a node that has none does not keep its containers from the data path.
+  // Only overlay networks count. A node without one does not block its containers from the data path port, so it must
+  // not be trusted.
   const nodes = all.flatMap(({ network, nodes }) =>
     network?.Driver === undefined && network?.VxlanID !== NO_VXLAN ? nodes : [],
   );
-  const ways = waysOfTasks(all, self);
+  const routes = chooseTaskRoutes(all, self);
   const networks = all.flatMap(({ network, ...rest }) =>
-    // Every node is told of the network of published ports; as long as none is published there is nothing to pass on.
+    // Every node receives the ingress network, but it is not needed until a service publishes a port.
     network === undefined || network.Driver !== undefined || (network.Ingress && rest.services.length === 0)
       ? []
-      : [known(network, rest, self, ways)],
+      : [buildNetwork(network, rest, self, routes)],
   );
-  // One that began while its machine had no nft moves into its network.
+  // A task that started while the host had no nft moves from the default bridge to its network.
   const joined = new Set(networks.flatMap(({ tasks }) => tasks.map(({ id }) => id)));
-  const alone = [...own.alone]
+  const defaultBridgeTasks = [...allocations.defaultBridgeAddresses]
     .filter(([id]) => !joined.has(id))
-    .map(([id, address]): AloneTask => ({ id, namespace: namespaceOf(self.owner, id), address }));
-  // That of the cluster.
+    .map(([id, address]): DefaultBridgeTask => ({ id, namespace: taskNamespace(self.owner, id), address }));
+  // The data path port is the same for the whole cluster.
   const port = all.find(({ network }) => network !== undefined)?.network?.DataPathPort ?? DEFAULT_DATA_PATH_PORT;
   return {
     owner: self.owner,
@@ -118,24 +135,32 @@ export function knownNetworks(facts: Iterable<NetworkFact>, self: Self, own: Own
     tunnels: self.tunnels ?? [],
     members: [...new Set(nodes.map(({ DataPathAddr }) => DataPathAddr))],
     networks,
-    ofNode: all.flatMap(({ network }) => (network?.Driver === undefined ? [] : network.Network)),
-    alone,
-    isReady: own.isReady === true,
+    nodeLocalNetworks: all.flatMap(({ network }) => (network?.Driver === undefined ? [] : network.Network)),
+    defaultBridgeTasks,
+    keepHostConfigured: allocations.keepHostConfigured === true,
     publishAddresses: self.publishAddresses ?? [],
-    hostPorts: hostPortsOf(own.hostPorts, addressesOut(networks, alone)),
+    hostPorts: buildHostPorts(allocations.hostPorts, reachableAddresses(networks, defaultBridgeTasks)),
   };
 }
 
-/** Where the machine reaches each task. */
-function addressesOut(networks: readonly KnownNetwork[], alone: readonly AloneTask[]): ReadonlyMap<TaskId, string> {
-  const tasks = networks.flatMap((network) => network.tasks).filter(({ isWayOut }) => isWayOut);
+/** Returns the address at which the host reaches each task. */
+function reachableAddresses(
+  networks: readonly DesiredNetwork[],
+  defaultBridgeTasks: readonly DefaultBridgeTask[],
+): ReadonlyMap<TaskId, string> {
+  const tasks = networks.flatMap((network) => network.tasks).filter(({ hasDefaultRoute }) => hasDefaultRoute);
   return new Map([
-    ...alone.map(({ id, address }) => [id, address] as const),
-    ...tasks.flatMap(({ id, addresses }) => addresses.filter(isIpv4).map((address) => [id, bare(address)] as const)),
+    ...defaultBridgeTasks.map(({ id, address }) => [id, address] as const),
+    ...tasks.flatMap(({ id, addresses }) =>
+      addresses.filter(isIpv4).map((address) => [id, stripPrefixLength(address)] as const),
+    ),
   ]);
 }
 
-function hostPortsOf(byTask: OwnTasks['hostPorts'], addresses: ReadonlyMap<TaskId, string>): readonly HostPort[] {
+function buildHostPorts(
+  byTask: LocalAllocations['hostPorts'],
+  addresses: ReadonlyMap<TaskId, string>,
+): readonly HostPort[] {
   return [...byTask].flatMap(([id, ports]) => {
     const address = addresses.get(id);
     if (address === undefined) return [];
@@ -148,89 +173,95 @@ function hostPortsOf(byTask: OwnTasks['hostPorts'], addresses: ReadonlyMap<TaskI
   });
 }
 
-interface Ways {
-  readonly out: ReadonlyMap<string, NetworkId>;
-  readonly toNames: ReadonlyMap<string, NetworkId>;
+interface TaskRoutes {
+  readonly defaultRoute: ReadonlyMap<string, NetworkId>;
+  readonly dnsRoute: ReadonlyMap<string, NetworkId>;
 }
 
 /**
- * Where each namespace of a task of the node has its way out: the network of published ports, for answers go back through it; else the first that has one. And
- * the first network of those that have none.
+ * Chooses the network for each local task's default route. The ingress network is preferred, because replies must
+ * return through it. Otherwise the first non-internal network is used. A task with only internal networks gets a route
+ * to the DNS server on the first of them.
  */
-function waysOfTasks(all: readonly Facts[], self: Self): Ways {
-  const found = new Map<string, { readonly network: NetworkId; readonly isOut: boolean; readonly rank: number }>();
+function chooseTaskRoutes(all: readonly GroupedRecords[], self: LocalNode): TaskRoutes {
+  const found = new Map<string, { readonly network: NetworkId; readonly isExternal: boolean; readonly rank: number }>();
   for (const { network, tasks } of all) {
-    // Both ways are of IPv4.
+    // Both routes are IPv4.
     if (network === undefined || network.Driver !== undefined || !network.Subnets.some(isIpv4)) continue;
-    const isOut = !network.Internal;
+    const isExternal = !network.Internal;
     for (const task of tasks) {
       if (task.NodeID !== self.nodeId) continue;
-      const { namespace, interface: number } = placeOf(task, self);
-      // Any that leads out comes before all that do not.
-      const rank = (isOut ? 0 : 1_000) + (network.Ingress ? -1 : number);
+      const { namespace, interface: number } = containerInterface(task, self);
+      // External networks rank before internal ones.
+      const rank = (isExternal ? 0 : 1_000) + (network.Ingress ? -1 : number);
       if (rank < (found.get(namespace)?.rank ?? Number.POSITIVE_INFINITY))
-        found.set(namespace, { network: network.Network, isOut, rank });
+        found.set(namespace, { network: network.Network, isExternal, rank });
     }
   }
-  const pick = (isOut: boolean) =>
-    new Map([...found].flatMap(([name, one]) => (one.isOut === isOut ? [[name, one.network] as const] : [])));
-  return { out: pick(true), toNames: pick(false) };
+  const pick = (isExternal: boolean) =>
+    new Map(
+      [...found].flatMap(([name, choice]) =>
+        choice.isExternal === isExternal ? [[name, choice.network] as const] : [],
+      ),
+    );
+  return { defaultRoute: pick(true), dnsRoute: pick(false) };
 }
 
-function known(
-  network: NetworkFacts,
-  { nodes, tasks, services }: Omit<Facts, 'network'>,
-  self: Self,
-  ways: Ways,
-): KnownNetwork {
+function buildNetwork(
+  network: NetworkRecord,
+  { nodes, tasks, services }: Omit<GroupedRecords, 'network'>,
+  self: LocalNode,
+  routes: TaskRoutes,
+): DesiredNetwork {
   const { Network: id, VxlanID: vxlanId, Subnets: subnets, Encrypted, MTU, Internal: isInternal, Ingress } = network;
   const { nodeId } = self;
-  const unreachable = new Set(nodes.flatMap(({ ID, LacksNetworks }) => (LacksNetworks ? ID : [])));
+  const unreachable = new Set(nodes.flatMap(({ ID, OverlayUnsupported }) => (OverlayUnsupported ? ID : [])));
   const serving = Map.groupBy(
     tasks.filter(({ IsServing, NodeID }) => IsServing && !unreachable.has(NodeID)),
     ({ ServiceID }) => ServiceID,
   );
-  const backends = ({ ID }: ServiceInNetwork, isWanted: (task: TaskInNetwork) => boolean = () => true) =>
-    (serving.get(ID) ?? []).filter(isWanted).map(({ Addresses }) => Addresses);
-  // What all nodes of the network can carry: each comes to the same.
-  const carried = Math.min(
+  const backends = ({ ID }: ServiceInNetwork, predicate: (task: TaskInNetwork) => boolean = () => true) =>
+    (serving.get(ID) ?? []).filter(predicate).map(({ Addresses }) => Addresses);
+  // Use the smallest data path MTU in the network, so that all nodes compute the same value.
+  const dataPathMtu = Math.min(
     network.DataPathMTU ?? Number.POSITIVE_INFINITY,
-    ...nodes.map(({ DataPathMTU = USUAL_DATA_PATH_MTU }) => DataPathMTU),
+    ...nodes.map(({ DataPathMTU = DEFAULT_DATA_PATH_MTU }) => DataPathMTU),
   );
   const vxlan = nodes.every(({ DataPathAddr }) => isIpv4(DataPathAddr)) ? VXLAN_OVERHEAD : VXLAN6_OVERHEAD;
-  // As in Swarm what the user chose is what the way between nodes carries. Below the least a kernel takes no address.
+  // As in Swarm, the user's MTU option describes the data path, so the overhead is subtracted from it. The kernel
+  // rejects addresses on a link below the minimum MTU.
   const overhead = Encrypted ? TUNNEL_OVERHEAD : vxlan;
-  const leastMtu = subnets.every(isIpv4) ? MTUS.least4 : MTUS.least6;
-  const isOwn = ({ NodeID }: TaskInNetwork) => NodeID === nodeId;
-  const ownBackends = (service: ServiceInNetwork) => backends(service, isOwn);
-  const local = tasks.filter(isOwn);
+  const minMtu = subnets.every(isIpv4) ? MTU_LIMITS.minIpv4 : MTU_LIMITS.minIpv6;
+  const isLocal = ({ NodeID }: TaskInNetwork) => NodeID === nodeId;
+  const localBackends = (service: ServiceInNetwork) => backends(service, isLocal);
+  const local = tasks.filter(isLocal);
   const others = nodes.flatMap((node) => {
-    const way = node.ID === nodeId ? undefined : wayTo(node, Encrypted === true);
-    return way === undefined ? [] : [{ ...node, way }];
+    const destination = node.ID === nodeId ? undefined : vxlanDestination(node, Encrypted === true);
+    return destination === undefined ? [] : [{ ...node, destination }];
   });
   const byId = new Map(others.map((node) => [node.ID, node]));
   return {
     id,
     vxlanId,
     subnets,
-    mtu: vxlanId === NO_VXLAN && MTU !== undefined ? MTU : Math.max(leastMtu, (MTU ?? carried) - overhead),
+    mtu: vxlanId === NO_VXLAN && MTU !== undefined ? MTU : Math.max(minMtu, (MTU ?? dataPathMtu) - overhead),
     isInternal,
-    own: nodes.find(({ ID }) => ID === nodeId)?.Addresses ?? [],
+    nodeAddresses: nodes.find(({ ID }) => ID === nodeId)?.Addresses ?? [],
     tasks: local.map((task): LocalTask => {
-      const place = placeOf(task, self);
+      const container = containerInterface(task, self);
       return {
         id: task.ID,
-        ...place,
+        ...container,
         addresses: task.Addresses,
-        isWayOut: ways.out.get(place.namespace) === id,
-        isWayToNames: ways.toNames.get(place.namespace) === id,
+        hasDefaultRoute: routes.defaultRoute.get(container.namespace) === id,
+        hasDnsRoute: routes.dnsRoute.get(container.namespace) === id,
       };
     }),
     remote: [
-      ...others.map(({ Addresses, way }) => ({ addresses: Addresses, node: way })),
+      ...others.map(({ Addresses, destination }) => ({ addresses: Addresses, node: destination })),
       ...tasks.flatMap(({ NodeID, Addresses }) => {
         const node = byId.get(NodeID);
-        return node === undefined ? [] : [{ addresses: Addresses, node: node.way, gateway: node.Addresses }];
+        return node === undefined ? [] : [{ addresses: Addresses, node: node.destination, gateway: node.Addresses }];
       }),
     ],
     services: services.map((service) => ({
@@ -239,35 +270,35 @@ function known(
       backends: backends(service),
       balance: service.Balance,
     })),
-    ...(Encrypted && { peers: others.flatMap(peersOf) }),
+    ...(Encrypted && { peers: others.flatMap(tunnelPeers) }),
     ...(Ingress && {
-      published: services.flatMap((service) => portsOf(service, backends(service), ownBackends(service))),
+      published: services.flatMap((service) => buildPublishedPorts(service, backends(service), localBackends(service))),
     }),
   };
 }
 
-/** Where packets for a node are sent. There is no way to one in an encrypted network whose key is not known. */
-function wayTo({ DataPathAddr, TunnelKeys }: NodeInNetwork, isEncrypted: boolean): string | undefined {
+/** Returns the VXLAN destination for a node. On an encrypted network, a node whose key is unknown is unreachable. */
+function vxlanDestination({ DataPathAddr, TunnelKeys }: NodeInNetwork, isEncrypted: boolean): string | undefined {
   if (!isEncrypted) return DataPathAddr;
   const key = TunnelKeys?.[0];
   return key && tunnelAddress(key.PublicKey);
 }
 
-function peersOf({ DataPathAddr: node, TunnelKeys = [] }: NodeInNetwork): readonly TunnelPeer[] {
+function tunnelPeers({ DataPathAddr: node, TunnelKeys = [] }: NodeInNetwork): readonly TunnelPeer[] {
   return TunnelKeys.map(({ Slot: slot, PublicKey: publicKey }) => ({ slot, publicKey, node }));
 }
 
-function portsOf(
+function buildPublishedPorts(
   { Ports, Balance: balance }: ServiceInNetwork,
   all: PublishedPort['backends'],
-  own: PublishedPort['backends'],
+  local: PublishedPort['backends'],
 ): readonly PublishedPort[] {
   return Ports.map(({ Protocol: protocol, PublishedPort: published, TargetPort: target, Mode }) => ({
     protocol,
     published,
     target,
-    backends: Mode === 'local' ? own : all,
+    backends: Mode === 'local' ? local : all,
     balance,
-    keepsClient: Mode !== 'snat',
+    preservesClientIp: Mode !== 'snat',
   }));
 }

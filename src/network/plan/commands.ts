@@ -1,156 +1,164 @@
-import type { Forwarding, Item, Link, Peer, Route, Rules, Setting, Wireguard } from './items.ts';
-import { MACHINE } from './names.ts';
-import { tableOf } from './rules.ts';
+import type { Forwarding, Item, Link, Peer, Route, Rules, Sysctl, Wireguard } from './items.ts';
+import { HOST_NAMESPACE } from './names.ts';
+import { tableName } from './rules.ts';
 
-/** What one program reads, in one network namespace; none: the machine's. `wait` changes nothing: it asks for links until they are up. */
+/**
+ * The input for one run of a command in one network namespace (by default, the host's). A `wait` batch changes nothing
+ * and only polls links until they are up.
+ */
 export interface Batch {
   readonly program: 'ip' | 'bridge' | 'nft' | 'sh' | 'wait';
   readonly namespace?: string;
   readonly text: string;
 }
 
-/** Nothing for no lines. */
+/** Returns a list with one batch, or an empty list if there are no lines. */
 export function batch(program: Batch['program'], namespace: string, lines: readonly string[]): readonly Batch[] {
   if (lines.length === 0) return [];
-  return [{ program, ...(namespace !== MACHINE && { namespace }), text: `${lines.join('\n')}\n` }];
+  return [{ program, ...(namespace !== HOST_NAMESPACE && { namespace }), text: `${lines.join('\n')}\n` }];
 }
 
-/** A line for a program that works in the namespace of the item. */
+/** One line of a batch that runs in the item's namespace. */
 export interface Command {
   readonly program: Batch['program'];
   readonly line: string;
 }
 
 /**
- * Each connection between tasks goes between their nodes from one of these ports: enough to spread them over links and
- * processors. Both machines note each port as a connection of its own; of the usual 28,000 a few busy nodes would fill their tables. A device
- * that has others keeps them: to make it anew would interrupt its network.
+ * The VXLAN source port range. It is large enough to spread connections over links and CPUs. Both hosts track each port
+ * as a separate connection, so with the default 28,000 ports a few busy nodes would fill their conntrack tables. An
+ * existing device keeps its range, because recreating it would interrupt the network.
  */
 const SOURCE_PORTS = '49152 49407';
 
 /**
- * The line that makes a link, given in the namespace in which it is born, whatever it is made in: there a VXLAN device and a tunnel keep their
- * sockets, for there is the way to the other nodes. None for an end that the other one names.
+ * Returns the command that creates a link. It runs in the link's `creationNamespace`, because VXLAN and WireGuard
+ * devices keep their sockets in the namespace that created them. A veth end without `peer` needs no command, because
+ * its peer creates it.
  */
-export function making(link: Link, namespace: string): readonly Command[] {
-  const near = `link add ${link.name}${inside(namespace)} ${traits(link)} type ${link.type}`;
+export function createLinkCommands(link: Link, namespace: string): readonly Command[] {
+  const add = `link add ${link.name}${netnsArgument(namespace)} ${linkAttributes(link)} type ${link.type}`;
   switch (link.type) {
     case 'bridge':
-      return [ip(near)];
+      return [ip(add)];
     case 'vxlan':
       return [
         ip(
-          `${near} id ${link.vxlanId} dstport ${link.port} srcport ${SOURCE_PORTS} local ${link.local} nolearning proxy`,
+          `${add} id ${link.vxlanId} dstport ${link.port} srcport ${SOURCE_PORTS} local ${link.local} nolearning proxy`,
         ),
       ];
     case 'veth':
-      return link.peer === undefined ? [] : [ip(`${near} peer name ${link.peer.name}${inside(link.peer.namespace)}`)];
+      return link.peer === undefined
+        ? []
+        : [ip(`${add} peer name ${link.peer.name}${netnsArgument(link.peer.namespace)}`)];
     case 'wireguard':
-      return [{ program: 'sh', line: tunnelling(link, namespace) }];
+      return [{ program: 'sh', line: createTunnelScript(link, namespace) }];
   }
 }
 
-/** The namespace in which a link is born. */
-export function birthplaceOf(link: Link): string {
-  return (link.type === 'vxlan' ? link.through : undefined) ?? MACHINE;
+/** Returns the namespace in which the command that creates a link must run. */
+export function creationNamespace(link: Link): string {
+  return (link.type === 'vxlan' ? link.socketNamespace : undefined) ?? HOST_NAMESPACE;
 }
 
-function inside(namespace: string): string {
-  return namespace === MACHINE ? '' : ` netns ${namespace}`;
+function netnsArgument(namespace: string): string {
+  return namespace === HOST_NAMESPACE ? '' : ` netns ${namespace}`;
 }
 
-export function traits({ mtu, mac }: Link): string {
+export function linkAttributes({ mtu, mac }: Link): string {
   return mac === undefined ? `mtu ${mtu}` : `mtu ${mtu} address ${mac}`;
 }
 
-/** Gives a link that is there all that can be changed of it, and puts it into service. */
-export function setting(link: Link): Command {
+/** Returns the command that sets an existing link's attributes and brings it up. */
+export function configureLinkCommand(link: Link): Command {
   const master = link.master === undefined ? '' : ` master ${link.master}`;
-  return ip(`link set dev ${link.name} ${traits(link)}${master} up`);
+  return ip(`link set dev ${link.name} ${linkAttributes(link)}${master} up`);
 }
 
-/** Puts what depends on a link, in place of what has the same key. */
-export function commandsFor(item: Exclude<Item, Link | Rules | Peer>): readonly Command[] {
+/** Returns the commands that create an item or replace one with the same key. */
+export function replaceCommands(item: Exclude<Item, Link | Rules | Peer>): readonly Command[] {
   switch (item.kind) {
     case 'address':
-      // Nobody else can have it: IPv6 need not ask around first.
+      // The address is unique, so IPv6 duplicate address detection is skipped.
       return [ip(`address replace ${item.address} dev ${item.device}${item.address.includes(':') ? ' nodad' : ''}`)];
     case 'route':
       return [
         ip(
-          `route replace ${target(item)}${item.via === undefined ? '' : ` via ${item.via} onlink`} dev ${item.device}`,
+          `route replace ${routeTarget(item)}${item.via === undefined ? '' : ` via ${item.via} onlink`} dev ${item.device}`,
         ),
       ];
-    case 'neighbour':
+    case 'neighbor':
       return [ip(`neigh replace ${item.address} lladdr ${item.mac} dev ${item.device} nud permanent`)];
     case 'forwarding':
-      return forwarding(item, 'replace', ' permanent', ' static');
+      return fdbCommands(item, 'replace', ' permanent', ' static');
     case 'setting':
-      return [written(item)];
+      return [sysctlCommand(item)];
   }
 }
 
-/** Takes away what nobody wants; links go by themselves, and a switch stays as it is. */
-export function removing(item: Exclude<Item, Peer>): readonly Command[] {
+/** Returns the commands that remove an item. Links are deleted separately, and sysctls keep their values. */
+export function removeCommands(item: Exclude<Item, Peer>): readonly Command[] {
   switch (item.kind) {
     case 'address':
       return [ip(`address delete ${item.address} dev ${item.device}`)];
     case 'route':
-      return [ip(`route delete ${target(item)} dev ${item.device}`)];
-    case 'neighbour':
+      return [ip(`route delete ${routeTarget(item)} dev ${item.device}`)];
+    case 'neighbor':
       return [ip(`neigh delete ${item.address} dev ${item.device}`)];
     case 'forwarding':
-      return forwarding(item, 'delete');
+      return fdbCommands(item, 'delete');
     case 'rules':
-      return [{ program: 'nft', line: `delete table ${tableOf(item.family)}` }];
+      return [{ program: 'nft', line: `delete table ${tableName(item.family)}` }];
     default:
       return [];
   }
 }
 
 /**
- * The ends of pairs among these: they are waited for until they pass packets on, for the end that came first drops what it is given until the
- * kernel has looked at it again, which a machine that makes or removes many networks may do late.
+ * Returns the queries that wait for the veth ends among these links. The end that comes up first drops packets until
+ * the kernel updates its state, which can be late on a host that creates or removes many networks.
  */
-export function waiting(links: readonly Link[]): readonly string[] {
+export function waitCommands(links: readonly Link[]): readonly string[] {
   return links.flatMap(({ type, name }) => (type === 'veth' ? `link show dev ${name}` : []));
 }
 
 /**
- * By the kernel, or by a process that ends with its device where the kernel can't; in a session of its own, so that nothing ends it that is
- * meant for us. It has to be ready before its device moves away, and is when it has taken the key.
+ * Returns a script that creates a WireGuard device. If the kernel has no WireGuard, it starts wireguard-go, which exits
+ * when its device is deleted. That process gets its own session, so that signals for the daemon do not reach it. The
+ * device is moved only after `wg set` succeeds, which shows that the process is ready.
  */
-function tunnelling({ name, keyFile, port }: Wireguard, namespace: string): string {
-  // A process would go on without its port. One that was ended a moment ago may still have it.
-  const free =
+function createTunnelScript({ name, keyFile, port }: Wireguard, namespace: string): string {
+  // wireguard-go would keep running without its port, so wait until the port is free. A process that was just stopped
+  // may still have it.
+  const waitForPort =
     `i=0; while [ -n "$(ss -lnuH 'sport = :${port}')" ]; do i=$((i+1)); ` +
     `[ $i -lt 50 ] || { echo 'UDP port ${port}, for encrypted networks, is in use' >&2; exit 1; }; sleep 0.01; done`;
-  const made = `{ ip link add ${name} type wireguard 2> /dev/null || setsid wireguard-go ${name}; }`;
-  const ready = `wg set ${name} private-key ${keyFile} listen-port ${port}`;
-  return `${free}; ${made} && ${ready} && ip link set ${name} netns ${namespace} || exit`;
+  const create = `{ ip link add ${name} type wireguard 2> /dev/null || setsid wireguard-go ${name}; }`;
+  const configure = `wg set ${name} private-key ${keyFile} listen-port ${port}`;
+  return `${waitForPort}; ${create} && ${configure} && ip link set ${name} netns ${namespace} || exit`;
 }
 
-/** One command names so many peers: 150 bytes each of the 2 MB that its arguments may have. */
-const PEERS_A_COMMAND = 1_000;
-/** Seconds between two greetings. It is the first one that matters. */
-const GREETING_S = 3_600;
+/** Each peer takes about 150 bytes of the 2 MB argument limit. */
+const PEERS_PER_COMMAND = 1_000;
+/** The keepalive interval in seconds. Only the first keepalive matters, because it triggers the handshake. */
+const KEEPALIVE_SECONDS = 3_600;
 
 /**
- * Gives tunnels these peers, and takes those. A peer is greeted at once: whichever of two nodes hears of the other last opens the way for both,
- * and nobody waits for a second try.
+ * Returns the commands that remove and add WireGuard peers. A new peer gets a keepalive immediately. The node that
+ * learns of the other last therefore completes the handshake for both, without waiting for a retry.
  */
-export function peering(gone: readonly Peer[], wanted: readonly Peer[]): readonly Command[] {
+export function peerCommands(removed: readonly Peer[], added: readonly Peer[]): readonly Command[] {
   const changes = [
-    ...gone.map(({ device, publicKey }) => ({ device, text: `peer ${publicKey} remove` })),
-    ...wanted.map(({ device, publicKey, address, endpoint }) => ({
+    ...removed.map(({ device, publicKey }) => ({ device, text: `peer ${publicKey} remove` })),
+    ...added.map(({ device, publicKey, address, endpoint }) => ({
       device,
-      text: `peer ${publicKey} endpoint ${endpoint} allowed-ips ${address}/128 persistent-keepalive ${GREETING_S}`,
+      text: `peer ${publicKey} endpoint ${endpoint} allowed-ips ${address}/128 persistent-keepalive ${KEEPALIVE_SECONDS}`,
     })),
   ];
   return [...Map.groupBy(changes, ({ device }) => device)].flatMap(([device, all]) =>
-    Array.from({ length: Math.ceil(all.length / PEERS_A_COMMAND) }, (_, at): Command => {
-      const some = all.slice(at * PEERS_A_COMMAND, (at + 1) * PEERS_A_COMMAND);
-      return { program: 'sh', line: `wg set ${device} ${some.map(({ text }) => text).join(' ')} || exit` };
+    Array.from({ length: Math.ceil(all.length / PEERS_PER_COMMAND) }, (_, index): Command => {
+      const chunk = all.slice(index * PEERS_PER_COMMAND, (index + 1) * PEERS_PER_COMMAND);
+      return { program: 'sh', line: `wg set ${device} ${chunk.map(({ text }) => text).join(' ')} || exit` };
     }),
   );
 }
@@ -159,22 +167,30 @@ function ip(line: string): Command {
   return { program: 'ip', line };
 }
 
-/** `default` alone would be that of IPv4. */
-function target({ to, family }: Route): string {
+/** `ip` would treat `default` as the IPv4 default route. */
+function routeTarget({ to, family }: Route): string {
   return to === 'default' && family === 6 ? '::/0' : to;
 }
 
-/** Two entries: the device's own says to which node, the bridge's that it is behind this device. */
-function forwarding({ mac, device, node, only }: Forwarding, verb: string, own = '', bridge = ''): readonly Command[] {
+/**
+ * Returns the commands for both FDB entries. The VXLAN device's entry selects the node, and the bridge's entry selects
+ * the VXLAN device.
+ */
+function fdbCommands(
+  { mac, device, node, only }: Forwarding,
+  verb: string,
+  deviceFlags = '',
+  bridgeFlags = '',
+): readonly Command[] {
   const entries = [
-    ...(only === 'bridge' ? [] : [`dst ${node} self${own}`]),
-    ...(only === 'device' ? [] : [`master${bridge}`]),
+    ...(only === 'bridge' ? [] : [`dst ${node} self${deviceFlags}`]),
+    ...(only === 'device' ? [] : [`master${bridgeFlags}`]),
   ];
   return entries.map((entry) => ({ program: 'bridge', line: `fdb ${verb} ${mac} dev ${device} ${entry}` }));
 }
 
-/** One that this kernel does not have needs no turning. */
-function written({ name, value }: Setting): Command {
+/** A sysctl that this kernel does not have is skipped. */
+function sysctlCommand({ name, value }: Sysctl): Command {
   const file = `/proc/sys/net/${name}`;
   return { program: 'sh', line: `[ ! -e ${file} ] || echo ${value} > ${file}` };
 }

@@ -1,79 +1,93 @@
 import { type Batch, batch } from './commands.ts';
-import type { KnownNetwork, KnownNetworks } from './desired-state.ts';
+import type { DesiredNetwork, DesiredNetworks } from './desired-state.ts';
 import { hasFallback } from './load-balancer.ts';
-import { bare, isIpv4, LINK_PREFIX, MACHINE, sandboxOf } from './names.ts';
-import { endsOf } from './uplink.ts';
+import { HOST_NAMESPACE, isIpv4, LINK_PREFIX, sandboxName, stripPrefixLength } from './names.ts';
+import { uplinkAddresses } from './uplink.ts';
 
 /**
- * Has the kernel forget connections that lead nowhere since `before`. Who sends on one to a task that has ended hears at once that it is over, and
- * not after minutes without an answer. Datagrams of one port go the way of their first for as long as they keep coming, also when there was nobody
- * then: they go to a task that lives. Walks the tasks and services of all networks.
+ * Returns the commands that delete the conntrack entries that became stale between two states. A client of a stopped
+ * task then fails immediately instead of timing out after minutes. A UDP flow keeps its first destination for as long
+ * as packets arrive, even if it had no backend, so its entry is deleted to rebalance it. The cost is linear in the
+ * number of tasks and services.
  */
-export function endedConnections(before: KnownNetworks | undefined, after: KnownNetworks): readonly Batch[] {
+export function flushStaleConnections(before: DesiredNetworks | undefined, after: DesiredNetworks): readonly Batch[] {
   const earlier = new Map(before?.networks.map((network) => [network.id, network]));
   const lines = new Map<string, readonly string[]>();
-  const forget = (namespace: string, which: readonly string[]) => {
-    // The program fails where it finds none.
-    const commands = which.map((one) => `${one} > /dev/null 2>&1 || :`);
+  const flush = (namespace: string, deletions: readonly string[]) => {
+    // conntrack fails if no entry matches.
+    const commands = deletions.map((command) => `${command} > /dev/null 2>&1 || :`);
     if (commands.length > 0) lines.set(namespace, [...(lines.get(namespace) ?? []), ...commands]);
   };
   for (const network of after.networks) {
-    const was = earlier.get(network.id);
-    if (was === undefined) continue;
-    const ended = [...addressesOfTasks(was).difference(addressesOfTasks(network))].map(forgetting);
-    const unled = [...servedAddresses(network).difference(servedAddresses(was))].map(
-      (vip) => `${forgetting(vip)} -p udp`,
+    const previous = earlier.get(network.id);
+    if (previous === undefined) continue;
+    const removedTasks = [...taskAddresses(previous).difference(taskAddresses(network))].map(deleteByReplySource);
+    const newlyServed = [...servedAddresses(network).difference(servedAddresses(previous))].map(
+      (vip) => `${deleteByReplySource(vip)} -p udp`,
     );
     const isMesh = network.published !== undefined;
-    for (const { namespace } of network.tasks) forget(namespace, isMesh ? ended : [...ended, ...unled]);
-    const sandbox = sandboxOf(after.owner, network.id);
-    if (hasFallback(network)) forget(sandbox, [...ended, ...unled]);
+    for (const { namespace } of network.tasks)
+      flush(namespace, isMesh ? removedTasks : [...removedTasks, ...newlyServed]);
+    const sandbox = sandboxName(after.owner, network.id);
+    if (hasFallback(network)) flush(sandbox, [...removedTasks, ...newlyServed]);
     if (!isMesh) continue;
-    forget(sandbox, ended);
-    if (!servedPorts(network).isSubsetOf(servedPorts(was)))
-      forget(sandbox, [`${forgetting(endsOf(network).sandbox)} -p udp`]);
+    flush(sandbox, removedTasks);
+    if (!servedPorts(network).isSubsetOf(servedPorts(previous)))
+      flush(sandbox, [`${deleteByReplySource(uplinkAddresses(network).sandbox)} -p udp`]);
   }
-  forget(MACHINE, [...misledDatagrams(before, after), ...beforeDataPath(before, after)]);
+  flush(HOST_NAMESPACE, [...staleUdpFlows(before, after), ...staleDataPathFlows(before, after)]);
   return [...lines].flatMap(([namespace, commands]) => batch('sh', namespace, commands));
 }
 
-/** Of services that have tasks. */
-function servedAddresses({ services }: KnownNetwork): Set<string> {
-  return new Set(services.flatMap(({ vips, backends }) => (backends.length > 0 ? vips.map(bare) : [])));
+/** Returns the VIPs of the services that have backends. */
+function servedAddresses({ services }: DesiredNetwork): Set<string> {
+  return new Set(services.flatMap(({ vips, backends }) => (backends.length > 0 ? vips.map(stripPrefixLength) : [])));
 }
 
-function servedPorts({ published = [] }: KnownNetwork): Set<number> {
+function servedPorts({ published = [] }: DesiredNetwork): Set<number> {
   return new Set(
     published.flatMap((port) => (port.protocol === 'udp' && port.backends.length > 0 ? port.published : [])),
   );
 }
 
-/** Those to ports of the machine that lead elsewhere now. */
-function misledDatagrams(before: KnownNetworks | undefined, after: KnownNetworks): readonly string[] {
-  const [were, are] = [waysOfPorts(before ?? { networks: [], hostPorts: [] }), waysOfPorts(after)];
-  return [...new Set([...were.keys(), ...are.keys()])].flatMap((port) => {
-    const was = were.get(port);
-    if (was === are.get(port)) return [];
+/** Returns the commands that delete UDP flows to host ports whose destination has changed. */
+function staleUdpFlows(before: DesiredNetworks | undefined, after: DesiredNetworks): readonly string[] {
+  const [oldDestinations, newDestinations] = [
+    udpPortDestinations(before ?? { networks: [], hostPorts: [] }),
+    udpPortDestinations(after),
+  ];
+  return [...new Set([...oldDestinations.keys(), ...newDestinations.keys()])].flatMap((port) => {
+    const previous = oldDestinations.get(port);
+    if (previous === newDestinations.get(port)) return [];
     const toPort = `conntrack -D -f ipv4 -p udp --dport ${port}`;
-    // Where it led nowhere the machine itself had them. Those that an earlier daemon led on, and those to other machines, go on.
-    return was === undefined ? `for own in $(${OWN_ADDRESSES}); do ${toPort} -r $own; done` : `${toPort} --dst-nat`;
+    // If the port was not forwarded before, delete only the flows that the host itself received. Flows that an earlier
+    // daemon forwarded, and flows to other hosts, are preserved.
+    return previous === undefined
+      ? `for own in $(${LIST_HOST_ADDRESSES}); do ${toPort} -r $own; done`
+      : `${toPort} --dst-nat`;
   });
 }
 
-/** Those that were translated to or from the port of networks before there were rules for it, which judge first packets alone. */
-function beforeDataPath(before: KnownNetworks | undefined, { members, dataPath }: KnownNetworks): readonly string[] {
+/**
+ * Returns the commands that delete flows that were translated to or from the data path port before its rules existed.
+ * Those rules see only the first packet of a flow.
+ */
+function staleDataPathFlows(
+  before: DesiredNetworks | undefined,
+  { members, dataPath }: DesiredNetworks,
+): readonly string[] {
   if (members.length === 0 || (before?.members.length ?? 0) > 0) return [];
   const all = `conntrack -D -f ${isIpv4(dataPath.address) ? 'ipv4' : 'ipv6'} -p udp`;
   return [`${all} --reply-port-src ${dataPath.port} --dst-nat`, `${all} --reply-port-dst ${dataPath.port} --src-nat`];
 }
 
-const OWN_ADDRESSES = `ip -o -4 address | sed -nE '/ ${LINK_PREFIX}/!s/.* inet ([0-9.]+).*/\\1/p'`;
+const LIST_HOST_ADDRESSES = `ip -o -4 address | sed -nE '/ ${LINK_PREFIX}/!s/.* inet ([0-9.]+).*/\\1/p'`;
 
-/** Where each port of UDP leads. */
-function waysOfPorts({
+/** Returns the destination of each published UDP port. */
+function udpPortDestinations({
   networks,
   hostPorts,
-}: Pick<KnownNetworks, 'networks' | 'hostPorts'>): ReadonlyMap<number, string> {
+}: Pick<DesiredNetworks, 'networks' | 'hostPorts'>): ReadonlyMap<number, string> {
   const ports = [...hostPorts, ...networks.flatMap(({ published = [] }) => published)];
   return new Map(
     ports
@@ -82,11 +96,11 @@ function waysOfPorts({
   );
 }
 
-function addressesOfTasks({ tasks, remote }: KnownNetwork): Set<string> {
-  const elsewhere = remote.filter(({ gateway }) => gateway !== undefined);
-  return new Set([...tasks, ...elsewhere].flatMap(({ addresses }) => addresses.map(bare)));
+function taskAddresses({ tasks, remote }: DesiredNetwork): Set<string> {
+  const remoteTasks = remote.filter(({ gateway }) => gateway !== undefined);
+  return new Set([...tasks, ...remoteTasks].flatMap(({ addresses }) => addresses.map(stripPrefixLength)));
 }
 
-function forgetting(address: string): string {
+function deleteByReplySource(address: string): string {
   return `conntrack -D -f ${isIpv4(address) ? 'ipv4' : 'ipv6'} -r ${address}`;
 }

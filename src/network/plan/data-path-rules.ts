@@ -1,82 +1,90 @@
-import type { KnownNetworks } from './desired-state.ts';
+import type { DesiredNetworks } from './desired-state.ts';
 import { isIpv4, LINK_PREFIX } from './names.ts';
 
-/** The chain for what the machine is to pass on to the port of networks, wherever. */
-export const PASSED_TO_DATA_PATH = 'passed_to_data_path';
+/** The chain for forwarded packets whose destination is the data path port. */
+export const DATA_PATH_FORWARD_CHAIN = 'passed_to_data_path';
 
-/** As a Docker Engine names them. */
+/** The names that Docker Engine gives its bridges. */
 const DOCKER_BRIDGES = ['"docker0"', '"br-*"'];
 
-/** Above all that the data path and its two tunnels may have, and from which packets of networks leave. */
-const OTHER_PORTS = '49408-65535';
+/** A port range above the data path port, the two WireGuard ports, and the VXLAN source ports. */
+const MASQUERADE_PORTS = '49408-65535';
 
-type DataPath = Pick<KnownNetworks, 'dataPath' | 'members' | 'hasFirewall'>;
+type DataPath = Pick<DesiredNetworks, 'dataPath' | 'members' | 'hasFirewall'>;
 
-/** What the machine's chains are to hold for the sake of the data path. */
+/** The host rules that protect the data path. */
 export interface DataPathRules {
-  /** For the raw chains at prerouting and at output. */
-  readonly arriving: readonly string[];
-  readonly leaving: readonly string[];
+  /** The rules for the raw prerouting chain and, below, the raw output chain. */
+  readonly prerouting: readonly string[];
+  readonly output: readonly string[];
   readonly chains: ReadonlyArray<readonly [string, readonly string[]]>;
 }
 
 /**
- * Who may send packets of networks. A node puts whatever another node sends to their port into the network that it names, so nobody must pass
- * for a node: no stranger, and none of the containers that leave a node under its address. Needs the sets `members4` and `members6`.
+ * Returns the rules that restrict who may send VXLAN packets. A node injects any such packet from another node into the
+ * network that it names. Neither outside hosts nor containers masqueraded behind a node's address may therefore pass
+ * for a node. The rules need the sets `members4` and `members6`.
  *
- * These packets are kept apart from the machine's connections: a container that asks a node from their port would get those of all networks for
- * its answers. They are noted, in a zone of their own, only for a firewall, which may let in what is `new` alone: that is a twentieth of their cost.
+ * VXLAN packets bypass the host's connection tracking. Otherwise, a container that sent from the data path port would
+ * receive the traffic of all networks as replies. If the host has a firewall, which may accept only `new` packets, they
+ * are tracked in a separate zone. That adds about 5% to their cost.
  */
 export function dataPathRules({ dataPath, members, hasFirewall }: DataPath): DataPathRules {
-  // Without networks of its own the node has no say in whose packets go to that port.
-  if (members.length === 0) return { arriving: [], leaving: [], chains: [[PASSED_TO_DATA_PATH, []]] };
+  // A node without overlay networks does not restrict the data path port.
+  if (members.length === 0) return { prerouting: [], output: [], chains: [[DATA_PATH_FORWARD_CHAIN, []]] };
   const { address, port } = dataPath;
   const [ip, nodes] = isIpv4(address) ? ['ip', '@members4'] : ['ip6', '@members6'];
-  const forged = (whither = '') =>
-    DOCKER_BRIDGES.map((bridge) => `iifname ${bridge} ${whither}fib saddr . iif oif missing drop`);
-  // Nobody looks for a firewall in the ip6tables of old.
-  const isNoted = hasFirewall === true || !isIpv4(address);
-  const apart = isNoted ? `ct zone set ${port}` : 'notrack';
-  // At no other address of the machine: other nodes keep their containers from this one alone.
-  const toThis = `${ip} daddr ${address} `;
-  const admitted = address === '' ? [] : [...forged(toThis), `${toThis}${ip} saddr ${nodes} ${apart} accept`];
-  // What a bridge passes on within itself comes from no link here.
+  const dropSpoofed = (destinationMatch = '') =>
+    DOCKER_BRIDGES.map((bridge) => `iifname ${bridge} ${destinationMatch}fib saddr . iif oif missing drop`);
+  // Assume a firewall on IPv6, because ip6tables-legacy is not checked.
+  const isTracked = hasFirewall === true || !isIpv4(address);
+  const tracking = isTracked ? `ct zone set ${port}` : 'notrack';
+  // Accept only at the data path address, because other nodes block their containers from that address only.
+  const toDataPathAddress = `${ip} daddr ${address} `;
+  const admitted =
+    address === ''
+      ? []
+      : [...dropSpoofed(toDataPathAddress), `${toDataPathAddress}${ip} saddr ${nodes} ${tracking} accept`];
+  // Packets that are bridged within one bridge have no input interface here.
   const fromContainers = [`"${LINK_PREFIX}*"`, ...DOCKER_BRIDGES].map(
     (link) =>
       `meta l4proto udp iifname ${link} oifname != "${LINK_PREFIX}*" ${ip} saddr != ${nodes} jump from_other_ports`,
   );
   return {
-    arriving: ['meta l4proto udp goto datagrams'],
-    leaving: isNoted || address === '' ? [] : [`udp dport ${port} ip saddr ${address} notrack accept`],
+    prerouting: ['meta l4proto udp goto datagrams'],
+    output: isTracked || address === '' ? [] : [`udp dport ${port} ip saddr ${address} notrack accept`],
     chains: [
       ['datagrams', [`udp dport ${port} goto from_nodes`, `udp sport ${port} jump not_forged`]],
       ['from_nodes', [...admitted, 'fib daddr type { local, broadcast, multicast, anycast } drop']],
-      // The answer to one who asks under a node's address, from that port, would pass for a packet of networks there.
-      ['not_forged', forged()],
-      // What others translate or route to the port. Asked for first packets alone, this chain costs the rest nothing.
+      // The reply to a packet with a spoofed node address and this source port would look like VXLAN traffic on that
+      // node.
+      ['not_forged', dropSpoofed()],
+      // Handles packets that other rules translate or route to the port. A NAT chain sees only first packets, so other
+      // traffic is unaffected.
       [
         'led_to_data_path',
         ['type nat hook input priority 100;', `udp dport ${port} jump from_nodes`, `udp dport ${port} drop`],
       ],
-      // What a node answers to one who left under the machine's address from a port of the data path would pass for a packet of networks.
+      // If a masqueraded container used a data path port as its source, a node's reply would look like VXLAN traffic.
       ['containers_leaving', ['type nat hook postrouting priority srcnat - 1;', ...fromContainers]],
       [
         'from_other_ports',
         [`${ip} daddr ${nodes}`, `udp sport ${port}-${port + 2}`].map(
-          (which) => `meta l4proto udp ${which} masquerade to :${OTHER_PORTS}`,
+          (match) => `meta l4proto udp ${match} masquerade to :${MASQUERADE_PORTS}`,
         ),
       ],
       [
-        PASSED_TO_DATA_PATH,
+        DATA_PATH_FORWARD_CHAIN,
         [`${ip} daddr ${nodes} jump passed_to_nodes`, `iifname "${LINK_PREFIX}*" ct state new drop`],
       ],
       [
         'passed_to_nodes',
         [
-          // Answers as well: who asked may have chosen that port.
+          // Drop replies too, because the client may have chosen that source port.
           `iifname "${LINK_PREFIX}*" drop`,
           'jump not_forged',
-          // Nodes may be containers on one bridge themselves. Its name does not tell: the machine's own link may have such a one.
+          // Nodes may themselves be containers on one bridge. The bridge's name proves nothing, because the host's
+          // uplink may have a similar name.
           ...DOCKER_BRIDGES.map(
             (bridge) => `iifname ${bridge} ${ip} saddr != ${nodes} fib daddr . iif oif missing drop`,
           ),

@@ -1,55 +1,62 @@
-import { macOf, type TaskId } from '../../model/index.ts';
+import { deriveMac, type TaskId } from '../../model/index.ts';
+import type { DefaultBridgeTask } from './desired-state.ts';
 import type { Item } from './items.ts';
-import type { AloneTask } from './desired-state.ts';
-import { aloneOn, isIn, linkOf } from './names.ts';
-import { end, localToo, NAME_SERVER, UPLINK_MTU, usualEnds } from './uplink.ts';
+import { defaultBridgeLinkName, singleAddressItem, subnetContains } from './names.ts';
+import { defaultUplinkAddresses, NAME_SERVER, pointToPointItems, routeLocalnetItem, UPLINK_MTU } from './uplink.ts';
 
-/** Addresses of tasks that are in no network: no router passes them on, so they are in nobody's way. */
-export const ALONE_SUBNET = '169.254.0.0/17';
-/** So many of them can be given, from 0 on. */
-export const ALONE_ADDRESSES = 2 ** 15 - 2;
+/**
+ * The subnet for tasks without networks. It is link-local, so routers do not forward it and it cannot conflict with
+ * other networks.
+ */
+export const DEFAULT_BRIDGE_SUBNET = '169.254.0.0/17';
+/** The number of allocatable addresses. Indexes start at 0. */
+export const DEFAULT_BRIDGE_SIZE = 2 ** 15 - 2;
 
-export function aloneAddress(number: number): string {
-  const last = number + 1;
+export function defaultBridgeAddress(index: number): string {
+  const last = index + 1;
   return `169.254.${last >>> 8}.${last & 0xff}`;
 }
 
-/** The addresses of those of `tasks` that are in no network, as the machine's routes show them. */
-export function aloneTasks(machine: readonly Item[], tasks: readonly TaskId[]): ReadonlyMap<TaskId, string> {
-  const byDevice = new Map(tasks.map((id) => [linkOf(id), id]));
+/** Recovers the default bridge addresses of these tasks from the host's routes. */
+export function recoverDefaultBridgeAddresses(
+  host: readonly Item[],
+  tasks: readonly TaskId[],
+): ReadonlyMap<TaskId, string> {
+  const byDevice = new Map(tasks.map((id) => [defaultBridgeLinkName(id), id]));
   return new Map(
-    machine.flatMap((item) => {
-      const id = item.kind === 'route' && isIn(ALONE_SUBNET, item.to) ? byDevice.get(item.device) : undefined;
+    host.flatMap((item) => {
+      const id =
+        item.kind === 'route' && subnetContains(DEFAULT_BRIDGE_SUBNET, item.to) ? byDevice.get(item.device) : undefined;
       return id === undefined || item.kind !== 'route' ? [] : [[id, item.to]];
     }),
   );
 }
 
-/** The link between the machine and a task that is in no network, as each of the two has it. */
-export function aloneItems(
-  { id, namespace, address }: AloneTask,
+/** Returns the items for both ends of the link between the host and a task without networks. */
+export function defaultBridgeItems(
+  { id, namespace, address }: DefaultBridgeTask,
   hasPorts = false,
 ): {
-  readonly machine: readonly Item[];
+  readonly host: readonly Item[];
   readonly task: readonly Item[];
 } {
-  const device = linkOf(id);
-  const { machine } = usualEnds;
+  const device = defaultBridgeLinkName(id);
+  const { host } = defaultUplinkAddresses;
   const peer = { namespace, name: 'eth0' };
   const link = { kind: 'link', type: 'veth', mtu: UPLINK_MTU } as const;
   return {
-    machine: [
-      { ...link, name: device, mac: macOf([machine]), peer },
-      ...end(device, machine, address),
-      aloneOn(device, NAME_SERVER),
+    host: [
+      { ...link, name: device, mac: deriveMac([host]), peer },
+      ...pointToPointItems(device, host, address),
+      singleAddressItem(device, NAME_SERVER),
       { kind: 'route', family: 4, to: address, device },
-      // Only where it is needed: rules alone keep the task from the machine's loopback then.
-      ...(hasPorts ? [localToo(device)] : []),
+      // Enable this only when needed, because it leaves only the nft rules between the task and the host's loopback.
+      ...(hasPorts ? [routeLocalnetItem(device)] : []),
     ],
     task: [
-      { ...link, name: 'eth0', mac: macOf([address]) },
-      ...end('eth0', address, machine),
-      { kind: 'route', family: 4, to: 'default', via: machine, device: 'eth0' },
+      { ...link, name: 'eth0', mac: deriveMac([address]) },
+      ...pointToPointItems('eth0', address, host),
+      { kind: 'route', family: 4, to: 'default', via: host, device: 'eth0' },
     ],
   };
 }

@@ -1,168 +1,176 @@
-import type { Balance, NetworkId, PortConfig, ServiceId, TaskId, TunnelKey } from '../../model/index.ts';
-import type { Relay } from '../ports/backends.ts';
+import type { BalancingAlgorithm, NetworkId, PortConfig, ServiceId, TaskId, TunnelKey } from '../../model/index.ts';
+import type { RelayConfig } from '../ports/backends.ts';
 
 export type Protocol = 'tcp' | 'udp' | 'sctp';
 
-/** What a node knows of the networks that it is part of: all that its plan is made of. */
-export interface KnownNetworks {
-  /** Begins the names of the namespaces that its daemon makes: daemons of one machine never touch each other's. */
+/** The desired network state of a node. It is the only input to the plan. */
+export interface DesiredNetworks {
+  /** The prefix of the daemon's namespace names. Daemons on one host never touch each other's namespaces. */
   readonly owner: string;
-  /** Where the nodes of the cluster send the packets of its networks to each other. */
+  /** This node's address and the cluster's port for VXLAN traffic. */
   readonly dataPath: { readonly address: string; readonly port: number };
-  /** The addresses of all nodes in the data path: from nobody else a packet of a network is taken. */
+  /** The data path addresses of all nodes. VXLAN packets from other addresses are dropped. */
   readonly members: readonly string[];
-  readonly networks: readonly KnownNetwork[];
-  /** Those that each node has for itself: nothing is planned for them. */
-  readonly ofNode?: readonly NetworkId[];
-  /** This node's ends of the tunnels that encrypted networks go through: one, or two while its key changes. */
-  readonly tunnels?: readonly OwnTunnel[];
-  /** Tasks of this node that are in none of them. */
-  readonly alone: readonly AloneTask[];
-  /** Whether the machine has what such tasks need also while there are none: the next one is not to wait for it. */
-  readonly isReady?: boolean;
+  readonly networks: readonly DesiredNetwork[];
+  /** The node-local networks, such as macvlan networks. The plan has nothing for them. */
+  readonly nodeLocalNetworks?: readonly NetworkId[];
+  /** This node's WireGuard devices for encrypted networks. There is one, or two during a key rotation. */
+  readonly tunnels?: readonly LocalTunnel[];
+  /** The local tasks that have no networks. */
+  readonly defaultBridgeTasks: readonly DefaultBridgeTask[];
+  /** Whether the host stays configured for such tasks while there are none, so that the next one starts faster. */
+  readonly keepHostConfigured?: boolean;
   readonly hostPorts: readonly HostPort[];
-  /** Addresses or subnets of the machine at which ports are published, besides loopback; none: all. */
+  /** The host addresses or subnets on which ports are published, in addition to loopback. Empty means all addresses. */
   readonly publishAddresses?: readonly string[];
-  /** What the machine reaches by itself, in CIDR form: its ways there stay as they are. */
-  readonly reached?: readonly string[];
-  /** Links between which the machine passed nothing on before it had networks. */
-  readonly closedLinks?: readonly string[];
-  /** Whether rules of others judge what the machine itself sends or takes: they may ask to which connection it belongs. */
+  /** The CIDR ranges that the host already has routes to. The plan never overrides those routes. */
+  readonly hostRoutes?: readonly string[];
+  /** The links between which the host did not forward packets before Ruche enabled forwarding. */
+  readonly isolatedLinks?: readonly string[];
+  /** Whether another firewall filters the host's own traffic. Its rules may depend on connection tracking. */
   readonly hasFirewall?: boolean;
-  /** Of the kernel. */
+  /** Whether the kernel has no tproxy support. */
   readonly lacksTproxy?: boolean;
-  /** Only without nft: whither the ports lead that all nodes publish. */
-  readonly relay?: Relay;
+  /** The backends of the ingress ports. Set only on a host without nft. */
+  readonly relay?: RelayConfig;
 }
 
-export function hasNetworks(known: KnownNetworks): boolean {
-  return known.networks.length + known.alone.length + relayedPorts(known).length > 0 || known.isReady === true;
+export function hasNetworks(desired: DesiredNetworks): boolean {
+  return (
+    desired.networks.length + desired.defaultBridgeTasks.length + relayedPorts(desired).length > 0 ||
+    desired.keepHostConfigured === true
+  );
 }
 
-/** Those such as `tcp/8080` that all nodes publish, where the kernel does not lead them. */
-export function relayedPorts({ relay }: KnownNetworks): readonly string[] {
+/** Returns the ingress ports, such as `tcp/8080`, that netd relays in user space. */
+export function relayedPorts({ relay }: DesiredNetworks): readonly string[] {
   return Object.keys(relay?.ports ?? {});
 }
 
-/** What the node itself decided for its tasks. */
-export interface OwnTasks {
-  /** See `KnownNetworks`. */
-  readonly isReady?: boolean;
-  /** Addresses of those that are in no network. */
-  readonly alone: ReadonlyMap<TaskId, string>;
-  /** Ports of the machine that lead to one task. */
+/** The allocations that a node makes for its own tasks. */
+export interface LocalAllocations {
+  /** See `DesiredNetworks`. */
+  readonly keepHostConfigured?: boolean;
+  /** The addresses of tasks without networks. */
+  readonly defaultBridgeAddresses: ReadonlyMap<TaskId, string>;
+  /** The host-mode ports of each task. */
   readonly hostPorts: ReadonlyMap<TaskId, readonly PortConfig[]>;
 }
 
-/** A task that its machine alone is linked to. */
-export interface AloneTask {
+/** A task without networks. It has only a link to the host. */
+export interface DefaultBridgeTask {
   readonly id: TaskId;
   readonly namespace: string;
-  /** Known to this machine only. */
+  /** The address is reachable only from this host. */
   readonly address: string;
 }
 
-/** A port of this machine alone, which leads to one task. */
+/** A port that is published in host mode and forwarded to one task. */
 export interface HostPort {
   readonly protocol: Protocol;
   readonly published: number;
-  /** Where the task listens. */
+  /** The task's address. */
   readonly address: string;
   readonly target: number;
 }
 
-export interface OwnTunnel {
+export interface LocalTunnel {
   readonly slot: TunnelKey['Slot'];
   readonly publicKey: string;
-  /** Where the private key stands: nobody but WireGuard reads it. */
+  /** The path of the private key. Only WireGuard reads it. */
   readonly keyFile: string;
-  /** Whether packets leave by this one; they are taken by both. */
+  /** Whether outgoing packets use this device. Both devices accept incoming packets. */
   readonly isSending: boolean;
 }
 
-/** A key by which another node is known. */
+/** A WireGuard key of another node. */
 export interface TunnelPeer {
   readonly slot: TunnelKey['Slot'];
   readonly publicKey: string;
-  /** Address of that node in the data path. */
+  /** The node's data path address. */
   readonly node: string;
 }
 
-/** The VXLAN id of a network that does not leave its node. */
+/** The VXLAN ID of a network that exists on only one node. */
 export const NO_VXLAN = 0;
 
-export interface KnownNetwork {
+export interface DesiredNetwork {
   readonly id: NetworkId;
   /**
-   * The first of its ids. One segment carries all subnets of a network, for it is known of every address where it is; the others are only
-   * kept for it.
+   * The network's first VXLAN ID. One segment carries all subnets, because the location of every address is known. The
+   * other IDs are only reserved.
    */
   readonly vxlanId: number;
   readonly subnets: readonly string[];
-  /** Bytes that a packet of a task may have. */
+  /** The MTU of the tasks' interfaces. */
   readonly mtu: number;
-  /** Nothing leads out of it. */
+  /** An internal network has no external connectivity. */
   readonly isInternal: boolean;
-  /** The node's own addresses in it, each with the prefix length of its subnet: the gateway of its tasks. */
-  readonly own: readonly string[];
+  /** The node's own addresses on the network, in CIDR notation. Local tasks use them as their gateway. */
+  readonly nodeAddresses: readonly string[];
   readonly tasks: readonly LocalTask[];
   readonly remote: readonly RemoteEndpoint[];
-  readonly services: readonly KnownService[];
-  /** Only of the network through which the world reaches the services, with their ports. */
+  readonly services: readonly DesiredService[];
+  /** The published ports. Set only for the ingress network. */
   readonly published?: readonly PublishedPort[];
-  /** Only of an encrypted network: the keys of the other nodes in it. */
+  /** The WireGuard keys of the other nodes. Set only for an encrypted network. */
   readonly peers?: readonly TunnelPeer[];
 }
 
-/** A task of this node whose network namespace is there. */
+/** The endpoint of a local task on one network. */
 export interface LocalTask {
   readonly id: TaskId;
-  /** Name of its namespace. */
+  /** The name of the task's network namespace. */
   readonly namespace: string;
-  /** Its interface in this network: they are numbered in the order in which the task names its networks. */
+  /** The index of the task's interface. Interfaces are numbered in the order of the task's networks. */
   readonly interface: number;
   readonly addresses: readonly string[];
-  /** Whether what is in none of its networks leaves through this one. */
-  readonly isWayOut: boolean;
-  /** Whether it asks for names through this one, having no way out. */
-  readonly isWayToNames: boolean;
-  /** Of a container that was made before it was in any of our networks: whom it asks for names instead of the node. */
+  /** Whether the task's default route uses this network. */
+  readonly hasDefaultRoute: boolean;
+  /** Whether the task has no default route and reaches the DNS server through this network. */
+  readonly hasDnsRoute: boolean;
+  /**
+   * For a container that was created before it joined a Ruche network: the DNS servers that it queries instead of the
+   * node.
+   */
   readonly otherNameServers?: readonly string[];
 }
 
-/** A task, or a node itself, that is reached through another node. */
+/** A task on another node, or another node's own endpoint. */
 export interface RemoteEndpoint {
   readonly addresses: readonly string[];
-  /** Address of that node in the data path, or in the tunnels. */
+  /** The node's data path address, or its tunnel address on an encrypted network. */
   readonly node: string;
-  /** Of a task: the addresses of its node itself in the network. */
+  /** Set for tasks only: the addresses of the task's node on the network. */
   readonly gateway?: readonly string[];
 }
 
-/** Among whom connections are spread, and how. */
-export interface Spread {
-  /** The addresses of each task that takes connections. */
+/** The backends of a load balancer and its algorithm. */
+export interface BackendPool {
+  /** The addresses of each task that accepts connections. */
   readonly backends: ReadonlyArray<readonly string[]>;
-  readonly balance: Balance;
+  readonly balance: BalancingAlgorithm;
 }
 
-/** A port at which every node takes connections for a service. */
-export interface PublishedPort extends Spread {
+/** An ingress port, on which every node accepts connections for a service. */
+export interface PublishedPort extends BackendPool {
   readonly protocol: Protocol;
   readonly published: number;
   readonly target: number;
-  /** Whether tasks see the client's own address, or that of the node at which it arrived. */
-  readonly keepsClient: boolean;
+  /**
+   * Whether tasks see the client's address. Otherwise they see the address of the node that received the connection.
+   */
+  readonly preservesClientIp: boolean;
 }
 
-/** A service as the clients of one network reach it. */
-export interface KnownService extends Spread {
+/** A service as seen from one network. */
+export interface DesiredService extends BackendPool {
   readonly id: ServiceId;
-  /** Its addresses in the network; none where its name leads to its tasks themselves. */
+  /** The service's VIPs on the network. Empty if its name resolves to its tasks (DNS round robin). */
   readonly vips: readonly string[];
 }
 
-/** Whether the machine has a link on which tasks ask it for names. */
-export function hasLinks({ alone, networks }: KnownNetworks): boolean {
-  return alone.length > 0 || networks.some(({ own }) => own.length > 0);
+/** Whether the host has a link that carries the DNS server's address. */
+export function hasLinks({ defaultBridgeTasks, networks }: DesiredNetworks): boolean {
+  return defaultBridgeTasks.length > 0 || networks.some(({ nodeAddresses }) => nodeAddresses.length > 0);
 }

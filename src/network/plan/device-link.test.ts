@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { deviceLink, deviceOptions, freeAddress } from './device-link.ts';
+import { deviceLinkStages, deviceOptions, freeAddress } from './device-link.ts';
 
 const link = { namespace: 'r-web1', name: 'eth0', parent: 'enp1s0' };
 
-test('a task has a link on a device of its machine, with a way out through the gateway of that network', () => {
+test("creates a link on the parent device with default routes through the network's gateways", () => {
   const addresses = ['192.0.2.64/24', 'fd00::64/64'];
   const gateways = ['192.0.2.1', 'fd00::1'];
-  const stages = deviceLink({ ...link, driver: 'macvlan', mode: 'bridge', addresses, gateways });
+  const stages = deviceLinkStages({ ...link, driver: 'macvlan', mode: 'bridge', addresses, gateways });
   expect(stages.flat()).toEqual([
     { program: 'sh', namespace: 'r-web1', text: 'ip link delete eth0 2> /dev/null || true\n' },
     {
@@ -24,11 +24,11 @@ route add ::/0 via fd00::1 dev eth0
 `,
     },
   ]);
-  const [, [made] = []] = deviceLink({ ...link, driver: 'ipvlan', mode: 'l2', addresses, gateways: [] });
-  expect(made?.text).toBe('link add eth0 netns r-web1 link enp1s0 type ipvlan mode l2\n');
+  const [, [create] = []] = deviceLinkStages({ ...link, driver: 'ipvlan', mode: 'l2', addresses, gateways: [] });
+  expect(create?.text).toBe('link add eth0 netns r-web1 link enp1s0 type ipvlan mode l2\n');
 });
 
-test('its device and mode are those that the options name; others are refused', () => {
+test('reads the parent and mode from the options and rejects other options', () => {
   expect(deviceOptions('macvlan', { Options: { parent: 'eth0' } })).toEqual({ parent: 'eth0', mode: 'bridge' });
   const Options = { parent: 'eth0.5', ipvlan_mode: 'l3' };
   expect(deviceOptions('ipvlan', { Options })).toEqual({ parent: 'eth0.5', mode: 'l3' });
@@ -37,10 +37,10 @@ test('its device and mode are those that the options name; others are refused', 
   expect(() => deviceOptions('macvlan', { Options })).toThrow('ipvlan_mode');
 });
 
-test('addresses come from the range of the node, the one given back last is the last to be given again', () => {
+test("allocates from the node's IP range and reuses a released address last", () => {
   const pool = { Subnet: '192.0.2.0/24', IPRange: '192.0.2.0/30', AuxiliaryAddresses: { router: '192.0.2.2' } };
   expect(freeAddress(pool, new Set())).toBe('192.0.2.3/24');
-  expect(() => freeAddress(pool, new Set(['192.0.2.3']))).toThrow('all addresses of 192.0.2.0/30 are taken');
+  expect(() => freeAddress(pool, new Set(['192.0.2.3']))).toThrow('no free address in 192.0.2.0/30');
   const wide = { ...pool, IPRange: '192.0.2.64/30' };
   expect(freeAddress(wide, new Set())).toBe('192.0.2.64/24');
   expect(freeAddress(wide, new Set(), '192.0.2.66')).toBe('192.0.2.67/24');

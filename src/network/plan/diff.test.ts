@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest';
-import { demoNetwork, knownNetworks, taskId } from '../../../test/support/network/plan.ts';
+import { demoDesiredState, demoNetwork, taskId } from '../../../test/support/network/plan.ts';
 import type { TaskId } from '../../model/index.ts';
-import { differences, type NodeState } from './diff.ts';
+import { diffPlan, type NodeState } from './diff.ts';
 import type { Item } from './items.ts';
-import { MACHINE, portOf } from './names.ts';
+import { bridgePortName, HOST_NAMESPACE } from './names.ts';
 import { type NodePlan, planNode } from './plan.ts';
 
 const SANDBOX = 'r-net-demo';
 const isSandbox = (name: string) => name.startsWith('r-net-');
 
-const plan = planNode(knownNetworks(demoNetwork()));
-const textOf = (state: NodeState, wanted: NodePlan = plan) =>
-  differences(wanted, state, isSandbox).map((stage) =>
+const plan = planNode(demoDesiredState(demoNetwork()));
+const diffLines = (state: NodeState, desired: NodePlan = plan) =>
+  diffPlan(desired, state, isSandbox).map((stage) =>
     stage.flatMap(({ program, namespace = 'machine', text }) =>
       text
         .trimEnd()
@@ -19,13 +19,15 @@ const textOf = (state: NodeState, wanted: NodePlan = plan) =>
         .map((line) => `${namespace} ${program}: ${line}`),
     ),
   );
-/** What there is once the plan is carried out, but for what `lacks` says. */
-const without = (namespace: string, lacks: (item: Item) => boolean): NodeState =>
-  new Map([...plan].map(([name, items]) => [name, name === namespace ? items.filter((item) => !lacks(item)) : items]));
-const complete = without(MACHINE, () => false);
+/** Returns the state after the plan is applied, without the items that match `isMissing`. */
+const without = (namespace: string, isMissing: (item: Item) => boolean): NodeState =>
+  new Map(
+    [...plan].map(([name, items]) => [name, name === namespace ? items.filter((item) => !isMissing(item)) : items]),
+  );
+const complete = without(HOST_NAMESPACE, () => false);
 
-test('everything is made in six stages, balancers last', () => {
-  expect(textOf(new Map([MACHINE, 'r-web1'].map((name) => [name, []])))).toMatchInlineSnapshot(`
+test('creates everything in stages, with load balancers last', () => {
+  expect(diffLines(new Map([HOST_NAMESPACE, 'r-web1'].map((name) => [name, []])))).toMatchInlineSnapshot(`
     [
       [
         "machine ip: netns add r-net-demo",
@@ -248,16 +250,20 @@ test('everything is made in six stages, balancers last', () => {
   `);
 });
 
-test('tasks that name no network are linked by one program for all, and one each; those that were there take none, nor do those that go', () => {
-  const aloneOnes = (...ids: readonly string[]) =>
+test('links new tasks without networks in shared batches, with no commands for existing or removed tasks', () => {
+  const defaultBridgePlan = (...ids: readonly string[]) =>
     planNode({
-      ...knownNetworks(),
-      alone: ids.map((id, at) => ({ id: id as TaskId, namespace: `r-${id}`, address: `169.254.0.${at + 1}` })),
+      ...demoDesiredState(),
+      defaultBridgeTasks: ids.map((id, index) => ({
+        id: id as TaskId,
+        namespace: `r-${id}`,
+        address: `169.254.0.${index + 1}`,
+      })),
     });
-  const before = aloneOnes('old');
-  const after = aloneOnes('old', 'one', 'two');
-  const there = new Map([...before, ['r-one', []], ['r-two', []]]);
-  expect(textOf(there, after)).toMatchInlineSnapshot(`
+  const before = defaultBridgePlan('old');
+  const after = defaultBridgePlan('old', 'one', 'two');
+  const state = new Map([...before, ['r-one', []], ['r-two', []]]);
+  expect(diffLines(state, after)).toMatchInlineSnapshot(`
     [
       [
         "machine ip: link add ruche._one mtu 1500 address 02:42:a9:fe:ff:01 type veth peer name eth0 netns r-one",
@@ -291,24 +297,24 @@ test('tasks that name no network are linked by one program for all, and one each
       ],
     ]
   `);
-  expect(textOf(new Map([[MACHINE, before.get(MACHINE) ?? []]]), before)).toEqual([]);
+  expect(diffLines(new Map([[HOST_NAMESPACE, before.get(HOST_NAMESPACE) ?? []]]), before)).toEqual([]);
 });
 
-test('where all is as planned there is nothing to do', () => {
-  expect(textOf(complete)).toEqual([]);
+test('returns no commands when the state matches the plan', () => {
+  expect(diffLines(complete)).toEqual([]);
 });
 
-test('what one new endpoint takes does not depend on how many there are', () => {
-  const endpoint = (at: number) => ({ addresses: [`10.0.1.${at}/24`], node: '192.0.2.2' });
-  const next = planNode(knownNetworks(demoNetwork({ remote: [endpoint(4), endpoint(5)] })));
-  expect(textOf(complete, next)).toEqual([
+test('adds or removes a remote endpoint without touching the others', () => {
+  const endpoint = (index: number) => ({ addresses: [`10.0.1.${index}/24`], node: '192.0.2.2' });
+  const next = planNode(demoDesiredState(demoNetwork({ remote: [endpoint(4), endpoint(5)] })));
+  expect(diffLines(complete, next)).toEqual([
     [`${SANDBOX} ip: neigh replace 10.0.1.5 lladdr 02:42:0a:00:01:05 dev vx0 nud permanent`],
     [
       `${SANDBOX} bridge: fdb replace 02:42:0a:00:01:05 dev vx0 dst 192.0.2.2 self permanent`,
       `${SANDBOX} bridge: fdb replace 02:42:0a:00:01:05 dev vx0 master static`,
     ],
   ]);
-  expect(textOf(next)).toEqual([
+  expect(diffLines(next)).toEqual([
     [`${SANDBOX} ip: neigh delete 10.0.1.5 dev vx0`],
     [
       `${SANDBOX} bridge: fdb delete 02:42:0a:00:01:05 dev vx0 dst 192.0.2.2 self`,
@@ -317,42 +323,42 @@ test('what one new endpoint takes does not depend on how many there are', () => 
   ]);
 });
 
-test('a link that is down or has another size is set right; a device for another id is made anew, with all that was on it', () => {
+test('updates a link that is down or has the wrong MTU, and recreates a VXLAN device with the wrong ID', () => {
   const changed = (change: (item: Item) => Item) =>
     new Map([...complete].map(([name, items]) => [name, items.map(change)]));
   const down = changed((item) =>
     item.kind === 'link' && item.name === 'br0' ? { ...item, isDown: true, mtu: 9000 } : item,
   );
-  expect(textOf(down)).toEqual([[`${SANDBOX} ip: link set dev br0 mtu 1450 address 02:42:0a:00:01:02 up`]]);
+  expect(diffLines(down)).toEqual([[`${SANDBOX} ip: link set dev br0 mtu 1450 address 02:42:0a:00:01:02 up`]]);
   const other = changed((item) => (item.kind === 'link' && item.type === 'vxlan' ? { ...item, vxlanId: 5 } : item));
-  const lines = textOf(other).flat();
+  const lines = diffLines(other).flat();
   expect(lines[0]).toBe(`${SANDBOX} ip: link delete vx0`);
   expect(lines.filter((line) => /link add vx0|neigh replace|fdb replace/.test(line))).toHaveLength(4);
 });
 
-test('of a pair of which one end is not there the other goes, and both are made again', () => {
+test('recreates a veth pair if one end is missing', () => {
   const lost = without('r-web1', (item) => item.kind === 'link');
-  const lines = textOf(lost).flat();
-  expect(lines[0]).toBe(`${SANDBOX} ip: link delete ${portOf(taskId)}`);
+  const lines = diffLines(lost).flat();
+  expect(lines[0]).toBe(`${SANDBOX} ip: link delete ${bridgePortName(taskId)}`);
   expect(lines[1]).toBe(
-    `machine ip: link add ${portOf(taskId)} netns ${SANDBOX} mtu 1450 type veth peer name eth0 netns r-web1`,
+    `machine ip: link add ${bridgePortName(taskId)} netns ${SANDBOX} mtu 1450 type veth peer name eth0 netns r-web1`,
   );
 });
 
-test('a task whose namespace is not there yet holds up nothing, and what a task has of its own stays', () => {
+test("skips a task whose namespace does not exist yet and keeps a task's own items", () => {
   const absent = new Map([...complete].filter(([name]) => name !== 'r-web1'));
   absent.set(
     SANDBOX,
-    (complete.get(SANDBOX) ?? []).filter((item) => item.kind !== 'link' || item.name !== portOf(taskId)),
+    (complete.get(SANDBOX) ?? []).filter((item) => item.kind !== 'link' || item.name !== bridgePortName(taskId)),
   );
-  expect(textOf(absent)).toEqual([]);
+  expect(diffLines(absent)).toEqual([]);
   const own: Item = { kind: 'address', device: 'eth0', address: '10.9.9.9/32' };
   const more = new Map([...complete, ['r-web1', [...(complete.get('r-web1') ?? []), own]] as const]);
-  expect(textOf(more)).toEqual([]);
+  expect(diffLines(more)).toEqual([]);
 });
 
-test('what nobody plans any more goes: sandboxes with all that is in them', () => {
-  expect(textOf(complete, planNode(knownNetworks()))).toEqual([
+test('removes unplanned sandboxes, links and tables', () => {
+  expect(diffLines(complete, planNode(demoDesiredState()))).toEqual([
     [`machine ip: netns delete ${SANDBOX}`],
     ['machine ip: link delete ruche.demo'],
     ['machine nft: delete table inet ruche_networks'],

@@ -1,104 +1,113 @@
 import {
   type Batch,
   batch,
-  birthplaceOf,
   type Command,
-  commandsFor,
-  making,
-  peering,
-  removing,
-  setting,
-  waiting,
+  configureLinkCommand,
+  createLinkCommands,
+  creationNamespace,
+  peerCommands,
+  removeCommands,
+  replaceCommands,
+  waitCommands,
 } from './commands.ts';
 import { deviceOf, type Item, keyOf, type Link, type Peer, type Rules, textOf, type Veth } from './items.ts';
-import { MACHINE } from './names.ts';
+import { HOST_NAMESPACE } from './names.ts';
 import type { NodePlan } from './plan.ts';
 import { ruleLines } from './rules.ts';
 
-/** What a node's kernel holds of ours, as a plan is written. Namespaces that are not there are no keys. */
+/**
+ * The actual state of the objects that Ruche manages, in the same form as a plan. A namespace that does not exist has
+ * no key.
+ */
 export type NodeState = ReadonlyMap<string, readonly Item[]>;
 
-/** What is to be done in one namespace. */
+/** The changes to apply in one namespace. */
 interface Changes {
   readonly namespace: string;
-  readonly goneLinks: readonly string[];
+  readonly removedLinks: readonly string[];
   readonly newLinks: readonly Link[];
   readonly commands: readonly Command[];
 }
 
-interface Compared {
+interface NamespaceComparison {
   readonly namespace: string;
   readonly planned: readonly Item[];
   readonly found: readonly Item[];
-  /** Links whose other end is not the planned one. */
-  readonly loose: ReadonlySet<string>;
-  /** What is there and not planned goes. */
-  readonly isOurs: boolean;
+  /** The veth ends whose planned peer is missing. */
+  readonly orphaned: ReadonlySet<string>;
+  /** Whether unplanned items are removed. */
+  readonly isManaged: boolean;
 }
 
 /**
- * The batches that make `state` what is planned: those of a stage may run at the same time, stages one after the other. Nothing where nothing
- * differs. Sandboxes are ours as a whole. Namespaces of tasks come and go with their tasks, and what else is in them is the tasks' own.
+ * Returns the stages of batches that turn `state` into `plan`, or none if they match. Batches within a stage may run
+ * concurrently, and stages run in order.
+ *
+ * Ruche manages sandboxes entirely. Task namespaces are created and removed with their tasks, and unplanned items in
+ * them are left alone.
  */
-export function differences(
+export function diffPlan(
   plan: NodePlan,
   state: NodeState,
   isSandbox: (namespace: string) => boolean,
 ): readonly (readonly Batch[])[] {
-  const gone = [...state.keys()].filter((name) => isSandbox(name) && !plan.has(name));
+  const removed = [...state.keys()].filter((name) => isSandbox(name) && !plan.has(name));
   const missing = missingSandboxes(plan, state, isSandbox);
-  const changes = changesIn(plan, state, isSandbox);
+  const changes = diffNamespaces(plan, state, isSandbox);
   const late = lateEnds(changes);
-  const by = (program: Batch['program']) => (one: Changes) =>
+  const batchFor = (program: Batch['program']) => (change: Changes) =>
     batch(
       program,
-      one.namespace,
-      one.commands.flatMap((command) => (command.program === program ? command.line : [])),
+      change.namespace,
+      change.commands.flatMap((command) => (command.program === program ? command.line : [])),
     );
   return [
-    batch('ip', MACHINE, [
-      ...gone.map((name) => `netns delete ${name}`),
+    batch('ip', HOST_NAMESPACE, [
+      ...removed.map((name) => `netns delete ${name}`),
       ...missing.map((name) => `netns add ${name}`),
     ]),
-    changes.flatMap((one) =>
+    changes.flatMap((change) =>
       batch(
         'ip',
-        one.namespace,
-        one.goneLinks.map((name) => `link delete ${name}`),
+        change.namespace,
+        change.removedLinks.map((name) => `link delete ${name}`),
       ),
     ),
-    births(changes),
-    // The machine's own rules say from whom packets are taken, as soon as there are links.
-    changes.flatMap((one) => [
-      ...by('sh')(one),
-      ...by('ip')(one),
-      ...(one.namespace === MACHINE ? by('nft')(one) : []),
+    createLinkBatches(changes),
+    // The host's rules restrict who may send packets, so they must be in place as soon as the links are.
+    changes.flatMap((change) => [
+      ...batchFor('sh')(change),
+      ...batchFor('ip')(change),
+      ...(change.namespace === HOST_NAMESPACE ? batchFor('nft')(change) : []),
     ]),
-    // A bridge has entries of its ports only.
-    changes.flatMap(by('bridge')),
-    // A balancer that chose a task before there is a way to it would lose the first packet, and its client a second.
-    changes.flatMap((one) => [
-      ...(one.namespace === MACHINE ? [] : by('nft')(one)),
+    // FDB entries can be added only after their device is a bridge port.
+    changes.flatMap(batchFor('bridge')),
+    // Load balancers come last. If one chose a task that is not reachable yet, the first packet would be lost and the
+    // client delayed by a second.
+    changes.flatMap((change) => [
+      ...(change.namespace === HOST_NAMESPACE ? [] : batchFor('nft')(change)),
       ...batch(
         'wait',
-        one.namespace,
-        waiting(one.newLinks.filter(({ name }) => !late.has(`${one.namespace} ${name}`))),
+        change.namespace,
+        waitCommands(change.newLinks.filter(({ name }) => !late.has(`${change.namespace} ${name}`))),
       ),
     ]),
   ].filter((stage) => stage.length > 0);
 }
 
 /**
- * The namespaces of tasks that are not as planned. What else is in them is the tasks' own, and one that may change its network may have put
- * something in the way.
+ * Returns the task namespaces that differ from the plan. A container with CAP_NET_ADMIN may have made a conflicting
+ * change.
  */
-export function unsettledTasks(
+export function unconvergedTaskNamespaces(
   plan: NodePlan,
   state: NodeState,
   isSandbox: (namespace: string) => boolean,
 ): readonly string[] {
-  return changesIn(plan, state, isSandbox).flatMap(({ namespace, goneLinks, newLinks, commands }) =>
-    namespace === MACHINE || isSandbox(namespace) || goneLinks.length + newLinks.length + commands.length === 0
+  return diffNamespaces(plan, state, isSandbox).flatMap(({ namespace, removedLinks, newLinks, commands }) =>
+    namespace === HOST_NAMESPACE ||
+    isSandbox(namespace) ||
+    removedLinks.length + newLinks.length + commands.length === 0
       ? []
       : [namespace],
   );
@@ -108,50 +117,60 @@ function missingSandboxes(plan: NodePlan, state: NodeState, isSandbox: (namespac
   return [...plan.keys()].filter((name) => isSandbox(name) && !state.has(name));
 }
 
-function changesIn(plan: NodePlan, state: NodeState, isSandbox: (namespace: string) => boolean): readonly Changes[] {
+function diffNamespaces(
+  plan: NodePlan,
+  state: NodeState,
+  isSandbox: (namespace: string) => boolean,
+): readonly Changes[] {
   const missing = missingSandboxes(plan, state, isSandbox);
-  const isThere = (name: string) => state.has(name) || missing.includes(name);
-  const isDue = (link: Link) => leadsTo(link).every(isThere);
-  // Its other end is on its way there: an engine puts it into a namespace of its own making.
+  const exists = (name: string) => state.has(name) || missing.includes(name);
+  const canCreate = (link: Link) => linkedNamespaces(link).every(exists);
+  // Ignore a link whose peer the engine has not yet moved into the container's namespace.
   const isNotAwaited = (planned: readonly Item[]) => {
-    const awaited = new Set(planned.flatMap((item) => (isVeth(item) && !isDue(item) ? item.name : [])));
+    const awaited = new Set(planned.flatMap((item) => (isVeth(item) && !canCreate(item) ? item.name : [])));
     return ({ name }: Link) => !awaited.has(name);
   };
-  const loose = looseEnds(plan, state, isThere);
-  return [...plan.keys()].filter(isThere).map((namespace) =>
-    changesOf({
+  const orphaned = orphanedEnds(plan, state, exists);
+  return [...plan.keys()].filter(exists).map((namespace) =>
+    diffNamespace({
       namespace,
-      planned: withoutLinks(plan.get(namespace) ?? [], isDue),
+      planned: withoutLinks(plan.get(namespace) ?? [], canCreate),
       found: withoutLinks(state.get(namespace) ?? [], isNotAwaited(plan.get(namespace) ?? [])),
-      loose: loose.get(namespace) ?? new Set(),
-      isOurs: namespace === MACHINE || isSandbox(namespace),
+      orphaned: orphaned.get(namespace) ?? new Set(),
+      isManaged: namespace === HOST_NAMESPACE || isSandbox(namespace),
     }),
   );
 }
 
-function births(changes: readonly Changes[]): readonly Batch[] {
+function createLinkBatches(changes: readonly Changes[]): readonly Batch[] {
   const all = changes.flatMap(({ namespace, newLinks }) =>
     newLinks.flatMap((link) =>
-      [...making(link, namespace), ...(isFirstEnd(link, namespace) ? [setting(link)] : [])].map((command) => ({
+      [
+        ...createLinkCommands(link, namespace),
+        ...(isFirstEnd(link, namespace) ? [configureLinkCommand(link)] : []),
+      ].map((command) => ({
         ...command,
-        place: birthplaceOf(link),
+        createdIn: creationNamespace(link),
       })),
     ),
   );
-  return [...Map.groupBy(all, ({ program, place }) => `${program} ${place}`).values()].flatMap((some) =>
-    some[0] === undefined
+  return [...Map.groupBy(all, ({ program, createdIn }) => `${program} ${createdIn}`).values()].flatMap((group) =>
+    group[0] === undefined
       ? []
       : batch(
-          some[0].program,
-          some[0].place,
-          some.map(({ line }) => line),
+          group[0].program,
+          group[0].createdIn,
+          group.map(({ line }) => line),
         ),
   );
 }
 
-/** Of a pair between the machine and a task: up before the other end, which then passes packets on as soon as it is up itself. */
+/**
+ * Whether this is the host's end of a veth pair to a task. It is brought up first, so that the task's end forwards
+ * packets as soon as it is up.
+ */
 function isFirstEnd(link: Link, namespace: string): link is Veth & { readonly peer: NonNullable<Veth['peer']> } {
-  return namespace === MACHINE && link.type === 'veth' && link.peer !== undefined;
+  return namespace === HOST_NAMESPACE && link.type === 'veth' && link.peer !== undefined;
 }
 
 function lateEnds(changes: readonly Changes[]): ReadonlySet<string> {
@@ -159,25 +178,25 @@ function lateEnds(changes: readonly Changes[]): ReadonlySet<string> {
   return new Set(links.map(({ peer }) => `${peer.namespace} ${peer.name}`));
 }
 
-/** The other namespace without which a link can't be: that of a pair's other end, or that through which it sends. */
-export function leadsTo(link: Link): readonly string[] {
-  if (link.type === 'vxlan') return link.through === undefined ? [] : [link.through];
+/** Returns the other namespace that a link depends on: that of its veth peer, or that of its VXLAN socket. */
+export function linkedNamespaces(link: Link): readonly string[] {
+  if (link.type === 'vxlan') return link.socketNamespace === undefined ? [] : [link.socketNamespace];
   return link.type === 'veth' && link.peer !== undefined ? [link.peer.namespace] : [];
 }
 
-/** The items of a namespace without links that are not `left`, and without what depends on these. */
-export function withoutLinks(items: readonly Item[], isLeft: (link: Link) => boolean): readonly Item[] {
-  const gone = new Set(items.flatMap((item) => (item.kind === 'link' && !isLeft(item) ? item.name : [])));
-  return gone.size === 0 ? items : items.filter((item) => !gone.has(deviceOf(item) ?? ''));
+/** Removes the links that fail the predicate, and all items that depend on them. */
+export function withoutLinks(items: readonly Item[], isRetained: (link: Link) => boolean): readonly Item[] {
+  const removed = new Set(items.flatMap((item) => (item.kind === 'link' && !isRetained(item) ? item.name : [])));
+  return removed.size === 0 ? items : items.filter((item) => !removed.has(deviceOf(item) ?? ''));
 }
 
-/** Of planned pairs of which one end is there: that one, by its namespace. */
-function looseEnds(
+/** Finds the planned veth pairs of which only one end exists. Returns those ends by namespace. */
+function orphanedEnds(
   plan: NodePlan,
   state: NodeState,
-  isThere: (namespace: string) => boolean,
+  exists: (namespace: string) => boolean,
 ): ReadonlyMap<string, ReadonlySet<string>> {
-  const loose = new Map<string, Set<string>>();
+  const orphaned = new Map<string, Set<string>>();
   const links = new Set<string>();
   for (const [namespace, items] of state)
     for (const item of items) if (item.kind === 'link') links.add(`${namespace} ${item.name}`);
@@ -186,38 +205,38 @@ function looseEnds(
     for (const item of items) {
       if (item.kind !== 'link' || item.type !== 'veth' || item.peer === undefined) continue;
       const { peer, name } = item;
-      if (!isThere(peer.namespace)) continue;
+      if (!exists(peer.namespace)) continue;
       const [near, far] = [has(namespace, name), has(peer.namespace, peer.name)];
       if (near === far) continue;
       const [where, which] = near ? [namespace, name] : [peer.namespace, peer.name];
-      loose.set(where, (loose.get(where) ?? new Set()).add(which));
+      orphaned.set(where, (orphaned.get(where) ?? new Set()).add(which));
     }
-  return loose;
+  return orphaned;
 }
 
-function changesOf({ namespace, planned, found, loose, isOurs }: Compared): Changes {
-  const wanted = new Map(planned.map((item) => [keyOf(item), item]));
+function diffNamespace({ namespace, planned, found, orphaned, isManaged }: NamespaceComparison): Changes {
+  const plannedByKey = new Map(planned.map((item) => [keyOf(item), item]));
   const isStale = (link: Link) => {
-    const other = wanted.get(keyOf(link));
-    if (loose.has(link.name)) return true;
-    return other === undefined ? isOurs : !isSameDevice(link, other);
+    const other = plannedByKey.get(keyOf(link));
+    if (orphaned.has(link.name)) return true;
+    return other === undefined ? isManaged : !isSameDevice(link, other);
   };
   const stale = new Set(found.flatMap((item) => (item.kind === 'link' && isStale(item) ? item.name : [])));
-  // With a link goes all that depends on it.
-  const left = found.filter((item) => !stale.has(deviceOf(item) ?? ''));
-  // Rules are long, and compared line by line.
-  const texts = new Map(left.map((item) => [keyOf(item), item.kind === 'rules' ? '' : textOf(item)]));
-  const rules = left.filter((item) => item.kind === 'rules');
+  // Deleting a link also deletes the items that depend on it.
+  const remaining = found.filter((item) => !stale.has(deviceOf(item) ?? ''));
+  // Rule sets are long, so they are diffed separately.
+  const texts = new Map(remaining.map((item) => [keyOf(item), item.kind === 'rules' ? '' : textOf(item)]));
+  const rules = remaining.filter((item) => item.kind === 'rules');
   const different = planned.filter((item) => item.kind === 'rules' || texts.get(keyOf(item)) !== textOf(item));
-  const extra = isOurs ? left.filter((item) => !wanted.has(keyOf(item))) : [];
+  const extra = isManaged ? remaining.filter((item) => !plannedByKey.has(keyOf(item))) : [];
   return {
     namespace,
-    goneLinks: [...stale],
+    removedLinks: [...stale],
     newLinks: different.filter((item) => item.kind === 'link').filter((link) => !texts.has(keyOf(link))),
     commands: [
-      ...extra.flatMap((item) => (item.kind === 'peer' ? [] : removing(item))),
-      ...different.flatMap((item) => (item.kind === 'peer' ? [] : putting(item, rules))),
-      ...peering(extra.filter(isPeer), different.filter(isPeer)),
+      ...extra.flatMap((item) => (item.kind === 'peer' ? [] : removeCommands(item))),
+      ...different.flatMap((item) => (item.kind === 'peer' ? [] : applyCommands(item, rules))),
+      ...peerCommands(extra.filter(isPeer), different.filter(isPeer)),
     ],
   };
 }
@@ -230,14 +249,14 @@ function isPeer(item: Item): item is Peer {
   return item.kind === 'peer';
 }
 
-function putting(item: Exclude<Item, Peer>, rules: readonly Rules[]): readonly Command[] {
-  if (item.kind === 'link') return [setting(item)];
-  if (item.kind !== 'rules') return commandsFor(item);
+function applyCommands(item: Exclude<Item, Peer>, rules: readonly Rules[]): readonly Command[] {
+  if (item.kind === 'link') return [configureLinkCommand(item)];
+  if (item.kind !== 'rules') return replaceCommands(item);
   const before = rules.find(({ family }) => family === item.family)?.rules;
   return item.rules === undefined ? [] : ruleLines(before, item.rules).map((line) => ({ program: 'nft', line }));
 }
 
-/** Whether a device can be made the other by changing it. */
+/** Whether a link can be updated in place to match the other item. */
 function isSameDevice(link: Link, other: Item): boolean {
   if (other.kind !== 'link' || other.type !== link.type) return false;
   if (link.type === 'wireguard' && other.type === 'wireguard') return link.port === other.port;

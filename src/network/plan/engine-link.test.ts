@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import { demoNetwork, knownNetworks } from '../../../test/support/network/plan.ts';
-import { differences } from './diff.ts';
-import { handedLink, rulesFor } from './engine-link.ts';
-import { MACHINE } from './names.ts';
+import { demoDesiredState, demoNetwork } from '../../../test/support/network/plan.ts';
+import { diffPlan } from './diff.ts';
+import { engineLink, rulesFor } from './engine-link.ts';
+import { HOST_NAMESPACE } from './names.ts';
 import { planNode } from './plan.ts';
 
-const known = knownNetworks(demoNetwork());
+const desired = demoDesiredState(demoNetwork());
 
-test('the link of a task is made with its end beside the engine, and leads where it is planned to', () => {
-  const { stages, ...rest } = handedLink(known, '10.0.1.3', 'rd1') ?? {};
+test("creates a task's link with its end in the host namespace and returns the planned routes", () => {
+  const { stages, ...rest } = engineLink(desired, '10.0.1.3', 'rd1') ?? {};
   expect(rest).toEqual({ gateway: '10.0.1.2', routes: [] });
   expect(stages?.flat().map(({ namespace = 'machine', text }) => `${namespace}: ${text}`)).toMatchInlineSnapshot(`
     [
@@ -21,33 +21,33 @@ test('the link of a task is made with its end beside the engine, and leads where
     ",
     ]
   `);
-  expect(handedLink(known, '10.0.1.4', 'rd1')).toBeUndefined();
+  expect(engineLink(desired, '10.0.1.4', 'rd1')).toBeUndefined();
 });
 
-test('who has no way out is led to names alone', () => {
+test('gives a task without a default route only a route to the DNS server', () => {
   const [task] = demoNetwork().tasks;
-  const inner = demoNetwork({
+  const internal = demoNetwork({
     isInternal: true,
-    tasks: task ? [{ ...task, isWayOut: false, isWayToNames: true }] : [],
+    tasks: task ? [{ ...task, hasDefaultRoute: false, hasDnsRoute: true }] : [],
   });
-  const { gateway, routes } = handedLink(knownNetworks(inner), '10.0.1.3', 'rd1') ?? {};
+  const { gateway, routes } = engineLink(demoDesiredState(internal), '10.0.1.3', 'rd1') ?? {};
   expect([gateway, routes]).toEqual([undefined, [{ to: '169.254.255.53/32', via: '10.0.1.2' }]]);
 });
 
-test('the rules of a container lead to the services of the networks that it is on', () => {
-  expect(rulesFor(known, ['10.0.1.3'])).toContain('elements = { 10.0.1.9 : goto to_demo_web_4 }');
-  expect(rulesFor(known, [])).not.toContain('10.0.1.9');
+test("load-balances only the services on the container's networks", () => {
+  expect(rulesFor(desired, ['10.0.1.3'])).toContain('elements = { 10.0.1.9 : goto to_demo_web_4 }');
+  expect(rulesFor(desired, [])).not.toContain('10.0.1.9');
 });
 
-test('a link whose other end an engine has not put into its place yet is left alone', () => {
-  const plan = planNode(known);
-  const there = new Map([...plan].filter(([name]) => name !== 'r-web1'));
+test('leaves a link alone until the engine has moved its peer into the container', () => {
+  const plan = planNode(desired);
+  const state = new Map([...plan].filter(([name]) => name !== 'r-web1'));
   const isSandbox = (name: string) => name.startsWith('r-net-');
-  expect(differences(plan, there, isSandbox)).toEqual([]);
+  expect(diffPlan(plan, state, isSandbox)).toEqual([]);
   const without = new Map([
-    ...there,
-    ['r-net-demo', (there.get('r-net-demo') ?? []).filter((item) => !('peer' in item) || item.name === 'gw')],
+    ...state,
+    ['r-net-demo', (state.get('r-net-demo') ?? []).filter((item) => !('peer' in item) || item.name === 'gw')],
   ]);
-  expect(differences(plan, without, isSandbox)).toEqual([]);
-  expect(there.has(MACHINE)).toBe(true);
+  expect(diffPlan(plan, without, isSandbox)).toEqual([]);
+  expect(state.has(HOST_NAMESPACE)).toBe(true);
 });

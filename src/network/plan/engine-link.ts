@@ -1,40 +1,46 @@
-import { type Batch, batch, making, setting, traits } from './commands.ts';
-import type { KnownNetwork, KnownNetworks, LocalTask } from './desired-state.ts';
+import { type Batch, batch, configureLinkCommand, createLinkCommands, linkAttributes } from './commands.ts';
+import type { DesiredNetwork, DesiredNetworks, LocalTask } from './desired-state.ts';
 import { clientRules } from './load-balancer.ts';
-import { bare, MACHINE, sandboxOf } from './names.ts';
+import { HOST_NAMESPACE, sandboxName, stripPrefixLength } from './names.ts';
 import { ruleLines } from './rules.ts';
 import { portItem, taskItems } from './sandbox.ts';
 
-/** A task's link as an engine takes it that makes the namespaces of containers itself. What the task is to have is what is planned for it. */
-export interface HandedLink {
-  /** Makes it, with the task's end in the machine's own namespace. */
+/**
+ * A task's link for an engine that creates container namespaces itself. The gateway and routes come from the task's
+ * plan.
+ */
+export interface EngineLink {
+  /** The stages that create the link, with the task's end in the host namespace. */
   readonly stages: readonly (readonly Batch[])[];
   readonly gateway?: string;
   readonly routes: ReadonlyArray<{ readonly to: string; readonly via?: string }>;
 }
 
-interface Found {
-  readonly network: KnownNetwork;
+interface TaskEndpoint {
+  readonly network: DesiredNetwork;
   readonly task: LocalTask;
 }
 
-/** The link of the task that has this address, its end called `device`; `undefined` where the node knows of none. */
-export function handedLink(known: KnownNetworks, address: string, device: string): HandedLink | undefined {
-  const found = find(known, address);
+/**
+ * Returns the link for the task with this address, or `undefined` if there is no such task. `device` names the task's
+ * end.
+ */
+export function engineLink(desired: DesiredNetworks, address: string, device: string): EngineLink | undefined {
+  const found = find(desired, address);
   if (found === undefined) return undefined;
   const { network, task } = found;
-  const sandbox = sandboxOf(known.owner, network.id);
-  const port = { ...portItem(task, network.mtu), peer: { namespace: MACHINE, name: device } };
+  const sandbox = sandboxName(desired.owner, network.id);
+  const port = { ...portItem(task, network.mtu), peer: { namespace: HOST_NAMESPACE, name: device } };
   const items = taskItems(network, task);
-  const ends = items.flatMap((item) => (item.kind === 'link' ? `link set dev ${device} ${traits(item)}` : []));
+  const ends = items.flatMap((item) => (item.kind === 'link' ? `link set dev ${device} ${linkAttributes(item)}` : []));
   const routes = items.flatMap((item) => (item.kind === 'route' ? [item] : []));
   const gateway = routes.find(({ to }) => to === 'default')?.via;
   return {
     stages: [
-      // Of a container that never started.
+      // Remove a leftover from a container that never started.
       batch('sh', sandbox, [`ip link delete ${port.name} 2> /dev/null || true`]),
-      batch('ip', MACHINE, [...making(port, sandbox).map(({ line }) => line), ...ends]),
-      batch('ip', sandbox, [setting(port).line]),
+      batch('ip', HOST_NAMESPACE, [...createLinkCommands(port, sandbox).map(({ line }) => line), ...ends]),
+      batch('ip', sandbox, [configureLinkCommand(port).line]),
     ],
     ...(gateway !== undefined && { gateway }),
     routes: routes
@@ -43,15 +49,19 @@ export function handedLink(known: KnownNetworks, address: string, device: string
   };
 }
 
-/** What nft reads in the namespace of a container that has these addresses, so that it reaches the services of its networks. */
-export function rulesFor(known: KnownNetworks, addresses: readonly string[]): string {
-  const networks = addresses.flatMap((address) => find(known, address)?.network ?? []);
+/** Returns the nft script that lets a container with these addresses reach the services on its networks. */
+export function rulesFor(desired: DesiredNetworks, addresses: readonly string[]): string {
+  const networks = addresses.flatMap((address) => find(desired, address)?.network ?? []);
   return `${ruleLines(undefined, clientRules(networks)).join('\n')}\n`;
 }
 
-function find({ networks }: KnownNetworks, address: string): Found | undefined {
+function find({ networks }: DesiredNetworks, address: string): TaskEndpoint | undefined {
   for (const network of networks)
     for (const task of network.tasks)
-      if (network.own.length > 0 && task.addresses.some((one) => bare(one) === bare(address))) return { network, task };
+      if (
+        network.nodeAddresses.length > 0 &&
+        task.addresses.some((candidate) => stripPrefixLength(candidate) === stripPrefixLength(address))
+      )
+        return { network, task };
   return undefined;
 }

@@ -1,50 +1,50 @@
-import { ALONE_ADDRESSES, ALONE_SUBNET } from './default-bridge.ts';
-import { dataPathRules, PASSED_TO_DATA_PATH } from './data-path-rules.ts';
-import { QUESTIONS } from './bridge-filter.ts';
-import type { HostPort, KnownNetwork, KnownNetworks } from './desired-state.ts';
-import { ALONE_PREFIX, isIpv4, LINK_PREFIX, uplinkOf } from './names.ts';
-import { busy, type NftSet, type RuleSet } from './rules.ts';
+import { DNS_RATE_LIMIT } from './bridge-filter.ts';
+import { DATA_PATH_FORWARD_CHAIN, dataPathRules } from './data-path-rules.ts';
+import { DEFAULT_BRIDGE_SIZE, DEFAULT_BRIDGE_SUBNET } from './default-bridge.ts';
+import type { DesiredNetwork, DesiredNetworks, HostPort } from './desired-state.ts';
+import { DEFAULT_BRIDGE_PREFIX, isIpv4, LINK_PREFIX, uplinkName } from './names.ts';
+import { type NftSet, preallocated, type RuleSet } from './rules.ts';
+import { NAME_SERVER, uplinkAddresses } from './uplink.ts';
 import { isEncrypted } from './wireguard.ts';
-import { endsOf, NAME_SERVER } from './uplink.ts';
 
-/** Where this machine listens for questions: port 53 may be another program's on all addresses. */
-export const NAMES_PORT = 10_053;
+/** The port of the embedded DNS server. Another process may be bound to port 53 on all addresses. */
+export const DNS_PORT = 10_053;
 
-/** In the mark of the first packet that a client sends to a published port over IPv6, where the machine itself takes it. */
-export const TO_PUBLISHED_PORT = '0x4000000';
+/** The mark on the first packet of an IPv6 connection to a published port, which the host accepts itself. */
+export const PUBLISHED_PORT_MARK = '0x4000000';
 
-/** The machine passes packets on for its networks alone. */
-const NOT_BETWEEN_NEIGHBOURS = 'iifname @closed_links oifname @closed_links drop';
+/** Restricts forwarding to Ruche's networks on a host that did not forward before. */
+const DROP_BETWEEN_ISOLATED_LINKS = 'iifname @closed_links oifname @closed_links drop';
 
 /**
- * The rules of the machine's own namespace: packets of the networks come from members alone, who leaves a network does so under the machine's
- * address, and nobody outside begins a connection into one but through published ports.
+ * Returns the rules for the host namespace. They accept VXLAN packets only from cluster nodes, masquerade outbound
+ * traffic, and allow inbound connections only through published ports.
  */
-export function machineRules({
+export function hostRules({
   dataPath,
   members,
   networks,
   hostPorts,
   publishAddresses = [],
-  closedLinks = [],
+  isolatedLinks = [],
   hasFirewall = false,
-}: KnownNetworks): RuleSet {
-  const { arriving, leaving, chains } = dataPathRules({ dataPath, members, hasFirewall });
-  const outward = networks.filter(({ isInternal, own }) => !isInternal && own.length > 0);
-  const subnets = [ALONE_SUBNET, ...outward.flatMap((network) => network.subnets).filter(isIpv4)];
+}: DesiredNetworks): RuleSet {
+  const { prerouting, output, chains } = dataPathRules({ dataPath, members, hasFirewall });
+  const external = networks.filter(({ isInternal, nodeAddresses }) => !isInternal && nodeAddresses.length > 0);
+  const subnets = [DEFAULT_BRIDGE_SUBNET, ...external.flatMap((network) => network.subnets).filter(isIpv4)];
   const encrypted = networks.filter(isEncrypted).flatMap((network) => network.subnets);
-  const mesh = outward.find((network) => network.published !== undefined);
+  const mesh = external.find((network) => network.published !== undefined);
   const published = (mesh?.published ?? []).map(keyOf);
   const set = (type: string, elements: readonly string[]): NftSet => ({ kind: 'set', type, elements });
   const map = (type: string, elements: readonly string[]): NftSet => ({ kind: 'map', type, elements });
-  const toHostPorts = hostPorts.map((port) => `${keyOf(port)} : goto ${chainOf(port)}`);
+  const toHostPorts = hostPorts.map((port) => `${keyOf(port)} : goto ${hostPortChainName(port)}`);
   return {
     family: 'inet',
     sets: new Map([
-      ['members4', busy(set('ipv4_addr', members.filter(isIpv4)))],
+      ['members4', preallocated(set('ipv4_addr', members.filter(isIpv4)))],
       [
         'members6',
-        busy(
+        preallocated(
           set(
             'ipv6_addr',
             members.filter((address) => !isIpv4(address)),
@@ -53,8 +53,8 @@ export function machineRules({
       ],
       ['subnets', set('ipv4_addr; flags interval', subnets)],
       ['encrypted', set('ipv4_addr; flags interval', encrypted.filter(isIpv4))],
-      ['closed_links', linkSet(closedLinks)],
-      ['askers', set(`ipv4_addr; flags dynamic, timeout; timeout 10s; size ${ALONE_ADDRESSES}`, [])],
+      ['closed_links', linkSet(isolatedLinks)],
+      ['askers', set(`ipv4_addr; flags dynamic, timeout; timeout 10s; size ${DEFAULT_BRIDGE_SIZE}`, [])],
       ['published', set('inet_proto . inet_service', published)],
       ['relayed', set('inet_proto . inet_service', [...new Set([...published, ...hostPorts.map(keyOf)])])],
       ['host_ports', map('inet_proto . inet_service : verdict', toHostPorts)],
@@ -66,58 +66,57 @@ export function machineRules({
         [
           'type filter hook forward priority filter - 1;',
           'jump never_in_the_clear',
-          `udp dport ${dataPath.port} jump ${PASSED_TO_DATA_PATH}`,
-          // Whoever may begin a connection may go on with it: most packets meet nothing below.
+          `udp dport ${dataPath.port} jump ${DATA_PATH_FORWARD_CHAIN}`,
+          // Most packets belong to established connections and skip the remaining rules.
           'ct state established accept',
-          NOT_BETWEEN_NEIGHBOURS,
+          DROP_BETWEEN_ISOLATED_LINKS,
           'ct status dnat accept',
-          // Also what belongs to no connection: it would get in, or out under the address of its task.
+          // Also drop packets that belong to no connection. They could otherwise enter a network, or leave it with the
+          // task's address.
           `oifname "${LINK_PREFIX}*" ct state new,invalid,untracked drop`,
           `iifname "${LINK_PREFIX}*" ct state invalid drop`,
         ],
       ],
       [
         'never_in_the_clear',
-        // Where the way into such a network is gone, nothing for it takes another one.
+        // If the route into an encrypted network is missing, its traffic must not take another route.
         encrypted.length === 0
           ? []
           : [`iifname "${LINK_PREFIX}*" oifname != "${LINK_PREFIX}*" ip daddr @encrypted drop`],
       ],
-      ['way_out', ['type nat hook postrouting priority srcnat;', ...hiddenClients(mesh)]],
-      // Every packet of the machine meets these two chains: they are two comparisons for all that does not come from networks.
+      ['way_out', ['type nat hook postrouting priority srcnat;', ...sourceNatRules(mesh)]],
+      // Every packet on the host traverses `prerouting` and `output`. Unrelated traffic costs only two comparisons.
       [
         'arriving',
-        ['type filter hook prerouting priority raw;', `iifname "${LINK_PREFIX}*" jump from_networks`, ...arriving],
+        ['type filter hook prerouting priority raw;', `iifname "${LINK_PREFIX}*" jump from_networks`, ...prerouting],
       ],
       [
         'from_networks',
         [
-          `iifname "${ALONE_PREFIX}*" jump from_alone`,
+          `iifname "${DEFAULT_BRIDGE_PREFIX}*" jump from_alone`,
           `ip daddr ${NAME_SERVER} goto questions`,
-          // These links lead to the machine's loopback for the sake of those who come from there: no task does.
+          // These links have `route_localnet` enabled for clients on the host. Tasks must not use it to reach the
+          // host's loopback.
           'ip daddr 127.0.0.0/8 drop',
         ],
       ],
-      ['from_alone', fromAlone],
-      ['leaving', ['type filter hook output priority raw;', ...leaving, `ip saddr ${NAME_SERVER} goto answers`]],
-      // Without noting connections: half a minute of questions would fill the machine's table of them.
-      [
-        'questions',
-        ['udp', 'tcp'].map((protocol) => `${protocol} dport 53 ${protocol} dport set ${NAMES_PORT} notrack`),
-      ],
-      ['answers', ['udp', 'tcp'].map((protocol) => `${protocol} sport ${NAMES_PORT} ${protocol} sport set 53 notrack`)],
+      ['from_alone', defaultBridgeFilter],
+      ['leaving', ['type filter hook output priority raw;', ...output, `ip saddr ${NAME_SERVER} goto answers`]],
+      // DNS traffic is not tracked, because 30 seconds of queries could fill the host's conntrack table.
+      ['questions', ['udp', 'tcp'].map((protocol) => `${protocol} dport 53 ${protocol} dport set ${DNS_PORT} notrack`)],
+      ['answers', ['udp', 'tcp'].map((protocol) => `${protocol} sport ${DNS_PORT} ${protocol} sport set 53 notrack`)],
       ...publishedChains(mesh, publishAddresses),
-      ...hostPorts.map((port) => [chainOf(port), hostPortRules(port)] as const),
+      ...hostPorts.map((port) => [hostPortChainName(port), hostPortRules(port)] as const),
     ]),
   };
 }
 
-/** What is left of them while there is no network, and the machine still forwards because there was one. */
-export function restingRules(closedLinks: readonly string[]): RuleSet {
+/** Returns the rules that remain while there are no networks but IP forwarding is still enabled on Ruche's behalf. */
+export function idleHostRules(closedLinks: readonly string[]): RuleSet {
   return {
     family: 'inet',
     sets: new Map([['closed_links', linkSet(closedLinks)]]),
-    chains: new Map([['way_in', ['type filter hook forward priority filter - 1;', NOT_BETWEEN_NEIGHBOURS]]]),
+    chains: new Map([['way_in', ['type filter hook forward priority filter - 1;', DROP_BETWEEN_ISOLATED_LINKS]]]),
   };
 }
 
@@ -125,45 +124,45 @@ function linkSet(names: readonly string[]): NftSet {
   return { kind: 'set', type: 'ifname', elements: names.map((name) => `"${name}"`) };
 }
 
-/** Tasks that are in no network pass no sandbox: what its bridge sees to, the machine does. */
-const fromAlone = [
-  // They have no address there, and could pass for the machine's router.
+/** Tasks without networks have no sandbox, so the host applies the filters that a sandbox's bridge would. */
+const defaultBridgeFilter = [
+  // These tasks have no IPv6 address, and could impersonate the host's router.
   'meta nfproto ipv6 drop',
-  // Not by `rp_filter`: a machine that is lax on all links is so on each.
+  // `rp_filter` is not enough, because a loose setting for `all` overrides the setting of each link.
   'fib saddr . iif oif missing drop',
-  `ip daddr ${NAME_SERVER} update @askers { ip saddr ${QUESTIONS} } drop`,
+  `ip daddr ${NAME_SERVER} update @askers { ip saddr ${DNS_RATE_LIMIT} } drop`,
 ];
 
-/** Whoever connects to an address of this machine, from outside or from here, is passed on to whom the port leads. */
+/** Returns the chains that forward connections to published ports, from both remote and local clients. */
 function publishedChains(
-  mesh: KnownNetwork | undefined,
+  mesh: DesiredNetwork | undefined,
   addresses: readonly string[],
 ): ReadonlyArray<readonly [string, readonly string[]]> {
-  const some = ['127.0.0.0/8', ...addresses.filter(isIpv4)].join(', ');
-  const where = addresses.length === 0 ? '' : `ip daddr { ${some} } `;
-  const here = `meta nfproto ipv4 fib daddr type local ${where}meta l4proto . th dport`;
+  const publishRanges = ['127.0.0.0/8', ...addresses.filter(isIpv4)].join(', ');
+  const addressMatch = addresses.length === 0 ? '' : `ip daddr { ${publishRanges} } `;
+  const localPortMatch = `meta nfproto ipv4 fib daddr type local ${addressMatch}meta l4proto . th dport`;
   const rules = [
-    ...(mesh === undefined ? [] : [`${here} @published dnat ip to ${endsOf(mesh).sandbox}`]),
-    `${here} vmap @host_ports`,
+    ...(mesh === undefined ? [] : [`${localPortMatch} @published dnat ip to ${uplinkAddresses(mesh).sandbox}`]),
+    `${localPortMatch} vmap @host_ports`,
   ];
   return [
-    ['published_to_others', ['type nat hook prerouting priority dstnat;', ...notFromOthers, ...rules]],
+    ['published_to_others', ['type nat hook prerouting priority dstnat;', ...externalClientGuards, ...rules]],
     ['published_to_this', ['type nat hook output priority -100;', ...rules]],
     [
       'published_over_ipv6',
       [
         'type nat hook input priority 100;',
-        `meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @relayed meta mark set meta mark | ${TO_PUBLISHED_PORT}`,
+        `meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @relayed meta mark set meta mark | ${PUBLISHED_PORT_MARK}`,
       ],
     ],
   ];
 }
 
-/** Asked for the first packet of each connection that comes to the machine; questions for names are none. */
-const notFromOthers = [
-  // Tasks of internal networks have a way there, where all programs of the machine and all published ports would answer.
+/** These rules see the first packet of each incoming connection. DNS queries are untracked and never reach them. */
+const externalClientGuards = [
+  // Tasks on internal networks can reach this address, and must not reach host processes or published ports through it.
   `ip daddr ${NAME_SERVER} drop`,
-  // Left to the kernel, which drops it: a neighbour can send there as well.
+  // A neighbor on the LAN can send to this range. Skip NAT, so that the kernel drops the packet.
   'ip daddr 127.0.0.0/8 accept',
 ];
 
@@ -171,7 +170,7 @@ function keyOf({ protocol, published }: Pick<HostPort, 'protocol' | 'published'>
   return `${protocol} . ${published}`;
 }
 
-function chainOf({ protocol, published }: HostPort): string {
+function hostPortChainName({ protocol, published }: HostPort): string {
   return `host_${protocol}_${published}`;
 }
 
@@ -180,20 +179,21 @@ function hostPortRules({ protocol, address, target }: HostPort): readonly string
 }
 
 /**
- * Whom those behind a link know no way to: the machine's loopback and, for the sandbox of published ports, its own tasks and those that only this
- * machine knows. It finds all others by their addresses; who uses a host port, or leaves a network, is hidden behind the machine.
+ * Returns the source NAT rules. Outbound traffic is masqueraded, and so are loopback clients, to which tasks have no
+ * route. For the ingress sandbox, clients on the ingress network or the default bridge are translated too. Other
+ * ingress clients keep their addresses.
  */
-function hiddenClients(mesh: KnownNetwork | undefined): readonly string[] {
+function sourceNatRules(mesh: DesiredNetwork | undefined): readonly string[] {
   return [
-    ...(mesh === undefined ? [] : clientsOfMesh(mesh)),
+    ...(mesh === undefined ? [] : ingressSourceNatRules(mesh)),
     `ip saddr 127.0.0.0/8 oifname "${LINK_PREFIX}*" masquerade`,
     'ip saddr @subnets masquerade',
   ];
 }
 
-function clientsOfMesh(mesh: KnownNetwork): readonly string[] {
-  const sources = ['127.0.0.0/8', ALONE_SUBNET, ...mesh.subnets.filter(isIpv4)].join(', ');
-  const { machine, sandbox } = endsOf(mesh);
-  const link = `oifname "${uplinkOf(mesh.id)}" ip daddr ${sandbox}`;
-  return [`${link} ip saddr { ${sources} } snat ip to ${machine}`, `${link} accept`];
+function ingressSourceNatRules(mesh: DesiredNetwork): readonly string[] {
+  const sources = ['127.0.0.0/8', DEFAULT_BRIDGE_SUBNET, ...mesh.subnets.filter(isIpv4)].join(', ');
+  const { host, sandbox } = uplinkAddresses(mesh);
+  const link = `oifname "${uplinkName(mesh.id)}" ip daddr ${sandbox}`;
+  return [`${link} ip saddr { ${sources} } snat ip to ${host}`, `${link} accept`];
 }

@@ -1,53 +1,53 @@
 import { type RuleSet, type TableFamily, tableText } from './rules.ts';
 
 /**
- * One thing that a network namespace holds. What is planned and what is there are lists of these: equal text is the same thing, and of two
- * with the same key the second takes the place of the first.
+ * An object in a network namespace. Both the plan and the actual state are lists of items. Items with the same text
+ * (`textOf`) are equal, and an item replaces another with the same key (`keyOf`).
  */
-export type Item = Link | Address | Route | Neighbour | Forwarding | Setting | Rules | Peer;
+export type Item = Link | Address | Route | Neighbor | Forwarding | Sysctl | Rules | Peer;
 
-interface AnyLink {
+interface BaseLink {
   readonly kind: 'link';
   readonly name: string;
   readonly mtu: number;
   readonly mac?: string;
-  /** The bridge of which it is a port. */
+  /** The bridge that the link is attached to. */
   readonly master?: string;
-  /** Never planned: somebody took it out of service. */
+  /** Appears only in the actual state, when another process has brought the link down. */
   readonly isDown?: true;
 }
 
-export interface Bridge extends AnyLink {
+export interface Bridge extends BaseLink {
   readonly type: 'bridge';
 }
 
-export interface Vxlan extends AnyLink {
+export interface Vxlan extends BaseLink {
   readonly type: 'vxlan';
   readonly vxlanId: number;
   readonly port: number;
-  /** The node's address in the data path. */
+  /** The node's data path address. */
   readonly local: string;
-  /** The namespace in which it sends and receives; absent: the machine's. */
-  readonly through?: string;
+  /** The namespace of the device's UDP socket. Defaults to the host namespace. */
+  readonly socketNamespace?: string;
 }
 
-/** An end of tunnels. It sends and receives in the machine's namespace what it encrypts in its own. */
-export interface Wireguard extends AnyLink {
+/** A WireGuard device. It encrypts traffic from its own namespace, and its UDP socket is in the host namespace. */
+export interface Wireguard extends BaseLink {
   readonly type: 'wireguard';
   readonly port: number;
-  /** Names the file with its private key. The device's own name tells one key from another. */
+  /** The path of the private key. A key change is detected through the device name, which is derived from the key. */
   readonly keyFile: string;
 }
 
-export interface Veth extends AnyLink {
+export interface Veth extends BaseLink {
   readonly type: 'veth';
-  /** The end that is made together with this one: of a pair one end names the other. */
+  /** The other end of the pair. Only one of the two ends sets this field. */
   readonly peer?: { readonly namespace: string; readonly name: string };
 }
 
 export type Link = Bridge | Vxlan | Veth | Wireguard;
 
-/** With the prefix length of its subnet. */
+/** An address in CIDR notation. */
 export interface Address {
   readonly kind: 'address';
   readonly device: string;
@@ -56,58 +56,58 @@ export interface Address {
 
 export interface Route {
   readonly kind: 'route';
-  /** In CIDR form, or `default`. */
+  /** A CIDR range, or `default`. */
   readonly to: string;
   readonly family: 4 | 6;
   readonly via?: string;
   readonly device: string;
 }
 
-/** Answers who has an address without asking the other nodes. */
-export interface Neighbour {
-  readonly kind: 'neighbour';
+/** A static neighbor entry, which answers ARP and NDP requests without contacting other nodes. */
+export interface Neighbor {
+  readonly kind: 'neighbor';
   readonly device: string;
   readonly address: string;
   readonly mac: string;
 }
 
-/** The node to which frames for a MAC go. */
+/** An FDB entry that sends frames for a MAC address to a node. */
 export interface Forwarding {
   readonly kind: 'forwarding';
   readonly device: string;
   readonly mac: string;
   readonly node: string;
-  /** Never planned: of its two entries only this one is there. That of the bridge names no node. */
+  /** Appears only in the actual state, when only this one of the two entries exists. The bridge's entry has no node. */
   readonly only?: 'device' | 'bridge';
 }
 
-/** A switch of the namespace below /proc/sys/net. */
-export interface Setting {
+/** A sysctl. The name is a path relative to /proc/sys/net. */
+export interface Sysctl {
   readonly kind: 'setting';
   readonly name: string;
   readonly value: string;
 }
 
-/** A table of ours of nft. */
+/** One of Ruche's nft tables. */
 export interface Rules {
   readonly kind: 'rules';
   readonly family: TableFamily;
-  /** Never absent in a plan: it is not known what the table holds. */
+  /** Undefined only in the actual state, when the table's contents are unknown. */
   readonly rules: RuleSet | undefined;
 }
 
-/** Whom a tunnel leads to. */
+/** A WireGuard peer. */
 export interface Peer {
   readonly kind: 'peer';
   readonly device: string;
   readonly publicKey: string;
-  /** From it alone packets of this peer are taken. */
+  /** The only source address that is allowed from this peer. */
   readonly address: string;
-  /** Where it is looked for first: a peer that moves is followed. */
+  /** The initial endpoint. WireGuard updates it if the peer roams. */
   readonly endpoint: string;
 }
 
-/** What can be there once. */
+/** Returns the key that identifies an item within its namespace. */
 export function keyOf(item: Item): string {
   switch (item.kind) {
     case 'link':
@@ -116,8 +116,8 @@ export function keyOf(item: Item): string {
       return `address ${item.address} dev ${item.device}`;
     case 'route':
       return `route ${item.family} ${item.to}`;
-    case 'neighbour':
-      return `neighbour ${item.address} dev ${item.device}`;
+    case 'neighbor':
+      return `neighbor ${item.address} dev ${item.device}`;
     case 'forwarding':
       return `forwarding ${item.mac} dev ${item.device}`;
     case 'setting':
@@ -129,7 +129,10 @@ export function keyOf(item: Item): string {
   }
 }
 
-/** Everything that the kernel can be asked about, so not what a link was made together with. */
+/**
+ * Returns a comparable description of an item. It includes only what can be read from the kernel, so it omits a link's
+ * veth peer.
+ */
 export function textOf(item: Item): string {
   switch (item.kind) {
     case 'link':
@@ -138,10 +141,10 @@ export function textOf(item: Item): string {
       return keyOf(item);
     case 'route':
       return `${keyOf(item)}${item.via === undefined ? '' : ` via ${item.via}`} dev ${item.device}`;
-    case 'neighbour':
+    case 'neighbor':
       return `${keyOf(item)} at ${item.mac}`;
     case 'forwarding':
-      return `${keyOf(item)} to ${item.node}${item.only === undefined ? '' : ` in the ${item.only} alone`}`;
+      return `${keyOf(item)} to ${item.node}${item.only === undefined ? '' : ` in the ${item.only} only`}`;
     case 'setting':
       return `${keyOf(item)} = ${item.value}`;
     case 'peer':
@@ -162,7 +165,9 @@ function linkText(link: Link): string {
   return parts.join(' ');
 }
 
-/** The device whose end is the end of the item; none of what belongs to the whole namespace. */
+/**
+ * Returns the device whose removal also removes the item, or `undefined` if the item belongs to the whole namespace.
+ */
 export function deviceOf(item: Item): string | undefined {
   switch (item.kind) {
     case 'link':

@@ -1,5 +1,5 @@
-import type { KnownNetwork, KnownService, LocalTask, Spread } from './desired-state.ts';
-import { bare, familyOf, isIpv4 } from './names.ts';
+import type { BackendPool, DesiredNetwork, DesiredService, LocalTask } from './desired-state.ts';
+import { familyOf, isIpv4, stripPrefixLength } from './names.ts';
 import type { RuleSet } from './rules.ts';
 import { NAME_SERVER } from './uplink.ts';
 
@@ -9,108 +9,116 @@ const FAMILIES = [
 ] as const;
 
 /**
- * How a task reaches the services of its networks: a connection to the address of a service goes to one of its tasks, chosen in the client's own
- * namespace. Nobody stands in between, and the task sees who asks.
+ * Returns the client-side load balancer for a task's namespace. A connection to a VIP is translated to one of the
+ * service's tasks there, so there is no extra hop and the backend sees the client's address.
  */
-export function clientRules(networks: readonly KnownNetwork[], toNames: readonly string[] = []): RuleSet {
-  return balancer(networks, [['to_services', ['type nat hook output priority -100;', ...toServices, ...toNames]]]);
+export function clientRules(networks: readonly DesiredNetwork[], dnsRules: readonly string[] = []): RuleSet {
+  return loadBalancerRules(networks, [
+    ['to_services', ['type nat hook output priority -100;', ...toServices, ...dnsRules]],
+  ]);
 }
 
 /**
- * For `clientRules` of a container whose engine can't be told any more whom to ask: the node answers, and passes on what it does not know.
- * Only for what would leave through our link, so that servers which it reaches otherwise, and all once it is disconnected, are asked as before.
+ * Returns extra rules for `clientRules` that redirect DNS queries to the node, for a container whose DNS servers can no
+ * longer be changed. The node forwards the queries that it cannot answer. Only queries that would leave through Ruche's
+ * link are redirected, so other routes are unaffected, as is the container after it disconnects.
  */
-export function questionRules({ addresses, otherNameServers = [] }: LocalTask): readonly string[] {
+export function dnsRedirectRules({ addresses, otherNameServers = [] }: LocalTask): readonly string[] {
   return addresses
     .filter(isIpv4)
-    .flatMap((own) =>
+    .flatMap((address) =>
       otherNameServers.map(
         (server) =>
-          `ip saddr ${bare(own)} ip daddr ${server} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAME_SERVER}`,
+          `ip saddr ${stripPrefixLength(address)} ip daddr ${server} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAME_SERVER}`,
       ),
     );
 }
 
 /**
- * How a network's sandbox balances what comes to the address of a service all the same: from a container that has thrown its rules away, has a
- * network stack of its own, or passes on for others, as the end of a VPN does. The task sees the node's address then. What tasks send to each
- * other is bridged, and meets none of this.
+ * Returns the sandbox's load balancer for traffic that reaches a VIP untranslated. This happens if a container has
+ * flushed its rules, has its own network stack, or forwards for others as a VPN gateway does. The backend then sees the
+ * node's address. Traffic between tasks is bridged and bypasses these rules.
  */
-export function fallbackRules(network: KnownNetwork): RuleSet {
+export function fallbackRules(network: DesiredNetwork): RuleSet {
   const within = network.subnets.map(
     (subnet) => `iifname "br0" ${isIpv4(subnet) ? 'ip' : 'ip6'} daddr ${subnet} accept`,
   );
-  return balancer(
+  return loadBalancerRules(
     [network],
     [
-      // What leaves the network, or comes from the machine, is not balanced, and fills no table.
+      // Traffic that leaves the network or comes from the host is neither balanced nor tracked.
       ['within_alone', ['type filter hook prerouting priority raw;', ...within, 'notrack']],
       ['to_services', ['type nat hook prerouting priority dstnat;', ...toServices]],
-      ['as_this_node', ['type nat hook postrouting priority srcnat;', ...network.own.map(hiddenBehind)]],
+      ['as_this_node', ['type nat hook postrouting priority srcnat;', ...network.nodeAddresses.map(snatRule)]],
     ],
   );
 }
 
-/** Whether the network has anything for `fallbackRules` to balance. */
-export function hasFallback({ published, services }: KnownNetwork): boolean {
+/** Whether the network has any VIPs for `fallbackRules` to balance. */
+export function hasFallback({ published, services }: DesiredNetwork): boolean {
   return published === undefined && services.some(({ vips }) => vips.length > 0);
 }
 
-function hiddenBehind(own: string): string {
-  return `meta nfproto ipv${familyOf(own)} ct status dnat snat ${isIpv4(own) ? 'ip' : 'ip6'} to ${bare(own)}`;
+function snatRule(address: string): string {
+  return `meta nfproto ipv${familyOf(address)} ct status dnat snat ${isIpv4(address) ? 'ip' : 'ip6'} to ${stripPrefixLength(address)}`;
 }
 
 const toServices = FAMILIES.map(
   ({ family, name }) => `meta l4proto { tcp, udp, sctp } ${name} daddr vmap @services${family}`,
 );
 
-/** A chain for each service and family, the maps that lead there, and the chains at hooks. */
-function balancer(
-  networks: readonly KnownNetwork[],
-  hooked: ReadonlyArray<readonly [string, readonly string[]]>,
+/**
+ * Builds a rule set with one chain per service and address family, the VIP maps that select them, and the given base
+ * chains.
+ */
+function loadBalancerRules(
+  networks: readonly DesiredNetwork[],
+  baseChains: ReadonlyArray<readonly [string, readonly string[]]>,
 ): RuleSet {
   const services = networks.flatMap((network) => network.services.map((service) => ({ network, service })));
-  const chains = new Map(hooked);
+  const chains = new Map(baseChains);
   for (const { network, service } of services)
     for (const { family, name } of FAMILIES)
       if (vipsOf(service, family).length > 0)
-        chains.set(chainOf(network, service, family), balanced(service, family, name));
+        chains.set(serviceChainName(network, service, family), dnatRules(service, family, name));
   const sets = FAMILIES.map(({ family, type }) => {
     const elements = services.flatMap(({ network, service }) =>
-      vipsOf(service, family).map((vip) => `${vip} : goto ${chainOf(network, service, family)}`),
+      vipsOf(service, family).map((vip) => `${vip} : goto ${serviceChainName(network, service, family)}`),
     );
     return [`services${family}`, { kind: 'map', type: `${type} : verdict`, elements }] as const;
   });
   return { family: 'inet', sets: new Map(sets), chains };
 }
 
-function vipsOf({ vips }: KnownService, family: 4 | 6): readonly string[] {
-  return vips.map(bare).filter((vip) => familyOf(vip) === family);
+function vipsOf({ vips }: DesiredService, family: 4 | 6): readonly string[] {
+  return vips.map(stripPrefixLength).filter((vip) => familyOf(vip) === family);
 }
 
-function chainOf({ id }: KnownNetwork, service: KnownService, family: 4 | 6): string {
+function serviceChainName({ id }: DesiredNetwork, service: DesiredService, family: 4 | 6): string {
   return `to_${id}_${service.id}_${family}`;
 }
 
-/** Without tasks the address itself is reached, where nobody listens: who asks hears so at once. */
-function balanced(service: KnownService, family: 4 | 6, name: string): readonly string[] {
-  const target = targetText(service, family);
+/**
+ * Without backends, the packet reaches the VIP itself. Nothing listens there, so the client is rejected immediately.
+ */
+function dnatRules(service: DesiredService, family: 4 | 6, name: string): readonly string[] {
+  const target = backendExpression(service, family);
   return target === undefined ? [] : [`dnat ${name} to ${target}`];
 }
 
-/** One of the tasks, as nft chooses it for each connection; nothing without tasks. */
-export function targetText({ balance, backends }: Spread, family: 4 | 6): string | undefined {
+/** Returns the nft expression that picks a backend for each connection, or `undefined` if there are no backends. */
+export function backendExpression({ balance, backends }: BackendPool, family: 4 | 6): string | undefined {
   const targets = backends
     .flatMap((addresses) => addresses.filter((address) => familyOf(address) === family).slice(0, 1))
-    .map(bare)
+    .map(stripPrefixLength)
     .sort();
   if (targets.length === 0) return undefined;
-  const choices = targets.map((target, at) => `${at} : ${target}`).join(', ');
+  const choices = targets.map((target, index) => `${index} : ${target}`).join(', ');
   const count = `mod ${targets.length}`;
   const chosen = {
     'round-robin': `numgen inc ${count}`,
     random: `numgen random ${count}`,
-    // With the same seed everywhere, a client finds its task through any node.
+    // All nodes use the same seed, so a client reaches the same task through any node.
     source: `jhash ${family === 4 ? 'ip' : 'ip6'} saddr ${count} seed 0x1`,
   }[balance];
   return `${chosen} map { ${choices} }`;

@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest';
-import { demoNetwork, knownNetworks, taskId } from '../../../test/support/network/plan.ts';
+import { demoDesiredState, demoNetwork, taskId } from '../../../test/support/network/plan.ts';
 import type { NetworkId } from '../../model/index.ts';
 import { textOf } from './items.ts';
-import { MACHINE } from './names.ts';
+import { HOST_NAMESPACE } from './names.ts';
 import { type NodePlan, planNode } from './plan.ts';
 
 const textsOf = (plan: NodePlan) =>
   Object.fromEntries([...plan].map(([namespace, items]) => [namespace || 'machine', items.map(textOf)]));
 
-test('a node with a task has a sandbox for its network, and a table of who is where', () => {
-  expect(textsOf(planNode(knownNetworks(demoNetwork())))).toMatchInlineSnapshot(`
+test('plans a sandbox with static forwarding entries for a network with a local task', () => {
+  expect(textsOf(planNode(demoDesiredState(demoNetwork())))).toMatchInlineSnapshot(`
     {
       "machine": [
         "setting ipv4/ip_forward = 1",
@@ -124,7 +124,7 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
     }",
         "link ruche.demo veth mtu 1500 mac 02:42:a9:fe:ff:01",
         "address 169.254.255.1/32 dev ruche.demo",
-        "neighbour 169.254.255.2 dev ruche.demo at 02:42:a9:fe:ff:02",
+        "neighbor 169.254.255.2 dev ruche.demo at 02:42:a9:fe:ff:02",
         "address 169.254.255.53/32 dev ruche.demo",
         "route 4 10.0.1.0/24 via 169.254.255.2 dev ruche.demo",
         "setting ipv4/conf/ruche.demo/route_localnet = 1",
@@ -142,10 +142,10 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
         "address 10.0.1.9/32 dev br0",
         "link gw veth mtu 1500 mac 02:42:a9:fe:ff:02",
         "address 169.254.255.2/32 dev gw",
-        "neighbour 169.254.255.1 dev gw at 02:42:a9:fe:ff:01",
+        "neighbor 169.254.255.1 dev gw at 02:42:a9:fe:ff:01",
         "route 4 default via 169.254.255.1 dev gw",
         "forwarding 02:42:0a:00:01:04 dev vx0 to 192.0.2.2",
-        "neighbour 10.0.1.4 dev vx0 at 02:42:0a:00:01:04",
+        "neighbor 10.0.1.4 dev vx0 at 02:42:0a:00:01:04",
         "table bridge ruche_networks {
       map tasks { type ifname : verdict; size 256; elements = { "tweb1" : goto from_web1 }; }
       chain from_tasks {
@@ -206,30 +206,30 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
   `);
 });
 
-test('nothing but questions for names leads out of an internal network', () => {
-  const plan = textsOf(planNode(knownNetworks(demoNetwork({ isInternal: true }))));
+test('routes only DNS queries out of an internal network', () => {
+  const plan = textsOf(planNode(demoDesiredState(demoNetwork({ isInternal: true }))));
   expect(plan['r-net-demo']?.filter((text) => text.startsWith('route'))).toEqual([
     'route 4 169.254.255.53 via 169.254.255.1 dev gw',
   ]);
-  expect(plan.machine?.join('\n')).toContain('elements = { 169.254.0.0/17 }');
+  expect(plan.host?.join('\n')).toContain('elements = { 169.254.0.0/17 }');
 });
 
-test('equal knowledge gives equal plans, in whatever order it came', () => {
+test('produces the same plan regardless of input order', () => {
   const other = demoNetwork({ id: 'another' as NetworkId, vxlanId: 4098 });
-  const [one, two] = [knownNetworks(demoNetwork(), other), knownNetworks(other, demoNetwork())];
-  const turned = { ...two, members: [...two.members].reverse() };
-  expect(textsOf(planNode(turned))).toEqual(textsOf(planNode(one)));
+  const [one, two] = [demoDesiredState(demoNetwork(), other), demoDesiredState(other, demoNetwork())];
+  const reversed = { ...two, members: [...two.members].reverse() };
+  expect(textsOf(planNode(reversed))).toEqual(textsOf(planNode(one)));
 });
 
-test('a network in which the node has no address yet waits; without networks nothing is planned', () => {
-  expect([...planNode(knownNetworks(demoNetwork({ own: [] }))).keys()]).toEqual(['']);
-  expect(textsOf(planNode(knownNetworks()))).toEqual({ machine: [] });
+test('skips a network until the node has an address on it, and plans nothing without networks', () => {
+  expect([...planNode(demoDesiredState(demoNetwork({ nodeAddresses: [] }))).keys()]).toEqual(['']);
+  expect(textsOf(planNode(demoDesiredState()))).toEqual({ host: [] });
 });
 
-test('a port of the machine alone leads to a task, which needs no network for it', () => {
-  const alone = [{ id: taskId, namespace: 'r-web1', address: '169.254.0.1' }];
+test('forwards a host port to a task without networks', () => {
+  const defaultBridgeTasks = [{ id: taskId, namespace: 'r-web1', address: '169.254.0.1' }];
   const hostPorts = [{ protocol: 'tcp', published: 8080, address: '169.254.0.1', target: 80 }] as const;
-  const plan = textsOf(planNode({ ...knownNetworks(), members: [], alone, hostPorts }));
+  const plan = textsOf(planNode({ ...demoDesiredState(), members: [], defaultBridgeTasks, hostPorts }));
   expect(plan).toMatchInlineSnapshot(`
     {
       "machine": [
@@ -309,7 +309,7 @@ test('a port of the machine alone leads to a task, which needs no network for it
     }",
         "link ruche._web1 veth mtu 1500 mac 02:42:a9:fe:ff:01",
         "address 169.254.255.1/32 dev ruche._web1",
-        "neighbour 169.254.0.1 dev ruche._web1 at 02:42:a9:fe:00:01",
+        "neighbor 169.254.0.1 dev ruche._web1 at 02:42:a9:fe:00:01",
         "address 169.254.255.53/32 dev ruche._web1",
         "route 4 169.254.0.1 dev ruche._web1",
         "setting ipv4/conf/ruche._web1/route_localnet = 1",
@@ -317,33 +317,39 @@ test('a port of the machine alone leads to a task, which needs no network for it
       "r-web1": [
         "link eth0 veth mtu 1500 mac 02:42:a9:fe:00:01",
         "address 169.254.0.1/32 dev eth0",
-        "neighbour 169.254.255.1 dev eth0 at 02:42:a9:fe:ff:01",
+        "neighbor 169.254.255.1 dev eth0 at 02:42:a9:fe:ff:01",
         "route 4 default via 169.254.255.1 dev eth0",
       ],
     }
   `);
 });
 
-test('ports are published at the addresses that were chosen, and at loopback', () => {
+test('publishes ports only on the configured addresses and loopback', () => {
   const hostPorts = [{ protocol: 'tcp', published: 8080, address: '10.0.1.3', target: 80 }] as const;
   const publishAddresses = ['192.0.2.1', '10.0.0.0/8', '2001:db8::1'];
-  const { machine } = textsOf(planNode({ ...knownNetworks(demoNetwork()), hostPorts, publishAddresses }));
+  const { host } = textsOf(planNode({ ...demoDesiredState(demoNetwork()), hostPorts, publishAddresses }));
   const where = 'fib daddr type local ip daddr { 127.0.0.0/8, 192.0.2.1, 10.0.0.0/8 } meta l4proto . th dport';
-  expect(machine?.join('\n')).toContain(`${where} vmap @host_ports`);
+  expect(host?.join('\n')).toContain(`${where} vmap @host_ports`);
 });
 
-test('a task behind published ports is asked nothing of its kernel that this lacks, and notes no connections for their sake', () => {
-  const known = knownNetworks(demoNetwork({ published: [] }));
-  const rulesOf = (lacksTproxy: boolean) => textsOf(planNode({ ...known, lacksTproxy }))['r-web1']?.at(-1);
+test('uses tproxy for an ingress task only if the kernel supports it, and needs no connection tracking', () => {
+  const desired = demoDesiredState(demoNetwork({ published: [] }));
+  const rulesOf = (lacksTproxy: boolean) => textsOf(planNode({ ...desired, lacksTproxy }))['r-web1']?.at(-1);
   expect(rulesOf(false)).toContain('tproxy');
   expect(rulesOf(false)).not.toMatch(/\b(ct|dnat)\b/);
   expect(rulesOf(true)).toMatch(/^table (?![\s\S]*tproxy)/);
 });
 
-test('a published port of sctp is led as those of tcp and udp are', () => {
-  const port = { protocol: 'sctp', published: 9899, target: 99, balance: 'round-robin', keepsClient: true } as const;
+test('forwards a published SCTP port like TCP and UDP ports', () => {
+  const port = {
+    protocol: 'sctp',
+    published: 9899,
+    target: 99,
+    balance: 'round-robin',
+    preservesClientIp: true,
+  } as const;
   const backends = [['10.0.1.3/24'], ['10.0.1.4/24']];
-  const plan = planNode(knownNetworks(demoNetwork({ published: [{ ...port, backends }] })));
+  const plan = planNode(demoDesiredState(demoNetwork({ published: [{ ...port, backends }] })));
   const lines = Object.values(textsOf(plan)).flatMap((texts) => texts.flatMap((text) => text.split('\n')));
   expect(lines.filter((line) => line.includes('sctp')).map((line) => line.trim())).toMatchInlineSnapshot(`
     [
@@ -358,9 +364,9 @@ test('a published port of sctp is led as those of tcp and udp are', () => {
   `);
 });
 
-test('a machine keeps its ways to what it reached before, wherever a network has its addresses', () => {
-  const routes = (reached: readonly string[]) =>
-    (planNode({ ...knownNetworks(demoNetwork()), reached }).get(MACHINE) ?? []).flatMap((item) =>
+test('adds no route that overlaps an existing host route', () => {
+  const routes = (hostRoutes: readonly string[]) =>
+    (planNode({ ...demoDesiredState(demoNetwork()), hostRoutes }).get(HOST_NAMESPACE) ?? []).flatMap((item) =>
       item.kind === 'route' ? item.to : [],
     );
   expect(routes(['192.168.0.0/16'])).toEqual(['10.0.1.0/24']);

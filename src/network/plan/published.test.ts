@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest';
-import type { MeshMode, NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
-import { knownNetworks } from './build-desired-state.ts';
+import type { EndpointRecord, MeshMode, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
+import { buildDesiredState } from './build-desired-state.ts';
 
 const Network = 'ingress' as NetworkId;
 const [here, there] = ['here' as NodeId, 'there' as NodeId];
-const nothing = { alone: new Map(), hostPorts: new Map() };
+const noAllocations = { defaultBridgeAddresses: new Map(), hostPorts: new Map() };
 
-/** The network of published ports with a task on each of two nodes, as the first one is told. */
-function facts(Mode: MeshMode): readonly NetworkFact[] {
+/** Returns the first node's records for an ingress network with one task on each of two nodes. */
+function records(Mode: MeshMode): readonly EndpointRecord[] {
   const ServiceID = 'web' as ServiceId;
-  const task = (NodeID: NodeId, last: number): NetworkFact => ({
+  const task = (NodeID: NodeId, last: number): EndpointRecord => ({
     ...{ Kind: 'task', Network, ID: `on${NodeID}` as TaskId, NodeID, ServiceID, Interface: 0, Slot: last },
     Addresses: [`10.0.0.${last}/24`],
     IsServing: true,
@@ -32,16 +32,16 @@ function facts(Mode: MeshMode): readonly NetworkFact[] {
   ];
 }
 
-test('no client is led to a node whose kernel is in no network', () => {
+test('excludes backends on a node that does not support overlay networks', () => {
   const node = {
     Kind: 'node',
     Network,
     ID: there,
     Addresses: [],
     DataPathAddr: '192.0.2.2',
-    LacksNetworks: true,
+    OverlayUnsupported: true,
   } as const;
-  const { networks } = knownNetworks([...facts('keep'), node], { owner: 'r', nodeId: here }, nothing);
+  const { networks } = buildDesiredState([...records('keep'), node], { owner: 'r', nodeId: here }, noAllocations);
   expect(networks[0]?.published).toMatchObject([{ backends: [['10.0.0.3/24']] }]);
 });
 
@@ -49,7 +49,7 @@ test.each([
   ['keep', true, ['10.0.0.3/24', '10.0.0.4/24']],
   ['snat', false, ['10.0.0.3/24', '10.0.0.4/24']],
   ['local', true, ['10.0.0.3/24']],
-] as const)('clients of a port that is published as %s', (mode, keepsClient, backends) => {
-  const { networks } = knownNetworks(facts(mode), { owner: 'r', nodeId: here }, nothing);
-  expect(networks[0]?.published).toMatchObject([{ keepsClient, backends: backends.map((address) => [address]) }]);
+] as const)('chooses the backends and client address handling for mesh mode %s', (mode, preservesClientIp, backends) => {
+  const { networks } = buildDesiredState(records(mode), { owner: 'r', nodeId: here }, noAllocations);
+  expect(networks[0]?.published).toMatchObject([{ preservesClientIp, backends: backends.map((address) => [address]) }]);
 });

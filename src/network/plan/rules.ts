@@ -1,44 +1,50 @@
-/** Of nft: those that look at packets of IP, at what a device sends, and at frames of bridges. */
+/** The nft table families in use: IP packets, device egress, and bridged frames. */
 export const FAMILIES = ['inet', 'netdev', 'bridge'] as const;
 
 export type TableFamily = (typeof FAMILIES)[number];
 
-/** The content of a table of ours in one namespace, by name. */
+/** The sets and chains of one of Ruche's tables in one namespace, by name. */
 export interface RuleSet {
   readonly family: TableFamily;
   readonly sets: ReadonlyMap<string, NftSet>;
   readonly chains: ReadonlyMap<string, readonly string[]>;
 }
 
-/** A set, or a map, whose elements lead somewhere. */
+/** An nft set or map. */
 export interface NftSet {
-  /** As nft declares it: `set` or `map`, and its type. */
+  /** The keyword of the nft declaration. */
   readonly kind: 'set' | 'map';
   readonly type: string;
   readonly elements: readonly string[];
 }
 
-/** Elements for which a busy set has room at least; it grows by doubling. */
-const LEAST_ROOM = 256;
+/** The minimum capacity of a preallocated set. The capacity grows by doubling. */
+const MIN_CAPACITY = 256;
 
-/** For one that every packet is looked up in: told how large it may get, the kernel takes a table of that size, which is faster than one that grows. */
-export function busy(set: NftSet): NftSet {
-  const room = 2 ** Math.ceil(Math.log2(Math.max(LEAST_ROOM, set.elements.length)));
-  return { ...set, type: `${set.type}; size ${room}` };
+/**
+ * Declares the size of a set that is searched for every packet. The kernel then uses a fixed-size hash table, which is
+ * faster than a resizable one.
+ */
+export function preallocated(set: NftSet): NftSet {
+  const capacity = 2 ** Math.ceil(Math.log2(Math.max(MIN_CAPACITY, set.elements.length)));
+  return { ...set, type: `${set.type}; size ${capacity}` };
 }
 
-/** We have one of each family in a namespace. */
-export function tableOf(family: TableFamily): string {
+/** Returns the name of Ruche's table. Each namespace has at most one per family. */
+export function tableName(family: TableFamily): string {
   return `${family} ruche_networks`;
 }
 
-/** Is there while `ruche network doctor` follows packets. */
+/** This table exists while `ruche network doctor` traces packets. */
 export const DOCTOR_TABLE = 'inet ruche_doctor';
 
-/** A chain without rules that each of our transactions adds, or adds again: by it they are told from those of others. */
+/**
+ * An empty chain that every transaction of Ruche adds. It distinguishes those transactions from changes by other
+ * processes.
+ */
 export const SIGNATURE = 'by_ruche';
 
-/** What `nft -f` makes the table of. Equal rules give equal text. */
+/** Renders a table for `nft -f`. Equal rule sets produce equal text. */
 export function tableText({ family, sets, chains }: RuleSet): string {
   const lines = [
     ...[...sets].sort(byName).map(([name, set]) => `  ${set.kind} ${name} { type ${set.type};${elementsText(set)} }`),
@@ -46,7 +52,7 @@ export function tableText({ family, sets, chains }: RuleSet): string {
       .sort(byName)
       .flatMap(([name, rules]) => [`  chain ${name} {`, ...rules.map((rule) => `    ${rule}`), '  }']),
   ];
-  return `table ${tableOf(family)} {\n${lines.join('\n')}\n}`;
+  return `table ${tableName(family)} {\n${lines.join('\n')}\n}`;
 }
 
 function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {
@@ -57,70 +63,75 @@ function elementsText({ elements }: NftSet): string {
   return elements.length === 0 ? '' : ` elements = { ${[...elements].sort().join(', ')} };`;
 }
 
-/** What was compared already: many namespaces hold the same rules. */
-const compared = new WeakMap<RuleSet, WeakMap<RuleSet, readonly string[]>>();
+/** Caches diffs, because many namespaces have the same rules. */
+const diffCache = new WeakMap<RuleSet, WeakMap<RuleSet, readonly string[]>>();
 
 /**
- * The lines that make rules of others, in one transaction, which connections do not notice: what changed and no more, so that one service
- * among a thousand takes as long as one alone; none where nothing differs. `before`: what the table holds, where that is known.
+ * Returns the commands that change a table in one transaction, without disturbing connections. Only the differences are
+ * sent, so updating one service takes the same time however many there are. The list is empty if nothing differs.
+ *
+ * @param before The table's current contents, if known.
  */
 export function ruleLines(before: RuleSet | undefined, after: RuleSet): readonly string[] {
   if (before === undefined) return signedLines(before, after);
-  const known = compared.get(after) ?? new WeakMap<RuleSet, readonly string[]>();
-  const lines = known.get(before) ?? signedLines(before, after);
-  compared.set(after, known.set(before, lines));
+  const cached = diffCache.get(after) ?? new WeakMap<RuleSet, readonly string[]>();
+  const lines = cached.get(before) ?? signedLines(before, after);
+  diffCache.set(after, cached.set(before, lines));
   return lines;
 }
 
 function signedLines(before: RuleSet | undefined, after: RuleSet): readonly string[] {
   const lines = changeLines(before, after);
-  return lines.length === 0 ? lines : [...lines, `add chain ${tableOf(after.family)} ${SIGNATURE}`];
+  return lines.length === 0 ? lines : [...lines, `add chain ${tableName(after.family)} ${SIGNATURE}`];
 }
 
 function changeLines(before: RuleSet | undefined, after: RuleSet): readonly string[] {
-  const table = tableOf(after.family);
-  if (before === undefined || !hasSameFrame(before, after))
-    // nft deletes only what is there, and adding what is there changes nothing.
+  const table = tableName(after.family);
+  if (before === undefined || !hasSameStructure(before, after))
+    // Deleting a missing table fails, and adding an existing one has no effect.
     return [`add table ${table}`, `delete table ${table}`, tableText(after)];
-  const gone = [...before.chains.keys()].filter((name) => !after.chains.has(name));
+  const removed = [...before.chains.keys()].filter((name) => !after.chains.has(name));
   const changed = [...after.chains].filter(([name, rules]) => before.chains.get(name)?.join('\n') !== rules.join('\n'));
   return [
     ...[...after.sets].flatMap(([name, set]) =>
-      elementLines(`delete element ${table} ${name}`, extra(before.sets.get(name), set)),
+      elementLines(`delete element ${table} ${name}`, missingElements(before.sets.get(name), set)),
     ),
-    // Before any rule, for rules may lead to each other.
+    // Add all chains before any rules, because rules may jump to other chains.
     ...changed.filter(([name]) => !before.chains.has(name)).map(([name]) => `add chain ${table} ${name}`),
     ...changed.flatMap(([name, rules]) => [
       ...(before.chains.has(name) ? [`flush chain ${table} ${name}`] : []),
-      ...rules.slice(isHooked(rules) ? 1 : 0).map((rule) => `add rule ${table} ${name} ${rule}`),
+      ...rules.slice(isBaseChain(rules) ? 1 : 0).map((rule) => `add rule ${table} ${name} ${rule}`),
     ]),
     ...[...after.sets].flatMap(([name, set]) =>
-      elementLines(`add element ${table} ${name}`, extra(set, before.sets.get(name))),
+      elementLines(`add element ${table} ${name}`, missingElements(set, before.sets.get(name))),
     ),
-    ...gone.flatMap((name) => [`flush chain ${table} ${name}`, `delete chain ${table} ${name}`]),
+    ...removed.flatMap((name) => [`flush chain ${table} ${name}`, `delete chain ${table} ${name}`]),
   ];
 }
 
-/** Whether the sets and the hooks are the same. They change with the version, as a busy set grows, or as a task comes into the network of published ports. */
-function hasSameFrame(before: RuleSet, after: RuleSet): boolean {
-  const frame = ({ sets, chains }: RuleSet) =>
+/**
+ * Whether the set declarations and base chains are the same. They change on an upgrade, when a preallocated set grows,
+ * or when a task joins the ingress network.
+ */
+function hasSameStructure(before: RuleSet, after: RuleSet): boolean {
+  const structure = ({ sets, chains }: RuleSet) =>
     [
       ...[...sets].map(([name, { kind, type }]) => `${kind} ${name} ${type}`),
-      ...[...chains].filter(([, rules]) => isHooked(rules)).map(([name, rules]) => `${name} ${rules[0]}`),
+      ...[...chains].filter(([, rules]) => isBaseChain(rules)).map(([name, rules]) => `${name} ${rules[0]}`),
     ]
       .sort()
       .join('\n');
-  return frame(before) === frame(after);
+  return structure(before) === structure(after);
 }
 
-function isHooked(rules: readonly string[]): boolean {
+function isBaseChain(rules: readonly string[]): boolean {
   return rules[0]?.startsWith('type ') === true;
 }
 
-/** Elements of the first that the second lacks. */
-function extra(one: NftSet | undefined, other: NftSet | undefined): readonly string[] {
-  const known = new Set(other?.elements);
-  return (one?.elements ?? []).filter((element) => !known.has(element)).sort();
+/** Returns the elements of the first set that are missing from the second. */
+function missingElements(one: NftSet | undefined, other: NftSet | undefined): readonly string[] {
+  const existing = new Set(other?.elements);
+  return (one?.elements ?? []).filter((element) => !existing.has(element)).sort();
 }
 
 function elementLines(command: string, elements: readonly string[]): readonly string[] {

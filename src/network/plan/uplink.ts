@@ -1,66 +1,72 @@
-import { macOf } from '../../model/index.ts';
+import { deriveMac } from '../../model/index.ts';
+import type { DesiredNetwork } from './desired-state.ts';
 import type { Item } from './items.ts';
-import type { KnownNetwork } from './desired-state.ts';
-import { aloneOn, doOverlap, isIpv4, MACHINE, uplinkOf } from './names.ts';
+import { HOST_NAMESPACE, isIpv4, rangesOverlap, singleAddressItem, uplinkName } from './names.ts';
 
-/** Bytes of a link that stays within the machine. */
+/** The MTU of links that stay within the host. */
 export const UPLINK_MTU = 1500;
 
-/** Both ends of the link between the machine and a sandbox. */
-export interface Ends {
-  readonly machine: string;
+/** The addresses of both ends of the link between the host and a sandbox. */
+export interface UplinkAddresses {
+  readonly host: string;
   readonly sandbox: string;
 }
 
 /**
- * The same for all networks but one, for each link has two of its own, and nobody asks who has them: what comes back is told apart by the
- * subnets behind them. The machine sends to the sandbox of published ports by address, so that one is no other's.
+ * All networks except ingress use the same addresses. That works because each link is point-to-point with static
+ * neighbor entries, and return traffic is routed by subnet. The host sends to the ingress sandbox by address, so that
+ * link needs unique addresses.
  */
-export const usualEnds: Ends = { machine: '169.254.255.1', sandbox: '169.254.255.2' };
-const ofPublished: Ends = { machine: '169.254.255.5', sandbox: '169.254.255.6' };
+export const defaultUplinkAddresses: UplinkAddresses = { host: '169.254.255.1', sandbox: '169.254.255.2' };
+const ingressUplinkAddresses: UplinkAddresses = { host: '169.254.255.5', sandbox: '169.254.255.6' };
 
-export function endsOf({ published }: Pick<KnownNetwork, 'published'>): Ends {
-  return published === undefined ? usualEnds : ofPublished;
+export function uplinkAddresses({ published }: Pick<DesiredNetwork, 'published'>): UplinkAddresses {
+  return published === undefined ? defaultUplinkAddresses : ingressUplinkAddresses;
 }
 
-/** Where tasks ask for names: an address of the machine that is there as long as there is a network. */
+/** The address of the embedded DNS server. The host has this address while any network exists. */
 export const NAME_SERVER = '169.254.255.53';
 
-/** The sandbox's end: whatever is in no subnet of the network leaves through it, of an internal one nothing but questions for names. */
-export function wayOut(network: KnownNetwork): readonly Item[] {
-  const { machine, sandbox } = endsOf(network);
-  const peer = { namespace: MACHINE, name: uplinkOf(network.id) };
+/**
+ * Returns the sandbox's end of the uplink. It carries all traffic that leaves the network, which for an internal
+ * network is only DNS queries.
+ */
+export function sandboxUplinkItems(network: DesiredNetwork): readonly Item[] {
+  const { host, sandbox } = uplinkAddresses(network);
+  const peer = { namespace: HOST_NAMESPACE, name: uplinkName(network.id) };
   return [
-    { kind: 'link', type: 'veth', name: 'gw', mtu: UPLINK_MTU, mac: macOf([sandbox]), peer },
-    ...end('gw', sandbox, machine),
-    { kind: 'route', family: 4, to: network.isInternal ? NAME_SERVER : 'default', via: machine, device: 'gw' },
+    { kind: 'link', type: 'veth', name: 'gw', mtu: UPLINK_MTU, mac: deriveMac([sandbox]), peer },
+    ...pointToPointItems('gw', sandbox, host),
+    { kind: 'route', family: 4, to: network.isInternal ? NAME_SERVER : 'default', via: host, device: 'gw' },
   ];
 }
 
 /**
- * What the machine's own namespace has of a network. It has no way to subnets in which it `reached` something before: who came from there would be
- * cut off. Tasks of such a network reach nothing outside of it.
+ * Returns a network's items in the host namespace. A subnet that overlaps `hostRoutes` gets no route, because that
+ * would cut off clients in that range. Tasks on such a network have no external connectivity.
  */
-export function machineItems(network: KnownNetwork, reached: readonly string[] = []): readonly Item[] {
-  const device = uplinkOf(network.id);
-  const { machine, sandbox } = endsOf(network);
-  const free = network.subnets.filter((subnet) => isIpv4(subnet) && !reached.some((range) => doOverlap(range, subnet)));
+export function hostUplinkItems(network: DesiredNetwork, hostRoutes: readonly string[] = []): readonly Item[] {
+  const device = uplinkName(network.id);
+  const { host, sandbox } = uplinkAddresses(network);
+  const free = network.subnets.filter(
+    (subnet) => isIpv4(subnet) && !hostRoutes.some((range) => rangesOverlap(range, subnet)),
+  );
   const behind = [...free, ...(network.published === undefined ? [] : [sandbox])];
   return [
-    { kind: 'link', type: 'veth', name: device, mtu: UPLINK_MTU, mac: macOf([machine]) },
-    ...end(device, machine, sandbox),
-    aloneOn(device, NAME_SERVER),
+    { kind: 'link', type: 'veth', name: device, mtu: UPLINK_MTU, mac: deriveMac([host]) },
+    ...pointToPointItems(device, host, sandbox),
+    singleAddressItem(device, NAME_SERVER),
     ...behind.map((to): Item => ({ kind: 'route', family: 4, to, ...(to !== sandbox && { via: sandbox }), device })),
-    localToo(device),
+    routeLocalnetItem(device),
   ];
 }
 
-/** One end of a link of two, each of which knows the other. */
-export function end(device: string, own: string, other: string): readonly Item[] {
-  return [aloneOn(device, own), { kind: 'neighbour', device, address: other, mac: macOf([other]) }];
+/** Returns the address and the static neighbor entry for one end of a point-to-point link. */
+export function pointToPointItems(device: string, local: string, remote: string): readonly Item[] {
+  return [singleAddressItem(device, local), { kind: 'neighbor', device, address: remote, mac: deriveMac([remote]) }];
 }
 
-/** Who connects to a published port at 127.0.0.1 goes there as well. */
-export function localToo(device: string): Item {
+/** Enables `route_localnet`, so that connections to a published port on 127.0.0.1 can be forwarded over this link. */
+export function routeLocalnetItem(device: string): Item {
   return { kind: 'setting', name: `ipv4/conf/${device}/route_localnet`, value: '1' };
 }

@@ -1,37 +1,38 @@
 import { expect, test } from 'vitest';
-import { demoNetwork, knownNetworks } from '../../../test/support/network/plan.ts';
-import type { KnownNetworks, OwnTunnel } from './desired-state.ts';
-import { differences } from './diff.ts';
+import { demoDesiredState, demoNetwork } from '../../../test/support/network/plan.ts';
+import type { DesiredNetworks, LocalTunnel } from './desired-state.ts';
+import { diffPlan } from './diff.ts';
 import { textOf } from './items.ts';
 import { planNode } from './plan.ts';
-import { tunnelAddress, tunnelsOf } from './wireguard.ts';
+import { tunnelAddress, tunnelNamespace } from './wireguard.ts';
 
 const keyOf = (letter: string) => `${letter.repeat(42)}A=`;
-const own = (slot: 0 | 1, isSending = true): OwnTunnel => ({
+const localTunnel = (slot: 0 | 1, isSending = true): LocalTunnel => ({
   slot,
   publicKey: keyOf(slot === 0 ? 'a' : 'b'),
   keyFile: `/run/key${slot}`,
   isSending,
 });
 const peers = ['x', 'y'].map(
-  (letter, at) => ({ slot: 0, publicKey: keyOf(letter), node: `192.0.2.${at + 2}` }) as const,
+  (letter, index) => ({ slot: 0, publicKey: keyOf(letter), node: `192.0.2.${index + 2}` }) as const,
 );
 
-/** What a node knows that is in one encrypted network. */
-const known = (tunnels: readonly OwnTunnel[], others = peers): KnownNetworks => ({
-  ...knownNetworks(demoNetwork({ mtu: 1350, peers: others })),
+/** Returns the desired state of a node on one encrypted network. */
+const desired = (tunnels: readonly LocalTunnel[], others = peers): DesiredNetworks => ({
+  ...demoDesiredState(demoNetwork({ mtu: 1350, peers: others })),
   tunnels,
 });
 const isSandbox = (name: string) => name.startsWith('r-net-');
-const textsOf = (networks: KnownNetworks, namespace = tunnelsOf('r')) => planNode(networks).get(namespace)?.map(textOf);
-/** What is done where one is known, and then the other. */
-const linesBetween = (before: KnownNetworks, after: KnownNetworks) =>
-  differences(planNode(after), planNode(before), isSandbox).flatMap((stage) =>
+const textsOf = (networks: DesiredNetworks, namespace = tunnelNamespace('r')) =>
+  planNode(networks).get(namespace)?.map(textOf);
+/** Returns the commands that change one state into the other. */
+const linesBetween = (before: DesiredNetworks, after: DesiredNetworks) =>
+  diffPlan(planNode(after), planNode(before), isSandbox).flatMap((stage) =>
     stage.map(({ namespace = 'machine', text }) => `${namespace}: ${text.trimEnd()}`),
   );
 
-test('an encrypted network sends and receives where there is nothing but tunnels', () => {
-  expect(textsOf(known([own(0)]))).toMatchInlineSnapshot(`
+test('puts the VXLAN socket of an encrypted network in a namespace that has only tunnels', () => {
+  expect(textsOf(desired([localTunnel(0)]))).toMatchInlineSnapshot(`
     [
       "link ruche.69a69a69 wireguard mtu 1420 port 4790",
       "address fd69:a69a:69a6:9a69:a69a:69a6:9a69:a69a/128 dev ruche.69a69a69",
@@ -48,10 +49,10 @@ test('an encrypted network sends and receives where there is nothing but tunnels
     }",
     ]
   `);
-  expect(textsOf(known([own(0)]), 'r-net-demo')?.find((text) => text.includes('vxlan'))).toMatchInlineSnapshot(
-    `"link vx0 vxlan mtu 1350 master br0 id 4097 port 4789 local ::"`,
-  );
-  const all = differences(planNode(known([own(0)])), new Map([['', []]]), isSandbox).flat();
+  expect(
+    textsOf(desired([localTunnel(0)]), 'r-net-demo')?.find((text) => text.includes('vxlan')),
+  ).toMatchInlineSnapshot(`"link vx0 vxlan mtu 1350 master br0 id 4097 port 4789 local ::"`);
+  const all = diffPlan(planNode(desired([localTunnel(0)])), new Map([['', []]]), isSandbox).flat();
   expect(all.filter(({ text }) => /vxlan|wireguard/.test(text))).toMatchInlineSnapshot(`
     [
       {
@@ -69,13 +70,15 @@ test('an encrypted network sends and receives where there is nothing but tunnels
   `);
 });
 
-test('without a key there is no way out of it, and no other way either', () => {
-  expect(textsOf(known([]))?.filter((text) => !text.startsWith('table'))).toEqual([]);
-  expect(planNode(knownNetworks(demoNetwork())).has(tunnelsOf('r'))).toBe(false);
+test('has no route out of the tunnel namespace without a key, and no such namespace without encrypted networks', () => {
+  expect(textsOf(desired([]))?.filter((text) => !text.startsWith('table'))).toEqual([]);
+  expect(planNode(demoDesiredState(demoNetwork())).has(tunnelNamespace('r'))).toBe(false);
 });
 
-test('of many nodes only those that come or go are work', () => {
-  expect(linesBetween(known([own(0)], peers.slice(0, 1)), known([own(0)], peers.slice(1)))).toMatchInlineSnapshot(`
+test('updates only the peers that were added or removed', () => {
+  expect(
+    linesBetween(desired([localTunnel(0)], peers.slice(0, 1)), desired([localTunnel(0)], peers.slice(1))),
+  ).toMatchInlineSnapshot(`
     [
       "r-net-tunnels: wg set ruche.69a69a69 peer xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxA= remove peer yyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyA= endpoint 192.0.2.3:4790 allowed-ips fdcb:2cb2:cb2c:b2cb:2cb2:cb2c:b2cb:2cb2/128 persistent-keepalive 3600 || exit",
       "r-net-tunnels: delete element inet ruche_networks nodes_demo { fdc7:1c71:c71c:71c7:1c71:c71c:71c7:1c71 }
@@ -85,24 +88,26 @@ test('of many nodes only those that come or go are work', () => {
   `);
 });
 
-test('a node that changes its key takes packets by both, and sends by one', () => {
-  const between = known([own(0, false), own(1)]);
-  expect(textsOf(between)?.filter((text) => text.startsWith('route'))).toEqual(['route 6 fd00::/8 dev ruche.6db6db6d']);
-  expect(textsOf(between)?.filter((text) => text.startsWith('peer'))).toHaveLength(4);
-  expect(linesBetween(between, known([own(1)]))).toEqual(['r-net-tunnels: link delete ruche.69a69a69']);
+test('receives on both keys and sends on one during a key rotation', () => {
+  const rotating = desired([localTunnel(0, false), localTunnel(1)]);
+  expect(textsOf(rotating)?.filter((text) => text.startsWith('route'))).toEqual([
+    'route 6 fd00::/8 dev ruche.6db6db6d',
+  ]);
+  expect(textsOf(rotating)?.filter((text) => text.startsWith('peer'))).toHaveLength(4);
+  expect(linesBetween(rotating, desired([localTunnel(1)]))).toEqual(['r-net-tunnels: link delete ruche.69a69a69']);
 });
 
-test('who tells a key of ours as its own is no peer', () => {
-  const liar = { slot: 0, publicKey: own(0).publicKey, node: '192.0.2.9' } as const;
-  expect(textsOf(known([own(0)], [liar]))?.filter((text) => text.startsWith('peer'))).toEqual([]);
+test("ignores a peer that claims this node's key", () => {
+  const impostor = { slot: 0, publicKey: localTunnel(0).publicKey, node: '192.0.2.9' } as const;
+  expect(textsOf(desired([localTunnel(0)], [impostor]))?.filter((text) => text.startsWith('peer'))).toEqual([]);
 });
 
-test('an address follows from its key', () => {
+test('derives the tunnel address from the key', () => {
   expect(tunnelAddress('AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=')).toBe('fd00::');
   expect(tunnelAddress('/////////////////////////////////////////wE=')).toBe('fdff:ffff:ffff:ffff:ffff:ffff:ffff:ffff');
 });
 
-test('the tunnel of a narrow network is as wide as its addresses need', () => {
-  const narrow = { ...knownNetworks(demoNetwork({ mtu: 1150, peers })), tunnels: [own(0)] };
+test('keeps the tunnel MTU at or above the IPv6 minimum', () => {
+  const narrow = { ...demoDesiredState(demoNetwork({ mtu: 1150, peers })), tunnels: [localTunnel(0)] };
   expect(textsOf(narrow)?.[0]).toContain('wireguard mtu 1280 ');
 });

@@ -1,78 +1,84 @@
-import { formatAddress, MTUS } from '../../model/index.ts';
+import { formatAddress, MTU_LIMITS } from '../../model/index.ts';
+import type { DesiredNetwork, DesiredNetworks, LocalTunnel, TunnelPeer } from './desired-state.ts';
 import type { Item, Peer } from './items.ts';
-import type { KnownNetwork, KnownNetworks, OwnTunnel, TunnelPeer } from './desired-state.ts';
 import { LINK_PREFIX } from './names.ts';
 import type { NftSet, RuleSet } from './rules.ts';
 
-/** What an encrypted packet has more than one of a task: 70 bytes of VXLAN over IPv6, and 80 of WireGuard over IPv6. */
+/** The overhead per encrypted packet: 70 bytes for VXLAN over IPv6 and 80 bytes for WireGuard over IPv6. */
 export const TUNNEL_OVERHEAD = 150;
-/** Of VXLAN over IPv6. */
+/** The overhead per packet of VXLAN over IPv6, in bytes. */
 export const VXLAN6_OVERHEAD = 70;
 
-/** All that tunnels lead to. */
+/** The range that contains all tunnel addresses. */
 const TUNNEL_ADDRESSES = 'fd00::/8';
 
 /**
- * The namespace in which the VXLAN devices of encrypted networks send and receive. Nothing but tunnels leads out of it or into it, so that no
- * rule is needed to keep anything from going in the clear: where a tunnel is missing there is no way at all.
+ * Returns the name of the namespace that holds the VXLAN sockets of encrypted networks. Its only links are WireGuard
+ * devices, so traffic cannot leave unencrypted. If a tunnel is missing, there is no route at all.
  *
- *   sandbox of a network ── vx0 ┐
- *   sandbox of a network ── vx0 ┴─ the tunnels' namespace ── WireGuard ── the machine ── other nodes
+ *   network sandbox ── vx0 ┐
+ *   network sandbox ── vx0 ┴─ tunnel namespace ── WireGuard ── host ── other nodes
  */
-export function tunnelsOf(owner: string): string {
+export function tunnelNamespace(owner: string): string {
   return `${owner}-net-tunnels`;
 }
 
-export function isEncrypted({ peers }: Pick<KnownNetwork, 'peers'>): boolean {
+export function isEncrypted({ peers }: Pick<DesiredNetwork, 'peers'>): boolean {
   return peers !== undefined;
 }
 
-/** What it holds: this node's ends, and the nodes that share an encrypted network with it. */
-export function tunnelItems({ dataPath, networks, tunnels = [] }: KnownNetworks): readonly Item[] {
+/**
+ * Returns the items of the tunnel namespace: this node's WireGuard devices, and a peer for each node that shares an
+ * encrypted network with it.
+ */
+export function tunnelItems({ dataPath, networks, tunnels = [] }: DesiredNetworks): readonly Item[] {
   const encrypted = networks.filter(isEncrypted);
-  // Its addresses are of IPv6, which a narrower device loses.
-  const mtu = Math.max(MTUS.least6, ...encrypted.map((network) => network.mtu + VXLAN6_OVERHEAD));
-  const own = new Set(tunnels.map(({ publicKey }) => publicKey));
+  // The kernel removes IPv6 addresses from a device whose MTU is below the IPv6 minimum.
+  const mtu = Math.max(MTU_LIMITS.minIpv6, ...encrypted.map((network) => network.mtu + VXLAN6_OVERHEAD));
+  const localKeys = new Set(tunnels.map(({ publicKey }) => publicKey));
   const peers = new Map(encrypted.flatMap((network) => network.peers ?? []).map((peer) => [peer.publicKey, peer]));
-  const others = [...peers.values()].filter(({ publicKey }) => !own.has(publicKey));
+  const others = [...peers.values()].filter(({ publicKey }) => !localKeys.has(publicKey));
   return [
     ...tunnels.flatMap((tunnel): readonly Item[] => {
       const { publicKey, keyFile } = tunnel;
-      const name = deviceOf(tunnel);
-      const port = portOf(tunnel, dataPath.port);
+      const name = tunnelDeviceName(tunnel);
+      const port = tunnelPort(tunnel, dataPath.port);
       return [
         { kind: 'link', type: 'wireguard', name, mtu, port, keyFile },
         { kind: 'address', device: name, address: `${tunnelAddress(publicKey)}/128` },
-        ...others.map((peer) => peerItem(name, peer, portOf(peer, dataPath.port))),
+        ...others.map((peer) => peerItem(name, peer, tunnelPort(peer, dataPath.port))),
       ];
     }),
     ...tunnels
       .filter(({ isSending }) => isSending)
-      .map((tunnel): Item => ({ kind: 'route', family: 6, to: TUNNEL_ADDRESSES, device: deviceOf(tunnel) })),
-    { kind: 'rules', family: 'inet', rules: admission({ dataPath, networks: encrypted }) },
+      .map((tunnel): Item => ({ kind: 'route', family: 6, to: TUNNEL_ADDRESSES, device: tunnelDeviceName(tunnel) })),
+    { kind: 'rules', family: 'inet', rules: admissionRules({ dataPath, networks: encrypted }) },
   ];
 }
 
 /**
- * The address behind a key, which everybody can tell from it: its first 15 bytes. So a node with a new key has a new address as well, and is
- * reached by both while the others learn of it.
+ * Derives a tunnel address from the first 15 bytes of a public key. A node therefore gets a new address with each key,
+ * and is reachable at both addresses during a key rotation.
  */
 export function tunnelAddress(publicKey: string): string {
-  return formatAddress({ family: 6, value: BigInt(`0xfd${beginning(publicKey, 15)}`) });
+  return formatAddress({ family: 6, value: BigInt(`0xfd${keyPrefixHex(publicKey, 15)}`) });
 }
 
-/** Daemons of one machine have them in one directory, whatever their namespaces. */
-function deviceOf({ publicKey }: OwnTunnel): string {
-  return `${LINK_PREFIX}${beginning(publicKey, 4)}`;
+/**
+ * The name is derived from the key, because wireguard-go keeps the control sockets of all daemons on a host in one
+ * directory.
+ */
+function tunnelDeviceName({ publicKey }: LocalTunnel): string {
+  return `${LINK_PREFIX}${keyPrefixHex(publicKey, 4)}`;
 }
 
-/** Its first bytes, in hex. */
-function beginning(publicKey: string, bytes: number): string {
+/** Returns the first bytes of a key in hexadecimal. */
+function keyPrefixHex(publicKey: string, bytes: number): string {
   const text = atob(publicKey).slice(0, bytes);
   return Array.from(text, (byte) => byte.charCodeAt(0).toString(16).padStart(2, '0')).join('');
 }
 
-function portOf({ slot }: Pick<OwnTunnel, 'slot'>, dataPathPort: number): number {
+function tunnelPort({ slot }: Pick<LocalTunnel, 'slot'>, dataPathPort: number): number {
   return dataPathPort + 1 + slot;
 }
 
@@ -81,13 +87,15 @@ function peerItem(device: string, { publicKey, node }: TunnelPeer, port: number)
   return { kind: 'peer', device, publicKey, address: tunnelAddress(publicKey), endpoint };
 }
 
-/** Into each network come packets of the nodes that are in it, and nothing else comes in at all. */
-function admission({ dataPath, networks }: Pick<KnownNetworks, 'dataPath' | 'networks'>): RuleSet {
+/**
+ * Returns rules that accept a network's VXLAN packets only from the nodes on that network, and drop everything else.
+ */
+function admissionRules({ dataPath, networks }: Pick<DesiredNetworks, 'dataPath' | 'networks'>): RuleSet {
   const sets = networks.map(({ id, peers = [] }): readonly [string, NftSet] => [
     `nodes_${id}`,
     { kind: 'set', type: 'ipv6_addr', elements: peers.map(({ publicKey }) => tunnelAddress(publicKey)) },
   ]);
-  // Behind the eight bytes of UDP and four of flags stands the id of the network.
+  // The VXLAN ID follows the 8-byte UDP header and 4 bytes of flags.
   const rules = networks.map(
     ({ id, vxlanId }) => `udp dport ${dataPath.port} @th,96,24 ${vxlanId} ip6 saddr @nodes_${id} accept`,
   );

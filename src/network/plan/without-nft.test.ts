@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest';
-import type { NetworkFact, NetworkId, NodeId, PortConfig, ServiceId, TaskId } from '../../model/index.ts';
-import { textOf } from './items.ts';
-import { knownNetworks } from './build-desired-state.ts';
+import type { EndpointRecord, NetworkId, NodeId, PortConfig, ServiceId, TaskId } from '../../model/index.ts';
+import { buildDesiredState } from './build-desired-state.ts';
 import { hasNetworks } from './desired-state.ts';
-import { knownWithoutNft, planWithoutNft, wholeRelay } from './without-nft.ts';
+import { textOf } from './items.ts';
+import { desiredStateWithoutNft, planWithoutNft, relayWithHostPorts } from './without-nft.ts';
 
 const Network = 'ingress' as NetworkId;
 const self = { owner: 'r', nodeId: 'here' as NodeId };
 const [web, db] = ['web1' as TaskId, 'db1' as TaskId];
 const ServiceID = 'web' as ServiceId;
-const facts: readonly NetworkFact[] = [
+const records: readonly EndpointRecord[] = [
   {
     ...{ Kind: 'network', Network, Name: 'ingress', VxlanID: 4096, DataPathPort: 4789, Subnets: ['10.0.0.0/24'] },
     ...{ Internal: false, Ingress: true },
@@ -23,14 +23,19 @@ const facts: readonly NetworkFact[] = [
     ...{ Interface: 0, Slot: 1, IsServing: true },
   },
 ];
-const alone = new Map([
+const linkAddresses = new Map([
   [web, '169.254.0.1'],
   [db, '169.254.0.2'],
 ]);
-const own = (...ports: readonly PortConfig[]) => ({ alone, hostPorts: new Map([[db, ports]]) });
+const localTasks = (...ports: readonly PortConfig[]) => ({
+  defaultBridgeAddresses: linkAddresses,
+  hostPorts: new Map([[db, ports]]),
+});
 
-test('without nft tasks have a link each, on which nothing is forwarded or led to loopback, and there are no rules', () => {
-  const plan = planWithoutNft(knownWithoutNft(facts, self, own({ PublishedPort: 5432, TargetPort: 5432 })));
+test('without nft, gives each task its own link with forwarding disabled and installs no rules', () => {
+  const plan = planWithoutNft(
+    desiredStateWithoutNft(records, self, localTasks({ PublishedPort: 5432, TargetPort: 5432 })),
+  );
   expect([...plan.keys()]).toEqual(['', 'r-db1', 'r-web1']);
   const items = [...plan.values()].flat();
   expect(items.filter(({ kind }) => kind === 'rules' || kind === 'setting').map(textOf)).toEqual(
@@ -42,20 +47,23 @@ test('without nft tasks have a link each, on which nothing is forwarded or led t
   );
 });
 
-test('ports lead over these links, and one that a task has for itself stays its own', () => {
+test('relays ports over the task links, and prefers a host-mode port to an ingress port', () => {
   const portsWith = (PublishedPort: number) =>
-    wholeRelay(knownWithoutNft(facts, self, own({ PublishedPort, TargetPort: 5432 })))?.ports;
-  const toDb = { own: [{ host: '169.254.0.2', port: 5432 }], others: [] };
-  const toWeb = { own: [{ host: '169.254.0.1', port: 80 }], others: [] };
+    relayWithHostPorts(desiredStateWithoutNft(records, self, localTasks({ PublishedPort, TargetPort: 5432 })))?.ports;
+  const toDb = { local: [{ host: '169.254.0.2', port: 5432 }], remote: [] };
+  const toWeb = { local: [{ host: '169.254.0.1', port: 80 }], remote: [] };
   expect(portsWith(15_432)).toEqual({ 'tcp/8080': toWeb, 'tcp/15432': toDb });
   expect(portsWith(8080)).toEqual({ 'tcp/8080': toDb });
 });
 
-test('a node without tasks has its part as long as a port is published', () => {
-  const none = { alone: new Map(), hostPorts: new Map() };
-  expect([facts, []].map((told) => hasNetworks(knownWithoutNft(told, self, none)))).toEqual([true, false]);
+test('manages networking on a node without tasks only while a port is published', () => {
+  const none = { defaultBridgeAddresses: new Map(), hostPorts: new Map() };
+  expect([records, []].map((nodeRecords) => hasNetworks(desiredStateWithoutNft(nodeRecords, self, none)))).toEqual([
+    true,
+    false,
+  ]);
 });
 
-test('with nft a task that began without is alone no more where it has a network', () => {
-  expect(knownNetworks(facts, self, own()).alone.map(({ id }) => id)).toEqual([db]);
+test('with nft, drops the default link of a task that started without nft and has a network', () => {
+  expect(buildDesiredState(records, self, localTasks()).defaultBridgeTasks.map(({ id }) => id)).toEqual([db]);
 });

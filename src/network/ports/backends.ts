@@ -1,63 +1,80 @@
-import type { NetworkFact, NodeId, ServiceId, TaskInNetwork } from '../../model/index.ts';
+import type { EndpointRecord, NodeId, ServiceId, TaskInNetwork } from '../../model/index.ts';
 
-export interface Place {
+export interface Backend {
   readonly host: string;
   readonly port: number;
 }
 
-/** Whither a published port leads from a node that passes connections on by itself, for its kernel can't. */
-export interface PortWays {
-  /** Tasks of this node. */
-  readonly own: readonly Place[];
-  /** Nodes with tasks, each as often as it has some: the same port of theirs leads there. */
-  readonly others: readonly Place[];
+/**
+ * The backends of a published port on a node that relays connections in userspace because its kernel cannot forward
+ * them.
+ */
+export interface PortBackends {
+  /** Tasks on this node. */
+  readonly local: readonly Backend[];
+  /** The same published port on other nodes. A node is listed once per task, which weights the load balancing. */
+  readonly remote: readonly Backend[];
 }
 
-/** What a node that passes connections on by itself goes by. */
-export interface Relay {
-  /** By names such as `tcp/8080`. */
-  readonly ports: Readonly<Record<string, PortWays>>;
-  /** Addresses of other nodes. What comes from them was passed on already: it goes to tasks of this node, as long as there are any. */
+/** The configuration of a node's userspace relay. */
+export interface RelayConfig {
+  /** Keyed by port name, such as `tcp/8080`. */
+  readonly ports: Readonly<Record<string, PortBackends>>;
+  /**
+   * The addresses of the other nodes. A connection from one of them was already relayed once, so it goes to a local
+   * task if there is one.
+   */
   readonly nodes: readonly string[];
 }
 
-/** What follows from all that a node was told. `addressOf`: where it reaches a task of its own. */
-export function relayOf(
-  facts: Iterable<NetworkFact>,
+/**
+ * Builds the relay configuration from a node's endpoint records.
+ *
+ * @param addressOf Returns the address at which this node reaches a local task.
+ */
+export function buildRelayConfig(
+  records: Iterable<EndpointRecord>,
   nodeId: NodeId,
   addressOf: (task: TaskInNetwork) => string | undefined,
-): Relay {
-  const all = [...facts];
-  const others = all.filter((fact) => fact.Kind === 'node').filter(({ ID }) => ID !== nodeId);
-  const addresses = new Map(others.map(({ ID, DataPathAddr }) => [ID, DataPathAddr]));
+): RelayConfig {
+  const all = [...records];
+  const otherNodes = all.filter((record) => record.Kind === 'node').filter(({ ID }) => ID !== nodeId);
+  const addresses = new Map(otherNodes.map(({ ID, DataPathAddr }) => [ID, DataPathAddr]));
   const tasks = Map.groupBy(servingTasks(all), ({ ServiceID }): ServiceId => ServiceID);
-  const ports: Record<string, PortWays> = {};
+  const ports: Record<string, PortBackends> = {};
   for (const service of all)
     for (const { Protocol, PublishedPort, TargetPort, Mode } of service.Kind === 'service' ? service.Ports : []) {
-      // No socket of Node.js can be of sctp.
+      // Node.js has no SCTP sockets.
       if (service.Kind !== 'service' || Protocol === 'sctp') continue;
       const serving = tasks.get(service.ID) ?? [];
-      const places = (port: number, hostOf: (task: TaskInNetwork) => string | undefined) =>
+      const backends = (port: number, hostOf: (task: TaskInNetwork) => string | undefined) =>
         serving.flatMap((task) => {
           const host = hostOf(task);
           return host === undefined ? [] : [{ host, port }];
         });
       ports[`${Protocol}/${PublishedPort}`] = {
-        own: places(TargetPort, (task) => (task.NodeID === nodeId ? addressOf(task) : undefined)),
-        others: Mode === 'local' ? [] : places(PublishedPort, ({ NodeID }) => addresses.get(NodeID)),
+        local: backends(TargetPort, (task) => (task.NodeID === nodeId ? addressOf(task) : undefined)),
+        remote: Mode === 'local' ? [] : backends(PublishedPort, ({ NodeID }) => addresses.get(NodeID)),
       };
     }
   return { ports, nodes: [...addresses.values()] };
 }
 
-/** In the network of published ports, the only one that such a node is in. */
-function servingTasks(facts: readonly NetworkFact[]): readonly TaskInNetwork[] {
-  return facts.filter((fact) => fact.Kind === 'task').filter(({ IsServing }) => IsServing);
+/** Returns the serving tasks of the ingress network, which is the only network that a relaying node has records for. */
+function servingTasks(records: readonly EndpointRecord[]): readonly TaskInNetwork[] {
+  return records.filter((record) => record.Kind === 'task').filter(({ IsServing }) => IsServing);
 }
 
-/** Where a connection may go, the best place first: each turn begins with another one. */
-export function placesFor({ own, others }: PortWays, isPassedOn: boolean, turn: number): readonly Place[] {
-  const places = isPassedOn && own.length > 0 ? own : [...own, ...others];
-  const first = places.length === 0 ? 0 : turn % places.length;
-  return [...places.slice(first), ...places.slice(0, first)];
+/**
+ * Returns the backends to try for a connection, in order. `rotation` selects the first one, which gives round-robin
+ * load balancing.
+ */
+export function orderedBackends(
+  { local, remote }: PortBackends,
+  isAlreadyRelayed: boolean,
+  rotation: number,
+): readonly Backend[] {
+  const backends = isAlreadyRelayed && local.length > 0 ? local : [...local, ...remote];
+  const first = backends.length === 0 ? 0 : rotation % backends.length;
+  return [...backends.slice(first), ...backends.slice(0, first)];
 }

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { demoNetwork, knownNetworks } from '../../../test/support/network/plan.ts';
+import { demoDesiredState, demoNetwork } from '../../../test/support/network/plan.ts';
 import type { PublishedPort } from '../plan/desired-state.ts';
-import { ClusterPorts } from './ingress-ports.ts';
-import { PortClaims } from './reservations.ts';
+import { IngressPorts } from './ingress-ports.ts';
+import { PortReservations } from './reservations.ts';
 
 const port = (published: number): PublishedPort => ({
   protocol: 'tcp',
@@ -10,25 +10,27 @@ const port = (published: number): PublishedPort => ({
   target: 80,
   backends: [],
   balance: 'round-robin',
-  keepsClient: true,
+  preservesClientIp: true,
 });
-const publishing = (...numbers: readonly number[]) => knownNetworks(demoNetwork({ published: numbers.map(port) }));
+const publishing = (...numbers: readonly number[]) => demoDesiredState(demoNetwork({ published: numbers.map(port) }));
 
-test('a port that a program of the machine has is not published there, until the program ends', async () => {
-  const programs = new Set(['tcp/22']);
-  const claims = new PortClaims(async (wanted) => [...wanted.keys()].filter((port) => programs.has(port)));
-  const told: (readonly string[])[] = [];
-  const ports = new ClusterPorts(claims, (anew) => told.push(anew));
+test('does not publish a port while a host process is using it', async () => {
+  const hostPorts = new Set(['tcp/22']);
+  const reservations = new PortReservations(async (desired) =>
+    [...desired.keys()].filter((port) => hostPorts.has(port)),
+  );
+  const notifications: (readonly string[])[] = [];
+  const ports = new IngressPorts(reservations, (added) => notifications.push(added));
   const published = async (...numbers: readonly number[]) =>
-    (await ports.claim(publishing(...numbers))).networks.flatMap((network) =>
-      (network.published ?? []).map((one) => one.published),
+    (await ports.reserve(publishing(...numbers))).networks.flatMap((network) =>
+      (network.published ?? []).map((entry) => entry.published),
     );
   expect(await published(22, 8080)).toEqual([8080]);
-  expect(ports.kept).toEqual(['tcp/22']);
-  programs.clear();
+  expect(ports.conflicts).toEqual(['tcp/22']);
+  hostPorts.clear();
   expect(await published(22, 8080)).toEqual([22, 8080]);
-  expect(ports.kept).toEqual([]);
+  expect(ports.conflicts).toEqual([]);
   expect(await published(22)).toEqual([22]);
-  expect([...claims.owners.keys()]).toEqual(['tcp/22']);
-  expect(told).toEqual([['tcp/22'], []]);
+  expect([...reservations.owners.keys()]).toEqual(['tcp/22']);
+  expect(notifications).toEqual([['tcp/22'], []]);
 });

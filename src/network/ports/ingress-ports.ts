@@ -1,45 +1,52 @@
-import { type KnownNetworks, type PublishedPort, relayedPorts } from '../plan/desired-state.ts';
-import type { PortClaims } from './reservations.ts';
+import { type DesiredNetworks, type PublishedPort, relayedPorts } from '../plan/desired-state.ts';
+import type { PortReservations } from './reservations.ts';
 
 const OWNER = 'the cluster';
 
-/** The ports that every node publishes, as far as this one can have them: a port at which a program of the machine listens stays its own. */
-export class ClusterPorts {
-  readonly #claims: Pick<PortClaims, 'claim' | 'release'>;
-  readonly #onKept: (anew: readonly string[]) => void;
-  #claimed: ReadonlySet<string> = new Set();
-  #kept: readonly string[] = [];
+/**
+ * Reserves the ingress ports on this node. A port on which a host process already listens stays with that process and
+ * is not published here.
+ */
+export class IngressPorts {
+  readonly #reservations: Pick<PortReservations, 'reserve' | 'release'>;
+  readonly #onConflictsChanged: (added: readonly string[]) => void;
+  #reserved: ReadonlySet<string> = new Set();
+  #conflicts: readonly string[] = [];
 
-  /** `onKept` hears when `kept` has changed, and which ports were not among them before. */
-  constructor(claims: Pick<PortClaims, 'claim' | 'release'>, onKept: (anew: readonly string[]) => void) {
-    this.#claims = claims;
-    this.#onKept = onKept;
+  /** @param onConflictsChanged Called when `conflicts` changes, with the ports that were not in conflict before. */
+  constructor(
+    reservations: Pick<PortReservations, 'reserve' | 'release'>,
+    onConflictsChanged: (added: readonly string[]) => void,
+  ) {
+    this.#reservations = reservations;
+    this.#onConflictsChanged = onConflictsChanged;
   }
 
-  /** Those that programs of the machine keep, as `tcp/22`. */
-  get kept(): readonly string[] {
-    return this.#kept;
+  /** The ports that host processes are using, such as `tcp/22`. */
+  get conflicts(): readonly string[] {
+    return this.#conflicts;
   }
 
-  /** Claims what is published from now on, and gives up the rest. Gives what is known without the ports that are kept. */
-  async claim(known: KnownNetworks): Promise<KnownNetworks> {
-    const wanted = new Set([
-      ...known.networks.flatMap(({ published = [] }) => published.map(portName)),
-      ...relayedPorts(known),
+  /** Reserves the published ports and releases all others. Returns the desired state without the conflicting ports. */
+  async reserve(state: DesiredNetworks): Promise<DesiredNetworks> {
+    const desired = new Set([
+      ...state.networks.flatMap(({ published = [] }) => published.map(portName)),
+      ...relayedPorts(state),
     ]);
-    this.#claims.release([...this.#claimed].filter((port) => !wanted.has(port)));
-    this.#claimed = new Set([...this.#claimed].filter((port) => wanted.has(port)));
-    const kept = await this.#claims.claim(OWNER, [...wanted]);
-    const before = this.#kept;
-    this.#kept = [...kept];
-    if (this.#kept.join() !== before.join()) this.#onKept(this.#kept.filter((port) => !before.includes(port)));
-    this.#claimed = new Set([...wanted].filter((port) => !kept.has(port)));
-    if (kept.size === 0) return known;
-    const isClaimed = (port: PublishedPort) => !kept.has(portName(port));
-    const networks = known.networks.map((network) =>
-      network.published === undefined ? network : { ...network, published: network.published.filter(isClaimed) },
+    this.#reservations.release([...this.#reserved].filter((port) => !desired.has(port)));
+    this.#reserved = new Set([...this.#reserved].filter((port) => desired.has(port)));
+    const conflicts = await this.#reservations.reserve(OWNER, [...desired]);
+    const before = this.#conflicts;
+    this.#conflicts = [...conflicts];
+    if (this.#conflicts.join() !== before.join())
+      this.#onConflictsChanged(this.#conflicts.filter((port) => !before.includes(port)));
+    this.#reserved = new Set([...desired].filter((port) => !conflicts.has(port)));
+    if (conflicts.size === 0) return state;
+    const isReserved = (port: PublishedPort) => !conflicts.has(portName(port));
+    const networks = state.networks.map((network) =>
+      network.published === undefined ? network : { ...network, published: network.published.filter(isReserved) },
     );
-    return { ...known, networks };
+    return { ...state, networks };
   }
 }
 

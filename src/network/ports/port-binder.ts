@@ -2,43 +2,48 @@ import { createSocket, Socket as Datagrams } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import type { Clock } from '../../base/index.ts';
-import { readIfThere } from '../../os/index.ts';
-import type { Duty, Held } from '../netd/handoff.ts';
-import { isIn, isIpv4 } from '../plan/names.ts';
-import { type Place, placesFor, type Relay } from './backends.ts';
+import { readIfExists } from '../../os/index.ts';
+import type { HandoffSocket, NetdService } from '../netd/handoff.ts';
+import { isIpv4, subnetContains } from '../plan/names.ts';
+import { type Backend, orderedBackends, type RelayConfig } from './backends.ts';
 import { DatagramRelay, relayStream } from './relay.ts';
 
-/** Where the kernel leads a published port to a task. */
-const LED = '127.0.0.1';
-/** Of one port at a time; each takes two sockets. */
-const MOST_STREAMS = 10_000;
+/** The address at which the kernel forwards a published port to a task. */
+const KERNEL_FORWARD_HOST = '127.0.0.1';
+/** The limit on concurrent connections per port. Each connection uses two sockets. */
+const MAX_CONNECTIONS_PER_PORT = 10_000;
 
-/** What the kernel says of a port that a program has, or that it gives to nobody. */
-const TAKEN: readonly unknown[] = ['EADDRINUSE', 'EACCES'];
-/** And where it has no IPv6. */
-const NO_IPV6: readonly unknown[] = ['EAFNOSUPPORT', 'EADDRNOTAVAIL'];
+/** The bind errors for a port that another process uses or that this process may not bind. */
+const PORT_UNAVAILABLE_CODES: readonly unknown[] = ['EADDRINUSE', 'EACCES'];
+/** The bind errors on a host without IPv6. */
+const NO_IPV6_CODES: readonly unknown[] = ['EAFNOSUPPORT', 'EADDRNOTAVAIL'];
 
-interface Holder {
-  readonly socket: Held;
-  /** What it passes on goes to none but these any more. */
-  keepTo?(places: readonly Place[]): void;
+interface Binding {
+  readonly socket: HandoffSocket;
+  /** Drops the UDP sessions whose backend is not in this list. */
+  retainBackends?(backends: readonly Backend[]): void;
   close(): void;
 }
 
 /**
- * Holds ports of the machine, each by a socket on all its addresses: no program gets one that is published, and none is published that a program
- * has. Whom the kernel can't lead to a task is served here: clients over IPv6, which reach the port as one of 127.0.0.1 does, and all clients where
- * it was told of a `Relay`.
+ * Reserves host ports by binding a socket to each one on all addresses. No other process can then take a published
+ * port, and a port that another process uses is not published.
+ *
+ * The sockets also serve the clients that the kernel cannot forward to a task. IPv6 clients are relayed to the same
+ * port on 127.0.0.1. If a `RelayConfig` is set, all clients are relayed to its backends.
  */
-export class PortHolder implements Duty {
+export class PortBinder implements NetdService {
   readonly #clock: Clock;
   readonly #sctpEndpointsPath: string;
-  /** By names such as `tcp/8080`, which are the same in every version. */
-  readonly #held = new Map<string, Holder>();
+  /**
+   * Keyed by port name, such as `tcp/8080`. The names must be stable across versions, because netd hands off its
+   * sockets by name.
+   */
+  readonly #bindings = new Map<string, Binding>();
   #addresses: readonly string[] = [];
-  #relay: Relay | undefined;
+  #relay: RelayConfig | undefined;
   #nodes: ReadonlySet<string> = new Set();
-  #turn = 0;
+  #rotation = 0;
 
   /** @param sctpEndpointsPath The kernel's list of SCTP endpoints. It does not exist unless the SCTP module is loaded. */
   constructor(clock: Clock, sctpEndpointsPath = '/proc/net/sctp/eps') {
@@ -46,126 +51,141 @@ export class PortHolder implements Duty {
     this.#clock = clock;
   }
 
-  /** How connections are passed on from now on, where the kernel does not lead them. */
-  lead(relay: Relay | undefined): void {
+  /** Sets the backends for the connections that the kernel does not forward. */
+  setRelayConfig(relay: RelayConfig | undefined): void {
     this.#relay = relay;
     this.#nodes = new Set(relay?.nodes);
-    for (const [name, holder] of this.#held) {
-      const { own = [], others = [] } = relay?.ports[name] ?? {};
-      if (relay !== undefined) holder.keepTo?.([...own, ...others]);
+    for (const [name, binding] of this.#bindings) {
+      const { local = [], remote = [] } = relay?.ports[name] ?? {};
+      if (relay !== undefined) binding.retainBackends?.([...local, ...remote]);
     }
   }
 
-  /** Holds these ports from now on, and no others, and serves them at these addresses, or at all. Gives those that programs have. */
-  async keep(ports: readonly string[], addresses: readonly string[] = []): Promise<readonly string[]> {
+  /**
+   * Binds these ports and releases all others.
+   *
+   * @param addresses The local addresses at which clients are served. An empty list means all addresses.
+   * @returns The ports that other processes are using.
+   */
+  async bindPorts(ports: readonly string[], addresses: readonly string[] = []): Promise<readonly string[]> {
     this.#addresses = addresses;
-    const wanted = new Set(ports.filter((name) => !isSctp(name)));
-    for (const [name, holder] of this.#held)
-      if (!wanted.has(name)) {
-        holder.close();
-        this.#held.delete(name);
+    const desired = new Set(ports.filter((name) => !isSctp(name)));
+    for (const [name, binding] of this.#bindings)
+      if (!desired.has(name)) {
+        binding.close();
+        this.#bindings.delete(name);
       }
-    const taken: string[] = [];
-    for (const name of wanted) if (!this.#held.has(name) && !(await this.#open(name))) taken.push(name);
+    const conflicts: string[] = [];
+    for (const name of desired) if (!this.#bindings.has(name) && !(await this.#open(name))) conflicts.push(name);
     // Node.js has no SCTP sockets, so SCTP ports cannot be reserved. A process that already listens on one still keeps it.
     const sctp = ports.filter(isSctp);
     const inUse = sctp.length === 0 ? [] : await sctpPortsInUse(this.#sctpEndpointsPath);
-    return [...taken, ...sctp.filter((name) => inUse.includes(portOf(name)))];
+    return [...conflicts, ...sctp.filter((name) => inUse.includes(portOf(name)))];
   }
 
-  /** Nothing: which ports it holds it is told by `keep`. */
-  hold(): Promise<void> {
+  /** Does nothing, because `bindPorts` determines which ports are bound. */
+  listen(): Promise<void> {
     return Promise.resolve();
   }
 
-  *held(): Iterable<readonly [string, Held]> {
-    for (const [name, { socket }] of this.#held) yield [name, socket];
+  *sockets(): Iterable<readonly [string, HandoffSocket]> {
+    for (const [name, { socket }] of this.#bindings) yield [name, socket];
   }
 
-  adopt(name: string, socket: Held): void {
-    // A client that breaks off is nobody's trouble but its own.
+  adopt(name: string, socket: HandoffSocket): void {
+    // A socket error affects only one client and must not crash the process.
     socket.on('error', () => undefined);
     if (socket instanceof Datagrams) {
-      // At which address a datagram came nobody says.
-      const isServed = (client: string) => this.#addresses.length === 0 || isLoopback(plain(client));
+      // Node.js does not report a datagram's destination address, so only loopback clients are served if the addresses
+      // are restricted.
+      const isServed = (client: string) => this.#addresses.length === 0 || isLoopback(unmapIpv4(client));
       const relay = new DatagramRelay(socket, this.#clock, (client) =>
-        isServed(client) ? this.#placesFor(name, client)[0] : undefined,
+        isServed(client) ? this.#backendsFor(name, client)[0] : undefined,
       );
-      this.#held.set(name, { socket, keepTo: (places) => relay.keepTo(places), close: () => relay.close() });
-    } else {
-      socket.maxConnections = MOST_STREAMS;
-      socket.on('connection', (stream) => {
-        const isServed = this.#isServed(plain(stream.localAddress ?? ''));
-        void relayStream(stream, isServed ? this.#placesFor(name, stream.remoteAddress ?? '') : []);
+      this.#bindings.set(name, {
+        socket,
+        retainBackends: (backends) => relay.retainBackends(backends),
+        close: () => relay.close(),
       });
-      this.#held.set(name, { socket, close: () => socket.close() });
+    } else {
+      socket.maxConnections = MAX_CONNECTIONS_PER_PORT;
+      socket.on('connection', (stream) => {
+        const isServed = this.#isServed(unmapIpv4(stream.localAddress ?? ''));
+        void relayStream(stream, isServed ? this.#backendsFor(name, stream.remoteAddress ?? '') : []);
+      });
+      this.#bindings.set(name, { socket, close: () => socket.close() });
     }
   }
 
-  /** Connections go on until their clients have what they asked for. */
+  /** Stops listening. Established TCP connections stay open until they finish. */
   close(): void {
-    for (const holder of this.#held.values()) holder.close();
-    this.#held.clear();
+    for (const binding of this.#bindings.values()) binding.close();
+    this.#bindings.clear();
   }
 
-  finish(): void {
-    // Nothing is handed over but sockets.
+  resume(): void {
+    // The sockets are the only state to hand off.
   }
 
   #isServed(address: string): boolean {
     if (this.#addresses.length === 0 || isLoopback(address)) return true;
-    return this.#addresses.some((one) => isIn(one.includes('/') ? one : `${one}/${isIpv4(one) ? 32 : 128}`, address));
+    return this.#addresses.some((allowed) =>
+      subnetContains(allowed.includes('/') ? allowed : `${allowed}/${isIpv4(allowed) ? 32 : 128}`, address),
+    );
   }
 
-  /** A client over IPv4 should have been led by the kernel, unless this is told how: it would come here for ever. */
-  #placesFor(name: string, client: string): readonly Place[] {
-    const address = plain(client);
-    if (this.#relay === undefined) return isIpv4(address) ? [] : [{ host: LED, port: portOf(name) }];
-    const ways = this.#relay.ports[name];
-    return ways === undefined ? [] : placesFor(ways, this.#nodes.has(address), this.#turn++);
+  /**
+   * Without a relay configuration, IPv4 clients get no backend. The kernel should have forwarded them, and relaying
+   * them to 127.0.0.1 would loop back to this socket.
+   */
+  #backendsFor(name: string, client: string): readonly Backend[] {
+    const address = unmapIpv4(client);
+    if (this.#relay === undefined) return isIpv4(address) ? [] : [{ host: KERNEL_FORWARD_HOST, port: portOf(name) }];
+    const backends = this.#relay.ports[name];
+    return backends === undefined ? [] : orderedBackends(backends, this.#nodes.has(address), this.#rotation++);
   }
 
-  /** False where a program has the port. */
+  /** Returns false if the port is unavailable. */
   async #open(name: string): Promise<boolean> {
     try {
-      this.adopt(name, await (name.startsWith('udp/') ? openDatagrams(portOf(name)) : openStreams(portOf(name))));
+      this.adopt(name, await (name.startsWith('udp/') ? bindUdp(portOf(name)) : listenTcp(portOf(name))));
       return true;
     } catch (cause) {
-      if (TAKEN.includes(codeOf(cause))) return false;
+      if (PORT_UNAVAILABLE_CODES.includes(errorCode(cause))) return false;
       throw cause;
     }
   }
 }
 
-/** A port that is free now, as the machine chooses it. */
+/** Returns a currently free port, chosen by the kernel. */
 export async function freePort(protocol: string): Promise<number> {
-  const socket = await (protocol === 'udp' ? openDatagrams(0) : openStreams(0));
+  const socket = await (protocol === 'udp' ? bindUdp(0) : listenTcp(0));
   const address = socket.address();
   socket.close();
   return typeof address === 'object' && address !== null ? address.port : 0;
 }
 
-async function openStreams(port: number): Promise<Held> {
+async function listenTcp(port: number): Promise<HandoffSocket> {
   const server = createServer({ allowHalfOpen: true });
   await once(server.listen(port), 'listening');
   return server;
 }
 
-async function openDatagrams(port: number, type: 'udp6' | 'udp4' = 'udp6'): Promise<Held> {
+async function bindUdp(port: number, type: 'udp6' | 'udp4' = 'udp6'): Promise<HandoffSocket> {
   const socket = createSocket(type);
   try {
     await once(socket.bind({ port, exclusive: true }), 'listening');
     return socket;
   } catch (cause) {
-    // Node.js leaves it open.
+    // Node.js does not close the socket after a failed bind.
     socket.close();
-    if (type === 'udp4' || !NO_IPV6.includes(codeOf(cause))) throw cause;
-    return openDatagrams(port, 'udp4');
+    if (type === 'udp4' || !NO_IPV6_CODES.includes(errorCode(cause))) throw cause;
+    return bindUdp(port, 'udp4');
   }
 }
 
-/** As one of its own family: a socket for both shows IPv4 within IPv6. */
-function plain(address: string): string {
+/** Converts an IPv4-mapped IPv6 address, as a dual-stack socket reports it, to plain IPv4. */
+function unmapIpv4(address: string): string {
   return address.replace(/^::ffff:/, '');
 }
 
@@ -174,7 +194,7 @@ function isLoopback(address: string): boolean {
 }
 
 async function sctpPortsInUse(endpointsPath: string): Promise<readonly number[]> {
-  const lines = ((await readIfThere(endpointsPath)) ?? '').trim().split('\n');
+  const lines = ((await readIfExists(endpointsPath)) ?? '').trim().split('\n');
   const [header = [], ...rows] = lines.map((line) => line.trim().split(/\s+/));
   return rows.map((row) => Number(row[header.indexOf('LPORT')]));
 }
@@ -187,6 +207,6 @@ function portOf(name: string): number {
   return Number(name.slice(name.indexOf('/') + 1));
 }
 
-function codeOf(cause: unknown): unknown {
+function errorCode(cause: unknown): unknown {
   return cause instanceof Error && 'code' in cause ? cause.code : undefined;
 }

@@ -5,111 +5,111 @@ import { text } from 'node:stream/consumers';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { unusedPort } from '../../../test/support/network/ports.ts';
-import type { Place } from './backends.ts';
-import { PortHolder } from './port-binder.ts';
+import type { Backend } from './backends.ts';
+import { PortBinder } from './port-binder.ts';
 
 const clock = new ManualClock();
-const ports = new PortHolder(clock);
+const ports = new PortBinder(clock);
 afterEach(() => ports.close());
 
-/** Publishes a port that leads to these places. */
-async function publish(protocol: 'tcp' | 'udp', own: readonly Place[]): Promise<number> {
+/** Publishes a port with these backends. */
+async function publish(protocol: 'tcp' | 'udp', local: readonly Backend[]): Promise<number> {
   const port = unusedPort();
-  ports.lead({ ports: { [`${protocol}/${port}`]: { own, others: [] } }, nodes: [] });
-  expect(await ports.keep([`${protocol}/${port}`])).toEqual([]);
+  ports.setRelayConfig({ ports: { [`${protocol}/${port}`]: { local, remote: [] } }, nodes: [] });
+  expect(await ports.bindPorts([`${protocol}/${port}`])).toEqual([]);
   return port;
 }
 
-async function serve(answer: (socket: Socket) => void): Promise<Place> {
-  const server = createServer({ allowHalfOpen: true }, answer);
+async function serve(handler: (socket: Socket) => void): Promise<Backend> {
+  const server = createServer({ allowHalfOpen: true }, handler);
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void server.close());
-  return { host: '127.0.0.1', port: (server.address() as AddressInfo).port }; // a server of TCP
+  return { host: '127.0.0.1', port: (server.address() as AddressInfo).port }; // A TCP server always has an `AddressInfo`.
 }
 
-test('a client that has said all hears the whole answer, however slowly it reads, and a place where nobody is is passed over', async () => {
+test('skips an unreachable backend, and delivers the full response to a slow, half-closed client', async () => {
   const size = 8_000_000;
-  const place = await serve((socket) => {
-    void text(socket).then((asked) => socket.end(asked.padEnd(size, '.')));
+  const backend = await serve((socket) => {
+    void text(socket).then((request) => socket.end(request.padEnd(size, '.')));
   });
-  const port = await publish('tcp', [{ host: '127.0.0.1', port: unusedPort() }, place]);
-  for (let turn = 0; turn < 2; turn++) {
+  const port = await publish('tcp', [{ host: '127.0.0.1', port: unusedPort() }, backend]);
+  for (let attempt = 0; attempt < 2; attempt++) {
     const client = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
     client.end('hello');
     await once(client, 'readable');
-    const said = await text(client);
-    expect([said.slice(0, 5), said.length]).toEqual(['hello', size]);
+    const response = await text(client);
+    expect([response.slice(0, 5), response.length]).toEqual(['hello', size]);
   }
 });
 
-test('nothing piles up where the client does not read', async () => {
+test('applies backpressure when the client does not read', async () => {
   let sent = 0;
-  const place = await serve((socket) => {
-    const piece = Buffer.alloc(1_000_000);
+  const backend = await serve((socket) => {
+    const chunk = Buffer.alloc(1_000_000);
     const send = () =>
-      socket.write(piece, (error) => {
+      socket.write(chunk, (error) => {
         if (error) return;
-        sent += piece.length;
+        sent += chunk.length;
         send();
       });
     socket.on('error', () => undefined);
     send();
   });
-  const client = connect(await publish('tcp', [place]), '127.0.0.1');
+  const client = connect(await publish('tcp', [backend]), '127.0.0.1');
   await once(client, 'connect');
   client.pause();
   let before = -1;
   await expect
     .poll(
       () => {
-        const isStill = sent === before;
+        const isStalled = sent === before;
         before = sent;
-        return isStill && sent > 0;
+        return isStalled && sent > 0;
       },
       { interval: 200 },
     )
     .toBe(true);
-  // What the buffers of three sockets hold.
+  // The limit allows for the buffers of three sockets.
   expect(sent).toBeLessThan(50_000_000);
   client.destroy();
 });
 
-test('a connection ends with its task', async () => {
-  const place = await serve((socket) => socket.once('data', () => socket.resetAndDestroy()));
-  const client = connect(await publish('tcp', [place]), '127.0.0.1');
+test('closes the client connection when the backend resets', async () => {
+  const backend = await serve((socket) => socket.once('data', () => socket.resetAndDestroy()));
+  const client = connect(await publish('tcp', [backend]), '127.0.0.1');
   client.on('error', () => undefined).write('hello');
   await once(client, 'close');
 });
 
-test('datagrams of a client go to one place until it is silent for long, or the place is gone', async () => {
-  const heard: string[] = [];
-  const places = await Promise.all(
+test("sends a client's datagrams to one backend until the session is idle or the backend is removed", async () => {
+  const receivers: string[] = [];
+  const backends = await Promise.all(
     ['a', 'b'].map(async (name) => {
       const socket = createSocket('udp4').bind(0, '127.0.0.1');
       await once(socket, 'listening');
       onTestFinished(() => void socket.close());
       socket.on('message', (message, { port, address }) => {
-        heard.push(name);
+        receivers.push(name);
         socket.send(message, port, address);
       });
       return { host: '127.0.0.1', port: socket.address().port };
     }),
   );
-  const port = await publish('udp', places);
+  const port = await publish('udp', backends);
   const client = createSocket('udp4');
   onTestFinished(() => void client.close());
-  const ask = async () => {
+  const exchange = async () => {
     client.send('x', port, '127.0.0.1');
     await once(client, 'message');
-    return heard.splice(0).join();
+    return receivers.splice(0).join();
   };
-  const first = await ask();
-  expect(await ask()).toBe(first);
+  const first = await exchange();
+  expect(await exchange()).toBe(first);
   clock.advance(30_000);
-  const second = await ask();
+  const second = await exchange();
   expect([first, second].sort()).toEqual(['a', 'b']);
-  const [a, b] = places;
-  const left = second === 'a' ? b : a;
-  ports.lead({ ports: { [`udp/${port}`]: { own: left ? [left] : [], others: [] } }, nodes: [] });
-  expect(await ask()).toBe(first);
+  const [a, b] = backends;
+  const remaining = second === 'a' ? b : a;
+  ports.setRelayConfig({ ports: { [`udp/${port}`]: { local: remaining ? [remaining] : [], remote: [] } }, nodes: [] });
+  expect(await exchange()).toBe(first);
 });

@@ -2,111 +2,119 @@ import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dg
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { Cancel, Clock } from '../../base/index.ts';
-import type { Place } from './backends.ts';
+import type { Backend } from './backends.ts';
 
-/** One that does not answer for so long is passed over, ms. */
+/** How long to wait for a backend to accept a connection before trying the next one. */
 const CONNECT_TIMEOUT_MS = 3_000;
-/** Where nothing is said for so long it is asked whether the other side is still there, ms. */
+/** The idle time after which TCP keepalive probes start. */
 const KEEP_ALIVE_MS = 30_000;
 
 /**
- * Passes a connection on to the first of these places that takes it, both ways until both have ended; each side waits for the other where that
- * reads slowly. It ends when there is none, and when either side breaks off.
+ * Relays a TCP connection to the first backend that accepts it, with backpressure, until both directions have ended.
+ * The connection is destroyed if no backend accepts it or if either side fails.
  */
-export async function relayStream(stream: Socket, places: readonly Place[]): Promise<void> {
+export async function relayStream(stream: Socket, backends: readonly Backend[]): Promise<void> {
   stream.on('error', () => stream.destroy());
-  const onward = await firstOf(places, stream);
-  if (onward === undefined || stream.destroyed) {
+  const upstream = await connectToFirst(backends, stream);
+  if (upstream === undefined || stream.destroyed) {
     stream.destroy();
-    onward?.destroy();
+    upstream?.destroy();
     return;
   }
-  onward.on('error', () => stream.destroy());
-  stream.on('close', () => onward.destroy());
-  stream.pipe(onward).pipe(stream);
+  upstream.on('error', () => stream.destroy());
+  stream.on('close', () => upstream.destroy());
+  stream.pipe(upstream).pipe(stream);
 }
 
-async function firstOf(places: readonly Place[], stream: Socket): Promise<Socket | undefined> {
-  for (const place of places) {
+async function connectToFirst(backends: readonly Backend[], stream: Socket): Promise<Socket | undefined> {
+  for (const backend of backends) {
     if (stream.destroyed) return undefined;
-    const onward = connect({ ...place, allowHalfOpen: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS });
+    const upstream = connect({
+      ...backend,
+      allowHalfOpen: true,
+      keepAlive: true,
+      keepAliveInitialDelay: KEEP_ALIVE_MS,
+    });
     try {
-      await once(onward, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
-      return onward;
+      await once(upstream, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
+      return upstream;
     } catch {
-      // Its task has ended, and this node will hear of it.
-      onward.on('error', () => undefined).destroy();
+      // The task has probably exited, and an endpoint update will remove it. Try the next backend.
+      upstream.on('error', () => undefined).destroy();
     }
   }
   return undefined;
 }
 
-/** Clients at a time; what others send is dropped, as a full queue does. */
-const MOST_CLIENTS = 1_000;
-/** A client that nothing is said to or by is forgotten, ms. */
-const IDLE_MS = 30_000;
+/**
+ * The limit on concurrent UDP clients. Datagrams from further clients are dropped, as they would be by a full queue.
+ */
+const MAX_UDP_CLIENTS = 1_000;
+/** A UDP session expires after this long without traffic in either direction. */
+const UDP_IDLE_TIMEOUT_MS = 30_000;
 
 interface Client {
-  readonly onward: UdpSocket;
-  readonly place: Place;
-  cancelEnd: Cancel;
+  readonly upstream: UdpSocket;
+  readonly backend: Backend;
+  cancelIdleTimer: Cancel;
 }
 
-/** Passes datagrams on, those of one client to one place, and the answers back. */
+/** Relays UDP datagrams and their replies. All datagrams from one client go to the same backend. */
 export class DatagramRelay {
   readonly #socket: UdpSocket;
   readonly #clock: Clock;
   readonly #clients = new Map<string, Client>();
-  readonly #placeFor: (address: string) => Place | undefined;
+  readonly #backendFor: (address: string) => Backend | undefined;
 
-  /** `placeFor`: where what a client sends from its address goes; nothing where it is dropped. */
-  constructor(socket: UdpSocket, clock: Clock, placeFor: (address: string) => Place | undefined) {
-    this.#placeFor = placeFor;
-    this.#socket = socket.on('message', (message, from) => this.#pass(message, from));
+  /** @param backendFor Chooses the backend for a client address. If it returns `undefined`, the datagram is dropped. */
+  constructor(socket: UdpSocket, clock: Clock, backendFor: (address: string) => Backend | undefined) {
+    this.#backendFor = backendFor;
+    this.#socket = socket.on('message', (message, from) => this.#forward(message, from));
     this.#clock = clock;
   }
 
-  /** Clients of other places begin anew with what they send next. */
-  keepTo(places: readonly Place[]): void {
-    const isThere = ({ host, port }: Place) => places.some((one) => one.host === host && one.port === port);
-    for (const [name, client] of this.#clients) if (!isThere(client.place)) this.#forget(name, client);
+  /** Closes the sessions whose backend is not in this list. The client's next datagram opens a new session. */
+  retainBackends(backends: readonly Backend[]): void {
+    const isListed = ({ host, port }: Backend) =>
+      backends.some((listed) => listed.host === host && listed.port === port);
+    for (const [name, client] of this.#clients) if (!isListed(client.backend)) this.#closeSession(name, client);
   }
 
   close(): void {
     this.#socket.close();
-    for (const [name, client] of this.#clients) this.#forget(name, client);
+    for (const [name, client] of this.#clients) this.#closeSession(name, client);
   }
 
-  #forget(name: string, { onward, cancelEnd }: Client): void {
-    cancelEnd();
-    onward.close();
+  #closeSession(name: string, { upstream, cancelIdleTimer }: Client): void {
+    cancelIdleTimer();
+    upstream.close();
     this.#clients.delete(name);
   }
 
-  #pass(message: Buffer, from: RemoteInfo): void {
+  #forward(message: Buffer, from: RemoteInfo): void {
     const name = `${from.address} ${from.port}`;
-    const client = this.#clients.get(name) ?? this.#meet(name, from);
+    const client = this.#clients.get(name) ?? this.#openSession(name, from);
     if (client === undefined) return;
     this.#touch(name, client);
-    client.onward.send(message, client.place.port, client.place.host);
+    client.upstream.send(message, client.backend.port, client.backend.host);
   }
 
-  #meet(name: string, { address, port }: RemoteInfo): Client | undefined {
-    const place = this.#clients.size >= MOST_CLIENTS ? undefined : this.#placeFor(address);
-    if (place === undefined) return undefined;
-    const onward = createSocket(place.host.includes(':') ? 'udp6' : 'udp4');
-    const client: Client = { onward, place, cancelEnd: () => undefined };
-    onward.on('error', () => undefined);
-    onward.on('message', (answer) => {
+  #openSession(name: string, { address, port }: RemoteInfo): Client | undefined {
+    const backend = this.#clients.size >= MAX_UDP_CLIENTS ? undefined : this.#backendFor(address);
+    if (backend === undefined) return undefined;
+    const upstream = createSocket(backend.host.includes(':') ? 'udp6' : 'udp4');
+    const client: Client = { upstream, backend, cancelIdleTimer: () => undefined };
+    upstream.on('error', () => undefined);
+    upstream.on('message', (reply) => {
       this.#touch(name, client);
-      this.#socket.send(answer, port, address);
+      this.#socket.send(reply, port, address);
     });
     this.#clients.set(name, client);
     return client;
   }
 
   #touch(name: string, client: Client): void {
-    client.cancelEnd();
-    client.cancelEnd = this.#clock.after(IDLE_MS, () => this.#forget(name, client));
+    client.cancelIdleTimer();
+    client.cancelIdleTimer = this.#clock.after(UDP_IDLE_TIMEOUT_MS, () => this.#closeSession(name, client));
   }
 }

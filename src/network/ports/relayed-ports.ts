@@ -1,124 +1,131 @@
 import { type Cancel, type Clock, messageOf, sleep } from '../../base/index.ts';
-import type { NetworkFact, NodeId } from '../../model/index.ts';
-import type { NodeKeeper } from '../netd/supervisor.ts';
-import { relayOf } from './backends.ts';
+import type { EndpointRecord, NodeId } from '../../model/index.ts';
+import type { NetdSupervisor } from '../netd/supervisor.ts';
+import { buildRelayConfig } from './backends.ts';
 
-/** A port that a program of the machine keeps is asked for again so long after, ms: the program may have ended. */
-const KEPT_PORT_MS = 5_000;
-/** After one try that failed, ms. */
+/** How often a conflicting port is retried, because the process that uses it may have exited. */
+const CONFLICT_RETRY_MS = 5_000;
+/** The delay before a failed reconcile pass is retried. */
 const RETRY_MS = 1_000;
 
 export interface RelayedPortsOptions {
-  /** Passes connections on, also while no daemon runs. */
-  readonly keeper: Pick<NodeKeeper, 'keepPorts' | 'end' | 'close'>;
-  /** Where this machine reaches a container; nothing where there is none of the kind. */
+  /** netd relays the connections, and continues to do so while the daemon is down. */
+  readonly netd: Pick<NetdSupervisor, 'bindPorts' | 'stop' | 'close'>;
+  /** Returns the address at which the host reaches a container, or `undefined` if there is none. */
   readonly addressOf: (container: string) => Promise<string | undefined>;
   readonly publishAddresses: readonly string[];
   readonly clock: Clock;
-  readonly log: { warn(facts: Readonly<Record<string, unknown>>, event: string): void };
+  readonly log: { warn(records: Readonly<Record<string, unknown>>, event: string): void };
 }
 
-/** The published ports of a node whose kernel can't lead them: a process passes on what comes, and tasks see the node as their client. */
+/**
+ * Publishes ports through netd's userspace relay on a node whose kernel cannot forward them. Tasks see the node as the
+ * client address.
+ */
 export class RelayedPorts {
   readonly #options: RelayedPortsOptions;
-  #facts: ReadonlyMap<string, NetworkFact> = new Map();
+  #records: ReadonlyMap<string, EndpointRecord> = new Map();
   #nodeId = '' as NodeId;
-  /** Of containers of this node. */
+  /** The addresses of local containers, by container ID. */
   #addresses: ReadonlyMap<string, string | undefined> = new Map();
-  /** That of an earlier process may be there. */
-  #hasKeeper = true;
-  #isDue = false;
+  /** Initially true, because a netd started by an earlier daemon may still be running. */
+  #mayHaveNetd = true;
+  #isScheduled = false;
   #isClosed = false;
-  #done: Promise<void> = Promise.resolve();
-  #cancelLook: Cancel = () => undefined;
-  #kept: readonly string[] = [];
-  #onKeptPorts: () => void = () => undefined;
+  #lastPass: Promise<void> = Promise.resolve();
+  #cancelRetry: Cancel = () => undefined;
+  #conflicts: readonly string[] = [];
+  #conflictListener: () => void = () => undefined;
 
   constructor(options: RelayedPortsOptions) {
     this.#options = options;
   }
 
-  /** Ports such as `tcp/8080` that this node does not publish, for it can't have them. */
-  get keptPorts(): readonly string[] {
-    return this.#kept;
+  /** The ports, such as `tcp/8080`, that this node cannot publish because it cannot bind them. */
+  get portConflicts(): readonly string[] {
+    return this.#conflicts;
   }
 
-  /** From now on this one alone hears when they have changed. */
-  onKeptPorts(listener: () => void): void {
-    this.#onKeptPorts = listener;
+  /** Sets the listener for changes to the port conflicts. It replaces any previous listener. */
+  onPortConflictsChanged(listener: () => void): void {
+    this.#conflictListener = listener;
   }
 
-  /** The map is live. */
-  know(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): void {
-    this.#facts = facts;
+  /**
+   * Sets the endpoint records and schedules a reconcile pass. The map is not copied, so the pass sees later changes.
+   */
+  update(records: ReadonlyMap<string, EndpointRecord>, nodeId: NodeId): void {
+    this.#records = records;
     this.#nodeId = nodeId;
     this.#isClosed = false;
-    this.#keepSoon();
+    this.#scheduleReconcile();
   }
 
-  /** Resolves when connections go by all that was told before this call. */
-  known(): Promise<void> {
-    return this.#done;
+  /** Resolves when netd has applied all updates made before this call. */
+  applied(): Promise<void> {
+    return this.#lastPass;
   }
 
-  /** Publishes nothing any more; resolves when all is given up. */
+  /** Unpublishes all ports and resolves when they are released. */
   async leave(): Promise<void> {
-    this.know(new Map(), this.#nodeId);
-    await this.known();
+    this.update(new Map(), this.#nodeId);
+    await this.applied();
   }
 
-  /** Ends this process's part; connections are passed on as before. */
+  /** Stops reconciling and disconnects from netd, which keeps relaying connections. */
   close(): void {
     this.#isClosed = true;
-    this.#cancelLook();
-    this.#options.keeper.close();
+    this.#cancelRetry();
+    this.#options.netd.close();
   }
 
-  /** What is told in one turn is done together. */
-  #keepSoon(): void {
-    if (this.#isDue) return;
-    this.#isDue = true;
-    this.#done = this.#done.then(() => this.#keep());
+  /** Batches the updates that arrive before the next pass starts. */
+  #scheduleReconcile(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#lastPass = this.#lastPass.then(() => this.#reconcileWithRetry());
   }
 
-  async #keep(): Promise<void> {
+  async #reconcileWithRetry(): Promise<void> {
     const { clock, log } = this.#options;
-    this.#cancelLook();
-    this.#isDue = false;
+    this.#cancelRetry();
+    this.#isScheduled = false;
     while (!this.#isClosed) {
       try {
-        await this.#keepOnce();
+        await this.#reconcile();
         return;
       } catch (error) {
-        log.warn({ error: messageOf(error) }, 'published ports not passed on');
+        log.warn({ error: messageOf(error) }, 'failed to configure the relay for published ports');
       }
       await sleep(clock, RETRY_MS);
     }
   }
 
-  async #keepOnce(): Promise<void> {
-    const { clock, keeper, publishAddresses } = this.#options;
-    await this.#findContainers();
-    const relay = relayOf(this.#facts.values(), this.#nodeId, ({ Container = '' }) => this.#addresses.get(Container));
+  async #reconcile(): Promise<void> {
+    const { clock, netd, publishAddresses } = this.#options;
+    await this.#resolveContainerAddresses();
+    const relay = buildRelayConfig(this.#records.values(), this.#nodeId, ({ Container = '' }) =>
+      this.#addresses.get(Container),
+    );
     const ports = new Map(Object.entries(relay.ports));
-    const wanted = { facts: new Map(), nodeId: this.#nodeId, ports, addresses: publishAddresses, relay };
-    const before = this.#kept;
-    if (ports.size > 0) this.#kept = await keeper.keepPorts(wanted);
-    else if (this.#hasKeeper) {
-      await keeper.end();
-      this.#kept = [];
+    const config = { records: new Map(), nodeId: this.#nodeId, ports, addresses: publishAddresses, relay };
+    const before = this.#conflicts;
+    if (ports.size > 0) this.#conflicts = await netd.bindPorts(config);
+    else if (this.#mayHaveNetd) {
+      await netd.stop();
+      this.#conflicts = [];
     }
-    this.#hasKeeper = ports.size > 0;
-    if (this.#kept.join() !== before.join()) this.#onKeptPorts();
-    if (this.#kept.length > 0) this.#cancelLook = clock.after(KEPT_PORT_MS, () => this.#keepSoon());
+    this.#mayHaveNetd = ports.size > 0;
+    if (this.#conflicts.join() !== before.join()) this.#conflictListener();
+    if (this.#conflicts.length > 0) this.#cancelRetry = clock.after(CONFLICT_RETRY_MS, () => this.#scheduleReconcile());
   }
 
-  /** Asks for each container once. */
-  async #findContainers(): Promise<void> {
+  /** Looks up the addresses of local containers. An address that was found is cached. */
+  async #resolveContainerAddresses(): Promise<void> {
     const found = new Map<string, string | undefined>();
-    for (const fact of this.#facts.values())
-      if (fact.Kind === 'task' && fact.NodeID === this.#nodeId && fact.Container !== undefined) {
-        const { Container: id } = fact;
+    for (const record of this.#records.values())
+      if (record.Kind === 'task' && record.NodeID === this.#nodeId && record.Container !== undefined) {
+        const { Container: id } = record;
         found.set(id, this.#addresses.get(id) ?? (await this.#options.addressOf(id)));
       }
     this.#addresses = found;

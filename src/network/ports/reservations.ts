@@ -1,43 +1,51 @@
-/** Holds ports such as `tcp/8080`, and no others; gives those that programs of the machine have. */
-export type KeepPorts = (ports: ReadonlyMap<string, string>) => Promise<readonly string[]>;
+/** Binds these ports (such as `tcp/8080`) and releases all others. Returns the ports that host processes are using. */
+export type BindPortsCallback = (ports: ReadonlyMap<string, string>) => Promise<readonly string[]>;
 
-/** Which ports of the machine are published for whom. Whoever keeps them holds them so that nobody else gets them. */
-export class PortClaims {
+/**
+ * Tracks the owner of each published host port. The callback binds the ports so that no other process can take them.
+ */
+export class PortReservations {
   readonly #owners = new Map<string, string>();
-  readonly #keep: KeepPorts;
+  readonly #bind: BindPortsCallback;
 
-  constructor(keep: KeepPorts) {
-    this.#keep = keep;
+  constructor(bind: BindPortsCallback) {
+    this.#bind = bind;
   }
 
-  /** By port, who has it; a live view. */
+  /** A live map from port to owner. */
   get owners(): ReadonlyMap<string, string> {
     return this.#owners;
   }
 
-  /** Claims what is free, and gives those that programs or other owners have. Rejects where nobody can tell, and claims nothing then. */
-  async claim(owner: string, ports: readonly string[]): Promise<ReadonlySet<string>> {
-    const fresh = ports.filter((port) => !this.#owners.has(port));
-    for (const port of fresh) this.#owners.set(port, owner);
-    const taken = new Set(ports.filter((port) => this.#owners.get(port) !== owner));
-    if (fresh.length === 0) return taken;
+  /**
+   * Reserves the ports that are free, and returns those that host processes or other owners are using. If the bind
+   * callback fails, this rejects and reserves nothing.
+   */
+  async reserve(owner: string, ports: readonly string[]): Promise<ReadonlySet<string>> {
+    const added = ports.filter((port) => !this.#owners.has(port));
+    for (const port of added) this.#owners.set(port, owner);
+    const conflicts = new Set(ports.filter((port) => this.#owners.get(port) !== owner));
+    if (added.length === 0) return conflicts;
     try {
-      const kept = new Set(await this.#keep(this.#owners));
-      for (const port of fresh) if (kept.has(port)) taken.add(port);
+      const inUse = new Set(await this.#bind(this.#owners));
+      for (const port of added) if (inUse.has(port)) conflicts.add(port);
     } catch (error) {
-      this.release(fresh);
+      this.release(added);
       throw error;
     }
-    this.release(fresh.filter((port) => taken.has(port)));
-    return taken;
+    this.release(added.filter((port) => conflicts.has(port)));
+    return conflicts;
   }
 
-  /** Of an earlier process, for a task that is still there: whoever keeps it is told with the next claim. */
+  /**
+   * Restores a reservation that an earlier daemon made for a task that still exists. The port is bound with the next
+   * new reservation.
+   */
   restore(owner: string, port: string): void {
     this.#owners.set(port, owner);
   }
 
-  /** They are free for others as soon as whoever keeps them hears of it. */
+  /** Removes the reservations. Other processes can use the ports once netd has received the new list. */
   release(ports: readonly string[]): void {
     for (const port of ports) this.#owners.delete(port);
   }

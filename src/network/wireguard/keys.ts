@@ -2,121 +2,131 @@ import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject 
 import { readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import type { Clock, Instant } from '../../base/index.ts';
 import type { TunnelKey } from '../../model/index.ts';
-import type { RunOnText } from '../kernel/kernel.ts';
-import type { OwnTunnel } from '../plan/desired-state.ts';
+import type { RunWithInput } from '../kernel/kernel.ts';
+import type { LocalTunnel } from '../plan/desired-state.ts';
 
-/** How long a key serves before the next one is made, ms; as long as Swarm's. */
-export const LIFE_MS = 12 * 60 * 60_000;
-/** Nodes hear of a new key within a second. So long is waited for those that are away for a moment, ms. */
-export const OVERLAP_MS = 5 * 60_000;
+/** How long a key is used before its successor is generated. This matches Swarm's key rotation interval. */
+export const KEY_LIFETIME_MS = 12 * 60 * 60_000;
+/**
+ * How long each rotation step waits for nodes that are briefly disconnected. Connected nodes learn a new key within a
+ * second.
+ */
+export const KEY_OVERLAP_MS = 5 * 60_000;
 
-export interface HeldKey extends TunnelKey {
-  readonly madeAt: Instant;
-  /** When the node first heard from the cluster that it knows the key, and so tells it to the others. */
-  readonly knownSince?: Instant;
+export interface LocalKey extends TunnelKey {
+  readonly createdAt: Instant;
+  /** When this node first saw that the cluster has the key and is distributing it to the other nodes. */
+  readonly acknowledgedAt?: Instant;
 }
 
 /**
- * What is to change of a node's keys, the older first. Others send by a new key as soon as they hear of it. The node itself does so when they
- * surely have, and lets go of the old one as much later: at no time does anybody send by a key that the other does not know.
+ * Decides the next rotation step for a node's keys, which are ordered oldest first.
+ *
+ * Peers use a new key as soon as they learn it. This node starts sending with it after one overlap period and deletes
+ * the old key after a second one, so that no node sends with a key that its peer does not know.
  */
-export function nextTurn([older, newer]: readonly HeldKey[], now: Instant): 'make' | 'drop' | undefined {
-  if (older === undefined) return 'make';
-  if (newer === undefined) return now - older.madeAt >= LIFE_MS ? 'make' : undefined;
-  return isKnownFor(newer, 2 * OVERLAP_MS, now) ? 'drop' : undefined;
+export function nextRotationStep([older, newer]: readonly LocalKey[], now: Instant): 'generate' | 'drop' | undefined {
+  if (older === undefined) return 'generate';
+  if (newer === undefined) return now - older.createdAt >= KEY_LIFETIME_MS ? 'generate' : undefined;
+  return isAcknowledgedFor(newer, 2 * KEY_OVERLAP_MS, now) ? 'drop' : undefined;
 }
 
-/** The key by which the node sends. */
-export function sendingKey([older, newer]: readonly HeldKey[], now: Instant): HeldKey | undefined {
-  return newer !== undefined && isKnownFor(newer, OVERLAP_MS, now) ? newer : older;
+/** Returns the key that the node sends with. */
+export function sendingKey([older, newer]: readonly LocalKey[], now: Instant): LocalKey | undefined {
+  return newer !== undefined && isAcknowledgedFor(newer, KEY_OVERLAP_MS, now) ? newer : older;
 }
 
-function isKnownFor({ knownSince }: HeldKey, ms: number, now: Instant): boolean {
-  return knownSince !== undefined && now - knownSince >= ms;
+function isAcknowledgedFor({ acknowledgedAt }: LocalKey, ms: number, now: Instant): boolean {
+  return acknowledgedAt !== undefined && now - acknowledgedAt >= ms;
 }
 
 const SLOTS = [0, 1] as const;
 
-/** What stands before the 32 bytes of such a private key in PKCS #8. */
-const BEFORE_PRIVATE_KEY = Buffer.from('302e020100300506032b656e04220420', 'hex');
+/** The PKCS #8 DER prefix that precedes the 32 bytes of an X25519 private key. */
+const PKCS8_PREFIX = Buffer.from('302e020100300506032b656e04220420', 'hex');
 
 export interface TunnelKeysOptions {
-  /** Begins the paths of the files with the private keys: in memory, so that they end with the machine's run. */
+  /** The path prefix of the private key files. It should be on a tmpfs, so that the keys do not survive a reboot. */
   readonly path: string;
   readonly clock: Clock;
 }
 
-/** The keys by which other nodes know this one's tunnels. The private ones are made here, and read by WireGuard alone. */
+/** Generates and rotates this node's WireGuard keys. The private keys stay in local files that WireGuard reads. */
 export class TunnelKeys {
   readonly #options: TunnelKeysOptions;
-  /** The older first. */
-  #held: readonly HeldKey[];
-  #told: readonly TunnelKey[] = [];
+  /** Ordered oldest first. */
+  #keys: readonly LocalKey[];
+  #advertised: readonly TunnelKey[] = [];
 
-  private constructor(options: TunnelKeysOptions, held: readonly HeldKey[]) {
+  private constructor(options: TunnelKeysOptions, localKeys: readonly LocalKey[]) {
     this.#options = options;
-    this.#held = held;
+    this.#keys = localKeys;
   }
 
-  /** Goes on with those that an earlier process made. */
+  /** Loads the keys that an earlier daemon generated, or generates the first key. */
   static async open(options: TunnelKeysOptions): Promise<TunnelKeys> {
-    const found = await Promise.all(SLOTS.map((slot) => heldKey(fileOf(options, slot), slot)));
-    const held = found.flat().sort((a, b) => a.madeAt - b.madeAt);
-    const keys = new TunnelKeys(options, held);
-    if (held.length === 0) await keys.#make();
-    keys.tell();
+    const found = await Promise.all(SLOTS.map((slot) => loadKey(keyFilePath(options, slot), slot)));
+    const localKeys = found.flat().sort((a, b) => a.createdAt - b.createdAt);
+    const keys = new TunnelKeys(options, localKeys);
+    if (localKeys.length === 0) await keys.#generate();
+    keys.advertise();
     return keys;
   }
 
-  /** For the cluster: that to be used first. */
-  get told(): readonly TunnelKey[] {
-    return this.#told;
+  /** The public keys to report to the cluster, with the preferred (newest) key first. */
+  get advertised(): readonly TunnelKey[] {
+    return this.#advertised;
   }
 
-  /** What there is now can be used: the cluster may know of it. */
-  tell(): void {
-    this.#told = this.#held.map(({ Slot, PublicKey }) => ({ Slot, PublicKey })).reverse();
+  /** Advertises the current keys. Call this once their tunnels are ready for use. */
+  advertise(): void {
+    this.#advertised = this.#keys.map(({ Slot, PublicKey }) => ({ Slot, PublicKey })).reverse();
   }
 
-  /** The tunnels that there are to be now. `known`: the keys by which the cluster says that others know this node; without any none is in use. */
-  async turn(known: ReadonlySet<string>): Promise<readonly OwnTunnel[]> {
+  /**
+   * Performs the rotation step that is due, if any, and returns the tunnels that should exist now.
+   *
+   * @param acknowledged This node's public keys according to the cluster. If the set is empty, no key is in use and
+   *   none is rotated.
+   */
+  async rotate(acknowledged: ReadonlySet<string>): Promise<readonly LocalTunnel[]> {
     const now = this.#options.clock.now();
-    this.#held = this.#held.map((key) =>
-      key.knownSince === undefined && known.has(key.PublicKey) ? { ...key, knownSince: now } : key,
+    this.#keys = this.#keys.map((key) =>
+      key.acknowledgedAt === undefined && acknowledged.has(key.PublicKey) ? { ...key, acknowledgedAt: now } : key,
     );
-    const turn = known.size === 0 ? undefined : nextTurn(this.#held, now);
-    if (turn === 'make') await this.#make();
-    else if (turn === 'drop') await this.#drop();
-    const sending = sendingKey(this.#held, now);
-    return this.#held.map((key) => ({
+    const step = acknowledged.size === 0 ? undefined : nextRotationStep(this.#keys, now);
+    if (step === 'generate') await this.#generate();
+    else if (step === 'drop') await this.#dropOldest();
+    const sending = sendingKey(this.#keys, now);
+    return this.#keys.map((key) => ({
       slot: key.Slot,
       publicKey: key.PublicKey,
-      keyFile: fileOf(this.#options, key.Slot),
+      keyFile: keyFilePath(this.#options, key.Slot),
       isSending: key === sending,
     }));
   }
 
-  async #make(): Promise<void> {
-    const Slot = this.#held[0]?.Slot === 0 ? 1 : 0;
+  async #generate(): Promise<void> {
+    const Slot = this.#keys[0]?.Slot === 0 ? 1 : 0;
     const { publicKey, privateKey } = generateKeyPairSync('x25519');
-    const file = fileOf(this.#options, Slot);
+    const file = keyFilePath(this.#options, Slot);
     await writeFile(`${file}.new`, `${base64(privateKey.export({ format: 'jwk' }).d)}\n`, { mode: 0o600 });
     await rename(`${file}.new`, file);
-    this.#held = [...this.#held, { Slot, PublicKey: publicText(publicKey), madeAt: this.#options.clock.now() }];
+    this.#keys = [...this.#keys, { Slot, PublicKey: encodePublicKey(publicKey), createdAt: this.#options.clock.now() }];
   }
 
-  async #drop(): Promise<void> {
-    const [older, ...newer] = this.#held;
-    if (older !== undefined) await rm(fileOf(this.#options, older.Slot), { force: true });
-    this.#held = newer;
+  async #dropOldest(): Promise<void> {
+    const [older, ...newer] = this.#keys;
+    if (older !== undefined) await rm(keyFilePath(this.#options, older.Slot), { force: true });
+    this.#keys = newer;
   }
 }
 
-function fileOf({ path }: TunnelKeysOptions, slot: TunnelKey['Slot']): string {
+function keyFilePath({ path }: TunnelKeysOptions, slot: TunnelKey['Slot']): string {
   return `${path}-${slot}.key`;
 }
 
-async function heldKey(file: string, Slot: TunnelKey['Slot']): Promise<readonly HeldKey[]> {
+async function loadKey(file: string, Slot: TunnelKey['Slot']): Promise<readonly LocalKey[]> {
   let text: string;
   try {
     text = await readFile(file, 'utf8');
@@ -124,30 +134,30 @@ async function heldKey(file: string, Slot: TunnelKey['Slot']): Promise<readonly 
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return [];
     throw error;
   }
-  const key = Buffer.concat([BEFORE_PRIVATE_KEY, Buffer.from(text, 'base64')]);
-  const PublicKey = publicText(createPublicKey(createPrivateKey({ key, format: 'der', type: 'pkcs8' })));
-  return [{ Slot, PublicKey, madeAt: (await stat(file)).mtimeMs }];
+  const key = Buffer.concat([PKCS8_PREFIX, Buffer.from(text, 'base64')]);
+  const PublicKey = encodePublicKey(createPublicKey(createPrivateKey({ key, format: 'der', type: 'pkcs8' })));
+  return [{ Slot, PublicKey, createdAt: (await stat(file)).mtimeMs }];
 }
 
-function publicText(key: KeyObject): string {
+function encodePublicKey(key: KeyObject): string {
   return base64(key.export({ format: 'jwk' }).x);
 }
 
-/** As WireGuard reads and writes keys. */
+/** Converts base64url to the standard base64 that WireGuard uses for keys. */
 function base64(text = ''): string {
   return Buffer.from(text, 'base64url').toString('base64');
 }
 
 /**
- * Whether WireGuard is here: its tool, and a kernel that has it or a process that does the same. What is tried goes with the namespace in which
- * it is tried. Tunnels lead to addresses of IPv6.
+ * Checks for the `wg` tool and for either kernel support or wireguard-go. The probe interface is created in a temporary
+ * network namespace and disappears with it. IPv6 is required because the tunnels use IPv6 addresses.
  */
-const SCRIPT = `[ -e /proc/sys/net/ipv6 ] && command -v wg > /dev/null || exit 0
+const PROBE_SCRIPT = `[ -e /proc/sys/net/ipv6 ] && command -v wg > /dev/null || exit 0
 if unshare --net ip link add probe type wireguard 2> /dev/null; then echo yes; exit; fi
 if [ -e /dev/net/tun ] && command -v wireguard-go > /dev/null; then echo yes; fi
 `;
 
-/** Whether this machine can take part in encrypted networks. */
-export async function canEncrypt(run: RunOnText): Promise<boolean> {
-  return (await run(['sh', '-s'], SCRIPT)).trim() === 'yes';
+/** Reports whether this host can join encrypted overlay networks. */
+export async function canEncrypt(run: RunWithInput): Promise<boolean> {
+  return (await run(['sh', '-s'], PROBE_SCRIPT)).trim() === 'yes';
 }

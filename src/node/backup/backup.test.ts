@@ -2,7 +2,7 @@ import { createWriteStream, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { ownPlace } from '../../../test/support/node/listen-address.ts';
+import { uniqueListenAddress } from '../../../test/support/node/listen-address.ts';
 import { initAt, joinAs, TestNodes } from '../../../test/support/node/nodes.ts';
 import { systemRandom, wallClock } from '../../daemon/system.ts';
 import { backupPort, readBackup, restoreBackup } from './backup.ts';
@@ -11,14 +11,14 @@ const { signal } = new AbortController();
 
 let nodes: TestNodes;
 beforeEach(async () => {
-  nodes = await TestNodes.make();
+  nodes = await TestNodes.create();
 });
 afterEach(() => nodes.dispose());
 
 function restore(
   file: string,
   passphrase: string,
-  place: ReturnType<typeof ownPlace>,
+  listen: ReturnType<typeof uniqueListenAddress>,
   hostname: string,
   isForced: boolean,
 ) {
@@ -26,7 +26,12 @@ function restore(
     file,
     passphrase,
     configuration: { stateDirectory: join(nodes.directory, hostname) },
-    place: { advertiseHost: place.host, advertisePort: place.port, listenHost: place.host, listenPort: place.port },
+    addresses: {
+      advertiseHost: listen.host,
+      advertisePort: listen.port,
+      listenHost: listen.host,
+      listenPort: listen.port,
+    },
     wall: wallClock,
     random: systemRandom,
     version: '0.1.0',
@@ -34,15 +39,15 @@ function restore(
   });
 }
 
-test('a backup takes the place of one manager only by force while another still runs', async () => {
-  const place = ownPlace();
+test('requires force to replace a manager from a backup while another manager is running', async () => {
+  const listen = uniqueListenAddress();
   const [first, second] = [await nodes.open('node1'), await nodes.open('node2')];
-  await first.init(initAt(place), signal);
-  await joinAs('manager', second, first, place.address);
+  await first.init(initAt(listen), signal);
+  await joinAs('manager', second, first, listen.address);
   const file = join(nodes.directory, 'swarm.backup');
   await pipeline(await backupPort(first, wallClock, systemRandom)('sesame', signal), createWriteStream(file));
   await first.stop();
-  const into = (hostname: string, isForced: boolean) => restore(file, 'sesame', place, hostname, isForced);
+  const into = (hostname: string, isForced: boolean) => restore(file, 'sesame', listen, hostname, isForced);
 
   await expect(into('refused', false)).rejects.toMatchObject({ code: 'backup-managers-live' });
   expect(existsSync(join(nodes.directory, 'refused', 'swarm'))).toBe(false);
@@ -51,8 +56,8 @@ test('a backup takes the place of one manager only by force while another still 
   expect(await into('alone', false)).toMatchObject({ nodes: 2 });
 });
 
-test('a backup that the unlock key seals is restored at another address, and a worker that is told of it returns as the node that it is', async () => {
-  const [before, after] = [initAt(ownPlace()), ownPlace()];
+test('restores a backup encrypted with the unlock key at a new address, and a worker rejoins with its node ID', async () => {
+  const [before, after] = [initAt(uniqueListenAddress()), uniqueListenAddress()];
   const [first, worker] = [await nodes.open('node1'), await nodes.open('node2')];
   await first.init({ ...before, request: { ...before.request, AutoLockManagers: true } }, signal);
   await joinAs('worker', worker, first, before.request.ListenAddr ?? '');

@@ -4,22 +4,22 @@ import { connect } from 'node:net';
 import { apiError, type BackupPort } from '../../api/index.ts';
 import type { Clock, Random } from '../../base/index.ts';
 import {
-  type BackupFacts,
+  type BackupMetadata,
   caError,
+  certificateEntry,
+  currentIssuer,
+  desiredLock,
+  encryptBackup,
   issueNodeCertificate,
-  issuerOf,
-  listed,
-  lockOf,
   openBackup,
-  sealBackup,
   trustedRoots,
   writeKeyFile,
 } from '../../ca/index.ts';
-import { epochAfter, managerNode } from '../../manager/index.ts';
-import { certificateExpiryMs, levelRefusal, type Node, type NodeId, newId, timestamp } from '../../model/index.ts';
+import { managerNode, nextEpoch } from '../../manager/index.ts';
+import { certificateExpiryMs, featureLevelError, type Node, type NodeId, newId, timestamp } from '../../model/index.ts';
 import { Store, snapshotSlices } from '../../store/index.ts';
 import { DATA_KEY_BYTES, openLog, openNodeDisk } from '../../wal/index.ts';
-import { machineInterfaces, withPort } from '../address.ts';
+import { hostInterfaces, withPort } from '../address.ts';
 import type { NodeConfig } from '../context.ts';
 import { interfaceOf } from '../lifecycle/address-change.ts';
 import { type Member, writeMember } from '../lifecycle/member-file.ts';
@@ -28,28 +28,31 @@ import { SwarmDirectory } from '../lifecycle/swarm-directory.ts';
 import type { SwarmNode } from '../lifecycle/swarm-node.ts';
 import { lockState } from '../state-lock.ts';
 
-/** Gives out the whole state of the swarm, sealed with a passphrase, or with the unlock key where there is one. */
+/**
+ * Exports the full swarm state, encrypted with the given passphrase or, if there is none, with the cluster's unlock
+ * key.
+ */
 export function backupPort(swarm: Pick<SwarmNode, 'manager'>, wall: Pick<Clock, 'now'>, random: Random): BackupPort {
-  return async (given, signal) => {
+  return async (requestedPassphrase, signal) => {
     const manager = swarm.manager();
     if (manager === undefined) throw apiError('manager-not-ready');
     await manager.readBarrier(signal);
     const cluster = manager.view().cluster();
-    const passphrase = given ?? cluster?.Internal.UnlockKey;
+    const passphrase = requestedPassphrase ?? cluster?.Internal.UnlockKey;
     if (passphrase === undefined || passphrase === '') throw caError('backup-without-key');
-    const facts = { clusterId: cluster?.ID ?? '', createdAt: timestamp(wall.now()) };
-    return sealBackup(facts, passphrase, manager.state(), random);
+    const metadata = { clusterId: cluster?.ID ?? '', createdAt: timestamp(wall.now()) };
+    return encryptBackup(metadata, passphrase, manager.state(), random);
   };
 }
 
-/** What a backup holds, for people. */
-export interface BackupContent extends BackupFacts {
+/** A summary of a backup, for display. */
+export interface BackupSummary extends BackupMetadata {
   readonly nodes: number;
   readonly services: number;
 }
 
-/** Reads all of a backup: what this takes can be restored. */
-export async function readBackup(file: string, passphrase: string): Promise<BackupContent & { readonly store: Store }> {
+/** Reads and validates an entire backup. A backup that passes can be restored. */
+export async function readBackup(file: string, passphrase: string): Promise<BackupSummary & { readonly store: Store }> {
   const { clusterId, createdAt, chunks } = await openBackup(createReadStream(file), passphrase);
   const store = new Store();
   await store.restore(chunks);
@@ -60,34 +63,38 @@ export interface RestoreOptions {
   readonly file: string;
   readonly passphrase: string;
   readonly configuration: Pick<NodeConfig, 'stateDirectory'>;
-  /** Where the restored manager is reached, and listens. */
-  readonly place: Pick<Member, 'advertiseHost' | 'advertisePort' | 'listenHost' | 'listenPort'>;
+  /** The advertise and listen addresses of the restored manager. */
+  readonly addresses: Pick<Member, 'advertiseHost' | 'advertisePort' | 'listenHost' | 'listenPort'>;
   readonly wall: Pick<Clock, 'now'>;
   readonly random: Random;
-  /** Also in the place of a manager whose fellows still run. */
+  /** Replace a former manager even if the other managers are still running. */
   readonly isForced: boolean;
-  /** That runs. */
+  /** The running Ruche version. */
   readonly version: string;
 }
 
 /**
- * Makes this machine the only manager of the swarm that a backup holds: the daemon goes on with it when it starts, and takes over from the
- * managers that there were. At the address of one of them it is that node, since the others look for it there; with a certificate of its own,
- * the machine that was it before is nobody any more. The daemon must not run meanwhile. Leaves nothing behind when it rejects.
+ * Makes this host the only manager of the swarm in a backup. On its next start, the daemon forces a new cluster from
+ * the restored state.
+ *
+ * If the advertise address belonged to a former manager, this host takes over that node's ID, because the other nodes
+ * look for that node there. It gets a new certificate, which invalidates the former host's.
+ *
+ * The daemon must not be running. If the restore fails, the partial swarm state is removed.
  */
-export async function restoreBackup(options: RestoreOptions): Promise<BackupContent> {
+export async function restoreBackup(options: RestoreOptions): Promise<BackupSummary> {
   const { file, passphrase, configuration, wall } = options;
   const content = await readBackup(file, passphrase);
   const unlock = await lockState(configuration.stateDirectory);
   try {
     const directory = new SwarmDirectory(configuration.stateDirectory);
-    const isThere = await access(directory.path).then(
+    const exists = await access(directory.path).then(
       () => true,
       () => false,
     );
-    if (isThere) throw apiError('already-in-swarm');
+    if (exists) throw apiError('already-in-swarm');
     try {
-      await directory.make();
+      await directory.create();
       await writeState(directory, content.store, options);
     } catch (error) {
       await directory.remove(wall.now());
@@ -99,30 +106,30 @@ export async function restoreBackup(options: RestoreOptions): Promise<BackupCont
   return content;
 }
 
-/** The member file comes last: without it nothing else counts. */
+/** Writes the member file last, because the daemon ignores the other files without it. */
 async function writeState(directory: SwarmDirectory, store: Store, options: RestoreOptions): Promise<void> {
-  const { place, wall, random } = options;
+  const { addresses, wall, random } = options;
   const cluster = store.cluster();
-  if (cluster === undefined) throw caError('backup-damaged', { reason: 'it holds no swarm' });
-  const refusal = levelRefusal(cluster.Internal, rucheVersion(options.version));
-  if (refusal !== undefined) throw refusal;
-  const managerAddress = withPort(place.advertiseHost, place.advertisePort);
+  if (cluster === undefined) throw caError('backup-damaged', { reason: 'it contains no cluster object' });
+  const levelError = featureLevelError(cluster.Internal, rucheVersion(options.version));
+  if (levelError !== undefined) throw levelError;
+  const managerAddress = withPort(addresses.advertiseHost, addresses.advertisePort);
   const former = [...store.list('node')].find(({ ManagerStatus }) => ManagerStatus?.Addr === managerAddress);
-  if (former !== undefined && !options.isForced) await refuseBesideOthers(store, former.ID);
-  const nodeId = former?.ID ?? (newId(random) as NodeId); // a new id is of the kind that it is made for
+  if (former !== undefined && !options.isForced) await requireOtherManagersDown(store, former.ID);
+  const nodeId = former?.ID ?? (newId(random) as NodeId); // IDs are branded by the kind of object they are generated for.
   const identity = await issueNodeCertificate(
-    issuerOf(cluster),
+    currentIssuer(cluster),
     { nodeId, clusterId: cluster.ID, role: 'manager' },
     { now: wall.now(), expiryMs: certificateExpiryMs(cluster.Spec) },
   );
-  const certificate = listed(identity.certificate);
-  const nodeAddress = place.advertiseHost;
+  const certificate = certificateEntry(identity.certificate);
+  const nodeAddress = addresses.advertiseHost;
   const object =
     former === undefined
       ? managerNode({ request: {}, nodeId, certificate, managerAddress, nodeAddress })
       : {
           ...former,
-          Internal: { ...former.Internal, Certificates: [certificate], ManagerUntil: certificate.ValidUntil },
+          Internal: { ...former.Internal, Certificates: [certificate], ManagerCertExpiry: certificate.ValidUntil },
         };
   store.apply(store.index + 1, {
     version: 1,
@@ -132,24 +139,27 @@ async function writeState(directory: SwarmDirectory, store: Store, options: Rest
   });
   const dataKey = random.bytes(DATA_KEY_BYTES);
   const rootCertificates = trustedRoots(cluster);
-  const keys = { dataKey, identity: { nodeId, ...identity, rootCertificates }, lock: lockOf(cluster) };
+  const keys = { dataKey, identity: { nodeId, ...identity, rootCertificates }, lock: desiredLock(cluster) };
   await writeKeyFile(directory.keyFile, keys);
   await writeLog(directory, store, dataKey, random);
   await writeMember(directory.memberFile, {
     nodeId,
     role: 'manager',
-    ...place,
-    advertiseInterface: interfaceOf(place.advertiseHost, machineInterfaces()),
-    isSurvivor: true,
-    epoch: epochAfter(cluster.Internal.Epoch, wall.now()),
+    ...addresses,
+    advertiseInterface: interfaceOf(addresses.advertiseHost, hostInterfaces()),
+    forceNewCluster: true,
+    epoch: nextEpoch(cluster.Internal.Epoch, wall.now()),
     managers: [],
   });
 }
 
-/** They would come to this manager, learn of its epoch and give up their logs: all that was written since the backup would be gone. */
-async function refuseBesideOthers(store: Store, own: NodeId): Promise<void> {
-  const living = await livingManagers([...store.list('node')].filter(({ ID }) => ID !== own));
-  if (living.length > 0) throw caError('backup-managers-live', { addresses: living.join(', ') });
+/**
+ * Fails if another manager is still running. It would connect to the restored manager, see the newer epoch and discard
+ * its Raft log, which would lose every write since the backup.
+ */
+async function requireOtherManagersDown(store: Store, selfId: NodeId): Promise<void> {
+  const reachable = await reachableManagers([...store.list('node')].filter(({ ID }) => ID !== selfId));
+  if (reachable.length > 0) throw caError('backup-managers-live', { addresses: reachable.join(', ') });
 }
 
 async function writeLog(directory: SwarmDirectory, store: Store, dataKey: Uint8Array, random: Random): Promise<void> {
@@ -157,34 +167,34 @@ async function writeLog(directory: SwarmDirectory, store: Store, dataKey: Uint8A
     disk: await openNodeDisk(directory.logDirectory),
     dataKey,
     randomBytes: (length) => random.bytes(length),
-    // Whoever writes hears of it, too.
+    // The pending write also rejects with the error.
     onFatal: () => undefined,
   });
   try {
     const { index } = store;
-    await log.writeSnapshot({ index, term: 1 }, slicesOf(store), index);
+    await log.writeSnapshot({ index, term: 1 }, snapshotChunks(store), index);
   } finally {
     await log.close();
   }
 }
 
-async function* slicesOf(store: Store): AsyncGenerator<Uint8Array> {
-  yield* snapshotSlices(store.hold());
+async function* snapshotChunks(store: Store): AsyncGenerator<Uint8Array> {
+  yield* snapshotSlices(store.capture());
 }
 
-/** A manager's kernel takes a connection at once, however busy it is, ms. */
-const ANSWER_MS = 2_000;
+/** A short timeout is enough, because the kernel accepts a connection immediately even if the manager is busy. */
+const CONNECT_TIMEOUT_MS = 2_000;
 
-/** The addresses of those managers among these nodes at which somebody listens. */
-async function livingManagers(nodes: readonly Node[]): Promise<readonly string[]> {
+/** Returns the addresses of the managers among these nodes that accept TCP connections. */
+async function reachableManagers(nodes: readonly Node[]): Promise<readonly string[]> {
   const addresses = nodes.flatMap(({ ManagerStatus }) => ManagerStatus?.Addr ?? []);
-  const answers = await Promise.all(addresses.map(isListenedAt));
-  return addresses.filter((_, at) => answers[at]);
+  const results = await Promise.all(addresses.map(acceptsConnections));
+  return addresses.filter((_, index) => results[index]);
 }
 
-function isListenedAt(address: string): Promise<boolean> {
+function acceptsConnections(address: string): Promise<boolean> {
   const [, host = '', port = ''] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
-  const socket = connect({ host, port: Number(port), timeout: ANSWER_MS });
+  const socket = connect({ host, port: Number(port), timeout: CONNECT_TIMEOUT_MS });
   return new Promise<boolean>((resolve) => {
     socket.once('connect', () => resolve(true));
     for (const failure of ['error', 'timeout']) socket.once(failure, () => resolve(false));

@@ -1,59 +1,59 @@
 import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
-import { type Lock, lockOf } from '../../ca/index.ts';
+import { desiredLock, type Lock } from '../../ca/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { Cluster } from '../../model/index.ts';
 import type { Log } from '../context.ts';
 import type { NodeIdentity } from './node-identity.ts';
 
-/** Until a key file that could not be written is tried again, ms: the disk may be full. */
+/** The delay before a failed key file write is retried, for example after the disk was full. */
 const RETRY_MS = 5_000;
 
-export interface LockFollowerOptions {
+export interface AutolockReconcilerOptions {
   readonly identity: Pick<NodeIdentity, 'lock'>;
   readonly manager: Pick<Manager, 'view' | 'watch'>;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** Has a manager's key file locked as its cluster wants, from its start on and whenever that changes. */
-export class LockFollower {
-  readonly #options: LockFollowerOptions;
-  readonly #leave: Cancel;
+/** Keeps a manager's key file locked or unlocked according to the cluster's autolock setting. */
+export class AutolockReconciler {
+  readonly #options: AutolockReconcilerOptions;
+  readonly #unwatch: Cancel;
   #cancelRetry: Cancel = () => undefined;
-  #seen: Cluster | undefined;
-  #last: Promise<void> = Promise.resolve();
+  #lastCluster: Cluster | undefined;
+  #pending: Promise<void> = Promise.resolve();
 
-  constructor(options: LockFollowerOptions) {
+  constructor(options: AutolockReconcilerOptions) {
     this.#options = options;
-    this.#leave = options.manager.watch(() => this.#look());
-    this.#look();
+    this.#unwatch = options.manager.watch(() => this.#reconcile());
+    this.#reconcile();
   }
 
-  /** Resolves when the file says what was last wanted. */
+  /** Stops watching the cluster and waits for the pending key file update. */
   async stop(): Promise<void> {
-    this.#leave();
+    this.#unwatch();
     this.#cancelRetry();
-    await this.#last;
+    await this.#pending;
     this.#cancelRetry();
   }
 
-  #look(): void {
+  #reconcile(): void {
     const cluster = this.#options.manager.view().cluster();
-    if (cluster === undefined || cluster === this.#seen) return;
-    this.#seen = cluster;
-    this.#last = this.#last.then(() => this.#follow(lockOf(cluster)));
+    if (cluster === undefined || cluster === this.#lastCluster) return;
+    this.#lastCluster = cluster;
+    this.#pending = this.#pending.then(() => this.#apply(desiredLock(cluster)));
   }
 
-  async #follow(lock: Lock): Promise<void> {
+  async #apply(lock: Lock): Promise<void> {
     const { identity, clock, log } = this.#options;
     try {
       await identity.lock(lock);
     } catch (error) {
-      log.error({ error: messageOf(error) }, 'key file not locked as the swarm wants');
+      log.error({ error: messageOf(error) }, 'failed to apply the autolock setting to the key file');
       this.#cancelRetry();
       this.#cancelRetry = clock.after(RETRY_MS, () => {
-        this.#seen = undefined;
-        this.#look();
+        this.#lastCluster = undefined;
+        this.#reconcile();
       });
     }
   }

@@ -1,56 +1,65 @@
 import { type Cancel, type Clock, messageOf, type Random } from '../../base/index.ts';
-import { newSigningRequest, renewalPauseMs, renewalReason, renewalTime } from '../../ca/index.ts';
+import { newSigningRequest, renewalReason, renewalRetryDelayMs, renewalTime } from '../../ca/index.ts';
 import type { NewCertificate } from '../../manager/index.ts';
 import type { NodeRole } from '../../model/index.ts';
 import type { Log } from '../context.ts';
 import type { NodeIdentity } from './node-identity.ts';
 
-/** The clock is looked at again so often, ms: it is set, and machines sleep. What a manager signed for itself before that may have ended then. */
-const LOOK_MS = 15_000;
+/**
+ * The longest interval between checks. The wall clock can be adjusted and hosts can be suspended, after which a
+ * certificate that a manager signed for itself may already have expired.
+ */
+const CHECK_INTERVAL_MS = 15_000;
 
-export interface RenewerOptions {
-  readonly identity: Pick<NodeIdentity, 'facts' | 'identity' | 'tlsInfo' | 'renew'>;
-  /** Asks a manager to certify what is requested. */
-  readonly ask: (request: string) => Promise<NewCertificate>;
+export interface CertificateRenewerOptions {
+  readonly identity: Pick<NodeIdentity, 'certificateInfo' | 'identity' | 'tlsInfo' | 'renew'>;
+  /** Sends a certificate signing request to a manager. */
+  readonly requestCertificate: (request: string) => Promise<NewCertificate>;
   readonly clock: Clock;
   readonly wall: Pick<Clock, 'now'>;
   readonly random: Random;
   readonly log: Log;
 }
 
-/** Gets the node a new certificate when it needs one: for its time, its role, its root or its key. Tries until it has it. */
-export class Renewer {
-  readonly #options: RenewerOptions;
-  #told: { readonly role: NodeRole; readonly wantedIssuer?: string | undefined } | undefined;
+/**
+ * Renews the node's certificate when it nears expiry, when the role or root CA changes, or when its key was exposed.
+ * Retries until it succeeds.
+ */
+export class CertificateRenewer {
+  readonly #options: CertificateRenewerOptions;
+  #desired: { readonly role: NodeRole; readonly desiredIssuer?: string | undefined } | undefined;
   #renewAt: { readonly fingerprint: string; readonly at: number } | undefined;
   #failures = 0;
-  /** Certificates in a row that left their reason as it was: the clock here is off, or what was told is out of date. */
-  #inVain = 0;
-  #isAsking = false;
+  /**
+   * Counts consecutive renewals after which the same renewal reason still applied. This happens if the local clock is
+   * wrong or the desired role or issuer is stale.
+   */
+  #ineffectiveRenewals = 0;
+  #isRenewing = false;
   #isStopped = false;
   #cancel: Cancel = () => undefined;
 
-  constructor(options: RenewerOptions) {
+  constructor(options: CertificateRenewerOptions) {
     this.#options = options;
   }
 
-  /** Looks now, and from then on as long as the node is a member. */
-  look(): void {
+  /** Checks now whether a renewal is due, and keeps checking until `stop` is called. */
+  check(): void {
     this.#cancel();
-    if (this.#isStopped || this.#isAsking) return;
-    const reason = this.#reason();
+    if (this.#isStopped || this.#isRenewing) return;
+    const reason = this.#pendingReason();
     if (reason === undefined) {
-      this.#inVain = 0;
-      this.#lookLater(Math.min(LOOK_MS, Math.max(1, this.#dueAt() - this.#options.wall.now())));
+      this.#ineffectiveRenewals = 0;
+      this.#scheduleCheck(Math.min(CHECK_INTERVAL_MS, Math.max(1, this.#dueAt() - this.#options.wall.now())));
     } else void this.#renew(reason);
   }
 
-  /** What a manager says of the node's role, and whose certificate it should have. */
-  told(role: NodeRole, wantedIssuer: string | undefined): void {
-    const isNews = role !== this.#told?.role || wantedIssuer !== this.#told.wantedIssuer;
-    if (isNews) this.#told = { role, wantedIssuer };
-    // Each new certificate brings a new session, which tells the same again.
-    if (isNews || this.#inVain === 0) this.look();
+  /** Records the role and certificate issuer that a manager has assigned to this node. */
+  setDesired(role: NodeRole, desiredIssuer: string | undefined): void {
+    const hasChanged = role !== this.#desired?.role || desiredIssuer !== this.#desired.desiredIssuer;
+    if (hasChanged) this.#desired = { role, desiredIssuer };
+    // Each new certificate starts a new session, which repeats the same values. That must not bypass the backoff.
+    if (hasChanged || this.#ineffectiveRenewals === 0) this.check();
   }
 
   stop(): void {
@@ -58,54 +67,58 @@ export class Renewer {
     this.#cancel();
   }
 
-  #lookLater(delayMs: number): void {
-    this.#cancel = this.#options.clock.after(delayMs, () => this.look());
+  #scheduleCheck(delayMs: number): void {
+    this.#cancel = this.#options.clock.after(delayMs, () => this.check());
   }
 
-  /** Drawn once for each certificate. */
+  /** Returns the renewal time, which is chosen randomly once per certificate. */
   #dueAt(): number {
     const { identity, wall, random } = this.#options;
-    const { facts } = identity;
-    if (this.#renewAt?.fingerprint !== facts.fingerprint)
-      this.#renewAt = { fingerprint: facts.fingerprint, at: renewalTime(facts, wall.now(), random) };
+    const { certificateInfo } = identity;
+    if (this.#renewAt?.fingerprint !== certificateInfo.fingerprint)
+      this.#renewAt = {
+        fingerprint: certificateInfo.fingerprint,
+        at: renewalTime(certificateInfo, wall.now(), random),
+      };
     return this.#renewAt.at;
   }
 
-  #reason(): string | undefined {
+  #pendingReason(): string | undefined {
     const { identity, wall } = this.#options;
-    const { facts, tlsInfo } = identity;
+    const { certificateInfo, tlsInfo } = identity;
     return renewalReason({
       renewAt: this.#dueAt(),
-      validFrom: facts.validFrom,
+      validFrom: certificateInfo.validFrom,
       now: wall.now(),
-      role: { certified: facts.role, told: this.#told?.role ?? facts.role },
-      issuer: { shown: tlsInfo?.CertIssuerPublicKey ?? '', wanted: tlsInfo && this.#told?.wantedIssuer },
+      role: { certified: certificateInfo.role, assigned: this.#desired?.role ?? certificateInfo.role },
+      issuer: { current: tlsInfo?.CertIssuerPublicKey ?? '', desired: tlsInfo && this.#desired?.desiredIssuer },
       isExposed: identity.identity()?.isExposed === true,
     });
   }
 
   async #renew(reason: string): Promise<void> {
-    const { identity, ask, random, log } = this.#options;
-    this.#isAsking = true;
-    const told = this.#told;
-    let pauseMs = 0;
+    const { identity, requestCertificate, random, log } = this.#options;
+    this.#isRenewing = true;
+    const desired = this.#desired;
+    let delayMs = 0;
     try {
       const { request, privateKey } = await newSigningRequest();
-      const answer = await ask(request);
-      if (!this.#isStopped) await identity.renew({ ...answer, privateKey });
+      const response = await requestCertificate(request);
+      if (!this.#isStopped) await identity.renew({ ...response, privateKey });
       this.#failures = 0;
-      log.info({ reason, role: identity.facts.role }, 'certificate renewed');
-      this.#inVain = this.#reason() === reason && this.#told === told ? this.#inVain + 1 : 0;
-      if (this.#inVain > 0) {
-        pauseMs = renewalPauseMs(this.#inVain, random);
-        log.warn({ reason, pauseMs }, 'another certificate is due already: is the clock of this machine right?');
+      log.info({ reason, role: identity.certificateInfo.role }, 'certificate renewed');
+      this.#ineffectiveRenewals =
+        this.#pendingReason() === reason && this.#desired === desired ? this.#ineffectiveRenewals + 1 : 0;
+      if (this.#ineffectiveRenewals > 0) {
+        delayMs = renewalRetryDelayMs(this.#ineffectiveRenewals, random);
+        log.warn({ reason, delayMs }, "the new certificate is already due for renewal; check this host's clock");
       }
     } catch (error) {
       this.#failures++;
-      pauseMs = renewalPauseMs(this.#failures, random);
-      log.warn({ reason, error: messageOf(error), pauseMs }, 'certificate not renewed');
+      delayMs = renewalRetryDelayMs(this.#failures, random);
+      log.warn({ reason, error: messageOf(error), delayMs }, 'failed to renew the node certificate');
     }
-    this.#isAsking = false;
-    if (!this.#isStopped) this.#lookLater(pauseMs);
+    this.#isRenewing = false;
+    if (!this.#isStopped) this.#scheduleCheck(delayMs);
   }
 }

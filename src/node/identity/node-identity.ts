@@ -1,58 +1,62 @@
 import { assert, type Random, Semaphore } from '../../base/index.ts';
 import {
-  type CertificateFacts,
+  type CertificateInfo,
   caError,
-  certificateFacts,
-  KeyKeeper,
+  KeyStore,
   type Lock,
   type NodeKeys,
-  type Resealable,
+  nodeTlsInfo,
+  parseNodeCertificate,
+  type RekeyableLog,
   readKeyFile,
   type StoredIdentity,
-  shownTrust,
   writeKeyFile,
 } from '../../ca/index.ts';
 import type { Cluster } from '../../model/index.ts';
 import type { Credentials } from './peers.ts';
 
-/** What this node shows others and whom it trusts: durable in its key file before it is used. */
+/** This node's certificate and trusted roots. Every change is persisted in the key file before it takes effect. */
 export class NodeIdentity implements Credentials {
-  readonly #keeper: KeyKeeper;
+  readonly #keyStore: KeyStore;
   #listener: (isRenewed: boolean) => void = () => undefined;
   #stored: StoredIdentity;
-  #facts: CertificateFacts;
-  /** Unknown where a manager of an earlier version has its roots in its log alone. */
+  #certificateInfo: CertificateInfo;
+  /** Undefined for a manager from an earlier version that stored its roots only in the Raft log. */
   #tlsInfo: Cluster['TLSInfo'] | undefined;
   readonly #mutex = new Semaphore(1);
 
-  private constructor(keeper: KeyKeeper, stored: StoredIdentity) {
-    this.#keeper = keeper;
+  private constructor(keyStore: KeyStore, stored: StoredIdentity) {
+    this.#keyStore = keyStore;
     this.#stored = stored;
-    this.#facts = factsOf(stored);
+    this.#certificateInfo = parseCertificateInfo(stored);
   }
 
-  /** Of a node that is a member: it has a certificate. Rejects with `swarm-locked` where the file needs an unlock key. */
+  /**
+   * Loads the identity of a swarm member from its key file.
+   *
+   * @throws {RucheError} `swarm-locked` if the file requires an unlock key.
+   */
   static async open(file: string, random: Random, unlockKey?: string): Promise<NodeIdentity> {
     const keys = await readKeyFile(file, unlockKey);
     if (keys?.identity === undefined) {
       const reason = keys === undefined ? 'it is missing' : 'it has no certificate';
       throw caError('key-file-unreadable', { file, reason });
     }
-    const keeper = new KeyKeeper({ keys, random, save: (changed) => writeKeyFile(file, changed) });
-    const identity = new NodeIdentity(keeper, keys.identity);
-    identity.#use(keys.identity);
+    const keyStore = new KeyStore({ keys, random, save: (changed) => writeKeyFile(file, changed) });
+    const identity = new NodeIdentity(keyStore, keys.identity);
+    identity.#activate(keys.identity);
     return identity;
   }
 
   get keys(): NodeKeys {
-    return this.#keeper.keys;
+    return this.#keyStore.keys;
   }
 
-  get facts(): CertificateFacts {
-    return this.#facts;
+  get certificateInfo(): CertificateInfo {
+    return this.#certificateInfo;
   }
 
-  /** What its description says of it. */
+  /** The TLS information for the node's description. */
   get tlsInfo(): Cluster['TLSInfo'] | undefined {
     return this.#tlsInfo;
   }
@@ -65,7 +69,7 @@ export class NodeIdentity implements Credentials {
     return this.#stored.rootCertificates ?? [];
   }
 
-  /** Called after each change, of the certificate or of the roots alone. */
+  /** Sets the listener for changes. `isRenewed` is true if the certificate changed. */
   onChange(listener: (isRenewed: boolean) => void): void {
     this.#listener = listener;
   }
@@ -81,32 +85,35 @@ export class NodeIdentity implements Credentials {
     return this.#change(({ nodeId }) => ({ nodeId, ...renewed }));
   }
 
-  /** The log of this node as a manager, which is sealed anew when its key changes. */
-  useLog(log: Resealable): void {
-    this.#keeper.useLog(log);
+  /** Registers this manager's Raft log, which is re-encrypted when its data key changes. */
+  useLog(log: RekeyableLog): void {
+    this.#keyStore.useLog(log);
   }
 
-  /** Locks what only this node may know as its cluster wants. A key that stood there in clear shows as exposed from then on. */
+  /**
+   * Applies the cluster's autolock setting to the key file. Locking marks a private key that was stored in plaintext as
+   * exposed.
+   */
   lock(lock: Lock): Promise<void> {
     return this.#mutex.run(async () => {
       const before = this.#stored;
       try {
-        await this.#keeper.follow(lock);
+        await this.#keyStore.applyLock(lock);
       } finally {
-        this.#stored = this.#keeper.keys.identity ?? before;
+        this.#stored = this.#keyStore.keys.identity ?? before;
       }
       if (this.#stored !== before) this.#listener(false);
     });
   }
 
-  /** For a worker, which starts without an unlock key. */
+  /** Removes the lock from the key file, because a worker must start without an unlock key. */
   unlock(): Promise<void> {
-    return this.#keeper.unlock();
+    return this.#keyStore.unlock();
   }
 
-  /** After each snapshot of the log. */
-  noteSnapshot(): Promise<void> {
-    return this.#keeper.noteSnapshot();
+  /** Must be called after each Raft snapshot. */
+  onSnapshot(): Promise<void> {
+    return this.#keyStore.onSnapshot();
   }
 
   #change(next: (stored: StoredIdentity) => StoredIdentity): Promise<void> {
@@ -114,22 +121,22 @@ export class NodeIdentity implements Credentials {
       const before = this.#stored;
       const changed = next(before);
       if (changed === before) return;
-      await this.#keeper.renewIdentity(changed);
-      this.#use(changed);
+      await this.#keyStore.renewIdentity(changed);
+      this.#activate(changed);
       this.#listener(changed.certificate !== before.certificate);
     });
   }
 
-  #use(stored: StoredIdentity): void {
+  #activate(stored: StoredIdentity): void {
     const { certificate, rootCertificates = [] } = stored;
-    this.#tlsInfo = rootCertificates.length === 0 ? undefined : shownTrust(certificate, rootCertificates);
+    this.#tlsInfo = rootCertificates.length === 0 ? undefined : nodeTlsInfo(certificate, rootCertificates);
     this.#stored = stored;
-    this.#facts = factsOf(stored);
+    this.#certificateInfo = parseCertificateInfo(stored);
   }
 }
 
-function factsOf({ certificate }: StoredIdentity): CertificateFacts {
-  const facts = certificateFacts(certificate);
-  assert(facts !== undefined, 'a node has the certificate of a node');
-  return facts;
+function parseCertificateInfo({ certificate }: StoredIdentity): CertificateInfo {
+  const certificateInfo = parseNodeCertificate(certificate);
+  assert(certificateInfo !== undefined, 'the stored certificate must be a node certificate');
+  return certificateInfo;
 }

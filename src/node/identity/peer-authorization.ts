@@ -1,86 +1,104 @@
 import type { Clock, Instant } from '../../base/index.ts';
-import { judgeManager, judgePeer, mayBeNews, type Occasion, type Register } from '../../ca/index.ts';
+import {
+  mayBeNewerThanStore,
+  type NodeRegistry,
+  type VerifyOptions,
+  verifyManager,
+  verifyPeer,
+} from '../../ca/index.ts';
 import { type Cluster, type ClusterId, certificateExpiryMs, type NodeId } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
-import { type Judge, rpcError } from '../../rpc/index.ts';
+import { type Authorizer, rpcError } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
 
 type WallClock = Pick<Clock, 'now'>;
 
 /**
- * Judges other nodes as a manager does: by its store, in this moment. `occasion` says whether expired certificates, or newer ones than the
- * store lists, count in full just now.
+ * Authorizes peers against the current contents of a manager's store. `tolerance` reports whether expired certificates,
+ * or certificates newer than those in the store, are currently accepted.
  */
-export function judgeByStore(store: Register, wall: WallClock, occasion: () => Omit<Occasion, 'now' | 'needs'>): Judge {
-  return (shown, mustHaveBegun = false) => {
+export function storeAuthorizer(
+  store: NodeRegistry,
+  wall: WallClock,
+  tolerance: () => Omit<VerifyOptions, 'now' | 'requiredRole'>,
+): Authorizer {
+  return (certificate, enforceNotBefore = false) => {
     const now = wall.now();
-    const { isExpiryTolerated = false, ...more } = occasion();
-    const isTooEarly = mustHaveBegun && !isExpiryTolerated && now < shown.validFrom;
-    const judged = judgePeer(shown, store, { ...more, now, isExpiryTolerated: !isTooEarly });
-    const isInTime = shown.validFrom <= now && now <= shown.validUntil;
-    if (judged.isAccepted) return isExpiryTolerated || isInTime ? judged.role : 'expired';
-    if (judged.why === 'unknown-node' && shown.isSigned) return 'removed';
-    return rpcError('certificate-refused', { problem: judged.text });
+    const { isExpiryTolerated = false, ...options } = tolerance();
+    const isTooEarly = enforceNotBefore && !isExpiryTolerated && now < certificate.validFrom;
+    const result = verifyPeer(certificate, store, { ...options, now, isExpiryTolerated: !isTooEarly });
+    const isWithinValidity = certificate.validFrom <= now && now <= certificate.validUntil;
+    if (result.isAccepted) return isExpiryTolerated || isWithinValidity ? result.role : 'expired';
+    if (result.reason === 'unknown-node' && certificate.isSigned) return 'removed';
+    return rpcError('certificate-rejected', { problem: result.text });
   };
 }
 
-/** Judges managers as a node without a store does: by the root. It knows no others. */
-export function judgeByRoot(clusterId: ClusterId | undefined, wall: WallClock): Judge {
-  return ({ isTrusted, problem, ...facts }) => {
-    const judged = judgeManager({ isTrusted, facts, ...(problem !== undefined && { problem }) }, clusterId, wall.now());
-    return judged.isAccepted ? 'manager' : rpcError('certificate-refused', { problem: judged.text });
+/** Authorizes peers by the root CA alone, for a node without a store. Only managers are accepted. */
+export function rootAuthorizer(clusterId: ClusterId | undefined, wall: WallClock): Authorizer {
+  return ({ isTrusted, problem, ...info }) => {
+    const result = verifyManager({ isTrusted, info, ...(problem !== undefined && { problem }) }, clusterId, wall.now());
+    return result.isAccepted ? 'manager' : rpcError('certificate-rejected', { problem: result.text });
   };
-}
-
-/** After a time without a leader managers have so long to renew certificates that ended meanwhile, ms: none could lead without the others. */
-export const SETTLING_MS = 60_000;
-
-/** What a manager judges others by. */
-export interface Knowledge {
-  /** Absent until it has the cluster's state. */
-  readonly store: (Pick<Register, 'get'> & Pick<View, 'cluster'>) | undefined;
-  /** Whether that is the cluster's now, and not one of long ago. */
-  readonly isCurrent: boolean;
-  /** Whether managers may still have certificates that ended while there was no leader to renew them. */
-  readonly isSettling: boolean;
-  /** Whether the managers' log that is written here counts this node among those who share it, also by what is not applied yet. */
-  readonly sharesLog?: (nodeId: NodeId) => boolean;
 }
 
 /**
- * Judges as a node does that may be a manager. One whose state may be old lets managers in by the root where it can't know of them: they may
- * have come, or got their certificates, while it was away, and it hears of that from them only. Who was removed or demoted by what it knows
- * stays out, unless its log has taken him in again since.
+ * How long after a leaderless period expired manager certificates are still accepted. The managers need each other to
+ * keep quorum while they renew them.
  */
-export function judgeAsNode(
-  knowledge: () => Knowledge | undefined,
+export const EXPIRY_GRACE_MS = 60_000;
+
+/** The state that a manager uses to authorize peers. */
+export interface AuthorizationState {
+  /** Undefined until the manager has loaded the cluster state. */
+  readonly store: (Pick<NodeRegistry, 'get'> & Pick<View, 'cluster'>) | undefined;
+  /** Whether the store is up to date with the cluster. */
+  readonly isCurrent: boolean;
+  /** Whether managers may still have certificates that expired while there was no leader to renew them. */
+  readonly isInExpiryGrace: boolean;
+  /**
+   * Reports whether a node is a Raft member according to the local Raft log, including entries that are not applied
+   * yet.
+   */
+  readonly isRaftMember?: (nodeId: NodeId) => boolean;
+}
+
+/**
+ * Authorizes peers for a node of either role.
+ *
+ * A manager with a stale store accepts unknown managers by the root CA. They may have joined or renewed their
+ * certificates while it was offline, and it can only catch up from them. A node that the store records as removed or
+ * demoted is not accepted as a manager, unless the Raft log has added it again since.
+ */
+export function nodeAuthorizer(
+  getState: () => AuthorizationState | undefined,
   clusterId: ClusterId | undefined,
   wall: WallClock,
-): Judge {
-  const byRoot = judgeByRoot(clusterId, wall);
-  return (shown, mustHaveBegun) => {
-    const known = knowledge();
-    if (known === undefined) return byRoot(shown);
-    const { store, isCurrent, isSettling, sharesLog } = known;
+): Authorizer {
+  const byRoot = rootAuthorizer(clusterId, wall);
+  return (certificate, enforceNotBefore) => {
+    const state = getState();
+    if (state === undefined) return byRoot(certificate);
+    const { store, isCurrent, isInExpiryGrace, isRaftMember } = state;
     const cluster = store?.cluster();
-    const isExpiryTolerated = !isCurrent || (isSettling && shown.role === 'manager');
-    const occasion = () => ({ isExpiryTolerated, isStoreOld: isOld(cluster, wall.now()) });
-    const judged =
+    const isExpiryTolerated = !isCurrent || (isInExpiryGrace && certificate.role === 'manager');
+    const tolerance = () => ({ isExpiryTolerated, isStoreStale: mayMissCertificates(cluster, wall.now()) });
+    const result =
       store === undefined || cluster === undefined
         ? replicationError('manager-starting')
-        : judgeByStore(store, wall, occasion)(shown, mustHaveBegun);
-    if (isCurrent || judged === 'manager' || byRoot(shown) !== 'manager') return judged;
-    const isPromotedAgain = judged === 'worker' && sharesLog?.(shown.nodeId) === true;
-    return store === undefined || isPromotedAgain || mayBeNews(shown, store) ? 'manager' : judged;
+        : storeAuthorizer(store, wall, tolerance)(certificate, enforceNotBefore);
+    if (isCurrent || result === 'manager' || byRoot(certificate) !== 'manager') return result;
+    const isPromotedAgain = result === 'worker' && isRaftMember?.(certificate.nodeId) === true;
+    return store === undefined || isPromotedAgain || mayBeNewerThanStore(certificate, store) ? 'manager' : result;
   };
 }
 
 /**
- * Whether nodes may have newer certificates than the state lists: it was taken up again by a survivor, or from a backup, while some that were
- * issued before that are still good.
+ * Reports whether nodes may have certificates that are newer than those in the store. This is the case after
+ * force-new-cluster or a restore, until all certificates issued before that have expired.
  */
-function isOld(cluster: Cluster | undefined, now: Instant): boolean {
+function mayMissCertificates(cluster: Cluster | undefined, now: Instant): boolean {
   if (cluster === undefined) return false;
-  // The epoch says when, in seconds; the first one is 1.
+  // The epoch is the time of the recovery, in seconds. A cluster's first epoch is 1.
   return now < cluster.Internal.Epoch * 1_000 + certificateExpiryMs(cluster.Spec);
 }

@@ -1,14 +1,14 @@
 import { type Clock, messageOf, type Random } from '../../base/index.ts';
-import { clientOptions, type StoredIdentity, shownByPeer } from '../../ca/index.ts';
+import { clientOptions, peerCertificate, type StoredIdentity } from '../../ca/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import type { ManagerLog } from '../../replication/index.ts';
 import {
-  type Judge,
-  nodeTwin,
+  type Authorizer,
+  nodeDuplicate,
   Peers,
   type PeersOptions,
-  type RefusalEvent,
-  type TlsMeans,
+  type RejectionEvent,
+  type TlsCredentials,
   tlsNetwork,
 } from '../../rpc/index.ts';
 
@@ -18,65 +18,79 @@ export interface PeerContext {
   readonly log: Pick<ManagerLog, 'warn' | 'error'>;
 }
 
-/** What a node shows others, and whom it trusts, now. */
+/** Provides the node's current certificate and trusted roots. */
 export interface Credentials {
-  /** Absent on a machine that wants to join. */
+  /** Returns `undefined` on a host that has not joined yet. */
   readonly identity: () => StoredIdentity | undefined;
   readonly roots: () => readonly string[];
 }
 
-/** What all connections of this daemon have in common; each refusal is a line of the log. */
-export function peerBasics({ clock, random, log }: PeerContext) {
+/** Returns the options that all of this daemon's peer connections share. Every rejection is logged. */
+export function commonPeerOptions({ clock, random, log }: PeerContext) {
   return {
     clock,
     random,
     soon: (run: () => void): void => {
       setImmediate(run);
     },
-    onRefused: (event: RefusalEvent): void => log.warn({ ...event }, 'refused to another machine'),
-    onFailed: (method: string, error: unknown): void => log.error({ method, error }, 'call of another node failed'),
+    onRejected: (event: RejectionEvent): void => log.warn({ ...event }, 'rejected a peer'),
+    onFailed: (method: string, error: unknown): void => log.error({ method, error }, "failed to handle a peer's RPC"),
   } satisfies Partial<PeersOptions>;
 }
 
-/** With `protocol` connections ask for another service than that of all nodes: see `ListenOptions.others`. */
-export function meansOf(node: Credentials, protocol?: string): TlsMeans {
+/**
+ * Builds TLS credentials from a node's identity. `protocol` selects a service other than the default one through ALPN;
+ * see `ListenOptions.others`.
+ */
+export function tlsCredentialsOf(node: Credentials, protocol?: string): TlsCredentials {
   return {
     options: () => ({
       ...clientOptions(node.identity(), node.roots()),
       ...(protocol !== undefined && { ALPNProtocols: [protocol] }),
     }),
-    shown: (socket) => shownByPeer(socket, node.roots()),
+    readCertificate: (socket) => peerCertificate(socket, node.roots()),
   };
 }
 
 export interface NodePeersOptions extends Credentials {
   readonly nodeId: NodeId;
-  readonly judge: Judge;
-  readonly learn?: NonNullable<PeersOptions['learn']>;
+  readonly authorize: Authorizer;
+  readonly catchUp?: NonNullable<PeersOptions['catchUp']>;
   readonly addressOf: (nodeId: NodeId) => string | undefined;
   readonly protocol?: string;
-  /** When what a turn says leaves; else with all that the event loop brings until it turns. */
+  /** Schedules the flush of buffered frames. By default, they are flushed once per event loop iteration. */
   readonly soon?: PeersOptions['soon'];
 }
 
-/** The other nodes, reached over TLS with this node's certificate. */
+/** Creates the connection pool for other nodes, which uses mutual TLS with this node's certificate. */
 export function openPeers(
   context: PeerContext,
-  { nodeId, judge, learn, addressOf, protocol, soon, ...credentials }: NodePeersOptions,
+  { nodeId, authorize, catchUp, addressOf, protocol, soon, ...credentials }: NodePeersOptions,
 ): Peers {
-  const network = tlsNetwork(meansOf(credentials, protocol), context.clock);
-  const basics = { ...peerBasics(context), ...(soon && { soon }) };
+  const network = tlsNetwork(tlsCredentialsOf(credentials, protocol), context.clock);
+  const common = { ...commonPeerOptions(context), ...(soon && { soon }) };
   const { log } = context;
-  const onRefused = (event: RefusalEvent): void => {
-    basics.onRefused(event);
-    if (event.code !== 'peer-twin' || event.nodeId === undefined) return;
+  const onRejected = (event: RejectionEvent): void => {
+    common.onRejected(event);
+    if (event.code !== 'peer-duplicate' || event.nodeId === undefined) return;
     peers
-      .call(event.nodeId, nodeTwin, { reason: event.reason })
+      .call(event.nodeId, nodeDuplicate, { reason: event.reason })
       .catch((error: unknown) =>
-        log.warn({ nodeId: event.nodeId, error: messageOf(error) }, 'node not told of its twin'),
+        log.warn({ nodeId: event.nodeId, error: messageOf(error) }, 'failed to notify a node of its duplicate'),
       );
   };
-  const peers = new Peers({ ...basics, onRefused, nodeId, network, judge, addressOf, ...(learn && { learn }) });
-  peers.answer(nodeTwin, ({ reason }) => void log.error({ reason }, 'another machine says that it is this node'));
+  const peers = new Peers({
+    ...common,
+    onRejected,
+    nodeId,
+    network,
+    authorize,
+    addressOf,
+    ...(catchUp && { catchUp }),
+  });
+  peers.handleCall(
+    nodeDuplicate,
+    ({ reason }) => void log.error({ reason }, "another host is using this node's identity"),
+  );
   return peers;
 }

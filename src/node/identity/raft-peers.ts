@@ -3,7 +3,7 @@ import type { RaftPeersOptions } from '../../replication/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import type { NodeEnvironment } from '../context.ts';
 import { managerAddress } from '../lifecycle/known-managers.ts';
-import { judgeAsNode, type Knowledge, SETTLING_MS } from './peer-authorization.ts';
+import { type AuthorizationState, EXPIRY_GRACE_MS, nodeAuthorizer } from './peer-authorization.ts';
 import { openPeers } from './peers.ts';
 
 /** Opens the connections that the Raft thread uses to reach the other managers. */
@@ -11,16 +11,16 @@ export function openRaftPeers(
   { clock, wall, random }: Pick<NodeEnvironment, 'clock' | 'wall' | 'random'>,
   options: RaftPeersOptions,
 ): Peers {
-  const { nodeId, clusterId, protocol, log, credentials, known, currentSince, isMember, learn } = options;
-  const findNode = (id: string) => known().nodes.find(({ ID }) => ID === id);
-  const knowledge = (): Knowledge => {
-    const { cluster, isCurrent } = known();
+  const { nodeId, clusterId, protocol, log, credentials, peerState, currentSince, isMember, catchUp } = options;
+  const findNode = (id: string) => peerState().nodes.find(({ ID }) => ID === id);
+  const getState = (): AuthorizationState => {
+    const { cluster, isCurrent } = peerState();
     const store = { cluster: () => cluster, get: (_table: 'node', id: NodeId) => findNode(id) };
-    const isSettling = !isCurrent || clock.now() < currentSince() + SETTLING_MS;
-    return { store: cluster && store, isCurrent, isSettling, sharesLog: isMember };
+    const isInExpiryGrace = !isCurrent || clock.now() < currentSince() + EXPIRY_GRACE_MS;
+    return { store: cluster && store, isCurrent, isInExpiryGrace, isRaftMember: isMember };
   };
   const addressOf = (id: NodeId): string | undefined => {
-    const { addresses, isCurrent } = known();
+    const { addresses, isCurrent } = peerState();
     const advertised = addresses.find((manager) => manager.nodeId === id)?.address;
     return managerAddress(findNode(id), advertised, isCurrent);
   };
@@ -30,9 +30,9 @@ export function openRaftPeers(
       nodeId,
       identity: () => credentials().identity,
       roots: () => credentials().roots,
-      judge: judgeAsNode(knowledge, clusterId, wall),
+      authorize: nodeAuthorizer(getState, clusterId, wall),
       addressOf,
-      learn,
+      catchUp,
       protocol,
       // Send immediately, so that followers write an entry while this thread encrypts its own copy.
       soon: queueMicrotask,

@@ -1,38 +1,43 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
-import { archiveOf, member, membersOf, savedByDocker } from '../../../test/support/engine/embedded/images/archive.ts';
+import {
+  buildArchive,
+  dockerSaveArchive,
+  member,
+  readMembers,
+} from '../../../test/support/engine/embedded/images/archive.ts';
 import { idOf, tlsCluster } from '../../../test/support/rpc/tls-cluster.ts';
 import type { EngineImage } from '../../engine/index.ts';
-import { imageById, imageHeld, nodeRole, rpcError } from '../../rpc/index.ts';
-import { ImageSearch, MISS_MEMORY_MS, SHUN_FACTOR, SILENCE_MS } from './image-search.ts';
+import { imageExists, imageFetch, nodeRole, rpcError } from '../../rpc/index.ts';
+import { IDLE_TIMEOUT_MS, ImageSearch, MAX_BACKOFF_FACTOR, MISS_CACHE_MS } from './image-search.ts';
 
-const { archive, id } = savedByDocker(['made-there:1'], [archiveOf([member('true')])]);
-const forged = savedByDocker(['made-there:1'], [archiveOf([member('false')])]).archive;
+const { archive, id } = dockerSaveArchive(['made-there:1'], [buildArchive([member('true')])]);
+const forged = dockerSaveArchive(['made-there:1'], [buildArchive([member('false')])]).archive;
 
 let cluster: Awaited<ReturnType<typeof tlsCluster>>;
 let clock: ManualClock;
 let search: ImageSearch;
-let asked: string[];
-/** The workers that were asked for an archive. */
+let queried: string[];
+/** The workers from which an archive was requested. */
 let opened: string[];
 let isFound: boolean;
 let onLoad: () => void;
-let warned: string[];
-/** The names of the files of each archive that came to the engine whole. */
+let warnings: string[];
+/** The file names in each archive that the engine received completely. */
 let loaded: string[][];
 beforeEach(async () => {
   cluster = await tlsCluster({ m: 'manager', a: 'worker', b: 'worker', c: 'worker' });
-  [clock, asked, warned, loaded] = [new ManualClock(0), [], [], []];
+  [clock, queried, warnings, loaded] = [new ManualClock(0), [], [], []];
   [opened, isFound, onLoad] = [[], true, () => undefined];
   const engine = { findImage: async () => (isFound ? ({ id } as EngineImage) : undefined) };
   const peers = cluster.node('m');
-  peers.answer(nodeRole, () => ({ isManager: false }));
+  peers.handleCall(nodeRole, () => ({ isManager: false }));
   await cluster.listen('m', peers);
-  const loadImages = async (given: AsyncIterable<Uint8Array>) => {
+  const loadImages = async (input: AsyncIterable<Uint8Array>) => {
     onLoad();
-    loaded.push((await membersOf(given as AsyncIterable<Buffer>)).map(({ header }) => header.name));
+    loaded.push((await readMembers(input as AsyncIterable<Buffer>)).map(({ header }) => header.name));
   };
-  const log = { info: () => undefined, warn: (facts: object) => void warned.push(JSON.stringify(facts)) };
+  const log = { info: () => undefined, warn: (fields: object) => void warnings.push(JSON.stringify(fields)) };
   search = new ImageSearch({
     nodeId: idOf('m'),
     peers,
@@ -45,99 +50,102 @@ beforeEach(async () => {
 });
 afterEach(() => cluster.close());
 
-const bring = async () => (await search.bring(id)).isHere;
+const fetchImage = async () => (await search.fetch(id)).isAvailable;
 
-/** Connects a worker that has these bytes for every id, or says so and sends nothing, or has no image. */
-async function worker(letter: string, has?: Buffer | 'silence'): Promise<void> {
+/**
+ * Connects a worker. It serves the buffer for every ID, claims to have the image but sends nothing (`silence`), or has
+ * no image.
+ */
+async function worker(letter: string, content?: Buffer | 'silence'): Promise<void> {
   const peers = cluster.node(letter);
-  peers.answer(imageHeld, () => {
-    asked.push(letter);
-    return { isHeld: has !== undefined };
+  peers.handleCall(imageExists, () => {
+    queried.push(letter);
+    return { exists: content !== undefined };
   });
-  peers.accept(imageById, async (stream) => {
+  peers.handleStream(imageFetch, async (stream) => {
     opened.push(letter);
-    if (!Buffer.isBuffer(has)) return;
-    await stream.send(has);
+    if (!Buffer.isBuffer(content)) return;
+    await stream.send(content);
     stream.end();
   });
   await peers.call(idOf('m'), nodeRole, undefined);
 }
 
-test('who lies is passed over and named, and those who wait for the same image share one search', async () => {
+test('skips and logs a worker that sends a forged archive, and shares one search between callers', async () => {
   await Promise.all([worker('a'), worker('b', forged), worker('c', archive)]);
-  expect(await Promise.all([bring(), bring()])).toEqual([true, true]);
-  expect(asked.sort()).toEqual(['a', 'b', 'c']);
+  expect(await Promise.all([fetchImage(), fetchImage()])).toEqual([true, true]);
+  expect(queried.sort()).toEqual(['a', 'b', 'c']);
   expect(loaded.map((names) => names.length)).toEqual([3]);
-  expect(warned).toEqual([expect.stringMatching(`${idOf('b')}.*is not in it`)]);
+  expect(warnings).toEqual([expect.stringMatching(`${idOf('b')}.*does not contain`)]);
 });
 
-/** Resolves when a silent worker has been asked for its archive. */
-const untilAwaited = () => expect.poll(() => opened).toContain('a');
+/** Resolves when the archive has been requested from the silent worker. */
+const waitForArchiveRequest = () => expect.poll(() => opened).toContain('a');
 
-test('who sends nothing is given up, and passed over for much longer', async () => {
+test('times out a worker that sends nothing, and then skips it for much longer', async () => {
   await Promise.all([worker('a', 'silence'), worker('b', archive)]);
-  const brought = bring();
-  await untilAwaited();
-  clock.advance(SILENCE_MS);
-  expect(await brought).toBe(true);
-  expect(warned).toEqual([expect.stringContaining(`took longer than ${SILENCE_MS} ms`)]);
-  clock.advance(SILENCE_MS * (SHUN_FACTOR - 1));
-  expect(await bring()).toBe(true);
+  const fetching = fetchImage();
+  await waitForArchiveRequest();
+  clock.advance(IDLE_TIMEOUT_MS);
+  expect(await fetching).toBe(true);
+  expect(warnings).toEqual([expect.stringContaining(`took longer than ${IDLE_TIMEOUT_MS} ms`)]);
+  clock.advance(IDLE_TIMEOUT_MS * (MAX_BACKOFF_FACTOR - 1));
+  expect(await fetchImage()).toBe(true);
   expect(opened).toEqual(['a', 'b', 'b', 'b', 'b']);
 });
 
-test('a transfer that breaks is tried again with the next search, and ever more seldom while it keeps breaking', async () => {
+test('retries a failed transfer on the next search, with increasing backoff', async () => {
   await worker('a', archive);
   onLoad = () => {
     clock.advance(60_000);
     throw new Error('no space left on device');
   };
-  for (const waitMs of [MISS_MEMORY_MS, 60_000, 180_000]) {
-    expect(await bring()).toBe(false);
+  for (const waitMs of [MISS_CACHE_MS, 60_000, 180_000]) {
+    expect(await fetchImage()).toBe(false);
     clock.advance(waitMs);
   }
-  expect(warned.map((facts) => JSON.parse(facts).passedOverMs)).toEqual([0, 60_000, 180_000]);
+  expect(warnings.map((fields) => JSON.parse(fields).backoffMs)).toEqual([0, 60_000, 180_000]);
   onLoad = () => undefined;
-  expect(await bring()).toBe(true);
+  expect(await fetchImage()).toBe(true);
 });
 
-test('a manager that stops waits for no worker', async () => {
+test('close aborts a transfer without waiting for the worker', async () => {
   await Promise.all([worker('a', 'silence'), worker('b', archive)]);
-  const brought = bring();
-  await untilAwaited();
+  const fetching = fetchImage();
+  await waitForArchiveRequest();
   await search.close();
-  expect([await brought, opened]).toEqual([false, ['a']]);
+  expect([await fetching, opened]).toEqual([false, ['a']]);
 });
 
-test('what the engine does not know by its id afterwards was not brought', async () => {
+test('fails if the engine cannot find the loaded image by its ID', async () => {
   isFound = false;
   await worker('a', archive);
-  expect([await bring(), await bring(), loaded.length]).toEqual([false, false, 1]);
+  expect([await fetchImage(), await fetchImage(), loaded.length]).toEqual([false, false, 1]);
 });
 
-test('after a search in vain the workers are left alone for a while', async () => {
+test('caches a failed search for a while', async () => {
   await worker('a');
-  expect([await bring(), await bring(), asked]).toEqual([false, false, ['a']]);
+  expect([await fetchImage(), await fetchImage(), queried]).toEqual([false, false, ['a']]);
   await worker('b', archive);
-  clock.advance(MISS_MEMORY_MS);
-  expect(await bring()).toBe(true);
+  clock.advance(MISS_CACHE_MS);
+  expect(await fetchImage()).toBe(true);
 });
 
-test('who asks is told what went wrong, also while the worker is passed over; of an image that nobody has there is nothing to tell', async () => {
-  expect(await search.bring(id)).toEqual({ isHere: false });
-  clock.advance(MISS_MEMORY_MS);
+test('reports a transfer error, also during backoff, but no error for an image that no worker has', async () => {
+  expect(await search.fetch(id)).toEqual({ isAvailable: false });
+  clock.advance(MISS_CACHE_MS);
   await worker('a', archive);
   onLoad = () => {
     clock.advance(60_000);
-    throw rpcError('call-refused', { text: 'no space\n\u001bleft' });
+    throw rpcError('call-rejected', { text: 'no space\n\u001bleft' });
   };
-  const told: unknown[] = [];
-  for (const waitMs of [0, MISS_MEMORY_MS, MISS_MEMORY_MS, 0]) {
-    told.push((await search.bring(id)).failure?.message);
+  const messages: unknown[] = [];
+  for (const waitMs of [0, MISS_CACHE_MS, MISS_CACHE_MS, 0]) {
+    messages.push((await search.fetch(id)).failure?.message);
     clock.advance(waitMs);
   }
-  const from = `from node ${idOf('a')} to ${idOf('m')}:`;
-  const why = rpcError('call-refused', { text: 'no space  left' }).message;
-  const full = `${from} ${why}`;
-  expect(told).toEqual([full, full, full, `${from} not tried for now, after: ${why}`]);
+  const prefix = `from node ${idOf('a')} to ${idOf('m')}:`;
+  const reason = rpcError('call-rejected', { text: 'no space  left' }).message;
+  const full = `${prefix} ${reason}`;
+  expect(messages).toEqual([full, full, full, `${prefix} backing off after an earlier error: ${reason}`]);
 });

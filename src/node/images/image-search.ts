@@ -1,48 +1,54 @@
 import { baseError, type Clock, type Instant, messageOf, RucheError } from '../../base/index.ts';
-import { onlyImage } from '../../engine/embedded/images/index.ts';
-import { type Engine, engineError, type Fetched, type ImageArchives } from '../../engine/index.ts';
+import { extractVerifiedImage } from '../../engine/embedded/images/index.ts';
+import { type Engine, engineError, type ImageArchives, type PeerFetchResult } from '../../engine/index.ts';
 import type { NodeId } from '../../model/index.ts';
-import { imageById, imageHeld, type Peers, rpcError } from '../../rpc/index.ts';
+import { imageExists, imageFetch, type Peers, rpcError } from '../../rpc/index.ts';
 import type { Log } from '../context.ts';
 import { nodeError } from '../errors.ts';
 
-/** Workers that are asked at the same time. */
-const ASKED_AT_ONCE = 64;
-/** An image that nobody had is not looked for again for so long, ms: each task that needs it would have all workers asked. */
-export const MISS_MEMORY_MS = 15_000;
-/** A worker that sends nothing for so long is given up, ms: Docker writes all of an archive to its disk first. */
-export const SILENCE_MS = 300_000;
-/** And one that is not through by then, ms. */
-const LONGEST_MS = 1_800_000;
+/** The number of workers that are queried concurrently. */
+const QUERY_BATCH_SIZE = 64;
+/** How long a failed search is cached. Without the cache, every task that needs the image would query all workers. */
+export const MISS_CACHE_MS = 15_000;
 /**
- * A worker that lied or fell silent is passed over for so many times as long as it took: it has no more than that part of a manager's time. Other
- * failures, a lost connection or a full disk here, come to the same when they are repeated: the first costs nothing, then it doubles.
+ * A transfer is aborted after this long without data. It is long because Docker writes the entire archive to disk
+ * before it sends anything.
  */
-export const SHUN_FACTOR = 50;
-const WORKERS_FAULTS: readonly string[] = ['image-archive-invalid', 'deadline-passed'];
+export const IDLE_TIMEOUT_MS = 300_000;
+/** The limit on the total duration of a transfer. */
+const TRANSFER_TIMEOUT_MS = 1_800_000;
+/**
+ * A worker that sent an invalid archive or timed out is skipped for this multiple of the time that it wasted, which
+ * bounds its share of a manager's time. For other failures, such as a lost connection or a full local disk, the
+ * multiple starts at zero and grows exponentially up to this limit.
+ */
+export const MAX_BACKOFF_FACTOR = 50;
+const WORKER_FAULT_CODES: readonly string[] = ['image-archive-invalid', 'deadline-exceeded'];
 
 export interface ImageSearchOptions {
-  /** Of this node. */
+  /** The local node's ID. */
   readonly nodeId: NodeId;
   readonly peers: Peers;
   readonly engine: Pick<Engine, 'findImage'>;
   readonly archives: Pick<ImageArchives, 'loadImages'>;
   readonly clock: Clock;
   readonly log: Pick<Log, 'info' | 'warn'>;
-  /** All of the cluster, as this node's manager knows them; none where it has no manager. */
+  /** Lists the cluster's workers from the local manager's store. The list is empty if this node is not a manager. */
   readonly workers: () => readonly NodeId[];
 }
 
 /**
- * Brings images to a manager from the workers that are connected to it. By id alone: what runs on a worker could change what a name means there,
- * and would run on all others then, while an id says what each byte has to be.
+ * Fetches images to a manager from the workers that are connected to it.
+ *
+ * Images are fetched only by ID, because an ID lets the manager verify the content. A compromised worker could point a
+ * name at any image, which would then run on all other nodes.
  */
 export class ImageSearch {
   readonly #options: ImageSearchOptions;
-  readonly #underWay = new Map<string, Promise<Fetched>>();
-  readonly #missed = new Map<string, { readonly at: Instant; readonly outcome: Fetched }>();
-  readonly #shunned = new Map<NodeId, { readonly until: Instant; readonly error: unknown }>();
-  /** In a row. */
+  readonly #inFlight = new Map<string, Promise<PeerFetchResult>>();
+  readonly #misses = new Map<string, { readonly offset: Instant; readonly outcome: PeerFetchResult }>();
+  readonly #backoffs = new Map<NodeId, { readonly until: Instant; readonly error: unknown }>();
+  /** Counts consecutive failures per worker. */
   readonly #failures = new Map<NodeId, number>();
   readonly #transfers = new Set<AbortController>();
   #isClosed = false;
@@ -51,116 +57,127 @@ export class ImageSearch {
     this.#options = options;
   }
 
-  /** Brings the image with this id (`sha256:…`) here. Never rejects. Who asks meanwhile shares the search. */
-  bring(id: string): Promise<Fetched> {
+  /** Fetches the image with this ID (`sha256:…`). Concurrent callers share one search. Never rejects. */
+  fetch(id: string): Promise<PeerFetchResult> {
     const now = this.#options.clock.now();
-    for (const [image, { at }] of this.#missed) if (now - at >= MISS_MEMORY_MS) this.#missed.delete(image);
-    for (const [worker, { until }] of this.#shunned) if (now >= until) this.#shunned.delete(worker);
-    const missed = this.#missed.get(id);
-    if (missed !== undefined) return Promise.resolve(missed.outcome);
-    const search = this.#underWay.get(id) ?? this.#search(id).finally(() => this.#underWay.delete(id));
-    this.#underWay.set(id, search);
+    for (const [image, { offset }] of this.#misses) if (now - offset >= MISS_CACHE_MS) this.#misses.delete(image);
+    for (const [worker, { until }] of this.#backoffs) if (now >= until) this.#backoffs.delete(worker);
+    const miss = this.#misses.get(id);
+    if (miss !== undefined) return Promise.resolve(miss.outcome);
+    const search = this.#inFlight.get(id) ?? this.#search(id).finally(() => this.#inFlight.delete(id));
+    this.#inFlight.set(id, search);
     return search;
   }
 
-  /** Gives up what is under way, and resolves when the engine has let go of it. */
+  /** Aborts the transfers in flight and resolves when they have finished. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const transfer of this.#transfers) transfer.abort(ended());
-    await Promise.all(this.#underWay.values());
+    for (const transfer of this.#transfers) transfer.abort(streamEndedError());
+    await Promise.all(this.#inFlight.values());
   }
 
-  async #search(image: string): Promise<Fetched> {
+  async #search(image: string): Promise<PeerFetchResult> {
     const { peers, clock } = this.#options;
     const workers = this.#options.workers().filter((worker) => peers.remoteOf(worker) !== undefined);
-    let outcome: Fetched = { isHere: false };
-    for (let at = 0; at < workers.length && !this.#isClosed; at += ASKED_AT_ONCE) {
-      const asked = workers.slice(at, at + ASKED_AT_ONCE);
-      // One that does not answer, or is too old to, has nothing to give.
-      const answers = await Promise.allSettled(asked.map((worker) => peers.call(worker, imageHeld, { image })));
-      for (const [place, worker] of asked.entries()) {
-        const answer = answers[place];
-        if (answer?.status !== 'fulfilled' || !answer.value.isHeld || this.#isClosed) continue;
-        outcome = await this.#bringFrom(worker, image);
-        if (outcome.isHere) return outcome;
+    let outcome: PeerFetchResult = { isAvailable: false };
+    for (let offset = 0; offset < workers.length && !this.#isClosed; offset += QUERY_BATCH_SIZE) {
+      const batch = workers.slice(offset, offset + QUERY_BATCH_SIZE);
+      // A worker that does not respond, or whose version lacks this RPC, is treated as not having the image.
+      const responses = await Promise.allSettled(batch.map((worker) => peers.call(worker, imageExists, { image })));
+      for (const [index, worker] of batch.entries()) {
+        const response = responses[index];
+        if (response?.status !== 'fulfilled' || !response.value.exists || this.#isClosed) continue;
+        outcome = await this.#fetchFrom(worker, image);
+        if (outcome.isAvailable) return outcome;
       }
     }
-    this.#missed.set(image, { at: clock.now(), outcome });
+    this.#misses.set(image, { offset: clock.now(), outcome });
     return outcome;
   }
 
-  async #bringFrom(worker: NodeId, image: string): Promise<Fetched> {
-    const shunned = this.#shunned.get(worker);
-    const ends = { from: worker, to: this.#options.nodeId };
-    if (shunned !== undefined) return notBrought(ends, shunned.error, 'not tried for now, after: ');
+  async #fetchFrom(worker: NodeId, image: string): Promise<PeerFetchResult> {
+    const backoff = this.#backoffs.get(worker);
+    const route = { from: worker, to: this.#options.nodeId };
+    if (backoff !== undefined) return transferFailure(route, backoff.error, 'backing off after an earlier error: ');
     const { archives, clock, engine, log } = this.#options;
-    const beganAt = clock.now();
-    const ending = new AbortController();
-    this.#transfers.add(ending);
-    const { signal } = ending;
-    const cancel = clock.after(LONGEST_MS, () => ending.abort(tooLong(LONGEST_MS)));
+    const startedAt = clock.now();
+    const controller = new AbortController();
+    this.#transfers.add(controller);
+    const { signal } = controller;
+    const cancel = clock.after(TRANSFER_TIMEOUT_MS, () => controller.abort(timeoutError(TRANSFER_TIMEOUT_MS)));
     try {
-      await archives.loadImages(await onlyImage(image, () => this.#archive(worker, image, signal)), signal);
-      // An engine may have ids of another kind.
+      await archives.loadImages(
+        await extractVerifiedImage(image, () => this.#readArchive(worker, image, signal)),
+        signal,
+      );
+      // The engine may compute image IDs differently, so check that it finds the image by this ID.
       if ((await engine.findImage(image, signal)) === undefined) throw engineError('image-unknown', { name: image });
       this.#failures.delete(worker);
-      log.info({ image, worker }, 'image brought from a worker');
-      return { isHere: true };
+      log.info({ image, worker }, 'fetched image from a worker');
+      return { isAvailable: true };
     } catch (error) {
-      const passedOverMs = this.#shun(worker, error, clock.now() - beganAt);
-      log.warn({ image, worker, reason: messageOf(error), passedOverMs }, 'image not brought from a worker');
-      return notBrought(ends, error);
+      const backoffMs = this.#backOff(worker, error, clock.now() - startedAt);
+      log.warn({ image, worker, reason: messageOf(error), backoffMs }, 'failed to fetch image from a worker');
+      return transferFailure(route, error);
     } finally {
       cancel();
-      this.#transfers.delete(ending);
-      ending.abort(ended());
+      this.#transfers.delete(controller);
+      controller.abort(streamEndedError());
     }
   }
 
-  /** Gives for how long, ms. */
-  #shun(worker: NodeId, error: unknown, tookMs: number): number {
-    const before = this.#failures.get(worker) ?? 0;
-    this.#failures.set(worker, before + 1);
-    const isItsFault = error instanceof RucheError && WORKERS_FAULTS.includes(error.code);
-    const forMs = tookMs * (isItsFault ? SHUN_FACTOR : Math.min(SHUN_FACTOR, 2 ** before - 1));
-    const until = Math.max(this.#options.clock.now() + forMs, this.#shunned.get(worker)?.until ?? 0);
-    if (forMs > 0) this.#shunned.set(worker, { until, error });
-    return forMs;
+  /** Records a failure and returns how long the worker is skipped, in milliseconds. */
+  #backOff(worker: NodeId, error: unknown, elapsedMs: number): number {
+    const priorFailures = this.#failures.get(worker) ?? 0;
+    this.#failures.set(worker, priorFailures + 1);
+    const isWorkerFault = error instanceof RucheError && WORKER_FAULT_CODES.includes(error.code);
+    const durationMs =
+      elapsedMs * (isWorkerFault ? MAX_BACKOFF_FACTOR : Math.min(MAX_BACKOFF_FACTOR, 2 ** priorFailures - 1));
+    const until = Math.max(this.#options.clock.now() + durationMs, this.#backoffs.get(worker)?.until ?? 0);
+    if (durationMs > 0) this.#backoffs.set(worker, { until, error });
+    return durationMs;
   }
 
-  async *#archive(worker: NodeId, image: string, signal: AbortSignal): AsyncGenerator<Buffer> {
+  async *#readArchive(worker: NodeId, image: string, signal: AbortSignal): AsyncGenerator<Buffer> {
     const { peers, clock } = this.#options;
-    const stream = await peers.open(worker, imageById, { image }, { signal });
-    const giveUp = (): void => stream.reset(signal.reason ?? ended());
-    signal.addEventListener('abort', giveUp, { once: true });
+    const stream = await peers.open(worker, imageFetch, { image }, { signal });
+    const resetStream = (): void => stream.reset(signal.reason ?? streamEndedError());
+    signal.addEventListener('abort', resetStream, { once: true });
     const next = (): Promise<Uint8Array | undefined> =>
-      stream.receive().finally(clock.after(SILENCE_MS, () => stream.reset(tooLong(SILENCE_MS))));
+      stream.receive().finally(clock.after(IDLE_TIMEOUT_MS, () => stream.reset(timeoutError(IDLE_TIMEOUT_MS))));
     try {
       signal.throwIfAborted();
-      for (let piece = await next(); piece !== undefined; piece = await next())
-        yield Buffer.from(piece.buffer, piece.byteOffset, piece.length);
+      for (let chunk = await next(); chunk !== undefined; chunk = await next())
+        yield Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
       stream.end();
     } finally {
-      signal.removeEventListener('abort', giveUp);
-      giveUp();
+      signal.removeEventListener('abort', resetStream);
+      resetStream();
     }
   }
 }
 
-/** Characters of a reason that are shown with a task: it may hold a worker's own words. */
-const SHOWN_LENGTH = 300;
+/** Limits the length of a reason in a task's status, because it can contain text from a worker. */
+const MAX_REASON_LENGTH = 300;
 
-/** A node has the image, and it did not come from there. Other nodes hear of it: what is no refusal stays in the log. */
-export function notBrought(ends: { readonly from: NodeId; readonly to: NodeId }, error: unknown, lead = ''): Fetched {
-  const told = error instanceof RucheError ? error.message : 'the log of the latter says why';
-  const reason = `${lead}${told.slice(0, SHOWN_LENGTH).replaceAll(/\p{Cc}/gu, ' ')}`;
-  return { isHere: false, failure: nodeError('image-not-brought', { ...ends, reason }) };
+/**
+ * Builds the result for a failed transfer from a node that has the image. The result is sent to other nodes, so it
+ * includes only `RucheError` messages. Other errors appear only in the local log.
+ */
+export function transferFailure(
+  route: { readonly from: NodeId; readonly to: NodeId },
+  error: unknown,
+  prefix = '',
+): PeerFetchResult {
+  const message = error instanceof RucheError ? error.message : "see the receiving node's log for details";
+  const reason = `${prefix}${message.slice(0, MAX_REASON_LENGTH).replaceAll(/\p{Cc}/gu, ' ')}`;
+  return { isAvailable: false, failure: nodeError('image-transfer-failed', { ...route, reason }) };
 }
 
-function tooLong(timeoutMs: number): RucheError {
-  return baseError('deadline-passed', { what: 'waiting for the image', timeoutMs });
+function timeoutError(timeoutMs: number): RucheError {
+  return baseError('deadline-exceeded', { what: 'waiting for the image', timeoutMs });
 }
 
-function ended(): RucheError {
-  return rpcError('stream-ended', { name: imageById.name });
+function streamEndedError(): RucheError {
+  return rpcError('stream-ended', { name: imageFetch.name });
 }

@@ -1,4 +1,4 @@
-import { type Agent, agentError, createAgent, type ToldOfCluster } from '../../agent/index.ts';
+import { type Agent, agentError, createAgent, type SessionClusterInfo } from '../../agent/index.ts';
 import { type Instant, messageOf } from '../../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
 import type { Manager, NewCertificate } from '../../manager/index.ts';
@@ -8,166 +8,177 @@ import type { Commit, Transaction } from '../../store/index.ts';
 import { withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
 import { nodeError } from '../errors.ts';
-import { Renewer } from '../identity/certificate-renewer.ts';
+import { CertificateRenewer } from '../identity/certificate-renewer.ts';
 import { NodeIdentity } from '../identity/node-identity.ts';
-import { judgeAsNode } from '../identity/peer-authorization.ts';
+import { nodeAuthorizer } from '../identity/peer-authorization.ts';
 import { openPeers } from '../identity/peers.ts';
 import { fetchImage, serveImages } from '../images/image-exchange.ts';
 import { ImageSearch } from '../images/image-search.ts';
-import { AgentWay, AskPace } from './agent-transport.ts';
-import { attachmentsOf } from './attachments.ts';
-import { isTokenOf, managerAt } from './join.ts';
+import { AgentTransport, ReconnectBackoff } from './agent-transport.ts';
+import { createAttachmentClient } from './attachments.ts';
+import { identifyManager, isTokenOf } from './join.ts';
 import { KnownManagers, managerAddress } from './known-managers.ts';
-import { ManagerPart } from './manager-component.ts';
+import { ManagerComponent } from './manager-component.ts';
 import type { Member } from './member-file.ts';
-import { asConfigured, dataPathOf, withInternal } from './node-description.ts';
-import { RoleFollower } from './role-reconciler.ts';
-import { resign, resignElsewhere } from './role-requests.ts';
-import { serveNodes } from './rpc-handlers.ts';
+import { applyConfiguration, dataPathOf, withInternal } from './node-description.ts';
+import { RoleReconciler } from './role-reconciler.ts';
+import { resign, resignViaPeers } from './role-requests.ts';
+import { registerManagerHandlers } from './rpc-handlers.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
-import { remoteTaskOutput } from './task-logs.ts';
-import { agentBasics, endTasks } from './teardown.ts';
+import { remoteTaskLogs } from './task-logs.ts';
+import { commonAgentOptions, stopAllTasks } from './teardown.ts';
 import { waitUntil } from './wait.ts';
 
 export interface MemberHooks {
   readonly onCommit: (commit: Commit) => void;
   readonly onSession: () => void;
-  /** The cluster does not know the node any more. */
+  /** Called when the node has been removed from the cluster. */
   readonly onRemoved: (reason: string) => void;
-  /** Writes down what the node is now; it is durable when this resolves. */
-  readonly keep: (member: Member) => Promise<void>;
+  /** Writes the member file. The write is durable when the promise resolves. */
+  readonly persist: (member: Member) => Promise<void>;
 }
 
-export interface LiveMemberOptions extends MemberHooks {
+export interface ActiveMemberOptions extends MemberHooks {
   readonly context: MemberContext;
   readonly directory: SwarmDirectory;
   readonly member: Member;
-  /** The first entry of the swarm that this node begins. */
-  readonly first?: Transaction | undefined;
-  /** Of a manager whose keys are locked. */
+  /** The first Raft entry, if this node is bootstrapping a new swarm. */
+  readonly bootstrap?: Transaction | undefined;
+  /** Required if the manager's keys are locked. */
   readonly unlockKey?: string | undefined;
 }
 
-/** What a node knows of how it takes part in its swarm, for those who watch over it. */
+/** A node's membership status, for metrics and readiness checks. */
 export interface MemberReport {
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
-  /** What the cluster counts on. */
+  /** The role that the cluster expects of this node. */
   readonly role: NodeRole;
-  /** Why no manager holds a session of its agent; `undefined` while one does. */
+  /** Why the agent has no session with a manager, or `undefined` if it has one. */
   readonly sessionProblem: string | undefined;
-  /** Once its part as a manager has started. */
+  /** Set once the manager component has started. */
   readonly manager: Manager | undefined;
-  /** Whether that has all that the cluster knows, and not a state of long ago. */
+  /** Whether the manager's store is up to date with the cluster. */
   readonly isCurrent: boolean;
-  readonly certificateUntil: Instant;
-  /** PEM, those that it trusts. */
+  readonly certificateExpiry: Instant;
+  /** The trusted root certificates, in PEM format. */
   readonly rootCertificates: readonly string[];
 }
 
-/** What the manager that a node is told to return to may take to let it in, ms. */
-const RETURN_TIMEOUT_MS = 15_000;
+/** How long `rejoin` waits for a session with a manager. */
+const REJOIN_TIMEOUT_MS = 15_000;
 
 /**
- * A node while it is a member of a swarm: its agent, its connections, and as long as it is a manager that part. What the cluster says of its
- * role and its certificate it follows by itself.
+ * A running swarm member: its agent, its peer connections and, on a manager, the manager component. It applies role
+ * changes and renews its certificate automatically.
  */
-export class LiveMember {
-  readonly #options: LiveMemberOptions;
+export class ActiveMember {
+  readonly #options: ActiveMemberOptions;
   readonly #identity: NodeIdentity;
-  readonly #known: KnownManagers;
+  readonly #knownManagers: KnownManagers;
   readonly #peers: Peers;
-  readonly #way: AgentWay;
-  readonly #renewer: Renewer;
-  readonly #roles: RoleFollower;
+  readonly #transport: AgentTransport;
+  readonly #renewer: CertificateRenewer;
+  readonly #roles: RoleReconciler;
   readonly #search: ImageSearch;
-  readonly #askPace = new AskPace();
+  readonly #reconnectBackoff = new ReconnectBackoff();
   #member: Member;
   #agent: Agent | undefined;
-  /** For the renewer, as the cluster said last. */
-  #wanted: Parameters<Renewer['told']> | undefined;
-  #onTold: (() => void) | undefined;
+  /** The latest desired role and issuer from the cluster, for the certificate renewer. */
+  #desiredCertificate: Parameters<CertificateRenewer['setDesired']> | undefined;
+  #onClusterUpdate: (() => void) | undefined;
   #hasConnected = false;
   #isRemoved = false;
-  #isEnding = false;
+  #isStopping = false;
 
-  private constructor(options: LiveMemberOptions, identity: NodeIdentity) {
+  private constructor(options: ActiveMemberOptions, identity: NodeIdentity) {
     const { context, member } = options;
     const { clock, wall, random } = context;
     this.#options = options;
     this.#identity = identity;
     this.#member = member;
-    this.#known = new KnownManagers(member.nodeId, member.managers, random);
+    this.#knownManagers = new KnownManagers(member.nodeId, member.managers, random);
     this.#peers = openPeers(context, {
       nodeId: member.nodeId,
       identity: () => identity.identity(),
       roots: () => identity.roots(),
-      judge: judgeAsNode(() => this.#knowledge(), identity.facts.clusterId, wall),
-      learn: async () => await this.#part?.learn(),
+      authorize: nodeAuthorizer(() => this.#authorizationState(), identity.certificateInfo.clusterId, wall),
+      catchUp: async () => await this.#component?.syncStore(),
       addressOf: (nodeId) =>
         managerAddress(
           this.manager?.view().get('node', nodeId),
-          this.#known.addressOf(nodeId),
-          this.#part?.isCurrent === true,
+          this.#knownManagers.addressOf(nodeId),
+          this.#component?.isCurrent === true,
         ),
     });
-    this.#way = new AgentWay({
+    this.#transport = new AgentTransport({
       manager: () => this.manager,
       ownAddress: member.advertiseHost,
       schedule: context.schedule,
-      remote: agentTransport({ peers: this.#peers, clock, random, manager: () => this.#known.next() }),
-      hasOthers: () => this.#known.hasOthers,
+      remote: agentTransport({ peers: this.#peers, clock, random, manager: () => this.#knownManagers.next() }),
+      hasOthers: () => this.#knownManagers.hasOthers,
     });
-    this.#renewer = new Renewer({ ...context, identity, ask: (request) => this.#askForCertificate(request) });
-    this.#roles = new RoleFollower({
+    this.#renewer = new CertificateRenewer({
+      ...context,
+      identity,
+      requestCertificate: (request) => this.#requestCertificate(request),
+    });
+    this.#roles = new RoleReconciler({
       context,
       directory: options.directory,
       identity,
       peers: this.#peers,
-      known: this.#known,
+      knownManagers: this.#knownManagers,
       member: () => this.#member,
-      keep: (change) => this.#keep(change),
+      persist: (change) => this.#persist(change),
       startManager: (start) =>
-        ManagerPart.start(context, {
+        ManagerComponent.start(context, {
           ...start,
           directory: options.directory,
           identity,
           peers: this.#peers,
-          keep: (change) => this.#keep(change),
+          persist: (change) => this.#persist(change),
           onCommit: options.onCommit,
-          onForbidden: (by) => this.#ask(by),
+          onForbidden: (by) => this.#reconnectTo(by),
         }),
-      // What could not be renewed for want of a leader.
-      onCurrent: () => this.#part && this.#renewer.look(),
-      onDismissed: () => this.#wanted && this.#renewer.told(...this.#wanted),
+      // Retry a renewal that failed because there was no leader.
+      onCurrent: () => this.#component && this.#renewer.check(),
+      onDemoted: () => this.#desiredCertificate && this.#renewer.setDesired(...this.#desiredCertificate),
     });
-    serveNodes(this.#peers, context, () => this.manager);
-    const own = { ...context, ...context.node, nodeId: member.nodeId, peers: this.#peers };
-    this.#search = new ImageSearch({ ...own, workers: () => this.#workers() });
+    registerManagerHandlers(this.#peers, context, () => this.manager);
+    const searchOptions = { ...context, ...context.node, nodeId: member.nodeId, peers: this.#peers };
+    this.#search = new ImageSearch({ ...searchOptions, workers: () => this.#workers() });
     serveImages(this.#peers, { ...context.node, search: this.#search }, () => this.manager);
-    identity.onChange((isRenewed) => this.#renewed(isRenewed));
-    const others = { peers: this.#peers, others: () => this.#known.inTurn(), manager: () => this.#deciding };
-    context.node.useAttachments?.(attachmentsOf({ ...context, ...others, nodeId: member.nodeId }));
+    identity.onChange((isRenewed) => this.#handleIdentityChange(isRenewed));
+    const others = {
+      peers: this.#peers,
+      others: () => this.#knownManagers.rotated(),
+      manager: () => this.#authoritativeManager,
+    };
+    context.node.useAttachments?.(createAttachmentClient({ ...context, ...others, nodeId: member.nodeId }));
   }
 
-  /** Leaves nothing running when it rejects. A worker needs no manager: it runs what it had, and looks for one. */
-  static async start(options: LiveMemberOptions): Promise<LiveMember> {
-    const { context, directory, member, first, unlockKey, onSession, onRemoved } = options;
-    const basics = await agentBasics(context, directory);
-    const live = new LiveMember(options, await NodeIdentity.open(directory.keyFile, context.random, unlockKey));
+  /**
+   * Starts the member, and leaves nothing running if it rejects. A worker starts without a reachable manager: it keeps
+   * running its tasks while it tries to connect.
+   */
+  static async start(options: ActiveMemberOptions): Promise<ActiveMember> {
+    const { context, directory, member, bootstrap, unlockKey, onSession, onRemoved } = options;
+    const agentOptions = await commonAgentOptions(context, directory);
+    const active = new ActiveMember(options, await NodeIdentity.open(directory.keyFile, context.random, unlockKey));
     try {
-      await live.#roles.begin(first);
-      if (member.isSurvivor === true) await live.#keep({ isSurvivor: false });
+      await active.#roles.start(bootstrap);
+      if (member.forceNewCluster === true) await active.#persist({ forceNewCluster: false });
       const agent = createAgent({
-        ...basics,
+        ...agentOptions,
         nodeId: member.nodeId,
-        address: member.isAddressSeen === true ? undefined : member.advertiseHost,
-        transport: live.#way,
-        describeMore: (described) => {
-          const { tlsInfo: TLSInfo } = live.#identity;
-          const own = { ...asConfigured(context.configuration, described), ...(TLSInfo && { TLSInfo }) };
+        address: member.usesObservedAddress === true ? undefined : member.advertiseHost,
+        transport: active.#transport,
+        extendDescription: (described) => {
+          const { tlsInfo: TLSInfo } = active.#identity;
+          const description = { ...applyConfiguration(context.configuration, described), ...(TLSInfo && { TLSInfo }) };
           const { advertiseHost, advertisePort, dataPathHost } = member;
-          return withInternal(own, {
+          return withInternal(description, {
             version: context.version,
             managerAddress: withPort(advertiseHost, advertisePort),
             dataPath: dataPathOf(advertiseHost, dataPathHost),
@@ -176,31 +187,31 @@ export class LiveMember {
         },
         fetchImage: (reference, signal) =>
           fetchImage(
-            { ...context, ...context.node, nodeId: member.nodeId, peers: live.#peers, search: live.#search },
-            live.#known.inTurn(),
+            { ...context, ...context.node, nodeId: member.nodeId, peers: active.#peers, search: active.#search },
+            active.#knownManagers.rotated(),
             reference,
             signal,
           ),
         onSession: () => {
-          live.#hasConnected = true;
+          active.#hasConnected = true;
           onSession();
         },
-        onTold: (told) => live.#told(told),
+        onClusterInfo: (update) => active.#handleClusterUpdate(update),
         onRemoved: (reason) => {
-          live.#isRemoved = true;
-          live.#onTold?.();
+          active.#isRemoved = true;
+          active.#onClusterUpdate?.();
           onRemoved(reason);
         },
       });
       await agent.start();
-      live.#agent = agent;
+      active.#agent = agent;
     } catch (error) {
-      await live.#endControl();
-      await live.#disconnect();
+      await active.#stopControlPlane();
+      await active.#disconnect();
       throw error;
     }
-    live.#renewer.look();
-    return live;
+    active.#renewer.check();
+    return active;
   }
 
   get member(): Member {
@@ -212,130 +223,136 @@ export class LiveMember {
     return this.#hasConnected;
   }
 
-  /** That its keys are locked with. */
+  /** The key with which this node's keys are locked, if any. */
   get unlockKey(): string | undefined {
     return this.#identity.keys.lock?.unlockKey;
   }
 
-  /** While this node is one. */
+  /** The local manager, while this node runs one. */
   get manager(): Manager | undefined {
-    return this.#part?.manager;
+    return this.#component?.manager;
   }
 
-  /** The cluster has made a worker of this manager, which it becomes as soon as its part in managing has ended. */
+  /** True if the cluster has demoted this manager and its manager component has not been stopped yet. */
   get isDemoted(): boolean {
-    return this.#roles.toldRole === 'worker' && this.#member.role === 'manager';
+    return this.#roles.desiredRole === 'worker' && this.#member.role === 'manager';
   }
 
-  /** What the cluster counts on, also before its manager part has started. */
+  /** The role that the cluster expects of this node. It is `manager` even before the manager component has started. */
   get role(): NodeRole {
-    return this.#roles.toldRole === 'manager' ? 'manager' : this.#member.role;
+    return this.#roles.desiredRole === 'manager' ? 'manager' : this.#member.role;
   }
 
-  /** All of the cluster, as last told. */
+  /** The most recently reported list of all managers. */
   get managers(): readonly RemoteManager[] {
-    return this.#known.all;
+    return this.#knownManagers.all;
   }
 
   report(): MemberReport {
-    const { nodeId, clusterId, validUntil: certificateUntil } = this.#identity.facts;
+    const { nodeId, clusterId, validUntil: certificateExpiry } = this.#identity.certificateInfo;
     return {
       nodeId,
       clusterId,
       role: this.role,
-      sessionProblem: this.#agent === undefined ? 'its agent is starting' : this.#agent.sessionProblem,
+      sessionProblem: this.#agent === undefined ? 'the agent is starting' : this.#agent.sessionProblem,
       manager: this.manager,
-      isCurrent: this.#part?.isCurrent === true,
-      certificateUntil,
+      isCurrent: this.#component?.isCurrent === true,
+      certificateExpiry,
       rootCertificates: this.#identity.roots(),
     };
   }
 
-  /** The output of a task, wherever in the cluster it runs. Rejects, with a text for people, where its node can't be reached. */
+  /** Streams the logs of a task on any node. Rejects with a user-facing message if that node is unreachable. */
   async *taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogRecord> {
     const { ID: taskId, NodeID: nodeId } = task;
     const { manager } = this;
     if (this.#agent === undefined) throw agentError('agent-stopped');
-    const holder = nodeId && manager?.holderOf(nodeId);
+    const sessionOwner = nodeId && manager?.sessionOwnerOf(nodeId);
     if (manager === undefined || nodeId === undefined || nodeId === this.#member.nodeId)
       yield* this.#agent.logs(taskId, options, signal);
-    else if (holder === undefined || holder === this.#member.nodeId)
+    else if (sessionOwner === undefined || sessionOwner === this.#member.nodeId)
       yield* manager.dispatcher.taskLogs(nodeId, taskId, options, signal);
-    else yield* remoteTaskOutput(this.#peers, holder, { nodeId, taskId, options }, signal);
+    else yield* remoteTaskLogs(this.#peers, sessionOwner, { nodeId, taskId, options }, signal);
   }
 
-  /** Whether it has a session with no manager, and this token is one of its own swarm. */
+  /** Reports whether this node is cut off from all managers and the join token belongs to its own swarm. */
   hasLostManagers(token: string): boolean {
-    return !this.#hasSession && this.#part?.isCurrent !== true && isTokenOf(token, this.#identity.roots());
+    return !this.#hasSession && this.#component?.isCurrent !== true && isTokenOf(token, this.#identity.roots());
   }
 
   get #hasSession(): boolean {
     return this.report().sessionProblem === undefined;
   }
 
-  /** Goes to the manager at an address, as the node that it is. Rejects where none of its swarm is there; with `join-timeout` it goes on trying. */
-  async returnTo(address: string, signal: AbortSignal): Promise<void> {
+  /**
+   * Reconnects to the swarm through the manager at an address, keeping this node's identity. Rejects if no manager of
+   * this swarm is there. After `join-timeout`, the agent keeps trying.
+   */
+  async rejoin(address: string, signal: AbortSignal): Promise<void> {
     const { context } = this.#options;
-    const found = await managerAt(address, this.#identity, context, signal);
-    const managers = [found, ...this.#known.all.filter(({ nodeId }) => nodeId !== found.nodeId)];
-    this.#known.learn(managers);
-    this.#part?.noteManagers(managers);
-    await this.#keep({ managers });
-    this.#known.prefer(found.nodeId);
-    this.#way.goElsewhere('this node was told where a manager is');
-    const end = await waitUntil({
+    const found = await identifyManager(address, this.#identity, context, signal);
+    const managers = [found, ...this.#knownManagers.all.filter(({ nodeId }) => nodeId !== found.nodeId)];
+    this.#knownManagers.update(managers);
+    this.#component?.setManagers(managers);
+    await this.#persist({ managers });
+    this.#knownManagers.prefer(found.nodeId);
+    this.#transport.redirect('this node was given a new manager address');
+    const outcome = await waitUntil({
       clock: context.clock,
-      timeoutMs: RETURN_TIMEOUT_MS,
+      timeoutMs: REJOIN_TIMEOUT_MS,
       signal,
-      isSo: () => this.#hasSession || this.#isRemoved,
-      watch: (look) => {
-        this.#onTold = look;
+      condition: () => this.#hasSession || this.#isRemoved,
+      watch: (check) => {
+        this.#onClusterUpdate = check;
         return () => {
-          this.#onTold = undefined;
+          this.#onClusterUpdate = undefined;
         };
       },
     });
     signal.throwIfAborted();
     if (this.#isRemoved) throw nodeError('node-removed');
-    if (end === 'late') throw nodeError('join-timeout');
+    if (outcome === 'timeout') throw nodeError('join-timeout');
   }
 
-  /** Ends this process's part; tasks run on. */
+  /** Stops the member. Tasks keep running. */
   async stop(): Promise<void> {
-    this.#isEnding = true;
-    this.#roles.hold();
+    this.#isStopping = true;
+    this.#roles.freeze();
     await this.#agent?.stop();
-    await this.#endControl();
+    await this.#stopControlPlane();
     await this.#disconnect();
   }
 
-  /** Ends all tasks as well. What decides goes first: nothing may be assigned any more while tasks are taken down. */
+  /**
+   * Stops the member and all of its tasks. The control plane stops first, so that no tasks are assigned during the
+   * teardown.
+   */
   async leave(): Promise<void> {
-    this.#isEnding = true;
-    this.#roles.hold();
+    this.#isStopping = true;
+    this.#roles.freeze();
     await this.#resign();
-    await this.#endControl();
-    if (this.#agent !== undefined) await endTasks(this.#agent, this.#options.context);
+    await this.#stopControlPlane();
+    if (this.#agent !== undefined) await stopAllTasks(this.#agent, this.#options.context);
     await this.#disconnect();
   }
 
   async #resign(): Promise<void> {
     const { context } = this.#options;
-    if (this.role !== 'manager' || !this.#known.hasOthers) return;
+    if (this.role !== 'manager' || !this.#knownManagers.hasOthers) return;
     if (this.manager !== undefined) await resign(this.manager, context);
-    else await resignElsewhere(this.#peers, this.#known.others, context);
+    else await resignViaPeers(this.#peers, this.#knownManagers.others, context);
   }
 
-  async #endControl(): Promise<void> {
-    this.#isEnding = true;
+  async #stopControlPlane(): Promise<void> {
+    this.#isStopping = true;
     this.#renewer.stop();
     await this.#roles.stop();
   }
 
-  /** Comes last: who stops has last words. */
+  /** Runs last, because stopping components still send their final messages. */
   async #disconnect(): Promise<void> {
     this.#options.context.node.useAttachments?.(undefined);
-    const closed = this.#part?.closeDoor();
+    const closed = this.#component?.closeListener();
     this.#peers.close('this node is stopping');
     await Promise.all([closed, this.#search.close()]);
   }
@@ -346,79 +363,82 @@ export class LiveMember {
       .map(({ ID }) => ID);
   }
 
-  #knowledge() {
+  #authorizationState() {
     if (this.#member.role === 'worker') return undefined;
-    // A survivor lets none of the former managers in while it starts.
-    const isCurrent = this.#part?.isCurrent ?? this.#member.isSurvivor === true;
-    return { store: this.manager?.view(), isCurrent, isSettling: this.#part?.isSettling === true };
+    // A manager that is starting with force-new-cluster must not accept any of the former managers.
+    const isCurrent = this.#component?.isCurrent ?? this.#member.forceNewCluster === true;
+    return { store: this.manager?.view(), isCurrent, isInExpiryGrace: this.#component?.isInExpiryGrace === true };
   }
 
-  get #part(): ManagerPart | undefined {
-    return this.#roles.part;
+  get #component(): ManagerComponent | undefined {
+    return this.#roles.component;
   }
 
-  /** This node's manager, unless others know better. */
-  get #deciding(): Manager | undefined {
-    return this.#part?.isCurrent === true || !this.#known.hasOthers ? this.manager : undefined;
+  /** The local manager, unless its state is stale and there are other managers to use. */
+  get #authoritativeManager(): Manager | undefined {
+    return this.#component?.isCurrent === true || !this.#knownManagers.hasOthers ? this.manager : undefined;
   }
 
-  #askForCertificate(request: string): Promise<NewCertificate> {
-    const own = this.#deciding;
-    if (own !== undefined) return own.certificates.renew(this.#member.nodeId, request, this.#identity.facts);
-    const target = this.#known.next();
-    if (target === undefined) throw rpcError('peer-unreachable', { reason: 'this node knows of no manager' });
+  #requestCertificate(request: string): Promise<NewCertificate> {
+    const localManager = this.#authoritativeManager;
+    if (localManager !== undefined)
+      return localManager.certificates.renew(this.#member.nodeId, request, this.#identity.certificateInfo);
+    const target = this.#knownManagers.next();
+    if (target === undefined) throw rpcError('peer-unreachable', { reason: 'no manager is known to this node' });
     return this.#peers.call(target, certificateRenew, { request });
   }
 
-  #renewed(isRenewed: boolean): void {
-    this.#part?.renew(this.#identity, isRenewed);
+  #handleIdentityChange(isRenewed: boolean): void {
+    this.#component?.renew(this.#identity, isRenewed);
     if (!isRenewed) {
-      // `docker swarm ca --rotate` waits until all nodes show whom they trust.
+      // `docker swarm ca --rotate` waits until all nodes report their trust root.
       this.#agent?.checkDescription();
-      this.#renewer.look();
+      this.#renewer.check();
       return;
     }
-    this.manager?.certificates.noteSeen(this.#identity.facts);
-    // Its sessions begin with its description, which names the issuer.
+    this.manager?.certificates.recordSeen(this.#identity.certificateInfo);
+    // Start new sessions, because a session begins with the node description, which names the issuer.
     this.#peers.renew();
-    this.#way.reopen('this node has a new certificate');
-    this.#roles.follow();
+    this.#transport.reopen('this node has a new certificate');
+    this.#roles.reconcile();
   }
 
-  #told({ managers, role, trust, level, epoch }: ToldOfCluster): void {
-    if (this.#isEnding) return;
+  #handleClusterUpdate({ managers, role, trust, level, epoch }: SessionClusterInfo): void {
+    if (this.#isStopping) return;
     const warn = (event: string) => (error: unknown) =>
       this.#options.context.log.warn({ error: messageOf(error) }, event);
-    if (this.#known.learn(managers)) {
-      this.#part?.noteManagers(managers);
-      this.#keep({ managers }).catch(warn('managers not written down'));
+    if (this.#knownManagers.update(managers)) {
+      this.#component?.setManagers(managers);
+      this.#persist({ managers }).catch(warn('failed to persist the manager list'));
     }
-    // A manager has it from its own state.
+    // A manager reads the feature level from its own store.
     if (this.#member.role === 'worker' && level !== undefined && level.featureLevel !== this.#member.featureLevel) {
       const { featureLevel, featureVersion } = level;
-      const since = featureVersion !== undefined && { featureVersion };
-      this.#keep({ featureLevel, ...since }).catch(warn('feature level not written down'));
+      const versionField = featureVersion !== undefined && { featureVersion };
+      this.#persist({ featureLevel, ...versionField }).catch(warn('failed to persist the feature level'));
     }
-    this.#identity.trust(trust?.rootCertificates ?? []).catch(warn('root certificates not written down'));
-    this.#wanted = [role, trust?.wantedIssuer];
-    // One that manages still would ask itself, and those who took its role would not know the answer.
-    if (role === 'manager' || this.#part === undefined) this.#renewer.told(...this.#wanted);
-    this.#roles.told(role, epoch);
-    this.#onTold?.();
+    this.#identity.trust(trust?.rootCertificates ?? []).catch(warn('failed to persist the root certificates'));
+    this.#desiredCertificate = [role, trust?.desiredIssuer];
+    // Wait until a demoted manager's component has stopped. Otherwise it would send the renewal to itself, and the
+    // other managers would not learn of the new certificate.
+    if (role === 'manager' || this.#component === undefined) this.#renewer.setDesired(...this.#desiredCertificate);
+    this.#roles.setDesired(role, epoch);
+    this.#onClusterUpdate?.();
   }
 
   /**
-   * For this manager the node is none: it may go on as the survivor of a cluster that others, this one among them, take for theirs still. Its word
-   * reaches the node by its agent, for which the later epoch counts.
+   * Moves the agent's session to a manager that no longer accepts this node as a manager. That manager may have forced
+   * a new cluster while this node and others continue the old one. The session then delivers the new role, and the
+   * agent follows the later epoch.
    */
-  #ask(manager: NodeId): void {
-    if (this.#isEnding || !this.#askPace.take(this.#options.context.clock.now())) return;
-    this.#known.prefer(manager);
-    this.#way.goElsewhere('another manager takes this node for no manager');
+  #reconnectTo(manager: NodeId): void {
+    if (this.#isStopping || !this.#reconnectBackoff.tryAttempt(this.#options.context.clock.now())) return;
+    this.#knownManagers.prefer(manager);
+    this.#transport.redirect('another manager does not recognize this node as a manager');
   }
 
-  #keep(change: Partial<Member>): Promise<void> {
+  #persist(change: Partial<Member>): Promise<void> {
     this.#member = { ...this.#member, ...change };
-    return this.#options.keep(this.#member);
+    return this.#options.persist(this.#member);
   }
 }

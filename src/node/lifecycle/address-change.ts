@@ -1,33 +1,43 @@
 import { isIP } from 'node:net';
-import { machineInterfaces } from '../address.ts';
+import { hostInterfaces } from '../address.ts';
 import type { MemberContext } from '../context.ts';
 import { type Member, writeMember } from './member-file.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 
-type Interfaces = ReturnType<typeof machineInterfaces>;
+type Interfaces = ReturnType<typeof hostInterfaces>;
 
-/** Notes a new address of the machine; and its engine where that was not kept yet, so that a later start on another one is refused. */
-export async function asOfNow(
+/**
+ * Updates the member file if the host's address has changed. It also records the engine if the file has none, so that a
+ * later start with a different engine is rejected.
+ */
+export async function refreshMember(
   member: Member,
   { memberFile }: SwarmDirectory,
   { configuration, log }: MemberContext,
 ): Promise<Member> {
-  const moved = onThisMachine(member, machineInterfaces());
+  const moved = withCurrentAddress(member, hostInterfaces());
   if (moved === member && member.engine !== undefined) return member;
-  if (moved !== member) log.warn({ from: member.advertiseHost, to: moved.advertiseHost }, 'this node has moved');
-  const noted: Member = { engine: configuration.engine, ...moved };
-  await writeMember(memberFile, noted);
-  return noted;
+  if (moved !== member)
+    log.warn({ from: member.advertiseHost, to: moved.advertiseHost }, 'the advertise address of this node has changed');
+  const updated: Member = { engine: configuration.engine, ...moved };
+  await writeMember(memberFile, updated);
+  return updated;
 }
 
-/** The interface that has this address and no other of its family. One among several may be floating, and just elsewhere for now. */
+/**
+ * Returns the interface on which `host` is the only address of its family. An address that shares an interface may be a
+ * floating IP that has only moved temporarily.
+ */
 export function interfaceOf(host: string, interfaces: Interfaces): string | undefined {
   const name = interfaces.find(({ address }) => address === host)?.name;
   return soleAddress(name, isIP(host), interfaces) === host ? name : undefined;
 }
 
-/** The member at the address that its interface has now, where the machine has the former one no more; else the same object. */
-export function onThisMachine(member: Member, interfaces: Interfaces): Member {
+/**
+ * Returns the member with its interface's current address if the host no longer has the advertised one. Otherwise it
+ * returns the same object.
+ */
+export function withCurrentAddress(member: Member, interfaces: Interfaces): Member {
   const { advertiseHost: former, advertiseInterface, listenHost, dataPathHost } = member;
   if (interfaces.some(({ address }) => address === former)) return member;
   const host = soleAddress(advertiseInterface, isIP(former), interfaces);
@@ -41,9 +51,9 @@ export function onThisMachine(member: Member, interfaces: Interfaces): Member {
 }
 
 function soleAddress(name: string | undefined, family: number, interfaces: Interfaces): string | undefined {
-  // A machine gives itself one of 169.254/16 while it waits for its own.
-  const own = interfaces.filter(
-    (one) => one.name === name && isIP(one.address) === family && !one.address.startsWith('169.254.'),
+  // Ignore the link-local address (169.254/16) that a host assigns itself while it waits for DHCP.
+  const candidates = interfaces.filter(
+    (entry) => entry.name === name && isIP(entry.address) === family && !entry.address.startsWith('169.254.'),
   );
-  return own.length === 1 ? own[0]?.address : undefined;
+  return candidates.length === 1 ? candidates[0]?.address : undefined;
 }

@@ -1,61 +1,65 @@
 import { expect, test } from 'vitest';
 import { memoryTransport } from '../../rpc/index.ts';
-import { AgentWay, AskPace } from './agent-transport.ts';
+import { AgentTransport, ReconnectBackoff } from './agent-transport.ts';
 
 const { signal } = new AbortController();
 
-test('an agent goes to the manager of its node, every other time to another one, and back to its own for a new beginning', async () => {
-  const went: string[] = [];
+test('alternates between the local and a remote manager, and returns to the local one on reopen', async () => {
+  const connections: string[] = [];
   let [isManager, hasOthers] = [false, true];
-  const own = { acceptAgent: () => went.push('own') };
-  const way = new AgentWay({
-    manager: () => (isManager ? own : undefined),
+  const localManager = { acceptAgent: () => connections.push('own') };
+  const transport = new AgentTransport({
+    manager: () => (isManager ? localManager : undefined),
     ownAddress: '192.0.2.1',
     schedule: queueMicrotask,
-    remote: memoryTransport(() => went.push('other')),
+    remote: memoryTransport(() => connections.push('other')),
     hasOthers: () => hasOthers,
   });
-  await way.connect(signal);
+  await transport.connect(signal);
   isManager = true;
-  for (let attempt = 0; attempt < 3; attempt++) await way.connect(signal);
-  way.reopen('a new certificate');
-  await way.connect(signal);
-  expect(went.splice(0)).toEqual(['other', 'own', 'other', 'own', 'own']);
-  way.goElsewhere('another one has news');
-  await way.connect(signal);
-  expect(went.splice(0)).toEqual(['other']);
+  for (let attempt = 0; attempt < 3; attempt++) await transport.connect(signal);
+  transport.reopen('a new certificate');
+  await transport.connect(signal);
+  expect(connections.splice(0)).toEqual(['other', 'own', 'other', 'own', 'own']);
+  transport.redirect('another manager has newer state');
+  await transport.connect(signal);
+  expect(connections.splice(0)).toEqual(['other']);
   hasOthers = false;
-  for (let attempt = 0; attempt < 2; attempt++) await way.connect(signal);
-  expect(went).toEqual(['own', 'own']);
+  for (let attempt = 0; attempt < 2; attempt++) await transport.connect(signal);
+  expect(connections).toEqual(['own', 'own']);
 });
 
-// A former manager stayed with another former one, and did not hear of the survivor.
-test('one that is sent elsewhere while it connects does not stay where it arrives', async () => {
+// Regression test: a former manager stayed connected to another former manager and never learned of force-new-cluster.
+test('closes a connection that was being established when the agent was redirected', async () => {
   const events: string[] = [];
   let target = 'former';
-  const way = new AgentWay({
+  const transport = new AgentTransport({
     manager: () => undefined,
     ownAddress: '192.0.2.1',
     schedule: queueMicrotask,
     remote: {
-      connect: (until) => {
+      connect: (connectSignal) => {
         const name = target;
-        return memoryTransport((connection) => connection.onClose(() => events.push(`left ${name}`))).connect(until);
+        return memoryTransport((connection) => connection.onClose(() => events.push(`left ${name}`))).connect(
+          connectSignal,
+        );
       },
     },
     hasOthers: () => true,
   });
-  const connecting = way.connect(signal);
-  target = 'survivor';
-  way.goElsewhere('another one has news');
+  const connecting = transport.connect(signal);
+  target = 'recovered';
+  transport.redirect('another manager has newer state');
   (await connecting).close('done');
-  await expect.poll(() => events).toEqual(['left former', 'left survivor']);
+  await expect.poll(() => events).toEqual(['left former', 'left recovered']);
 });
 
-test('a node that is refused all the time asks ever more rarely, and after a quiet time soon again', () => {
-  const pace = new AskPace();
-  const askedAt = (from: number, seconds: number) =>
-    Array.from({ length: seconds }, (_, second) => second).filter((second) => pace.take((from + second) * 1_000));
-  expect(askedAt(0, 100)).toEqual([0, 2, 6, 14, 30, 60, 90]);
-  expect(askedAt(200, 10)).toEqual([0, 2, 6]);
+test('backs off while the node keeps being rejected, and resets after a quiet period', () => {
+  const backoff = new ReconnectBackoff();
+  const attemptTimes = (from: number, seconds: number) =>
+    Array.from({ length: seconds }, (_, second) => second).filter((second) =>
+      backoff.tryAttempt((from + second) * 1_000),
+    );
+  expect(attemptTimes(0, 100)).toEqual([0, 2, 6, 14, 30, 60, 90]);
+  expect(attemptTimes(200, 10)).toEqual([0, 2, 6]);
 });

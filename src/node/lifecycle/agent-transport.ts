@@ -2,66 +2,72 @@ import { Backoff, type Instant } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import { type AgentConnection, memoryTransport, type Schedule, type Transport } from '../../rpc/index.ts';
 
-export interface AgentWayOptions {
-  /** Of this node, while it is one. */
+export interface AgentTransportOptions {
+  /** Returns the local manager, while this node runs one. */
   readonly manager: () => Pick<Manager, 'acceptAgent'> | undefined;
-  /** Without port. */
+  /** This node's address, without a port. */
   readonly ownAddress: string;
   readonly remote: Transport;
   /** Delivers messages to and from the local manager. */
   readonly schedule: Schedule;
-  /** Whether there are other managers to go to. */
+  /** Reports whether there are other managers to connect to. */
   readonly hasOthers: () => boolean;
 }
 
-/** How the agent of a node reaches a manager: its own node's, and every other time another one, for the own may be cut off from the cluster. */
-export class AgentWay implements Transport {
-  readonly #options: AgentWayOptions;
-  #isOwnNext = true;
-  #own: AgentConnection | undefined;
-  #last: AgentConnection | undefined;
-  /** Why the agent is to go elsewhere, until it sets out. */
-  #sentAway: string | undefined;
+/**
+ * Connects a node's agent to a manager. On a manager, attempts alternate between the local manager and a remote one,
+ * because the local manager may be partitioned from the cluster.
+ */
+export class AgentTransport implements Transport {
+  readonly #options: AgentTransportOptions;
+  #isLocalNext = true;
+  #localConnection: AgentConnection | undefined;
+  #lastConnection: AgentConnection | undefined;
+  /** The reason for a pending redirect. It is cleared when the next connection attempt starts. */
+  #redirectReason: string | undefined;
 
-  constructor(options: AgentWayOptions) {
+  constructor(options: AgentTransportOptions) {
     this.#options = options;
   }
 
   async connect(signal: AbortSignal): Promise<AgentConnection> {
     for (;;) {
       const connection = await this.#connectNext(signal);
-      if (this.#sentAway === undefined) {
-        this.#last = connection;
+      if (this.#redirectReason === undefined) {
+        this.#lastConnection = connection;
         return connection;
       }
-      connection.close(this.#sentAway);
+      connection.close(this.#redirectReason);
     }
   }
 
-  /** Ends the session with the own manager, for what a new one begins with. Others end when their connections do. */
+  /**
+   * Closes the session with the local manager, so that the agent registers again. Remote sessions end when their
+   * connections are closed.
+   */
   reopen(reason: string): void {
-    this.#isOwnNext = true;
-    this.#own?.close(reason);
-    this.#own = undefined;
+    this.#isLocalNext = true;
+    this.#localConnection?.close(reason);
+    this.#localConnection = undefined;
   }
 
-  /** Ends the session, wherever it is or is about to be, for one with another manager. */
-  goElsewhere(reason: string): void {
-    this.#isOwnNext = false;
-    this.#sentAway = reason;
-    this.#last?.close(reason);
+  /** Closes the current session, or the one being established, so that the agent connects to another manager. */
+  redirect(reason: string): void {
+    this.#isLocalNext = false;
+    this.#redirectReason = reason;
+    this.#lastConnection?.close(reason);
   }
 
   async #connectNext(signal: AbortSignal): Promise<AgentConnection> {
-    this.#sentAway = undefined;
+    this.#redirectReason = undefined;
     const { manager, remote, hasOthers, schedule, ownAddress: address } = this.#options;
-    const own = manager();
-    const isOwn = own !== undefined && (this.#isOwnNext || !hasOthers());
-    this.#isOwnNext = !isOwn;
-    if (!isOwn) return await remote.connect(signal);
-    const transport = memoryTransport((connection) => own.acceptAgent(connection, { address }), schedule);
-    this.#own = await transport.connect(signal);
-    return this.#own;
+    const localManager = manager();
+    const useLocal = localManager !== undefined && (this.#isLocalNext || !hasOthers());
+    this.#isLocalNext = !useLocal;
+    if (!useLocal) return await remote.connect(signal);
+    const transport = memoryTransport((connection) => localManager.acceptAgent(connection, { address }), schedule);
+    this.#localConnection = await transport.connect(signal);
+    return this.#localConnection;
   }
 }
 
@@ -71,13 +77,16 @@ export class AgentWay implements Transport {
  */
 const REQUEST_BACKOFF = { initialMs: 2_000, maxMs: 30_000 };
 
-/** When a node asks a manager that takes it for none: at once, and ever more rarely as long as that goes on. */
-export class AskPace {
+/**
+ * Backoff for reconnecting to a manager that no longer recognizes this node as a manager. The first attempt is
+ * immediate; the delay then doubles, up to 30 seconds.
+ */
+export class ReconnectBackoff {
   #nextAt: Instant = Number.NEGATIVE_INFINITY;
   readonly #backoff = new Backoff(REQUEST_BACKOFF);
 
-  /** Whether to ask now; counts it as done if so. */
-  take(now: Instant): boolean {
+  /** Returns true, and records an attempt, if one is allowed now. */
+  tryAttempt(now: Instant): boolean {
     if (now < this.#nextAt) return false;
     if (now > this.#nextAt + REQUEST_BACKOFF.maxMs) this.#backoff.reset();
     this.#nextAt = now + this.#backoff.next();

@@ -4,63 +4,70 @@ import type { NodeId } from '../../model/index.ts';
 import { networkAttach, networkDescribe, networkDetach, networkFind, type Peers, rpcError } from '../../rpc/index.ts';
 import type { AttachmentPort } from '../runtime/node-engine.ts';
 
-export interface AttachmentsOfNode {
+export interface AttachmentClientOptions {
   readonly nodeId: NodeId;
   readonly peers: Peers;
   readonly clock: Clock;
   readonly random: Random;
-  /** This node's own manager, where it can decide; else another is asked. */
+  /** Returns the local manager if it can handle requests. Otherwise, they go to another manager. */
   readonly manager: () => Manager | undefined;
-  /** In the order in which they are to be asked. */
+  /** Returns the other managers, in the order in which to try them. */
   readonly others: () => readonly NodeId[];
 }
 
-/** Puts containers that are started by hand on this node on networks of the cluster, by whichever manager there is. */
-export function attachmentsOf({ nodeId, peers, clock, random, manager, others }: AttachmentsOfNode): AttachmentPort {
-  const own = () => {
+/** Attaches this node's standalone containers to swarm networks, through any available manager. */
+export function createAttachmentClient({
+  nodeId,
+  peers,
+  clock,
+  random,
+  manager,
+  others,
+}: AttachmentClientOptions): AttachmentPort {
+  const localAttachments = () => {
     const found = manager();
     return found && new Attachments({ manager: found, clock, random });
   };
-  /** The next one is asked where one is not reached, or has no leader: what is asked may be asked twice. */
-  const inTurn = async <T>(ask: (target: NodeId) => Promise<T>): Promise<T> => {
-    let why: unknown = rpcError('peer-unreachable', { reason: 'this node knows of no manager' });
+  /** Tries the next manager if one is unreachable or has no leader. The request must be idempotent. */
+  const tryManagers = async <T>(send: (target: NodeId) => Promise<T>): Promise<T> => {
+    let lastError: unknown = rpcError('peer-unreachable', { reason: 'no manager is known to this node' });
     for (const target of others())
       try {
-        return await ask(target);
+        return await send(target);
       } catch (error) {
         if (!isRetryable(error)) throw error;
-        why = error;
+        lastError = error;
       }
-    throw why;
+    throw lastError;
   };
   return {
     find: async (name) => {
-      const here = own();
+      const local = localAttachments();
       const found =
-        here === undefined
-          ? (await inTurn((one) => peers.call(one, networkFind, { name }))).found
-          : await here.find(name);
+        local === undefined
+          ? (await tryManagers((managerId) => peers.call(managerId, networkFind, { name }))).found
+          : await local.find(name);
       return found[0];
     },
     attach: async (request) => {
-      const here = own();
-      if (here !== undefined) return await here.attach({ ...request, nodeId });
-      // This may not be asked twice: first, who answers.
-      const target = await inTurn(async (one) => {
-        await peers.call(one, networkFind, { name: request.network });
-        return one;
+      const local = localAttachments();
+      if (local !== undefined) return await local.attach({ ...request, nodeId });
+      // Attaching is not idempotent, so first find a responsive manager with a request that is.
+      const target = await tryManagers(async (managerId) => {
+        await peers.call(managerId, networkFind, { name: request.network });
+        return managerId;
       });
       return await peers.call(target, networkAttach, request);
     },
     describe: async (container) => {
-      const here = own();
-      if (here === undefined) await inTurn((one) => peers.call(one, networkDescribe, container));
-      else await here.describe(nodeId, container);
+      const local = localAttachments();
+      if (local === undefined) await tryManagers((managerId) => peers.call(managerId, networkDescribe, container));
+      else await local.describe(nodeId, container);
     },
     detach: async (taskId) => {
-      const here = own();
-      if (here === undefined) await inTurn((one) => peers.call(one, networkDetach, { taskId }));
-      else await here.detach(nodeId, taskId);
+      const local = localAttachments();
+      if (local === undefined) await tryManagers((managerId) => peers.call(managerId, networkDetach, { taskId }));
+      else await local.detach(nodeId, taskId);
     },
   };
 }

@@ -4,14 +4,21 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { DAY } from '../../../test/support/ca/fixtures.ts';
-import { ownPlace } from '../../../test/support/node/listen-address.ts';
-import { change, initAt, joinAs, TestNodes } from '../../../test/support/node/nodes.ts';
+import { uniqueListenAddress } from '../../../test/support/node/listen-address.ts';
+import { commitChange, initAt, joinAs, TestNodes } from '../../../test/support/node/nodes.ts';
 import { put, serviceObject } from '../../../test/support/store/fixtures.ts';
-import { clientOptions, issueNodeCertificate, issuerOf, listed, readKeyFile, writeKeyFile } from '../../ca/index.ts';
+import {
+  certificateEntry,
+  clientOptions,
+  currentIssuer,
+  issueNodeCertificate,
+  readKeyFile,
+  writeKeyFile,
+} from '../../ca/index.ts';
 import { wallClock } from '../../daemon/system.ts';
 import type { NodeId } from '../../model/index.ts';
 import { FrameWriter, frameKinds } from '../../rpc/transport/framing/frames.ts';
-import { encodeHello, ownVersions } from '../../rpc/transport/framing/hello.ts';
+import { encodeHello, localVersions } from '../../rpc/transport/framing/hello.ts';
 import type { Change, View } from '../../store/index.ts';
 import type { SwarmNode } from './swarm-node.ts';
 
@@ -20,20 +27,20 @@ const { signal } = new AbortController();
 const CLOSE_WITHIN_TICKS = 300;
 
 const names = ['node1', 'node2', 'node3', 'node4'];
-const places = [ownPlace(), ownPlace(), ownPlace()] as const;
+const addresses = [uniqueListenAddress(), uniqueListenAddress(), uniqueListenAddress()] as const;
 let nodes: TestNodes;
-/** Three managers at their places, and a worker. The second test goes on with what the first one left. */
+/** Three managers and a worker. The second test continues with the cluster that the first one leaves. */
 let all: readonly SwarmNode[];
 let ids: readonly NodeId[];
 const sockets: TLSSocket[] = [];
 
 beforeAll(async () => {
-  nodes = await TestNodes.make();
+  nodes = await TestNodes.create();
   all = await Promise.all(names.map((name) => nodes.open(name)));
-  await at(0).init(initAt(places[0]), signal);
-  await joinAs('manager', at(1), at(0), places[0].address, places[1]);
-  await joinAs('manager', at(2), at(0), places[0].address, places[2]);
-  await joinAs('worker', at(3), at(0), places[0].address);
+  await nodeAt(0).init(initAt(addresses[0]), signal);
+  await joinAs('manager', nodeAt(1), nodeAt(0), addresses[0].address, addresses[1]);
+  await joinAs('manager', nodeAt(2), nodeAt(0), addresses[0].address, addresses[2]);
+  await joinAs('worker', nodeAt(3), nodeAt(0), addresses[0].address);
   ids = all.map((node) => {
     const membership = node.membership();
     return membership.kind === 'active' ? membership.nodeId : expect.unreachable(membership.kind);
@@ -44,111 +51,125 @@ afterAll(async () => {
   await nodes.dispose();
 });
 
-const at = (which: number): SwarmNode => all[which] ?? expect.unreachable('no such node');
-const idOf = (which: number): NodeId => ids[which] ?? expect.unreachable('no such node');
+const nodeAt = (nodeIndex: number): SwarmNode => all[nodeIndex] ?? expect.unreachable('no such node');
+const idOf = (nodeIndex: number): NodeId => ids[nodeIndex] ?? expect.unreachable('no such node');
 const nodeOf = (seenBy: SwarmNode, id: NodeId) => seenBy.manager()?.view().get('node', id);
 const keyFile = (name = '') => join(nodes.directory, name, 'swarm', 'node.key');
 
-async function untilManagers(): Promise<void> {
-  const reach = () => ids.map((id) => nodeOf(at(0), id)?.ManagerStatus?.Reachability);
-  await expect.poll(reach).toEqual(['reachable', 'reachable', 'reachable', undefined]);
+async function waitForManagers(): Promise<void> {
+  const reachability = () => ids.map((id) => nodeOf(nodeAt(0), id)?.ManagerStatus?.Reachability);
+  await expect.poll(reachability).toEqual(['reachable', 'reachable', 'reachable', undefined]);
 }
 
-test('a cluster that was off for 100 days comes back by itself, its workers too', async () => {
-  await untilManagers();
-  const { ID: clusterId, ...cluster } = at(0).manager()?.view().cluster() ?? expect.unreachable('no cluster');
+test('a cluster that was off for 100 days recovers automatically, including its workers', async () => {
+  await waitForManagers();
+  const { ID: clusterId, ...cluster } = nodeAt(0).manager()?.view().cluster() ?? expect.unreachable('no cluster');
   const validity = { now: wallClock.now() - 100 * DAY, expiryMs: 90 * DAY };
   const old = await Promise.all(
-    ids.map((nodeId, which) => {
-      const role = which === 3 ? 'worker' : 'manager';
-      return issueNodeCertificate(issuerOf(cluster), { nodeId, clusterId, role }, validity);
+    ids.map((nodeId, nodeIndex) => {
+      const role = nodeIndex === 3 ? 'worker' : 'manager';
+      return issueNodeCertificate(currentIssuer(cluster), { nodeId, clusterId, role }, validity);
     }),
   );
-  // As if they had got them then, and nobody had renewed them since: those that they have now are good until these are seen.
+  // Simulate certificates that were issued back then and never renewed. The current ones stay valid until a manager
+  // sees these.
   const withOld = (view: View) =>
-    old.map(({ certificate }, which) => {
-      const node = view.get('node', idOf(which)) ?? expect.unreachable('no such node');
-      const Certificates = [...(node.Internal.Certificates ?? []), listed(certificate)];
+    old.map(({ certificate }, nodeIndex) => {
+      const node = view.get('node', idOf(nodeIndex)) ?? expect.unreachable('no such node');
+      const Certificates = [...(node.Internal.Certificates ?? []), certificateEntry(certificate)];
       return put('node', { ...node, Internal: { ...node.Internal, Certificates } });
     });
-  await change(at(0), withOld);
-  const lastOf = (by: number, id: NodeId) => nodeOf(at(by), id)?.Internal.Certificates?.at(-1)?.Fingerprint;
-  const lists = () => [0, 1, 2].map((by) => ids.map((id) => lastOf(by, id)));
-  const wanted = old.map(({ certificate }) => listed(certificate).Fingerprint);
-  await expect.poll(lists).toEqual([wanted, wanted, wanted]);
-  // A manager that starts knows what was agreed before the last entry that it wrote.
-  await change(at(0), () => [put('service', serviceObject({ id: 'last', replicas: 0 }))]);
+  await commitChange(nodeAt(0), withOld);
+  const lastOf = (observer: number, id: NodeId) =>
+    nodeOf(nodeAt(observer), id)?.Internal.Certificates?.at(-1)?.Fingerprint;
+  const lists = () => [0, 1, 2].map((observer) => ids.map((id) => lastOf(observer, id)));
+  const expected = old.map(({ certificate }) => certificateEntry(certificate).Fingerprint);
+  await expect.poll(lists).toEqual([expected, expected, expected]);
+  // Write one more entry, because a restarted manager only knows what was committed before its last entry.
+  await commitChange(nodeAt(0), () => [put('service', serviceObject({ id: 'last', replicas: 0 }))]);
   const hasLast = (node: SwarmNode) => node.manager()?.view().get('service', 'last') !== undefined;
   await expect.poll(() => all.slice(0, 3).every(hasLast)).toBe(true);
   await Promise.all(all.map((node) => node.stop()));
-  for (const [which, own] of old.entries()) {
-    const keys = (await readKeyFile(keyFile(names[which]))) ?? expect.unreachable('no keys');
-    await writeKeyFile(keyFile(names[which]), { ...keys, identity: { ...keys.identity, nodeId: idOf(which), ...own } });
+  for (const [nodeIndex, certificate] of old.entries()) {
+    const keys = (await readKeyFile(keyFile(names[nodeIndex]))) ?? expect.unreachable('no keys');
+    await writeKeyFile(keyFile(names[nodeIndex]), {
+      ...keys,
+      identity: { ...keys.identity, nodeId: idOf(nodeIndex), ...certificate },
+    });
   }
 
   all = await Promise.all(names.map((name) => nodes.open(name)));
   const states = () =>
     ids.map((id) => {
-      const node = nodeOf(at(0), id);
-      const isGood = (node?.Internal.Certificates?.at(-1)?.ValidUntil ?? 0) > wallClock.now();
-      return `${node?.Status.State}, ${isGood ? 'with a new certificate' : 'with the old one'}`;
+      const node = nodeOf(nodeAt(0), id);
+      const isValid = (node?.Internal.Certificates?.at(-1)?.ValidUntil ?? 0) > wallClock.now();
+      return `${node?.Status.State}, ${isValid ? 'with a new certificate' : 'with the old one'}`;
     });
   await expect.poll(states).toEqual(ids.map(() => 'ready, with a new certificate'));
 });
 
-/** What somebody who has a node's disk opens with a manager, and keeps open. */
-async function openAs(which: number, manager: number): Promise<TLSSocket> {
-  const identity = (await readKeyFile(keyFile(names[which])))?.identity ?? expect.unreachable('no certificate');
-  const { host, port } = places[manager] ?? expect.unreachable('no such manager');
+/**
+ * Opens a connection to a manager with a node's key file, as an attacker with the node's disk could, and keeps it open.
+ */
+async function openAs(nodeIndex: number, manager: number): Promise<TLSSocket> {
+  const identity = (await readKeyFile(keyFile(names[nodeIndex])))?.identity ?? expect.unreachable('no certificate');
+  const { host, port } = addresses[manager] ?? expect.unreachable('no such manager');
   const socket = connect({ ...clientOptions(identity, identity.rootCertificates ?? []), host, port });
   sockets.push(socket.on('error', () => undefined));
   await once(socket, 'secureConnect');
   const writer = new FrameWriter((bytes) => socket.write(bytes));
-  // The control connection is the node's own.
-  const hello = encodeHello({ ...ownVersions, lane: 'bulk', time: Date.now(), instance: '0'.repeat(16) });
-  writer.head(frameKinds.hello, 0, 0, hello.length);
+  // Use the bulk channel, because the real node has the control connection.
+  const hello = encodeHello({ ...localVersions, channel: 'bulk', time: Date.now(), instance: '0'.repeat(16) });
+  writer.header(frameKinds.hello, 0, 0, hello.length);
   writer.bytes(hello);
   writer.flush();
   socket.on('data', () => {
-    // It is there still, whatever was asked.
-    writer.head(frameKinds.ping, 1, 0, 0);
+    // Respond to everything with a ping frame, so that the connection looks alive.
+    writer.header(frameKinds.ping, 1, 0, 0);
     writer.flush();
   });
   await once(socket, 'data');
   return socket;
 }
 
-type Is = (by: SwarmNode) => boolean;
+type Condition = (observer: SwarmNode) => boolean;
 
-/** Whether a connection ends when this manager hears that its node is not what it was, and neither before nor long after. */
-async function endOf(socket: TLSSocket, manager: SwarmNode, isSo: Is): Promise<string> {
-  const heard = Promise.withResolvers<undefined>();
-  manager.watchCommits(() => isSo(manager) && heard.resolve(undefined));
+/**
+ * Reports whether a connection closes when the manager applies the change to its node, and neither before nor long
+ * after.
+ */
+async function closeOutcome(socket: TLSSocket, manager: SwarmNode, condition: Condition): Promise<string> {
+  const applied = Promise.withResolvers<undefined>();
+  manager.watchCommits(() => condition(manager) && applied.resolve(undefined));
   const closed = once(socket, 'close').then(() => 'closed');
-  if ((await Promise.race([heard.promise, closed])) !== undefined) return 'closed before';
+  if ((await Promise.race([applied.promise, closed])) !== undefined) return 'closed before';
   for (let tick = 0; tick < CLOSE_WITHIN_TICKS && !socket.closed; tick++) await delay(10);
   return socket.closed ? await closed : 'open';
 }
 
-test('who is removed, or no manager any more, promptly loses its connections with every manager', async () => {
-  await untilManagers();
-  const loses = async (which: number, isSo: Is, build: (view: View) => readonly Change[]): Promise<string[]> => {
-    const others = [0, 1, 2].filter((manager) => manager !== which);
-    const open = await Promise.all(others.map((manager) => openAs(which, manager)));
-    const ends = open.map((socket, index) => endOf(socket, at(others[index] ?? 0), isSo));
-    await change(at(0), build);
-    return await Promise.all(ends);
+test('a removed or demoted node promptly loses its connections to every manager', async () => {
+  await waitForManagers();
+  const closeOutcomesAfter = async (
+    nodeIndex: number,
+    condition: Condition,
+    build: (view: View) => readonly Change[],
+  ): Promise<string[]> => {
+    const others = [0, 1, 2].filter((manager) => manager !== nodeIndex);
+    const open = await Promise.all(others.map((manager) => openAs(nodeIndex, manager)));
+    const outcomes = open.map((socket, index) => closeOutcome(socket, nodeAt(others[index] ?? 0), condition));
+    await commitChange(nodeAt(0), build);
+    return await Promise.all(outcomes);
   };
   const [former, worker] = [idOf(2), idOf(3)];
-  const removed = await loses(
+  const removed = await closeOutcomesAfter(
     3,
-    (by) => nodeOf(by, worker) === undefined,
+    (observer) => nodeOf(observer, worker) === undefined,
     () => [{ kind: 'remove', table: 'node', id: worker }],
   );
   expect(removed).toEqual(['closed', 'closed', 'closed']);
-  const demoted = await loses(
+  const demoted = await closeOutcomesAfter(
     2,
-    (by) => nodeOf(by, former)?.Internal.Role === 'worker',
+    (observer) => nodeOf(observer, former)?.Internal.Role === 'worker',
     (view) => {
       const node = view.get('node', former) ?? expect.unreachable('no such node');
       return [put('node', { ...node, Spec: { ...node.Spec, Role: 'worker' } })];

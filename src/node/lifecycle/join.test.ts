@@ -18,46 +18,46 @@ const joined = {
 } as const;
 const trust = { kind: 'trust', version: 1, rootCertificate } as const;
 
-type Answers = (question: AgentMessage) => ManagerMessage | undefined;
+type Responder = (request: AgentMessage) => ManagerMessage | undefined;
 
-const honest: Answers = (question) => (question.kind === 'askTrust' ? trust : joined);
+const acceptJoin: Responder = (request) => (request.kind === 'trustRequest' ? trust : joined);
 
-/** Joins a manager that answers so; with what it was asked. */
-function join(answers: Answers, given = token) {
-  const asked: AgentMessage[] = [];
+/** Joins a fake manager that responds with `respond`, and records the requests that it receives. */
+function join(respond: Responder, joinToken = token) {
+  const requests: AgentMessage[] = [];
   const clock = new ManualClock();
   const transport = memoryTransport((connection) => {
-    connection.onMessage((question) => {
-      asked.push(question);
-      const answer = answers(question);
-      if (answer !== undefined) connection.send(answer);
+    connection.onMessage((request) => {
+      requests.push(request);
+      const response = respond(request);
+      if (response !== undefined) connection.send(response);
     });
   });
-  const asks = { token: given, request: 'pem', availability: 'active', description: {} } as const;
-  const message = { kind: 'join', version: 1, ...asks } as const;
+  const fields = { token: joinToken, request: 'pem', availability: 'active', description: {} } as const;
+  const message = { kind: 'join', version: 1, ...fields } as const;
   const { signal } = new AbortController();
-  return { asked, clock, result: joinCluster({ clock, transport, address: '192.0.2.1:2377', message }, signal) };
+  return { requests, clock, result: joinCluster({ clock, transport, address: '192.0.2.1:2377', message }, signal) };
 }
 
-test('the token is told once the cluster has shown that it is the one that made it', async () => {
-  const { asked, result } = join(honest);
+test("sends the token only after the cluster's root CA matches it", async () => {
+  const { requests, result } = join(acceptJoin);
   expect(await result).toEqual(joined);
-  expect(asked.map(({ kind }) => kind)).toEqual(['askTrust', 'join']);
+  expect(requests.map(({ kind }) => kind)).toEqual(['trustRequest', 'join']);
 });
 
-test('another cluster never sees the token', async () => {
-  const { asked, result } = join(() => ({ ...trust, rootCertificate: 'another' }));
-  await expect(result).rejects.toMatchObject({ code: 'join-other-cluster', kind: 'internal' });
-  expect(asked.map(({ kind }) => kind)).toEqual(['askTrust']);
+test('never sends the token to another cluster', async () => {
+  const { requests, result } = join(() => ({ ...trust, rootCertificate: 'another' }));
+  await expect(result).rejects.toMatchObject({ code: 'join-ca-mismatch', kind: 'internal' });
+  expect(requests.map(({ kind }) => kind)).toEqual(['trustRequest']);
 });
 
 test.each([
   [
     rpcError('connection-refused', { address: '192.0.2.9:2377 (no route)' }),
-    'no manager answers at 192.0.2.9:2377 (no route)',
+    'failed to connect to a manager at 192.0.2.9:2377 (no route)',
   ],
-  [new Error('its certificate ended'), 'no manager of a swarm can be joined at 192.0.2.9:2377: its certificate ended'],
-])('where nobody can be reached the address is told, once, and why: %s', async (error, text) => {
+  [new Error('its certificate expired'), 'failed to reach a swarm manager at 192.0.2.9:2377: its certificate expired'],
+])('reports the address once, with the reason, if the manager is unreachable: %s', async (error, text) => {
   const transport = { connect: () => Promise.reject(error) };
   const message = { kind: 'join', version: 1, token, request: 'pem', availability: 'active', description: {} } as const;
   const options = { clock: new ManualClock(), transport, address: '192.0.2.9:2377', message };
@@ -65,26 +65,26 @@ test.each([
 });
 
 test.each([
-  [{ kind: 'joinRefused', why: 'token', text: 'x' }, 'join-token-wrong'],
-  [{ kind: 'joinRefused', why: 'other', text: 'disk full' }, 'join-refused'],
-  [{ kind: 'sessionEnded', reason: 'this manager does not lead', removed: false }, 'join-refused'],
-  [{ kind: 'heartbeatAck', heartbeatPeriodMs: 1 }, 'join-refused'],
-] as const)('%j is an error', async (answer, code) => {
-  await expect(join((question) => (question.kind === 'askTrust' ? trust : answer)).result).rejects.toMatchObject({
+  [{ kind: 'joinRejected', reason: 'token', text: 'x' }, 'join-token-invalid'],
+  [{ kind: 'joinRejected', reason: 'other', text: 'disk full' }, 'join-rejected'],
+  [{ kind: 'sessionEnded', reason: 'this manager does not lead', removed: false }, 'join-rejected'],
+  [{ kind: 'heartbeatAck', heartbeatPeriodMs: 1 }, 'join-rejected'],
+] as const)('rejects on the response %j', async (response, code) => {
+  await expect(join((request) => (request.kind === 'trustRequest' ? trust : response)).result).rejects.toMatchObject({
     code,
   });
 });
 
-test('a manager that says nothing is not waited for', async () => {
-  const { asked, clock, result } = join(() => undefined);
-  const failed = expect(result).rejects.toMatchObject({ code: 'deadline-passed' });
-  while (asked.length === 0) await undefined;
+test('times out if the manager does not respond', async () => {
+  const { requests, clock, result } = join(() => undefined);
+  const failed = expect(result).rejects.toMatchObject({ code: 'deadline-exceeded' });
+  while (requests.length === 0) await undefined;
   clock.advance(10_000);
   await failed;
 });
 
-test('a token that is none is refused before anybody is called', async () => {
-  const { asked, result } = join(honest, 'SWMTKN-1-x-y');
+test('rejects a malformed token before it connects', async () => {
+  const { requests, result } = join(acceptJoin, 'SWMTKN-1-x-y');
   await expect(result).rejects.toMatchObject({ code: 'join-token-malformed' });
-  expect(asked).toEqual([]);
+  expect(requests).toEqual([]);
 });

@@ -10,47 +10,50 @@ import {
   type Transport,
   tlsNetwork,
 } from '../../rpc/index.ts';
-import { remoteAddress } from '../address.ts';
+import { parseRemoteAddress } from '../address.ts';
 import type { MemberContext } from '../context.ts';
 import { nodeError } from '../errors.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
-import { judgeByRoot } from '../identity/peer-authorization.ts';
-import { meansOf } from '../identity/peers.ts';
+import { rootAuthorizer } from '../identity/peer-authorization.ts';
+import { tlsCredentialsOf } from '../identity/peers.ts';
 
-/** What a manager may take for one answer, ms: it writes the node to its disk before it lets it in. */
-const ANSWER_TIMEOUT_MS = 10_000;
+/** The timeout for one response. The manager must persist the new node before it responds. */
+const RESPONSE_TIMEOUT_MS = 10_000;
 
 export type JoinMessage = Extract<AgentMessage, { kind: 'join' }>;
 export type Joined = Extract<ManagerMessage, { kind: 'joined' }>;
 
 export interface JoinOptions {
   readonly clock: Clock;
-  /** From `joinTransport`: whoever answers has proved to come from the root that it names. */
+  /**
+   * A transport from `joinTransport`, which verifies that the peer's certificate chains to the root that the peer
+   * presents.
+   */
   readonly transport: Transport;
-  /** Host and port that `transport` leads to, for people. */
+  /** The manager's host and port, for error messages. */
   readonly address: string;
   readonly message: JoinMessage;
 }
 
 /**
- * Asks a manager to make this machine a node. The token goes to nobody but the cluster whose fingerprint it carries. Refuses with Swarm's
- * texts; leaves nothing behind here.
+ * Requests admission to a swarm from a manager. The token is sent only after the cluster's root CA has matched the
+ * fingerprint in it. Errors use Swarm's wording. Nothing is written locally.
  */
 export async function joinCluster(options: JoinOptions, signal: AbortSignal): Promise<Joined> {
   const { message, clock } = options;
   const { digest } = parseJoinToken(message.token);
   const connection = await connect(options, signal);
-  const talk = new Talk(connection, clock, signal);
+  const client = new JoinClient(connection, clock, signal);
   try {
-    const trust = await talk.ask({ kind: 'askTrust', version: 1 });
-    if (trust.kind !== 'trust') throw unexpected(trust);
+    const trust = await client.request({ kind: 'trustRequest', version: 1 });
+    if (trust.kind !== 'trust') throw unexpectedResponseError(trust);
     if (!isRootOfToken(message.token, trust.rootCertificate))
-      throw nodeError('join-other-cluster', { digest: Buffer.from(digest).toString('hex') });
-    const answer = await talk.ask(message);
-    if (answer.kind === 'joined') return answer;
-    throw answer.kind === 'joinRefused' ? refusalOf(answer) : unexpected(answer);
+      throw nodeError('join-ca-mismatch', { digest: Buffer.from(digest).toString('hex') });
+    const response = await client.request(message);
+    if (response.kind === 'joined') return response;
+    throw response.kind === 'joinRejected' ? rejectionError(response) : unexpectedResponseError(response);
   } finally {
-    connection.close('joining is over');
+    connection.close('the join request has finished');
   }
 }
 
@@ -58,56 +61,59 @@ async function connect({ transport, address }: JoinOptions, signal: AbortSignal)
   try {
     return await transport.connect(signal);
   } catch (cause) {
-    // This one names the address.
+    // This error already includes the address.
     if (cause instanceof RucheError && cause.code === 'connection-refused') throw cause;
     throw nodeError('join-unreachable', { address, reason: messageOf(cause), cause });
   }
 }
 
-function refusalOf({ why, text }: Extract<ManagerMessage, { kind: 'joinRefused' }>): RucheError {
-  if (why === 'token') return managerError('join-token-wrong');
-  return rpcError('join-refused', { reason: text });
+function rejectionError({ reason, text }: Extract<ManagerMessage, { kind: 'joinRejected' }>): RucheError {
+  if (reason === 'token') return managerError('join-token-invalid');
+  return rpcError('join-rejected', { reason: text });
 }
 
-/** Such as the word of a manager that does not lead, or has too many agents. */
-function unexpected(answer: ManagerMessage): RucheError {
-  const reason = answer.kind === 'sessionEnded' ? answer.reason : `it answered with ${answer.kind}`;
-  return rpcError('join-refused', { reason });
+/** Converts an unexpected response, for example from a manager that is not the leader or has too many agents. */
+function unexpectedResponseError(response: ManagerMessage): RucheError {
+  const reason = response.kind === 'sessionEnded' ? response.reason : `unexpected response ${response.kind}`;
+  return rpcError('join-rejected', { reason });
 }
 
-/** Questions and answers, one after the other, on a connection. */
-class Talk {
+/** Sends requests on a connection one at a time and waits for each response. */
+class JoinClient {
   readonly #connection: AgentConnection;
   readonly #clock: Clock;
   readonly #signal: AbortSignal;
-  #answered: PromiseWithResolvers<ManagerMessage> | undefined;
-  #closed: string | undefined;
+  #pendingResponse: PromiseWithResolvers<ManagerMessage> | undefined;
+  #closeReason: string | undefined;
 
   constructor(connection: AgentConnection, clock: Clock, signal: AbortSignal) {
     this.#connection = connection;
     this.#clock = clock;
     this.#signal = signal;
-    connection.onMessage((message) => this.#answered?.resolve(message));
+    connection.onMessage((message) => this.#pendingResponse?.resolve(message));
     connection.onClose((reason) => {
-      this.#closed = reason;
-      this.#answered?.reject(rpcError('join-refused', { reason }));
+      this.#closeReason = reason;
+      this.#pendingResponse?.reject(rpcError('join-rejected', { reason }));
     });
   }
 
-  async ask(question: AgentMessage): Promise<ManagerMessage> {
+  async request(message: AgentMessage): Promise<ManagerMessage> {
     this.#signal.throwIfAborted();
-    if (this.#closed !== undefined) throw rpcError('join-refused', { reason: this.#closed });
-    const limit = { timeoutMs: ANSWER_TIMEOUT_MS, what: 'joining the swarm', signal: this.#signal };
+    if (this.#closeReason !== undefined) throw rpcError('join-rejected', { reason: this.#closeReason });
+    const limit = { timeoutMs: RESPONSE_TIMEOUT_MS, what: 'joining the swarm', signal: this.#signal };
     return withTimeout(this.#clock, limit, () => {
       const response = Promise.withResolvers<ManagerMessage>();
-      this.#answered = response;
-      this.#connection.send(question);
+      this.#pendingResponse = response;
+      this.#connection.send(message);
       return response.promise;
     });
   }
 }
 
-/** Whether a text is a join token that names one of these roots (PEM). Its secret is not looked at: a node returns by its certificate. */
+/**
+ * Reports whether `token` is a join token for one of these root certificates (PEM). The secret is not checked, because
+ * a rejoining node authenticates with its certificate.
+ */
 export function isTokenOf(token: string, roots: readonly string[]): boolean {
   try {
     return roots.some((root) => isRootOfToken(token, root));
@@ -117,23 +123,26 @@ export function isTokenOf(token: string, roots: readonly string[]): boolean {
   }
 }
 
-/** Which manager of this node's swarm is at an address, by the certificate that it shows. Rejects with `join-unreachable` where none is. */
-export async function managerAt(
-  given: string,
+/**
+ * Identifies the manager of this node's swarm at an address by its certificate. Rejects with `join-unreachable` if
+ * there is none.
+ */
+export async function identifyManager(
+  target: string,
   identity: NodeIdentity,
   { clock, wall }: Pick<MemberContext, 'clock' | 'wall'>,
   signal: AbortSignal,
 ): Promise<RemoteManager> {
-  const address = remoteAddress(given);
+  const address = parseRemoteAddress(target);
   try {
-    const network = tlsNetwork(meansOf({ identity: () => undefined, roots: () => identity.roots() }), clock);
+    const network = tlsNetwork(tlsCredentialsOf({ identity: () => undefined, roots: () => identity.roots() }), clock);
     const { link, remote } = await network.dial(address, signal);
     link.listen({ data: () => undefined, closed: () => undefined });
     link.destroy();
     const { certificate } = remote;
-    if (certificate === undefined) throw rpcError('certificate-refused', { problem: 'it is that of no node' });
-    const judged = judgeByRoot(identity.facts.clusterId, wall)(certificate);
-    if (judged instanceof RucheError) throw judged;
+    if (certificate === undefined) throw rpcError('certificate-rejected', { problem: 'it is not a node certificate' });
+    const result = rootAuthorizer(identity.certificateInfo.clusterId, wall)(certificate);
+    if (result instanceof RucheError) throw result;
     return { nodeId: certificate.nodeId, address };
   } catch (cause) {
     throw nodeError('join-unreachable', { address, reason: messageOf(cause), cause });

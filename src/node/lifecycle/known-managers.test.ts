@@ -6,41 +6,41 @@ import { KnownManagers } from './known-managers.ts';
 const manager = (name: string) => ({ nodeId: name as NodeId, address: `${name}.example:2377` });
 const three = ['a', 'b', 'c'].map(manager);
 
-test('each attempt goes to another manager, and nodes begin at different ones', () => {
+test('rotates through the managers, starting at a random one', () => {
   const starts = new Set<NodeId | undefined>();
   for (let seed = 0; seed < 20; seed++) {
-    const known = new KnownManagers('w' as NodeId, three, new SeededRandom(seed));
-    const tried = [known.next(), known.next(), known.next()];
+    const managers = new KnownManagers('w' as NodeId, three, new SeededRandom(seed));
+    const tried = [managers.next(), managers.next(), managers.next()];
     expect(tried.toSorted()).toEqual(['a', 'b', 'c']);
     starts.add(tried[0]);
   }
   expect(starts.size).toBe(3);
 });
 
-test('a manager does not go to itself', () => {
-  const known = new KnownManagers('a' as NodeId, three, new SeededRandom(1));
-  expect([known.next(), known.next(), known.next()]).not.toContain('a');
-  known.learn([manager('a')]);
-  expect([known.next(), known.hasOthers]).toEqual([undefined, false]);
+test('never chooses the node itself', () => {
+  const managers = new KnownManagers('a' as NodeId, three, new SeededRandom(1));
+  expect([managers.next(), managers.next(), managers.next()]).not.toContain('a');
+  managers.update([manager('a')]);
+  expect([managers.next(), managers.hasOthers]).toEqual([undefined, false]);
 });
 
-test('a new list counts from then on; an empty one would leave no way back', () => {
-  const known = new KnownManagers('w' as NodeId, three, new SeededRandom(1));
-  expect([known.learn(['a', 'b', 'c'].map(manager)), known.learn([])]).toEqual([false, false]);
-  expect(known.all).toBe(three);
-  expect(known.learn([manager('d')])).toBe(true);
-  expect([known.next(), known.addressOf('d' as NodeId), known.addressOf('a' as NodeId)]).toEqual([
+test('accepts a new list, but ignores an empty one', () => {
+  const managers = new KnownManagers('w' as NodeId, three, new SeededRandom(1));
+  expect([managers.update(['a', 'b', 'c'].map(manager)), managers.update([])]).toEqual([false, false]);
+  expect(managers.all).toBe(three);
+  expect(managers.update([manager('d')])).toBe(true);
+  expect([managers.next(), managers.addressOf('d' as NodeId), managers.addressOf('a' as NodeId)]).toEqual([
     'd',
     'd.example:2377',
     undefined,
   ]);
 });
 
-test('one that is preferred is the next, once', () => {
-  const known = new KnownManagers('a' as NodeId, three, new SeededRandom(1));
-  const [one, other] = [known.next(), known.next()];
-  known.prefer(other as NodeId);
-  expect([known.next(), known.next(), known.next()]).toEqual([other, one, other]);
-  known.prefer('gone' as NodeId);
-  expect(known.next()).toBe(one);
+test('chooses a preferred manager next, and only once', () => {
+  const managers = new KnownManagers('a' as NodeId, three, new SeededRandom(1));
+  const [one, other] = [managers.next(), managers.next()];
+  managers.prefer(other as NodeId);
+  expect([managers.next(), managers.next(), managers.next()]).toEqual([other, one, other]);
+  managers.prefer('gone' as NodeId);
+  expect(managers.next()).toBe(one);
 });

@@ -2,26 +2,28 @@ import type { Random } from '../../base/index.ts';
 import type { Node, NodeId } from '../../model/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
 
-/** The managers of the cluster, and those that this node can go to: all others. */
+/** Tracks the cluster's managers and chooses which one this node connects to. It never chooses the node itself. */
 export class KnownManagers {
   readonly #self: NodeId;
   #managers: readonly RemoteManager[];
-  #at: number;
-  #first: NodeId | undefined;
+  #cursor: number;
+  #preferred: NodeId | undefined;
 
-  /** Begins at any of them, so that not all nodes go to the same. */
+  /** Starts at a random manager, to spread the nodes across the managers. */
   constructor(self: NodeId, managers: readonly RemoteManager[], random: Random) {
     this.#self = self;
     this.#managers = managers;
-    this.#at = random.below(Math.max(1, managers.length));
+    this.#cursor = random.below(Math.max(1, managers.length));
   }
 
   get all(): readonly RemoteManager[] {
     return this.#managers;
   }
 
-  /** Takes what a manager told; true when that is news. A list without anybody is none: there would be no way back. */
-  learn(managers: readonly RemoteManager[]): boolean {
+  /**
+   * Replaces the list and returns true if it changed. An empty list is ignored, because the node could never reconnect.
+   */
+  update(managers: readonly RemoteManager[]): boolean {
     if (managers.length === 0 || JSON.stringify(managers) === JSON.stringify(this.#managers)) return false;
     this.#managers = managers;
     return true;
@@ -31,33 +33,33 @@ export class KnownManagers {
     return this.#others.length > 0;
   }
 
-  /** All that this node can go to. */
+  /** All managers except this node. */
   get others(): readonly NodeId[] {
     return this.#others.map(({ nodeId }) => nodeId);
   }
 
-  /** For the next attempt: another one each time. */
+  /** Returns the manager for the next connection attempt, in round-robin order. */
   next(): NodeId | undefined {
     const others = this.#others;
-    const first = others.find(({ nodeId }) => nodeId === this.#first);
-    this.#first = undefined;
-    if (first !== undefined) return first.nodeId;
-    return others[this.#at++ % others.length]?.nodeId;
+    const preferred = others.find(({ nodeId }) => nodeId === this.#preferred);
+    this.#preferred = undefined;
+    if (preferred !== undefined) return preferred.nodeId;
+    return others[this.#cursor++ % others.length]?.nodeId;
   }
 
-  /** All that this node can go to, beginning with another one each time. */
-  inTurn(): readonly NodeId[] {
+  /** Returns all other managers, starting with a different one on each call. */
+  rotated(): readonly NodeId[] {
     const { others } = this;
-    const first = this.#at++ % Math.max(1, others.length);
+    const first = this.#cursor++ % Math.max(1, others.length);
     return [...others.slice(first), ...others.slice(0, first)];
   }
 
-  /** The next attempt goes to this one. */
+  /** Makes this manager the target of the next attempt. */
   prefer(nodeId: NodeId): void {
-    this.#first = nodeId;
+    this.#preferred = nodeId;
   }
 
-  /** Host and port. */
+  /** Returns the manager's `host:port`. */
   addressOf(nodeId: NodeId): string | undefined {
     return this.#managers.find((manager) => manager.nodeId === nodeId)?.address;
   }
@@ -67,12 +69,15 @@ export class KnownManagers {
   }
 }
 
-/** Where a manager is looked for: as this node's own state has it, unless that may be old and the node was told of it. */
+/**
+ * Chooses a manager's address. The local store takes precedence if it is current; otherwise the address that the
+ * cluster reported does.
+ */
 export function managerAddress(
   node: Node | undefined,
-  told: string | undefined,
+  reported: string | undefined,
   isCurrent: boolean,
 ): string | undefined {
   const stored = node?.ManagerStatus?.Addr;
-  return isCurrent ? (stored ?? told) : (told ?? stored);
+  return isCurrent ? (stored ?? reported) : (reported ?? stored);
 }

@@ -3,40 +3,43 @@ import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { cluster, clusterObject, nodeObject, put, write } from '../../../test/support/store/fixtures.ts';
 import type { NodeId } from '../../model/index.ts';
 import { Store } from '../../store/index.ts';
-import { disconnectLost, followLevel, newestState } from './manager-component.ts';
+import { coalescedReadBarrier, disconnectRevoked, trackFeatureLevel } from './manager-component.ts';
 import type { Member } from './member-file.ts';
 
-test('a level is written down when it rises, and not when a manager that is behind finds an older one', () => {
+test('persists the feature level when it rises, but not when an older level is replayed', () => {
   const store = new Store();
   const setLevel = (FeatureLevel: number) => {
     const cluster = store.cluster() ?? clusterObject();
     const Internal = { ...cluster.Internal, FeatureLevel, FeatureVersion: `0.${FeatureLevel}.0` };
     write(store, [{ kind: 'put', table: 'cluster', object: { ...cluster, Internal } }]);
   };
-  const [kept, told]: [Partial<Member>[], string[]] = [[], []];
-  const note = (_facts: unknown, event: string) => told.push(event);
-  const place = { advertiseHost: 'a', advertisePort: 1, listenHost: 'a', listenPort: 1 };
-  const member: Member = { nodeId: 'n' as NodeId, role: 'manager', ...place, managers: [], featureLevel: 2 };
+  const [persisted, messages]: [Partial<Member>[], string[]] = [[], []];
+  const record = (_fields: unknown, event: string) => messages.push(event);
+  const addresses = { advertiseHost: 'a', advertisePort: 1, listenHost: 'a', listenPort: 1 };
+  const member: Member = { nodeId: 'n' as NodeId, role: 'manager', ...addresses, managers: [], featureLevel: 2 };
   const manager = { view: () => store, watch: store.onCommit.bind(store) };
-  followLevel(manager, member, { keep: async (change) => void kept.push(change), log: { info: note, warn: note } });
+  trackFeatureLevel(manager, member, {
+    persist: async (change) => void persisted.push(change),
+    log: { info: record, warn: record },
+  });
   for (const level of [1, 2, 3]) setLevel(level);
-  expect(kept).toEqual([{ featureLevel: 3, featureVersion: '0.3.0' }]);
-  expect(told).toEqual(['feature level of the swarm raised']);
+  expect(persisted).toEqual([{ featureLevel: 3, featureVersion: '0.3.0' }]);
+  expect(messages).toEqual(["the swarm's feature level was raised"]);
 });
 
-const listing = (...fingerprints: string[]) => ({
+const withCertificates = (...fingerprints: string[]) => ({
   Certificates: fingerprints.map((Fingerprint) => ({ Fingerprint, ValidFrom: 0, ValidUntil: 1 })),
 });
 
-test('who is removed has half a second to read it, who is demoted none, and others stay', () => {
-  const store = cluster({ nodes: [{}, {}, { role: 'manager' }, { internal: listing('a') }] });
+test('disconnects a demoted node immediately, a removed node after 500 ms, and no others', () => {
+  const store = cluster({ nodes: [{}, {}, { role: 'manager' }, { internal: withCertificates('a') }] });
   const clock = new ManualClock();
   const closed: string[] = [];
   const peers = {
     disconnect: (id: string) => closed.push(id),
-    disconnectRefused: (id: string) => closed.push(`old ones of ${id}`),
+    disconnectUnauthorized: (id: string) => closed.push(`stale connections of ${id}`),
   };
-  store.onCommit((commit) => disconnectLost(commit, peers, clock));
+  store.onCommit((commit) => disconnectRevoked(commit, peers, clock));
   write(store, [
     put('node', nodeObject({ availability: 'drain' }, 1)),
     { kind: 'remove', table: 'node', id: 'node2' },
@@ -46,50 +49,50 @@ test('who is removed has half a second to read it, who is demoted none, and othe
   clock.advance(500);
   expect(closed).toEqual(['node3', 'node2']);
 
-  write(store, [put('node', nodeObject({ internal: listing('a', 'b') }, 4))]);
+  write(store, [put('node', nodeObject({ internal: withCertificates('a', 'b') }, 4))]);
   clock.advance(500);
   expect(closed).toHaveLength(2);
-  write(store, [put('node', nodeObject({ internal: listing('b') }, 4))]);
+  write(store, [put('node', nodeObject({ internal: withCertificates('b') }, 4))]);
   clock.advance(500);
-  expect(closed.at(-1)).toBe('old ones of node4');
+  expect(closed.at(-1)).toBe('stale connections of node4');
 });
 
-const turn = () => new Promise((resolve) => setImmediate(resolve));
+const nextTick = () => new Promise((resolve) => setImmediate(resolve));
 
-/** Questions to a leader, which the test answers, and how many have their answer. */
-function asking() {
+/** Sets up read barriers that the test resolves, and counts the calls that have completed. */
+function setUpBarriers() {
   const clock = new ManualClock();
-  const questions: PromiseWithResolvers<void>[] = [];
-  const learn = newestState(() => {
-    const question = Promise.withResolvers<void>();
-    questions.push(question);
-    return question.promise;
+  const barriers: PromiseWithResolvers<void>[] = [];
+  const syncStore = coalescedReadBarrier(() => {
+    const barrier = Promise.withResolvers<void>();
+    barriers.push(barrier);
+    return barrier.promise;
   }, clock);
-  const state = { answered: 0 };
-  const ask = () => void learn().then(() => state.answered++);
-  return { clock, questions, ask, state };
+  const state = { completed: 0 };
+  const call = () => void syncStore().then(() => state.completed++);
+  return { clock, barriers, call, state };
 }
 
-test('who asks while a question is under way shares the next: what was written since is not in the answer to the first', async () => {
-  const { questions, ask, state } = asking();
-  for (let at = 0; at < 5; at++) ask();
-  expect(questions).toHaveLength(1);
-  questions[0]?.resolve();
-  await turn();
-  expect([questions.length, state.answered]).toEqual([2, 1]);
-  questions[1]?.resolve();
-  await turn();
-  expect([questions.length, state.answered]).toEqual([2, 5]);
+test('calls made during a read barrier share the next one, because the first may miss later writes', async () => {
+  const { barriers, call, state } = setUpBarriers();
+  for (let index = 0; index < 5; index++) call();
+  expect(barriers).toHaveLength(1);
+  barriers[0]?.resolve();
+  await nextTick();
+  expect([barriers.length, state.completed]).toEqual([2, 1]);
+  barriers[1]?.resolve();
+  await nextTick();
+  expect([barriers.length, state.completed]).toEqual([2, 5]);
 });
 
-test('without a leader nobody waits for long', async () => {
-  const { clock, questions, ask, state } = asking();
-  ask();
-  questions[0]?.reject(new Error('no leader'));
-  await turn();
-  expect(state.answered).toBe(1);
-  ask();
+test('does not wait long when there is no leader', async () => {
+  const { clock, barriers, call, state } = setUpBarriers();
+  call();
+  barriers[0]?.reject(new Error('no leader'));
+  await nextTick();
+  expect(state.completed).toBe(1);
+  call();
   clock.advance(2_000);
-  await turn();
-  expect(state.answered).toBe(2);
+  await nextTick();
+  expect(state.completed).toBe(2);
 });

@@ -1,97 +1,97 @@
 import { type Cancel, type Clock, type Instant, messageOf, withTimeout } from '../../base/index.ts';
-import { type AskManager, epochAfter, type Manager, startManager } from '../../manager/index.ts';
+import { type Manager, nextEpoch, type QueryManager, startManager } from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
-import { LogThread, type ManagerLog, PeerNews } from '../../replication/index.ts';
-import { networksKnown, type Peers, type RemoteManager } from '../../rpc/index.ts';
+import { type ManagerLog, PeerTracker, RaftThread } from '../../replication/index.ts';
+import { networksSync, type Peers, type RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
-import { LockFollower } from '../identity/autolock.ts';
+import { AutolockReconciler } from '../identity/autolock.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
-import { SETTLING_MS } from '../identity/peer-authorization.ts';
+import { EXPIRY_GRACE_MS } from '../identity/peer-authorization.ts';
 import type { Member } from './member-file.ts';
 import { rucheVersion } from './node-description.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 
-export interface ManagerPartOptions {
+export interface ManagerComponentOptions {
   readonly member: Member;
   readonly directory: SwarmDirectory;
   readonly identity: NodeIdentity;
   readonly peers: Peers;
-  /** Where the cluster said last that its managers are. */
+  /** The manager addresses that the cluster last reported. */
   readonly managers: readonly RemoteManager[];
-  /** Where this node begins a swarm. */
-  readonly first?: Transaction | undefined;
+  /** The first Raft entry, if this node is bootstrapping a new swarm. */
+  readonly bootstrap?: Transaction | undefined;
   readonly onCommit: (commit: Commit) => void;
-  /** Writes down what the node is now. */
-  readonly keep: (change: Partial<Member>) => Promise<void>;
-  /** The managers go on without this one. */
+  /** Persists a change to the member file. */
+  readonly persist: (change: Partial<Member>) => Promise<void>;
+  /** Called when this manager has been removed from the Raft cluster. */
   readonly onRemoved: () => void;
-  /** Its state is that of the cluster again, and there is a leader to write to. */
+  /** Called when the store has caught up with the cluster and there is a leader. */
   readonly onCurrent: () => void;
-  /** For this manager the node is none. */
+  /** Called when another manager does not accept this node as a manager. */
   readonly onForbidden: (by: NodeId) => void;
 }
 
-interface Running extends Pick<ManagerPartOptions, 'peers' | 'onCurrent'> {
+interface Running extends Pick<ManagerComponentOptions, 'peers' | 'onCurrent'> {
   readonly clock: Clock;
   readonly manager: Manager;
-  readonly thread: LogThread;
-  readonly news: PeerNews;
-  readonly learn: () => Promise<void>;
-  readonly locks: LockFollower;
+  readonly thread: RaftThread;
+  readonly peerTracker: PeerTracker;
+  readonly syncStore: () => Promise<void>;
+  readonly autolock: AutolockReconciler;
 }
 
-/** The part of a node that only managers have: the cluster's state, and a place where others reach it. */
-export class ManagerPart {
-  /** Resolves when its state is as new as it can be: see `newestState`. */
-  readonly learn: () => Promise<void>;
+/** The part of a node that only managers run: the Raft thread, the cluster state, and the listener for other nodes. */
+export class ManagerComponent {
+  /** Resolves when the store is as up to date as it can be; see `coalescedReadBarrier`. */
+  readonly syncStore: () => Promise<void>;
   readonly #running: Running;
-  /** Whether its state is that of the cluster, and not one of long ago. */
+  /** Whether the store is up to date with the cluster. */
   #isCurrent = false;
-  #currentAt: Instant;
+  #currentSince: Instant;
   #hasStopped = false;
   #cancel: Cancel = () => undefined;
 
   private constructor(running: Running) {
     this.#running = running;
-    this.learn = running.learn;
+    this.syncStore = running.syncStore;
     const { manager, clock } = running;
-    this.#currentAt = clock.now();
-    // Alone it leads from its start on.
-    this.#noteCurrent(manager.leadership().role === 'leader');
+    this.#currentSince = clock.now();
+    // A single manager is the leader from the start.
+    this.#setCurrent(manager.leadership().role === 'leader');
     manager.onLeadership(({ role, leader }) => {
       if (role === 'leader' || leader !== undefined || !this.#isCurrent) return;
-      this.#noteCurrent(false);
+      this.#setCurrent(false);
       void this.#catchUp(clock);
     });
     void this.#catchUp(clock);
   }
 
-  /** Leaves nothing running when it rejects. */
-  static async start(context: MemberContext, options: ManagerPartOptions): Promise<ManagerPart> {
+  /** Starts the component, and leaves nothing running if it rejects. */
+  static async start(context: MemberContext, options: ManagerComponentOptions): Promise<ManagerComponent> {
     const { peers, identity, onCommit, managers } = options;
     const { clock, log } = context;
     let running: Running | undefined;
-    const thread = await startThread(context, options, () => running?.learn());
-    const all = everywhere(peers, thread);
+    const thread = await startThread(context, options, () => running?.syncStore());
+    const connections = combinedDisconnector(peers, thread);
     const onRestored = () => {
-      running?.news.noteRestored();
-      reconsiderSoon(all, clock);
+      running?.peerTracker.onRestored();
+      scheduleReauthorize(connections, clock);
     };
     try {
       identity.useLog(thread);
       const manager = await openManager(context, options, { thread, onRestored });
-      const news = new PeerNews(manager.view(), managers, (known) => thread.know(known));
-      const learn = newestState(() => manager.readBarrier(), clock);
-      manager.watch((commit) => news.noteCommit(commit));
-      manager.watch((commit) => disconnectLost(commit, all, clock));
+      const peerTracker = new PeerTracker(manager.view(), managers, (peerState) => thread.setPeerState(peerState));
+      const syncStore = coalescedReadBarrier(() => manager.readBarrier(), clock);
+      manager.watch((commit) => peerTracker.onCommit(commit));
+      manager.watch((commit) => disconnectRevoked(commit, connections, clock));
       manager.watch(onCommit);
-      followLevel(manager, options.member, { keep: options.keep, log });
-      const locks = new LockFollower({ identity, manager, clock, log });
-      running = { clock, peers, onCurrent: options.onCurrent, manager, thread, news, learn, locks };
-      return new ManagerPart(running);
+      trackFeatureLevel(manager, options.member, { persist: options.persist, log });
+      const autolock = new AutolockReconciler({ identity, manager, clock, log });
+      running = { clock, peers, onCurrent: options.onCurrent, manager, thread, peerTracker, syncStore, autolock };
+      return new ManagerComponent(running);
     } catch (error) {
-      await thread.closeDoor();
+      await thread.close();
       throw error;
     }
   }
@@ -104,202 +104,225 @@ export class ManagerPart {
     return this.#isCurrent;
   }
 
-  /** Whether other managers may still have certificates that ended while nobody could renew them. */
-  get isSettling(): boolean {
-    return !this.#isCurrent || this.#running.clock.now() < this.#currentAt + SETTLING_MS;
+  /** Whether other managers may still have certificates that expired while there was no leader to renew them. */
+  get isInExpiryGrace(): boolean {
+    return !this.#isCurrent || this.#running.clock.now() < this.#currentSince + EXPIRY_GRACE_MS;
   }
 
-  /** Whoever connects from now on sees the new certificate, and is judged by the new roots. */
+  /** Applies the node's current certificate and roots to new connections. */
   renew(identity: NodeIdentity, isRenewed: boolean): void {
     this.#running.thread.renew({ identity: identity.identity(), roots: identity.roots() }, isRenewed);
   }
 
-  /** The cluster said where its managers are. */
-  noteManagers(managers: readonly RemoteManager[]): void {
-    this.#running.news.noteAddresses(managers);
+  /** Records the manager addresses that the cluster reported. */
+  setManagers(managers: readonly RemoteManager[]): void {
+    this.#running.peerTracker.setAddresses(managers);
   }
 
-  /** Ends what decides and tells. Connections stay open: who stops has last words. */
+  /** Stops the manager. Connections stay open, so that final messages can be sent. */
   async stop(): Promise<void> {
     this.#hasStopped = true;
     this.#cancel();
-    await this.#running.locks.stop();
+    await this.#running.autolock.stop();
     await this.manager.stop();
   }
 
-  /** Resolves when the last connection is closed, which others have to do. */
-  closeDoor(): Promise<void> {
-    return this.#running.thread.closeDoor();
+  /** Closes the Raft thread and its listener. Resolves when the peers have closed their last connection. */
+  closeListener(): Promise<void> {
+    return this.#running.thread.close();
   }
 
-  #noteCurrent(isCurrent: boolean): void {
+  #setCurrent(isCurrent: boolean): void {
     this.#isCurrent = isCurrent;
-    this.#running.news.noteCurrent(isCurrent);
+    this.#running.peerTracker.setCurrent(isCurrent);
   }
 
   async #catchUp(clock: Clock): Promise<void> {
     const [read] = await Promise.allSettled([this.manager.readBarrier()]);
     if (this.#hasStopped) return;
     if (read.status === 'fulfilled') {
-      this.#noteCurrent(true);
-      this.#currentAt = clock.now();
+      this.#setCurrent(true);
+      this.#currentSince = clock.now();
       this.#running.onCurrent();
-      // Until now the root alone said who is a manager.
-      this.#running.peers.reconsider();
-    } else this.#cancel = clock.after(CATCH_UP_PAUSE_MS, () => void this.#catchUp(clock));
+      // Until now, managers were authorized by the root CA alone.
+      this.#running.peers.reauthorize();
+    } else this.#cancel = clock.after(CATCH_UP_RETRY_MS, () => void this.#catchUp(clock));
   }
 }
 
-/** Between two questions whether the state is current, ms; each waits for a leader for some seconds. */
-const CATCH_UP_PAUSE_MS = 200;
+/** The delay between catch-up attempts. Each attempt also waits several seconds for a leader. */
+const CATCH_UP_RETRY_MS = 200;
 
-type Ending = Pick<Peers, 'disconnect' | 'disconnectRefused' | 'reconsider'>;
+type Disconnector = Pick<Peers, 'disconnect' | 'disconnectUnauthorized' | 'reauthorize'>;
 
-/** Ends connections of both: the log has its own. */
-function everywhere(peers: Ending, thread: Ending): Ending {
-  // In a later microtask the thread knows what the node is now, and does not let it in again.
-  const both = (end: (one: Ending) => void): void => {
-    end(peers);
-    queueMicrotask(() => end(thread));
+/** Disconnects peers from both the node's connections and the Raft thread's separate ones. */
+function combinedDisconnector(peers: Disconnector, thread: Disconnector): Disconnector {
+  // Defer to a microtask, so that the thread has the updated node first and does not accept it again.
+  const both = (action: (target: Disconnector) => void): void => {
+    action(peers);
+    queueMicrotask(() => action(thread));
   };
   return {
-    disconnect: (nodeId, reason) => both((one) => one.disconnect(nodeId, reason)),
-    disconnectRefused: (nodeId) => both((one) => one.disconnectRefused(nodeId)),
-    reconsider: () => both((one) => one.reconsider()),
+    disconnect: (nodeId, reason) => both((target) => target.disconnect(nodeId, reason)),
+    disconnectUnauthorized: (nodeId) => both((target) => target.disconnectUnauthorized(nodeId)),
+    reauthorize: () => both((target) => target.reauthorize()),
   };
 }
 
-/** It listens before the log is opened: a port that is taken is to be told before anything is written. */
+/**
+ * Starts the Raft thread. It listens before it opens the Raft log, so that a port conflict is reported before anything
+ * is written.
+ */
 function startThread(
-  { log, fatal, measures }: MemberContext,
-  options: ManagerPartOptions,
-  learn: () => Promise<void> | undefined,
-): Promise<LogThread> {
-  const { member, directory, identity, peers, managers, first, onForbidden } = options;
+  { log, fatal, metrics }: MemberContext,
+  options: ManagerComponentOptions,
+  catchUp: () => Promise<void> | undefined,
+): Promise<RaftThread> {
+  const { member, directory, identity, peers, managers, bootstrap, onForbidden } = options;
   const { dataKey, olderDataKeys = [] } = identity.keys;
-  const { nodeId, isSurvivor = false, listenHost: host, listenPort: port } = member;
-  return LogThread.start({
+  const { nodeId, forceNewCluster = false, listenHost: host, listenPort: port } = member;
+  return RaftThread.start({
     nodeId,
-    clusterId: identity.facts.clusterId,
-    isFounder: first !== undefined,
-    isSurvivor,
+    clusterId: identity.certificateInfo.clusterId,
+    shouldBootstrap: bootstrap !== undefined,
+    forceNewCluster,
     epoch: member.epoch,
     listen: { host, port },
     logDirectory: directory.logDirectory,
     dataKey,
     olderDataKeys,
     credentials: { identity: identity.identity(), roots: identity.roots() },
-    // A survivor lets none of the former managers in while it starts.
-    known: { cluster: undefined, nodes: [], isCurrent: isSurvivor, addresses: managers },
-    syncs: measures.syncs.memory,
-    ...{ peers, log, learn, onForbidden, onFatal: fatal },
+    // A manager that is starting with force-new-cluster must not accept any of the former managers.
+    peerState: { cluster: undefined, nodes: [], isCurrent: forceNewCluster, addresses: managers },
+    syncs: metrics.syncs.memory,
+    ...{ peers, log, catchUp, onForbidden, onFatal: fatal },
   });
 }
 
 interface RaftHost {
-  readonly thread: LogThread;
+  readonly thread: RaftThread;
   readonly onRestored: () => void;
 }
 
 function openManager(
-  { clock, wall, random, log, fatal, measures, version }: MemberContext,
-  { member, identity, first, onRemoved, peers }: ManagerPartOptions,
+  { clock, wall, random, log, fatal, metrics, version }: MemberContext,
+  { member, identity, bootstrap, onRemoved, peers }: ManagerComponentOptions,
   { thread, onRestored }: RaftHost,
 ): Promise<Manager> {
-  const { nodeId, isSurvivor = false, epoch = epochAfter(1, wall.now()) } = member;
-  const begun = { ...(first && { bootstrap: first }), ...(isSurvivor && { survivorEpoch: epoch }) };
+  const { nodeId, forceNewCluster = false, epoch = nextEpoch(1, wall.now()) } = member;
+  const startup = { ...(bootstrap && { bootstrap }), ...(forceNewCluster && { forceNewClusterEpoch: epoch }) };
   const snapshots = {
-    // What is sealed with a key that stood on the disk in clear goes soon.
-    isSnapshotWanted: () => identity.keys.olderDataKeys !== undefined,
+    // A snapshot replaces the data that is encrypted with a key that was stored in plaintext.
+    isSnapshotRequested: () => identity.keys.olderDataKeys !== undefined,
     onSnapshot: () => {
       identity
-        .noteSnapshot()
-        .catch((error: unknown) => log.warn({ error: messageOf(error) }, 'older data keys not forgotten yet'));
+        .onSnapshot()
+        .catch((error: unknown) => log.warn({ error: messageOf(error) }, 'failed to discard the older data keys'));
     },
   };
-  const { timeCommit } = measures;
-  const askManager: AskManager = async (manager, change, signal) =>
-    (await peers.call(manager, networksKnown, change, { signal })).index;
-  const ports = { clock, wall, random, log, line: thread.line, runs: rucheVersion(version), askManager };
-  return startManager({ nodeId, ...ports, ...begun, ...snapshots, timeCommit, onRestored, onRemoved, onFatal: fatal });
+  const { timeCommit } = metrics;
+  const queryManager: QueryManager = async (manager, change, signal) =>
+    (await peers.call(manager, networksSync, change, { signal })).index;
+  const ports = { clock, wall, random, log, channel: thread.channel, runs: rucheVersion(version), queryManager };
+  return startManager({
+    nodeId,
+    ...ports,
+    ...startup,
+    ...snapshots,
+    timeCommit,
+    onRestored,
+    onRemoved,
+    onFatal: fatal,
+  });
 }
 
-interface Notes {
-  readonly keep: (change: Partial<Member>) => Promise<void>;
+interface FeatureLevelOptions {
+  readonly persist: (change: Partial<Member>) => Promise<void>;
   readonly log: Pick<ManagerLog, 'info' | 'warn'>;
 }
 
 /**
- * Writes the feature level of a manager's cluster beside its log, now and whenever it rises: the log itself may be nothing that a version which does
- * not know the level can read.
+ * Copies the cluster's feature level to the member file, now and whenever it rises. A version that does not support the
+ * level may be unable to read the Raft log at all.
  */
-export function followLevel(manager: Pick<Manager, 'view' | 'watch'>, member: Member, { keep, log }: Notes): void {
-  let known = member.featureLevel ?? 0;
-  const look = (): void => {
-    const { FeatureLevel: featureLevel, FeatureVersion: featureVersion } = manager.view().cluster()?.Internal ?? none;
-    // One that is behind finds older levels on the way to the one that it knew.
-    if (featureLevel <= known) return;
-    if (known > 0) log.info({ featureLevel }, 'feature level of the swarm raised');
-    known = featureLevel;
-    keep({ featureLevel, ...(featureVersion !== undefined && { featureVersion }) }).catch((error: unknown) =>
-      log.warn({ error: messageOf(error) }, 'feature level not written down'),
+export function trackFeatureLevel(
+  manager: Pick<Manager, 'view' | 'watch'>,
+  member: Member,
+  { persist, log }: FeatureLevelOptions,
+): void {
+  let persistedLevel = member.featureLevel ?? 0;
+  const check = (): void => {
+    const { FeatureLevel: featureLevel, FeatureVersion: featureVersion } =
+      manager.view().cluster()?.Internal ?? NO_FEATURE_LEVEL;
+    // A manager that is catching up replays older levels first.
+    if (featureLevel <= persistedLevel) return;
+    if (persistedLevel > 0) log.info({ featureLevel }, "the swarm's feature level was raised");
+    persistedLevel = featureLevel;
+    persist({ featureLevel, ...(featureVersion !== undefined && { featureVersion }) }).catch((error: unknown) =>
+      log.warn({ error: messageOf(error) }, 'failed to persist the feature level'),
     );
   };
-  look();
-  // With any commit, for a snapshot that brings the level is none.
-  manager.watch(look);
+  check();
+  // Check after every commit, because a level that arrives in a snapshot has no commit of its own.
+  manager.watch(check);
 }
 
-/** Before a manager has the cluster's state. */
-const none: Pick<ClusterInternal, 'FeatureLevel' | 'FeatureVersion'> = { FeatureLevel: 0 };
-
-/** What a node may take to read that it was removed, or to come again with its new certificate, ms. */
-const LAST_WORDS_MS = 500;
+/** Used until the manager has the cluster state. */
+const NO_FEATURE_LEVEL: Pick<ClusterInternal, 'FeatureLevel' | 'FeatureVersion'> = { FeatureLevel: 0 };
 
 /**
- * Closes the connections of nodes that a commit removed, or that are no managers any more, and those with a certificate that was replaced: what
- * is open on them was allowed before.
+ * How long a node has to receive its removal notice, or to reconnect with its new certificate, before it is
+ * disconnected.
  */
-export function disconnectLost(
+const DISCONNECT_GRACE_MS = 500;
+
+/**
+ * Closes the connections of nodes that a commit removed or demoted, and connections that use a replaced certificate.
+ * Their open streams were authorized under the earlier state.
+ */
+export function disconnectRevoked(
   { changes }: Commit,
-  peers: Pick<Peers, 'disconnect' | 'disconnectRefused'>,
+  peers: Pick<Peers, 'disconnect' | 'disconnectUnauthorized'>,
   clock: Clock,
 ): void {
   for (const changed of changes) {
     if (changed.table !== 'node' || changed.before === undefined) continue;
-    const nodeId = changed.id as NodeId; // of the table of nodes
+    const nodeId = changed.id as NodeId; // The change is in the node table.
     const { before, after } = changed;
     if (after === undefined)
-      clock.after(LAST_WORDS_MS, () => peers.disconnect(nodeId, 'the node was removed from the swarm'));
+      clock.after(DISCONNECT_GRACE_MS, () => peers.disconnect(nodeId, 'the node was removed from the swarm'));
     else if (before.Internal.Role === 'manager' && after.Internal.Role === 'worker')
-      peers.disconnect(nodeId, 'the node is no manager any more');
-    else if (isOneReplaced(before, after)) clock.after(LAST_WORDS_MS, () => peers.disconnectRefused(nodeId));
+      peers.disconnect(nodeId, 'the node is no longer a manager');
+    else if (hasReplacedCertificate(before, after))
+      clock.after(DISCONNECT_GRACE_MS, () => peers.disconnectUnauthorized(nodeId));
   }
 }
 
-/** The same for what a snapshot changed. */
-function reconsiderSoon(peers: Pick<Peers, 'reconsider'>, clock: Clock): void {
-  clock.after(LAST_WORDS_MS, () => peers.reconsider());
+/** Reauthorizes all connections after a snapshot restore, with the same grace period. */
+function scheduleReauthorize(peers: Pick<Peers, 'reauthorize'>, clock: Clock): void {
+  clock.after(DISCONNECT_GRACE_MS, () => peers.reauthorize());
 }
 
-function isOneReplaced({ Internal: { Certificates: before = [] } }: Node, { Internal: after }: Node): boolean {
+function hasReplacedCertificate({ Internal: { Certificates: before = [] } }: Node, { Internal: after }: Node): boolean {
   if (before === after.Certificates) return false;
   const listed = new Set(after.Certificates?.map(({ Fingerprint }) => Fingerprint));
   return before.some(({ Fingerprint }) => !listed.has(Fingerprint));
 }
 
-/** A leader answers in milliseconds. While there is none nobody is kept waiting for one, ms. */
-const PATIENCE_MS = 2_000;
+/** A leader responds within milliseconds. This timeout keeps callers from waiting long when there is no leader. */
+const READ_BARRIER_TIMEOUT_MS = 2_000;
 
 /**
- * What resolves when this manager shows all that the cluster knew at the call, or after a while when it can't be known. Never rejects. All who
- * ask while a question is under way share the next one.
+ * Returns a function that waits until the local store has everything that was committed before the call, or until the
+ * read barrier fails or times out. It never rejects. Calls made while a barrier is in flight share the next barrier.
  */
-export function newestState(readBarrier: () => Promise<void>, clock: Clock): () => Promise<void> {
+export function coalescedReadBarrier(readBarrier: () => Promise<void>, clock: Clock): () => Promise<void> {
   let running: Promise<void> | undefined;
   let next: Promise<void> | undefined;
   const read = (): Promise<void> => {
-    const barrier = withTimeout(clock, { timeoutMs: PATIENCE_MS, what: 'the read barrier' }, () => readBarrier());
+    const barrier = withTimeout(clock, { timeoutMs: READ_BARRIER_TIMEOUT_MS, what: 'the read barrier' }, () =>
+      readBarrier(),
+    );
     running = Promise.allSettled([barrier]).then(() => {
       running = undefined;
     });

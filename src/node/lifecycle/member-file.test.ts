@@ -21,7 +21,7 @@ const member = {
   managers: [],
 } as const;
 
-test('a member is read as it was written; without a file the node is none', async () => {
+test('reads back a written member, and returns undefined without a file', async () => {
   const path = join(directory, 'member.json');
   expect(await readMember(path)).toBeUndefined();
   await writeMember(path, member);
@@ -42,13 +42,13 @@ test.each([
   JSON.stringify({ version: 1, ...member, engine: 'podman' }),
   JSON.stringify({ version: 1, ...member, role: 'boss' }),
   JSON.stringify({ version: 1, ...member, managers: [{}] }),
-])('%j is refused with the file’s name', async (text) => {
+])('rejects %j with an error that names the file', async (text) => {
   const path = join(directory, 'member.json');
   await writeFile(path, text);
   await expect(readMember(path)).rejects.toThrow(path);
 });
 
-test('a file of a version without roles says which one it is', async () => {
+test('infers the role from a file written by a version without roles', async () => {
   const path = join(directory, 'member.json');
   const { role: _role, managers: _managers, ...older } = member;
   await writeFile(path, JSON.stringify({ version: 1, ...older }));

@@ -5,43 +5,55 @@ import { osError, replaceFile } from '../../os/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
 import type { NodeConfig } from '../context.ts';
 
-/** How this node is a member of its swarm. Written when it becomes one, by a manager last: without this file it is none. */
+/**
+ * This node's swarm membership, as stored in the member file. A node without this file is not a member. `swarm init`
+ * writes it last.
+ */
 export interface Member {
   readonly nodeId: NodeId;
   readonly role: NodeRole;
-  /** Address without port that other nodes reach this one at. */
+  /** The address, without a port, at which other nodes reach this one. */
   readonly advertiseHost: string;
   readonly advertisePort: number;
-  /** Nobody said what its address is: managers go by where its connections come from. */
-  readonly isAddressSeen?: true;
-  /** Where it listens as a manager. */
+  /** Set if no advertise address was given. Managers then use the source address of the node's connections. */
+  readonly usesObservedAddress?: true;
+  /** The address on which the node listens as a manager. */
   readonly listenHost: string;
   readonly listenPort: number;
-  /** Address for traffic between containers, where it is not the advertised one. */
+  /** The address for container traffic, if it differs from the advertised one. */
   readonly dataPathHost?: string;
-  /** Its swarm lost too many managers: this node is to go on as the only one, and has not begun to. */
-  readonly isSurvivor?: boolean;
-  /** Of a manager: the epoch that its log is of. Absent where an earlier version began that. */
+  /** Set while a force-new-cluster is pending: on its next start, this node becomes the only manager. */
+  readonly forceNewCluster?: boolean;
+  /** The epoch of a manager's Raft log. Absent if an earlier version created the log. */
   readonly epoch?: number | undefined;
-  /** Of a manager: its log has held the cluster's state. Should it be gone, the node has forgotten what it promised the others. */
+  /**
+   * Set once a manager's Raft log has contained the cluster state. If the log is then missing, the node has lost its
+   * votes and acknowledged entries.
+   */
   readonly hasLog?: boolean;
-  /** The interface whose only address is the advertised one: when it gets another, the node moves with it. */
+  /**
+   * The interface whose only address is the advertised one. If that address changes, the node advertises the new one.
+   */
   readonly advertiseInterface?: string | undefined;
-  /** What its containers run on; absent where an earlier version made the member. */
+  /** The engine that runs the node's containers. Absent if an earlier version wrote the file. */
   readonly engine?: NodeConfig['engine'];
-  /** What its cluster used when this node heard of it last, so that a start with a version that can't go on with it touches nothing. */
+  /** The cluster's last known feature level. A version that does not support it exits before it changes any state. */
   readonly featureLevel?: number;
   readonly featureVersion?: string;
-  /** As last told. A manager knows them from its own state. */
+  /** The most recently reported managers. A manager also has them in its own store. */
   readonly managers: readonly RemoteManager[];
 }
 
-// {"version":1,"nodeId":…}
+// The file is a JSON object: {"version":1,"nodeId":…}
 const VERSION = 1;
 
 type Fields = { readonly [K in keyof Member]?: unknown } & { readonly version?: unknown; readonly worker?: unknown };
 
-/** `undefined` when this node is in no swarm; throws `state-unreadable` when the file can't be trusted. */
+/**
+ * Reads the member file. Returns `undefined` if this node is not in a swarm.
+ *
+ * @throws {RucheError} `state-unreadable` if the file cannot be read or is invalid.
+ */
 export async function readMember(path: string): Promise<Member | undefined> {
   let text: string;
   try {
@@ -56,50 +68,50 @@ export async function readMember(path: string): Promise<Member | undefined> {
   } catch (error) {
     throw osError('state-unreadable', { file: path, reason: messageOf(error), cause: error });
   }
-  const fields = (typeof raw === 'object' && raw !== null ? raw : {}) as Fields; // each is looked at below
-  const problem = problemOf(fields);
+  const fields = (typeof raw === 'object' && raw !== null ? raw : {}) as Fields; // The fields are validated below.
+  const problem = validate(fields);
   if (problem !== undefined) throw osError('state-unreadable', { file: path, reason: problem });
   const { version: _version, worker, ...member } = fields;
-  // Earlier versions had one manager, and marked workers so.
+  // Earlier versions had a single manager and marked workers with this field.
   const role = worker === undefined ? 'manager' : 'worker';
-  return { role, managers: [], ...member } as Member; // every field was looked at
+  return { role, managers: [], ...member } as Member; // Every field has been validated.
 }
 
-const isText = (value: unknown): boolean => typeof value === 'string';
+const isString = (value: unknown): boolean => typeof value === 'string';
 const isPort = (value: unknown): boolean => typeof value === 'number';
 const checks: ReadonlyArray<readonly [keyof Member, (value: unknown) => boolean]> = [
-  ['nodeId', isText],
+  ['nodeId', isString],
   ['role', (value) => value === undefined || value === 'manager' || value === 'worker'],
-  ['advertiseHost', isText],
+  ['advertiseHost', isString],
   ['advertisePort', isPort],
-  ['isAddressSeen', (value) => value === undefined || value === true],
-  ['listenHost', isText],
+  ['usesObservedAddress', (value) => value === undefined || value === true],
+  ['listenHost', isString],
   ['listenPort', isPort],
-  ['dataPathHost', (value) => value === undefined || isText(value)],
-  ['isSurvivor', (value) => value === undefined || typeof value === 'boolean'],
+  ['dataPathHost', (value) => value === undefined || isString(value)],
+  ['forceNewCluster', (value) => value === undefined || typeof value === 'boolean'],
   ['epoch', (value) => value === undefined || Number.isSafeInteger(value)],
   ['hasLog', (value) => value === undefined || typeof value === 'boolean'],
-  ['advertiseInterface', (value) => value === undefined || isText(value)],
+  ['advertiseInterface', (value) => value === undefined || isString(value)],
   ['featureLevel', (value) => value === undefined || typeof value === 'number'],
-  ['featureVersion', (value) => value === undefined || isText(value)],
+  ['featureVersion', (value) => value === undefined || isString(value)],
   ['managers', (value) => value === undefined || (Array.isArray(value) && value.every(isManager))],
 ];
 
-function problemOf(fields: Fields): string | undefined {
+function validate(fields: Fields): string | undefined {
   const { version, engine } = fields;
-  if (version !== VERSION) return `it has format ${String(version)}, not ${VERSION}`;
-  const wrong = checks.find(([name, isRight]) => !isRight(fields[name]));
-  if (wrong !== undefined) return `it is not complete (${wrong[0]})`;
+  if (version !== VERSION) return `it has format version ${String(version)}, but ${VERSION} is required`;
+  const failed = checks.find(([name, isValid]) => !isValid(fields[name]));
+  if (failed !== undefined) return `field ${failed[0]} is missing or invalid`;
   if (engine === undefined || engine === 'embedded' || engine === 'docker') return undefined;
-  return `it names an engine that is not known, ${String(engine)}`;
+  return `it names an unknown engine: ${String(engine)}`;
 }
 
 function isManager(value: unknown): boolean {
-  const { nodeId, address } = (value ?? {}) as Partial<RemoteManager>; // of anything else the fields are absent
+  const { nodeId, address } = (value ?? {}) as Partial<RemoteManager>; // Values of other types simply lack these fields.
   return typeof nodeId === 'string' && typeof address === 'string';
 }
 
-/** Makes this node a member, durably. */
+/** Durably writes the member file, which makes this node a member. */
 export async function writeMember(path: string, member: Member): Promise<void> {
   await replaceFile(path, `${JSON.stringify({ version: VERSION, ...member })}\n`);
 }

@@ -3,14 +3,14 @@ import { messageOf, RucheError } from '../../base/index.ts';
 import { writeKeyFile } from '../../ca/index.ts';
 import type { MemberContext } from '../context.ts';
 import { nodeError } from '../errors.ts';
-import { LiveMember, type LiveMemberOptions, type MemberHooks } from './active-member.ts';
-import { asOfNow } from './address-change.ts';
+import { ActiveMember, type ActiveMemberOptions, type MemberHooks } from './active-member.ts';
+import { refreshMember } from './address-change.ts';
 import { type Member, MemberFileWriter, readMember, writeMember } from './member-file.ts';
 import type { NewMember } from './new-member.ts';
 import type { OperationLock } from './operation-lock.ts';
-import { awaited, StartRetry } from './start-retry.ts';
+import { retryCondition, StartRetry } from './start-retry.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
-import { takeDown } from './teardown.ts';
+import { tearDown } from './teardown.ts';
 
 /** The node's relationship to a swarm. */
 export type NodeState =
@@ -20,7 +20,7 @@ export type NodeState =
   | { readonly kind: 'locked' }
   /** Swarm state exists but is unusable. After a failed start, `isManager` is true unless the member file says "worker". */
   | { readonly kind: 'error'; readonly error: string; readonly isManager?: boolean }
-  | { readonly kind: 'running'; readonly member: LiveMember };
+  | { readonly kind: 'running'; readonly member: ActiveMember };
 
 type MemberEvents = Pick<MemberHooks, 'onCommit' | 'onSession'>;
 
@@ -53,7 +53,7 @@ export class MemberSupervisor {
   }
 
   /** The running member, if any. */
-  get member(): LiveMember | undefined {
+  get member(): ActiveMember | undefined {
     return this.#state.kind === 'running' ? this.#state.member : undefined;
   }
 
@@ -73,18 +73,18 @@ export class MemberSupervisor {
     try {
       member = await readMember(this.#directory.memberFile);
       if (member !== undefined) {
-        await this.#start(await asOfNow(member, this.#directory, this.#context), { unlockKey });
+        await this.#start(await refreshMember(member, this.#directory, this.#context), { unlockKey });
         return;
       }
       await this.#directory.setAside(this.#context.log);
-      this.#context.node.noteNoSwarm?.();
+      this.#context.node.onNoSwarm?.();
       this.#state = { kind: 'inactive' };
     } catch (error) {
       const code = error instanceof RucheError ? error.code : undefined;
       if (code === 'unlock-key-wrong' || code === 'unlock-key-malformed') throw error;
       if (code === 'swarm-locked') {
         this.#state = { kind: 'locked' };
-        this.#context.log.warn({}, 'the swarm is locked: this node needs its unlock key');
+        this.#context.log.warn({}, 'the swarm is locked; run "docker swarm unlock" on this node');
       } else this.#handleStartFailure(error, member, unlockKey);
     }
   }
@@ -99,15 +99,15 @@ export class MemberSupervisor {
     if (this.#state.kind !== 'inactive') throw apiError('already-in-swarm');
     const directory = this.#directory;
     try {
-      await directory.make();
-      await directory.checkRoom();
-      const { member, keys, first } = await prepare();
+      await directory.create();
+      await directory.checkDiskSpace();
+      const { member, keys, bootstrap } = await prepare();
       await writeKeyFile(directory.keyFile, keys);
       // A joining node is already registered with the swarm, so it must find its member file after a crash. A node that creates a swarm
       // becomes a member only once its Raft log exists.
-      const isJoining = first === undefined;
+      const isJoining = bootstrap === undefined;
       if (isJoining) await writeMember(directory.memberFile, member);
-      const started = await this.#start(member, { first, unlockKey: keys.lock?.unlockKey });
+      const started = await this.#start(member, { bootstrap, unlockKey: keys.lock?.unlockKey });
       if (!isJoining) await writeMember(directory.memberFile, started.member);
       return member;
     } catch (error) {
@@ -116,14 +116,14 @@ export class MemberSupervisor {
       } finally {
         await directory.remove(this.#context.clock.now());
       }
-      throw directory.explained(error);
+      throw directory.explainError(error);
     }
   }
 
   /** Stops `running`, rewrites its member file with `update`, and starts it again. Once the file is written, the change survives a crash. */
-  async restart(running: LiveMember, update: (member: Member) => Member): Promise<void> {
+  async restart(running: ActiveMember, update: (member: Member) => Member): Promise<void> {
     const { unlockKey } = running;
-    await this.#directory.checkRoom();
+    await this.#directory.checkDiskSpace();
     try {
       await running.stop();
       await this.#memberFile.write(update(running.member));
@@ -139,7 +139,7 @@ export class MemberSupervisor {
   async leave(): Promise<void> {
     this.#retry.stop();
     await this.#memberFile.flush();
-    await this.#directory.beginLeaving();
+    await this.#directory.markLeaving();
     await this.#finishLeaving();
   }
 
@@ -152,15 +152,15 @@ export class MemberSupervisor {
     await this.#memberFile.flush();
   }
 
-  async #start(member: Member, options: Pick<LiveMemberOptions, 'first' | 'unlockKey'>): Promise<LiveMember> {
-    const starting: Promise<LiveMember> = LiveMember.start({
+  async #start(member: Member, options: Pick<ActiveMemberOptions, 'bootstrap' | 'unlockKey'>): Promise<ActiveMember> {
+    const starting: Promise<ActiveMember> = ActiveMember.start({
       context: this.#context,
       directory: this.#directory,
       member,
       ...options,
       ...this.#events,
       onRemoved: (reason) => void this.#handleRemoval(reason, starting),
-      keep: (updated) => this.#persist(updated),
+      persist: (updated) => this.#persist(updated),
     });
     const started = await starting;
     this.#state = { kind: 'running', member: started };
@@ -168,7 +168,7 @@ export class MemberSupervisor {
   }
 
   /** Moves from `running` to `inactive` and returns the member, which the caller must stop. Other states are unchanged. */
-  #detach(): LiveMember | undefined {
+  #detach(): ActiveMember | undefined {
     const { member } = this;
     if (member !== undefined) this.#state = { kind: 'inactive' };
     return member;
@@ -182,10 +182,11 @@ export class MemberSupervisor {
 
   /** Enters the error state, and schedules a retry if the cause is temporary (a full disk or an unavailable listen address). */
   #handleStartFailure(error: unknown, member: Member | undefined, unlockKey: string | undefined): void {
-    const condition = awaited(error);
-    const reason = messageOf(error) + (condition === undefined ? '' : `: this node starts by itself when ${condition}`);
+    const condition = retryCondition(error);
+    const reason =
+      messageOf(error) + (condition === undefined ? '' : `: this node will start automatically when ${condition}`);
     this.#state = { kind: 'error', error: reason, isManager: member?.role !== 'worker' };
-    this.#context.log.error({ reason }, 'swarm state can not be used');
+    this.#context.log.error({ reason }, 'failed to start from the stored swarm state');
     if (condition === undefined) return;
     this.#retry.schedule(() => {
       // A leave in progress takes precedence, and there is nothing to start after it.
@@ -198,19 +199,19 @@ export class MemberSupervisor {
     try {
       const member = this.#detach();
       if (member !== undefined) await member.leave();
-      else await takeDown(this.#context, this.#directory);
+      else await tearDown(this.#context, this.#directory);
       await this.#directory.remove(this.#context.clock.now());
       this.#state = { kind: 'inactive' };
     } catch (error) {
-      const reason = `leaving the swarm did not end: ${messageOf(error)}. Run "docker swarm leave --force" again`;
+      const reason = `failed to leave the swarm: ${messageOf(error)}. Run "docker swarm leave --force" again`;
       this.#state = { kind: 'error', error: reason };
-      this.#context.log.error({ reason }, 'swarm not left');
+      this.#context.log.error({ reason }, 'failed to leave the swarm');
       throw error;
     }
   }
 
   /** Stops the tasks of a node that the swarm has removed, because they now run elsewhere. The state stays on disk for the operator. */
-  async #handleRemoval(reason: string, starting: Promise<LiveMember>): Promise<void> {
+  async #handleRemoval(reason: string, starting: Promise<ActiveMember>): Promise<void> {
     const { log } = this.#context;
     const operations = this.#operations;
     log.warn({ reason }, 'removed from the swarm');

@@ -1,18 +1,18 @@
-import type { Place, ResolvedInit, ResolvedJoin } from '../../api/index.ts';
+import type { NodeAddresses, ResolvedInit, ResolvedJoin } from '../../api/index.ts';
 import { RucheError } from '../../base/index.ts';
 import {
-  certificateFacts,
+  certificateEntry,
   createJoinToken,
   createRoot,
   createUnlockKey,
   issueNodeCertificate,
-  listed,
   type NodeKeys,
   newSigningRequest,
-  ownRoot,
+  parseCustomRoot,
+  parseNodeCertificate,
   trustInfo,
 } from '../../ca/index.ts';
-import { warnOfNarrowWay } from '../../diagnostics/index.ts';
+import { warnOnLowPathMtu } from '../../diagnostics/index.ts';
 import { bootstrap } from '../../manager/index.ts';
 import {
   type ClusterId,
@@ -26,46 +26,46 @@ import {
 import { joinTransport, tlsNetwork } from '../../rpc/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import { DATA_KEY_BYTES } from '../../wal/index.ts';
-import { listenProblem, machineInterfaces, remoteAddress, splitAddress, withPort } from '../address.ts';
+import { hostInterfaces, parseRemoteAddress, probeListen, splitAddress, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
-import { judgeByRoot } from '../identity/peer-authorization.ts';
-import { meansOf, peerBasics } from '../identity/peers.ts';
+import { rootAuthorizer } from '../identity/peer-authorization.ts';
+import { commonPeerOptions, tlsCredentialsOf } from '../identity/peers.ts';
 import { interfaceOf } from './address-change.ts';
 import { joinCluster } from './join.ts';
 import type { Member } from './member-file.ts';
-import { asConfigured, withInternal } from './node-description.ts';
+import { applyConfiguration, withInternal } from './node-description.ts';
 
 type Context = Pick<MemberContext, 'clock' | 'wall' | 'random' | 'log' | 'configuration'>;
 
-/** What a node is to become; with a first entry where it begins a swarm. */
+/** The state of a new member. `bootstrap` is the first Raft entry if the node creates a swarm. */
 export interface NewMember {
   readonly member: Member;
   readonly keys: NodeKeys;
-  readonly first?: Transaction;
+  readonly bootstrap?: Transaction;
 }
 
-/** What a machine says of itself when it becomes a node. */
-export async function describeNew(
+/** Builds the node description that a host submits when it creates or joins a swarm. */
+export async function describeNewNode(
   { node, configuration, version }: MemberContext,
   { advertise }: Pick<ResolvedJoin, 'advertise'>,
   signal: AbortSignal,
 ): Promise<NodeDescription> {
   const described = await node.engine.describe(signal);
   const managerAddress = advertise && withPort(advertise.host, advertise.port);
-  const more = { version, managerAddress, network: node.network };
-  return { ...described, ...withInternal(asConfigured(configuration, described), more) };
+  const details = { version, managerAddress, network: node.network };
+  return { ...described, ...withInternal(applyConfiguration(configuration, described), details) };
 }
 
-/** What a new swarm begins with: its authority, this node's keys, and the first entry of its log. */
+/** Creates the initial state of a new swarm: its CA, this node's keys and the first Raft entry. */
 export async function newSwarm(
   { wall, random, configuration }: Context,
   init: ResolvedInit,
   description: NodeDescription,
-): Promise<{ readonly member: Member; readonly keys: NodeKeys; readonly first: Transaction }> {
+): Promise<{ readonly member: Member; readonly keys: NodeKeys; readonly bootstrap: Transaction }> {
   const nodeId = newId(random) as NodeId;
   const clusterId = newId(random) as ClusterId;
   const spec = { ...defaultSwarmSpec, ...init.request.Spec };
-  const root = (await ownRoot(init.authority, wall.now())) ?? (await createRoot(wall.now()));
+  const root = (await parseCustomRoot(init.caConfig, wall.now())) ?? (await createRoot(wall.now()));
   const identity = await issueNodeCertificate(
     root,
     { nodeId, clusterId, role: 'manager' },
@@ -74,12 +74,12 @@ export async function newSwarm(
   const tlsInfo = trustInfo(root.certificate);
   const isLocked = init.request.AutoLockManagers === true || spec.EncryptionConfig?.AutoLockManagers === true;
   const unlockKey = isLocked ? createUnlockKey(random) : undefined;
-  const first = bootstrap({
+  const firstEntry = bootstrap({
     ingressId: newId(random) as NetworkId,
     request: init.request,
     clusterId,
     nodeId,
-    certificate: listed(identity.certificate),
+    certificate: certificateEntry(identity.certificate),
     authority: {
       rootCertificate: root.certificate,
       rootKey: root.privateKey,
@@ -96,61 +96,61 @@ export async function newSwarm(
   const keys = {
     dataKey: random.bytes(DATA_KEY_BYTES),
     identity: { nodeId, ...identity, rootCertificates },
-    // Older than anything that the cluster will say.
+    // Version 0 is older than any lock setting from the cluster.
     ...(unlockKey !== undefined && { lock: { version: 0, unlockKey } }),
   };
   const member = {
-    ...addressesOf(nodeId, init),
+    ...addressFields(nodeId, init),
     role: 'manager',
     epoch: 1,
     engine: configuration.engine,
     managers: [],
   } as const;
-  return { member, keys, first };
+  return { member, keys, bootstrap: firstEntry };
 }
 
-/** Asks a manager to let this machine in; what it then is. */
-export async function joinedMember(
+/** Joins a swarm through a manager and returns the resulting member and keys. */
+export async function joinSwarm(
   context: Context,
   { request, listen, advertise, dataPathHost }: ResolvedJoin,
   description: NodeDescription,
   signal: AbortSignal,
 ): Promise<{ readonly member: Member; readonly keys: NodeKeys }> {
   const { clock, wall, random, configuration } = context;
-  const remote = remoteAddress(request.RemoteAddrs?.[0] ?? '');
+  const remote = parseRemoteAddress(request.RemoteAddrs?.[0] ?? '');
   const transport = joinTransport({
-    ...peerBasics(context),
+    ...commonPeerOptions(context),
     address: remote,
-    network: (roots) => tlsNetwork(meansOf({ identity: () => undefined, roots: () => roots }), clock),
-    judge: judgeByRoot(undefined, wall),
+    network: (roots) => tlsNetwork(tlsCredentialsOf({ identity: () => undefined, roots: () => roots }), clock),
+    authorize: rootAuthorizer(undefined, wall),
   });
   const signing = await newSigningRequest();
-  const problem = await listenProblem(listen);
+  const problem = await probeListen(listen);
   const message = {
     kind: 'join',
     version: 1,
     token: request.JoinToken ?? '',
     request: signing.request,
-    // The API let no other word pass.
+    // The API has already validated the value.
     availability: (request.Availability ?? 'active') as 'active' | 'pause' | 'drain',
     description,
     ...(advertise === undefined ? {} : { address: advertise.host }),
     ...(problem === undefined ? {} : { listenProblem: problem }),
   } as const;
   const joined = await joinCluster({ clock, transport, address: remote, message }, signal).catch((error: unknown) => {
-    // Of a token of another swarm, or somebody in between, no manager hears.
+    // Log the failure here, because no manager sees a token for another swarm or a man-in-the-middle attack.
     if (error instanceof RucheError)
-      context.log.warn({ address: remote, code: error.code, reason: error.message }, 'swarm not joined');
+      context.log.warn({ address: remote, code: error.code, reason: error.message }, 'failed to join the swarm');
     throw error;
   });
   const { nodeId, address, managers, certificate, rootCertificates } = joined;
-  // In its own time: the node is in.
-  void warnOfNarrowWay({ manager: splitAddress(remote).host, own: dataPathHost ?? address }, context.log);
+  // The node has joined, so the MTU check runs in the background.
+  void warnOnLowPathMtu({ manager: splitAddress(remote).host, localAddress: dataPathHost ?? address }, context.log);
   const host = { host: address, port: advertise?.port ?? listen.port };
   const member: Member = {
-    ...addressesOf(nodeId, { advertise: host, listen, ...(dataPathHost !== undefined && { dataPathHost }) }),
-    role: certificateFacts(certificate)?.role ?? 'worker',
-    ...(advertise === undefined && { isAddressSeen: true }),
+    ...addressFields(nodeId, { advertise: host, listen, ...(dataPathHost !== undefined && { dataPathHost }) }),
+    role: parseNodeCertificate(certificate)?.role ?? 'worker',
+    ...(advertise === undefined && { usesObservedAddress: true }),
     engine: configuration.engine,
     epoch: joined.epoch,
     managers,
@@ -159,13 +159,23 @@ export async function joinedMember(
   return { member, keys: { dataKey: random.bytes(DATA_KEY_BYTES), identity } };
 }
 
-/** A manager that is to go on as the only one of its swarm, at the place that it is given anew. */
-export function survivorOf({ dataPathHost: _former, ...member }: Member, place: ResolvedInit, epoch: number): Member {
-  return { ...member, ...addressesOf(member.nodeId, place), managers: [], isSurvivor: true, epoch };
+/** Returns the member with force-new-cluster pending and with the addresses from the init request. */
+export function withForceNewCluster(
+  { dataPathHost: _former, ...member }: Member,
+  init: ResolvedInit,
+  epoch: number,
+): Member {
+  return { ...member, ...addressFields(member.nodeId, init), managers: [], forceNewCluster: true, epoch };
 }
 
-/** Where a member is, as it was told when it became one. */
-export function placeOf({ advertiseHost, advertisePort, listenHost, listenPort, dataPathHost }: Member): Place {
+/** Returns a member's listen, advertise and data path addresses. */
+export function memberAddresses({
+  advertiseHost,
+  advertisePort,
+  listenHost,
+  listenPort,
+  dataPathHost,
+}: Member): NodeAddresses {
   return {
     listen: { host: listenHost, port: listenPort },
     advertise: { host: advertiseHost, port: advertisePort },
@@ -173,11 +183,14 @@ export function placeOf({ advertiseHost, advertisePort, listenHost, listenPort, 
   };
 }
 
-function addressesOf(nodeId: NodeId, { advertise, listen, dataPathHost }: Place): Omit<Member, 'role' | 'managers'> {
+function addressFields(
+  nodeId: NodeId,
+  { advertise, listen, dataPathHost }: NodeAddresses,
+): Omit<Member, 'role' | 'managers'> {
   const addresses = {
     advertiseHost: advertise.host,
     advertisePort: advertise.port,
-    advertiseInterface: interfaceOf(advertise.host, machineInterfaces()),
+    advertiseInterface: interfaceOf(advertise.host, hostInterfaces()),
     listenHost: listen.host,
     listenPort: listen.port,
   };

@@ -6,48 +6,51 @@ import {
   parseGenericResources,
   type RucheVersion,
 } from '../../model/index.ts';
-import { machineRanges, mtuAt } from '../../network/index.ts';
+import { hostRanges, mtuAt } from '../../network/index.ts';
 import type { NodeConfig } from '../context.ts';
 
 const NANO = 1_000_000_000;
 
-/** What else there is to tell of a node. */
-export interface MoreOfNode {
+/** The inputs for the Ruche-specific part of a node description. */
+export interface InternalDetails {
   readonly version: string;
-  /** Where it listens, or would, as a manager. */
+  /** The address on which the node listens, or would listen, as a manager. */
   readonly managerAddress: string | undefined;
   readonly network: Pick<AgentNetwork, 'status'>;
   readonly dataPath?: DataPath;
 }
 
-/** So many ports that programs keep are told: more are a range that somebody should not have published. */
-const MOST_KEPT_PORTS = 100;
+/** Limits the reported port conflicts. A longer list usually means that a port range was published by mistake. */
+const MAX_REPORTED_CONFLICTS = 100;
 
-/** This program, as the cluster has to know it. */
+/** Returns this binary's version and supported feature levels, as reported to the cluster. */
 export const rucheVersion = (version: string): RucheVersion => ({ Version: version, ...featureLevels });
 
-/** With what managers must know besides, also this machine's own addresses and routes. Asked for anew with each description: it changes. */
+/**
+ * Adds the Ruche-specific fields that managers need, including the host's addresses and routes. They can change, so
+ * they are read again for each description.
+ */
 export function withInternal(
   described: Partial<NodeDescription>,
-  { version, managerAddress: ManagerAddr, network, dataPath: DataPath }: MoreOfNode,
+  { version, managerAddress: ManagerAddr, network, dataPath: DataPath }: InternalDetails,
 ): Partial<NodeDescription> {
   const TunnelKeys = network.status.tunnelKeys();
-  const KeptPorts = network.status.portConflicts().slice(0, MOST_KEPT_PORTS);
+  const ConflictingPorts = network.status.portConflicts().slice(0, MAX_REPORTED_CONFLICTS);
   return {
     ...described,
     Internal: {
-      Ranges: machineRanges(),
+      Ranges: hostRanges(),
       ...(ManagerAddr !== undefined && { ManagerAddr }),
       ...(DataPath !== undefined && { DataPath }),
       Ruche: rucheVersion(version),
       ...(TunnelKeys !== undefined && { TunnelKeys }),
-      ...(KeptPorts.length > 0 && { KeptPorts }),
-      ...(!network.status.supportsOverlay && { LacksNetworks: true }),
+      ...(ConflictingPorts.length > 0 && { ConflictingPorts }),
+      ...(!network.status.supportsOverlay && { OverlayUnsupported: true }),
     },
   };
 }
 
-/** Where the packets of a node's networks come and go: `chosen`, else the address by which others know it. */
+/** Describes the node's overlay data path. It uses `chosen` if set, and otherwise the advertised address. */
 export function dataPathOf(host: string, chosen?: string): DataPath {
   const mtu = mtuAt(chosen ?? host);
   return { ...(chosen !== undefined && { Address: chosen }), ...(mtu !== undefined && { MTU: mtu }) };
@@ -55,8 +58,8 @@ export function dataPathOf(host: string, chosen?: string): DataPath {
 
 type Settings = Pick<NodeConfig, 'hostname' | 'offerCpus' | 'offerMemoryBytes' | 'nodeGenericResources'>;
 
-/** What the configuration says of this node, in place of what its engine sees. It offers no more than there is. */
-export function asConfigured(
+/** Overrides the engine's description with the configured values. CPU and memory are capped at what the host has. */
+export function applyConfiguration(
   { hostname, offerCpus, offerMemoryBytes, nodeGenericResources }: Settings,
   described: NodeDescription,
 ): Partial<NodeDescription> {

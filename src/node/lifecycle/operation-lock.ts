@@ -20,7 +20,7 @@ export class OperationLock {
 
   /** Takes the lock synchronously and runs `work`. Rejects with `membership-changing` if another operation holds the lock. */
   async run<T>(operation: Operation, work: () => Promise<T>): Promise<T> {
-    if (this.#current !== undefined) throw nodeError('membership-changing', { what: this.#current });
+    if (this.#current !== undefined) throw nodeError('membership-changing', { operation: this.#current });
     this.#current = operation;
     const result = work().finally(() => {
       this.#current = undefined;

@@ -2,11 +2,11 @@ import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { ownPlace } from '../../../test/support/node/listen-address.ts';
+import { uniqueListenAddress } from '../../../test/support/node/listen-address.ts';
 import { initAt, TestNodes } from '../../../test/support/node/nodes.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
 import { type Member, writeMember } from './member-file.ts';
-import { requireKnownLevel, requireSameEngine } from './preflight.ts';
+import { requireSameEngine, requireSupportedLevel } from './preflight.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
 
 let stateDirectory: string;
@@ -27,25 +27,25 @@ const member: Member = {
   managers: [],
 };
 
-test('a node in no swarm takes any engine', async () => {
+test('accepts any engine on a node that is not in a swarm', async () => {
   await requireSameEngine({ stateDirectory, engine: 'docker' });
 });
 
-test('a member, and one that leaves, goes on with the engine that it was made with and with no other', async () => {
-  await directory.make();
+test('requires the original engine on a member and on a node that is leaving', async () => {
+  await directory.create();
   await writeMember(directory.memberFile, { ...member, engine: 'docker' });
-  const refused = {
+  const expectedError = {
     code: 'engine-changed',
     message: expect.stringMatching(/--engine docker.*docker swarm leave --force/),
   };
   await requireSameEngine({ stateDirectory, engine: 'docker' });
-  await expect(requireSameEngine({ stateDirectory, engine: 'embedded' })).rejects.toMatchObject(refused);
+  await expect(requireSameEngine({ stateDirectory, engine: 'embedded' })).rejects.toMatchObject(expectedError);
   await rename(directory.memberFile, directory.leavingFile);
   await requireSameEngine({ stateDirectory, engine: 'docker' });
-  await expect(requireSameEngine({ stateDirectory, engine: 'embedded' })).rejects.toMatchObject(refused);
+  await expect(requireSameEngine({ stateDirectory, engine: 'embedded' })).rejects.toMatchObject(expectedError);
 });
 
-test('a member of a version that kept no engine, or whose file is damaged, is left to who takes it up', async () => {
+test('accepts any engine if the member file names none or is damaged', async () => {
   await mkdir(directory.path);
   await writeMember(directory.memberFile, member);
   await requireSameEngine({ stateDirectory, engine: 'docker' });
@@ -53,45 +53,45 @@ test('a member of a version that kept no engine, or whose file is damaged, is le
   await requireSameEngine({ stateDirectory, engine: 'docker' });
 });
 
-async function leftAt(featureLevel?: number, role: NodeRole = 'manager'): Promise<void> {
+async function writeMemberAtLevel(featureLevel?: number, role: NodeRole = 'manager'): Promise<void> {
   const directory = new SwarmDirectory(stateDirectory);
-  await directory.make();
-  const place = { advertiseHost: 'a', advertisePort: 1, listenHost: 'a', listenPort: 1 };
+  await directory.create();
+  const addresses = { advertiseHost: 'a', advertisePort: 1, listenHost: 'a', listenPort: 1 };
   const level = featureLevel === undefined ? {} : { featureLevel, featureVersion: '0.7.0' };
-  await writeMember(directory.memberFile, { nodeId: 'n' as NodeId, role, ...place, managers: [], ...level });
+  await writeMember(directory.memberFile, { nodeId: 'n' as NodeId, role, ...addresses, managers: [], ...level });
 }
 
-test('a version that knows the level of its swarm may start, and so may one in no swarm', async () => {
-  await requireKnownLevel(stateDirectory, '0.1.0');
-  await leftAt();
-  await requireKnownLevel(stateDirectory, '0.1.0');
-  await leftAt(1);
-  await requireKnownLevel(stateDirectory, '0.1.0');
+test('accepts a supported feature level, and a node without one', async () => {
+  await requireSupportedLevel(stateDirectory, '0.1.0');
+  await writeMemberAtLevel();
+  await requireSupportedLevel(stateDirectory, '0.1.0');
+  await writeMemberAtLevel(1);
+  await requireSupportedLevel(stateDirectory, '0.1.0');
 });
 
 test.each([
-  [7, 'feature level 7, and Ruche 0.1.0 knows levels up to 1 only: install Ruche 0.7.0 or a later one'],
+  [7, 'feature level 7, but Ruche 0.1.0 only supports levels up to 1: install Ruche 0.7.0 or later'],
   [
     0,
-    'feature level 0, and Ruche 0.1.0 knows levels from 1 on only: bring all nodes to a version between 0.7.0 and 0.1.0',
+    'feature level 0, but Ruche 0.1.0 only supports levels 1 and above: upgrade all nodes to a version between 0.7.0 and 0.1.0',
   ],
-])('one that does not know level %i is refused with the version to install', async (level, words) => {
-  await leftAt(level);
-  await expect(requireKnownLevel(stateDirectory, '0.1.0')).rejects.toThrow(words);
+])('rejects the unsupported level %i and names the version to install', async (level, message) => {
+  await writeMemberAtLevel(level);
+  await expect(requireSupportedLevel(stateDirectory, '0.1.0')).rejects.toThrow(message);
 });
 
-test('a worker is refused for a level that is too high, and not for a low one, which may have risen while it was off', async () => {
-  await leftAt(7, 'worker');
-  await expect(requireKnownLevel(stateDirectory, '0.1.0')).rejects.toThrow('install Ruche 0.7.0');
-  await leftAt(0, 'worker');
-  await requireKnownLevel(stateDirectory, '0.1.0');
+test('rejects a worker for a level that is too high, but not for a low one, which may have risen since', async () => {
+  await writeMemberAtLevel(7, 'worker');
+  await expect(requireSupportedLevel(stateDirectory, '0.1.0')).rejects.toThrow('install Ruche 0.7.0');
+  await writeMemberAtLevel(0, 'worker');
+  await requireSupportedLevel(stateDirectory, '0.1.0');
 });
 
-test('a manager writes the level of its swarm beside the log', async () => {
-  const nodes = await TestNodes.make();
+test("a manager records the swarm's feature level in its member file", async () => {
+  const nodes = await TestNodes.create();
   try {
     const node = await nodes.open('node1');
-    await node.init(initAt(ownPlace()), new AbortController().signal);
+    await node.init(initAt(uniqueListenAddress()), new AbortController().signal);
     const { memberFile } = new SwarmDirectory(join(nodes.directory, 'node1'));
     expect(JSON.parse(await readFile(memberFile, 'utf8'))).toMatchObject({ featureLevel: 1, featureVersion: '0.0.0' });
   } finally {

@@ -6,9 +6,9 @@ import { cluster, nodeObject, put, write } from '../../../test/support/store/fix
 import type { NodeId, NodeRole } from '../../model/index.ts';
 import { nodeRole } from '../../rpc/index.ts';
 import { KnownManagers } from './known-managers.ts';
-import type { ManagerPart } from './manager-component.ts';
+import type { ManagerComponent } from './manager-component.ts';
 import type { Member } from './member-file.ts';
-import { RoleFollower, type RoleFollowerOptions } from './role-reconciler.ts';
+import { RoleReconciler, type RoleReconcilerOptions } from './role-reconciler.ts';
 
 const nodeId = 'self' as NodeId;
 const ignore = (): void => undefined;
@@ -31,9 +31,9 @@ async function start(role: NodeRole) {
     manager: { view: () => store },
     isCurrent: true,
     renew: ignore,
-    noteManagers: ignore,
+    setManagers: ignore,
     stop: record('stop manager'),
-    closeDoor: async () => undefined,
+    closeListener: async () => undefined,
   };
   const call = async (_target: NodeId, method: unknown) => {
     expect(method).toBe(nodeRole);
@@ -41,20 +41,20 @@ async function start(role: NodeRole) {
     return { isManager: world.roleByQuorum === 'manager' };
   };
   const identity = {
-    get facts() {
+    get certificateInfo() {
       return { role: world.certifiedRole, fingerprint: world.certifiedRole };
     },
     unlock: record('unlock keys'),
   };
 
-  const roles = new RoleFollower({
+  const roles = new RoleReconciler({
     context: { clock, log: { debug: ignore, info: ignore, warn: ignore, error: ignore } },
     directory: { logDirectory: '/log', hasLog: async () => true, removeLog: record('remove log') },
-    identity: identity as unknown as RoleFollowerOptions['identity'],
-    peers: { call } as RoleFollowerOptions['peers'],
-    known: new KnownManagers(nodeId, managers, new SeededRandom(1)),
+    identity: identity as unknown as RoleReconcilerOptions['identity'],
+    peers: { call } as RoleReconcilerOptions['peers'],
+    knownManagers: new KnownManagers(nodeId, managers, new SeededRandom(1)),
     member: () => member,
-    keep: async (change) => {
+    persist: async (change) => {
       member = { ...member, ...change };
       steps.push(`persist ${member.role}`);
     },
@@ -62,12 +62,12 @@ async function start(role: NodeRole) {
       if (!world.canStart) throw new Error('the port is in use');
       steps.push('start manager');
       world.evict = onRemoved;
-      return component as unknown as ManagerPart;
+      return component as unknown as ManagerComponent;
     },
     onCurrent: ignore,
-    onDismissed: ignore,
+    onDemoted: ignore,
   });
-  await roles.begin();
+  await roles.start();
   steps.length = 0;
 
   /** Advances virtual time and returns the side effects since the last call. */
@@ -85,17 +85,17 @@ const DEMOTION = ['stop manager', 'persist worker', 'remove log', 'unlock keys']
 
 test('promotes a worker only after it has a manager certificate', async () => {
   const { roles, world, advance } = await start('worker');
-  roles.told('manager', 1);
+  roles.setDesired('manager', 1);
   expect(await advance(60_000)).toEqual([]);
   world.certifiedRole = 'manager';
-  roles.follow();
+  roles.reconcile();
   expect(await advance(0)).toEqual(PROMOTION);
 });
 
 test('retries a failed promotion after 5 s without removing the Raft log again', async () => {
   const { roles, world, advance } = await start('worker');
   Object.assign(world, { certifiedRole: 'manager', canStart: false });
-  roles.told('manager', 1);
+  roles.setDesired('manager', 1);
   expect(await advance(0)).toEqual(['remove log', 'persist manager']);
   world.canStart = true;
   expect(await advance(4_999)).toEqual([]);
@@ -105,7 +105,7 @@ test('retries a failed promotion after 5 s without removing the Raft log again',
 test('waits 6 s before acting on a demotion that the local store contradicts', async () => {
   const { roles, world, advance } = await start('manager');
   world.roleByQuorum = 'worker';
-  roles.told('worker', 1);
+  roles.setDesired('worker', 1);
   expect(await advance(5_999)).toEqual([]);
   expect(await advance(1)).toEqual(DEMOTION);
 });
@@ -116,7 +116,7 @@ test.each([
 ] as const)('keeps the Raft log while the role confirmed by a quorum is %s', async (role) => {
   const { roles, world, advance } = await start('manager');
   world.roleByQuorum = role;
-  roles.told('worker', 1);
+  roles.setDesired('worker', 1);
   for (let round = 0; round < 5; round++) expect(await advance(6_000)).toEqual([]);
   world.roleByQuorum = 'worker';
   expect(await advance(6_000)).toEqual(DEMOTION);
@@ -126,13 +126,13 @@ test('demotes immediately when removed from Raft, and delays the next promotion 
   const { roles, world, advance } = await start('manager');
   world.evict();
   expect(await advance(0)).toEqual(DEMOTION);
-  roles.told('manager', 1);
+  roles.setDesired('manager', 1);
   expect(await advance(2_999)).toEqual([]);
   expect(await advance(1)).toEqual(PROMOTION);
 });
 
 test('discards the Raft log of an earlier epoch and starts again as a manager', async () => {
   const { roles, advance } = await start('manager');
-  roles.told('manager', 2);
+  roles.setDesired('manager', 2);
   expect(await advance(0)).toEqual([...DEMOTION, ...PROMOTION]);
 });

@@ -5,252 +5,273 @@ import type { Peers } from '../../rpc/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
 import type { KnownManagers } from './known-managers.ts';
-import type { ManagerPart, ManagerPartOptions } from './manager-component.ts';
+import type { ManagerComponent, ManagerComponentOptions } from './manager-component.ts';
 import type { Member } from './member-file.ts';
-import { confirmedRole, resignElsewhere } from './role-requests.ts';
-import { awaited } from './start-retry.ts';
+import { confirmedRole, resignViaPeers } from './role-requests.ts';
+import { retryCondition } from './start-retry.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 
-/** Until a manager part that did not start is tried again, ms. */
-const PROMOTION_RETRY_MS = 5_000;
-/** The nodes' roles follow those who left the log: for so long, ms, a node that did may still be told that it is a manager. */
-const DISMISSAL_MS = 3_000;
+/** The delay before a failed role change is retried. */
+const ROLE_RETRY_MS = 5_000;
+/**
+ * The role in the store lags behind Raft membership. For this long after its removal from Raft, a node may still be
+ * assigned the manager role.
+ */
+const REPROMOTION_DELAY_MS = 3_000;
 
 /**
- * What a manager may be behind, ms, that tells a node to be a worker: where the node's own state says otherwise it waits for so long for
- * another word, and then asks those that can reach the leader. A log that others count on must not be deleted for what was true before.
+ * How long to wait before acting on a demotion that the local store contradicts, because the reporting manager may be
+ * behind. After this delay, the node confirms its role with a manager that can reach the leader. A Raft log that counts
+ * toward quorum must not be deleted because of a stale report.
  */
-const DOUBT_MS = 6_000;
+const DEMOTION_CONFIRM_DELAY_MS = 6_000;
 
-export interface RoleFollowerOptions extends Pick<ManagerPartOptions, 'identity' | 'keep' | 'onCurrent'> {
+export interface RoleReconcilerOptions extends Pick<ManagerComponentOptions, 'identity' | 'persist' | 'onCurrent'> {
   readonly context: Pick<MemberContext, 'clock' | 'log'>;
   readonly directory: Pick<SwarmDirectory, 'logDirectory' | 'hasLog' | 'removeLog'>;
   readonly peers: Pick<Peers, 'call'>;
   /** Starts the manager component. It leaves nothing running if it rejects. */
   readonly startManager: (
-    options: Pick<ManagerPartOptions, 'member' | 'managers' | 'first' | 'onRemoved' | 'onCurrent'>,
-  ) => Promise<ManagerPart>;
+    options: Pick<ManagerComponentOptions, 'member' | 'managers' | 'bootstrap' | 'onRemoved' | 'onCurrent'>,
+  ) => Promise<ManagerComponent>;
   readonly member: () => Member;
-  readonly known: KnownManagers;
-  /** Its manager part has ended, and its log is gone. */
-  readonly onDismissed: () => void;
+  readonly knownManagers: KnownManagers;
+  /** Called after the manager component has stopped and the Raft log has been removed. */
+  readonly onDemoted: () => void;
 }
 
 /**
- * Starts and ends the manager part of a node as the cluster says, and answers for its log: a worker has none, one of an epoch that is over
- * goes, and a manager that lost its own takes no part until the others have ceased to count on it.
+ * Starts and stops a node's manager component to match its assigned role, and manages the Raft log on disk.
+ *
+ * A worker has no Raft log, and a log from an earlier epoch is discarded. A manager that has lost its log stays out of
+ * Raft until the other managers have removed it.
  */
-export class RoleFollower {
-  readonly #options: RoleFollowerOptions;
-  #part: ManagerPart | undefined;
-  #toldRole: NodeRole | undefined;
-  #toldEpoch: number | undefined;
-  /** Since when its role is that. */
-  #toldAt: Instant = Number.NEGATIVE_INFINITY;
-  /** When the managers went on without this one. */
-  #dismissedAt: Instant = Number.NEGATIVE_INFINITY;
-  /** Its own part has heard that they did. */
+export class RoleReconciler {
+  readonly #options: RoleReconcilerOptions;
+  #component: ManagerComponent | undefined;
+  #desiredRole: NodeRole | undefined;
+  #desiredEpoch: number | undefined;
+  /** When the desired role last changed. */
+  #desiredSince: Instant = Number.NEGATIVE_INFINITY;
+  /** When this node was last removed from the Raft cluster. */
+  #removedAt: Instant = Number.NEGATIVE_INFINITY;
+  /** True once the manager component has reported its removal from Raft. */
   #isRemoved = false;
   #isLogLost = false;
-  #isNoteDue = false;
-  #isDismissing = false;
-  /** Changes of the role, one after the other. */
-  #following: Promise<void> = Promise.resolve();
+  #isPersistPending = false;
+  #isDemoting = false;
+  /** Serializes the role changes. */
+  #pending: Promise<void> = Promise.resolve();
   #cancelRetry: Cancel = () => undefined;
-  readonly #ending = new AbortController();
+  readonly #stopping = new AbortController();
 
-  constructor(options: RoleFollowerOptions) {
+  constructor(options: RoleReconcilerOptions) {
     this.#options = options;
   }
 
-  /** While this node manages. */
-  get part(): ManagerPart | undefined {
-    return this.#part;
+  /** The manager component, while it is running. */
+  get component(): ManagerComponent | undefined {
+    return this.#component;
   }
 
-  /** What the cluster said last. */
-  get toldRole(): NodeRole | undefined {
-    return this.#toldRole;
+  /** The role that the cluster last assigned. */
+  get desiredRole(): NodeRole | undefined {
+    return this.#desiredRole;
   }
 
-  /** Takes up the role that the node had. Where there are other managers its agent goes to them as long as its own part finds no port, or no room. */
-  async begin(first?: Transaction): Promise<void> {
-    const { member, known, directory, context } = this.#options;
-    if (member().role === 'worker') return await this.#forgetLog();
+  /**
+   * Resumes the node's stored role. If the manager component cannot start because of its port or a full disk, and there
+   * are other managers, the agent uses them while the start is retried.
+   */
+  async start(bootstrap?: Transaction): Promise<void> {
+    const { member, knownManagers, directory, context } = this.#options;
+    if (member().role === 'worker') return await this.#discardLog();
     this.#isLogLost = member().hasLog === true && !(await directory.hasLog());
-    if (this.#isLogLost && !known.hasOthers)
+    if (this.#isLogLost && !knownManagers.hasOthers)
       throw osError('state-unreadable', {
         file: directory.logDirectory,
-        reason: 'the log is gone, and there is no other manager',
+        reason: 'the Raft log is missing, and there is no other manager',
       });
     if (this.#isLogLost) {
-      const advice = 'promote it again once it is one; without a majority see "docker swarm init --force-new-cluster"';
-      context.log.error({ directory: directory.logDirectory, advice }, 'log is gone: this manager becomes a worker');
+      const advice =
+        'promote this node again once it is a worker; if the swarm has lost quorum, see "docker swarm init --force-new-cluster"';
+      context.log.error(
+        { directory: directory.logDirectory, advice },
+        'the Raft log is missing; this manager will become a worker',
+      );
       return;
     }
     try {
-      await this.#startPart(first);
+      await this.#startComponent(bootstrap);
     } catch (error) {
-      const missing = awaited(error);
-      if (missing === undefined || !known.hasOthers) throw error;
-      context.log.error({ error: messageOf(error) }, `this node manages nothing until ${missing}`);
-      this.#toldRole = 'manager';
-      this.#followLater(PROMOTION_RETRY_MS);
+      const condition = retryCondition(error);
+      if (condition === undefined || !knownManagers.hasOthers) throw error;
+      context.log.error({ error: messageOf(error) }, `failed to start the manager; it will start when ${condition}`);
+      this.#desiredRole = 'manager';
+      this.#scheduleReconcile(ROLE_RETRY_MS);
     }
   }
 
-  /** The word of a manager, and the epoch that it is of. */
-  told(role: NodeRole, epoch: number | undefined): void {
-    if (role !== this.#toldRole) this.#toldAt = this.#options.context.clock.now();
-    this.#toldRole = role;
-    this.#toldEpoch = epoch;
-    this.follow();
+  /** Records the role that a manager assigned to this node, and that manager's epoch. */
+  setDesired(role: NodeRole, epoch: number | undefined): void {
+    if (role !== this.#desiredRole) this.#desiredSince = this.#options.context.clock.now();
+    this.#desiredRole = role;
+    this.#desiredEpoch = epoch;
+    this.reconcile();
   }
 
-  /** Looks again at what the node should be, as when it has a new certificate. */
-  follow(): void {
-    this.#following = this.#following.then(() => this.#changeRole());
+  /** Schedules a reconcile pass, for example after the node has received a new certificate. */
+  reconcile(): void {
+    this.#pending = this.#pending.then(() => this.#changeRole());
   }
 
-  /** The role stays as it is from now on. */
-  hold(): void {
-    this.#ending.abort();
+  /** Prevents any further role changes. */
+  freeze(): void {
+    this.#stopping.abort();
   }
 
-  /** Ends the manager part; its connections stay open. */
+  /** Stops the manager component. Its connections stay open. */
   async stop(): Promise<void> {
-    this.hold();
-    await this.#following;
+    this.freeze();
+    await this.#pending;
     this.#cancelRetry();
-    await this.#part?.stop();
+    await this.#component?.stop();
   }
 
   async #changeRole(): Promise<void> {
-    if (this.#ending.signal.aborted || this.#toldRole === undefined) return;
-    const { context, identity, peers, known } = this.#options;
+    if (this.#stopping.signal.aborted || this.#desiredRole === undefined) return;
+    const { context, identity, peers, knownManagers } = this.#options;
     const { clock, log } = context;
     try {
-      if (this.#isEpochOver() || this.#isDismissing) await this.#dismiss();
-      if (this.#toldRole === 'worker') await this.#becomeWorker();
+      if (this.#isEpochObsolete() || this.#isDemoting) await this.#demote();
+      if (this.#desiredRole === 'worker') await this.#becomeWorker();
       else if (this.#isLogLost) {
-        await resignElsewhere(peers, known.others, context);
-        this.#followLater(PROMOTION_RETRY_MS);
-      } else if (this.#part === undefined && identity.facts.role === 'manager') {
-        const waitMs = this.#dismissedAt + DISMISSAL_MS - clock.now();
-        if (waitMs > 0) this.#followLater(waitMs);
+        await resignViaPeers(peers, knownManagers.others, context);
+        this.#scheduleReconcile(ROLE_RETRY_MS);
+      } else if (this.#component === undefined && identity.certificateInfo.role === 'manager') {
+        const waitMs = this.#removedAt + REPROMOTION_DELAY_MS - clock.now();
+        if (waitMs > 0) this.#scheduleReconcile(waitMs);
         else await this.#promote();
       }
     } catch (error) {
-      if (error === this.#ending.signal.reason) return;
-      log.error({ role: this.#toldRole, error: messageOf(error) }, 'role not taken up');
-      this.#followLater(PROMOTION_RETRY_MS);
+      if (error === this.#stopping.signal.reason) return;
+      log.error({ role: this.#desiredRole, error: messageOf(error) }, "failed to change the node's role");
+      this.#scheduleReconcile(ROLE_RETRY_MS);
     }
   }
 
-  /** Unless the word is that of a manager who is behind. */
+  /** Demotes this node, unless the demotion came from a manager with stale state. */
   async #becomeWorker(): Promise<void> {
     const { clock } = this.#options.context;
-    const isInDoubt = !this.#isRemoved && this.#roleByItsState() === 'manager';
-    const doubtMs = isInDoubt ? this.#toldAt + DOUBT_MS - clock.now() : 0;
-    if (doubtMs > 0) this.#followLater(doubtMs);
-    else if (await this.#isCountedOn()) this.#followLater(DOUBT_MS);
-    else if (this.#toldRole === 'worker') await this.#dismiss();
+    const isContradicted = !this.#isRemoved && this.#storedRole() === 'manager';
+    const waitMs = isContradicted ? this.#desiredSince + DEMOTION_CONFIRM_DELAY_MS - clock.now() : 0;
+    if (waitMs > 0) this.#scheduleReconcile(waitMs);
+    else if (await this.#isStillManager()) this.#scheduleReconcile(DEMOTION_CONFIRM_DELAY_MS);
+    else if (this.#desiredRole === 'worker') await this.#demote();
   }
 
-  /** Asks the other managers, where it has a log that does not say that they went on without it. Rejects when none of them can tell. */
-  async #isCountedOn(): Promise<boolean> {
-    const { member, peers, known } = this.#options;
+  /**
+   * Checks whether the other managers still count this node as a manager. They are queried only if the local Raft log
+   * does not show the demotion. Rejects if none of them can confirm the role.
+   */
+  async #isStillManager(): Promise<boolean> {
+    const { member, peers, knownManagers } = this.#options;
     if (member().role === 'worker' || this.#isLogLost) return false;
-    if (this.#isRemoved || this.#roleByItsState() === 'worker') return false;
-    return (await confirmedRole(peers, known.inTurn(), this.#ending.signal)) === 'manager';
+    if (this.#isRemoved || this.#storedRole() === 'worker') return false;
+    return (await confirmedRole(peers, knownManagers.rotated(), this.#stopping.signal)) === 'manager';
   }
 
-  /** Never where its own state has come that far, whatever the member file says. */
-  #isEpochOver(): boolean {
+  /** The epoch is not obsolete if the local store has reached the reported one, regardless of the member file. */
+  #isEpochObsolete(): boolean {
     const { epoch = Number.POSITIVE_INFINITY } = this.#options.member();
-    return (this.#toldEpoch ?? 0) > Math.max(epoch, this.#epochOfState() ?? 0);
+    return (this.#desiredEpoch ?? 0) > Math.max(epoch, this.#storedEpoch() ?? 0);
   }
 
-  #epochOfState(): number | undefined {
-    return this.#part?.manager.view().cluster()?.Internal.Epoch;
+  #storedEpoch(): number | undefined {
+    return this.#component?.manager.view().cluster()?.Internal.Epoch;
   }
 
-  /** Its log holds the cluster's state. Also gives the epoch to a log that an earlier version began, for its next start. */
-  #noteLog(): void {
-    const { context, member, keep } = this.#options;
-    const epoch = this.#epochOfState() ?? member().epoch;
-    if (member().hasLog === true && member().epoch === epoch && !this.#isNoteDue) return;
-    this.#isNoteDue = false;
-    keep({ hasLog: true, epoch }).catch((error: unknown) => {
-      this.#isNoteDue = true;
-      context.log.warn({ error: messageOf(error) }, 'member not written down');
+  /**
+   * Records that the Raft log contains the cluster state. It also records the epoch, which is missing if an earlier
+   * version created the log.
+   */
+  #recordLog(): void {
+    const { context, member, persist } = this.#options;
+    const epoch = this.#storedEpoch() ?? member().epoch;
+    if (member().hasLog === true && member().epoch === epoch && !this.#isPersistPending) return;
+    this.#isPersistPending = false;
+    persist({ hasLog: true, epoch }).catch((error: unknown) => {
+      this.#isPersistPending = true;
+      context.log.warn({ error: messageOf(error) }, 'failed to update the member file');
     });
   }
 
-  /** None where that is one of long ago. */
-  #roleByItsState(): NodeRole | undefined {
-    if (this.#part?.isCurrent !== true) return undefined;
-    return this.#part.manager.view().get('node', this.#options.member().nodeId)?.Internal.Role ?? 'worker';
+  /** Returns this node's role in the local store, or `undefined` if the store is stale. */
+  #storedRole(): NodeRole | undefined {
+    if (this.#component?.isCurrent !== true) return undefined;
+    return this.#component.manager.view().get('node', this.#options.member().nodeId)?.Internal.Role ?? 'worker';
   }
 
-  #followLater(delayMs: number): void {
+  #scheduleReconcile(delayMs: number): void {
     this.#cancelRetry();
-    this.#cancelRetry = this.#options.context.clock.after(delayMs, () => this.follow());
+    this.#cancelRetry = this.#options.context.clock.after(delayMs, () => this.reconcile());
   }
 
-  /** A worker begins with nothing: the other managers give it the log. */
+  /** A promoted worker starts with an empty Raft log and receives the state from the other managers. */
   async #promote(): Promise<void> {
-    const { directory, context, member, keep } = this.#options;
+    const { directory, context, member, persist } = this.#options;
     const isNew = member().role === 'worker';
     if (isNew) await directory.removeLog();
-    await keep({ role: 'manager', ...(isNew && { epoch: this.#toldEpoch }) });
-    await this.#startPart();
-    context.log.info({}, 'this node is a manager now');
+    await persist({ role: 'manager', ...(isNew && { epoch: this.#desiredEpoch }) });
+    await this.#startComponent();
+    context.log.info({}, 'this node is now a manager');
   }
 
-  async #startPart(first?: Transaction): Promise<void> {
-    const { context, member, known, identity, startManager, onCurrent } = this.#options;
-    const { fingerprint } = identity.facts;
+  async #startComponent(bootstrap?: Transaction): Promise<void> {
+    const { context, member, knownManagers, identity, startManager, onCurrent } = this.#options;
+    const { fingerprint } = identity.certificateInfo;
     this.#isRemoved = false;
-    this.#part = await startManager({
+    this.#component = await startManager({
       member: member(),
-      managers: known.all,
-      first,
+      managers: knownManagers.all,
+      bootstrap,
       onRemoved: () => {
-        this.#dismissedAt = context.clock.now();
-        this.#toldRole = 'worker';
+        this.#removedAt = context.clock.now();
+        this.#desiredRole = 'worker';
         this.#isRemoved = true;
-        this.follow();
+        this.reconcile();
       },
       onCurrent: () => {
-        this.#noteLog();
+        this.#recordLog();
         onCurrent();
       },
     });
-    // What came while it started: with the certificate of before nobody would let it in.
-    this.#part.renew(identity, identity.facts.fingerprint !== fingerprint);
-    this.#part.noteManagers(known.all);
+    // Apply the changes that arrived during startup. Peers would reject an outdated certificate.
+    this.#component.renew(identity, identity.certificateInfo.fingerprint !== fingerprint);
+    this.#component.setManagers(knownManagers.all);
   }
 
-  /** Goes on from wherever an earlier try failed. */
-  async #dismiss(): Promise<void> {
-    const { context, member, keep, onDismissed } = this.#options;
-    this.#isDismissing ||= member().role === 'manager';
-    if (!this.#isDismissing) return;
-    await this.#part?.stop();
-    // Resolves when the others have closed their connections, which nobody waits for.
-    void this.#part?.closeDoor();
-    this.#part = undefined;
-    await keep({ role: 'worker', hasLog: false });
-    await this.#forgetLog();
+  /**
+   * Stops the manager component and removes the Raft log. After a failure, a retry continues with the remaining steps.
+   */
+  async #demote(): Promise<void> {
+    const { context, member, persist, onDemoted } = this.#options;
+    this.#isDemoting ||= member().role === 'manager';
+    if (!this.#isDemoting) return;
+    await this.#component?.stop();
+    // Do not wait, because this resolves only when the peers have closed their connections.
+    void this.#component?.closeListener();
+    this.#component = undefined;
+    await persist({ role: 'worker', hasLog: false });
+    await this.#discardLog();
     this.#isLogLost = false;
-    this.#isDismissing = false;
-    context.log.info({}, 'this node is a worker now');
-    onDismissed();
+    this.#isDemoting = false;
+    context.log.info({}, 'this node is now a worker');
+    onDemoted();
   }
 
-  /** In this order: with the lock go the keys of the log. */
-  async #forgetLog(): Promise<void> {
+  /** Removes the Raft log first, because unlocking discards the keys that decrypt it. */
+  async #discardLog(): Promise<void> {
     await this.#options.directory.removeLog();
     await this.#options.identity.unlock();
   }

@@ -6,53 +6,56 @@ import { replicationError } from '../../replication/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import { confirmedRole, isManagerNow } from './role-requests.ts';
 
-/** A manager whose state says `before` of the node, and `after` once the leader has answered; without that it has no leader. */
+/**
+ * A manager whose store has the role `before` for the node, and `after` following a read barrier. Without `after`, it
+ * has no leader.
+ */
 function manager(before: NodeRole, after?: NodeRole) {
   const store = cluster();
   const node = nodeObject({ id: 'own' });
-  const become = (Role: NodeRole) => write(store, [put('node', { ...node, Internal: { ...node.Internal, Role } })]);
-  become(before);
+  const setRole = (Role: NodeRole) => write(store, [put('node', { ...node, Internal: { ...node.Internal, Role } })]);
+  setRole(before);
   const readBarrier = async () => {
     if (after === undefined) throw replicationError('manager-starting');
-    become(after);
+    setRole(after);
   };
   return { readBarrier, view: () => store };
 }
 
-function ask(...managers: ReadonlyArray<ReturnType<typeof manager>>): Promise<NodeRole> {
+function queryRole(...managers: ReadonlyArray<ReturnType<typeof manager>>): Promise<NodeRole> {
   const call = async (id: string) => {
-    const asked = managers[Number(id)] ?? expect.unreachable('no such manager');
-    return { isManager: await isManagerNow(asked, 'own' as NodeId, new AbortController().signal) };
+    const target = managers[Number(id)] ?? expect.unreachable('no such manager');
+    return { isManager: await isManagerNow(target, 'own' as NodeId, new AbortController().signal) };
   };
   return confirmedRole(
     { call: call as Peers['call'] },
-    managers.map((_, at) => String(at) as NodeId),
+    managers.map((_, index) => String(index) as NodeId),
     new AbortController().signal,
   );
 }
 
-test('the role counts that a manager knows once its state is as new as the leader’s', async () => {
-  expect(await ask(manager('worker', 'manager'))).toBe('manager');
-  expect(await ask(manager('manager', 'worker'))).toBe('worker');
+test('uses the role that a manager sees after a read barrier', async () => {
+  expect(await queryRole(manager('worker', 'manager'))).toBe('manager');
+  expect(await queryRole(manager('manager', 'worker'))).toBe('worker');
 });
 
-test('a manager that is behind and cut off is passed over', async () => {
-  expect(await ask(manager('worker'), manager('worker', 'manager'))).toBe('manager');
+test('skips a manager that is stale and partitioned', async () => {
+  expect(await queryRole(manager('worker'), manager('worker', 'manager'))).toBe('manager');
 });
 
-test('where no manager can tell, the node is not taken for a worker', async () => {
-  await expect(ask(manager('worker'), manager('worker'))).rejects.toSatisfy(isRetryable);
-  await expect(ask()).rejects.toThrow('knows of no other manager');
+test('rejects instead of assuming the worker role if no manager can confirm it', async () => {
+  await expect(queryRole(manager('worker'), manager('worker'))).rejects.toSatisfy(isRetryable);
+  await expect(queryRole()).rejects.toThrow('no other manager is known');
 });
 
-test('a node that stops asks nobody else', async () => {
+test('does not try further managers after an abort', async () => {
   const stopping = new AbortController();
-  let asked = 0;
+  let calls = 0;
   const call = async () => {
-    asked++;
+    calls++;
     stopping.abort();
     throw replicationError('manager-starting');
   };
   await expect(confirmedRole({ call }, ['a', 'b'] as NodeId[], stopping.signal)).rejects.toThrow('aborted');
-  expect(asked).toBe(1);
+  expect(calls).toBe(1);
 });

@@ -5,58 +5,64 @@ import { managerResign, nodeRole, type Peers, rpcError } from '../../rpc/index.t
 import type { MemberContext } from '../context.ts';
 import { waitUntil } from './wait.ts';
 
-/** What the other managers may take to go on without one that leaves, ms. */
+/** How long the other managers may take to remove a leaving manager from Raft. */
 const RESIGN_TIMEOUT_MS = 5_000;
-/** Of that for one of them that is asked, ms: the next may know more. */
-const ANSWER_TIMEOUT_MS = 3_000;
+/** The timeout for a request to one manager. It is shorter, to leave time to try the next. */
+const REQUEST_TIMEOUT_MS = 3_000;
 
 type Context = Pick<MemberContext, 'clock' | 'log'>;
 
-/** Has the other managers go on without this one; where they can't now, it counts among them until it is demoted or removed there. */
+/**
+ * Removes this manager from the Raft cluster. If that fails, it counts toward quorum until an operator demotes or
+ * removes it.
+ */
 export function resign(manager: Pick<Manager, 'readBarrier' | 'resign'>, context: Context): Promise<void> {
-  // One that is starting does not know yet that it is a manager.
-  return inTime((signal) => manager.readBarrier(signal).then(() => manager.resign(signal)), context);
+  // The read barrier is needed because a starting manager does not know yet that it is a manager.
+  return tryResign((signal) => manager.readBarrier(signal).then(() => manager.resign(signal)), context);
 }
 
-/** The same for a node whose manager part does not run: it asks the others, one after the other. */
-export function resignElsewhere(
+/** Like `resign`, for a node whose manager component is not running. It tries the other managers in order. */
+export function resignViaPeers(
   peers: Pick<Peers, 'call'>,
   managers: readonly NodeId[],
   context: Context,
 ): Promise<void> {
-  return inTime(async (signal) => {
-    const options = { signal, timeoutMs: ANSWER_TIMEOUT_MS };
+  return tryResign(async (signal) => {
+    const options = { signal, timeoutMs: REQUEST_TIMEOUT_MS };
     await tryManagers(managers, signal, (manager) => peers.call(manager, managerResign, undefined, options));
   }, context);
 }
 
-/** Makes another manager a worker because it leaves; resolves when the log does without it. Rejects as a demotion does. */
-export async function release(manager: Manager, nodeId: NodeId, clock: Clock, signal: AbortSignal): Promise<void> {
+/**
+ * Demotes another manager that is leaving, and resolves when it has been removed from Raft. Rejects with the same
+ * errors as a demotion.
+ */
+export async function handleResign(manager: Manager, nodeId: NodeId, clock: Clock, signal: AbortSignal): Promise<void> {
   await manager.demote(nodeId, signal);
-  const end = await waitUntil({
+  const outcome = await waitUntil({
     clock,
     timeoutMs: RESIGN_TIMEOUT_MS,
     signal,
-    isSo: () => manager.view().get('node', nodeId)?.Internal.Role !== 'manager',
-    watch: (look) => manager.watch(look),
+    condition: () => manager.view().get('node', nodeId)?.Internal.Role !== 'manager',
+    watch: (check) => manager.watch(check),
   });
-  if (end !== 'so') throw tooLate();
+  if (outcome !== 'satisfied') throw resignTimeoutError();
 }
 
-/** Logs what `work` rejects with, and that it takes too long. Never rejects. */
-async function inTime(work: (signal: AbortSignal) => Promise<void>, { clock, log }: Context): Promise<void> {
-  await withTimeout(clock, { timeoutMs: RESIGN_TIMEOUT_MS, what: tooLate }, work).catch((error: unknown) =>
-    log.warn({ error: messageOf(error) }, 'still one of the managers for the others'),
+/** Runs `work` with the resign timeout and logs any failure. Never rejects. */
+async function tryResign(work: (signal: AbortSignal) => Promise<void>, { clock, log }: Context): Promise<void> {
+  await withTimeout(clock, { timeoutMs: RESIGN_TIMEOUT_MS, what: resignTimeoutError }, work).catch((error: unknown) =>
+    log.warn({ error: messageOf(error) }, 'failed to leave the Raft cluster; this node still counts toward quorum'),
   );
 }
 
-function tooLate(): RucheError {
-  return baseError('deadline-passed', { what: 'leaving the managers', timeoutMs: RESIGN_TIMEOUT_MS });
+function resignTimeoutError(): RucheError {
+  return baseError('deadline-exceeded', { what: 'leaving the Raft cluster', timeoutMs: RESIGN_TIMEOUT_MS });
 }
 
 /**
- * This node's role as of now, by the word of a majority: asks the managers one after the other. Rejects with what the last one said when none
- * can tell, which says nothing of the role.
+ * Returns this node's current role as confirmed by a quorum, trying the managers in order. If none can confirm it, this
+ * rejects with the last error, and the role is unknown.
  */
 export async function confirmedRole(
   peers: Pick<Peers, 'call'>,
@@ -75,7 +81,7 @@ async function tryManagers<T>(
   signal: AbortSignal,
   request: (manager: NodeId) => Promise<T>,
 ): Promise<T> {
-  let lastError: unknown = rpcError('peer-unreachable', { reason: 'this node knows of no other manager' });
+  let lastError: unknown = rpcError('peer-unreachable', { reason: 'no other manager is known to this node' });
   for (const manager of managers) {
     signal.throwIfAborted();
     try {
@@ -87,7 +93,9 @@ async function tryManagers<T>(
   throw lastError;
 }
 
-/** The answer of a manager to that: once its state is as new as the leader's. Rejects as a read does. */
+/**
+ * Handles the request from `confirmedRole`: reads the node's role after a read barrier. Rejects if the barrier fails.
+ */
 export async function isManagerNow(
   manager: Pick<Manager, 'readBarrier' | 'view'>,
   nodeId: NodeId,

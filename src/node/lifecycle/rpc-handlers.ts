@@ -9,71 +9,76 @@ import {
   networkDescribe,
   networkDetach,
   networkFind,
-  networksKnown,
+  networksSync,
   nodeRole,
   type Peers,
   serveAgentStreams,
 } from '../../rpc/index.ts';
-import { isManagerNow, release } from './role-requests.ts';
-import { serveTaskOutput } from './task-logs.ts';
+import { handleResign, isManagerNow } from './role-requests.ts';
+import { serveTaskLogs } from './task-logs.ts';
 
-/** Answers other nodes, and machines that want to join, as long as `manager` gives this node's manager. */
-export function serveNodes(
+/**
+ * Registers the RPC handlers for other nodes and joining hosts. They reject requests while `manager` returns
+ * `undefined`.
+ */
+export function registerManagerHandlers(
   peers: Peers,
   { clock, random }: { readonly clock: Clock; readonly random: Random },
   manager: () => Manager | undefined,
 ): void {
   serveAgentStreams(peers, clock, (connection, { caller, nodeId, certificate, address }) => {
-    const own = manager();
-    if (own === undefined) {
-      connection.close('this node is no manager, or not yet');
+    const local = manager();
+    if (local === undefined) {
+      connection.close('this node is not a manager, or its manager has not started yet');
       return;
     }
     if (certificate !== undefined && (caller === 'worker' || caller === 'manager'))
-      own.certificates.noteSeen(certificate);
-    own.acceptAgent(connection, { address, ...(nodeId !== undefined && { nodeId }) });
+      local.certificates.recordSeen(certificate);
+    local.acceptAgent(connection, { address, ...(nodeId !== undefined && { nodeId }) });
   });
-  serveTaskOutput(peers, manager);
-  peers.answer(certificateRenew, ({ request }, { from: { nodeId, certificate } }) => {
-    const own = manager();
-    if (own === undefined || nodeId === undefined || certificate === undefined)
+  serveTaskLogs(peers, manager);
+  peers.handleCall(certificateRenew, ({ request }, { from: { nodeId, certificate } }) => {
+    const local = manager();
+    if (local === undefined || nodeId === undefined || certificate === undefined)
       throw replicationError('manager-starting');
-    return own.certificates.renew(nodeId, request, certificate);
+    return local.certificates.renew(nodeId, request, certificate);
   });
-  peers.answer(networksKnown, async (change) => {
-    const own = manager();
-    if (own === undefined) throw replicationError('manager-starting');
-    return { index: await own.dispatcher.withdrawals.known(change) };
+  peers.handleCall(networksSync, async (change) => {
+    const local = manager();
+    if (local === undefined) throw replicationError('manager-starting');
+    return { index: await local.dispatcher.drainer.waitForAcks(change) };
   });
   const attachments = (nodeId: NodeId | undefined) => {
-    const own = manager();
-    if (own === undefined || nodeId === undefined) throw replicationError('manager-starting');
-    return { nodeId, own: new Attachments({ manager: own, clock, random }) };
+    const local = manager();
+    if (local === undefined || nodeId === undefined) throw replicationError('manager-starting');
+    return { nodeId, local: new Attachments({ manager: local, clock, random }) };
   };
-  peers.answer(networkFind, async ({ name }, { from }) => ({ found: await attachments(from.nodeId).own.find(name) }));
-  peers.answer(networkAttach, async (request, { from, signal }) => {
-    const { nodeId, own } = attachments(from.nodeId);
-    const given = await own.attach({ ...request, nodeId });
-    // Nobody else would ever detach it.
-    if (signal.aborted) await own.detach(nodeId, given.taskId);
-    return given;
+  peers.handleCall(networkFind, async ({ name }, { from }) => ({
+    found: await attachments(from.nodeId).local.find(name),
+  }));
+  peers.handleCall(networkAttach, async (request, { from, signal }) => {
+    const { nodeId, local } = attachments(from.nodeId);
+    const attachment = await local.attach({ ...request, nodeId });
+    // The caller has gone and would never detach it.
+    if (signal.aborted) await local.detach(nodeId, attachment.taskId);
+    return attachment;
   });
-  peers.answer(networkDescribe, async (container, { from }) => {
-    const { nodeId, own } = attachments(from.nodeId);
-    await own.describe(nodeId, container);
+  peers.handleCall(networkDescribe, async (container, { from }) => {
+    const { nodeId, local } = attachments(from.nodeId);
+    await local.describe(nodeId, container);
   });
-  peers.answer(networkDetach, async ({ taskId }, { from }) => {
-    const { nodeId, own } = attachments(from.nodeId);
-    await own.detach(nodeId, taskId);
+  peers.handleCall(networkDetach, async ({ taskId }, { from }) => {
+    const { nodeId, local } = attachments(from.nodeId);
+    await local.detach(nodeId, taskId);
   });
-  peers.answer(nodeRole, async (_request, { from: { nodeId }, signal }) => {
-    const own = manager();
-    if (own === undefined || nodeId === undefined) throw replicationError('manager-starting');
-    return { isManager: await isManagerNow(own, nodeId, signal) };
+  peers.handleCall(nodeRole, async (_request, { from: { nodeId }, signal }) => {
+    const local = manager();
+    if (local === undefined || nodeId === undefined) throw replicationError('manager-starting');
+    return { isManager: await isManagerNow(local, nodeId, signal) };
   });
-  peers.answer(managerResign, async (_request, { from: { nodeId }, signal }) => {
-    const own = manager();
-    if (own === undefined || nodeId === undefined) throw replicationError('manager-starting');
-    await release(own, nodeId, clock, signal);
+  peers.handleCall(managerResign, async (_request, { from: { nodeId }, signal }) => {
+    const local = manager();
+    if (local === undefined || nodeId === undefined) throw replicationError('manager-starting');
+    await handleResign(local, nodeId, clock, signal);
   });
 }

@@ -1,6 +1,6 @@
 import { Backoff, type Cancel, type Clock, RucheError } from '../../base/index.ts';
 
-/** Whether a start failed for want of room, wherever in it: all else does not mend itself. */
+/** Reports whether an error, or any error in its cause chain, is due to a full disk. */
 export function isDiskFull(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
   if (error instanceof RucheError && error.code === 'log-disk-full') return true;
@@ -8,15 +8,15 @@ export function isDiskFull(error: unknown): boolean {
   return isDiskFull(error.cause);
 }
 
-/** What a start that failed waits for; `undefined` where it is for a person to mend. */
-export function awaited(error: unknown): string | undefined {
-  if (isDiskFull(error)) return 'there is room';
-  // Another program has the port, or the interface is not up yet.
-  const isPlaceMissing = error instanceof RucheError && error.code === 'rpc-listen-failed';
-  return isPlaceMissing ? 'it can listen there' : undefined;
+/** Describes the condition that a failed start is waiting for. Returns `undefined` if the failure needs an operator. */
+export function retryCondition(error: unknown): string | undefined {
+  if (isDiskFull(error)) return 'disk space is available';
+  // Another process is using the port, or the interface is not up yet.
+  const isListenFailure = error instanceof RucheError && error.code === 'rpc-listen-failed';
+  return isListenFailure ? 'the listen address is available' : undefined;
 }
 
-/** Tries again what failed, with growing pauses, until it says that it needs no more tries. */
+/** Schedules retries of a failed start with exponential backoff. */
 export class StartRetry {
   readonly #clock: Clock;
   #cancel: Cancel | undefined;
@@ -27,13 +27,13 @@ export class StartRetry {
     this.#clock = clock;
   }
 
-  /** `again` owns its errors. */
-  schedule(again: () => void): void {
+  /** Schedules one retry. The callback must handle its own errors. */
+  schedule(retry: () => void): void {
     this.stop();
     if (this.#isClosed) return;
     this.#cancel = this.#clock.after(this.#backoff.next(), () => {
       this.#cancel = undefined;
-      again();
+      retry();
     });
   }
 

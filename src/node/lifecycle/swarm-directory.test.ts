@@ -15,22 +15,28 @@ afterEach(() => rm(state, { recursive: true }));
 
 const log = createLog('silent');
 
-test('looking for room leaves nothing', async () => {
-  await directory.make();
-  await directory.checkRoom();
+test('the disk space check leaves no file behind', async () => {
+  await directory.create();
+  await directory.checkDiskSpace();
   expect(await readdir(directory.path)).toEqual([]);
 });
 
-test('a join that a crash ended before it had written anything leaves nothing', async () => {
-  for (const left of [[], ['room'], ['.room.new'], ['room', '.room.new'], ['.member.json.new']]) {
+test('deletes the directory of a join that crashed before it wrote any data', async () => {
+  for (const leftovers of [
+    [],
+    ['space-check'],
+    ['.space-check.new'],
+    ['space-check', '.space-check.new'],
+    ['.member.json.new'],
+  ]) {
     await mkdir(directory.path);
-    for (const name of left) await writeFile(join(directory.path, name), '');
+    for (const name of leftovers) await writeFile(join(directory.path, name), '');
     await directory.setAside(log);
-    expect(await readdir(state), left.join()).toEqual([]);
+    expect(await readdir(state), leftovers.join()).toEqual([]);
   }
 });
 
-test('what may be all that is left of a swarm is kept, the last time alone', async () => {
+test('moves aside state without a member file, and keeps only the latest copy', async () => {
   for (const name of ['node.key', 'agent']) {
     await mkdir(directory.path);
     await writeFile(join(directory.path, name), '');

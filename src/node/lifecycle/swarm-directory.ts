@@ -2,23 +2,26 @@ import { access, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { replaceFile, syncDirectory } from '../../os/index.ts';
-import { holdsEntries } from '../../wal/index.ts';
+import { isLogFileName } from '../../wal/index.ts';
 import type { Log } from '../context.ts';
 import { nodeError } from '../errors.ts';
 import { isDiskFull } from './start-retry.ts';
 
-const NAME = 'swarm';
-const MEMBER = 'member.json';
-/** Takes up room for a moment. */
-const ROOM = 'room';
-/** Room that a new member needs at once, bytes: member and key file, what its agent writes down first. */
-const ROOM_BYTES = 64 * 1024;
-/** The member file of a node that has decided to leave. */
-const LEAVING = 'leaving.json';
+const DIRECTORY_NAME = 'swarm';
+const MEMBER_FILE = 'member.json';
+/** A temporary file that checks for free disk space. */
+const SPACE_CHECK_FILE = 'space-check';
+/** The disk space that a new member needs immediately, for its member file, key file and initial agent state. */
+const REQUIRED_BYTES = 64 * 1024;
+/** The member file is renamed to this when the node starts to leave. */
+const LEAVING_FILE = 'leaving.json';
 
 /**
- * Where everything of a swarm stands on this node. The member file makes the member and is renamed first, and the directory is renamed
- * before it is removed, so that a crash at any moment leaves a member, one that leaves, or none. None of the renames needs room.
+ * The directory with this node's swarm state.
+ *
+ * The member file defines membership. A leave renames that file first, and renames the directory before deleting it.
+ * After a crash at any point, the node is therefore a member, leaving, or not a member. The renames need no free disk
+ * space.
  */
 export class SwarmDirectory {
   readonly path: string;
@@ -29,9 +32,9 @@ export class SwarmDirectory {
 
   constructor(stateDirectory: string) {
     this.#parent = stateDirectory;
-    this.path = join(stateDirectory, NAME);
-    this.memberFile = join(this.path, MEMBER);
-    this.leavingFile = join(this.path, LEAVING);
+    this.path = join(stateDirectory, DIRECTORY_NAME);
+    this.memberFile = join(this.path, MEMBER_FILE);
+    this.leavingFile = join(this.path, LEAVING_FILE);
     this.keyFile = join(this.path, 'node.key');
   }
 
@@ -39,110 +42,113 @@ export class SwarmDirectory {
     return join(this.path, 'log');
   }
 
-  /** Whether there is anything of a log. */
+  /** Reports whether any Raft log data exists. */
   async hasLog(): Promise<boolean> {
-    return (await this.#inLogDirectory()).some(holdsEntries);
+    return (await this.#listLogDirectory()).some(isLogFileName);
   }
 
-  /** Durably: what is begun there next must not find pieces of it after a crash. */
+  /** Removes the Raft log durably, so that a new log cannot find parts of it after a crash. */
   async removeLog(): Promise<void> {
-    const names = await this.#inLogDirectory();
-    // The directory stays: it may be a disk of its own.
+    const names = await this.#listLogDirectory();
+    // Keep the directory itself, because it may be a mount point.
     for (const name of names) await rm(join(this.logDirectory, name), { recursive: true, force: true });
     if (names.length > 0) await syncDirectory(this.logDirectory);
   }
 
-  async #inLogDirectory(): Promise<readonly string[]> {
-    return (await readdir(this.logDirectory).catch(unlessAbsent)) ?? [];
+  async #listLogDirectory(): Promise<readonly string[]> {
+    return (await readdir(this.logDirectory).catch(ignoreNotFound)) ?? [];
   }
 
   get agentFile(): string {
     return join(this.path, 'agent');
   }
 
-  async make(): Promise<void> {
+  async create(): Promise<void> {
     await mkdir(this.path, { recursive: true, mode: 0o700 });
-    // Left here it would end the new swarm at the next start.
+    // A leftover file would make the next start leave the new swarm.
     await rm(this.leavingFile, { force: true });
     await syncDirectory(this.#parent);
   }
 
-  /** Rejects where the disk has no room for a new member, before a cluster was told of it. */
-  async checkRoom(): Promise<void> {
-    const file = join(this.path, ROOM);
+  /** Rejects if the disk is too full for a new member. Call this before contacting the cluster. */
+  async checkDiskSpace(): Promise<void> {
+    const file = join(this.path, SPACE_CHECK_FILE);
     try {
-      await replaceFile(file, new Uint8Array(ROOM_BYTES));
+      await replaceFile(file, new Uint8Array(REQUIRED_BYTES));
     } catch (error) {
-      throw this.explained(error);
+      throw this.explainError(error);
     } finally {
       await rm(file, { force: true });
     }
   }
 
-  /** The error; of a full disk one that says what to do. */
-  explained(cause: unknown): unknown {
+  /** Converts a disk-full error to one that says what to do, and returns other errors unchanged. */
+  explainError(cause: unknown): unknown {
     if (cause instanceof RucheError || !isDiskFull(cause)) return cause;
     return nodeError('swarm-disk-full', { directory: this.path, cause });
   }
 
-  /** From here on the node leaves, whatever happens: the next start goes on with it. */
-  async beginLeaving(): Promise<void> {
-    await rename(this.memberFile, this.leavingFile).catch(unlessAbsent);
-    if (await isThere(this.path)) await syncDirectory(this.path);
+  /** Durably commits the node to leaving. After a crash, the next start continues the leave. */
+  async markLeaving(): Promise<void> {
+    await rename(this.memberFile, this.leavingFile).catch(ignoreNotFound);
+    if (await exists(this.path)) await syncDirectory(this.path);
   }
 
   isLeaving(): Promise<boolean> {
-    return isThere(this.leavingFile);
-  }
-
-  /** Its name goes first, durably, in one step: a crash leaves all of the state or what the next start sweeps away. */
-  async remove(now: number): Promise<void> {
-    const aside = `${this.path}.left-${now}`;
-    await rename(this.path, aside).catch(unlessAbsent);
-    await syncDirectory(this.#parent);
-    await rm(aside, { recursive: true, force: true });
+    return exists(this.leavingFile);
   }
 
   /**
-   * Without its member file the directory is of an init that never answered, and nobody knows of it; but should that one file have
-   * been lost, what it takes to bring the swarm back is still there. One in which nothing was written yet goes.
+   * Renames the directory durably before deleting it. A crash leaves either the complete state or a renamed directory
+   * that `sweep` removes.
+   */
+  async remove(now: number): Promise<void> {
+    const renamed = `${this.path}.left-${now}`;
+    await rename(this.path, renamed).catch(ignoreNotFound);
+    await syncDirectory(this.#parent);
+    await rm(renamed, { recursive: true, force: true });
+  }
+
+  /**
+   * Moves aside a directory that has no member file. It normally comes from an init that never completed, but if only
+   * the member file was lost, it still has the data to recover the swarm. A directory without any data is deleted.
    */
   async setAside(log: Log): Promise<void> {
-    if (!(await isThere(this.path))) return;
-    const written = (await readdir(this.path)).filter((name) => name !== ROOM && !isDraft(name));
+    if (!(await exists(this.path))) return;
+    const written = (await readdir(this.path)).filter((name) => name !== SPACE_CHECK_FILE && !isTemporaryFile(name));
     if (written.length === 0) {
       await rm(this.path, { recursive: true });
       return;
     }
-    const kept = `${this.path}.unfinished`;
-    await rm(kept, { recursive: true, force: true });
-    await rename(this.path, kept);
-    log.warn({ kept }, 'swarm state without a member file was set aside');
+    const movedTo = `${this.path}.unfinished`;
+    await rm(movedTo, { recursive: true, force: true });
+    await rename(this.path, movedTo);
+    log.warn({ movedTo }, 'moved aside swarm state that has no member file');
   }
 
-  /** Removes what a leave had renamed and not removed yet. */
+  /** Removes the directories that a leave renamed but did not delete. */
   async sweep(log: Log): Promise<void> {
     for (const name of await readdir(this.#parent)) {
-      if (!name.startsWith(`${NAME}.left-`)) continue;
+      if (!name.startsWith(`${DIRECTORY_NAME}.left-`)) continue;
       await rm(join(this.#parent, name), { recursive: true, force: true }).catch((error: unknown) =>
-        log.warn({ name, reason: messageOf(error) }, 'state of a swarm that was left is still there'),
+        log.warn({ name, reason: messageOf(error) }, 'failed to remove the state of a former swarm'),
       );
     }
   }
 }
 
-/** Of a file that was being written: `replaceFile` begins anew. */
-function isDraft(name: string): boolean {
+/** Matches the temporary file of an interrupted `replaceFile`. */
+function isTemporaryFile(name: string): boolean {
   return name.startsWith('.') && name.endsWith('.new');
 }
 
-function isThere(path: string): Promise<boolean> {
+function exists(path: string): Promise<boolean> {
   return access(path).then(
     () => true,
     () => false,
   );
 }
 
-function unlessAbsent(error: NodeJS.ErrnoException): void {
+function ignoreNotFound(error: NodeJS.ErrnoException): void {
   if (error.code !== 'ENOENT') throw error;
 }

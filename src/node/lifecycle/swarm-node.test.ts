@@ -5,26 +5,26 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { SimulatedEngine } from '../../../test/support/engine/simulated/index.ts';
-import { ownPlace } from '../../../test/support/node/listen-address.ts';
+import { uniqueListenAddress } from '../../../test/support/node/listen-address.ts';
 import { put, serviceObject } from '../../../test/support/store/fixtures.ts';
 import { noNetwork, type TaskNetwork } from '../../agent/index.ts';
 import { apiError, type ResolvedInit } from '../../api/index.ts';
 import type { Clock } from '../../base/index.ts';
 import { parseConfiguration } from '../../daemon/configuration.ts';
 import { createLog } from '../../daemon/log.ts';
-import { Measures } from '../../daemon/metrics/measures.ts';
+import { Metrics } from '../../daemon/metrics/metrics.ts';
 import { systemClock, systemEnvironment } from '../../daemon/system.ts';
 import type { TaskId } from '../../model/index.ts';
 import type { NodeEngine } from '../runtime/node-engine.ts';
 import { readMember, writeMember } from './member-file.ts';
 import { SwarmNode } from './swarm-node.ts';
 
-const place = ownPlace();
-const init: ResolvedInit = { request: { ListenAddr: place.address }, listen: place, advertise: place };
+const listen = uniqueListenAddress();
+const init: ResolvedInit = { request: { ListenAddr: listen.address }, listen, advertise: listen };
 const { signal } = new AbortController();
 
 let stateDirectory = '';
-/** The machine that daemons come and go on. */
+/** The simulated engine, which outlives daemon restarts. */
 let engine: SimulatedEngine;
 let namespaces: Set<TaskId>;
 beforeEach(async () => {
@@ -62,14 +62,14 @@ function open(clock: Clock = systemClock()): Promise<SwarmNode> {
     log: createLog('silent'),
     version: '0.0.0',
     node,
-    measures: new Measures(),
+    metrics: new Metrics(),
     fatal: (error) => expect.unreachable(String(error)),
   });
 }
 
 const REPLICAS = 3;
 
-/** A service whose containers run. */
+/** Creates a service and waits until its containers are running. */
 async function deploy(node: SwarmNode): Promise<void> {
   const manager = node.manager();
   if (manager === undefined) throw new Error('no manager');
@@ -88,7 +88,7 @@ async function deploy(node: SwarmNode): Promise<void> {
   expect([engine.containers().length, namespaces.size]).toEqual([REPLICAS, REPLICAS]);
 }
 
-/** Nothing of a swarm is on the machine any more. */
+/** Asserts that no swarm state is left on the host. */
 async function expectNothingLeft(node: SwarmNode): Promise<void> {
   expect(node.membership()).toEqual({ kind: 'inactive' });
   expect(node.manager()).toBeUndefined();
@@ -97,7 +97,7 @@ async function expectNothingLeft(node: SwarmNode): Promise<void> {
   expect(await readdir(stateDirectory)).toEqual([]);
 }
 
-test('a node becomes a member, is one again after a restart, and leaves without a trace', async () => {
+test('a node creates a swarm, is still a member after a restart, and leaves no state behind', async () => {
   const first = await open();
   const nodeId = await first.init(init, signal);
   await first.stop();
@@ -108,43 +108,48 @@ test('a node becomes a member, is one again after a restart, and leaves without 
   expect(await readdir(stateDirectory)).toEqual([]);
 });
 
-test('a swarm whose port is taken does not begin, and says so; one that there is starts when the port is free', async () => {
-  const taken = createServer().listen(place.port, place.host);
-  await once(taken, 'listening');
+test('init fails if the port is in use, and an existing swarm starts once the port is free', async () => {
+  const blocker = createServer().listen(listen.port, listen.host);
+  await once(blocker, 'listening');
   const first = await open();
-  await expect(first.init(init, signal)).rejects.toThrow(`can't be served at ${place.address}: listen EADDRINUSE`);
+  await expect(first.init(init, signal)).rejects.toThrow(
+    `failed to listen for other nodes on ${listen.address}: listen EADDRINUSE`,
+  );
   await expectNothingLeft(first);
-  taken.close();
-  await once(taken, 'close');
+  blocker.close();
+  await once(blocker, 'close');
   await first.init(init, signal);
   await first.stop();
-  taken.listen(place.port, place.host);
-  await once(taken, 'listening');
+  blocker.listen(listen.port, listen.host);
+  await once(blocker, 'listening');
   const second = await open();
-  expect(second.membership()).toMatchObject({ kind: 'error', error: expect.stringContaining('starts by itself') });
-  taken.close();
+  expect(second.membership()).toMatchObject({
+    kind: 'error',
+    error: expect.stringContaining('will start automatically'),
+  });
+  blocker.close();
   await expect.poll(() => second.membership().kind).toBe('active');
   await second.leave(signal);
 });
 
-test('a member keeps its engine, also one of a version that kept none', async () => {
+test('records the engine in the member file, including a file from a version that did not', async () => {
   const memberFile = join(stateDirectory, 'swarm', 'member.json');
   const first = await open();
   await first.init(init, signal);
   await first.stop();
-  const { engine: kept, ...others } = (await readMember(memberFile)) ?? expect.unreachable('no member');
-  expect(kept).toBe('embedded');
+  const { engine: recorded, ...others } = (await readMember(memberFile)) ?? expect.unreachable('no member');
+  expect(recorded).toBe('embedded');
   await writeMember(memberFile, others);
   const second = await open();
   await second.stop();
   expect(await readMember(memberFile)).toEqual({ ...others, engine: 'embedded' });
 });
 
-test('an init that fails leaves nothing, and the next one begins from the start', async () => {
+test('a failed init leaves no state, and the next init succeeds', async () => {
   const node = await open();
   await mkdir(join(stateDirectory, 'swarm'));
   await writeFile(join(stateDirectory, 'swarm', 'agent'), 'not a record of an agent');
-  await expect(node.init(init, signal)).rejects.toMatchObject({ code: 'agent-state-damaged' });
+  await expect(node.init(init, signal)).rejects.toMatchObject({ code: 'agent-state-corrupt' });
   expect(node.membership()).toEqual({ kind: 'inactive' });
   expect(await readdir(stateDirectory)).toEqual([]);
   await node.init(init, signal);
@@ -152,9 +157,9 @@ test('an init that fails leaves nothing, and the next one begins from the start'
   await node.stop();
 });
 
-test('an init that fails last, when the swarm already runs, ends it', async () => {
+test('an init that fails at its last step stops the running swarm', async () => {
   const node = await open();
-  // A directory in the place of the draft can't be written.
+  // A directory at the temporary file's path makes the write fail.
   await mkdir(join(stateDirectory, 'swarm', '.member.json.new'), { recursive: true });
   await expect(node.init(init, signal)).rejects.toMatchObject({ code: 'EISDIR' });
   expect(node.membership()).toEqual({ kind: 'inactive' });
@@ -162,7 +167,7 @@ test('an init that fails last, when the swarm already runs, ends it', async () =
   expect(await readdir(stateDirectory)).toEqual([]);
 });
 
-test('state that can not be used is neither overwritten by an init nor in the way of a leave', async () => {
+test('unusable state blocks an init but not a leave', async () => {
   const first = await open();
   await first.init(init, signal);
   await first.stop();
@@ -175,7 +180,7 @@ test('state that can not be used is neither overwritten by an init nor in the wa
   expect(second.membership()).toEqual({ kind: 'inactive' });
 });
 
-test('a node that leaves takes containers, namespaces and files with it', async () => {
+test('leave removes containers, namespaces and files', async () => {
   const node = await open();
   await node.init(init, signal);
   await deploy(node);
@@ -183,13 +188,13 @@ test('a node that leaves takes containers, namespaces and files with it', async 
   await expectNothingLeft(node);
 });
 
-test('a leave that a crash cut short is brought to its end by the next start, and cannot be undone', async () => {
+test('the next start finishes a leave that a crash interrupted, and rejects an init meanwhile', async () => {
   const first = await open();
   await first.init(init, signal);
   await deploy(first);
   await first.stop();
   const swarm = join(stateDirectory, 'swarm');
-  // What a daemon leaves that was killed after it began to leave.
+  // Simulate a daemon that was killed after it started to leave.
   await rename(join(swarm, 'member.json'), join(swarm, 'leaving.json'));
   const second = await open();
   expect(second.membership()).toEqual({ kind: 'pending' });
@@ -198,7 +203,7 @@ test('a leave that a crash cut short is brought to its end by the next start, an
   await expectNothingLeft(second);
 });
 
-test.each(['member.json', 'agent'])('tasks of a swarm whose %s can not be read go with a leave', async (file) => {
+test.each(['member.json', 'agent'])('leave removes the tasks even if %s is unreadable', async (file) => {
   const first = await open();
   await first.init(init, signal);
   await deploy(first);
@@ -210,7 +215,7 @@ test.each(['member.json', 'agent'])('tasks of a swarm whose %s can not be read g
   await expectNothingLeft(second);
 });
 
-test('of two leaves at once one is told to wait, and an init right after the other begins from the start', async () => {
+test('rejects a second leave or an init during a leave, and a later init creates a new swarm', async () => {
   const node = await open();
   const before = await node.init(init, signal);
   await deploy(node);
@@ -225,16 +230,16 @@ test('of two leaves at once one is told to wait, and an init right after the oth
   await expectNothingLeft(node);
 });
 
-test('a leave that can not remove its files says so, lets no init begin, and can be made again', async () => {
+test('a leave that cannot remove its files reports the error, blocks init, and can be retried', async () => {
   const fixed = { ...systemClock(), now: () => 1_700_000_000_000 };
   const node = await open(fixed);
   await node.init(init, signal);
-  const inTheWay = join(stateDirectory, `swarm.left-${fixed.now()}`);
-  await mkdir(join(inTheWay, 'full'), { recursive: true });
+  const obstacle = join(stateDirectory, `swarm.left-${fixed.now()}`);
+  await mkdir(join(obstacle, 'full'), { recursive: true });
   await expect(node.leave(signal)).rejects.toMatchObject({ code: 'ENOTEMPTY' });
   expect(node.membership()).toMatchObject({ kind: 'error', error: expect.stringContaining('leave --force" again') });
   await expect(node.init(init, signal)).rejects.toMatchObject({ code: 'already-in-swarm' });
-  await rm(inTheWay, { recursive: true });
+  await rm(obstacle, { recursive: true });
   await node.leave(signal);
   await expectNothingLeft(node);
 });

@@ -10,15 +10,15 @@ import {
 import { type Cancel, withTimeout } from '../../base/index.ts';
 import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken } from '../../ca/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
-import { epochAfter, type Manager } from '../../manager/index.ts';
+import { type Manager, nextEpoch } from '../../manager/index.ts';
 import type { Cluster, Node, NodeId, SwarmSpec, Task } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
-import { machineInterfaces, withPort } from '../address.ts';
+import { hostInterfaces, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
 import { nodeError } from '../errors.ts';
-import type { LiveMember, MemberReport } from './active-member.ts';
+import type { ActiveMember, MemberReport } from './active-member.ts';
 import { MemberSupervisor } from './member-supervisor.ts';
-import { describeNew, joinedMember, newSwarm, placeOf, survivorOf } from './new-member.ts';
+import { describeNewNode, joinSwarm, memberAddresses, newSwarm, withForceNewCluster } from './new-member.ts';
 import { OperationLock } from './operation-lock.ts';
 import { waitUntil } from './wait.ts';
 
@@ -91,7 +91,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
   init(init: ResolvedInit, signal: AbortSignal): Promise<NodeId> {
     const context = this.#context;
     return this.#operations.run('init', async () => {
-      const prepare = async () => newSwarm(context, init, await describeNew(context, init, signal));
+      const prepare = async () => newSwarm(context, init, await describeNewNode(context, init, signal));
       const { nodeId } = await this.#supervisor.enroll(prepare);
       await this.#waitUntilReady(nodeId, init, signal);
       return nodeId;
@@ -104,8 +104,8 @@ export class SwarmNode implements SwarmControl, LogsPort {
       const cluster = this.manager()?.view().cluster();
       if (running === undefined || cluster === undefined) throw apiError('manager-not-ready');
       const { nodeId, epoch: memberEpoch = 0 } = running.member;
-      const epoch = epochAfter(Math.max(cluster.Internal.Epoch, memberEpoch), this.#context.wall.now());
-      await this.#supervisor.restart(running, (member) => survivorOf(member, init, epoch));
+      const epoch = nextEpoch(Math.max(cluster.Internal.Epoch, memberEpoch), this.#context.wall.now());
+      await this.#supervisor.restart(running, (member) => withForceNewCluster(member, init, epoch));
       await this.#waitUntilReady(nodeId, init, signal);
       return nodeId;
     });
@@ -121,14 +121,14 @@ export class SwarmNode implements SwarmControl, LogsPort {
     parseJoinToken(token);
     await this.#operations.run('join', async () => {
       const running = this.#supervisor.member;
-      if (running?.hasLostManagers(token)) return await running.returnTo(address, signal);
+      if (running?.hasLostManagers(token)) return await running.rejoin(address, signal);
       const voterDeadline = context.clock.now() + VOTER_TIMEOUT_MS;
-      const prepare = async () => joinedMember(context, join, await describeNew(context, join, signal), signal);
+      const prepare = async () => joinSwarm(context, join, await describeNewNode(context, join, signal), signal);
       const { nodeId, role } = await this.#supervisor.enroll(prepare);
 
       const isActive = () => this.#supervisor.member?.hasConnected === true && this.membership().kind === 'active';
       const outcome = await this.#waitFor(isActive, JOIN_TIMEOUT_MS, signal);
-      if (outcome === 'late') throw nodeError('join-timeout');
+      if (outcome === 'timeout') throw nodeError('join-timeout');
       if (outcome === 'aborted') throw signal.reason;
 
       if (role !== 'manager') return;
@@ -172,7 +172,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
   }
 
   interfaces(): ReturnType<SwarmControl['interfaces']> {
-    return machineInterfaces();
+    return hostInterfaces();
   }
 
   watchCommits(listener: (commit: Commit) => void): Cancel {
@@ -191,13 +191,14 @@ export class SwarmNode implements SwarmControl, LogsPort {
     return this.#supervisor.stop();
   }
 
-  #describe({ member, managers, role, hasConnected, isDemoted }: LiveMember): SwarmMembership {
+  #describe({ member, managers, role, hasConnected, isDemoted }: ActiveMember): SwarmMembership {
     const { nodeId, advertiseHost: nodeAddr, advertisePort } = member;
     const isReady = role === 'manager' ? this.manager() !== undefined : hasConnected;
     if (!isReady) return { kind: 'pending', nodeId, nodeAddr, isManager: role === 'manager' && !isDemoted };
-    const known = managers.map((manager) => ({ NodeID: manager.nodeId, Addr: manager.address }));
-    const remoteManagers = known.length > 0 ? known : [{ NodeID: nodeId, Addr: withPort(nodeAddr, advertisePort) }];
-    return { kind: 'active', role, nodeId, nodeAddr, remoteManagers, place: placeOf(member) };
+    const reported = managers.map((manager) => ({ NodeID: manager.nodeId, Addr: manager.address }));
+    const remoteManagers =
+      reported.length > 0 ? reported : [{ NodeID: nodeId, Addr: withPort(nodeAddr, advertisePort) }];
+    return { kind: 'active', role, nodeId, nodeAddr, remoteManagers, addresses: memberAddresses(member) };
   }
 
   #storedNode(nodeId: NodeId): Node | undefined {
@@ -224,6 +225,6 @@ export class SwarmNode implements SwarmControl, LogsPort {
         this.#sessionListeners.delete(check);
       };
     };
-    return waitUntil({ clock: this.#context.clock, timeoutMs, signal, isSo: condition, watch });
+    return waitUntil({ clock: this.#context.clock, timeoutMs, signal, condition, watch });
   }
 }

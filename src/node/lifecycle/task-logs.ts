@@ -3,27 +3,30 @@ import { type Manager, managerError } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { type LogRecord, type Peers, rpcError, type TaskLogsRequest, taskLogs } from '../../rpc/index.ts';
 
-/** Lets other managers read the output of tasks whose nodes have their sessions here. */
-export function serveTaskOutput(peers: Peers, manager: () => Pick<Manager, 'dispatcher'> | undefined): void {
-  peers.accept(taskLogs, async (stream, { nodeId, taskId, options }) => {
-    const holder = manager();
-    if (holder === undefined) throw managerError('node-logs-unavailable', { nodeId });
-    const reading = new AbortController();
-    stream.closed.then((why) => reading.abort(why ?? rpcError('stream-ended', { name: taskLogs.name })));
-    const records = holder.dispatcher.taskLogs(nodeId, taskId, options, reading.signal);
+/** Serves task logs to other managers, for nodes whose sessions this manager owns. */
+export function serveTaskLogs(peers: Peers, manager: () => Pick<Manager, 'dispatcher'> | undefined): void {
+  peers.handleStream(taskLogs, async (stream, { nodeId, taskId, options }) => {
+    const sessionOwner = manager();
+    if (sessionOwner === undefined) throw managerError('node-logs-unavailable', { nodeId });
+    const controller = new AbortController();
+    stream.closed.then((reason) => controller.abort(reason ?? rpcError('stream-ended', { name: taskLogs.name })));
+    const records = sessionOwner.dispatcher.taskLogs(nodeId, taskId, options, controller.signal);
     for await (const record of records) await stream.send({ records: [record] });
     stream.end();
   });
 }
 
-/** The output of a task whose node has its session with another manager. Nothing is read ahead of what is taken but a window. */
-export async function* remoteTaskOutput(
+/**
+ * Streams the logs of a task whose node has its session with another manager. Read-ahead is limited to the stream's
+ * flow control window.
+ */
+export async function* remoteTaskLogs(
   peers: Peers,
-  holder: NodeId,
+  sessionOwner: NodeId,
   request: TaskLogsRequest,
   signal: AbortSignal,
 ): AsyncGenerator<LogRecord> {
-  const stream = await peers.open(holder, taskLogs, request, { signal });
+  const stream = await peers.open(sessionOwner, taskLogs, request, { signal });
   const abort = (): void => stream.reset(rpcError('stream-ended', { name: taskLogs.name }));
   signal.addEventListener('abort', abort, { once: true });
   try {

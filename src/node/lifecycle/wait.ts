@@ -1,31 +1,40 @@
 import type { Cancel, Clock } from '../../base/index.ts';
 
-export interface Wait {
+export interface WaitOptions {
   readonly clock: Clock;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
-  readonly isSo: () => boolean;
-  /** Calls `look` whenever it may have become so. */
-  readonly watch: (look: () => void) => Cancel;
+  readonly condition: () => boolean;
+  /** Calls `check` whenever the condition may have changed. */
+  readonly watch: (check: () => void) => Cancel;
 }
 
-/** Waits for something that is told of. How it ended: it is so, the time is over, or nobody waits any more. Never rejects. */
-export function waitUntil({ clock, timeoutMs, signal, isSo, watch }: Wait): Promise<'so' | 'late' | 'aborted'> {
+/**
+ * Waits until a condition is true, the timeout expires, or the signal is aborted, and returns which happened. Never
+ * rejects.
+ */
+export function waitUntil({
+  clock,
+  timeoutMs,
+  signal,
+  condition,
+  watch,
+}: WaitOptions): Promise<'satisfied' | 'timeout' | 'aborted'> {
   return new Promise((resolve) => {
-    const end = (how: 'so' | 'late' | 'aborted'): void => {
+    const finish = (outcome: 'satisfied' | 'timeout' | 'aborted'): void => {
       stopWatching();
       stopTimer();
       signal.removeEventListener('abort', onAbort);
-      resolve(how);
+      resolve(outcome);
     };
-    const look = (): void => {
-      if (isSo()) end('so');
+    const check = (): void => {
+      if (condition()) finish('satisfied');
     };
-    const onAbort = (): void => end('aborted');
-    const stopWatching = watch(look);
-    const stopTimer = clock.after(timeoutMs, () => end('late'));
+    const onAbort = (): void => finish('aborted');
+    const stopWatching = watch(check);
+    const stopTimer = clock.after(timeoutMs, () => finish('timeout'));
     signal.addEventListener('abort', onAbort, { once: true });
     if (signal.aborted) onAbort();
-    else look();
+    else check();
   });
 }

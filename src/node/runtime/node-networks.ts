@@ -5,48 +5,51 @@ import { tproxyProbe } from '../../diagnostics/index.ts';
 import {
   canEncrypt,
   Firewall,
-  followProgram,
+  followProcess,
+  HostLock,
+  hostRanges,
   KernelWatch,
-  kernelSwitches,
-  MachineHold,
-  machineRanges,
+  kernelSysctls,
   NAME_SERVER,
+  NetdSupervisor,
   NetworkKernel,
   NetworkNamespaces,
-  NodeKeeper,
   NodeNetworks,
   type NodeNetworksOptions,
-  type RunOnText,
+  type RunWithInput,
   TunnelKeys,
 } from '../../network/index.ts';
 import { nodeError } from '../errors.ts';
 
-/** What takes longer hangs. */
-const PROGRAM_TIMEOUT_MS = 10_000;
-/** What there is in a network of some ten thousand endpoints. */
+/** A command that takes longer than this is considered hung. */
+const COMMAND_TIMEOUT_MS = 10_000;
+/** Enough to list a network with tens of thousands of endpoints. */
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
-/** Runs a short program of the operating system to its end, off the daemon's process. */
-export type RunShort = (
+/** Runs a short-lived system command to completion, outside the daemon's process. */
+export type CommandRunner = (
   file: string,
   args: readonly string[],
   timeoutMs: number,
-  more?: { readonly input?: string; readonly maxOutputBytes?: number },
+  options?: { readonly input?: string; readonly maxOutputBytes?: number },
 ) => Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }>;
 
 export interface OpenNetworksOptions {
-  readonly run: RunShort;
-  /** Begins the names of what is made: daemons with different ones on a machine never take each other's for left behind. */
+  readonly run: CommandRunner;
+  /**
+   * The prefix for the names of created resources. Daemons with different prefixes on one host never clean up each
+   * other's resources.
+   */
   readonly owner: string;
-  /** Where its processes are found by the next daemon. */
+  /** The directory in which the next daemon finds the helper processes' sockets. */
   readonly runDirectory: string;
-  /** Where ports are published, besides loopback; none: everywhere. */
+  /** The addresses at which ports are published, in addition to loopback. If empty, all addresses are used. */
   readonly publishAddresses?: readonly string[];
   readonly clock: Clock;
   readonly log: NodeNetworksOptions['log'];
-  /** Why the machine can have no networks of the swarm, for people: it has no nft. Absent where it can. */
-  readonly lack?: string | undefined;
-  readonly left: NodeNetworksOptions['left'];
+  /** A user-facing reason why the host cannot support overlay networks (nft is missing). Absent if it can. */
+  readonly unsupportedReason?: string | undefined;
+  readonly loadAllocations: NodeNetworksOptions['loadAllocations'];
   readonly tunnelKeys?: TunnelKeys | undefined;
   readonly list?: (() => Promise<readonly string[]>) | undefined;
 }
@@ -55,22 +58,22 @@ export interface OpenNetworks {
   readonly networks: NodeNetworks;
   readonly status: NetworkStatus;
   readonly kernel: NetworkKernel;
-  /** Where tasks ask for names. */
+  /** The address of the DNS server that tasks use. */
   readonly nameServer: string;
-  readonly run: RunOnText;
-  /** Names of all namespaces of the machine. */
+  readonly run: RunWithInput;
+  /** Lists the names of all network namespaces on the host. */
   readonly list: () => Promise<readonly string[]>;
 }
 
-/** Of a machine that passes nothing on for us. */
-const untouchedFirewall: NodeNetworksOptions['firewall'] = {
-  isThere: false,
+/** A no-op firewall for a host that does not forward task traffic. */
+const noopFirewall: NodeNetworksOptions['firewall'] = {
+  isPresent: false,
   open: () => Promise.resolve(),
   remove: () => Promise.resolve(),
   close: () => undefined,
 };
 
-/** The networks of this node, in the kernel that the daemon runs on. */
+/** Sets up this node's networking in the host's kernel. */
 export function openNetworks({
   run,
   owner,
@@ -78,63 +81,72 @@ export function openNetworks({
   publishAddresses = [],
   clock,
   log,
-  lack,
-  left,
+  unsupportedReason,
+  loadAllocations,
   tunnelKeys,
   ...options
 }: OpenNetworksOptions): OpenNetworks {
-  const namespaces = new NetworkNamespaces((file, args) => run(file, args, PROGRAM_TIMEOUT_MS));
+  const namespaces = new NetworkNamespaces((file, args) => run(file, args, COMMAND_TIMEOUT_MS));
   const list = options.list ?? (() => namespaces.list());
-  const runOnText = onText(run);
+  const runWithInput = withInput(run);
   const kernel = new NetworkKernel({
-    run: runOnText,
+    run: runWithInput,
     list,
     isSandbox: (name) => name.startsWith(`${owner}-net-`),
   });
-  const keeper = new NodeKeeper({ path: join(runDirectory, `${owner}-keeper.sock`), clock, log });
-  const onDamage = (where?: readonly string[]) => networks.mend(where);
-  const switches = kernelSwitches(followProgram);
-  const watch = new KernelWatch({ follow: followProgram, switches, run: runOnText, clock, log, onDamage });
-  const lacksNft = lack !== undefined;
-  const notePath = join(runDirectory, `${owner}-forwards`);
-  const hold = new MachineHold({ run: runOnText, owner, ...(!lacksNft && { notePath }) });
+  const netd = new NetdSupervisor({ path: join(runDirectory, `${owner}-netd.sock`), clock, log });
+  const onDrift = (namespaceNames?: readonly string[]) => networks.resync(namespaceNames);
+  const sysctls = kernelSysctls(followProcess);
+  const watch = new KernelWatch({ follow: followProcess, sysctls, run: runWithInput, clock, log, onDrift });
+  const lacksNft = unsupportedReason !== undefined;
+  const markerPath = join(runDirectory, `${owner}-forwards`);
+  const hostLock = new HostLock({ run: runWithInput, owner, ...(!lacksNft && { markerPath }) });
   const firewall = lacksNft
-    ? untouchedFirewall
-    : new Firewall({ run: runOnText, clock, log, onChange: () => onDamage([]) });
-  const hasTproxy = tproxyProbe({ run: (command, input = '') => runOnText(command, input), clock, log });
-  const shells = { namespaces, kernel, hold, watch, firewall, keeper, hasTproxy, lacksNft };
-  const networks = new NodeNetworks({ owner, publishAddresses, ...shells, reached, left, tunnelKeys, clock, log });
+    ? noopFirewall
+    : new Firewall({ run: runWithInput, clock, log, onChange: () => onDrift([]) });
+  const hasTproxy = tproxyProbe({ run: (command, input = '') => runWithInput(command, input), clock, log });
+  const dependencies = { namespaces, kernel, hostLock, watch, firewall, netd, hasTproxy, lacksNft };
+  const networks = new NodeNetworks({
+    owner,
+    publishAddresses,
+    ...dependencies,
+    hostRoutes,
+    loadAllocations,
+    tunnelKeys,
+    clock,
+    log,
+  });
   const status: NetworkStatus = {
     supportsOverlay: !lacksNft,
-    nodeEndpoints: () => networks.ends(),
-    tunnelKeys: () => tunnelKeys?.told,
-    portConflicts: () => networks.keptPorts,
-    onPortConflictsChanged: (listener) => networks.onKeptPorts(listener),
+    nodeEndpoints: () => networks.nodeEndpoints(),
+    tunnelKeys: () => tunnelKeys?.advertised,
+    portConflicts: () => networks.portConflicts,
+    onPortConflictsChanged: (listener) => networks.onPortConflicts(listener),
   };
-  return { networks, status, kernel, nameServer: NAME_SERVER, run: runOnText, list };
+  return { networks, status, kernel, nameServer: NAME_SERVER, run: runWithInput, list };
 }
 
-/** What this machine reaches by itself, in CIDR form. */
-export function reached(): readonly string[] {
-  return machineRanges().map(({ Prefix }) => Prefix);
+/** Returns the ranges that this host reaches directly, in CIDR notation. */
+export function hostRoutes(): readonly string[] {
+  return hostRanges().map(({ Prefix }) => Prefix);
 }
 
-/** Those of this machine; none where it can't encrypt. */
+/** Opens this host's WireGuard keys. Returns `undefined` if the host does not support encrypted networks. */
 export async function openTunnelKeys({
   run,
   owner,
   runDirectory,
   clock,
 }: Pick<OpenNetworksOptions, 'run' | 'owner' | 'runDirectory' | 'clock'>): Promise<TunnelKeys | undefined> {
-  if (!(await canEncrypt(onText(run)))) return undefined;
+  if (!(await canEncrypt(withInput(run)))) return undefined;
   return await TunnelKeys.open({ path: join(runDirectory, `${owner}-tunnel`), clock });
 }
 
-function onText(run: RunShort): RunOnText {
+function withInput(run: CommandRunner): RunWithInput {
   return async ([program = '', ...args], input) => {
-    const more = { input, maxOutputBytes: MAX_OUTPUT_BYTES };
-    const { code, stdout, stderr } = await run(program, args, PROGRAM_TIMEOUT_MS, more);
+    const options = { input, maxOutputBytes: MAX_OUTPUT_BYTES };
+    const { code, stdout, stderr } = await run(program, args, COMMAND_TIMEOUT_MS, options);
     if (code === 0) return stdout;
-    throw nodeError('network-program-failed', { command: [program, ...args].join(' '), why: stderr.trim() });
+    throw nodeError('network-command-failed', { command: [program, ...args].join(' '), reason: stderr.trim() });
   };
 }

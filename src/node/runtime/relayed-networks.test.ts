@@ -2,24 +2,24 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { lackOfNetworks } from './relayed-networks.ts';
+import { overlayUnsupportedReason } from './relayed-networks.ts';
 
-test('networks need root, and nft somewhere on the path', async () => {
+test('overlay networks require root and nft on the search path', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-path-'));
   onTestFinished(() => rm(directory, { recursive: true }));
   const path = `/nowhere:${directory}`;
-  expect(lackOfNetworks(0, path)).toBe('it has no nft');
+  expect(overlayUnsupportedReason(0, path)).toBe('nft is not installed');
   await writeFile(join(directory, 'nft'), '');
-  expect(lackOfNetworks(0, path)).toBeUndefined();
-  expect(lackOfNetworks(1000, path)).toBe('its daemon does not run as root');
+  expect(overlayUnsupportedReason(0, path)).toBeUndefined();
+  expect(overlayUnsupportedReason(1000, path)).toBe('the daemon is not running as root');
 });
 
-test('that is the path by which its programs are started, whatever the daemon was given', async () => {
+test("searches the path that tools are run with, not the daemon's PATH", async () => {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-path-'));
   onTestFinished(() => rm(directory, { recursive: true }));
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv('PATH', directory);
-  const before = lackOfNetworks(0);
+  const before = overlayUnsupportedReason(0);
   await writeFile(join(directory, 'nft'), '');
-  expect(lackOfNetworks(0)).toBe(before);
+  expect(overlayUnsupportedReason(0)).toBe(before);
 });

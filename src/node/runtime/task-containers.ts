@@ -1,74 +1,86 @@
-import { portsMadeWith } from '../../agent/index.ts';
+import { configuredPorts } from '../../agent/index.ts';
 import type { ContainerInspect, Engine } from '../../engine/index.ts';
 import {
   compareTimestamps,
-  type NetworkFact,
-  type NetworkFacts,
+  type EndpointRecord,
   type NetworkId,
+  type NetworkRecord,
   type PortConfig,
   TASK_ID_LABEL,
   type TaskId,
 } from '../../model/index.ts';
-import type { LeftTasks } from '../../network/index.ts';
+import type { RecoveredAllocations } from '../../network/index.ts';
 import { nodeError } from '../errors.ts';
 
-/** An engine tells of its containers from memory. */
+/** An engine lists containers from memory, so a short timeout is enough. */
 const LIST_TIMEOUT_MS = 10_000;
 
 export type Containers = Pick<Engine, 'listContainers'>;
 
-/** Running or not, the youngest first. */
-export async function containersOfTasks(engine: Containers): Promise<readonly ContainerInspect[]> {
+/** Lists all task containers, running or not, newest first. */
+export async function listTaskContainers(engine: Containers): Promise<readonly ContainerInspect[]> {
   const listed = await engine.listContainers(TASK_ID_LABEL, AbortSignal.timeout(LIST_TIMEOUT_MS));
   return listed.toSorted((a, b) => compareTimestamps(b.Created, a.Created));
 }
 
-/** The ports of this machine that lead to those that run, as `portsOf` finds them there, and those that the others were made with. */
+/**
+ * Recovers the tasks' host ports: those that `portsOf` finds in use, and those that the containers that are not running
+ * were created with.
+ */
 export function portsOfTasks(
   containers: readonly ContainerInspect[],
   portsOf: (container: ContainerInspect) => readonly PortConfig[],
-): Required<Pick<LeftTasks, 'hostPorts' | 'promisedPorts'>> {
+): Required<Pick<RecoveredAllocations, 'hostPorts' | 'recoveredPorts'>> {
   const ifAny = (ports: readonly PortConfig[]) => (ports.length === 0 ? undefined : ports);
   return {
-    hostPorts: byTask(containers, (one) => ifAny(portsOf(one))),
-    promisedPorts: byTask(containers, (one) => (one.State.Running ? undefined : ifAny(portsMadeWith(one)))),
+    hostPorts: byTask(containers, (container) => ifAny(portsOf(container))),
+    recoveredPorts: byTask(containers, (container) =>
+      container.State.Running ? undefined : ifAny(configuredPorts(container)),
+    ),
   };
 }
 
-interface OnBridge {
+interface BridgeNetworks {
   readonly bridge?: { readonly IPAMConfig?: { readonly IPv4Address?: string } };
 }
 
-/** The addresses that those of tasks without networks were made with. */
+/** Recovers the bridge addresses that the containers of tasks without networks were created with. */
 export function addressesOfTasks(containers: readonly ContainerInspect[]): ReadonlyMap<TaskId, string> {
-  // The shape is the Engine API's.
+  // This shape is defined by the Engine API.
   return byTask(
     containers,
-    ({ NetworkSettings }) => (NetworkSettings?.Networks as OnBridge | undefined)?.bridge?.IPAMConfig?.IPv4Address,
+    ({ NetworkSettings }) => (NetworkSettings?.Networks as BridgeNetworks | undefined)?.bridge?.IPAMConfig?.IPv4Address,
   );
 }
 
-function byTask<Given>(
+function byTask<Value>(
   containers: readonly ContainerInspect[],
-  read: (container: ContainerInspect) => Given | undefined,
-): ReadonlyMap<TaskId, Given> {
+  read: (container: ContainerInspect) => Value | undefined,
+): ReadonlyMap<TaskId, Value> {
   return new Map(
     containers.flatMap((container) => {
-      const given = read(container);
-      // The agent gave its containers this label.
-      return given === undefined ? [] : [[container.Config.Labels?.[TASK_ID_LABEL] as TaskId, given]];
+      const value = read(container);
+      // The agent sets this label on all of its containers.
+      return value === undefined ? [] : [[container.Config.Labels?.[TASK_ID_LABEL] as TaskId, value]];
     }),
   );
 }
 
-/** What a node is told of one of its networks. */
-export function toldNetwork(told: ReadonlyMap<string, NetworkFact>, id: NetworkId): NetworkFacts {
-  const fact = told.get(id);
-  if (fact?.Kind === 'network') return fact;
-  throw nodeError('network-not-told', { id });
+/** Returns the record of one of the node's networks, or throws if the node has not received it. */
+export function requireNetwork(records: ReadonlyMap<string, EndpointRecord>, id: NetworkId): NetworkRecord {
+  const record = records.get(id);
+  if (record?.Kind === 'network') return record;
+  throw nodeError('network-not-received', { id });
 }
 
-/** For a node without networks of the swarm, which is given tasks in any but that of published ports only if it had them before. */
-export function requireNoOverlay(told: ReadonlyMap<string, NetworkFact>, ids: readonly NetworkId[], why: string): void {
-  if (ids.some((id) => !toldNetwork(told, id).Ingress)) throw nodeError('overlay-missing', { why });
+/**
+ * Throws if a task needs a network other than ingress on a node without overlay support. Such a task is assigned only
+ * if the node supported overlay networks earlier.
+ */
+export function requireNoOverlay(
+  records: ReadonlyMap<string, EndpointRecord>,
+  ids: readonly NetworkId[],
+  reason: string,
+): void {
+  if (ids.some((id) => !requireNetwork(records, id).Ingress)) throw nodeError('overlay-unsupported', { reason });
 }

@@ -7,40 +7,42 @@ import type { TaskId } from '../../model/index.ts';
 import { execOutput } from '../../os/index.ts';
 import { nodeError } from '../errors.ts';
 
-// <directory>/<task id>/0, 1, …   the task's files
-// <directory>/<task id>/whole     made after them, removed before them
-const WHOLE = 'whole';
+// Each task has a directory, <directory>/<task id>. Its files are named 0, 1, and so on. The marker file is created
+// after them and removed before them.
+const COMPLETE_MARKER = 'complete';
 
-/** As statfs(2) calls tmpfs and ramfs. */
-const inMemory: ReadonlySet<number> = new Set([0x0102_1994, 0x8584_58f6]);
-/** Of the machine's memory, for the files of all tasks: they count against no task's limit. */
+/** The statfs(2) magic numbers of tmpfs and ramfs. */
+const MEMORY_FILE_SYSTEMS: ReadonlySet<number> = new Set([0x0102_1994, 0x8584_58f6]);
+/** The share of the host's memory that all tasks' files may use. They do not count against any task's limit. */
 const MEMORY_SHARE = '10%';
 const MOUNT_TIMEOUT_MS = 20_000;
 
 const run = (program: string, ...args: string[]) => execOutput(program, args, { timeoutMs: MOUNT_TIMEOUT_MS });
 
 /**
- * The secrets and configs of tasks in a directory that only the daemon's user may enter, and never on a disk. It is a tmpfs of its own, for a
- * full `/run` would stop the machine; a daemon that may mount none does with one that is there. It exists as long as a task has files.
+ * Stores tasks' secrets and configs in memory, in a directory that only the daemon's user can access.
+ *
+ * The directory is a dedicated tmpfs, because filling `/run` would break the host. A daemon that may not mount one uses
+ * the existing tmpfs. The directory exists only while a task has files.
  */
 export class TmpfsFiles implements TaskFiles {
   readonly #directory: string;
-  /** Those with a folder: most tasks have none, and cost no call of the system. */
+  /** The tasks that have a directory. Most tasks have none, so this avoids system calls for them. */
   readonly #tasks: Set<TaskId>;
   readonly #mutex = new Semaphore(1);
 
   private constructor(directory: string, tasks: readonly string[]) {
     this.#directory = directory;
-    this.#tasks = new Set(tasks as readonly TaskId[]); // nothing else is made there
+    this.#tasks = new Set(tasks as readonly TaskId[]); // The directory contains only task IDs.
   }
 
-  /** With what earlier processes wrote there. */
+  /** Opens the directory, including the files that earlier daemons wrote. */
   static async open(directory: string): Promise<TmpfsFiles> {
-    return new TmpfsFiles(directory, isOurs(directory) ? await readdir(directory) : []);
+    return new TmpfsFiles(directory, isPrivateDirectory(directory) ? await readdir(directory) : []);
   }
 
-  pathOf(taskId: TaskId, place: number | string): string {
-    return join(this.#directory, taskId, String(place));
+  pathOf(taskId: TaskId, entry: number | string): string {
+    return join(this.#directory, taskId, String(entry));
   }
 
   write(taskId: TaskId, files: readonly TaskFile[]): Promise<void> {
@@ -49,32 +51,32 @@ export class TmpfsFiles implements TaskFiles {
       await this.#claimDirectory();
       this.#tasks.add(taskId);
       try {
-        await this.#putInMemory();
+        await this.#ensureTmpfs();
         await rm(folder, { recursive: true, force: true });
         await mkdir(folder, { mode: 0o700 });
-        for (const [place, file] of files.entries()) await writeOwned(this.pathOf(taskId, place), file);
-        await writeFile(this.pathOf(taskId, WHOLE), '');
+        for (const [entry, file] of files.entries()) await writeOwned(this.pathOf(taskId, entry), file);
+        await writeFile(this.pathOf(taskId, COMPLETE_MARKER), '');
       } catch (cause) {
         await this.#remove([taskId]);
         throw cause instanceof RucheError
           ? cause
-          : nodeError('payloads-not-written', { reason: messageOf(cause), cause });
+          : nodeError('payloads-write-failed', { reason: messageOf(cause), cause });
       }
     });
   }
 
-  isWhole(taskId: TaskId): Promise<boolean> {
-    return this.#mutex.run(async () => this.#tasks.has(taskId) && existsSync(this.pathOf(taskId, WHOLE)));
+  isComplete(taskId: TaskId): Promise<boolean> {
+    return this.#mutex.run(async () => this.#tasks.has(taskId) && existsSync(this.pathOf(taskId, COMPLETE_MARKER)));
   }
 
   empty(taskId: TaskId): Promise<void> {
     return this.#mutex.run(async () => {
       if (!this.#tasks.has(taskId)) return;
-      await rm(this.pathOf(taskId, WHOLE), { force: true });
-      for (const place of await readdir(join(this.#directory, taskId))) {
-        // A new file: a container that is still stopping reads the one that it has.
-        await rm(this.pathOf(taskId, place));
-        await writeFile(this.pathOf(taskId, place), '');
+      await rm(this.pathOf(taskId, COMPLETE_MARKER), { force: true });
+      for (const entry of await readdir(join(this.#directory, taskId))) {
+        // Replace the file instead of truncating it, because a stopping container may still read the old one.
+        await rm(this.pathOf(taskId, entry));
+        await writeFile(this.pathOf(taskId, entry), '');
       }
     });
   }
@@ -93,21 +95,23 @@ export class TmpfsFiles implements TaskFiles {
     try {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     } catch (cause) {
-      throw nodeError('payloads-not-written', { reason: messageOf(cause), cause });
+      throw nodeError('payloads-write-failed', { reason: messageOf(cause), cause });
     }
-    if (!isOurs(this.#directory))
-      throw nodeError('payloads-not-written', { reason: `${this.#directory} is open to others: remove it` });
+    if (!isPrivateDirectory(this.#directory))
+      throw nodeError('payloads-write-failed', {
+        reason: `${this.#directory} is accessible to other users: remove it`,
+      });
   }
 
-  async #putInMemory(): Promise<void> {
+  async #ensureTmpfs(): Promise<void> {
     const directory = this.#directory;
-    // A mount would hide the files of the others.
+    // Mounting now would hide the other tasks' files.
     if ((this.#tasks.size > 1 || (await isMountPoint(directory))) && (await isInMemory(directory))) return;
     try {
       await run('mount', '-t', 'tmpfs', '-o', `mode=0700,nosuid,nodev,size=${MEMORY_SHARE}`, 'tmpfs', directory);
     } catch (cause) {
       if (await isInMemory(directory)) return;
-      throw nodeError('payloads-no-memory', {
+      throw nodeError('payloads-require-tmpfs', {
         directory: dirname(directory),
         reason: messageOf(cause).trim(),
         cause,
@@ -121,16 +125,19 @@ export class TmpfsFiles implements TaskFiles {
       await rm(join(directory, taskId), { recursive: true, force: true });
       this.#tasks.delete(taskId);
     }
-    if (this.#tasks.size > 0 || !isOurs(directory)) return;
+    if (this.#tasks.size > 0 || !isPrivateDirectory(directory)) return;
     if (await isMountPoint(directory)) await run('umount', '--lazy', directory);
     await rmdir(directory);
   }
 }
 
-/** Where others may write beside it, as in `/dev/shm`, one of them could have made it first. */
-function isOurs(directory: string): boolean {
-  const found = lstatSync(directory, { throwIfNoEntry: false });
-  return found?.isDirectory() === true && found.uid === process.getuid?.() && (found.mode & 0o077) === 0;
+/**
+ * Checks that the directory is private to this user. In a shared parent such as `/dev/shm`, another user could have
+ * created it first.
+ */
+function isPrivateDirectory(directory: string): boolean {
+  const stats = lstatSync(directory, { throwIfNoEntry: false });
+  return stats?.isDirectory() === true && stats.uid === process.getuid?.() && (stats.mode & 0o077) === 0;
 }
 
 async function isMountPoint(directory: string): Promise<boolean> {
@@ -138,12 +145,12 @@ async function isMountPoint(directory: string): Promise<boolean> {
 }
 
 async function isInMemory(directory: string): Promise<boolean> {
-  return inMemory.has((await statfs(directory)).type);
+  return MEMORY_FILE_SYSTEMS.has((await statfs(directory)).type);
 }
 
 async function writeOwned(path: string, { bytes, uid, gid, mode }: TaskFile): Promise<void> {
   await writeFile(path, bytes, { flag: 'wx', mode: 0o600 });
-  // A daemon without root can give nothing away, and need not to a container's root.
+  // A non-root daemon cannot change a file's owner, and does not need to if the container's root is to own it.
   if (uid !== 0 || gid !== 0 || process.getuid?.() === 0) await chown(path, uid, gid);
   await chmod(path, mode);
 }

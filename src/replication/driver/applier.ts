@@ -2,25 +2,28 @@ import type { Entry } from '../../raft/index.ts';
 import type { StateMachine } from '../replicated-log.ts';
 import type { NextTurn } from '../runtime.ts';
 
-/** Bytes of entries applied between two turns of the event loop: about 10 ms. */
-const SLICE_BYTES = 250_000;
+/** Bytes of entries to apply before yielding to the event loop. This takes about 10 ms. */
+const BATCH_BYTES = 250_000;
 
 export interface ApplierOptions {
   readonly machine: StateMachine;
   readonly nextTurn: NextTurn;
-  /** Whether somebody waits for this entry: then others are applied in a later turn, so that its outcome is read before it is forgotten. */
+  /**
+   * Whether a proposer is waiting for this entry. If so, the applier yields after it, so that the outcome is read
+   * before it is evicted.
+   */
   readonly isAwaited: (entry: Entry) => boolean;
   readonly onApplied: (entries: readonly Entry[]) => void;
   readonly onFailed: (error: unknown) => void;
 }
 
-/** Hands committed entries to the state machine, in order and in small steps. */
+/** Applies committed entries to the state machine in order, in small batches. */
 export class Applier {
   readonly #options: ApplierOptions;
   #queue: Entry[] = [];
-  #working: Promise<void> | undefined;
+  #draining: Promise<void> | undefined;
   #isClosed = false;
-  /** Everything up to here is in the state machine. */
+  /** The last applied index. */
   index: number;
 
   constructor(options: ApplierOptions, index: number) {
@@ -28,49 +31,49 @@ export class Applier {
     this.index = index;
   }
 
-  /** Applies at once what fits a step when nothing is before it. */
-  take(entries: readonly Entry[]): void {
+  /** Queues entries. If the applier is idle, the first batch is applied synchronously. */
+  enqueue(entries: readonly Entry[]): void {
     for (const entry of entries) this.#queue.push(entry);
-    if (this.#queue.length === 0 || this.#working !== undefined) return;
-    if (this.#options.machine.room?.() !== undefined || this.#step()) this.#working = this.#goOn();
+    if (this.#queue.length === 0 || this.#draining !== undefined) return;
+    if (this.#options.machine.backpressure?.() !== undefined || this.#applyBatch()) this.#draining = this.#drain();
   }
 
-  /** Resolves when nothing waits to be applied. */
+  /** Resolves when the queue is empty. */
   async settled(): Promise<void> {
-    await this.#working;
+    await this.#draining;
   }
 
-  /** A snapshot took the place of the state. */
+  /** Records that a snapshot replaced the state. */
   restored(index: number): void {
     this.index = index;
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#working;
+    await this.#draining;
   }
 
-  async #goOn(): Promise<void> {
+  async #drain(): Promise<void> {
     const { machine, nextTurn } = this.#options;
     do {
       await nextTurn();
-      await machine.room?.();
-    } while (this.#step());
-    this.#working = undefined;
+      await machine.backpressure?.();
+    } while (this.#applyBatch());
+    this.#draining = undefined;
   }
 
-  /** Applies a slice; true when more is left. */
-  #step(): boolean {
+  /** Applies one batch. Returns whether entries remain. */
+  #applyBatch(): boolean {
     const { machine, onApplied, onFailed } = this.#options;
     if (this.#isClosed) return false;
-    const slice = this.#queue.splice(0, this.#sliceLength());
-    const last = slice.at(-1);
+    const batch = this.#queue.splice(0, this.#batchLength());
+    const last = batch.at(-1);
     if (last === undefined) return false;
     try {
-      const commands = slice.filter(({ kind }) => kind === 'command');
+      const commands = batch.filter(({ kind }) => kind === 'command');
       if (commands.length > 0) machine.apply(commands);
       this.index = last.index;
-      onApplied(slice);
+      onApplied(batch);
     } catch (error) {
       this.#isClosed = true;
       onFailed(error);
@@ -79,11 +82,11 @@ export class Applier {
     return this.#queue.length > 0;
   }
 
-  #sliceLength(): number {
+  #batchLength(): number {
     let bytes = 0;
     for (const [at, entry] of this.#queue.entries()) {
       bytes += entry.bytes.length;
-      if (bytes >= SLICE_BYTES || this.#options.isAwaited(entry)) return at + 1;
+      if (bytes >= BATCH_BYTES || this.#options.isAwaited(entry)) return at + 1;
     }
     return this.#queue.length;
   }

@@ -67,7 +67,7 @@ export class LeadershipTracker {
   /** Transfers leadership and waits until this member has lost it or the timeout expires. A failed transfer is only logged. */
   async stepDown(): Promise<void> {
     const { id, clock, log } = this.#options;
-    const logFailure = (reason: string) => log.info({ reason }, 'lead not handed over');
+    const logFailure = (reason: string) => log.info({ reason }, 'failed to transfer leadership');
     try {
       this.transfer();
     } catch (error) {
@@ -93,8 +93,8 @@ export class LeadershipTracker {
   #derive(): Leadership {
     const { state, isStopped } = this.#options.runner;
     const { role, term, leader } = state;
-    const known = leader === undefined || isStopped ? {} : { leader };
-    if (isStopped || role === 'follower') return { role: 'follower', term, ...known };
-    return { role: role === 'leader' && this.#readyTerm === term ? 'leader' : 'candidate', term, ...known };
+    const leaderField = leader === undefined || isStopped ? {} : { leader };
+    if (isStopped || role === 'follower') return { role: 'follower', term, ...leaderField };
+    return { role: role === 'leader' && this.#readyTerm === term ? 'leader' : 'candidate', term, ...leaderField };
   }
 }

@@ -1,17 +1,17 @@
 import { messageOf } from '../../base/index.ts';
 import type { MemberId, Message } from '../../raft/index.ts';
 import type { ManagerLog } from '../runtime.ts';
-import { decodeMessage, encodeMessage, type HeardMessage, type MemberMessage } from './message-codec.ts';
+import { decodeMessage, encodeMessage, type MemberMessage, type ReceivedMessage } from './message-codec.ts';
 import type { MemberTransport } from './transport.ts';
 
 /**
- * Keeps apart the logs of a survivor and of the managers that it went on without. They share their beginning and differ in what is committed
- * since: terms and indexes say nothing between the two.
+ * Separates a cluster created by force-new-cluster from its former managers. Their logs share a prefix but have
+ * committed different entries since, so terms and indexes are not comparable between them.
  */
 export interface EpochFence {
-  /** The epoch that this log is of. One that an earlier version began has none: it hears all, and all hear it. */
+  /** The epoch of this log. A log created by an earlier version has none, and exchanges messages with every epoch. */
   readonly epoch?: number | undefined;
-  /** For each message of a member of a later epoch: this log's time is over. */
+  /** Called for each message from a later epoch, which means that this log is obsolete. */
   readonly onLaterEpoch?: (from: MemberId) => void;
 }
 
@@ -41,11 +41,11 @@ export class MessageRouter {
 
   receive(from: MemberId, bytes: Uint8Array): void {
     const { id, log, epoch, onLaterEpoch } = this.#options;
-    let message: HeardMessage;
+    let message: ReceivedMessage;
     try {
       message = decodeMessage(bytes, from, id);
     } catch (error) {
-      log.warn({ from, error: messageOf(error) }, 'message of a manager not understood');
+      log.warn({ from, error: messageOf(error) }, 'failed to decode Raft message');
       return;
     }
     if (epoch === undefined || message.epoch === undefined || message.epoch === epoch) this.#route(from, message);
@@ -53,7 +53,7 @@ export class MessageRouter {
   }
 
   #route(from: MemberId, message: MemberMessage): void {
-    if (message.kind === 'propose' || message.kind === 'proposed' || message.kind === 'refused')
+    if (message.kind === 'propose' || message.kind === 'proposed' || message.kind === 'rejected')
       this.#options.onProposalMessage(from, message);
     else this.#options.onRaftMessage(message);
   }

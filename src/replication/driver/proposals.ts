@@ -28,7 +28,7 @@ export interface ProposalTrackerOptions {
   readonly random: Random;
   readonly appliedIndex: () => number;
   /** Rewrites a forwarded command before the leader appends it. */
-  readonly adopt?: (command: Uint8Array) => Uint8Array;
+  readonly rewriteForwarded?: (command: Uint8Array) => Uint8Array;
 }
 
 /**
@@ -44,7 +44,7 @@ export class ProposalTracker {
   /** Proposals that are waiting for the leader's response, by request ID. */
   readonly #forwarded = new Map<number, PendingProposal>();
   /** The last request of each follower, used to drop duplicates. */
-  readonly #lastRequests = new Map<MemberId, Pick<ForwardRequest, 'life' | 'ticket'>>();
+  readonly #lastRequests = new Map<MemberId, Pick<ForwardRequest, 'incarnation' | 'requestId'>>();
   #nextRequestId = 1;
 
   constructor(options: ProposalTrackerOptions) {
@@ -55,7 +55,7 @@ export class ProposalTracker {
   /** Throws `queue-full` if too many proposals are in flight. */
   checkCapacity(): void {
     if (this.#appended.size + this.#forwarded.size >= MAX_PENDING)
-      throw baseError('queue-full', { what: 'the log', limit: MAX_PENDING });
+      throw baseError('queue-full', { what: 'the Raft log', limit: MAX_PENDING });
   }
 
   /** Resolves when the command is applied on this member. Throws synchronously if the command cannot be appended or forwarded. */
@@ -72,10 +72,10 @@ export class ProposalTracker {
       });
     }
     if (asLeader) throw raftError('not-leader', { leader });
-    const ticket = this.#nextRequestId++;
+    const requestId = this.#nextRequestId++;
     return new Promise((resolve, reject) => {
-      this.#forwarded.set(ticket, { resolve, reject, ticksLeft: TIMEOUT_TICKS });
-      router.send(leader, { kind: 'propose', life: this.#incarnation, ticket, command });
+      this.#forwarded.set(requestId, { resolve, reject, ticksLeft: TIMEOUT_TICKS });
+      router.send(leader, { kind: 'propose', incarnation: this.#incarnation, requestId, command });
     });
   }
 
@@ -84,10 +84,10 @@ export class ProposalTracker {
       this.#onForwardRequest(from, message);
       return;
     }
-    const proposal = this.#forwarded.get(message.ticket);
-    if (proposal === undefined || message.life !== this.#incarnation) return;
-    this.#forwarded.delete(message.ticket);
-    if (message.kind === 'refused') proposal.reject(message.error);
+    const proposal = this.#forwarded.get(message.requestId);
+    if (proposal === undefined || message.incarnation !== this.#incarnation) return;
+    this.#forwarded.delete(message.requestId);
+    if (message.kind === 'rejected') proposal.reject(message.error);
     // If the entry was applied before this response arrived, its outcome was not recorded.
     else if (message.index <= this.#options.appliedIndex()) proposal.reject(replicationError('outcome-unknown'));
     else this.#appended.set(message.index, { ...proposal, term: message.term });
@@ -106,7 +106,9 @@ export class ProposalTracker {
       if (proposal.term === entry.term) proposal.resolve(entry);
       // Another leader overwrote the entry, so the proposal was never committed.
       else
-        proposal.reject(raftError('leadership-moving', { to: this.#options.runner.state.leader ?? 'another manager' }));
+        proposal.reject(
+          raftError('leadership-transferring', { to: this.#options.runner.state.leader ?? 'another manager' }),
+        );
     }
   }
 
@@ -128,28 +130,28 @@ export class ProposalTracker {
     for (const { reject } of pending) reject(replicationError('outcome-unknown', cause === undefined ? {} : { cause }));
   }
 
-  #onForwardRequest(from: MemberId, { life, ticket, command }: ForwardRequest): void {
+  #onForwardRequest(from: MemberId, { incarnation, requestId, command }: ForwardRequest): void {
     const { router } = this.#options;
     const last = this.#lastRequests.get(from);
-    if (last?.life === life && ticket <= last.ticket) return;
-    this.#lastRequests.set(from, { life, ticket });
+    if (last?.incarnation === incarnation && requestId <= last.requestId) return;
+    this.#lastRequests.set(from, { incarnation, requestId });
     try {
       // The response is sent before the entry is replicated, so the follower knows the index by the time it applies the entry.
-      router.send(from, { kind: 'proposed', life, ticket, ...this.#appendForwarded(from, command) });
+      router.send(from, { kind: 'proposed', incarnation, requestId, ...this.#appendForwarded(from, command) });
     } catch (error) {
       if (!(error instanceof RucheError)) throw error;
-      router.send(from, { kind: 'refused', life, ticket, error });
+      router.send(from, { kind: 'rejected', incarnation, requestId, error });
     }
   }
 
   #appendForwarded(from: MemberId, command: Uint8Array): Position {
-    const { runner, machine, adopt } = this.#options;
+    const { runner, machine, rewriteForwarded } = this.#options;
     // A removed member may still have a valid certificate.
-    if (!isMember(runner.state.status.configuration, from)) throw replicationError('log-not-shared', { member: from });
-    const adopted = adopt?.(command) ?? command;
+    if (!isMember(runner.state.status.configuration, from)) throw replicationError('not-raft-member', { member: from });
+    const rewritten = rewriteForwarded?.(command) ?? command;
     // The sender has checked the command too, but it may run a newer version than this leader.
-    machine.check(adopted);
-    const position = runner.request((raft) => raft.propose([adopted]));
+    machine.check(rewritten);
+    const position = runner.request((raft) => raft.propose([rewritten]));
     runner.expediteCommit(position.index);
     return position;
   }

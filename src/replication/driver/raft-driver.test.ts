@@ -5,406 +5,409 @@ import { nodeObject, put } from '../../../test/support/store/fixtures.ts';
 import { SimulatedDisk } from '../../../test/support/wal/simulated/index.ts';
 import { type Entry, encodeEntry } from '../../store/index.ts';
 import { encodeMessage } from './message-codec.ts';
-import { ARRIVAL_PATIENCE_MS } from './snapshot-receiver.ts';
+import { CHUNK_TIMEOUT_MS } from './snapshot-receiver.ts';
 
 const entry = (number: number, text = ''): Uint8Array => {
-  const made: Entry = {
+  const decoded: Entry = {
     version: 1,
     epoch: 1,
     storeTime: number,
     transactions: [{ preconditions: [], changes: [put('node', nodeObject({ labels: { text } }, number))] }],
   };
-  return encodeEntry(made);
+  return encodeEntry(decoded);
 };
 
-/** `n1` begins the cluster, the others join it. */
-async function clusterOf(ids: readonly string[], limits?: { interval: number; slowFollowers: number }) {
+/** Starts a cluster that `n1` bootstraps and the other members join. */
+async function startCluster(ids: readonly string[], limits?: { interval: number; slowFollowers: number }) {
   const cluster = new TestCluster(limits);
   const { log } = await cluster.start('n1');
-  await cluster.outcome(log.readBarrier());
+  await cluster.waitFor(log.readBarrier());
   for (const id of ids.slice(1)) {
     await cluster.start(id);
-    await cluster.change('n1', id, 'learner');
-    await cluster.change('n1', id, 'voter');
+    await cluster.changeMember('n1', id, 'learner');
+    await cluster.changeMember('n1', id, 'voter');
   }
   return cluster;
 }
 
-const nodes = (cluster: TestCluster) =>
+const storeSummaries = (cluster: TestCluster) =>
   [...cluster.members].map(([id, { store }]) => `${id} ${store.count('node')} at ${store.storeTime}`);
 
-test('a founder leads alone at once, and what it commits is there after a restart', async () => {
-  const cluster = await clusterOf(['n1']);
+test('a bootstrapped member leads immediately, and its commits survive a restart', async () => {
+  const cluster = await startCluster(['n1']);
   const { log, disk } = cluster.get('n1');
-  await cluster.outcome(log.propose(entry(1)));
+  await cluster.waitFor(log.propose(entry(1)));
   const { term } = log.leadership();
-  await cluster.outcome(log.close());
-  const again = await cluster.start('n1', disk.killed());
-  await cluster.outcome(again.log.readBarrier());
-  expect(again.store.count('node')).toBe(1);
-  expect(again.log.leadership()).toEqual({ role: 'leader', term: term + 1, leader: 'n1' });
+  await cluster.waitFor(log.close());
+  const restarted = await cluster.start('n1', disk.afterKill());
+  await cluster.waitFor(restarted.log.readBarrier());
+  expect(restarted.store.count('node')).toBe(1);
+  expect(restarted.log.leadership()).toEqual({ role: 'leader', term: term + 1, leader: 'n1' });
 });
 
-test('who restarts with a part of the log goes on joining', async () => {
-  const cluster = await clusterOf(['n1']);
+test('a member that restarts with a partial log continues to join', async () => {
+  const cluster = await startCluster(['n1']);
   const { log } = cluster.get('n1');
-  for (let number = 1; number <= 5; number++) await cluster.outcome(log.propose(entry(number, 'x'.repeat(100_000))));
-  const { lastIndex: whole } = log.status();
+  for (let number = 1; number <= 5; number++) await cluster.waitFor(log.propose(entry(number, 'x'.repeat(100_000))));
+  const { lastIndex: leaderLastIndex } = log.status();
   const joining = await cluster.start('n2');
-  cluster.network.passes = (_from, to, _lane, message) => {
-    if (to === 'n2' && message.length > 100_000) cluster.network.cut.add('n2');
+  cluster.network.shouldDeliver = (_from, to, _lane, message) => {
+    if (to === 'n2' && message.length > 100_000) cluster.network.partitioned.add('n2');
     return true;
   };
-  log.changeMembers([{ member: 'n2', part: 'learner' }]);
-  await cluster.pass(1_000);
+  log.changeMembers([{ member: 'n2', membership: 'learner' }]);
+  await cluster.advance(1_000);
   const { lastIndex } = joining.log.status();
   expect(lastIndex).toBeGreaterThan(0);
-  expect(lastIndex).toBeLessThan(whole);
-  await cluster.outcome(joining.log.close());
-  await cluster.start('n2', joining.disk.killed());
-  await cluster.pass(3_000);
+  expect(lastIndex).toBeLessThan(leaderLastIndex);
+  await cluster.waitFor(joining.log.close());
+  await cluster.start('n2', joining.disk.afterKill());
+  await cluster.advance(3_000);
   expect(cluster.get('n2').log.leadership().role).toBe('follower');
-  cluster.network.passes = () => true;
-  cluster.network.cut.clear();
-  await cluster.pass(3_000);
-  expect(nodes(cluster)).toEqual(['n1 5 at 5', 'n2 5 at 5']);
+  cluster.network.shouldDeliver = () => true;
+  cluster.network.partitioned.clear();
+  await cluster.advance(3_000);
+  expect(storeSummaries(cluster)).toEqual(['n1 5 at 5', 'n2 5 at 5']);
 });
 
-test('what the leader or a follower proposes is applied where it was proposed, and soon everywhere', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+test('a proposal from the leader or a follower is applied locally when it resolves, and soon on all members', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
   for (const [at, id] of ['n1', 'n2', 'n3'].entries()) {
     const { log, store, machine } = cluster.get(id);
-    const { index } = await cluster.outcome(log.propose(entry(at + 1)));
+    const { index } = await cluster.waitFor(log.propose(entry(at + 1)));
     expect(machine.takeOutcomes(index)).toEqual([{ applied: true, index }]);
     expect(store.count('node')).toBe(at + 1);
   }
-  await cluster.pass(200);
-  expect(nodes(cluster)).toEqual(['n1 3 at 3', 'n2 3 at 3', 'n3 3 at 3']);
+  await cluster.advance(200);
+  expect(storeSummaries(cluster)).toEqual(['n1 3 at 3', 'n2 3 at 3', 'n3 3 at 3']);
 });
 
-test('a follower hears after a moment what is committed, and at once where it waits for that', async () => {
-  const cluster = await clusterOf(['n1', 'n2']);
-  await cluster.pass(200);
+test('a follower learns of a commit after a short delay, or immediately if it proposed the entry', async () => {
+  const cluster = await startCluster(['n1', 'n2']);
+  await cluster.advance(200);
   const [leader, follower] = [cluster.get('n1'), cluster.get('n2')];
-  const led = leader.log.propose(entry(1));
+  const leaderProposal = leader.log.propose(entry(1));
   await settle(30);
-  await led;
+  await leaderProposal;
   expect(follower.store.count('node')).toBe(0);
   cluster.clock.advance(5);
   await settle(30);
   expect(follower.store.count('node')).toBe(1);
-  const followed = follower.log.propose(entry(2));
+  const followerProposal = follower.log.propose(entry(2));
   await settle(30);
-  await followed;
+  await followerProposal;
   expect(follower.store.count('node')).toBe(2);
 });
 
-test('under load the next entries bring that, and nothing else is sent', async () => {
-  const cluster = await clusterOf(['n1', 'n2']);
-  await cluster.pass(200);
+test('under load, appends carry the commit index and no separate notices are sent', async () => {
+  const cluster = await startCluster(['n1', 'n2']);
+  await cluster.advance(200);
   const { log } = cluster.get('n1');
   const sent = cluster.network.sent.control;
   for (let number = 1; number <= 10; number++) {
-    const led = log.propose(entry(number));
+    const leaderProposal = log.propose(entry(number));
     await settle(30);
-    await led;
+    await leaderProposal;
   }
   expect(cluster.get('n2').store.count('node')).toBe(9);
   expect(cluster.network.sent.control - sent).toBe(20);
 });
 
-test('what only the leader may decide is handed on by nobody', async () => {
-  const cluster = await clusterOf(['n1', 'n2']);
+test('a follower does not forward a leader-only proposal', async () => {
+  const cluster = await startCluster(['n1', 'n2']);
   await expect(cluster.get('n2').log.propose(entry(1), true)).rejects.toMatchObject({ code: 'not-leader' });
-  await cluster.outcome(cluster.get('n1').log.propose(entry(1), true));
+  await cluster.waitFor(cluster.get('n1').log.propose(entry(1), true));
   expect(cluster.get('n1').store.count('node')).toBe(1);
 });
 
-test('a read on a follower sees what was committed before it began', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+test('a read on a follower sees all earlier commits', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
   const follower = cluster.get('n3');
-  await cluster.outcome(cluster.get('n1').log.propose(entry(1)));
-  await cluster.outcome(follower.log.readBarrier());
+  await cluster.waitFor(cluster.get('n1').log.propose(entry(1)));
+  await cluster.waitFor(follower.log.readBarrier());
   expect(follower.store.count('node')).toBe(1);
 });
 
-test('a leader that is cut off can not say what became of its proposal, another leads, and its entry is gone when it is back', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+test('a partitioned leader reports outcome-unknown, and its entry is overwritten when it rejoins', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
   const old = cluster.get('n1');
-  cluster.network.cut.add('n1');
+  cluster.network.partitioned.add('n1');
   const lost = old.log.propose(entry(1));
-  await expect(cluster.outcome(lost)).rejects.toMatchObject({ code: 'outcome-unknown' });
+  await expect(cluster.waitFor(lost)).rejects.toMatchObject({ code: 'outcome-unknown' });
   expect(old.log.leadership().role).not.toBe('leader');
   await expect(old.log.propose(entry(2))).rejects.toMatchObject({ code: 'no-leader' });
-  await expect(cluster.outcome(old.log.readBarrier())).rejects.toMatchObject({ code: 'no-leader' });
+  await expect(cluster.waitFor(old.log.readBarrier())).rejects.toMatchObject({ code: 'no-leader' });
   const next = cluster.leader() ?? '';
-  await cluster.outcome(cluster.get(next).log.propose(entry(3)));
-  cluster.network.cut.clear();
-  await cluster.pass(3_000);
-  expect(nodes(cluster)).toEqual(['n1 1 at 3', 'n2 1 at 3', 'n3 1 at 3']);
+  await cluster.waitFor(cluster.get(next).log.propose(entry(3)));
+  cluster.network.partitioned.clear();
+  await cluster.advance(3_000);
+  expect(storeSummaries(cluster)).toEqual(['n1 1 at 3', 'n2 1 at 3', 'n3 1 at 3']);
 });
 
-test('who waits for a read is told at once that there is no leader to expect, and waits through an election', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+test('a fail-fast read waits through an election but fails as soon as quorum is lost', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
   const { log } = cluster.get('n3');
-  cluster.network.cut.add('n1');
-  await cluster.outcome(log.readBarrier(true));
+  cluster.network.partitioned.add('n1');
+  await cluster.waitFor(log.readBarrier(true));
   const leader = cluster.leader() ?? '';
-  cluster.network.cut.add(leader === 'n2' ? 'n2' : 'n3');
-  const begunAt = cluster.clock.now();
-  await expect(cluster.outcome(log.readBarrier(true))).rejects.toMatchObject({ code: 'no-leader' });
-  expect(cluster.clock.now() - begunAt).toBeLessThan(5_000);
-  const patient = log.readBarrier();
+  cluster.network.partitioned.add(leader === 'n2' ? 'n2' : 'n3');
+  const startedAt = cluster.clock.now();
+  await expect(cluster.waitFor(log.readBarrier(true))).rejects.toMatchObject({ code: 'no-leader' });
+  expect(cluster.clock.now() - startedAt).toBeLessThan(5_000);
+  const waitingRead = log.readBarrier();
   await expect(log.readBarrier(true)).rejects.toMatchObject({ code: 'no-leader' });
-  cluster.network.cut.clear();
-  await cluster.outcome(patient);
-  await cluster.outcome(log.readBarrier(true));
+  cluster.network.partitioned.clear();
+  await cluster.waitFor(waitingRead);
+  await cluster.waitFor(log.readBarrier(true));
 });
 
-test('a proposal that reaches the leader twice is made once', async () => {
-  const cluster = await clusterOf(['n1', 'n2']);
+test('a duplicated forwarded proposal is appended once', async () => {
+  const cluster = await startCluster(['n1', 'n2']);
   const { network } = cluster;
   const before = cluster.get('n1').log.status().lastIndex;
-  const twice = network.transport('n2');
-  network.passes = (from, _to, _lane, message) => {
+  const duplicator = network.transport('n2');
+  network.shouldDeliver = (from, _to, _lane, message) => {
     if (from !== 'n2') return true;
-    network.passes = () => true;
-    twice.send('n1', 'control', message);
+    network.shouldDeliver = () => true;
+    duplicator.send('n1', 'control', message);
     return true;
   };
-  await cluster.outcome(cluster.get('n2').log.propose(entry(1)));
-  await cluster.pass(300);
+  await cluster.waitFor(cluster.get('n2').log.propose(entry(1)));
+  await cluster.advance(300);
   expect(cluster.get('n1').log.status().lastIndex).toBe(before + 1);
 });
 
-test('what this leader can not apply does not come into its log, whoever proposes it', async () => {
-  const cluster = await clusterOf(['n1', 'n2']);
+test('the leader does not append a forwarded proposal that it cannot apply', async () => {
+  const cluster = await startCluster(['n1', 'n2']);
   const { lastIndex } = cluster.get('n1').log.status();
-  const command = new TextEncoder().encode('of a later version');
-  const proposal = encodeMessage({ kind: 'propose', life: 1, ticket: 1, command });
+  const command = new TextEncoder().encode('from a later version');
+  const proposal = encodeMessage({ kind: 'propose', incarnation: 1, requestId: 1, command });
   cluster.network.transport('n2').send('n1', 'control', proposal);
-  await cluster.pass(1_000);
+  await cluster.advance(1_000);
   expect(cluster.get('n1').log.status().lastIndex).toBe(lastIndex);
   expect([...cluster.members.values()].flatMap(({ fatal }) => fatal)).toEqual([]);
 });
 
-test('a follower that was away for long gets a snapshot in place of its own history, and keeps it over a restart', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3'], { interval: 10, slowFollowers: 2 });
-  cluster.network.cut.add('n3');
-  for (let number = 1; number <= 35; number++) await cluster.outcome(cluster.get('n1').log.propose(entry(number)));
+test('a lagging follower installs a snapshot and keeps it across a restart', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3'], { interval: 10, slowFollowers: 2 });
+  cluster.network.partitioned.add('n3');
+  for (let number = 1; number <= 35; number++) await cluster.waitFor(cluster.get('n1').log.propose(entry(number)));
   expect(cluster.network.sent.bulk).toBe(0);
-  cluster.network.cut.clear();
-  await cluster.pass(5_000);
-  const away = cluster.get('n3');
+  cluster.network.partitioned.clear();
+  await cluster.advance(5_000);
+  const lagging = cluster.get('n3');
   expect(cluster.network.sent.bulk).toBeGreaterThan(0);
-  expect(away.notes.events).toContain('info snapshot installed');
-  expect([away.store.count('node'), away.fatal]).toEqual([35, []]);
-  const { disk } = away;
-  await cluster.outcome(away.log.close());
-  const again = await cluster.start('n3', disk.killed());
-  await cluster.pass(1_000);
-  expect(again.store.count('node')).toBe(35);
-  expect(again.log.status().configuration.voters).toEqual(['n1', 'n2', 'n3']);
+  expect(lagging.logger.events).toContain('info snapshot installed');
+  expect([lagging.store.count('node'), lagging.fatal]).toEqual([35, []]);
+  const { disk } = lagging;
+  await cluster.waitFor(lagging.log.close());
+  const restarted = await cluster.start('n3', disk.afterKill());
+  await cluster.advance(1_000);
+  expect(restarted.store.count('node')).toBe(35);
+  expect(restarted.log.status().configuration.voters).toEqual(['n1', 'n2', 'n3']);
 });
 
-test('a follower whose disk has no room for a snapshot asks for it now and then, and gets it when there is room', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3'], { interval: 300, slowFollowers: 2 });
-  cluster.network.cut.add('n3');
-  for (let number = 1; number <= 600; number++) await cluster.outcome(cluster.get('n1').log.propose(entry(number)));
-  const { disk, notes, store } = cluster.get('n3');
+test('a follower with a full disk retries the snapshot slowly, and installs it once there is space', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3'], { interval: 300, slowFollowers: 2 });
+  cluster.network.partitioned.add('n3');
+  for (let number = 1; number <= 600; number++) await cluster.waitFor(cluster.get('n1').log.propose(entry(number)));
+  const { disk, logger, store } = cluster.get('n3');
   disk.faults = { capacityBytes: disk.usedBytes };
-  cluster.network.cut.clear();
-  // Chunks that bring more chunks would leave no time to fail in.
-  cluster.network.passes = () => cluster.network.sent.bulk < 1_000;
-  await cluster.pass(10_000);
-  expect(notes.events).toContain('warn snapshot not installed');
+  cluster.network.partitioned.clear();
+  // Cap the chunks so that a retransmission storm fails the test instead of hanging it.
+  cluster.network.shouldDeliver = () => cluster.network.sent.bulk < 1_000;
+  await cluster.advance(10_000);
+  expect(logger.events).toContain('warn failed to install snapshot');
   expect(cluster.network.sent.bulk).toBeLessThan(100);
   disk.faults = {};
-  await cluster.pass(10_000);
+  await cluster.advance(10_000);
   expect(store.count('node')).toBe(600);
 });
 
-test('a member whose disk was lost gets all of the log anew', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+test('a member that lost its disk receives the whole log again', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
   const { log } = cluster.get('n1');
-  for (const number of [1, 2, 3]) await cluster.outcome(log.propose(entry(number)));
-  await cluster.outcome(cluster.get('n3').log.close());
-  const { log: again, store } = await cluster.start('n3', new SimulatedDisk());
-  await cluster.outcome(log.propose(entry(4)));
-  await cluster.outcome(again.readBarrier());
+  for (const number of [1, 2, 3]) await cluster.waitFor(log.propose(entry(number)));
+  await cluster.waitFor(cluster.get('n3').log.close());
+  const { log: restarted, store } = await cluster.start('n3', new SimulatedDisk());
+  await cluster.waitFor(log.propose(entry(4)));
+  await cluster.waitFor(restarted.readBarrier());
   expect(store.count('node')).toBe(4);
   expect(log.status().others.find(({ id }) => id === 'n3')?.match).toBe(log.status().lastIndex);
 });
 
-test('a leader that stops hands over, and the others go on within a moment', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+test('a leader that shuts down transfers leadership promptly', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
   const { log } = cluster.get('n1');
   const closing = log.close();
-  await cluster.pass(200);
+  await cluster.advance(200);
   await closing;
   expect(['n2', 'n3']).toContain(cluster.leader());
 });
 
-test('a disk that fails ends its member alone', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+test('a disk failure stops only the affected member', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
   const { disk, fatal, log } = cluster.get('n1');
   disk.faults = { failSync: 'batch' };
   const lost = expect(log.propose(entry(1))).rejects.toMatchObject({ code: 'outcome-unknown' });
-  await cluster.pass(3_000);
+  await cluster.advance(3_000);
   await lost;
   expect(fatal).not.toEqual([]);
   expect(log.leadership().role).toBe('follower');
   expect(['n2', 'n3']).toContain(cluster.leader());
 });
 
-test('a leader whose disk is full commits with the disks of the others, and writes when there is room', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
-  const { disk, fatal, log, notes } = cluster.get('n1');
+test('a leader with a full disk commits through its followers, and writes once there is space', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
+  const { disk, fatal, log, logger } = cluster.get('n1');
   disk.faults = { capacityBytes: disk.usedBytes };
-  for (let number = 1; number <= 30; number++) await cluster.outcome(log.propose(entry(number)));
-  expect(notes.events).toContain('warn log not written');
+  for (let number = 1; number <= 30; number++) await cluster.waitFor(log.propose(entry(number)));
+  expect(logger.events).toContain('warn failed to write the Raft log');
   disk.faults = {};
-  await cluster.pass(3_000);
+  await cluster.advance(3_000);
   expect(fatal).toEqual([]);
-  await cluster.outcome(log.close());
-  const again = await cluster.start('n1', disk.killed());
-  await cluster.pass(1_000);
-  expect(again.store.count('node')).toBe(30);
+  await cluster.waitFor(log.close());
+  const restarted = await cluster.start('n1', disk.afterKill());
+  await cluster.advance(1_000);
+  expect(restarted.store.count('node')).toBe(30);
 });
 
-test('a member that is removed has no say any more, and the last can not be', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+test('a removed member no longer counts toward quorum, and the last voter cannot be removed', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
   const { log } = cluster.get('n1');
-  await cluster.change('n1', 'n3', 'none');
+  await cluster.changeMember('n1', 'n3', 'none');
   expect(log.status().configuration.voters).toEqual(['n1', 'n2']);
-  cluster.network.cut.add('n3');
-  await cluster.outcome(log.propose(entry(1)));
-  await cluster.change('n1', 'n2', 'none');
-  await expect(cluster.change('n1', 'n1', 'none')).rejects.toMatchObject({ code: 'voters-none' });
+  cluster.network.partitioned.add('n3');
+  await cluster.waitFor(log.propose(entry(1)));
+  await cluster.changeMember('n1', 'n2', 'none');
+  await expect(cluster.changeMember('n1', 'n1', 'none')).rejects.toMatchObject({ code: 'voters-none' });
 });
 
-test('who was taken out while it was away changes nothing by way of the leader that it remembers', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3', 'n4']);
+test('the leader does not accept proposals from a member that is unaware of its removal', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3', 'n4']);
   const { log } = cluster.get('n4');
-  // It hears no more, and can still speak.
-  cluster.network.passes = (_from, to) => to !== 'n4';
-  cluster.get('n1').log.changeMembers([{ member: 'n4', part: 'none' }]);
-  await cluster.pass(200);
-  const outcome = cluster.outcome(log.propose(entry(9)));
+  // n4 can send but not receive.
+  cluster.network.shouldDeliver = (_from, to) => to !== 'n4';
+  cluster.get('n1').log.changeMembers([{ member: 'n4', membership: 'none' }]);
+  await cluster.advance(200);
+  const outcome = cluster.waitFor(log.propose(entry(9)));
   await expect(outcome).rejects.toMatchObject({ code: 'outcome-unknown' });
   expect(cluster.get('n1').store.count('node')).toBe(0);
 });
 
-test('a member that knows of its removal holds nothing for others any more, also when it is taken in again', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+test('a member that has learned of its removal acknowledges no entries, even if it is added again', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
   const { log } = cluster.get('n1');
-  await cluster.change('n1', 'n3', 'none');
-  await cluster.pass(1_000);
-  await cluster.change('n1', 'n3', 'learner');
-  await cluster.pass(1_000);
-  expect(() => log.changeMembers([{ member: 'n3', part: 'voter' }])).toThrow(/n3/);
+  await cluster.changeMember('n1', 'n3', 'none');
+  await cluster.advance(1_000);
+  await cluster.changeMember('n1', 'n3', 'learner');
+  await cluster.advance(1_000);
+  expect(() => log.changeMembers([{ member: 'n3', membership: 'voter' }])).toThrow(/n3/);
   expect(log.status().others.find(({ id }) => id === 'n3')?.match).toBe(0);
 });
 
-test('no voter is removed where a majority would need one whose disk is full', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+test('rejects removing a voter if the quorum would then need a member with a full disk', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
   const { log } = cluster.get('n1');
   const { disk } = cluster.get('n2');
   disk.faults = { capacityBytes: disk.usedBytes };
-  for (let number = 1; number <= 100; number++) await cluster.outcome(log.propose(entry(number)));
-  await cluster.pass(3_000);
-  expect(() => log.changeMembers([{ member: 'n3', part: 'none' }])).toThrow(/n2/);
+  for (let number = 1; number <= 100; number++) await cluster.waitFor(log.propose(entry(number)));
+  await cluster.advance(3_000);
+  expect(() => log.changeMembers([{ member: 'n3', membership: 'none' }])).toThrow(/n2/);
   disk.faults = {};
-  await cluster.pass(10_000);
-  await cluster.change('n1', 'n3', 'none');
+  await cluster.advance(10_000);
+  await cluster.changeMember('n1', 'n3', 'none');
   expect(log.status().configuration.voters).toEqual(['n1', 'n2']);
 });
 
-test('a snapshot of which nothing comes any more is given up, and takes no room', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3'], { interval: 300, slowFollowers: 2 });
-  cluster.network.cut.add('n3');
-  for (let number = 1; number <= 600; number++) await cluster.outcome(cluster.get('n1').log.propose(entry(number)));
+test('abandons a stalled incoming snapshot and deletes its partial file', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3'], { interval: 300, slowFollowers: 2 });
+  cluster.network.partitioned.add('n3');
+  for (let number = 1; number <= 600; number++) await cluster.waitFor(cluster.get('n1').log.propose(entry(number)));
   const { disk, store } = cluster.get('n3');
-  const isArriving = async () => (await disk.list()).some((name) => name.startsWith('arriving'));
-  cluster.network.cut.clear();
+  const hasPartialSnapshot = async () => (await disk.list()).some((name) => name.startsWith('arriving'));
+  cluster.network.partitioned.clear();
   let chunks = 0;
-  cluster.network.passes = (_from, to, lane) => to !== 'n3' || lane !== 'bulk' || ++chunks <= 2;
-  await cluster.pass(5_000);
-  expect(await isArriving()).toBe(true);
-  await cluster.pass(ARRIVAL_PATIENCE_MS);
-  expect(await isArriving()).toBe(false);
-  cluster.network.passes = () => true;
-  // The leader asks ever more rarely.
-  await cluster.pass(ARRIVAL_PATIENCE_MS);
+  cluster.network.shouldDeliver = (_from, to, lane) => to !== 'n3' || lane !== 'bulk' || ++chunks <= 2;
+  await cluster.advance(5_000);
+  expect(await hasPartialSnapshot()).toBe(true);
+  await cluster.advance(CHUNK_TIMEOUT_MS);
+  expect(await hasPartialSnapshot()).toBe(false);
+  cluster.network.shouldDeliver = () => true;
+  // The leader's retransmissions back off.
+  await cluster.advance(CHUNK_TIMEOUT_MS);
   expect(store.count('node')).toBe(600);
 });
 
-test('a member whose disk is full stops all the same while a snapshot arrives', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3'], { interval: 10, slowFollowers: 2 });
+test('a member with a full disk can shut down while it receives a snapshot', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3'], { interval: 10, slowFollowers: 2 });
   const { log, disk } = cluster.get('n3');
-  // Room for a snapshot, and for no segment.
+  // There is space for a snapshot but not for a WAL segment.
   disk.faults = { capacityBytes: disk.usedBytes + 3_000 };
-  for (let number = 1; number <= 30; number++) await cluster.outcome(cluster.get('n1').log.propose(entry(1)));
-  cluster.network.cut.add('n3');
-  for (let number = 1; number <= 30; number++) await cluster.outcome(cluster.get('n1').log.propose(entry(1)));
-  cluster.network.cut.clear();
-  await cluster.pass(5_000);
+  for (let number = 1; number <= 30; number++) await cluster.waitFor(cluster.get('n1').log.propose(entry(1)));
+  cluster.network.partitioned.add('n3');
+  for (let number = 1; number <= 30; number++) await cluster.waitFor(cluster.get('n1').log.propose(entry(1)));
+  cluster.network.partitioned.clear();
+  await cluster.advance(5_000);
   expect(cluster.get('n1').log.status().others).toMatchObject([{}, { id: 'n3', state: 'snapshot' }]);
-  await cluster.outcome(log.close());
+  await cluster.waitFor(log.close());
 });
 
-test('what waits for a leader is told when the member stops', async () => {
-  const cluster = await clusterOf(['n1', 'n2']);
+test('a read that is waiting for a leader fails when the member stops', async () => {
+  const cluster = await startCluster(['n1', 'n2']);
   const { log } = cluster.get('n2');
-  cluster.network.cut.add('n1');
-  await cluster.pass(3_000);
+  cluster.network.partitioned.add('n1');
+  await cluster.advance(3_000);
   const reading = expect(log.readBarrier()).rejects.toMatchObject({ code: 'manager-stopping' });
   await settle();
-  await cluster.outcome(log.close());
+  await cluster.waitFor(log.close());
   await reading;
   await expect(log.propose(entry(1))).rejects.toMatchObject({ code: 'manager-stopping' });
 });
 
-test('the logs of two epochs never meet, and the earlier one is told of the later', async () => {
-  const cluster = await clusterOf(['n1', 'n2', 'n3']);
-  const later = new Set<string>();
-  for (const { log } of cluster.members.values()) await cluster.outcome(log.close());
-  const survivor = await cluster.start('n1', cluster.get('n1').disk.killed(), false, { isSurvivor: true, epoch: 2 });
-  await cluster.outcome(survivor.log.readBarrier());
-  await cluster.outcome(survivor.log.propose(entry(1)));
+test('members of different epochs ignore each other, and the earlier epoch is notified of the later one', async () => {
+  const cluster = await startCluster(['n1', 'n2', 'n3']);
+  const laterEpochReports = new Set<string>();
+  for (const { log } of cluster.members.values()) await cluster.waitFor(log.close());
+  const recovered = await cluster.start('n1', cluster.get('n1').disk.afterKill(), false, {
+    forceNewCluster: true,
+    epoch: 2,
+  });
+  await cluster.waitFor(recovered.log.readBarrier());
+  await cluster.waitFor(recovered.log.propose(entry(1)));
   for (const id of ['n2', 'n3'])
-    await cluster.start(id, cluster.get(id).disk.killed(), false, {
+    await cluster.start(id, cluster.get(id).disk.afterKill(), false, {
       epoch: 1,
-      onLaterEpoch: (by) => later.add(`${id} ${by}`),
+      onLaterEpoch: (by) => laterEpochReports.add(`${id} ${by}`),
     });
-  await cluster.pass(5_000);
-  for (const number of [7, 8]) await cluster.outcome(cluster.get('n2').log.propose(entry(number)));
+  await cluster.advance(5_000);
+  for (const number of [7, 8]) await cluster.waitFor(cluster.get('n2').log.propose(entry(number)));
 
-  await cluster.change('n1', 'n2', 'learner');
-  await cluster.pass(3_000);
-  expect(survivor.log.status().others).toMatchObject([{ id: 'n2', match: 0, isActive: false }]);
-  expect(nodes(cluster)).toEqual(['n1 1 at 1', 'n2 2 at 8', 'n3 2 at 8']);
-  expect([...later]).toEqual(['n2 n1']);
+  await cluster.changeMember('n1', 'n2', 'learner');
+  await cluster.advance(3_000);
+  expect(recovered.log.status().others).toMatchObject([{ id: 'n2', match: 0, isActive: false }]);
+  expect(storeSummaries(cluster)).toEqual(['n1 1 at 1', 'n2 2 at 8', 'n3 2 at 8']);
+  expect([...laterEpochReports]).toEqual(['n2 n1']);
 
-  // The other one still counts on it, and asks for its vote.
-  await cluster.outcome(cluster.get('n2').log.close());
+  // n3 still considers n2 a member and requests its vote.
+  await cluster.waitFor(cluster.get('n2').log.close());
   await cluster.start('n2', new SimulatedDisk(), false, { epoch: 2 });
-  await cluster.change('n1', 'n2', 'voter');
-  await cluster.pass(5_000);
-  expect(nodes(cluster)).toEqual(['n1 1 at 1', 'n2 1 at 1', 'n3 2 at 8']);
+  await cluster.changeMember('n1', 'n2', 'voter');
+  await cluster.advance(5_000);
+  expect(storeSummaries(cluster)).toEqual(['n1 1 at 1', 'n2 1 at 1', 'n3 2 at 8']);
   expect(cluster.get('n3').log.leadership().leader).toBeUndefined();
 });
 
-test('as many old snapshots stay as the cluster says, but none that is sealed with a key which is to go', async () => {
+test('retains the configured number of old snapshots, but none that is encrypted with a retired key', async () => {
   const cluster = new TestCluster({ interval: 2, slowFollowers: 0 });
   let hasNewKey = false;
-  const wishes = { oldSnapshots: () => 2, isSnapshotWanted: () => hasNewKey };
-  const { log, disk } = await cluster.start('n1', new SimulatedDisk(), true, wishes);
-  await cluster.outcome(log.readBarrier());
+  const snapshotOptions = { oldSnapshots: () => 2, isSnapshotRequested: () => hasNewKey };
+  const { log, disk } = await cluster.start('n1', new SimulatedDisk(), true, snapshotOptions);
+  await cluster.waitFor(log.readBarrier());
   const snapshots = async () => (await disk.list()).filter((name) => name.startsWith('snapshot-'));
-  for (let number = 1; number <= 12; number++) await cluster.outcome(log.propose(entry(number)));
+  for (let number = 1; number <= 12; number++) await cluster.waitFor(log.propose(entry(number)));
   expect(await snapshots()).toHaveLength(3);
   hasNewKey = true;
-  await cluster.outcome(log.propose(entry(13)));
+  await cluster.waitFor(log.propose(entry(13)));
   expect(await snapshots()).toHaveLength(1);
 });

@@ -9,10 +9,10 @@ import {
   Raft,
   type Settings,
   type Status,
-  soleMember,
+  singleMemberBootstrap,
 } from '../../raft/index.ts';
 import { storeError } from '../../store/index.ts';
-import type { Recovered, WriteAheadLog } from '../../wal/index.ts';
+import type { RecoveredState, WriteAheadLog } from '../../wal/index.ts';
 import { replicationError } from '../errors.ts';
 import type { CommittedEntry, Leadership, ReplicatedLog, StateMachine } from '../replicated-log.ts';
 import type { ManagerLog, NextTurn } from '../runtime.ts';
@@ -23,7 +23,7 @@ import { type EpochFence, MessageRouter } from './message-router.ts';
 import { ProposalTracker } from './proposals.ts';
 import { RaftRunner } from './raft-runner.ts';
 import { ReadBarriers } from './read-barriers.ts';
-import { namesMembers, persistedOf, recordOf } from './records.ts';
+import { hasConfiguration, toPersisted, toRecord } from './records.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 import type { MemberTransport } from './transport.ts';
@@ -43,16 +43,16 @@ export function isStalled({ stalledTicks }: MemberStatus): boolean {
 export interface RaftDriverOptions extends SnapshotPolicy, EpochFence {
   readonly id: MemberId;
   readonly wal: WriteAheadLog;
-  readonly recovered: Recovered;
+  readonly recovered: RecoveredState;
   readonly machine: StateMachine;
   readonly transport: MemberTransport;
   /** Whether to bootstrap a single-member cluster if the log is empty. Otherwise the member waits for a leader to contact it. */
-  readonly isFounder: boolean;
+  readonly shouldBootstrap: boolean;
   /** Whether to force a new single-member cluster from the local log, whatever members that log lists. */
-  readonly isSurvivor?: boolean;
+  readonly forceNewCluster?: boolean;
   readonly settings?: Partial<Settings>;
   /** Rewrites a forwarded command before the leader appends it. */
-  readonly adopt?: (command: Uint8Array) => Uint8Array;
+  readonly rewriteForwarded?: (command: Uint8Array) => Uint8Array;
   /** Whether the state machine is unresponsive. Such a member does not start an election. */
   readonly isStuck?: () => boolean;
   readonly clock: Clock;
@@ -89,13 +89,13 @@ export class RaftDriver implements ReplicatedLog {
    * @throws `entry-not-applied` if a recovered entry cannot be applied.
    */
   static async open({ recovered, ...options }: RaftDriverOptions): Promise<RaftDriver> {
-    const { id, wal, machine, isFounder, isSurvivor = false } = options;
-    let persisted = persistedOf(recovered);
+    const { id, wal, machine, shouldBootstrap, forceNewCluster = false } = options;
+    let persisted = toPersisted(recovered);
     const { snapshot } = recovered;
     if (snapshot !== undefined) await machine.restore(snapshot, snapshot.chunks());
-    if (isSurvivor || (isFounder && !namesMembers(persisted))) {
-      const { entry, hardState } = soleMember(id, persisted);
-      await wal.append([recordOf(entry)], hardState);
+    if (forceNewCluster || (shouldBootstrap && !hasConfiguration(persisted))) {
+      const { entry, hardState } = singleMemberBootstrap(id, persisted);
+      await wal.append([toRecord(entry)], hardState);
       persisted = { ...persisted, hardState, entries: [...persisted.entries, entry] };
     } else if (recovered.hardState !== undefined) {
       // This write makes a full disk fail the start. Otherwise the member would start but never respond.
@@ -171,13 +171,13 @@ export class RaftDriver implements ReplicatedLog {
     return await this.#proposals.propose(bytes, asLeader);
   }
 
-  readBarrier(isUrgent = false): Promise<void> {
+  readBarrier(failFast = false): Promise<void> {
     const runner = this.#runner;
     if (runner.failure !== undefined) return Promise.reject(runner.failure);
     if (this.#isClosed) return Promise.reject(replicationError('manager-stopping'));
-    if (isUrgent && runner.state.isCutOff) return Promise.reject(storeError('no-leader'));
+    if (failFast && runner.state.isQuorumLost) return Promise.reject(storeError('no-leader'));
     const readId = runner.request((raft) => raft.read());
-    return this.#barriers.wait(readId, isUrgent);
+    return this.#barriers.wait(readId, failFast);
   }
 
   leadership(): Leadership {
@@ -251,7 +251,7 @@ export class RaftDriver implements ReplicatedLog {
       this.#scheduleTick();
       this.#proposals.tick();
       if (runner.state.role === 'leader' || isStuck?.() !== true) runner.notify((raft) => raft.tick());
-      if (runner.state.isCutOff) this.#barriers.rejectUrgent();
+      if (runner.state.isQuorumLost) this.#barriers.rejectFailFast();
       if (this.#isRemoved || runner.state.removedAt === 0) return;
       this.#isRemoved = true;
       onRemoved?.();
@@ -262,10 +262,10 @@ export class RaftDriver implements ReplicatedLog {
     for (const message of messages) this.#router.send(message.to, message);
     this.#writer.write(persist);
     this.#leadership.refresh();
-    this.#applier.take(committed);
+    this.#applier.enqueue(committed);
     this.#barriers.ready(reads, this.#applier.index);
     if (chunksToSend.length > 0) this.#sender.request(chunksToSend);
-    if (chunksToStore.length > 0) this.#receiver.take(chunksToStore);
+    if (chunksToStore.length > 0) this.#receiver.receive(chunksToStore);
   }
 
   #onApplied(entries: readonly Entry[]): void {

@@ -39,7 +39,7 @@ export class RaftRunner {
   }
 
   /** The state of the core. Use `request` or `notify` to change it. */
-  get state(): Pick<Raft, 'role' | 'term' | 'leader' | 'status' | 'isCutOff' | 'removedAt' | 'snapshotAt'> {
+  get state(): Pick<Raft, 'role' | 'term' | 'leader' | 'status' | 'isQuorumLost' | 'removedAt' | 'snapshotAt'> {
     return this.#options.raft;
   }
 
@@ -89,7 +89,7 @@ export class RaftRunner {
       const mayDelayCommitNotice = !this.#isCommitNoticeDue && this.#awaitedIndex <= appliedIndex();
       const effects = raft.takeEffects(mayDelayCommitNotice);
       this.#isCommitNoticeDue = false;
-      if (effects.isNewsHeld) this.#startCommitNoticeTimer();
+      if (effects.isCommitNoticeDelayed) this.#startCommitNoticeTimer();
       else this.#stopCommitNoticeTimer();
       onEffects(effects);
     } catch (error) {

@@ -4,11 +4,14 @@ import { type WriteAheadLog, walError } from '../../wal/index.ts';
 import type { StateMachine } from '../replicated-log.ts';
 import type { ManagerLog } from '../runtime.ts';
 import type { RaftRunner } from './raft-runner.ts';
-import { markOf } from './records.ts';
+import { toWalSnapshot } from './records.ts';
 import { DISK_FULL_RETRY_MS } from './wal-writer.ts';
 
-/** For the next chunk, ms: the largest takes half a minute at 1 Mbit/s. Its leader may be gone, and the next one have entries to send instead. */
-export const ARRIVAL_PATIENCE_MS = 120_000;
+/**
+ * How long to wait for the next chunk, in milliseconds. The largest chunk takes 30 s at 1 Mbit/s. The leader may have
+ * failed, and its successor may send entries instead.
+ */
+export const CHUNK_TIMEOUT_MS = 120_000;
 
 export interface SnapshotReceiverOptions {
   readonly wal: WriteAheadLog;
@@ -16,18 +19,18 @@ export interface SnapshotReceiverOptions {
   readonly clock: Clock;
   readonly log: ManagerLog;
   readonly runner: RaftRunner;
-  /** Resolves when the disk and the state machine have all that they were given before. */
+  /** Resolves when all earlier writes are durable and all earlier entries are applied. */
   readonly settled: () => Promise<void>;
-  /** The state machine holds the snapshot, and so does the disk. */
+  /** Called when the snapshot is durable and the state machine has restored it. */
   readonly onInstalled: (snapshot: Snapshot) => void;
 }
 
-/** A snapshot that arrives, chunk by chunk. */
+/** Buffers the chunks of a snapshot as they arrive. */
 class IncomingSnapshot {
   readonly snapshot: Snapshot;
-  #waiting: ChunkMessage[] = [];
+  #queue: ChunkMessage[] = [];
   #wake: () => void = () => undefined;
-  isGivenUp = false;
+  isAborted = false;
   last: ChunkMessage | undefined;
 
   constructor(snapshot: Snapshot) {
@@ -35,25 +38,25 @@ class IncomingSnapshot {
   }
 
   push(chunk: ChunkMessage): void {
-    this.#waiting.push(chunk);
+    this.#queue.push(chunk);
     this.#wake();
   }
 
-  giveUp(): void {
-    this.isGivenUp = true;
+  abort(): void {
+    this.isAborted = true;
     this.#wake();
   }
 
-  /** The chunks, each told to be stored when the next is asked for. */
+  /** Yields the chunks. Each is reported as stored when the consumer requests the next. */
   async *chunks({ clock, runner, settled }: SnapshotReceiverOptions): AsyncGenerator<Uint8Array> {
     while (this.last === undefined) {
-      const chunk = this.#waiting.shift();
-      if (this.isGivenUp) throw walError('snapshot-gone', { index: this.snapshot.index });
+      const chunk = this.#queue.shift();
+      if (this.isAborted) throw walError('snapshot-replaced', { index: this.snapshot.index });
       if (chunk === undefined) {
-        const cancel = clock.after(ARRIVAL_PATIENCE_MS, () => {
-          if (this.isGivenUp || this.#waiting.length > 0) return;
-          this.giveUp();
-          runner.notify((raft) => raft.chunkRefused());
+        const cancel = clock.after(CHUNK_TIMEOUT_MS, () => {
+          if (this.isAborted || this.#queue.length > 0) return;
+          this.abort();
+          runner.notify((raft) => raft.snapshotInstallFailed());
         });
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
@@ -69,7 +72,9 @@ class IncomingSnapshot {
   }
 }
 
-/** Takes a leader's snapshot: onto the disk as it arrives, then in place of the log, then in place of the state. */
+/**
+ * Receives a leader's snapshot. It streams the chunks to disk, replaces the log, and then restores the state machine.
+ */
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #incoming: IncomingSnapshot | undefined;
@@ -80,21 +85,21 @@ export class SnapshotReceiver {
     this.#options = options;
   }
 
-  take(chunks: readonly ChunkMessage[]): void {
+  receive(chunks: readonly ChunkMessage[]): void {
     for (const chunk of chunks) {
-      if (chunk.number === 0) this.#begin(chunk.snapshot);
+      if (chunk.number === 0) this.#start(chunk.snapshot);
       this.#incoming?.push(chunk);
     }
   }
 
   async close(): Promise<void> {
-    this.#incoming?.giveUp();
+    this.#incoming?.abort();
     this.#closing.abort();
     await this.#installing;
   }
 
-  #begin(snapshot: Snapshot): void {
-    this.#incoming?.giveUp();
+  #start(snapshot: Snapshot): void {
+    this.#incoming?.abort();
     const incoming = new IncomingSnapshot(snapshot);
     this.#incoming = incoming;
     this.#installing = this.#installing.then(() => this.#install(incoming));
@@ -105,19 +110,20 @@ export class SnapshotReceiver {
     const { snapshot } = incoming;
     const { index } = snapshot;
     try {
-      await wal.installSnapshot(markOf(snapshot), incoming.chunks(this.#options));
+      await wal.installSnapshot(toWalSnapshot(snapshot), incoming.chunks(this.#options));
       await machine.restore(snapshot, wal.readSnapshot(index));
       log.info({ index }, 'snapshot installed');
       onInstalled(snapshot);
       const { last } = incoming;
       if (last !== undefined) runner.notify((raft) => raft.chunkStored(last));
     } catch (error) {
-      if (incoming.isGivenUp && error instanceof RucheError && error.code === 'snapshot-gone') return;
+      if (incoming.isAborted && error instanceof RucheError && error.code === 'snapshot-replaced') return;
       if (error instanceof RucheError && error.code === 'log-disk-full') {
-        log.warn({ index, error: messageOf(error) }, 'snapshot not installed');
-        // Told at once, the leader would send it again for each chunk that is still on its way, and each time more of them.
+        log.warn({ index, error: messageOf(error) }, 'failed to install snapshot');
+        // Delay the report. Otherwise the leader would restart the transfer for every chunk still in flight,
+        // multiplying the traffic.
         await sleep(clock, DISK_FULL_RETRY_MS, this.#closing.signal);
-        runner.notify((raft) => raft.chunkRefused());
+        runner.notify((raft) => raft.snapshotInstallFailed());
       } else runner.fail(error);
     }
   }

@@ -10,29 +10,29 @@ export interface SnapshotSenderOptions {
   readonly router: MessageRouter;
 }
 
-/** One snapshot as it is read for one follower: its file stays open, also when a newer one takes its place. */
-class Reader {
+/** Reads one snapshot for one follower. The file stays open even if a newer snapshot replaces it. */
+class SnapshotReader {
   readonly index: number;
   readonly #chunks: AsyncGenerator<Uint8Array>;
-  /** Read, not asked for yet: whether there is one more says which is the last. */
-  #ahead: Promise<IteratorResult<Uint8Array>>;
+  /** The next chunk, read ahead to determine whether the current one is the last. */
+  #readAhead: Promise<IteratorResult<Uint8Array>>;
   next = 0;
 
   constructor(index: number, chunks: AsyncGenerator<Uint8Array>) {
     this.index = index;
     this.#chunks = chunks;
-    this.#ahead = chunks.next();
-    // Told where it is waited for.
-    this.#ahead.catch(() => undefined);
+    this.#readAhead = chunks.next();
+    // `read` reports the error when it awaits this promise.
+    this.#readAhead.catch(() => undefined);
   }
 
-  /** The chunk of this number, which is not below `next`; nothing after the last. */
+  /** Returns the chunk with this number, which must be at least `next`, or undefined past the last chunk. */
   async read(number: number): Promise<{ readonly bytes: Uint8Array; readonly isLast: boolean } | undefined> {
     for (;;) {
-      const { done, value } = await this.#ahead;
+      const { done, value } = await this.#readAhead;
       if (done === true) return undefined;
-      this.#ahead = this.#chunks.next();
-      const { done: isLast = false } = await this.#ahead;
+      this.#readAhead = this.#chunks.next();
+      const { done: isLast = false } = await this.#readAhead;
       if (this.next++ === number) return { bytes: value, isLast };
     }
   }
@@ -42,32 +42,32 @@ class Reader {
   }
 }
 
-/** Reads the chunks of snapshots that followers need and sends them, for each follower one after the other. */
+/** Reads and sends the snapshot chunks that followers need, sequentially for each follower. */
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
-  readonly #readers = new Map<MemberId, Reader>();
-  /** What each follower waits for. */
-  readonly #underWay = new Map<MemberId, Promise<void>>();
+  readonly #readers = new Map<MemberId, SnapshotReader>();
+  /** The tail of each follower's work queue. */
+  readonly #queues = new Map<MemberId, Promise<void>>();
 
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
   }
 
   request(requests: readonly ChunkRequest[]): void {
-    for (const request of requests) this.#next(request.to, () => this.#serve(request));
+    for (const request of requests) this.#enqueue(request.to, () => this.#serve(request));
   }
 
-  /** Nobody needs chunks from this member now. */
+  /** Closes all readers and waits for queued work to finish. */
   async stop(): Promise<void> {
     for (const [to, reader] of this.#readers) {
       this.#readers.delete(to);
-      this.#next(to, () => reader.close());
+      this.#enqueue(to, () => reader.close());
     }
-    await Promise.all(this.#underWay.values());
+    await Promise.all(this.#queues.values());
   }
 
-  #next(to: MemberId, work: () => Promise<void>): void {
-    this.#underWay.set(to, (this.#underWay.get(to) ?? Promise.resolve()).then(work));
+  #enqueue(to: MemberId, work: () => Promise<void>): void {
+    this.#queues.set(to, (this.#queues.get(to) ?? Promise.resolve()).then(work));
   }
 
   async #serve(request: ChunkRequest): Promise<void> {
@@ -79,16 +79,17 @@ export class SnapshotSender {
       if (chunk !== undefined) router.send(to, { ...request, ...chunk });
     } catch (error) {
       this.#readers.delete(to);
-      if (error instanceof RucheError && error.code === 'snapshot-gone') runner.notify((raft) => raft.snapshotGone(to));
+      if (error instanceof RucheError && error.code === 'snapshot-replaced')
+        runner.notify((raft) => raft.snapshotUnavailable(to));
       else runner.fail(error);
     }
   }
 
-  async #reader(to: MemberId, index: number, number: number): Promise<Reader> {
-    const known = this.#readers.get(to);
-    if (known?.index === index && known.next <= number) return known;
-    await known?.close();
-    const reader = new Reader(index, this.#options.wal.readSnapshot(index));
+  async #reader(to: MemberId, index: number, number: number): Promise<SnapshotReader> {
+    const existing = this.#readers.get(to);
+    if (existing?.index === index && existing.next <= number) return existing;
+    await existing?.close();
+    const reader = new SnapshotReader(index, this.#options.wal.readSnapshot(index));
     this.#readers.set(to, reader);
     return reader;
   }

@@ -3,77 +3,85 @@ import type { NodeId } from '../../model/index.ts';
 import type { MemberId } from '../../raft/index.ts';
 import { type Peers, raftMessages, raftSnapshot, type Stream } from '../../rpc/index.ts';
 
-/** `control` for what must not wait, `bulk` for pieces of snapshots. */
-export type MemberLane = 'control' | 'bulk';
+/** `control` carries latency-sensitive messages, and `bulk` carries snapshot chunks. */
+export type MemberChannel = 'control' | 'bulk';
 
 export interface MemberListener {
-  /** `from` is who sent it: the transport makes sure of that. */
+  /** The transport authenticates `from`. */
   received(from: MemberId, message: Uint8Array): void;
-  /** The connection to a member closed: what was on its way may be lost. */
+  /** The connection to a member closed, so in-flight messages may be lost. */
   disconnected(id: MemberId): void;
 }
 
-/** How members reach each other. Messages may be lost, late and doubled; what can't be sent now is lost. Nobody waits for anything. */
+/**
+ * The network between members. Messages may be lost, delayed or duplicated. Sending never blocks: a message that cannot
+ * be sent is dropped.
+ */
 export interface MemberTransport {
-  send(to: MemberId, lane: MemberLane, message: Uint8Array): void;
-  /** One listener at a time, until cancelled. */
+  send(to: MemberId, channel: MemberChannel, message: Uint8Array): void;
+  /** Sets the single listener, until canceled. */
   listen(listener: MemberListener): Cancel;
 }
 
-/** Messages that wait for a connection to be made, for each member and lane: a question for votes must not be lost for want of one. */
-const MAX_EARLY = 64;
+/**
+ * Limit on messages buffered per member and channel while connecting, so that vote requests are not lost for lack of a
+ * connection.
+ */
+const MAX_BUFFERED_MESSAGES = 64;
 
 const methods = { control: raftMessages, bulk: raftSnapshot };
 
-interface Way {
-  /** Absent until it is open. */
+interface Outbound {
+  /** Undefined until the stream is open. */
   stream?: Stream<Uint8Array, undefined>;
-  readonly early: Uint8Array[];
+  readonly buffered: Uint8Array[];
 }
 
 /**
- * How members reach each other over the connections between nodes; a member's id is that of its node. What finds no connection in time, or
- * no room, is lost. `onForbidden` is told of members for whom this node is no manager.
+ * Implements the transport over the peer connections between nodes. A member's ID is its node ID. Messages are dropped
+ * if the connection fails or the buffer is full.
+ *
+ * @param onForbidden Called with a member that does not recognize this node as a manager.
  */
 export function peerTransport(peers: Peers, onForbidden: (by: NodeId) => void = () => undefined): MemberTransport {
-  const ways = new Map<string, Way>();
+  const outbounds = new Map<string, Outbound>();
   let listener: MemberListener | undefined;
   for (const method of Object.values(methods))
-    peers.accept(method, async (stream, _request, { from }) => {
+    peers.handleStream(method, async (stream, _request, { from }) => {
       for await (const message of stream) if (from.nodeId !== undefined) listener?.received(from.nodeId, message);
     });
 
-  const open = async (to: MemberId, lane: MemberLane, way: Way): Promise<void> => {
+  const open = async (to: MemberId, channel: MemberChannel, outbound: Outbound): Promise<void> => {
     try {
-      const stream = await peers.open(to as NodeId, methods[lane], undefined);
-      way.stream = stream;
-      for (const message of way.early.splice(0)) stream.trySend(message);
-      const why = await stream.closed;
-      if (why?.code === 'method-forbidden') onForbidden(to as NodeId);
-      if (lane === 'control') listener?.disconnected(to);
+      const stream = await peers.open(to as NodeId, methods[channel], undefined);
+      outbound.stream = stream;
+      for (const message of outbound.buffered.splice(0)) stream.trySend(message);
+      const closeReason = await stream.closed;
+      if (closeReason?.code === 'method-forbidden') onForbidden(to as NodeId);
+      if (channel === 'control') listener?.disconnected(to);
     } catch (error) {
-      // It is not there: the next message tries again, after a pause of the connections' own.
+      // The peer is unreachable. The next message reconnects, subject to the connection's own backoff.
       if (!(error instanceof RucheError)) throw error;
     } finally {
-      ways.delete(`${lane} ${to}`);
+      outbounds.delete(`${channel} ${to}`);
     }
   };
 
   return {
-    send: (to, lane, message) => {
-      const key = `${lane} ${to}`;
-      const known = ways.get(key);
-      if (known?.stream !== undefined) known.stream.trySend(message);
-      else if (known === undefined) {
-        const way = { early: [message] };
-        ways.set(key, way);
-        open(to, lane, way);
-      } else if (known.early.length < MAX_EARLY) known.early.push(message);
+    send: (to, channel, message) => {
+      const key = `${channel} ${to}`;
+      const existing = outbounds.get(key);
+      if (existing?.stream !== undefined) existing.stream.trySend(message);
+      else if (existing === undefined) {
+        const outbound = { buffered: [message] };
+        outbounds.set(key, outbound);
+        open(to, channel, outbound);
+      } else if (existing.buffered.length < MAX_BUFFERED_MESSAGES) existing.buffered.push(message);
     },
-    listen: (heard): Cancel => {
-      listener = heard;
+    listen: (newListener): Cancel => {
+      listener = newListener;
       return () => {
-        if (listener === heard) listener = undefined;
+        if (listener === newListener) listener = undefined;
       };
     },
   };

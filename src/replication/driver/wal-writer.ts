@@ -3,9 +3,9 @@ import type { PersistBatch } from '../../raft/index.ts';
 import type { HardState, LogRecord, WriteAheadLog } from '../../wal/index.ts';
 import type { ManagerLog } from '../runtime.ts';
 import type { RaftRunner } from './raft-runner.ts';
-import { recordOf } from './records.ts';
+import { toRecord } from './records.ts';
 
-/** Bytes of entries that share one write; the core hands out no larger batches. */
+/** Limit on the entry bytes in one write. The core produces no larger batches. */
 const MAX_WRITE_BYTES = 4 * 1024 * 1024;
 
 /** The delay before a write to a full disk is retried, in milliseconds. */
@@ -19,15 +19,15 @@ export interface WalWriterOptions {
 }
 
 /**
- * Writes what the core wants durable, in order: one write at a time, and all that comes meanwhile shares the next. A full disk holds up this
- * member alone: the others go on without its vote, and it goes on when there is room.
+ * Writes the core's batches to the WAL in order, one write at a time. Batches that arrive during a write share the next
+ * one (group commit). A full disk blocks only this member, which resumes once there is space.
  */
 export class WalWriter {
   readonly #options: WalWriterOptions;
-  #waiting: PersistBatch[] = [];
+  #queue: PersistBatch[] = [];
   #writing: Promise<void> | undefined;
-  /** Of the write that is under way. */
-  #begunAt: Instant = 0;
+  /** The start time of the current write. */
+  #startedAt: Instant = 0;
   readonly #closing = new AbortController();
 
   constructor(options: WalWriterOptions) {
@@ -36,21 +36,21 @@ export class WalWriter {
 
   write(batches: readonly PersistBatch[]): void {
     if (batches.length === 0) return;
-    this.#waiting.push(...batches);
+    this.#queue.push(...batches);
     this.#writing ??= this.#writeAll();
   }
 
-  /** For how long the write that is under way has been, ms; 0 without one. */
+  /** How long the current write has been in flight, in milliseconds, or 0 if there is none. */
   get stalledMs(): number {
-    return this.#writing === undefined ? 0 : this.#options.clock.now() - this.#begunAt;
+    return this.#writing === undefined ? 0 : this.#options.clock.now() - this.#startedAt;
   }
 
-  /** Resolves when all that was handed over before is durable, or never will be. */
+  /** Resolves when all submitted batches are durable or have failed. */
   async settled(): Promise<void> {
     await this.#writing;
   }
 
-  /** Gives up waiting for room; what is being written is finished. */
+  /** Finishes the current write, but stops waiting for disk space. */
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#writing;
@@ -58,8 +58,8 @@ export class WalWriter {
 
   async #writeAll(): Promise<void> {
     try {
-      for (let batches = this.#take(); batches.length > 0; batches = this.#take()) {
-        const records = batches.flatMap(({ entries }) => entries.map(recordOf));
+      for (let batches = this.#dequeueBatches(); batches.length > 0; batches = this.#dequeueBatches()) {
+        const records = batches.flatMap(({ entries }) => entries.map(toRecord));
         const last = batches.at(-1);
         if (last === undefined || !(await this.#append(records, last.hardState))) return;
         this.#options.runner.notify((raft) => raft.persisted(last.number));
@@ -71,28 +71,28 @@ export class WalWriter {
     }
   }
 
-  #take(): readonly PersistBatch[] {
+  #dequeueBatches(): readonly PersistBatch[] {
     let bytes = 0;
     let count = 0;
-    for (const { entries } of this.#waiting) {
+    for (const { entries } of this.#queue) {
       for (const entry of entries) bytes += entry.bytes.length;
       if (count > 0 && bytes > MAX_WRITE_BYTES) break;
       count++;
     }
-    return this.#waiting.splice(0, count);
+    return this.#queue.splice(0, count);
   }
 
-  /** False when this member ended before there was room. */
+  /** Retries while the disk is full. Returns false if the writer was closed first. */
   async #append(records: readonly LogRecord[], hardState: HardState): Promise<boolean> {
     const { wal, log, clock } = this.#options;
-    this.#begunAt = clock.now();
-    for (let tries = 1; ; tries++) {
+    this.#startedAt = clock.now();
+    for (let attempt = 1; ; attempt++) {
       try {
         await wal.append(records, hardState);
         return true;
       } catch (error) {
         if (!(error instanceof RucheError) || error.code !== 'log-disk-full') throw error;
-        if (tries === 1) log.warn({ error: messageOf(error) }, 'log not written');
+        if (attempt === 1) log.warn({ error: messageOf(error) }, 'failed to write the Raft log');
         await sleep(clock, DISK_FULL_RETRY_MS, this.#closing.signal);
         if (this.#closing.signal.aborted) return false;
       }

@@ -1,11 +1,11 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { Line } from '../../base/index.ts';
+import type { Channel } from '../../base/index.ts';
 import type { NextTurn } from '../runtime.ts';
 
-class LocalEnd<Out, In> implements Line<Out, In> {
+class LocalChannelEnd<Out, In> implements Channel<Out, In> {
   readonly #nextTurn: NextTurn;
-  #other: LocalEnd<In, Out> | undefined;
-  #waiting: In[] = [];
+  #peer: LocalChannelEnd<In, Out> | undefined;
+  #queue: In[] = [];
   #receive: ((message: In) => void) | undefined;
   #isDelivering = false;
 
@@ -13,12 +13,12 @@ class LocalEnd<Out, In> implements Line<Out, In> {
     this.#nextTurn = nextTurn;
   }
 
-  join(other: LocalEnd<In, Out>): void {
-    this.#other = other;
+  connect(peer: LocalChannelEnd<In, Out>): void {
+    this.#peer = peer;
   }
 
   post(message: Out): void {
-    this.#other?.take(message);
+    this.#peer?.enqueue(message);
   }
 
   listen(receive: (message: In) => void): void {
@@ -26,40 +26,43 @@ class LocalEnd<Out, In> implements Line<Out, In> {
     this.#deliver();
   }
 
-  take(message: In): void {
-    this.#waiting.push(message);
+  enqueue(message: In): void {
+    this.#queue.push(message);
     this.#deliver();
   }
 
   #deliver(): void {
-    if (this.#isDelivering || this.#receive === undefined || this.#waiting.length === 0) return;
+    if (this.#isDelivering || this.#receive === undefined || this.#queue.length === 0) return;
     this.#isDelivering = true;
     void this.#deliverAll(this.#receive);
   }
 
   async #deliverAll(receive: (message: In) => void): Promise<void> {
     await this.#nextTurn();
-    for (let message = this.#waiting.shift(); message !== undefined; message = this.#waiting.shift()) receive(message);
+    for (let message = this.#queue.shift(); message !== undefined; message = this.#queue.shift()) receive(message);
     this.#isDelivering = false;
   }
 }
 
-/** Both ends of a line within one thread: what is posted arrives in a later turn, of the far end's own where it has one. */
-export function localLine<Up, Down>(
+/**
+ * Creates both ends of an in-process channel. A message is delivered in a later event loop iteration, using the
+ * receiving end's scheduler.
+ */
+export function localChannel<Up, Down>(
   nearTurn: NextTurn,
   farTurn: NextTurn = nearTurn,
-): readonly [Line<Up, Down>, Line<Down, Up>] {
-  const near = new LocalEnd<Up, Down>(nearTurn);
-  const far = new LocalEnd<Down, Up>(farTurn);
-  near.join(far);
-  far.join(near);
+): readonly [Channel<Up, Down>, Channel<Down, Up>] {
+  const near = new LocalChannelEnd<Up, Down>(nearTurn);
+  const far = new LocalChannelEnd<Down, Up>(farTurn);
+  near.connect(far);
+  far.connect(near);
   return [near, far];
 }
 
-/** A line between two threads. */
-export function portLine<Out, In>(port: MessagePort): Line<Out, In> {
+/** Wraps a MessagePort as a channel between two threads. */
+export function portChannel<Out, In>(port: MessagePort): Channel<Out, In> {
   return {
-    // Each at once: the other thread begins with it while this one goes on.
+    // Post without batching, so that the other thread can start on the message while this one continues.
     post: (message) => port.postMessage(message),
     listen: (receive) => {
       port.on('message', receive);

@@ -9,45 +9,50 @@ import {
   type StateMachine,
 } from '../replicated-log.ts';
 import type { NextTurn } from '../runtime.ts';
-import type { Ask, Found, Pulse, StoreLine, ToStore } from './messages.ts';
-import { PieceReader, PieceSource } from './snapshot-chunks.ts';
+import type { ClientChannel, Keepalive, RaftRequest, RecoveryStats, ServerMessage } from './messages.ts';
+import { ChunkReader, ChunkSource } from './snapshot-chunks.ts';
 
-/** Between two words to the log, ms: it takes a store that says nothing for 5 s for stuck. */
-const PULSE_MS = 1_000;
+/** The keepalive interval, in milliseconds. The server considers the store stuck after 5 s without a message. */
+const KEEPALIVE_INTERVAL_MS = 1_000;
 
-/** Bytes of entries applied between two turns of the event loop: some eighty tasks, 2 ms. */
-const SLICE_BYTES = 32_000;
+/** Bytes of entries to apply before yielding to the event loop. This is about 80 tasks and takes 2 ms. */
+const BATCH_BYTES = 32_000;
 
-/** Applied, and not told yet: a word for each entry would wake the log's thread for nothing. */
-const UNTOLD_BYTES = 256 * 1024;
+/**
+ * Applied bytes are reported in batches of this size, because a report per entry would wake the Raft thread needlessly.
+ */
+const APPLIED_REPORT_BYTES = 256 * 1024;
 
-export interface LinkedLogOptions {
-  readonly line: StoreLine;
+export interface RaftClientOptions {
+  readonly channel: ClientChannel;
   readonly machine: StateMachine;
   readonly clock: Clock;
   readonly nextTurn: NextTurn;
-  readonly pulse: () => Pulse;
-  /** Called once, when the log or the state can't be trusted any more. */
+  readonly keepalive: () => Keepalive;
+  /** Called once if the log or the state can no longer be trusted. */
   readonly onFatal: (error: Error) => void;
   readonly onRemoved: () => void;
   readonly onSnapshot: () => void;
 }
 
-/** Where a proposal stands in the log; other answers have none. */
-type Place = Extract<ToStore, { kind: 'answer' }>['place'];
+/** The log position of a proposal. Undefined in other responses. */
+type ProposalPosition = Extract<ServerMessage, { kind: 'response' }>['position'];
 
-interface Asked {
-  /** Of a proposal. */
+interface PendingRequest {
+  /** The proposed command, if the request is a proposal. */
   readonly bytes?: Uint8Array;
-  readonly resolve: (place: Place) => void;
+  readonly resolve: (position: ProposalPosition) => void;
   readonly reject: (error: Error) => void;
 }
 
-type Ordered = Exclude<ToStore, { kind: 'piece' | 'last-piece' | 'more' | 'enough' }>;
+type OrderedMessage = Exclude<ServerMessage, { kind: 'chunk' | 'end-of-stream' | 'pull' | 'cancel' }>;
 
-/** Resolves when all that the disk knew to be committed is applied. Rejects with what the log says, or with `entry-not-applied`. */
-export async function openLinkedLog(options: LinkedLogOptions): Promise<LinkedLog> {
-  const log = new LinkedLog(options);
+/**
+ * Opens the client and resolves when all entries that the WAL records as committed are applied. Rejects with the
+ * server's error or with `entry-not-applied`.
+ */
+export async function openRaftClient(options: RaftClientOptions): Promise<RaftClient> {
+  const log = new RaftClient(options);
   try {
     await log.opened;
     return log;
@@ -58,38 +63,38 @@ export async function openLinkedLog(options: LinkedLogOptions): Promise<LinkedLo
 }
 
 /**
- * The log of this member, which runs at the other end of a line (`LogServer`). What it says is taken in its order: who waits for an answer
- * finds all applied that was committed before it.
+ * The store's handle to the Raft log, which a `RaftServer` runs at the other end of a channel. Messages are processed
+ * in order, so all entries committed before a response are applied by the time its caller resumes.
  */
-export class LinkedLog implements MemberLog {
-  /** Absent until it is open. */
-  found: Found | undefined;
-  readonly #options: LinkedLogOptions;
+export class RaftClient implements MemberLog {
+  /** Undefined until the log is open. */
+  recovery: RecoveryStats | undefined;
+  readonly #options: RaftClientOptions;
   readonly #opened = Promise.withResolvers<void>();
-  readonly #asked = new Map<number, Asked>();
+  readonly #pending = new Map<number, PendingRequest>();
   readonly #leadership = new LeadershipNotifier({ role: 'follower', term: 0 });
-  readonly #source: PieceSource;
-  #reader: PieceReader | undefined;
-  #inbox: Ordered[] = [];
-  #isWorking = false;
-  #sliceBytes = 0;
-  #untoldBytes = 0;
-  #lastTicket = 0;
+  readonly #source: ChunkSource;
+  #reader: ChunkReader | undefined;
+  #inbox: OrderedMessage[] = [];
+  #isProcessing = false;
+  #batchBytes = 0;
+  #unreportedBytes = 0;
+  #lastRequestId = 0;
   #status: Status | undefined;
-  /** Of the members, under way. */
-  #changes = 0;
-  #wasSnapshotWanted = false;
-  #cancelPulse: Cancel = () => undefined;
+  /** The number of membership change requests in flight. */
+  #pendingMemberChanges = 0;
+  #wasSnapshotRequested = false;
+  #cancelKeepalive: Cancel = () => undefined;
   #closing: Promise<void> | undefined;
   #failure: Error | undefined;
-  /** The other end has no log to close. */
-  #isNotOpened = false;
+  /** True if the server failed to open the log, so there is nothing to close. */
+  #hasOpenFailed = false;
 
-  constructor(options: LinkedLogOptions) {
+  constructor(options: RaftClientOptions) {
     this.#options = options;
-    this.#source = new PieceSource((piece) => options.line.post(piece));
-    options.line.listen((message) => this.#receive(message));
-    this.#pulse();
+    this.#source = new ChunkSource((chunk) => options.channel.post(chunk));
+    options.channel.listen((message) => this.#receive(message));
+    this.#runKeepalive();
   }
 
   get opened(): Promise<void> {
@@ -97,20 +102,20 @@ export class LinkedLog implements MemberLog {
   }
 
   async propose(bytes: Uint8Array, asLeader = false): Promise<CommittedEntry> {
-    const { machine, pulse } = this.#options;
+    const { machine, keepalive } = this.#options;
     machine.check(bytes);
     const { role, term, leader } = this.#leadership.current;
     if (asLeader && role !== 'leader') throw raftError('not-leader', { leader });
-    // The snapshot that is wanted is made with the next entry, which is this one.
-    if (pulse().isSnapshotWanted !== this.#wasSnapshotWanted) this.#tell();
-    const place = await this.#ask({ what: 'propose', bytes, ...(asLeader && { term }) }, bytes);
-    if (place === undefined) throw replicationError('outcome-unknown');
-    return { ...place, bytes };
+    // A requested snapshot is taken after the next entry, so send the request before this proposal.
+    if (keepalive().isSnapshotRequested !== this.#wasSnapshotRequested) this.#sendKeepalive();
+    const position = await this.#request({ operation: 'propose', bytes, ...(asLeader && { term }) }, bytes);
+    if (position === undefined) throw replicationError('outcome-unknown');
+    return { ...position, bytes };
   }
 
-  async readBarrier(isUrgent = false): Promise<void> {
-    if (this.#leadsAlone()) return;
-    await this.#ask({ what: 'read', isUrgent });
+  async readBarrier(failFast = false): Promise<void> {
+    if (this.#isSoleMemberLeader()) return;
+    await this.#request({ operation: 'read', failFast });
   }
 
   leadership(): Leadership {
@@ -127,26 +132,26 @@ export class LinkedLog implements MemberLog {
   }
 
   async changeMembers(changes: readonly MemberChange[]): Promise<void> {
-    this.#changes++;
+    this.#pendingMemberChanges++;
     try {
-      await this.#ask({ what: 'change-members', changes });
+      await this.#request({ operation: 'change-members', changes });
     } finally {
-      this.#changes--;
+      this.#pendingMemberChanges--;
     }
   }
 
   async transferLeadership(): Promise<void> {
-    await this.#ask({ what: 'hand-over' });
+    await this.#request({ operation: 'transfer-leadership' });
   }
 
   /**
-   * Whether nothing can be committed but what this store proposes. Who proposed hears of it once it is applied here, so that a read has nothing
-   * to wait for. Only this store's own word lets others have a say.
+   * Returns whether this member is the leader and the only member. Every commit is then a local proposal, which
+   * resolves only after it is applied, so reads need no barrier. Only a request from this client can add members.
    */
-  #leadsAlone(): boolean {
-    if (this.#leadership.current.role !== 'leader' || this.#changes > 0) return false;
+  #isSoleMemberLeader(): boolean {
+    if (this.#leadership.current.role !== 'leader' || this.#pendingMemberChanges > 0) return false;
     if (this.#failure !== undefined || this.#closing !== undefined) return false;
-    // Learners propose, too.
+    // Learners count, because they can forward proposals.
     const { voters, outgoingVoters, learners } = this.status().configuration;
     return voters.length + outgoingVoters.length + learners.length === 1;
   }
@@ -157,76 +162,76 @@ export class LinkedLog implements MemberLog {
   }
 
   async #close(): Promise<void> {
-    if (!this.#isNotOpened) await Promise.allSettled([this.#post({ what: 'close' })]);
-    this.#cancelPulse();
+    if (!this.#hasOpenFailed) await Promise.allSettled([this.#post({ operation: 'close' })]);
+    this.#cancelKeepalive();
     this.#rejectAll(replicationError('manager-stopping'));
   }
 
-  #ask(ask: Ask, bytes?: Uint8Array): Promise<Place> {
+  #request(request: RaftRequest, bytes?: Uint8Array): Promise<ProposalPosition> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#closing !== undefined) return Promise.reject(replicationError('manager-stopping'));
-    return this.#post(ask, bytes);
+    return this.#post(request, bytes);
   }
 
-  #post(ask: Ask, bytes?: Uint8Array): Promise<Place> {
-    const ticket = ++this.#lastTicket;
+  #post(request: RaftRequest, bytes?: Uint8Array): Promise<ProposalPosition> {
+    const requestId = ++this.#lastRequestId;
     return new Promise((resolve, reject) => {
-      this.#asked.set(ticket, { resolve, reject, ...(bytes && { bytes }) });
-      this.#options.line.post({ kind: 'ask', ticket, ...ask });
+      this.#pending.set(requestId, { resolve, reject, ...(bytes && { bytes }) });
+      this.#options.channel.post({ kind: 'request', requestId, ...request });
     });
   }
 
-  #pulse(): void {
-    this.#tell();
-    this.#cancelPulse = this.#options.clock.after(PULSE_MS, () => this.#pulse());
+  #runKeepalive(): void {
+    this.#sendKeepalive();
+    this.#cancelKeepalive = this.#options.clock.after(KEEPALIVE_INTERVAL_MS, () => this.#runKeepalive());
   }
 
-  #tell(): void {
-    const pulse = this.#options.pulse();
-    this.#wasSnapshotWanted = pulse.isSnapshotWanted;
-    this.#options.line.post({ kind: 'pulse', ...pulse });
+  #sendKeepalive(): void {
+    const keepalive = this.#options.keepalive();
+    this.#wasSnapshotRequested = keepalive.isSnapshotRequested;
+    this.#options.channel.post({ kind: 'keepalive', ...keepalive });
   }
 
-  #receive(message: ToStore): void {
+  #receive(message: ServerMessage): void {
     switch (message.kind) {
-      case 'piece':
-      case 'last-piece':
-        this.#reader?.heard(message);
+      case 'chunk':
+      case 'end-of-stream':
+        this.#reader?.handleMessage(message);
         return;
-      case 'more':
-      case 'enough':
-        this.#source.heard(message);
+      case 'pull':
+      case 'cancel':
+        this.#source.handleMessage(message);
         return;
       default:
         this.#inbox.push(message);
-        if (!this.#isWorking) this.#work();
+        if (!this.#isProcessing) this.#processInbox();
     }
   }
 
-  /** Takes what has come, in order, until somebody else should have a turn. */
-  #work(): void {
-    this.#isWorking = false;
+  /** Processes queued messages in order until one requires yielding. */
+  #processInbox(): void {
+    this.#isProcessing = false;
     for (let message = this.#inbox.shift(); message !== undefined; message = this.#inbox.shift()) {
-      const rest = this.#take(message);
-      if (rest === undefined) continue;
-      this.#isWorking = true;
-      rest.then(() => this.#work());
+      const wait = this.#handle(message);
+      if (wait === undefined) continue;
+      this.#isProcessing = true;
+      wait.then(() => this.#processInbox());
       return;
     }
   }
 
-  /** Gives what to wait for before the next message is taken. */
-  #take(message: Ordered): Promise<void> | undefined {
+  /** Handles one message. Returns a promise if the next message must wait for it. */
+  #handle(message: OrderedMessage): Promise<void> | undefined {
     switch (message.kind) {
       case 'apply':
-        return this.#options.machine.room?.() === undefined
+        return this.#options.machine.backpressure?.() === undefined
           ? this.#apply(message.entries)
-          : this.#applyLater(message.entries);
+          : this.#applyAfterBackpressure(message.entries);
       case 'restore':
         return this.#restore(message);
-      case 'answer':
-        this.#answered(message);
-        return message.place && this.#options.nextTurn();
+      case 'response':
+        this.#handleResponse(message);
+        return message.position && this.#options.nextTurn();
       case 'status':
         this.#status = message.status;
         return undefined;
@@ -234,29 +239,31 @@ export class LinkedLog implements MemberLog {
         this.#leadership.publish(message.leadership);
         return undefined;
       default:
-        this.#takeRare(message);
+        this.#handleControl(message);
         return undefined;
     }
   }
 
-  #takeRare(message: Exclude<Ordered, { kind: 'apply' | 'restore' | 'answer' | 'status' | 'leadership' }>): void {
-    const { onRemoved, onSnapshot, machine, line } = this.#options;
+  #handleControl(
+    message: Exclude<OrderedMessage, { kind: 'apply' | 'restore' | 'response' | 'status' | 'leadership' }>,
+  ): void {
+    const { onRemoved, onSnapshot, machine, channel } = this.#options;
     switch (message.kind) {
       case 'opened':
-        this.found = message.found;
+        this.recovery = message.recovery;
         this.#leadership.publish(message.leadership);
         this.#status = message.status;
         this.#opened.resolve();
         return;
-      case 'not-opened':
-        this.#isNotOpened = true;
+      case 'open-failed':
+        this.#hasOpenFailed = true;
         this.#fail(deserializeError(message.error));
         return;
-      case 'want-snapshot': {
+      case 'snapshot-request': {
         const { stream } = message;
-        void Promise.resolve(machine.snapshot()).then(({ mark, chunks }) => {
-          this.#source.offer(stream, chunks);
-          line.post({ kind: 'snapshot', stream, mark });
+        void Promise.resolve(machine.snapshot()).then(({ metadata, chunks }) => {
+          this.#source.serve(stream, chunks);
+          channel.post({ kind: 'snapshot', stream, metadata });
         });
         return;
       }
@@ -271,68 +278,76 @@ export class LinkedLog implements MemberLog {
     }
   }
 
-  async #applyLater(entries: Extract<ToStore, { kind: 'apply' }>['entries']): Promise<void> {
+  async #applyAfterBackpressure(entries: Extract<ServerMessage, { kind: 'apply' }>['entries']): Promise<void> {
     const { machine } = this.#options;
-    for (let room = machine.room?.(); room !== undefined; room = machine.room?.()) await room;
+    for (
+      let backpressure = machine.backpressure?.();
+      backpressure !== undefined;
+      backpressure = machine.backpressure?.()
+    )
+      await backpressure;
     await this.#apply(entries);
   }
 
-  #apply(entries: Extract<ToStore, { kind: 'apply' }>['entries']): Promise<void> | undefined {
+  #apply(entries: Extract<ServerMessage, { kind: 'apply' }>['entries']): Promise<void> | undefined {
     const { machine, nextTurn } = this.#options;
     if (this.#failure !== undefined) return undefined;
-    let isAnswer = false;
+    let hasResolvedProposal = false;
     try {
       for (const { index, term, content } of entries) {
         const isOwn = typeof content === 'number';
-        const bytes = isOwn ? this.#asked.get(content)?.bytes : content;
-        if (bytes === undefined) throw new Error(`the entry ${index} was proposed here and is not known`);
+        const bytes = isOwn ? this.#pending.get(content)?.bytes : content;
+        if (bytes === undefined) throw new Error(`entry ${index} refers to an unknown local proposal`);
         machine.apply([{ index, term, bytes }]);
-        this.#sliceBytes += bytes.length;
-        this.#untoldBytes += bytes.length;
+        this.#batchBytes += bytes.length;
+        this.#unreportedBytes += bytes.length;
         if (!isOwn) continue;
-        this.#answered({ ticket: content, place: { index, term } });
-        isAnswer = true;
+        this.#handleResponse({ requestId: content, position: { index, term } });
+        hasResolvedProposal = true;
       }
     } catch (error) {
       this.#fail(error instanceof Error ? error : new Error(String(error)));
       return undefined;
     }
-    if (this.#untoldBytes >= UNTOLD_BYTES) {
-      this.#options.line.post({ kind: 'applied', bytes: this.#untoldBytes });
-      this.#untoldBytes = 0;
+    if (this.#unreportedBytes >= APPLIED_REPORT_BYTES) {
+      this.#options.channel.post({ kind: 'applied', bytes: this.#unreportedBytes });
+      this.#unreportedBytes = 0;
     }
-    // Whoever asked looks at what came of it before more is applied.
-    if (this.#sliceBytes < SLICE_BYTES && !isAnswer) return undefined;
-    this.#sliceBytes = 0;
+    // Yield after a local proposal so that its caller can read the outcome before more entries are applied.
+    if (this.#batchBytes < BATCH_BYTES && !hasResolvedProposal) return undefined;
+    this.#batchBytes = 0;
     return nextTurn();
   }
 
-  async #restore({ stream, mark }: Extract<ToStore, { kind: 'restore' }>): Promise<void> {
-    const { machine, line } = this.#options;
-    const reader = new PieceReader(stream, (wish) => line.post(wish));
+  async #restore({ stream, metadata }: Extract<ServerMessage, { kind: 'restore' }>): Promise<void> {
+    const { machine, channel } = this.#options;
+    const reader = new ChunkReader(stream, (control) => channel.post(control));
     this.#reader = reader;
-    const [restored] = await Promise.allSettled([machine.restore(mark, reader)]);
-    line.post({ kind: 'restored', ...(restored.status === 'rejected' && { error: serializeError(restored.reason) }) });
+    const [restored] = await Promise.allSettled([machine.restore(metadata, reader)]);
+    channel.post({
+      kind: 'restored',
+      ...(restored.status === 'rejected' && { error: serializeError(restored.reason) }),
+    });
   }
 
-  #answered({ ticket, place, error }: Omit<Extract<ToStore, { kind: 'answer' }>, 'kind'>): void {
-    const asked = this.#asked.get(ticket);
-    this.#asked.delete(ticket);
-    if (error === undefined) asked?.resolve(place);
-    else asked?.reject(deserializeError(error));
+  #handleResponse({ requestId, position, error }: Omit<Extract<ServerMessage, { kind: 'response' }>, 'kind'>): void {
+    const pending = this.#pending.get(requestId);
+    this.#pending.delete(requestId);
+    if (error === undefined) pending?.resolve(position);
+    else pending?.reject(deserializeError(error));
   }
 
   #fail(error: Error): void {
     if (this.#failure !== undefined) return;
     this.#failure = error;
     this.#rejectAll(replicationError('outcome-unknown', { cause: error }));
-    // Who opens it tells of it; later the process can't go on.
-    if (this.found !== undefined) this.#options.onFatal(error);
+    // During startup the error goes to the caller that is opening the log. Afterward it is fatal.
+    if (this.recovery !== undefined) this.#options.onFatal(error);
     else this.#opened.reject(error);
   }
 
   #rejectAll(error: Error): void {
-    for (const { reject } of this.#asked.values()) reject(error);
-    this.#asked.clear();
+    for (const { reject } of this.#pending.values()) reject(error);
+    this.#pending.clear();
   }
 }

@@ -1,71 +1,82 @@
-import type { Instant, Line, SerializedError } from '../../base/index.ts';
+import type { Channel, Instant, SerializedError } from '../../base/index.ts';
 import type { MemberChange, Status } from '../../raft/index.ts';
-import type { Leadership, SnapshotMark } from '../replicated-log.ts';
-import type { Piece, PieceWish } from './snapshot-chunks.ts';
+import type { Leadership, SnapshotMetadata } from '../replicated-log.ts';
+import type { ChunkFlowControl, ChunkStreamMessage } from './snapshot-chunks.ts';
 
-/** What the store wants of the log; each is answered once. */
-export type Ask =
-  /** `term`: what only the leader of that term may decide. */
-  | { readonly what: 'propose'; readonly bytes: Uint8Array; readonly term?: number }
-  | { readonly what: 'read'; readonly isUrgent: boolean }
-  | { readonly what: 'change-members'; readonly changes: readonly MemberChange[] }
-  | { readonly what: 'hand-over' }
-  | { readonly what: 'close' };
+/** A request from the store to the Raft server. Each receives exactly one response. */
+export type RaftRequest =
+  /** If `term` is set, the proposal is accepted only while this member is the leader of that term. */
+  | { readonly operation: 'propose'; readonly bytes: Uint8Array; readonly term?: number }
+  | { readonly operation: 'read'; readonly failFast: boolean }
+  | { readonly operation: 'change-members'; readonly changes: readonly MemberChange[] }
+  | { readonly operation: 'transfer-leadership' }
+  | { readonly operation: 'close' };
 
-/** What the log has to know of the store. It is told often enough to show that the store's thread is not stuck. */
-export interface Pulse {
+/**
+ * The store state that the Raft server needs. It is sent periodically, which also shows that the store's thread is
+ * responsive.
+ */
+export interface Keepalive {
   readonly storeTime: Instant;
   readonly snapshotInterval: number;
   readonly entriesForSlowFollowers: number;
   readonly oldSnapshots?: number;
-  readonly isSnapshotWanted: boolean;
+  readonly isSnapshotRequested: boolean;
 }
 
-export type ToLog =
-  | ({ readonly kind: 'ask'; readonly ticket: number } & Ask)
-  | ({ readonly kind: 'pulse' } & Pulse)
-  /** Bytes of entries that are applied, since the last time. */
+export type ClientMessage =
+  | ({ readonly kind: 'request'; readonly requestId: number } & RaftRequest)
+  | ({ readonly kind: 'keepalive' } & Keepalive)
+  /** The bytes of entries applied since the last report. */
   | { readonly kind: 'applied'; readonly bytes: number }
   | { readonly kind: 'restored'; readonly error?: SerializedError }
-  /** A snapshot that was asked for: its pieces can be had. */
-  | { readonly kind: 'snapshot'; readonly stream: number; readonly mark: SnapshotMark }
-  | Piece
-  | PieceWish;
+  /** The response to `snapshot-request`. The chunks can now be pulled. */
+  | { readonly kind: 'snapshot'; readonly stream: number; readonly metadata: SnapshotMetadata }
+  | ChunkStreamMessage
+  | ChunkFlowControl;
 
-/** A committed entry; one that this member's own store proposed is named by its ticket, for the store has its bytes. That answers it, too. */
-export interface SentEntry {
+/**
+ * A committed entry. For a local proposal, `content` is the request ID, because the store already has the bytes. The
+ * entry then also serves as the response.
+ */
+export interface EntryMessage {
   readonly index: number;
   readonly term: number;
   readonly content: Uint8Array | number;
 }
 
-/** What was on the disk behind the last snapshot. */
-export interface Found {
+/** What WAL recovery found after the latest snapshot. */
+export interface RecoveryStats {
   readonly records: number;
   readonly cutBytes: number;
 }
 
-export type ToStore =
-  /** All that was on the disk was told before it. */
-  | { readonly kind: 'opened'; readonly leadership: Leadership; readonly status: Status; readonly found: Found }
-  | { readonly kind: 'not-opened'; readonly error: SerializedError }
-  | { readonly kind: 'apply'; readonly entries: readonly SentEntry[] }
+export type ServerMessage =
+  /** Sent after all recovered committed entries. */
   | {
-      readonly kind: 'answer';
-      readonly ticket: number;
-      /** Of a proposal. */
-      readonly place?: { readonly index: number; readonly term: number };
+      readonly kind: 'opened';
+      readonly leadership: Leadership;
+      readonly status: Status;
+      readonly recovery: RecoveryStats;
+    }
+  | { readonly kind: 'open-failed'; readonly error: SerializedError }
+  | { readonly kind: 'apply'; readonly entries: readonly EntryMessage[] }
+  | {
+      readonly kind: 'response';
+      readonly requestId: number;
+      /** Set in the response to a proposal. */
+      readonly position?: { readonly index: number; readonly term: number };
       readonly error?: SerializedError;
     }
   | { readonly kind: 'leadership'; readonly leadership: Leadership }
   | { readonly kind: 'status'; readonly status: Status }
-  | { readonly kind: 'restore'; readonly stream: number; readonly mark: SnapshotMark }
-  | { readonly kind: 'want-snapshot'; readonly stream: number }
+  | { readonly kind: 'restore'; readonly stream: number; readonly metadata: SnapshotMetadata }
+  | { readonly kind: 'snapshot-request'; readonly stream: number }
   | { readonly kind: 'snapshot-written' }
   | { readonly kind: 'removed' }
   | { readonly kind: 'fatal'; readonly error: SerializedError }
-  | Piece
-  | PieceWish;
+  | ChunkStreamMessage
+  | ChunkFlowControl;
 
-export type StoreLine = Line<ToLog, ToStore>;
-export type LogLine = Line<ToStore, ToLog>;
+export type ClientChannel = Channel<ClientMessage, ServerMessage>;
+export type ServerChannel = Channel<ServerMessage, ClientMessage>;

@@ -1,83 +1,92 @@
-import { alone, deserializeError } from '../../base/index.ts';
+import { deserializeError, withOwnBuffer } from '../../base/index.ts';
 import { checkEntry, decodeEntry } from '../../store/index.ts';
-import type { CommittedEntry, SnapshotMark, StateMachine } from '../replicated-log.ts';
-import type { LogLine, ToLog } from './messages.ts';
-import { PieceReader, PieceSource } from './snapshot-chunks.ts';
+import type { CommittedEntry, SnapshotMetadata, StateMachine } from '../replicated-log.ts';
+import type { ClientMessage, ServerChannel } from './messages.ts';
+import { ChunkReader, ChunkSource } from './snapshot-chunks.ts';
 
-/** Bytes of entries that may be on their way to the store: a store that is stuck must not fill the memory. */
+/** Limit on the entry bytes sent to the store and not applied yet, so that a stuck store cannot exhaust memory. */
 const MAX_UNAPPLIED_BYTES = 16 * 1024 * 1024;
 
 type Snapshot = Awaited<ReturnType<StateMachine['snapshot']>>;
-type Heard = Extract<ToLog, { kind: 'applied' | 'restored' | 'snapshot' | 'piece' | 'last-piece' | 'more' | 'enough' }>;
+type StateMachineMessage = Extract<
+  ClientMessage,
+  { kind: 'applied' | 'restored' | 'snapshot' | 'chunk' | 'end-of-stream' | 'pull' | 'cancel' }
+>;
 
-/** The store at the other end of the line, as the log drives it. What was handed over counts as applied: answers follow it in order. */
-export class SentMachine implements StateMachine {
-  readonly #line: LogLine;
-  readonly #source: PieceSource;
-  /** By the bytes that the store proposed, its ticket for them. */
-  readonly #tickets = new Map<Uint8Array, number>();
+/**
+ * A proxy for the store at the other end of the channel. An entry counts as applied once it is sent, because the client
+ * processes later responses in order.
+ */
+export class RemoteStateMachine implements StateMachine {
+  readonly #channel: ServerChannel;
+  readonly #source: ChunkSource;
+  /** The request IDs of local proposals, keyed by their bytes. */
+  readonly #requestIds = new Map<Uint8Array, number>();
   #unappliedBytes = 0;
   #wake: () => void = () => undefined;
-  #isOver = false;
+  #isClosed = false;
   #restoring: PromiseWithResolvers<void> | undefined;
   #stream = 0;
-  #wanted: { readonly reader: PieceReader; readonly resolve: (snapshot: Snapshot) => void } | undefined;
+  #pendingSnapshot: { readonly reader: ChunkReader; readonly resolve: (snapshot: Snapshot) => void } | undefined;
 
-  constructor(line: LogLine) {
-    this.#line = line;
-    this.#source = new PieceSource((piece) => line.post(piece));
+  constructor(channel: ServerChannel) {
+    this.#channel = channel;
+    this.#source = new ChunkSource((chunk) => channel.post(chunk));
   }
 
-  /** The store proposes these bytes, and keeps them until it has the answer. */
-  own(bytes: Uint8Array, ticket: number): void {
-    this.#tickets.set(bytes, ticket);
+  /** Registers a local proposal. The store keeps the bytes until it receives the response. */
+  trackProposal(bytes: Uint8Array, requestId: number): void {
+    this.#requestIds.set(bytes, requestId);
   }
 
-  /** False where the entry went to the store by its ticket: that is its answer. */
-  disown(bytes: Uint8Array): boolean {
-    return this.#tickets.delete(bytes);
+  /**
+   * Unregisters a local proposal. Returns false if its entry was already sent to the store, which serves as the
+   * response.
+   */
+  untrackProposal(bytes: Uint8Array): boolean {
+    return this.#requestIds.delete(bytes);
   }
 
-  /** What the store proposes it has checked itself. */
+  /** Skips local proposals, which the store has already checked. */
   check(bytes: Uint8Array): void {
-    if (!this.#tickets.has(bytes)) checkEntry(decodeEntry(bytes));
+    if (!this.#requestIds.has(bytes)) checkEntry(decodeEntry(bytes));
   }
 
   apply(entries: readonly CommittedEntry[]): void {
     for (const { bytes } of entries) this.#unappliedBytes += bytes.length;
     const sent = entries.map(({ index, term, bytes }) => {
-      const ticket = this.#tickets.get(bytes);
-      this.#tickets.delete(bytes);
-      return { index, term, content: ticket ?? alone(bytes) };
+      const requestId = this.#requestIds.get(bytes);
+      this.#requestIds.delete(bytes);
+      return { index, term, content: requestId ?? withOwnBuffer(bytes) };
     });
-    this.#line.post({ kind: 'apply', entries: sent });
+    this.#channel.post({ kind: 'apply', entries: sent });
   }
 
-  room(): Promise<void> | undefined {
-    if (this.#isOver || this.#unappliedBytes < MAX_UNAPPLIED_BYTES) return undefined;
+  backpressure(): Promise<void> | undefined {
+    if (this.#isClosed || this.#unappliedBytes < MAX_UNAPPLIED_BYTES) return undefined;
     return new Promise((resolve) => {
       this.#wake = resolve;
     });
   }
 
-  async restore(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  async restore(metadata: SnapshotMetadata, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const stream = ++this.#stream;
     this.#restoring = Promise.withResolvers<void>();
-    this.#source.offer(stream, chunks);
-    this.#line.post({ kind: 'restore', stream, mark: { index: mark.index, term: mark.term } });
+    this.#source.serve(stream, chunks);
+    this.#channel.post({ kind: 'restore', stream, metadata: { index: metadata.index, term: metadata.term } });
     await this.#restoring.promise;
   }
 
   snapshot(): Promise<Snapshot> {
     const stream = ++this.#stream;
-    const reader = new PieceReader(stream, (wish) => this.#line.post(wish));
+    const reader = new ChunkReader(stream, (control) => this.#channel.post(control));
     return new Promise((resolve) => {
-      this.#wanted = { reader, resolve };
-      this.#line.post({ kind: 'want-snapshot', stream });
+      this.#pendingSnapshot = { reader, resolve };
+      this.#channel.post({ kind: 'snapshot-request', stream });
     });
   }
 
-  heard(message: Heard): void {
+  handleMessage(message: StateMachineMessage): void {
     switch (message.kind) {
       case 'applied':
         this.#unappliedBytes -= message.bytes;
@@ -88,21 +97,21 @@ export class SentMachine implements StateMachine {
         else this.#restoring?.reject(deserializeError(message.error));
         return;
       case 'snapshot':
-        if (message.stream === this.#wanted?.reader.stream)
-          this.#wanted.resolve({ mark: message.mark, chunks: this.#wanted.reader });
+        if (message.stream === this.#pendingSnapshot?.reader.stream)
+          this.#pendingSnapshot.resolve({ metadata: message.metadata, chunks: this.#pendingSnapshot.reader });
         return;
-      case 'piece':
-      case 'last-piece':
-        this.#wanted?.reader.heard(message);
+      case 'chunk':
+      case 'end-of-stream':
+        this.#pendingSnapshot?.reader.handleMessage(message);
         return;
       default:
-        this.#source.heard(message);
+        this.#source.handleMessage(message);
     }
   }
 
-  /** The store wants no more: nothing waits for it. */
-  end(): void {
-    this.#isOver = true;
+  /** Releases backpressure permanently because the store is shutting down. */
+  close(): void {
+    this.#isClosed = true;
     this.#wake();
   }
 }

@@ -1,154 +1,161 @@
 import { type Cancel, type Instant, messageOf, RucheError, serializeError } from '../../base/index.ts';
 import { isMember, type MemberId, raftError, type Status } from '../../raft/index.ts';
-import { entryAt } from '../../store/index.ts';
-import { type Recovered, walError } from '../../wal/index.ts';
+import { withStoreTime } from '../../store/index.ts';
+import { type RecoveredState, walError } from '../../wal/index.ts';
 import { DISK_STALL_MS, isStalled, RaftDriver, type RaftDriverOptions } from '../driver/raft-driver.ts';
-import type { Ask, LogLine, Pulse, ToLog, ToStore } from './messages.ts';
-import { SentMachine } from './remote-state-machine.ts';
+import type { ClientMessage, Keepalive, RaftRequest, ServerChannel, ServerMessage } from './messages.ts';
+import { RemoteStateMachine } from './remote-state-machine.ts';
 
-/** Between two looks at what the store should know, ms. */
-const BEAT_MS = 200;
-const SECOND_BEATS = 5;
+/** The interval of status updates and health checks, in milliseconds. */
+const CHECK_INTERVAL_MS = 200;
+const CHECKS_PER_SECOND = 5;
 
-/** So many looks without a word of the store, 5 s, and it counts as stuck. Only looks count: after a pause of the machine both have slept. */
-const SILENT_BEATS = 25;
+/**
+ * The store is considered stuck after this many checks without a message (5 s). Checks are counted instead of elapsed
+ * time, because a host pause stops both threads.
+ */
+const STUCK_AFTER_CHECKS = 25;
 
-type StoresOwn =
+type StoreProvidedOptions =
   | 'machine'
   | 'snapshotInterval'
   | 'entriesForSlowFollowers'
   | 'oldSnapshots'
-  | 'isSnapshotWanted'
+  | 'isSnapshotRequested'
   | 'onSnapshot'
   | 'isStuck'
-  | 'adopt'
+  | 'rewriteForwarded'
   | 'onFatal'
   | 'onRemoved';
 
-export interface ServeLogOptions extends Omit<RaftDriverOptions, StoresOwn> {
-  readonly line: LogLine;
+export interface RaftServerOptions extends Omit<RaftDriverOptions, StoreProvidedOptions> {
+  readonly channel: ServerChannel;
 }
 
-type Answer = Omit<Extract<ToStore, { kind: 'answer' }>, 'kind' | 'ticket'>;
+type ResponseBody = Omit<Extract<ServerMessage, { kind: 'response' }>, 'kind' | 'requestId'>;
 
 /**
- * Runs a member's log for the store at the other end of the line, from its first word on. A leader whose store says nothing for 5 s hands the
- * lead over, for it could decide nothing; nor does such a member stand for an election.
+ * Runs the Raft driver for the store at the other end of the channel, starting at the store's first keepalive. A leader
+ * whose store is silent for 5 s transfers leadership, because it cannot make decisions. Such a member also does not
+ * start elections.
  */
-export class LogServer {
-  readonly #options: Omit<ServeLogOptions, 'recovered'>;
-  /** Until it is applied. */
-  #recovered: Recovered | undefined;
-  readonly #machine: SentMachine;
-  /** Nothing where it could not be opened. */
+export class RaftServer {
+  readonly #options: Omit<RaftServerOptions, 'recovered'>;
+  /** Released once the driver has been opened with it. */
+  #recovered: RecoveredState | undefined;
+  readonly #machine: RemoteStateMachine;
+  /** Resolves to undefined if opening failed. */
   #opening: Promise<RaftDriver | undefined> | undefined;
-  #log: RaftDriver | undefined;
-  #pulse: (Pulse & { readonly heardAt: Instant }) | undefined;
-  #beats = 0;
-  #silentBeats = 0;
-  #cancelBeat: Cancel = () => undefined;
+  #driver: RaftDriver | undefined;
+  #keepalive: (Keepalive & { readonly receivedAt: Instant }) | undefined;
+  #checks = 0;
+  #silentChecks = 0;
+  #cancelCheck: Cancel = () => undefined;
 
-  constructor({ recovered, ...options }: ServeLogOptions) {
+  constructor({ recovered, ...options }: RaftServerOptions) {
     this.#options = options;
     this.#recovered = recovered;
-    this.#machine = new SentMachine(options.line);
-    options.line.listen((message) => this.#receive(message));
+    this.#machine = new RemoteStateMachine(options.channel);
+    options.channel.listen((message) => this.#receive(message));
   }
 
-  /** Whether another member leads: nobody but that one waits for what this one says, and it can do without. */
-  get isLed(): boolean {
-    const { role, leader } = this.#log?.leadership() ?? {};
+  /**
+   * Whether this member follows a known leader. In that case only the leader waits for its messages, and can make
+   * progress without them.
+   */
+  get isFollowing(): boolean {
+    const { role, leader } = this.#driver?.leadership() ?? {};
     return role === 'follower' && leader !== undefined;
   }
 
-  /** Whether a member belongs by the newest configuration that is written here, committed or not. */
-  sharesLog(member: MemberId): boolean {
-    return this.#log !== undefined && isMember(this.#log.status().configuration, member);
+  /** Returns whether the member is in the latest local configuration, committed or not. */
+  hasMember(member: MemberId): boolean {
+    return this.#driver !== undefined && isMember(this.#driver.status().configuration, member);
   }
 
-  #receive(message: ToLog): void {
-    this.#silentBeats = 0;
-    if (message.kind === 'ask') void this.#answer(message);
-    else if (message.kind === 'pulse') {
-      this.#pulse = { ...message, heardAt: this.#options.clock.now() };
+  #receive(message: ClientMessage): void {
+    this.#silentChecks = 0;
+    if (message.kind === 'request') void this.#handleRequest(message);
+    else if (message.kind === 'keepalive') {
+      this.#keepalive = { ...message, receivedAt: this.#options.clock.now() };
       if (this.#recovered === undefined) return;
-      this.#opening = this.#open(this.#pulse, this.#recovered);
+      this.#opening = this.#open(this.#keepalive, this.#recovered);
       this.#recovered = undefined;
-    } else this.#machine.heard(message);
+    } else this.#machine.handleMessage(message);
   }
 
-  async #open(first: Pulse, recovered: Recovered): Promise<RaftDriver | undefined> {
-    const { line, ...options } = this.#options;
-    const told = () => this.#pulse ?? first;
-    const found = { records: recovered.records.length, cutBytes: recovered.cutBytes };
+  async #open(first: Keepalive, recovered: RecoveredState): Promise<RaftDriver | undefined> {
+    const { channel, ...options } = this.#options;
+    const latest = () => this.#keepalive ?? first;
+    const recovery = { records: recovered.records.length, cutBytes: recovered.truncatedBytes };
     try {
       const log = await RaftDriver.open({
         ...options,
         recovered,
         machine: this.#machine,
-        snapshotInterval: () => told().snapshotInterval,
-        entriesForSlowFollowers: () => told().entriesForSlowFollowers,
-        oldSnapshots: () => told().oldSnapshots ?? 0,
-        isSnapshotWanted: () => told().isSnapshotWanted,
-        onSnapshot: () => line.post({ kind: 'snapshot-written' }),
-        isStuck: () => this.#silentBeats >= SILENT_BEATS,
-        adopt: (bytes) => entryAt(bytes, this.#storeTime()),
-        onFatal: (error) => line.post({ kind: 'fatal', error: serializeError(error) }),
-        onRemoved: () => line.post({ kind: 'removed' }),
+        snapshotInterval: () => latest().snapshotInterval,
+        entriesForSlowFollowers: () => latest().entriesForSlowFollowers,
+        oldSnapshots: () => latest().oldSnapshots ?? 0,
+        isSnapshotRequested: () => latest().isSnapshotRequested,
+        onSnapshot: () => channel.post({ kind: 'snapshot-written' }),
+        isStuck: () => this.#silentChecks >= STUCK_AFTER_CHECKS,
+        rewriteForwarded: (bytes) => withStoreTime(bytes, this.#storeTime()),
+        onFatal: (error) => channel.post({ kind: 'fatal', error: serializeError(error) }),
+        onRemoved: () => channel.post({ kind: 'removed' }),
       });
-      this.#log = log;
-      line.post({ kind: 'opened', leadership: log.leadership(), status: log.status(), found });
+      this.#driver = log;
+      channel.post({ kind: 'opened', leadership: log.leadership(), status: log.status(), recovery });
       log.onLeadership((leadership) => {
-        // First: whoever leads looks at once who can be reached.
-        line.post({ kind: 'status', status: log.status() });
-        line.post({ kind: 'leadership', leadership });
+        // Send the status first, because a new leader immediately checks which members are reachable.
+        channel.post({ kind: 'status', status: log.status() });
+        channel.post({ kind: 'leadership', leadership });
       });
-      this.#beat(log);
+      this.#scheduleCheck(log);
       return log;
     } catch (error) {
       await options.wal.close();
-      line.post({ kind: 'not-opened', error: serializeError(error) });
+      channel.post({ kind: 'open-failed', error: serializeError(error) });
       return undefined;
     }
   }
 
-  /** As the store counted it last, and what went by since. */
+  /** Estimates the store time from the last keepalive and the time elapsed since. */
   #storeTime(): Instant {
-    if (this.#pulse === undefined) return 0;
-    return this.#pulse.storeTime + Math.max(0, this.#options.clock.now() - this.#pulse.heardAt);
+    if (this.#keepalive === undefined) return 0;
+    return this.#keepalive.storeTime + Math.max(0, this.#options.clock.now() - this.#keepalive.receivedAt);
   }
 
-  async #answer({ ticket, ...ask }: { readonly ticket: number } & Ask): Promise<void> {
-    const { line } = this.#options;
-    let answer: Answer | undefined;
+  async #handleRequest({ requestId, ...request }: { readonly requestId: number } & RaftRequest): Promise<void> {
+    const { channel } = this.#options;
+    let response: ResponseBody | undefined;
     try {
       const log = await this.#opening;
       if (log === undefined) throw walError('log-closed');
-      answer = await this.#carryOut(log, ticket, ask);
+      response = await this.#execute(log, requestId, request);
     } catch (error) {
-      answer = { error: serializeError(error) };
+      response = { error: serializeError(error) };
     }
-    if (answer !== undefined) line.post({ kind: 'answer', ticket, ...answer });
+    if (response !== undefined) channel.post({ kind: 'response', requestId, ...response });
   }
 
-  /** Nothing where the store has its answer. */
-  async #carryOut(log: RaftDriver, ticket: number, ask: Ask): Promise<Answer | undefined> {
-    switch (ask.what) {
+  /** Returns undefined if the store has already received its response. */
+  async #execute(log: RaftDriver, requestId: number, request: RaftRequest): Promise<ResponseBody | undefined> {
+    switch (request.operation) {
       case 'propose':
-        return await this.#propose(log, ticket, ask);
+        return await this.#propose(log, requestId, request);
       case 'read':
-        await log.readBarrier(ask.isUrgent);
+        await log.readBarrier(request.failFast);
         return {};
       case 'change-members':
-        log.changeMembers(ask.changes);
-        this.#options.line.post({ kind: 'status', status: log.status() });
+        log.changeMembers(request.changes);
+        this.#options.channel.post({ kind: 'status', status: log.status() });
         return {};
-      case 'hand-over':
+      case 'transfer-leadership':
         log.transferLeadership();
         return {};
       default:
-        this.#cancelBeat();
-        this.#machine.end();
+        this.#cancelCheck();
+        this.#machine.close();
         await log.close();
         return {};
     }
@@ -156,54 +163,58 @@ export class LogServer {
 
   async #propose(
     log: RaftDriver,
-    ticket: number,
+    requestId: number,
     { bytes, term }: { bytes: Uint8Array; term?: number },
-  ): Promise<Answer | undefined> {
-    const told = log.leadership();
-    // Its word that it leads may have crossed with the news that it does not, or does so again.
-    if (term !== undefined && (told.role !== 'leader' || told.term !== term))
-      throw raftError('not-leader', { leader: told.leader });
-    this.#machine.own(bytes, ticket);
+  ): Promise<ResponseBody | undefined> {
+    const leadership = log.leadership();
+    // Leadership may have been lost, or lost and regained, while the request was in flight.
+    if (term !== undefined && (leadership.role !== 'leader' || leadership.term !== term))
+      throw raftError('not-leader', { leader: leadership.leader });
+    this.#machine.trackProposal(bytes, requestId);
     try {
       const entry = await log.propose(bytes, term !== undefined);
-      return this.#machine.disown(bytes) ? { place: { index: entry.index, term: entry.term } } : undefined;
+      return this.#machine.untrackProposal(bytes) ? { position: { index: entry.index, term: entry.term } } : undefined;
     } catch (error) {
-      this.#machine.disown(bytes);
+      this.#machine.untrackProposal(bytes);
       throw error;
     }
   }
 
-  #beat(log: RaftDriver): void {
-    this.#cancelBeat = this.#options.clock.after(BEAT_MS, () => {
-      this.#beat(log);
-      this.#beats++;
-      this.#silentBeats++;
+  #scheduleCheck(log: RaftDriver): void {
+    this.#cancelCheck = this.#options.clock.after(CHECK_INTERVAL_MS, () => {
+      this.#scheduleCheck(log);
+      this.#checks++;
+      this.#silentChecks++;
       const status = log.status();
       const hasOthers = status.others.length > 0;
-      // Whoever leads acts on who can be reached; elsewhere it is for people.
-      if (hasOthers || this.#beats % SECOND_BEATS === 0) this.#options.line.post({ kind: 'status', status });
+      // The leader acts on member reachability, so it gets every update. Other members need the status only for
+      // display.
+      if (hasOthers || this.#checks % CHECKS_PER_SECOND === 0) this.#options.channel.post({ kind: 'status', status });
       if (!hasOthers) return;
-      if (this.#silentBeats % SILENT_BEATS === 0) this.#letGo(log, 'the store does not answer');
-      // It commits with the disks of the others only until its backlog is full.
-      else if (this.#beats % SILENT_BEATS === 0 && log.diskStalledMs >= DISK_STALL_MS && othersCanElect(status))
-        this.#letGo(log, 'the disk takes nothing');
+      if (this.#silentChecks % STUCK_AFTER_CHECKS === 0) this.#stepDown(log, 'the store is not responding');
+      // The leader can commit through its followers' disks only until its write backlog is full.
+      else if (this.#checks % STUCK_AFTER_CHECKS === 0 && log.diskStalledMs >= DISK_STALL_MS && othersCanElect(status))
+        this.#stepDown(log, 'the disk is stalled');
     });
   }
 
-  #letGo(log: RaftDriver, why: string): void {
-    const { log: notes } = this.#options;
+  #stepDown(log: RaftDriver, cause: string): void {
+    const { log: logger } = this.#options;
     try {
       log.transferLeadership();
-      notes.warn({}, `lead handed over: ${why}`);
+      logger.warn({}, `transferring leadership: ${cause}`);
     } catch (error) {
       if (!(error instanceof RucheError)) throw error;
-      notes.warn({ reason: messageOf(error) }, `${why}, and nobody can take the lead`);
+      logger.warn({ reason: messageOf(error) }, `${cause}, and no other manager can take over leadership`);
     }
   }
 }
 
-/** Without the vote of this leader, which would have to be on its disk first. Where they can't, it at least serves reads. */
+/**
+ * Returns whether the others can elect a leader without this member, which cannot persist a vote. If they cannot, it
+ * remains the leader so that it can still serve reads.
+ */
 function othersCanElect({ configuration: { voters }, others }: Status): boolean {
-  const able = others.filter((other) => other.isActive && !isStalled(other) && voters.includes(other.id));
-  return able.length > voters.length / 2;
+  const healthyVoters = others.filter((other) => other.isActive && !isStalled(other) && voters.includes(other.id));
+  return healthyVoters.length > voters.length / 2;
 }

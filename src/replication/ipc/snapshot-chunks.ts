@@ -1,123 +1,123 @@
-import { alone, deserializeError, type SerializedError, serializeError } from '../../base/index.ts';
+import { deserializeError, type SerializedError, serializeError, withOwnBuffer } from '../../base/index.ts';
 
-/** Pieces of a snapshot that cross a line: as many as were asked for, so that none pile up. */
-export type Piece =
-  | { readonly kind: 'piece'; readonly stream: number; readonly bytes: Uint8Array }
-  | { readonly kind: 'last-piece'; readonly stream: number; readonly error?: SerializedError };
+/** A snapshot chunk or the end of its stream. Chunks are sent only when pulled, so that they do not accumulate. */
+export type ChunkStreamMessage =
+  | { readonly kind: 'chunk'; readonly stream: number; readonly bytes: Uint8Array }
+  | { readonly kind: 'end-of-stream'; readonly stream: number; readonly error?: SerializedError };
 
-export type PieceWish = { readonly kind: 'more' | 'enough'; readonly stream: number };
+export type ChunkFlowControl = { readonly kind: 'pull' | 'cancel'; readonly stream: number };
 
-/** Asked for before the first is read. */
-const AHEAD = 4;
+/** The number of chunks that the reader pulls in advance. */
+const PREFETCH_CHUNKS = 4;
 
-interface Offer {
+interface OutgoingStream {
   readonly stream: number;
   readonly chunks: AsyncIterator<Uint8Array>;
-  wanted: number;
+  credits: number;
   isReading: boolean;
 }
 
-/** Gives the pieces of one snapshot at a time; a newer one takes the place of what nobody read to its end. */
-export class PieceSource {
-  readonly #post: (piece: Piece) => void;
-  #offer: Offer | undefined;
+/** Serves the chunks of one snapshot at a time. A new snapshot replaces one that was not read to the end. */
+export class ChunkSource {
+  readonly #post: (message: ChunkStreamMessage) => void;
+  #current: OutgoingStream | undefined;
 
-  constructor(post: (piece: Piece) => void) {
+  constructor(post: (message: ChunkStreamMessage) => void) {
     this.#post = post;
   }
 
-  offer(stream: number, chunks: AsyncIterable<Uint8Array>): void {
-    this.#withdraw();
-    this.#offer = { stream, chunks: chunks[Symbol.asyncIterator](), wanted: 0, isReading: false };
+  serve(stream: number, chunks: AsyncIterable<Uint8Array>): void {
+    this.#cancel();
+    this.#current = { stream, chunks: chunks[Symbol.asyncIterator](), credits: 0, isReading: false };
   }
 
-  heard({ kind, stream }: PieceWish): void {
-    const offer = this.#offer;
-    if (offer?.stream !== stream) return;
-    if (kind === 'enough') {
-      this.#withdraw();
+  handleMessage({ kind, stream }: ChunkFlowControl): void {
+    const current = this.#current;
+    if (current?.stream !== stream) return;
+    if (kind === 'cancel') {
+      this.#cancel();
       return;
     }
-    offer.wanted++;
-    if (!offer.isReading) void this.#read(offer);
+    current.credits++;
+    if (!current.isReading) void this.#read(current);
   }
 
-  #withdraw(): void {
-    const offer = this.#offer;
-    this.#offer = undefined;
-    // Nobody waits for it: what it is closed with has nobody to tell.
-    offer?.chunks.return?.()?.catch(() => undefined);
+  #cancel(): void {
+    const current = this.#current;
+    this.#current = undefined;
+    // There is no caller to report a close error to.
+    current?.chunks.return?.()?.catch(() => undefined);
   }
 
-  async #read(offer: Offer): Promise<void> {
-    const { stream, chunks } = offer;
-    offer.isReading = true;
+  async #read(current: OutgoingStream): Promise<void> {
+    const { stream, chunks } = current;
+    current.isReading = true;
     try {
-      while (offer.wanted > 0 && this.#offer === offer) {
-        offer.wanted--;
+      while (current.credits > 0 && this.#current === current) {
+        current.credits--;
         const { done = false, value } = await chunks.next();
-        if (this.#offer !== offer) return;
+        if (this.#current !== current) return;
         if (done) {
-          this.#offer = undefined;
-          this.#post({ kind: 'last-piece', stream });
-        } else this.#post({ kind: 'piece', stream, bytes: alone(value) });
+          this.#current = undefined;
+          this.#post({ kind: 'end-of-stream', stream });
+        } else this.#post({ kind: 'chunk', stream, bytes: withOwnBuffer(value) });
       }
     } catch (error) {
-      if (this.#offer !== offer) return;
-      this.#offer = undefined;
-      this.#post({ kind: 'last-piece', stream, error: serializeError(error) });
+      if (this.#current !== current) return;
+      this.#current = undefined;
+      this.#post({ kind: 'end-of-stream', stream, error: serializeError(error) });
     } finally {
-      offer.isReading = false;
+      current.isReading = false;
     }
   }
 }
 
-/** The pieces as they arrive, read once. */
-export class PieceReader implements AsyncIterableIterator<Uint8Array> {
+/** Iterates once over the chunks of a snapshot as they arrive. */
+export class ChunkReader implements AsyncIterableIterator<Uint8Array> {
   readonly stream: number;
-  readonly #post: (wish: PieceWish) => void;
-  readonly #arrived: Piece[] = [];
+  readonly #post: (control: ChunkFlowControl) => void;
+  readonly #queue: ChunkStreamMessage[] = [];
   #wake: () => void = () => undefined;
-  #hasAsked = false;
-  #isOver = false;
+  #hasStarted = false;
+  #isDone = false;
 
-  constructor(stream: number, post: (wish: PieceWish) => void) {
+  constructor(stream: number, post: (control: ChunkFlowControl) => void) {
     this.stream = stream;
     this.#post = post;
   }
 
-  heard(piece: Piece): void {
-    if (piece.stream !== this.stream) return;
-    this.#arrived.push(piece);
+  handleMessage(message: ChunkStreamMessage): void {
+    if (message.stream !== this.stream) return;
+    this.#queue.push(message);
     this.#wake();
   }
 
   async next(): Promise<IteratorResult<Uint8Array, undefined>> {
-    if (!this.#hasAsked) {
-      this.#hasAsked = true;
-      for (let asked = 0; asked < AHEAD; asked++) this.#ask('more');
+    if (!this.#hasStarted) {
+      this.#hasStarted = true;
+      for (let count = 0; count < PREFETCH_CHUNKS; count++) this.#sendControl('pull');
     }
-    while (!this.#isOver) {
-      const piece = this.#arrived.shift();
-      if (piece === undefined) {
+    while (!this.#isDone) {
+      const message = this.#queue.shift();
+      if (message === undefined) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
         continue;
       }
-      if (piece.kind === 'piece') {
-        this.#ask('more');
-        return { done: false, value: piece.bytes };
+      if (message.kind === 'chunk') {
+        this.#sendControl('pull');
+        return { done: false, value: message.bytes };
       }
-      this.#isOver = true;
-      if (piece.error !== undefined) throw deserializeError(piece.error);
+      this.#isDone = true;
+      if (message.error !== undefined) throw deserializeError(message.error);
     }
     return { done: true, value: undefined };
   }
 
   return(): Promise<IteratorResult<Uint8Array, undefined>> {
-    if (!this.#isOver) this.#ask('enough');
-    this.#isOver = true;
+    if (!this.#isDone) this.#sendControl('cancel');
+    this.#isDone = true;
     this.#wake();
     return Promise.resolve({ done: true, value: undefined });
   }
@@ -126,7 +126,7 @@ export class PieceReader implements AsyncIterableIterator<Uint8Array> {
     return this;
   }
 
-  #ask(kind: PieceWish['kind']): void {
+  #sendControl(kind: ChunkFlowControl['kind']): void {
     this.#post({ kind, stream: this.stream });
   }
 }

@@ -4,69 +4,71 @@ import type { StoredIdentity } from '../../ca/index.ts';
 import type { Cluster, ClusterId, Node, NodeId } from '../../model/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
 
-/** What the thread begins with. */
-export interface ThreadStart {
-  readonly ports: Readonly<Record<'log' | 'links' | 'orders', MessagePort>>;
+/** The `workerData` of the Raft thread. */
+export interface RaftThreadData {
+  readonly ports: Readonly<Record<'log' | 'links' | 'control', MessagePort>>;
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
-  readonly isFounder: boolean;
-  readonly isSurvivor: boolean;
-  /** See `EpochFence`. */
+  readonly shouldBootstrap: boolean;
+  readonly forceNewCluster: boolean;
+  /** The cluster epoch, which fences off managers from before a restore or force-new-cluster. */
   readonly epoch?: number | undefined;
   readonly listen: { readonly host: string; readonly port: number };
   readonly logDirectory: string;
   readonly dataKey: Uint8Array;
   readonly olderDataKeys: readonly Uint8Array[];
   readonly credentials: Credentials;
-  readonly known: KnownPeers;
-  /** Of a `SyncWatch`. */
+  readonly peerState: PeerState;
+  /** Shared memory in which the thread records WAL sync durations. */
   readonly syncs: SharedArrayBuffer;
 }
 
-/** What this node shows others, and whom it trusts. */
+/** The node's TLS identity and the root certificates that it trusts. */
 export interface Credentials {
   readonly identity: StoredIdentity;
   readonly roots: readonly string[];
 }
 
-/** What other managers are judged by, and where they are: a copy of what the store says of them. */
-export interface KnownPeers {
+/** A copy of the store data that the Raft thread needs to locate and authorize other managers. */
+export interface PeerState {
   readonly cluster: Cluster | undefined;
-  /** Managers, and those who are to be or were. */
+  /** Current, future and former managers. */
   readonly nodes: readonly Node[];
-  /** Whether the state is the cluster's now, and not one of long ago. */
+  /** Whether the local store has caught up with the cluster. */
   readonly isCurrent: boolean;
-  /** Where the cluster said last that they are, for a node whose state has none yet. */
+  /** The last reported manager addresses, used until the local store has them. */
   readonly addresses: readonly RemoteManager[];
 }
 
+/** Control messages from the main thread to the Raft thread. */
 export type ToThread =
-  | { readonly kind: 'know'; readonly known: KnownPeers }
+  | { readonly kind: 'peer-state'; readonly peerState: PeerState }
   | { readonly kind: 'renew'; readonly credentials: Credentials; readonly isRenewed: boolean }
   | { readonly kind: 'disconnect'; readonly nodeId: NodeId; readonly reason: string }
-  | { readonly kind: 'disconnect-refused'; readonly nodeId: NodeId }
-  | { readonly kind: 'reconsider' }
-  /** The state is as new as it can be: answers `learn`. */
-  | { readonly kind: 'learnt' }
-  /** Each is answered by `done`. */
-  | { readonly kind: 'change-key'; readonly ticket: number; readonly dataKey: Uint8Array }
-  | { readonly kind: 'needs-older-keys'; readonly ticket: number }
-  | { readonly kind: 'close-door'; readonly ticket: number };
+  | { readonly kind: 'disconnect-unauthorized'; readonly nodeId: NodeId }
+  | { readonly kind: 'reauthorize' }
+  /** Response to `catch-up`: the store is as up to date as it can be. */
+  | { readonly kind: 'caught-up' }
+  /** The thread responds to each of the following requests with `done`. */
+  | { readonly kind: 'change-key'; readonly requestId: number; readonly dataKey: Uint8Array }
+  | { readonly kind: 'needs-older-keys'; readonly requestId: number }
+  | { readonly kind: 'close-listener'; readonly requestId: number };
 
-export type Level = 'info' | 'warn' | 'error';
+export type LogLevel = 'info' | 'warn' | 'error';
 
+/** Control messages from the Raft thread to the main thread. */
 export type FromThread =
   | { readonly kind: 'listening' }
-  | { readonly kind: 'not-listening'; readonly error: SerializedError }
+  | { readonly kind: 'listen-failed'; readonly error: SerializedError }
   | {
-      readonly kind: 'note';
-      readonly level: Level;
-      readonly facts: Readonly<Record<string, unknown>>;
+      readonly kind: 'log';
+      readonly level: LogLevel;
+      readonly fields: Readonly<Record<string, unknown>>;
       readonly event: string;
     }
-  /** Another manager is not, or not any more, what its certificate says: this one may be behind. */
-  | { readonly kind: 'learn' }
-  /** For this manager the node is none. */
+  /** The store disagrees with a peer's certificate, so it may be stale and should catch up. */
+  | { readonly kind: 'catch-up' }
+  /** The manager in `by` does not accept this node as a manager. */
   | { readonly kind: 'forbidden'; readonly by: NodeId }
-  | { readonly kind: 'done'; readonly ticket: number; readonly isNeeded?: boolean; readonly error?: SerializedError }
+  | { readonly kind: 'done'; readonly requestId: number; readonly isNeeded?: boolean; readonly error?: SerializedError }
   | { readonly kind: 'fatal'; readonly error: SerializedError };

@@ -1,64 +1,70 @@
-import { concernsMembers } from '../../control/index.ts';
+import { affectsMembership } from '../../control/index.ts';
 import type { Node, NodeId } from '../../model/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
 import type { Commit, View } from '../../store/index.ts';
-import type { KnownPeers } from './messages.ts';
+import type { PeerState } from './messages.ts';
 
-/** Whether the thread of the log has to know of a node: it shares the log, should, or may have the certificate of one that does. */
-const isConcerned = (node: Node): boolean => concernsMembers(node) || node.Internal.ManagerUntil !== undefined;
+/**
+ * Whether the Raft thread needs this node: it is or should be a Raft member, or it may still have a manager
+ * certificate.
+ */
+const isRelevant = (node: Node): boolean => affectsMembership(node) || node.Internal.ManagerCertExpiry !== undefined;
 
-/** Tells what other managers are judged by, whenever that changes. Walks all nodes only when a snapshot took the place of the state. */
-export class PeerNews {
+/**
+ * Publishes the data for authorizing other managers whenever it changes. It scans all nodes only at startup and after a
+ * snapshot is restored.
+ */
+export class PeerTracker {
   readonly #view: View;
-  readonly #tell: (known: KnownPeers) => void;
-  readonly #concerned = new Set<NodeId>();
+  readonly #publish: (peerState: PeerState) => void;
+  readonly #relevantNodes = new Set<NodeId>();
   #isCurrent = false;
   #addresses: readonly RemoteManager[];
-  #isTelling = false;
+  #isPublishScheduled = false;
 
-  constructor(view: View, addresses: readonly RemoteManager[], tell: (known: KnownPeers) => void) {
+  constructor(view: View, addresses: readonly RemoteManager[], publish: (peerState: PeerState) => void) {
     this.#view = view;
     this.#addresses = addresses;
-    this.#tell = tell;
-    this.noteRestored();
+    this.#publish = publish;
+    this.onRestored();
   }
 
-  /** Every commit, in the turn that applied it. */
-  noteCommit({ changes }: Commit): void {
+  /** Must be called synchronously for every commit. */
+  onCommit({ changes }: Commit): void {
     for (const { table, before, after } of changes) {
-      if (table === 'cluster') this.#tellSoon();
+      if (table === 'cluster') this.#schedulePublish();
       if (table !== 'node') continue;
-      if (after !== undefined && isConcerned(after)) this.#concerned.add(after.ID);
-      else if (before === undefined || !this.#concerned.delete(before.ID)) continue;
-      this.#tellSoon();
+      if (after !== undefined && isRelevant(after)) this.#relevantNodes.add(after.ID);
+      else if (before === undefined || !this.#relevantNodes.delete(before.ID)) continue;
+      this.#schedulePublish();
     }
   }
 
-  noteRestored(): void {
-    this.#concerned.clear();
-    for (const node of this.#view.list('node')) if (isConcerned(node)) this.#concerned.add(node.ID);
-    this.#tellSoon();
+  onRestored(): void {
+    this.#relevantNodes.clear();
+    for (const node of this.#view.list('node')) if (isRelevant(node)) this.#relevantNodes.add(node.ID);
+    this.#schedulePublish();
   }
 
-  /** Whether the state is the cluster's now. */
-  noteCurrent(isCurrent: boolean): void {
+  /** Records whether the local store has caught up with the cluster. */
+  setCurrent(isCurrent: boolean): void {
     this.#isCurrent = isCurrent;
-    this.#tellSoon();
+    this.#schedulePublish();
   }
 
-  noteAddresses(addresses: readonly RemoteManager[]): void {
+  setAddresses(addresses: readonly RemoteManager[]): void {
     this.#addresses = addresses;
-    this.#tellSoon();
+    this.#schedulePublish();
   }
 
-  /** Once for all that a turn brings. */
-  #tellSoon(): void {
-    if (this.#isTelling) return;
-    this.#isTelling = true;
+  /** Coalesces synchronous changes into one update. */
+  #schedulePublish(): void {
+    if (this.#isPublishScheduled) return;
+    this.#isPublishScheduled = true;
     queueMicrotask(() => {
-      this.#isTelling = false;
-      const nodes = [...this.#concerned].flatMap((id) => this.#view.get('node', id) ?? []);
-      this.#tell({ cluster: this.#view.cluster(), nodes, isCurrent: this.#isCurrent, addresses: this.#addresses });
+      this.#isPublishScheduled = false;
+      const nodes = [...this.#relevantNodes].flatMap((id) => this.#view.get('node', id) ?? []);
+      this.#publish({ cluster: this.#view.cluster(), nodes, isCurrent: this.#isCurrent, addresses: this.#addresses });
     });
   }
 }

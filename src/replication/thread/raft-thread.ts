@@ -1,147 +1,154 @@
 import { MessageChannel, type Worker } from 'node:worker_threads';
-import { deserializeError, type Line } from '../../base/index.ts';
-import type { Resealable } from '../../ca/index.ts';
+import { type Channel, deserializeError } from '../../base/index.ts';
+import type { RekeyableLog } from '../../ca/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { startHelperThread } from '../../os/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import { walError } from '../../wal/index.ts';
-import { portLine } from '../ipc/channels.ts';
-import type { StoreLine } from '../ipc/messages.ts';
+import { portChannel } from '../ipc/channels.ts';
+import type { ClientChannel } from '../ipc/messages.ts';
 import type { ManagerLog } from '../runtime.ts';
-import type { Credentials, FromThread, KnownPeers, ThreadStart, ToThread } from './messages.ts';
-import { takeRelayed } from './relay/relayed-link.ts';
+import type { Credentials, FromThread, PeerState, RaftThreadData, ToThread } from './messages.ts';
+import { acceptRelayedConnections } from './relay/relayed-link.ts';
 
-export interface LogThreadOptions extends Omit<ThreadStart, 'ports'> {
-  /** Take the connections that are not of the log. */
+export interface RaftThreadOptions extends Omit<RaftThreadData, 'ports'> {
+  /** Receives all connections other than Raft connections. */
   readonly peers: Peers;
   readonly log: ManagerLog;
-  /** Resolves when the state is as new as it can be. */
-  readonly learn: () => Promise<void> | undefined;
-  /** For this manager the node is none. */
+  /** Resolves when the store is as up to date as it can be. */
+  readonly catchUp: () => Promise<void> | undefined;
+  /** Called when the manager `by` does not accept this node as a manager. */
   readonly onForbidden: (by: NodeId) => void;
-  /** The process must end. */
+  /** Called on an unrecoverable error. The process must exit. */
   readonly onFatal: (error: Error) => void;
 }
 
 type Done = Extract<FromThread, { readonly kind: 'done' }>;
-type Asking =
+type ThreadRequest =
   | { readonly kind: 'change-key'; readonly dataKey: Uint8Array }
-  | { readonly kind: 'needs-older-keys' | 'close-door' };
+  | { readonly kind: 'needs-older-keys' | 'close-listener' };
 
-/** The thread of a manager's log, as the daemon drives it. See worker.ts for what it does. */
-export class LogThread implements Resealable, Pick<Peers, 'disconnect' | 'disconnectRefused' | 'reconsider'> {
-  /** For the manager: its log is at the other end. */
-  readonly line: StoreLine;
-  readonly #options: LogThreadOptions;
+/** The main thread's handle to the Raft thread. The thread's body is in worker.ts. */
+export class RaftThread implements RekeyableLog, Pick<Peers, 'disconnect' | 'disconnectUnauthorized' | 'reauthorize'> {
+  /** The IPC channel between the manager's store and the Raft driver. */
+  readonly channel: ClientChannel;
+  readonly #options: RaftThreadOptions;
   readonly #worker: Worker;
-  readonly #orders: Line<ToThread, FromThread>;
-  readonly #asked = new Map<number, PromiseWithResolvers<Done>>();
+  readonly #control: Channel<ToThread, FromThread>;
+  readonly #pendingRequests = new Map<number, PromiseWithResolvers<Done>>();
   readonly #listening = Promise.withResolvers<void>();
-  #lastTicket = 0;
-  #isEnding = false;
+  #lastRequestId = 0;
+  #isStopping = false;
 
-  private constructor(options: LogThreadOptions) {
-    const { peers, log: _log, learn: _learn, onForbidden: _onForbidden, onFatal, ...start } = options;
+  private constructor(options: RaftThreadOptions) {
+    const { peers, log: _log, catchUp: _catchUp, onForbidden: _onForbidden, onFatal, ...start } = options;
     this.#options = options;
-    const [log, links, orders] = [new MessageChannel(), new MessageChannel(), new MessageChannel()];
-    const ports = { log: log.port2, links: links.port2, orders: orders.port2 };
-    this.line = portLine(log.port1);
-    takeRelayed(portLine(links.port1), peers);
-    this.#orders = portLine(orders.port1);
-    this.#orders.listen((message) => this.#take(message));
+    const [log, links, control] = [new MessageChannel(), new MessageChannel(), new MessageChannel()];
+    const ports = { log: log.port2, links: links.port2, control: control.port2 };
+    this.channel = portChannel(log.port1);
+    acceptRelayedConnections(portChannel(links.port1), peers);
+    this.#control = portChannel(control.port1);
+    this.#control.listen((message) => this.#handleMessage(message));
     this.#worker = startHelperThread('raft', {
-      workerData: { ports, ...start } satisfies ThreadStart,
+      workerData: { ports, ...start } satisfies RaftThreadData,
       transferList: Object.values(ports),
     });
     this.#worker.on('error', onFatal);
     this.#worker.on('exit', (code) => {
-      if (!this.#isEnding) onFatal(new Error(`the thread of the log ended with code ${code}`));
+      if (!this.#isStopping) onFatal(new Error(`the Raft thread exited with code ${code}`));
     });
   }
 
-  /** Resolves when others can connect. Rejects with `rpc-listen-failed`, and leaves nothing running then. */
-  static async start(options: LogThreadOptions): Promise<LogThread> {
-    const thread = new LogThread(options);
+  /**
+   * Starts the thread and resolves when it accepts connections.
+   *
+   * @throws `rpc-listen-failed`, after terminating the thread.
+   */
+  static async start(options: RaftThreadOptions): Promise<RaftThread> {
+    const thread = new RaftThread(options);
     try {
       await thread.#listening.promise;
       return thread;
     } catch (error) {
-      await thread.#end();
+      await thread.#terminate();
       throw error;
     }
   }
 
-  know(known: KnownPeers): void {
-    this.#orders.post({ kind: 'know', known });
+  setPeerState(peerState: PeerState): void {
+    this.#control.post({ kind: 'peer-state', peerState });
   }
 
   disconnect(nodeId: NodeId, reason: string): void {
-    this.#orders.post({ kind: 'disconnect', nodeId, reason });
+    this.#control.post({ kind: 'disconnect', nodeId, reason });
   }
 
-  disconnectRefused(nodeId: NodeId): void {
-    this.#orders.post({ kind: 'disconnect-refused', nodeId });
+  disconnectUnauthorized(nodeId: NodeId): void {
+    this.#control.post({ kind: 'disconnect-unauthorized', nodeId });
   }
 
-  reconsider(): void {
-    this.#orders.post({ kind: 'reconsider' });
+  reauthorize(): void {
+    this.#control.post({ kind: 'reauthorize' });
   }
 
-  /** Whoever connects from now on sees the new certificate, and is judged by the new roots. */
+  /** Uses the new certificate and roots for all future connections. */
   renew(credentials: Credentials, isRenewed: boolean): void {
-    this.#orders.post({ kind: 'renew', credentials, isRenewed });
+    this.#control.post({ kind: 'renew', credentials, isRenewed });
   }
 
-  async changeKey(dataKey: Uint8Array): Promise<void> {
-    await this.#ask({ kind: 'change-key', dataKey });
+  async rotateKey(dataKey: Uint8Array): Promise<void> {
+    await this.#sendRequest({ kind: 'change-key', dataKey });
   }
 
   async needsOlderKeys(): Promise<boolean> {
-    const { isNeeded = true } = await this.#ask({ kind: 'needs-older-keys' });
+    const { isNeeded = true } = await this.#sendRequest({ kind: 'needs-older-keys' });
     return isNeeded;
   }
 
-  /** Accepts no more, and ends once the last connection is closed, which others have to do. */
-  async closeDoor(): Promise<void> {
-    await this.#ask({ kind: 'close-door' });
-    await this.#end();
+  /**
+   * Stops accepting connections and terminates the thread once the last one has closed. The caller must close the
+   * relayed connections.
+   */
+  async close(): Promise<void> {
+    await this.#sendRequest({ kind: 'close-listener' });
+    await this.#terminate();
   }
 
-  async #end(): Promise<void> {
-    this.#isEnding = true;
+  async #terminate(): Promise<void> {
+    this.#isStopping = true;
     await this.#worker.terminate();
-    for (const { reject } of this.#asked.values()) reject(walError('log-closed'));
-    this.#asked.clear();
+    for (const { reject } of this.#pendingRequests.values()) reject(walError('log-closed'));
+    this.#pendingRequests.clear();
   }
 
-  async #ask(order: Asking): Promise<Done> {
-    if (this.#isEnding) throw walError('log-closed');
-    const ticket = ++this.#lastTicket;
-    const asked = Promise.withResolvers<Done>();
-    this.#asked.set(ticket, asked);
-    this.#orders.post({ ...order, ticket });
-    return await asked.promise;
+  async #sendRequest(request: ThreadRequest): Promise<Done> {
+    if (this.#isStopping) throw walError('log-closed');
+    const requestId = ++this.#lastRequestId;
+    const pending = Promise.withResolvers<Done>();
+    this.#pendingRequests.set(requestId, pending);
+    this.#control.post({ ...request, requestId });
+    return await pending.promise;
   }
 
-  async #learn(): Promise<void> {
-    await this.#options.learn();
-    this.#orders.post({ kind: 'learnt' });
+  async #catchUp(): Promise<void> {
+    await this.#options.catchUp();
+    this.#control.post({ kind: 'caught-up' });
   }
 
-  #take(message: FromThread): void {
+  #handleMessage(message: FromThread): void {
     const { log, onForbidden, onFatal } = this.#options;
     switch (message.kind) {
       case 'listening':
         this.#listening.resolve();
         return;
-      case 'not-listening':
+      case 'listen-failed':
         this.#listening.reject(deserializeError(message.error));
         return;
-      case 'note':
-        log[message.level](message.facts, message.event);
+      case 'log':
+        log[message.level](message.fields, message.event);
         return;
-      case 'learn':
-        void this.#learn();
+      case 'catch-up':
+        void this.#catchUp();
         return;
       case 'forbidden':
         onForbidden(message.by);
@@ -150,10 +157,10 @@ export class LogThread implements Resealable, Pick<Peers, 'disconnect' | 'discon
         onFatal(deserializeError(message.error));
         return;
       default: {
-        const asked = this.#asked.get(message.ticket);
-        this.#asked.delete(message.ticket);
-        if (message.error === undefined) asked?.resolve(message);
-        else asked?.reject(deserializeError(message.error));
+        const pending = this.#pendingRequests.get(message.requestId);
+        this.#pendingRequests.delete(message.requestId);
+        if (message.error === undefined) pending?.resolve(message);
+        else pending?.reject(deserializeError(message.error));
       }
     }
   }

@@ -1,22 +1,22 @@
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
-import { DiskPatience } from './worker.ts';
+import { DiskLatencyTracker } from './worker.ts';
 
-test('a slow write ends the patience with the disk for a second', () => {
+test('treats the disk as slow for one second after a slow write', () => {
   const clock = new ManualClock();
-  const patience = new DiskPatience(clock, () => () => undefined);
+  const latency = new DiskLatencyTracker(clock, () => () => undefined);
   const write = (ms: number): void => {
-    const written = patience.time();
+    const stopTimer = latency.time();
     clock.advance(ms);
-    written();
+    stopTimer();
   };
-  expect(patience.isQuick).toBe(true);
+  expect(latency.isFast).toBe(true);
   write(50);
-  expect(patience.isQuick).toBe(true);
+  expect(latency.isFast).toBe(true);
   write(51);
-  expect(patience.isQuick).toBe(false);
+  expect(latency.isFast).toBe(false);
   clock.advance(999);
-  expect(patience.isQuick).toBe(false);
+  expect(latency.isFast).toBe(false);
   clock.advance(1);
-  expect(patience.isQuick).toBe(true);
+  expect(latency.isFast).toBe(true);
 });

@@ -1,24 +1,31 @@
 import { workerData } from 'node:worker_threads';
-import { type Clock, type Instant, type Line, type Random, type Stopwatch, serializeError } from '../../base/index.ts';
-import { serverOptions, shownByPeer } from '../../ca/index.ts';
+import {
+  type Channel,
+  type Clock,
+  type Instant,
+  type Random,
+  type Stopwatch,
+  serializeError,
+} from '../../base/index.ts';
+import { peerCertificate, serverOptions } from '../../ca/index.ts';
 import type { ClusterId, NodeId } from '../../model/index.ts';
-import { listenTls, type Peers, type ReadShown, type TlsListener } from '../../rpc/index.ts';
-import { openLog, openNodeDisk, type SealedLog, walError } from '../../wal/index.ts';
+import { type CertificateReader, listenTls, type Peers, type TlsListener } from '../../rpc/index.ts';
+import { type EncryptedLog, openLog, openNodeDisk, walError } from '../../wal/index.ts';
 import { peerTransport } from '../driver/transport.ts';
-import { portLine } from '../ipc/channels.ts';
-import { LogServer } from '../ipc/server.ts';
+import { portChannel } from '../ipc/channels.ts';
+import { RaftServer } from '../ipc/server.ts';
 import { type ManagerLog, nextTurn } from '../runtime.ts';
-import type { Credentials, FromThread, KnownPeers, Level, ThreadStart, ToThread } from './messages.ts';
-import { Door } from './relay/connection-relay.ts';
+import type { Credentials, FromThread, LogLevel, PeerState, RaftThreadData, ToThread } from './messages.ts';
+import { ConnectionRelay } from './relay/connection-relay.ts';
 
-/** How the connections that carry the log alone are told from all others, in the handshake. */
-const LOG_PROTOCOL = 'ruche-log/1';
+/** The ALPN protocol that distinguishes Raft connections from all others. */
+const RAFT_PROTOCOL = 'ruche-raft/1';
 
-/** How long another manager is kept waiting until this one knows what it is, ms. */
-const LEARN_TIMEOUT_MS = 2_000;
+/** How long a peer's connection waits for the local store to catch up, in milliseconds. */
+const CATCH_UP_TIMEOUT_MS = 2_000;
 
-type Orders = Line<FromThread, ToThread>;
-type Ticketed = Extract<ToThread, { readonly ticket: number }>;
+type ControlChannel = Channel<FromThread, ToThread>;
+type ThreadRequest = Extract<ToThread, { readonly requestId: number }>;
 
 /** What is needed to connect to other managers and to authorize them. The functions return current values. */
 export interface RaftPeersOptions {
@@ -28,13 +35,13 @@ export interface RaftPeersOptions {
   readonly protocol: string;
   readonly log: ManagerLog;
   readonly credentials: () => Credentials;
-  readonly known: () => KnownPeers;
+  readonly peerState: () => PeerState;
   /** When the local store last caught up with the cluster. */
   readonly currentSince: () => Instant;
   /** Whether the node is in the Raft configuration, including changes that are not applied yet. */
   readonly isMember: (nodeId: NodeId) => boolean;
   /** Waits a short time for the store to catch up. */
-  readonly learn: () => Promise<void>;
+  readonly catchUp: () => Promise<void>;
 }
 
 /** The parts of the node that the Raft thread uses. The thread's entry point provides them. */
@@ -46,115 +53,126 @@ export interface RaftThreadEnvironment {
   readonly syncStopwatch: (memory: SharedArrayBuffer) => () => () => void;
 }
 
-/** A write that takes longer shows a disk that may hold up whoever waits for it, ms: half the time between two heartbeats. */
-const QUICK_MS = 50;
+/**
+ * A WAL write that takes longer than this, in milliseconds, marks the disk as slow. It is half the heartbeat interval.
+ */
+const SLOW_WRITE_MS = 50;
 
-/** For how long after it nobody waits for the disk, ms. */
-const REST_MS = 1_000;
+/** How long the disk counts as slow after a slow write, in milliseconds. */
+const SLOW_DISK_COOLDOWN_MS = 1_000;
 
-/** Whether the disk of the log has been quick lately, so that a thread with little else to do may wait for it. */
-export class DiskPatience {
+/** Tracks whether recent WAL writes were fast enough for a mostly idle thread to block on them. */
+export class DiskLatencyTracker {
   readonly #clock: Clock;
   readonly #time: Stopwatch;
-  #restsUntil: Instant = Number.NEGATIVE_INFINITY;
+  #slowUntil: Instant = Number.NEGATIVE_INFINITY;
 
-  /** `time` measures each write, too. */
+  /** @param time An additional stopwatch that also measures each write. */
   constructor(clock: Clock, time: Stopwatch) {
     this.#clock = clock;
     this.#time = time;
   }
 
-  /** Of one write: a `Stopwatch`. */
+  /** A `Stopwatch` that measures one write. */
   readonly time = (): (() => void) => {
-    const begun = this.#clock.now();
-    const timed = this.#time();
+    const startedAt = this.#clock.now();
+    const stopTimer = this.#time();
     return () => {
-      timed();
+      stopTimer();
       const now = this.#clock.now();
-      if (now - begun > QUICK_MS) this.#restsUntil = now + REST_MS;
+      if (now - startedAt > SLOW_WRITE_MS) this.#slowUntil = now + SLOW_DISK_COOLDOWN_MS;
     };
   };
 
-  get isQuick(): boolean {
-    return this.#clock.now() >= this.#restsUntil;
+  get isFast(): boolean {
+    return this.#clock.now() >= this.#slowUntil;
   }
 }
 
 /**
- * The thread of a manager's log: writes it, agrees on it with the other managers, and keeps the door of the node, for connections to it must
- * not wait for the thread of the store. All that is not of the log it passes on.
+ * The body of the Raft thread. It writes the WAL, runs Raft and owns the cluster port, so that Raft connections never
+ * wait for the main thread. All other connections are relayed to the main thread.
  */
-class ThreadBody {
+class RaftWorker {
   readonly #environment: RaftThreadEnvironment;
-  readonly #orders: Orders;
-  readonly #notes: ManagerLog;
-  readonly #start: ThreadStart;
-  #credentials: ThreadStart['credentials'];
-  #known: KnownPeers;
-  /** Since when that is the cluster's state. */
-  #currentAt: Instant;
+  readonly #control: ControlChannel;
+  readonly #logger: ManagerLog;
+  readonly #data: RaftThreadData;
+  #credentials: RaftThreadData['credentials'];
+  #peerState: PeerState;
+  /** When the local store last caught up with the cluster. */
+  #currentSince: Instant;
   readonly #peers: Peers;
-  /** Who waits for the store's thread, in the order in which it was asked. */
-  readonly #learning: (() => void)[] = [];
-  readonly #door: Door;
+  /** Callbacks of pending `catch-up` requests, oldest first. */
+  readonly #catchUpWaiters: (() => void)[] = [];
+  readonly #relay: ConnectionRelay;
   #listener: TlsListener | undefined;
-  #wal: SealedLog | undefined;
-  #server: LogServer | undefined;
+  #wal: EncryptedLog | undefined;
+  #server: RaftServer | undefined;
 
-  constructor(start: ThreadStart, environment: RaftThreadEnvironment) {
+  constructor(data: RaftThreadData, environment: RaftThreadEnvironment) {
     const { clock } = environment;
     this.#environment = environment;
-    this.#currentAt = clock.now();
-    this.#start = start;
-    this.#orders = portLine(start.ports.orders);
-    this.#notes = notesTo(this.#orders);
-    this.#door = new Door(portLine(start.ports.links), clock);
-    this.#credentials = start.credentials;
-    this.#known = start.known;
+    this.#currentSince = clock.now();
+    this.#data = data;
+    this.#control = portChannel(data.ports.control);
+    this.#logger = forwardingLogger(this.#control);
+    this.#relay = new ConnectionRelay(portChannel(data.ports.links), clock);
+    this.#credentials = data.credentials;
+    this.#peerState = data.peerState;
     this.#peers = environment.openPeers({
-      nodeId: start.nodeId,
-      clusterId: start.clusterId,
-      protocol: LOG_PROTOCOL,
-      log: this.#notes,
+      nodeId: data.nodeId,
+      clusterId: data.clusterId,
+      protocol: RAFT_PROTOCOL,
+      log: this.#logger,
       credentials: () => this.#credentials,
-      known: () => this.#known,
-      currentSince: () => this.#currentAt,
-      isMember: (nodeId) => this.#server?.sharesLog(nodeId) === true,
-      learn: () => this.#learn(),
+      peerState: () => this.#peerState,
+      currentSince: () => this.#currentSince,
+      isMember: (nodeId) => this.#server?.hasMember(nodeId) === true,
+      catchUp: () => this.#catchUp(),
     });
-    this.#orders.listen((order) => this.#obey(order));
+    this.#control.listen((message) => this.#handleMessage(message));
   }
 
   async run(): Promise<void> {
-    const { ports, nodeId: id, isFounder, isSurvivor, epoch } = this.#start;
+    const { ports, nodeId: id, shouldBootstrap, forceNewCluster, epoch } = this.#data;
     const { clock, random } = this.#environment;
-    // Before the log is opened: a port that is taken is to be told before anything is written.
+    // Listen before opening the WAL, so that a port conflict is reported before anything is written.
     try {
       this.#listener = await this.#listen();
     } catch (error) {
-      this.#orders.post({ kind: 'not-listening', error: serializeError(error) });
+      this.#control.post({ kind: 'listen-failed', error: serializeError(error) });
       return;
     }
-    this.#orders.post({ kind: 'listening' });
-    const onForbidden = (by: string) => this.#orders.post({ kind: 'forbidden', by: by as NodeId });
+    this.#control.post({ kind: 'listening' });
+    const onForbidden = (by: string) => this.#control.post({ kind: 'forbidden', by: by as NodeId });
     const transport = peerTransport(this.#peers, onForbidden);
-    const line: ConstructorParameters<typeof LogServer>[0]['line'] = portLine(ports.log);
+    const channel: ConstructorParameters<typeof RaftServer>[0]['channel'] = portChannel(ports.log);
     try {
       const { log: wal, recovered } = await this.#openLog();
       this.#wal = wal;
-      const common = { clock, random, nextTurn, log: this.#notes, epoch, onLaterEpoch: onForbidden };
-      this.#server = new LogServer({ ...common, line, id, wal, recovered, transport, isFounder, isSurvivor });
+      const common = { clock, random, nextTurn, log: this.#logger, epoch, onLaterEpoch: onForbidden };
+      this.#server = new RaftServer({
+        ...common,
+        channel,
+        id,
+        wal,
+        recovered,
+        transport,
+        shouldBootstrap,
+        forceNewCluster,
+      });
     } catch (error) {
-      line.post({ kind: 'not-opened', error: serializeError(error) });
+      channel.post({ kind: 'open-failed', error: serializeError(error) });
     }
   }
 
-  /** Asks the store's thread, which may be busy: nobody is kept waiting for long. */
-  #learn(): Promise<void> {
+  /** Asks the main thread to catch up with the cluster. The wait is bounded, because that thread may be busy. */
+  #catchUp(): Promise<void> {
     return new Promise((resolve) => {
-      this.#orders.post({ kind: 'learn' });
-      const cancel = this.#environment.clock.after(LEARN_TIMEOUT_MS, resolve);
-      this.#learning.push(() => {
+      this.#control.post({ kind: 'catch-up' });
+      const cancel = this.#environment.clock.after(CATCH_UP_TIMEOUT_MS, resolve);
+      this.#catchUpWaiters.push(() => {
         cancel();
         resolve();
       });
@@ -162,101 +180,109 @@ class ThreadBody {
   }
 
   #listen(): Promise<TlsListener> {
-    const { listen } = this.#start;
+    const { listen } = this.#data;
     const { identity, roots } = this.#credentials;
     const { clock } = this.#environment;
-    const shown: ReadShown = (socket) => shownByPeer(socket, this.#credentials.roots);
-    const peers = this.#door;
-    const others = new Map([[LOG_PROTOCOL, this.#peers]]);
-    return listenTls({ ...listen, options: serverOptions(identity, roots), shown, clock, peers, others });
+    const readCertificate: CertificateReader = (socket) => peerCertificate(socket, this.#credentials.roots);
+    const peers = this.#relay;
+    const alpnHandlers = new Map([[RAFT_PROTOCOL, this.#peers]]);
+    return listenTls({
+      ...listen,
+      options: serverOptions(identity, roots),
+      readCertificate,
+      clock,
+      peers,
+      alpnHandlers,
+    });
   }
 
-  get #isUnneeded(): boolean {
-    return this.#door.count + this.#peers.connectionCount === 0;
+  get #hasNoConnections(): boolean {
+    return this.#relay.count + this.#peers.connectionCount === 0;
   }
 
   async #openLog(): ReturnType<typeof openLog> {
-    const { logDirectory, dataKey, olderDataKeys, syncs } = this.#start;
+    const { logDirectory, dataKey, olderDataKeys, syncs } = this.#data;
     const { clock, random, syncStopwatch } = this.#environment;
-    const patience = new DiskPatience(clock, syncStopwatch(syncs));
-    const mayBlock = () => this.#isUnneeded || (this.#server?.isLed === true && patience.isQuick);
+    const latency = new DiskLatencyTracker(clock, syncStopwatch(syncs));
+    const mayBlock = () => this.#hasNoConnections || (this.#server?.isFollowing === true && latency.isFast);
     const opened = await openLog({
       disk: await openNodeDisk(logDirectory, mayBlock),
       dataKey,
       olderDataKeys,
       randomBytes: (length) => random.bytes(length),
-      timeSync: patience.time,
-      onFatal: (error) => this.#orders.post({ kind: 'fatal', error: serializeError(error) }),
+      timeSync: latency.time,
+      onFatal: (error) => this.#control.post({ kind: 'fatal', error: serializeError(error) }),
     });
-    const { cutBytes } = opened.recovered;
-    if (cutBytes > 0) this.#notes.warn({ bytes: cutBytes }, 'unfinished write at the end of the log was cut');
+    const { truncatedBytes } = opened.recovered;
+    if (truncatedBytes > 0)
+      this.#logger.warn({ bytes: truncatedBytes }, 'truncated an incomplete write at the end of the Raft log');
     return opened;
   }
 
-  #obey(order: ToThread): void {
-    switch (order.kind) {
-      case 'know': {
-        const wasCurrent = this.#known.isCurrent;
-        this.#known = order.known;
-        // Until now the root alone said who is a manager.
-        if (!order.known.isCurrent || wasCurrent) return;
-        this.#currentAt = this.#environment.clock.now();
-        this.#peers.reconsider();
+  #handleMessage(message: ToThread): void {
+    switch (message.kind) {
+      case 'peer-state': {
+        const wasCurrent = this.#peerState.isCurrent;
+        this.#peerState = message.peerState;
+        // Until the store caught up, managers were authorized by the root certificate alone.
+        if (!message.peerState.isCurrent || wasCurrent) return;
+        this.#currentSince = this.#environment.clock.now();
+        this.#peers.reauthorize();
         return;
       }
       case 'renew':
-        this.#credentials = order.credentials;
-        this.#listener?.renew(serverOptions(order.credentials.identity, order.credentials.roots));
-        if (order.isRenewed) this.#peers.renew();
+        this.#credentials = message.credentials;
+        this.#listener?.renew(serverOptions(message.credentials.identity, message.credentials.roots));
+        if (message.isRenewed) this.#peers.renew();
         return;
       case 'disconnect':
-        this.#peers.disconnect(order.nodeId, order.reason);
+        this.#peers.disconnect(message.nodeId, message.reason);
         return;
-      case 'disconnect-refused':
-        this.#peers.disconnectRefused(order.nodeId);
+      case 'disconnect-unauthorized':
+        this.#peers.disconnectUnauthorized(message.nodeId);
         return;
-      case 'reconsider':
-        this.#peers.reconsider();
+      case 'reauthorize':
+        this.#peers.reauthorize();
         return;
-      case 'learnt':
-        this.#learning.shift()?.();
+      case 'caught-up':
+        this.#catchUpWaiters.shift()?.();
         return;
       default:
-        void this.#answer(order);
+        void this.#respond(message);
     }
   }
 
-  async #answer(order: Ticketed): Promise<void> {
-    const { ticket } = order;
+  async #respond(message: ThreadRequest): Promise<void> {
+    const { requestId } = message;
     try {
-      const isNeeded = await this.#carryOut(order);
-      this.#orders.post({ kind: 'done', ticket, ...(isNeeded !== undefined && { isNeeded }) });
+      const isNeeded = await this.#execute(message);
+      this.#control.post({ kind: 'done', requestId, ...(isNeeded !== undefined && { isNeeded }) });
     } catch (error) {
-      this.#orders.post({ kind: 'done', ticket, error: serializeError(error) });
+      this.#control.post({ kind: 'done', requestId, error: serializeError(error) });
     }
   }
 
-  async #carryOut(order: Ticketed): Promise<boolean | undefined> {
-    if (order.kind === 'close-door') {
+  async #execute(message: ThreadRequest): Promise<boolean | undefined> {
+    if (message.kind === 'close-listener') {
       this.#peers.close('this node is stopping');
       await this.#listener?.close();
       return undefined;
     }
     if (this.#wal === undefined) throw walError('log-closed');
-    if (order.kind === 'needs-older-keys') return await this.#wal.needsOlderKeys();
-    await this.#wal.changeKey(order.dataKey);
+    if (message.kind === 'needs-older-keys') return await this.#wal.needsOlderKeys();
+    await this.#wal.rotateKey(message.dataKey);
     return undefined;
   }
 }
 
-/** What happens here is logged by the daemon's own thread. */
-function notesTo(orders: Orders): ManagerLog {
-  const note = (level: Level) => (facts: Readonly<Record<string, unknown>>, event: string) =>
-    orders.post({ kind: 'note', level, facts, event });
-  return { info: note('info'), warn: note('warn'), error: note('error') };
+/** Creates a logger that forwards its records to the main thread. */
+function forwardingLogger(control: ControlChannel): ManagerLog {
+  const forward = (level: LogLevel) => (fields: Readonly<Record<string, unknown>>, event: string) =>
+    control.post({ kind: 'log', level, fields, event });
+  return { info: forward('info'), warn: forward('warn'), error: forward('error') };
 }
 
-/** Runs until the daemon ends this thread. What is not caught here ends the daemon. */
-export async function runLogThread(environment: RaftThreadEnvironment): Promise<void> {
-  await new ThreadBody(workerData as ThreadStart, environment).run();
+/** Runs the Raft thread until the daemon terminates it. An uncaught error stops the daemon. */
+export async function runRaftThread(environment: RaftThreadEnvironment): Promise<void> {
+  await new RaftWorker(workerData as RaftThreadData, environment).run();
 }

@@ -13,20 +13,20 @@ import { agentMessageSchemas, managerMessageSchemas } from './messages.ts';
 import { streamMethod } from './method.ts';
 import { nonEmpty, object } from './schema.ts';
 
-/** What travels on a stream that stands for a connection: its messages, and at the end why it was closed. */
-export type Said<Message extends object> = Message | { readonly closed: string };
+/** An item on a stream that represents an agent connection: a message or, at the end, the close reason. */
+export type Envelope<Message extends object> = Message | { readonly closed: string };
 
-// said: a message as codec.ts has it, which begins with its format version; or | u8 0 | why, UTF-8 |
+// envelope: a message from codec.ts, which starts with its format version, or | u8 0 | close reason, UTF-8 |
 const CLOSED = 0;
-/** For people; the rest is cut. */
+/** Longer close reasons are truncated. */
 const MAX_REASON_CHARACTERS = 1_000;
 
-function said<Message extends { readonly kind: string }>(
+function envelopeCodec<Message extends { readonly kind: string }>(
   schemas: Readonly<Record<Message['kind'], TSchema>>,
   encode: (message: Message) => Uint8Array,
   decode: (bytes: Uint8Array) => Message,
   kinds?: readonly Message['kind'][],
-): Codec<Said<Message>> {
+): Codec<Envelope<Message>> {
   const allowed = Object.entries<TSchema>(schemas).filter(([kind]) => kinds?.includes(kind) ?? true);
   return {
     schema: { description: 'a message, selected by its kind field', 'x-kinds': Object.fromEntries(allowed) },
@@ -45,19 +45,20 @@ function said<Message extends { readonly kind: string }>(
 }
 
 /**
- * Questions of a machine that wants to be a node. Nodes may ask too: one that was removed joins again with the certificate that it has.
+ * Join requests. Nodes may also call this method, because a removed node rejoins with the certificate that it still
+ * has.
  */
 export const agentJoin = streamMethod({
   name: 'agent.join',
-  callers: ['stranger', 'expired', 'removed', 'worker', 'manager'],
-  lane: 'control',
-  mostOpen: 1,
+  callers: ['anonymous', 'expired', 'removed', 'worker', 'manager'],
+  channel: 'control',
+  maxConcurrent: 1,
   request: nothing,
-  up: said(agentMessageSchemas, encodeAgentMessage, decodeAgentMessage, ['askTrust', 'join']),
-  down: said(managerMessageSchemas, encodeManagerMessage, decodeManagerMessage, [
+  up: envelopeCodec(agentMessageSchemas, encodeAgentMessage, decodeAgentMessage, ['trustRequest', 'join']),
+  down: envelopeCodec(managerMessageSchemas, encodeManagerMessage, decodeManagerMessage, [
     'trust',
     'joined',
-    'joinRefused',
+    'joinRejected',
     'sessionEnded',
   ]),
   limits: { windowBytes: 64 * 1024, messageBytes: MAX_DESCRIPTION_BYTES, queueBytes: 2 * MAX_DESCRIPTION_BYTES },
@@ -68,29 +69,29 @@ const linkSchema = object({ link: nonEmpty });
 export type SessionLink = Static<typeof linkSchema>;
 const sessionLink = packed(linkSchema);
 
-/** Sessions of nodes. One that was removed learns that here, from the first answer. */
+/** An agent's session. A removed node may call this method and learns of its removal from the first response. */
 export const agentSession = streamMethod({
   name: 'agent.session',
   callers: ['worker', 'manager', 'removed'],
-  lane: 'control',
-  // A session, and the one that takes its place.
-  mostOpen: 2,
+  channel: 'control',
+  // A session and its replacement.
+  maxConcurrent: 2,
   request: sessionLink,
-  up: said(agentMessageSchemas, encodeAgentMessage, decodeAgentMessage),
-  down: said(managerMessageSchemas, encodeManagerMessage, decodeManagerMessage),
-  // What waits for a slow agent is eight of the largest messages: a full set of assignments.
+  up: envelopeCodec(agentMessageSchemas, encodeAgentMessage, decodeAgentMessage),
+  down: envelopeCodec(managerMessageSchemas, encodeManagerMessage, decodeManagerMessage),
+  // The queue for a slow agent fits a full set of assignments, which is up to eight maximum-size messages.
   limits: { windowBytes: 256 * 1024, messageBytes: MAX_MESSAGE_BYTES, queueBytes: 8 * MAX_MESSAGE_BYTES },
 });
 
-/** Output of tasks, beside the session that asked for it. */
+/** Carries task logs, separately from the session that requested them. */
 export const agentOutput = streamMethod({
   name: 'agent.output',
   callers: ['worker', 'manager'],
-  lane: 'bulk',
-  mostOpen: 2,
+  channel: 'bulk',
+  maxConcurrent: 2,
   request: sessionLink,
-  up: said(agentMessageSchemas, encodeAgentMessage, decodeAgentMessage, ['logs', 'logsEnded']),
+  up: envelopeCodec(agentMessageSchemas, encodeAgentMessage, decodeAgentMessage, ['logs', 'logsEnded']),
   down: nothing,
-  // Somewhat more than what a manager grants a session's streams of output all together.
+  // The queue is slightly larger than the total credit that a manager grants to a session's log streams.
   limits: { windowBytes: 1024 * 1024, messageBytes: MAX_MESSAGE_BYTES, queueBytes: 160 * 1024 * 1024 },
 });

@@ -1,21 +1,21 @@
 import { describe, expect, test } from 'vitest';
 import { RucheError } from '../../base/index.ts';
 import type { NetworkId, NodeId, TaskId } from '../../model/index.ts';
-import { FIRST_CREDIT_BYTES } from '../transport/streams/message-stream.ts';
-import { certificateRenew, clusterMethods, networksKnown, taskLogs } from './cluster-methods.ts';
+import { INITIAL_CREDIT_BYTES } from '../transport/streams/message-stream.ts';
+import { certificateRenew, clusterMethods, networksSync, taskLogs } from './cluster-methods.ts';
 import type { Codec } from './codec.ts';
 
-test('who may call what', () => {
-  const rows = clusterMethods.map(({ name, lane, callers }) => `${name} ${lane}: ${callers.join(' ')}`);
+test('each method has the expected channel and allowed callers', () => {
+  const rows = clusterMethods.map(({ name, channel, callers }) => `${name} ${channel}: ${callers.join(' ')}`);
   expect(rows).toEqual([
-    'agent.join control: stranger expired removed worker manager',
+    'agent.join control: anonymous expired removed worker manager',
     'agent.session control: worker manager removed',
     'agent.output bulk: worker manager',
     'certificate.renew control: worker manager expired',
     'manager.resign control: manager worker expired',
     'node.role control: manager worker expired',
-    'node.twin control: manager',
-    'networks.known control: manager',
+    'node.duplicate control: manager',
+    'networks.sync control: manager',
     'network.find control: worker manager',
     'network.attach control: worker manager',
     'network.describe control: worker manager',
@@ -24,42 +24,42 @@ test('who may call what', () => {
     'raft.snapshot bulk: manager',
     'task.logs bulk: manager',
     'image.archive bulk: worker manager',
-    'image.held control: manager',
-    'image.give bulk: manager',
+    'image.exists control: manager',
+    'image.fetch bulk: manager',
   ]);
 });
 
-test('every method has a name of its own that a frame carries, and windows that hold the first credit', () => {
+test('method names are unique and well formed, and stream windows cover the initial credit', () => {
   const names = clusterMethods.map(({ name }) => name);
   expect(new Set(names).size).toBe(names.length);
   for (const method of clusterMethods) {
     expect(method.name).toMatch(/^[a-z]+\.[a-z]+$/);
-    if (method.kind === 'stream') expect(method.limits.windowBytes).toBeGreaterThanOrEqual(FIRST_CREDIT_BYTES);
+    if (method.kind === 'stream') expect(method.limits.windowBytes).toBeGreaterThanOrEqual(INITIAL_CREDIT_BYTES);
   }
 });
 
 const samples: ReadonlyArray<readonly [string, Codec<unknown>, unknown]> = [
   [
-    'a question for logs',
+    'a log request',
     taskLogs.request,
     { nodeId: 'n' as NodeId, taskId: 't' as TaskId, options: { stdout: true, stderr: false, follow: true } },
   ],
-  ['logs', taskLogs.down, { records: [{ stream: 'stdout', at: '2026-01-02T03:04:05Z', bytes: Buffer.of(1) }] }],
-  ['a change of networks', networksKnown.request, { index: 7, networks: ['n' as NetworkId] }],
-  ['a certificate', certificateRenew.answer, { certificate: 'pem', rootCertificates: ['a', 'b'] }],
+  ['logs', taskLogs.down, { records: [{ stream: 'stdout', offset: '2026-01-02T03:04:05Z', bytes: Buffer.of(1) }] }],
+  ['a network change', networksSync.request, { index: 7, networks: ['n' as NetworkId] }],
+  ['a certificate', certificateRenew.response, { certificate: 'pem', rootCertificates: ['a', 'b'] }],
 ];
 
-describe('what is sent comes back', () => {
+describe('payloads round-trip', () => {
   test.each(samples)('%s', (_name, codec, value) => {
     expect(codec.decode(codec.encode(value))).toEqual(value);
   });
 });
 
-describe('what is none is refused with a code', () => {
+describe('corrupt payloads fail only with coded errors', () => {
   test.each(samples)('%s', (_name, codec, value) => {
-    const whole = codec.encode(value);
-    for (let at = 0; at < whole.length; at++) {
-      for (const bytes of [whole.subarray(0, at), flipped(whole, at)]) {
+    const encoded = codec.encode(value);
+    for (let offset = 0; offset < encoded.length; offset++) {
+      for (const bytes of [encoded.subarray(0, offset), flipped(encoded, offset)]) {
         try {
           codec.decode(bytes);
         } catch (error) {
@@ -70,8 +70,8 @@ describe('what is none is refused with a code', () => {
   });
 });
 
-function flipped(bytes: Uint8Array, at: number): Uint8Array {
+function flipped(bytes: Uint8Array, offset: number): Uint8Array {
   const changed = Uint8Array.from(bytes);
-  changed[at] = (changed[at] ?? 0) ^ 0xff;
+  changed[offset] = (changed[offset] ?? 0) ^ 0xff;
   return changed;
 }

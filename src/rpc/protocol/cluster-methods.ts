@@ -9,22 +9,25 @@ import { bool, count, list, nonEmpty, object, text } from './schema.ts';
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** Messages of consensus, from who opens it; their form is its own. They may be lost: what finds no room is dropped by `trySend`. */
+/**
+ * Raft messages from the caller, encoded by the replication layer. Delivery is best effort: `trySend` drops them when
+ * the queue is full.
+ */
 export const raftMessages = streamMethod({
   name: 'raft.messages',
   callers: ['manager'],
-  lane: 'control',
-  // One, and the one that takes its place.
-  mostOpen: 2,
+  channel: 'control',
+  // A stream and its replacement.
+  maxConcurrent: 2,
   request: nothing,
   up: opaque,
   down: nothing,
-  // An entry has 1.5 MB at most, and a message may carry the last of a batch beside it.
+  // An entry is at most 1.5 MB, and a message may carry one in addition to an almost full batch.
   limits: { windowBytes: 4 * MIB, messageBytes: 4 * MIB, queueBytes: 8 * MIB },
 });
 
-/** Those of its messages that carry pieces of snapshots. */
-export const raftSnapshot: typeof raftMessages = { ...raftMessages, name: 'raft.snapshot', lane: 'bulk' };
+/** Raft messages that carry snapshot chunks. */
+export const raftSnapshot: typeof raftMessages = { ...raftMessages, name: 'raft.snapshot', channel: 'bulk' };
 
 const taskLogsRequest = object({ nodeId, taskId, options: logOptions });
 export type TaskLogsRequest = Static<typeof taskLogsRequest>;
@@ -33,80 +36,84 @@ export type TaskLogsRequest = Static<typeof taskLogsRequest>;
 export const taskLogs = streamMethod({
   name: 'task.logs',
   callers: ['manager'],
-  lane: 'bulk',
-  mostOpen: 1024,
+  channel: 'bulk',
+  maxConcurrent: 1024,
   request: packed(taskLogsRequest),
   up: nothing,
   down: packed(object({ records: list(logRecord) })),
   limits: { windowBytes: 256 * KIB, messageBytes: 8 * MIB, queueBytes: 256 * KIB },
 });
 
-/** An image that no registry has, from the engine of a manager to a node that needs it for a task: an archive as `docker save` writes it. */
+/**
+ * Streams an image that no registry has from a manager's engine to a node that needs it. The archive is in `docker
+ * save` format.
+ */
 export const imageArchive = streamMethod({
   name: 'image.archive',
   callers: ['worker', 'manager'],
-  lane: 'bulk',
-  mostOpen: 16,
+  channel: 'bulk',
+  maxConcurrent: 16,
   request: packed(object({ image: nonEmpty })),
   up: nothing,
   down: opaque,
   limits: { windowBytes: MIB, messageBytes: MIB, queueBytes: MIB },
 });
 
-/** Whether a worker has an image of this id to give. */
-export const imageHeld = callMethod({
-  name: 'image.held',
+/** Checks whether a worker has the image with this ID. */
+export const imageExists = callMethod({
+  name: 'image.exists',
   callers: ['manager'],
-  lane: 'control',
-  mostOpen: 64,
+  channel: 'control',
+  maxConcurrent: 64,
   request: imageArchive.request,
-  answer: packed(object({ isHeld: bool })),
+  response: packed(object({ exists: bool })),
   timeoutMs: 5_000,
 });
 
-/** Its archive, of which the manager believes nothing. */
-export const imageById: typeof imageArchive = { ...imageArchive, name: 'image.give', callers: ['manager'] };
+/** Fetches an image archive from a worker. The manager treats the archive as untrusted. */
+export const imageFetch: typeof imageArchive = { ...imageArchive, name: 'image.fetch', callers: ['manager'] };
 
-/** A new certificate for the node that asks, in the role that it has now. All PEM. */
+/** Issues a new certificate for the calling node in its current role. All values are in PEM format. */
 export const certificateRenew = callMethod({
   name: 'certificate.renew',
-  // Also one that was off for longer than its certificate lived: the connection has proved its key.
+  // A node whose certificate expired while it was offline may also renew, because the handshake proved that it has the
+  // key.
   callers: ['worker', 'manager', 'expired'],
-  lane: 'control',
-  mostOpen: 1,
+  channel: 'control',
+  maxConcurrent: 1,
   request: packed(object({ request: nonEmpty })),
-  answer: packed(object({ certificate: nonEmpty, rootCertificates: list(text, MAX_ROOT_CERTIFICATES) })),
-  // It waits for a write of the leader.
+  response: packed(object({ certificate: nonEmpty, rootCertificates: list(text, MAX_ROOT_CERTIFICATES) })),
+  // The call waits for a write through the leader.
   timeoutMs: 20_000,
 });
 
-/** Of one container in one network. */
+/** The limit per container and network. */
 const MAX_NAMES = 256;
 
 const attachableNetwork = object({ id: networkId, name: nonEmpty, subnets: list(text) });
 /** What a node needs to attach a standalone container to a cluster network. */
 export type AttachableNetwork = Static<typeof attachableNetwork>;
 
-/** A network on which a container may be started by hand, by its name or id; nothing where the cluster has none of that name. */
+/** Finds an attachable network by name or ID. The result is empty if the cluster has no such network. */
 export const networkFind = callMethod({
   name: 'network.find',
   callers: ['worker', 'manager'],
-  lane: 'control',
-  mostOpen: 64,
+  channel: 'control',
+  maxConcurrent: 64,
   request: packed(object({ name: nonEmpty })),
-  answer: packed(object({ found: list(attachableNetwork) })),
+  response: packed(object({ found: list(attachableNetwork) })),
   timeoutMs: 10_000,
 });
 
-/** Addresses for a container of the node that asks, which is started by hand on a network. */
+/** Allocates addresses in a network for a standalone container on the calling node. */
 export const networkAttach = callMethod({
   name: 'network.attach',
   callers: ['worker', 'manager'],
-  lane: 'control',
-  mostOpen: 64,
+  channel: 'control',
+  maxConcurrent: 64,
   request: packed(object({ network: networkId, addresses: list(text, 2) })),
-  answer: packed(object({ taskId, addresses: list(nonEmpty, 2) })),
-  // As long as Swarm has for it.
+  response: packed(object({ taskId, addresses: list(nonEmpty, 2) })),
+  // The same timeout as in Docker Swarm.
   timeoutMs: 20_000,
 });
 
@@ -123,50 +130,56 @@ const attachedContainer = object(
   },
 );
 /** A standalone container and the task that represents it in a network. */
-export type ContainerOfAttachment = Static<typeof attachedContainer>;
+export type AttachedContainer = Static<typeof attachedContainer>;
 
-/** Of a container that runs by now, or is called otherwise. */
+/** Reports that an attached container has started or has been renamed. */
 export const networkDescribe = callMethod({
   name: 'network.describe',
   callers: ['worker', 'manager'],
-  lane: 'control',
-  mostOpen: 64,
+  channel: 'control',
+  maxConcurrent: 64,
   request: packed(attachedContainer),
-  answer: nothing,
+  response: nothing,
   timeoutMs: 10_000,
 });
 
-/** The container has left the network. */
+/** Reports that a container has left the network. */
 export const networkDetach = callMethod({
   name: 'network.detach',
   callers: ['worker', 'manager'],
-  lane: 'control',
-  mostOpen: 64,
+  channel: 'control',
+  maxConcurrent: 64,
   request: packed(object({ taskId })),
-  answer: nothing,
+  response: nothing,
   timeoutMs: 10_000,
 });
 
-/** Of a manager that leaves the swarm and can't write so itself: answered when the others go on without it. */
+/**
+ * Removes the calling manager, which is leaving the swarm and cannot commit that change itself. Responds once the other
+ * managers no longer depend on it.
+ */
 export const managerResign = callMethod({
   name: 'manager.resign',
   callers: ['manager', 'worker', 'expired'],
-  lane: 'control',
-  mostOpen: 1,
+  channel: 'control',
+  maxConcurrent: 1,
   request: nothing,
-  answer: nothing,
+  response: nothing,
   timeoutMs: 10_000,
 });
 
-/** Whether the node that asks is a manager, by all that was committed before it asked: none gives up its log on an older word. */
+/**
+ * Returns whether the caller is a manager. The read is linearizable, so that a node never deletes its Raft log because
+ * of stale data.
+ */
 export const nodeRole = callMethod({
   name: 'node.role',
   callers: ['manager', 'worker', 'expired'],
-  lane: 'control',
-  mostOpen: 1,
+  channel: 'control',
+  maxConcurrent: 1,
   request: nothing,
-  answer: packed(object({ isManager: bool })),
-  // Time for an election.
+  response: packed(object({ isManager: bool })),
+  // Long enough for a leader election.
   timeoutMs: 3_000,
 });
 
@@ -175,32 +188,32 @@ const networksChange = object({ index: count, networks: list(networkId) });
 export type NetworksChange = Static<typeof networksChange>;
 
 /**
- * Answered when no node with its session there does without the change, or had some seconds for it; with the index of the newest entry that the
- * manager shows.
+ * Waits until every node with a session on the called manager has applied the change or has timed out after a few
+ * seconds. Responds with the manager's latest applied index.
  */
-export const networksKnown = callMethod({
-  name: 'networks.known',
+export const networksSync = callMethod({
+  name: 'networks.sync',
   callers: ['manager'],
-  lane: 'control',
-  // One for each turn in which tasks are told to stop; who finds no room asks again.
-  mostOpen: 256,
+  channel: 'control',
+  // There is one call for each batch of tasks to stop. A caller that exceeds the limit retries.
+  maxConcurrent: 256,
   request: packed(networksChange),
-  answer: packed(object({ index: count })),
+  response: packed(object({ index: count })),
   timeoutMs: 15_000,
 });
 
-/** To the machine that is connected as a node: a second one came as that node, and was refused. */
-export const nodeTwin = callMethod({
-  name: 'node.twin',
+/** Notifies a connected node that a second host tried to connect with its identity and was rejected. */
+export const nodeDuplicate = callMethod({
+  name: 'node.duplicate',
   callers: ['manager'],
-  lane: 'control',
-  mostOpen: 1,
+  channel: 'control',
+  maxConcurrent: 1,
   request: packed(object({ reason: text })),
-  answer: nothing,
+  response: nothing,
   timeoutMs: 5_000,
 });
 
-/** Every method of the cluster: who may call it, where it travels, how much of it there may be. */
+/** All RPC methods of the cluster, with their allowed callers, channels and limits. */
 export const clusterMethods: readonly Method[] = [
   agentJoin,
   agentSession,
@@ -208,8 +221,8 @@ export const clusterMethods: readonly Method[] = [
   certificateRenew,
   managerResign,
   nodeRole,
-  nodeTwin,
-  networksKnown,
+  nodeDuplicate,
+  networksSync,
   networkFind,
   networkAttach,
   networkDescribe,
@@ -218,6 +231,6 @@ export const clusterMethods: readonly Method[] = [
   raftSnapshot,
   taskLogs,
   imageArchive,
-  imageHeld,
-  imageById,
+  imageExists,
+  imageFetch,
 ];

@@ -56,7 +56,8 @@ export function encodePayload(value: unknown): Uint8Array {
 /** Decodes a payload without validating its fields. Throws `message-version` or `message-malformed`. */
 export function decodePayload(bytes: Uint8Array): Readonly<Record<string, unknown>> {
   const version = bytes[0];
-  if (version !== FORMAT_VERSION) throw rpcError('message-version', { version: version ?? 0, known: FORMAT_VERSION });
+  if (version !== FORMAT_VERSION)
+    throw rpcError('message-version', { version: version ?? 0, supported: FORMAT_VERSION });
   const value = unpack(bytes.subarray(1));
   if (!isRecord(value)) throw rpcError('message-malformed', { at: 'message', problem: 'is not an object' });
   return value;

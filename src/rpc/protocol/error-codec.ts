@@ -11,16 +11,16 @@ const MAX_ERROR_BYTES = 16 * 1024;
 const packr = new Packr({ useRecords: false });
 
 /** Encodes an error for the peer. Anything but a `RucheError` is a bug on this node, so the peer learns only that the call failed. */
-export function encodeRefusal(error: unknown): Uint8Array {
+export function encodeError(error: unknown): Uint8Array {
   return packr.pack(errorToWire(error instanceof RucheError ? error : rpcError('call-failed')));
 }
 
-/** Decodes an error from the peer. It never throws: malformed bytes yield `call-refused`. */
-export function decodeRefusal(bytes: Uint8Array): RucheError {
+/** Decodes an error from the peer. It never throws: malformed bytes yield `call-rejected`. */
+export function decodeError(bytes: Uint8Array): RucheError {
   try {
     const error = bytes.byteLength <= MAX_ERROR_BYTES ? errorFromWire(unpack(bytes)) : undefined;
-    return error ?? rpcError('call-refused', { text: 'it gave no reason' });
+    return error ?? rpcError('call-rejected', { text: 'the peer returned an invalid error' });
   } catch (cause) {
-    return rpcError('call-refused', { text: `its answer can't be read: ${messageOf(cause)}`, cause });
+    return rpcError('call-rejected', { text: `failed to decode the peer's error: ${messageOf(cause)}`, cause });
   }
 }

@@ -17,7 +17,7 @@ import type { AgentMessage, ManagerMessage } from './messages.ts';
 const fence = { epoch: 1, term: 2, index: 3 };
 
 const agentMessages: readonly AgentMessage[] = [
-  { kind: 'askTrust', version: 1 },
+  { kind: 'trustRequest', version: 1 },
   {
     kind: 'join',
     version: 1,
@@ -41,7 +41,7 @@ const agentMessages: readonly AgentMessage[] = [
     description: { Hostname: 'h', Resources: { NanoCPUs: 9_007_199_254_740_993n, MemoryBytes: 4096 } },
     bootId: 'b',
     address: '192.0.2.7',
-    holds: fence,
+    appliedFence: fence,
   },
   { kind: 'heartbeat', sessionId: 's' },
   { kind: 'stopping', sessionId: 's' },
@@ -71,11 +71,11 @@ const managerMessages: readonly ManagerMessage[] = [
     rootCertificates: ['pem'],
     managers,
   },
-  { kind: 'joinRefused', why: 'token', text: 'no' },
+  { kind: 'joinRejected', reason: 'token', text: 'no' },
   { kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 5000 },
   { kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 5000, managers, role: 'worker' },
   { kind: 'cluster', managers, role: 'manager' },
-  { kind: 'cluster', managers, role: 'worker', trust: { rootCertificates: ['pem'], wantedIssuer: 'key' } },
+  { kind: 'cluster', managers, role: 'worker', trust: { rootCertificates: ['pem'], desiredIssuer: 'key' } },
   { kind: 'cluster', managers, role: 'worker', level: { featureLevel: 2, featureVersion: '0.2.0' } },
   { kind: 'sessionEnded', reason: 'node was removed', removed: true, fence },
   {
@@ -94,7 +94,7 @@ const managerMessages: readonly ManagerMessage[] = [
       kind: 'complete',
       fence,
       set: 1,
-      part: { number: 2, isLast: false },
+      chunk: { number: 2, isLast: false },
       tasks: [],
       removedTasks: [],
       templates: [],
@@ -131,7 +131,7 @@ const managerMessages: readonly ManagerMessage[] = [
         },
       ],
       removedTemplates: ['svc.8'],
-      facts: [
+      records: [
         {
           Kind: 'network',
           Name: 'ingress',
@@ -167,26 +167,26 @@ const managerMessages: readonly ManagerMessage[] = [
           Ports: [{ Protocol: 'tcp', PublishedPort: 8080, TargetPort: 80, Mode: 'keep' }],
         },
       ],
-      removedFacts: ['net task t2'],
+      removedRecords: ['net task t2'],
     },
   },
 ];
 
-describe('what is sent comes back', () => {
+describe('messages round-trip', () => {
   test.each(agentMessages)('agent: $kind', (message) => {
     expect(decodeAgentMessage(encodeAgentMessage(message))).toStrictEqual(message);
   });
   test.each(managerMessages)('manager: $kind', (message) => {
     expect(decodeManagerMessage(encodeManagerMessage(message))).toStrictEqual(message);
   });
-  test('bytes inside domain data stay bytes', () => {
+  test('preserves binary values inside model data', () => {
     const description = { Hostname: 'h', extra: Uint8Array.of(1, 2, 3) };
     const message = decodeAgentMessage(encodeAgentMessage({ kind: 'description', sessionId: 's', description }));
     expect(message.kind === 'description' && Array.from((message.description as typeof description).extra)).toEqual([
       1, 2, 3,
     ]);
   });
-  test('any plain specification survives to the digit', () => {
+  test('preserves any plain data exactly', () => {
     const leaf = fc.oneof(fc.string(), fc.boolean(), fc.integer(), fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n));
     const name = fc.string({ minLength: 1 }).filter((text) => text !== '__proto__');
     fc.assert(
@@ -194,7 +194,7 @@ describe('what is sent comes back', () => {
         fc.dictionary(name, fc.oneof(leaf, fc.array(leaf, { maxLength: 4 })), { noNullPrototype: true }),
         (data) => {
           const message: AgentMessage = { kind: 'description', sessionId: 's', description: data as object };
-          // The test runner's own equality takes a field named `constructor` for the object's type.
+          // Vitest's equality check mistakes a field named `constructor` for the object's type.
           expect(isDeepStrictEqual(decodeAgentMessage(encodeAgentMessage(message)), message)).toBe(true);
         },
       ),
@@ -203,8 +203,8 @@ describe('what is sent comes back', () => {
   });
 });
 
-describe('what does not belong is refused', () => {
-  const coded = (version: number, value: unknown) => Uint8Array.from([version, ...pack(value)]);
+describe('invalid messages are rejected', () => {
+  const encode = (version: number, value: unknown) => Uint8Array.from([version, ...pack(value)]);
   const codeOf = (bytes: Uint8Array) => {
     try {
       decodeAgentMessage(bytes);
@@ -214,95 +214,101 @@ describe('what does not belong is refused', () => {
     return 'accepted';
   };
   test.each([
-    ['no bytes', new Uint8Array(0), 'message-version'],
-    ['another version', coded(2, { kind: 'heartbeat', sessionId: 's' }), 'message-version'],
-    ['an unknown kind', coded(1, { kind: 'explode' }), 'message-kind'],
-    ["a kind of Object's prototype", coded(1, { kind: 'constructor' }), 'message-kind'],
-    ['a message of the other direction', encodeManagerMessage({ kind: 'statusesAck', batch: 1 }), 'message-kind'],
-    ['no object', coded(1, [1]), 'message-malformed'],
-    ['a missing field', coded(1, { kind: 'heartbeat' }), 'message-malformed'],
-    ['a field of another type', coded(1, { kind: 'heartbeat', sessionId: 5 }), 'message-malformed'],
+    ['an empty payload', new Uint8Array(0), 'message-version'],
+    ['an unsupported version', encode(2, { kind: 'heartbeat', sessionId: 's' }), 'message-version'],
+    ['an unknown kind', encode(1, { kind: 'explode' }), 'message-kind'],
+    ['a kind that is a property of Object.prototype', encode(1, { kind: 'constructor' }), 'message-kind'],
+    ['a message for the opposite direction', encodeManagerMessage({ kind: 'statusesAck', batch: 1 }), 'message-kind'],
+    ['a payload that is not an object', encode(1, [1]), 'message-malformed'],
+    ['a missing field', encode(1, { kind: 'heartbeat' }), 'message-malformed'],
+    ['a field of the wrong type', encode(1, { kind: 'heartbeat', sessionId: 5 }), 'message-malformed'],
     [
-      'a live object inside data',
-      coded(1, { kind: 'description', sessionId: 's', description: { a: new Date(0) } }),
+      'a class instance inside plain data',
+      encode(1, { kind: 'description', sessionId: 's', description: { a: new Date(0) } }),
       'message-malformed',
     ],
-    ['too many bytes', new Uint8Array(MAX_MESSAGE_BYTES + 1), 'message-too-large'],
+    ['an oversized payload', new Uint8Array(MAX_MESSAGE_BYTES + 1), 'message-too-large'],
   ])('%s', (_name, bytes, code) => {
     expect(codeOf(bytes)).toBe(code);
   });
   const opening = { kind: 'openSession', version: 1, nodeId: 'n', bootId: 'b' };
   test.each([
-    ['a name that is no text', { Hostname: 5 }],
-    ['a platform that is nothing', { Platform: null }],
-    ['resources that are no numbers', { Resources: { NanoCPUs: '1', MemoryBytes: [] } }],
-    ['generic resources of no form', { Resources: { GenericResources: [null] } }],
-    ['labels that are no texts', { Engine: { Labels: { zone: { a: 1 } } } }],
-    ['addresses that are none', { Internal: { Ranges: [{ Prefix: 'x', Kind: 'route', Interface: 'eth0' }] } }],
-    ['a key that is a command', { Internal: { TunnelKeys: [{ Slot: 0, PublicKey: `${'a'.repeat(42)}; reboot` }] } }],
-    ['an internal part that is none', { Internal: 'x' }],
-  ])('a description with %s: it would end every manager that applies it', (_name, description) => {
-    expect(codeOf(coded(1, { ...opening, description }))).toBe('message-malformed');
+    ['a non-string hostname', { Hostname: 5 }],
+    ['a null platform', { Platform: null }],
+    ['non-numeric resources', { Resources: { NanoCPUs: '1', MemoryBytes: [] } }],
+    ['malformed generic resources', { Resources: { GenericResources: [null] } }],
+    ['non-string labels', { Engine: { Labels: { zone: { a: 1 } } } }],
+    ['an invalid address range', { Internal: { Ranges: [{ Prefix: 'x', Kind: 'route', Interface: 'eth0' }] } }],
+    [
+      'a shell command in a tunnel key',
+      { Internal: { TunnelKeys: [{ Slot: 0, PublicKey: `${'a'.repeat(42)}; reboot` }] } },
+    ],
+    ['a non-object Internal field', { Internal: 'x' }],
+  ])('a description with %s, which would crash every manager that applies it', (_name, description) => {
+    expect(codeOf(encode(1, { ...opening, description }))).toBe('message-malformed');
   });
   test.each([
-    ['a time that is none', { Timestamp: 'yesterday' }],
-    ['an endless error', { Err: 'x'.repeat(20_000) }],
-    ['ports of no form', { PortStatus: { Ports: [{ TargetPort: 'x' }] } }],
-  ])('a status with %s: clients could not read the task any more', (_name, changed) => {
+    ['an invalid timestamp', { Timestamp: 'yesterday' }],
+    ['an oversized error', { Err: 'x'.repeat(20_000) }],
+    ['malformed ports', { PortStatus: { Ports: [{ TargetPort: 'x' }] } }],
+  ])('a status with %s, which would make the task unreadable for clients', (_name, changed) => {
     const status = { Timestamp: '2026-01-02T03:04:05Z', State: 'running', Message: 'started', ...changed };
     const message = { kind: 'statuses', sessionId: 's', batch: 1, statuses: [{ taskId: 't', status }] };
-    expect(codeOf(coded(1, message))).toBe('message-malformed');
+    expect(codeOf(encode(1, message))).toBe('message-malformed');
   });
-  test.each(['address', 'listenProblem'])('a join with an endless %s: the answer repeats it', (field) => {
+  test.each([
+    'address',
+    'listenProblem',
+  ])('a join request with an oversized %s, which the response would echo', (field) => {
     const join = { kind: 'join', version: 1, token: 't', request: 'pem', availability: 'pause', description: {} };
-    expect(codeOf(coded(1, { ...join, [field]: 'x'.repeat(20_000) }))).toBe('message-malformed');
+    expect(codeOf(encode(1, { ...join, [field]: 'x'.repeat(20_000) }))).toBe('message-malformed');
   });
-  test('a description that fits no entry of the log', () => {
+  test('a description that is too large for a Raft log entry', () => {
     const description = { Hostname: 'x'.repeat(MAX_DESCRIPTION_BYTES) };
-    expect(codeOf(coded(1, { ...opening, description }))).toBe('message-too-large');
+    expect(codeOf(encode(1, { ...opening, description }))).toBe('message-too-large');
   });
-  test('data that nests without end', () => {
+  test('data that is nested too deeply', () => {
     let deep: unknown = {};
     for (let level = 0; level < 60; level++) deep = { deep };
-    expect(codeOf(coded(1, { kind: 'description', sessionId: 's', description: deep }))).toBe('message-malformed');
+    expect(codeOf(encode(1, { kind: 'description', sessionId: 's', description: deep }))).toBe('message-malformed');
   });
-  test('data that names the same value twice: forty levels of it would take for ever to look at', () => {
+  test('data with shared references, which would take exponential time to validate', () => {
     const shared = [1];
     const description = { a: [shared, shared] };
     const value = { kind: 'description', sessionId: 's', description };
     const bytes = new Packr({ useRecords: false, structuredClone: true }).pack(value);
     expect(codeOf(Uint8Array.from([1, ...bytes]))).toBe('message-malformed');
   });
-  test('definitions of records: a function would be compiled for each', () => {
+  test('record definitions, each of which would compile a function', () => {
     const value = { kind: 'heartbeat', sessionId: 's' };
     const bytes = new Packr({ useRecords: true }).pack(value);
     expect(codeOf(Uint8Array.from([1, ...bytes]))).toBe('message-malformed');
   });
-  test('a number that the store can not write', () => {
+  test('an integer that the store cannot encode', () => {
     const packer = new Packr({ useRecords: false, useBigIntExtension: true });
     const description = { Hostname: 'h', more: 2n ** 64n };
     const bytes = packer.pack({ kind: 'description', sessionId: 's', description });
     expect(codeOf(Uint8Array.from([1, ...bytes]))).toBe('message-malformed');
   });
-  test('a sender learns that its message is too large', () => {
+  test('an oversized message, when the sender encodes it', () => {
     const description = { Hostname: 'x'.repeat(MAX_MESSAGE_BYTES) };
     expect(() => encodeAgentMessage({ kind: 'description', sessionId: 's', description })).toThrow(/split it/);
   });
-  test('random and damaged bytes are refused with a code, never with anything else', () => {
-    const whole = agentMessages.map(encodeAgentMessage);
-    const damaged = fc
+  test('random and corrupt bytes, always with a coded error', () => {
+    const encoded = agentMessages.map(encodeAgentMessage);
+    const corrupted = fc
       .tuple(
-        fc.integer({ min: 0, max: whole.length - 1 }),
+        fc.integer({ min: 0, max: encoded.length - 1 }),
         fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 6 }),
       )
-      .map(([which, hits]) => {
-        const bytes = Uint8Array.from(whole[which] ?? []);
-        for (const [at, value] of hits) bytes[at % bytes.length] = value;
+      .map(([index, mutations]) => {
+        const bytes = Uint8Array.from(encoded[index] ?? []);
+        for (const [offset, value] of mutations) bytes[offset % bytes.length] = value;
         return bytes;
       });
     const random = fc.uint8Array({ maxLength: 200 }).map((bytes) => Uint8Array.from([1, ...bytes]));
     fc.assert(
-      fc.property(fc.oneof(damaged, random), (bytes) => {
+      fc.property(fc.oneof(corrupted, random), (bytes) => {
         expect(['accepted', 'message-version', 'message-kind', 'message-malformed']).toContain(codeOf(bytes));
       }),
       { numRuns: 2000 },

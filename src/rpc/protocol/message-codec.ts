@@ -3,35 +3,42 @@ import { rpcError } from '../errors.ts';
 import { decodePayload, encodePayload, validated } from './codec.ts';
 import { type AgentMessage, agentMessageSchemas, type ManagerMessage, managerMessageSchemas } from './messages.ts';
 
-/** One message. Heartbeats wait behind it: 8 MiB take 0.7 s on a 100 Mbit link. About 8000 assigned tasks fit. */
+/**
+ * The size limit of one message, which fits about 8,000 assigned tasks. Heartbeats queue behind it, and 8 MiB take 0.7
+ * s on a 100 Mbit/s link.
+ */
 export const MAX_MESSAGE_BYTES = 8 * 1024 * 1024;
 
-/** What a machine says of itself goes into one entry of the log, with each change of it. */
+/** A node description must fit in one Raft log entry, which is written whenever the description changes. */
 export const MAX_DESCRIPTION_BYTES = 256 * 1024;
 
-/** Kinds whose messages are shorter than any may be. */
+/** Message kinds with a lower size limit. */
 const limits: Readonly<Record<string, number>> = {
   join: MAX_DESCRIPTION_BYTES,
   openSession: MAX_DESCRIPTION_BYTES,
   description: MAX_DESCRIPTION_BYTES,
 };
 
-/** The bytes of a message. `message-too-large` when it must be split. */
+/** Encodes an agent's message. Throws `message-too-large` if the message must be split. */
 export function encodeAgentMessage(message: AgentMessage): Uint8Array {
   return encode(message);
 }
 
-/** Reads and checks a message: `RucheError` with `message-version`, `message-kind`, `message-malformed` or `message-too-large`. */
+/**
+ * Decodes and validates an agent's message.
+ *
+ * @throws `message-version`, `message-kind`, `message-malformed` or `message-too-large`.
+ */
 export function decodeAgentMessage(bytes: Uint8Array): AgentMessage {
   return decode(bytes, agentMessageSchemas) as AgentMessage;
 }
 
-/** As `encodeAgentMessage`, for the other direction. */
+/** Like `encodeAgentMessage`, for a manager's message. */
 export function encodeManagerMessage(message: ManagerMessage): Uint8Array {
   return encode(message);
 }
 
-/** As `decodeAgentMessage`, for the other direction. */
+/** Like `decodeAgentMessage`, for a manager's message. */
 export function decodeManagerMessage(bytes: Uint8Array): ManagerMessage {
   return decode(bytes, managerMessageSchemas) as ManagerMessage;
 }

@@ -2,9 +2,9 @@
 import type { Static, TSchema } from 'typebox';
 import { equalCanonical, type GenericResource } from '../../model/index.ts';
 import {
+  endpointRecord,
   MAX_TEXT_CHARACTERS,
   networkId,
-  networkRecord,
   nodeDescription,
   nodeId,
   payload,
@@ -82,21 +82,22 @@ const assignments = object(
      * messages, this equals `fence` in all but the last one.
      */
     appliesTo: fence,
-    /** Complete only: numbers the complete sets of a session, from 1. The agent ignores parts of an older set. */
+    /** Complete only: numbers the complete sets of a session, from 1. The agent ignores chunks of an older set. */
     set: count,
     /**
-     * Complete only: present if the set is split across messages. Parts are numbered from 1, arrive in order and share one fence. The agent
-     * may apply each part immediately, and removes the tasks that no part listed after the last one.
+     * Complete only: present if the set is split across messages. Chunks are numbered from 1, arrive in order and share
+     * one fence. The agent may apply each chunk immediately. After the last one, it removes the tasks that no chunk
+     * listed.
      */
-    part: object({ number: count, isLast: bool }),
+    chunk: object({ number: count, isLast: bool }),
     /** Secrets and configs. Each is sent before the first task that needs it. */
     payloads: list(payload),
     /** The IDs of secrets and configs that no task needs anymore. */
     removedPayloads: list(nonEmpty),
     /** New or changed records of the networks that the node is attached to. */
-    facts: list(networkRecord),
+    records: list(endpointRecord),
     /** The keys of removed records. Removing a network also removes all of its records. */
-    removedFacts: list(nonEmpty),
+    removedRecords: list(nonEmpty),
   },
 );
 /** What a node should run. A `complete` set replaces all assignments, and an `incremental` one changes them. */
@@ -141,7 +142,7 @@ const trust = object(
   { rootCertificates: list(text, MAX_ROOT_CERTIFICATES) },
   {
     /** `TLSInfo.CertIssuerPublicKey` of the current CA. A node whose certificate has another issuer must renew it. */
-    wantedIssuer: text,
+    desiredIssuer: text,
   },
 );
 /** The root certificates, in PEM format, that a node must trust. */
@@ -157,10 +158,13 @@ export type MessageOf<Table extends Readonly<Record<string, TSchema>>> = {
   [Kind in keyof Table]: Flatten<{ readonly kind: Kind } & Static<Table[Kind]>>;
 }[keyof Table];
 
-/** Messages from an agent to a manager. A connection starts with `openSession`, or with `askTrust` and `join` if the node is joining. */
+/**
+ * Messages from an agent to a manager. A connection starts with `openSession`, or with `trustRequest` and `join` if the
+ * node is joining.
+ */
 export const agentMessageSchemas = {
   /** Requests the cluster's root certificate, so that the node can verify the manager before it sends the join token. */
-  askTrust: object({ version }),
+  trustRequest: object({ version }),
   join: object(
     {
       version,
@@ -183,7 +187,7 @@ export const agentMessageSchemas = {
       /** The node's advertised address, without a port. Defaults to the connection's source address. */
       address: nonEmpty,
       /** The fence of the assignments that the agent already has. */
-      holds: fence,
+      appliedFence: fence,
     },
   ),
   heartbeat: object({ sessionId }),
@@ -220,7 +224,7 @@ export const managerMessageSchemas = {
     { epoch: count },
   ),
   /** The join failed, either because the token is invalid or for the reason in `text`. */
-  joinRefused: object({ why: oneOf('token', 'other'), text }),
+  joinRejected: object({ reason: oneOf('token', 'other'), text }),
   session: object(
     { version, sessionId, heartbeatPeriodMs: count },
     {
@@ -238,7 +242,7 @@ export const managerMessageSchemas = {
   heartbeatAck: object({ heartbeatPeriodMs: count }),
   assignments: object({ assignments }),
   /** No node sends new connections to these tasks anymore, so they can be stopped. */
-  withdrawn: object({ tasks: list(taskId) }),
+  drained: object({ tasks: list(taskId) }),
   /** The batch is committed, so the agent can discard it. */
   statusesAck: object({ batch: count }),
   /**

@@ -1,38 +1,38 @@
 import type { NodeId } from '../../model/index.ts';
-import type { Lane } from '../transport/framing/hello.ts';
-import type { ShownCertificate } from '../transport/peers/network.ts';
+import type { ChannelKind } from '../transport/framing/hello.ts';
+import type { PeerCertificate } from '../transport/peers/network.ts';
 import type { StreamLimits } from '../transport/streams/message-stream.ts';
 import type { Codec } from './codec.ts';
 
 /**
- * What the other side of a connection is, asked anew for each call:
- * - `manager`, `worker`: what the store says of its node now
- * - `removed`: a node of this cluster once; its certificate is good, but nobody knows it any more
- * - `expired`: its certificate was good and has run out, or is a manager's and has not begun
- * - `stranger`: it has no certificate
+ * The peer's role, which is determined again for each call:
+ * - `manager`, `worker`: the node's current role in the store
+ * - `removed`: the certificate is valid, but the node is no longer in the cluster
+ * - `expired`: the certificate has expired, or it is a manager certificate that is not valid yet
+ * - `anonymous`: the peer has no certificate
  */
-export type Caller = 'manager' | 'worker' | 'removed' | 'expired' | 'stranger';
+export type Caller = 'manager' | 'worker' | 'removed' | 'expired' | 'anonymous';
 
-interface Common {
-  /** ASCII, at most 64 characters: it goes with each call. */
+interface MethodBase {
+  /** At most 64 ASCII characters, because it is sent with each call. */
   readonly name: string;
   readonly callers: readonly Caller[];
-  readonly lane: Lane;
-  /** What one connection may have open at once. */
-  readonly mostOpen: number;
+  readonly channel: ChannelKind;
+  /** The maximum number of concurrent calls or streams on one connection. */
+  readonly maxConcurrent: number;
 }
 
-/** A question and an answer, each in one frame: 64 KiB. What may be larger is a stream. */
-export interface CallMethod<Request, Answer> extends Common {
+/** A unary method. The request and the response must each fit in one 64 KiB frame, so larger data needs a stream. */
+export interface CallMethod<Request, Response> extends MethodBase {
   readonly kind: 'call';
   readonly request: Codec<Request>;
-  readonly answer: Codec<Answer>;
-  /** Unless the caller gives another. */
+  readonly response: Codec<Response>;
+  /** The default timeout, which the caller can override. */
   readonly timeoutMs: number;
 }
 
-/** Messages both ways: `up` from who opened it, `down` to them. */
-export interface StreamMethod<Request, Up, Down> extends Common {
+/** A bidirectional streaming method. `up` messages come from the caller, and `down` messages go to the caller. */
+export interface StreamMethod<Request, Up, Down> extends MethodBase {
   readonly kind: 'stream';
   readonly request: Codec<Request>;
   readonly up: Codec<Up>;
@@ -43,9 +43,9 @@ export interface StreamMethod<Request, Up, Down> extends Common {
 export type Method = CallMethod<unknown, unknown> | StreamMethod<unknown, unknown, unknown>;
 
 /** Declares a unary method. Its request and response types are inferred from its codecs. */
-export function callMethod<Request, Answer>(
-  method: Omit<CallMethod<Request, Answer>, 'kind'>,
-): CallMethod<Request, Answer> {
+export function callMethod<Request, Response>(
+  method: Omit<CallMethod<Request, Response>, 'kind'>,
+): CallMethod<Request, Response> {
   return { kind: 'call', ...method };
 }
 
@@ -56,13 +56,13 @@ export function streamMethod<Request, Up, Down>(
   return { kind: 'stream', ...method };
 }
 
-/** Who is at the other end of a call. */
-export interface From {
+/** Identifies the caller of a method. */
+export interface CallerInfo {
   readonly caller: Caller;
-  /** From its certificate; a stranger has none. */
+  /** The node ID in the certificate. Anonymous callers have none. */
   readonly nodeId: NodeId | undefined;
-  /** What it has shown, and whose key it has proved to hold. */
-  readonly certificate?: ShownCertificate | undefined;
-  /** Where its connection comes from, without port. */
+  /** The certificate that the caller presented and proved it has the key for. */
+  readonly certificate?: PeerCertificate | undefined;
+  /** The connection's source address, without a port. */
   readonly address: string;
 }

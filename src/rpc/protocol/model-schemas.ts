@@ -1,12 +1,12 @@
 // Wire schemas for the model types that RPC messages carry.
 import {
-  balances,
+  balancingAlgorithms,
   type ContainerId,
+  type EndpointRecord,
   type EndpointSpec,
   isCidr,
   isTunnelPublicKey,
   meshModes,
-  type NetworkFact,
   type NetworkId,
   type NodeDescription,
   type NodeId,
@@ -86,8 +86,8 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       ManagerAddr: text,
       Ruche: object({ Version: shortText, OldestLevel: count, NewestLevel: count }),
       TunnelKeys: tunnelKeys,
-      KeptPorts: list(text, MAX_PORT_CONFLICTS),
-      LacksNetworks: oneOf(true),
+      ConflictingPorts: list(text, MAX_PORT_CONFLICTS),
+      OverlayUnsupported: oneOf(true),
     },
   ),
 );
@@ -121,7 +121,7 @@ const publishedPort = object(
   { Name: text },
 );
 
-export const networkRecord = typed<NetworkFact>(
+export const endpointRecord = typed<EndpointRecord>(
   union(
     'a valid network, node, task or service record',
     object(
@@ -139,7 +139,7 @@ export const networkRecord = typed<NetworkFact>(
     ),
     object(
       { Kind: oneOf('node'), Network: networkId, ID: nodeId, Addresses: list(cidr), DataPathAddr: nonEmpty },
-      { DataPathMTU: count, LacksNetworks: oneOf(true), TunnelKeys: tunnelKeys },
+      { DataPathMTU: count, OverlayUnsupported: oneOf(true), TunnelKeys: tunnelKeys },
     ),
     object(
       {
@@ -161,7 +161,7 @@ export const networkRecord = typed<NetworkFact>(
       ID: string<ServiceId>({ minLength: 1 }),
       Names: list(text),
       VirtualIPs: list(cidr),
-      Balance: oneOf(...balances),
+      Balance: oneOf(...balancingAlgorithms),
       Ports: list(publishedPort),
     }),
   ),

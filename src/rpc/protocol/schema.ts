@@ -1,6 +1,6 @@
 // Builders for the TypeBox schemas of RPC payloads. They produce plain JSON Schema with readonly TypeScript types.
 import { Refine, type Static, type TSchema, type TUnsafe, Unsafe } from 'typebox';
-import { nonconformity } from '../../model/index.ts';
+import { findTypeMismatch } from '../../model/index.ts';
 
 /** Limits the nesting of unstructured data to protect the stack. Specs need about 10 levels. */
 const MAX_DEPTH = 40;
@@ -56,7 +56,7 @@ export const modelObject = <T extends object>(model: TSchema, extra: TSchema = {
   refined<T>(
     // The model's schemas use Go's types, such as 64-bit integers, which a JSON Schema validator would reject.
     { ...extra, description: 'plain data that matches the API schema', 'x-model': model },
-    (value) => isRecord(value) && isPlain(value, 0) && nonconformity(model, value) === undefined,
+    (value) => isRecord(value) && isPlain(value, 0) && findTypeMismatch(model, value) === undefined,
   );
 
 function refined<T>(schema: object, check: (value: unknown) => boolean): TUnsafe<T> {

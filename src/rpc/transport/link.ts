@@ -1,22 +1,22 @@
-/** A connection that carries bytes, in order, or closes: TLS, or memory. */
+/** An ordered, reliable byte stream, over TLS or in memory. */
 export interface Link {
-  /** Takes the bytes over; they leave in order. */
+  /** Queues the bytes for sending and takes ownership of them. */
   write(bytes: Uint8Array): void;
-  /** Written, and not yet taken by the network. */
+  /** Bytes that have been written but not yet handed to the network. */
   readonly waitingBytes: number;
-  /** Closes once all that was written has left. */
+  /** Closes the link after all written bytes have been sent. */
   end(): void;
-  /** Closes now; what waits is lost. */
+  /** Closes the link immediately and discards unsent bytes. */
   destroy(): void;
-  /** Takes nothing more from the network until told to: for who passes its bytes on. */
-  hold?(isHeld: boolean): void;
-  /** Set once, in the turn in which the link was made. */
+  /** Pauses or resumes reading from the network, so that a relay can apply backpressure. */
+  setPaused?(isPaused: boolean): void;
+  /** Sets the listener. Call it once, in the event loop iteration that created the link. */
   listen(listener: LinkListener): void;
 }
 
 export interface LinkListener {
-  /** The bytes may be kept. */
-  readonly data: (piece: Buffer) => void;
-  /** Once, whoever closed it. */
+  /** The listener may retain the chunk. */
+  readonly data: (chunk: Buffer) => void;
+  /** Called once, whichever side closed the link. */
   readonly closed: (reason: string) => void;
 }

@@ -14,11 +14,11 @@ const entryOf = (...changes: Change[]): Entry => ({
 });
 
 async function* chunksOf(store: Store, keep = (_chunk: Uint8Array, _at: number) => true) {
-  let at = 0;
-  for (const chunk of snapshotSlices(store.hold())) if (keep(chunk, at++)) yield chunk;
+  let index = 0;
+  for (const chunk of snapshotSlices(store.capture())) if (keep(chunk, index++)) yield chunk;
 }
 
-test('an entry comes back to the digit: bigints, large numbers, labels of any name', () => {
+test('an entry round-trips exactly, including bigints, large numbers and labels with any name', () => {
   const service = serviceObject({
     spec: {
       Labels: { Internal: 'a', Revision: 'b', Timestamp: '', constructor: 'c', hasOwnProperty: 'd', 'ä.☃': '' },
@@ -31,31 +31,31 @@ test('an entry comes back to the digit: bigints, large numbers, labels of any na
   expect(decodeEntry(encodeEntry({ ...entry, transactions: [] })).transactions).toEqual([]);
 });
 
-test('each transaction stands for itself, whatever was encoded before it', () => {
+test('encodes each transaction independently of earlier ones', () => {
   const first = encodeEntry(entryOf(put('node', nodeObject())));
   expect(encodeEntry(entryOf(put('node', nodeObject())))).toEqual(first);
 });
 
-test('an entry that is cut, longer, of another version or scrambled is refused', () => {
+test('rejects an entry that is truncated, too long, corrupt or in another format', () => {
   const bytes = encodeEntry(entryOf(put('node', nodeObject())));
   for (const length of [1, 16, 20, bytes.length - 1])
-    expect(() => decodeEntry(bytes.subarray(0, length))).toThrow("can't be read");
-  expect(() => decodeEntry(Uint8Array.from([...bytes, 0]))).toThrow('after its end');
+    expect(() => decodeEntry(bytes.subarray(0, length))).toThrow('failed to decode');
+  expect(() => decodeEntry(Uint8Array.from([...bytes, 0]))).toThrow('unexpected data after the end');
   expect(() => decodeEntry(Uint8Array.from([2, ...bytes.subarray(1)]))).toThrow('format 2');
   expect(() => decodeEntry(new Uint8Array(0))).toThrow('format');
   const scrambled = Uint8Array.from(bytes);
   scrambled.fill(0xc1, 21);
-  expect(() => decodeEntry(scrambled)).toThrow("can't be read");
+  expect(() => decodeEntry(scrambled)).toThrow('failed to decode');
 });
 
-test('a transaction beyond its limits is refused', () => {
+test('rejects a transaction that exceeds the limits', () => {
   const removal = { kind: 'remove', table: 'task', id: 't' } as const;
   expect(() => encodeTransaction({ preconditions: [], changes: Array(201).fill(removal) })).toThrow('201 changes');
   const large = serviceObject({ spec: { Labels: { large: 'x'.repeat(MAX_ENTRY_BYTES) } } });
   expect(() => encodeTransaction({ preconditions: [], changes: [put('service', large)] })).toThrow('too large');
 });
 
-test('the split helper keeps every change once, with the preconditions of its object', () => {
+test('splitTransaction keeps each change once, with the preconditions of its object', () => {
   const changes = ['a', 'b', 'c'].map((id) => ({ kind: 'remove', table: 'task', id }) as const);
   const own = { kind: 'revision', table: 'task', id: 'c', revision: 4 } as const;
   const all = { kind: 'exists', table: 'service', id: 's' } as const;
@@ -66,9 +66,9 @@ test('the split helper keeps every change once, with the preconditions of its ob
   expect(splitTransaction({ preconditions: [own], changes })).toEqual([{ preconditions: [own], changes }]);
 });
 
-test('a snapshot shows the state of its moment, whatever is written while it is encoded', async () => {
+test('a snapshot is unaffected by writes made while it is encoded', async () => {
   const store = cluster({ nodes: 600 });
-  const slices = snapshotSlices(store.hold());
+  const slices = snapshotSlices(store.capture());
   const chunks = [slices.next().value];
   write(store, [{ kind: 'remove', table: 'node', id: 'node1' }, put('node', nodeObject({}, 601))]);
   chunks.push(...slices);
@@ -82,7 +82,7 @@ test('a snapshot shows the state of its moment, whatever is written while it is 
   expect(restored.get('node', 'node1')).toBeDefined();
 });
 
-describe('a snapshot of large objects is cut into more slices', () => {
+describe('splits a snapshot of large objects into more slices', () => {
   const text = 'x'.repeat(600_000);
   const config = (ID: string): Change => ({
     kind: 'put',
@@ -94,37 +94,41 @@ describe('a snapshot of large objects is cut into more slices', () => {
     },
   });
   test.each<[string, (store: Store, id: string) => Change]>([
-    ['data of configs', (_, id) => config(id)],
-    ['names of labels', (_, id) => put('service', serviceObject({ id, spec: { Labels: { [text]: '' } } }))],
+    ['config data', (_, id) => config(id)],
+    ['label names', (_, id) => put('service', serviceObject({ id, spec: { Labels: { [text]: '' } } }))],
     ['labels', (_, id) => put('node', nodeObject({ id, labels: { large: text } }))],
-    ['what a node says of its tasks', (store, id) => put('task', taskObject(store, { id, status: { Err: text } }))],
-    ['letters of three bytes', (_, id) => put('node', nodeObject({ id, labels: { large: '中'.repeat(200_000) } }))],
+    ['task errors', (store, id) => put('task', taskObject(store, { id, status: { Err: text } }))],
+    ['three-byte characters', (_, id) => put('node', nodeObject({ id, labels: { large: '中'.repeat(200_000) } }))],
   ])('%s', (_, large) => {
     const store = cluster({ service: {} });
     for (let number = 0; number < 6; number++) write(store, [large(store, `large${number}`)]);
-    const sizes = [...snapshotSlices(store.hold())].map(({ length }) => length);
+    const sizes = [...snapshotSlices(store.capture())].map(({ length }) => length);
     expect(Math.max(...sizes)).toBeLessThan(1_300_000);
   });
 });
 
-test('a snapshot that lacks its end, a slice or its version is refused, and the store is as before', async () => {
+test('rejects a snapshot without its end, a slice or its header, and leaves the store unchanged', async () => {
   const source = cluster({ nodes: 3 });
-  const last = [...snapshotSlices(source.hold())].length - 1;
+  const last = [...snapshotSlices(source.capture())].length - 1;
   const store = cluster({ nodes: 1 });
-  await expect(store.restore(chunksOf(source, (_chunk, at) => at !== last))).rejects.toThrow('its end is missing');
-  await expect(store.restore(chunksOf(source, (_chunk, at) => at !== 1))).rejects.toThrow('it has 3 objects of 4');
-  await expect(store.restore(chunksOf(source, (_chunk, at) => at !== 0))).rejects.toThrow('format');
+  await expect(store.restore(chunksOf(source, (_chunk, index) => index !== last))).rejects.toThrow(
+    'the end marker is missing',
+  );
+  await expect(store.restore(chunksOf(source, (_chunk, index) => index !== 1))).rejects.toThrow(
+    'found 3 objects, expected 4',
+  );
+  await expect(store.restore(chunksOf(source, (_chunk, index) => index !== 0))).rejects.toThrow('format');
   expect(store.count('node')).toBe(1);
 });
 
-test('assignments come back as they were, in a tenth of the bytes of so many tasks', () => {
+test('assignments round-trip in a compact encoding', () => {
   const assign = (count: number) => {
-    const places = Array.from({ length: count }, (_, at) => ({
-      taskId: `task${at}` as TaskId,
-      revision: at,
-      nodeId: `node${at % 7}` as NodeId,
+    const placements = Array.from({ length: count }, (_, index) => ({
+      taskId: `task${index}` as TaskId,
+      revision: index,
+      nodeId: `node${index % 7}` as NodeId,
     }));
-    return entryOf({ kind: 'assign', table: 'task', message: 'placed', at: 12.5, places });
+    return entryOf({ kind: 'assign', table: 'task', message: 'placed', at: 12.5, placements });
   };
   const bytes = encodeEntry(assign(200));
   expect(decodeEntry(bytes)).toEqual(assign(200));

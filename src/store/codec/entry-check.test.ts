@@ -5,7 +5,7 @@ import { checkEntry } from './entry-check.ts';
 const entryOf = (preconditions: readonly unknown[], changes: readonly unknown[]) =>
   ({ version: 1, epoch: 1, storeTime: 0, transactions: [{ preconditions, changes }] }) as never;
 
-test('what the loops and the API write passes', () => {
+test('accepts the entries that the control loops and the API write', () => {
   const store = cluster({ nodes: 1, service: {}, tasks: [{ id: 'a', node: 'node1' }] });
   const changes = [
     put('node', nodeObject()),
@@ -48,13 +48,13 @@ test.each([
     'task a must be in a slot of a service',
   ],
   [[], [{ kind: 'remove', table: 'task', id: '' }], 'remove change.id must'],
-  [[], [{ kind: 'assign', table: 'node', message: '', at: 0, places: [] }], 'assign change.table must'],
-  [[], [{ kind: 'assign', table: 'task', at: 0, places: [] }], 'message is missing'],
-  [[], [{ kind: 'assign', table: 'task', message: '', at: 0 }], 'places is missing'],
+  [[], [{ kind: 'assign', table: 'node', message: '', at: 0, placements: [] }], 'assign change.table must'],
+  [[], [{ kind: 'assign', table: 'task', at: 0, placements: [] }], 'message is missing'],
+  [[], [{ kind: 'assign', table: 'task', message: '', at: 0 }], 'placements is missing'],
   [
     [],
-    [{ kind: 'assign', table: 'task', message: '', at: 0, places: [{ taskId: 'a', revision: 1 }] }],
-    'places[0].nodeId is missing',
+    [{ kind: 'assign', table: 'task', message: '', at: 0, placements: [{ taskId: 'a', revision: 1 }] }],
+    'placements[0].nodeId is missing',
   ],
   [[{ kind: 'hopes', table: 'task', id: 'a' }], [], 'unknown precondition kind hopes'],
   [[{ kind: 'exists', table: 'pod', id: 'a' }], [], 'exists precondition.table must'],

@@ -27,7 +27,7 @@ const changeSchemas = byKind({
     table: Type.Literal('task'),
     message: Type.String(),
     at: Type.Number(),
-    places: Type.Array(Type.Object({ taskId: id, nodeId: id, revision: Type.Number() })),
+    placements: Type.Array(Type.Object({ taskId: id, nodeId: id, revision: Type.Number() })),
   }),
 } satisfies Record<Change['kind'], TSchema>);
 

@@ -1,8 +1,8 @@
 import { Packr } from 'msgpackr';
 
 /**
- * Model objects and their internal part: their field names are few and repeat. Told by values that no map of the users' (labels,
- * options: texts only) can have, so that those are never taken for one.
+ * Whether the value is a model object or its `Internal` field, whose few field names repeat. The check relies on
+ * non-string values, so user-supplied maps such as labels and options never match.
  */
 function isModelObject(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;
@@ -11,8 +11,8 @@ function isModelObject(value: unknown): boolean {
 }
 
 /**
- * Each `pack` stands for itself: field names of model objects are written once and then referred to. Integers keep their JavaScript
- * type: a number comes back as a number, a bigint as a bigint.
+ * The MessagePack codec of the store. Each `pack` result is self-contained and writes the field names of model objects
+ * only once. Integers keep their JavaScript type: a number decodes as a number, and a bigint as a bigint.
  */
 export const packer = new Packr({
   useRecords: isModelObject,

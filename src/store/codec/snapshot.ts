@@ -5,27 +5,28 @@ import { storeError } from '../errors.ts';
 import { isTableName, perTable, type TableName, type Tables } from '../tables.ts';
 import { packer } from './packer.ts';
 
-// snapshot: header chunk | slice chunk … | end chunk     chunk boundaries are kept by whoever carries it
-// header:   | u8 format version | msgpack { index, storeTime } |
-// slice:    msgpack { table, objects }
-// end:      msgpack { objects: count of all }
+// snapshot: header chunk | slice chunk … | end chunk
+// header: | u8 format version | msgpack { index, storeTime } |
+// slice: msgpack { table, objects }
+// end: msgpack { objects: total count }
+// Storage and transport must preserve the chunk boundaries.
 
 const FORMAT_VERSION = 1;
 
-/** Objects of one slice: encoding 256 tasks takes 1 to 2 ms. */
+/** The maximum number of objects in a slice. Encoding 256 tasks takes 1 to 2 ms. */
 const SLICE_OBJECTS = 256;
 
 /**
- * Where a slice of large objects ends, in estimated bytes. One object more fits in it, of up to 1.5 MB: a log takes no piece that is larger than
- * 16 MB, and managers send each other none beyond 4 MB.
+ * A slice ends once its estimated size reaches this limit, so it can exceed it by one object of up to 1.5 MB. The WAL
+ * accepts chunks of up to 16 MB, and Raft messages are limited to 4 MB.
  */
 const SLICE_BYTES = 1_000_000;
 
-/** Of a number, and of what stands before a text or an object. */
+/** The maximum encoded size of a number, or of the header of a string or object. */
 const VALUE_BYTES = 9;
 
-/** The state at one log index: references only, no object is copied. */
-export interface HeldState {
+/** The state at one Raft log index. It references the objects without copying them. */
+export interface CapturedState {
   readonly index: number;
   readonly storeTime: Instant;
   readonly tables: { readonly [T in TableName]: ReadonlyArray<Tables[T]> };
@@ -36,20 +37,20 @@ export interface SnapshotHeader {
   readonly storeTime: Instant;
 }
 
-/** Copies the references: 20 to 30 ms for a million tasks. */
-export function holdState(rows: Rows, index: number, storeTime: Instant): HeldState {
+/** Copies the references to all objects, which takes 20 to 30 ms for a million tasks. */
+export function captureState(rows: Rows, index: number, storeTime: Instant): CapturedState {
   return { index, storeTime, tables: perTable((table) => rows[table].toArray()) };
 }
 
 /**
- * The chunks of a snapshot, each encoded when it is asked for. Each step takes a few ms; the caller lets the event loop turn between
- * two.
+ * Lazily encodes the chunks of a snapshot. Each chunk takes a few milliseconds, so the caller should yield to the event
+ * loop between chunks.
  */
-export function* snapshotSlices(held: HeldState): Generator<Uint8Array> {
-  yield headerChunk(held);
+export function* snapshotSlices(state: CapturedState): Generator<Uint8Array> {
+  yield headerChunk(state);
   let objects = 0;
   for (const table of kindNames) {
-    const rows: readonly Tables[TableName][] = held.tables[table];
+    const rows: readonly Tables[TableName][] = state.tables[table];
     for (let from = 0; from < rows.length; ) {
       const slice = sliceFrom(rows, from);
       yield new Uint8Array(packer.pack({ table, objects: slice }));
@@ -60,32 +61,36 @@ export function* snapshotSlices(held: HeldState): Generator<Uint8Array> {
   yield new Uint8Array(packer.pack({ objects }));
 }
 
-/** Reads a snapshot and hands each object to `put`, table by table. Throws `snapshot-version` or `snapshot-damaged`. */
+/**
+ * Decodes a snapshot and passes each object to `put`, table by table. Throws `snapshot-version` or `snapshot-corrupt`.
+ */
 export async function readSnapshot(
   chunks: AsyncIterable<Uint8Array>,
   put: (table: TableName, object: Tables[TableName]) => void,
 ): Promise<SnapshotHeader> {
   let header: SnapshotHeader | undefined;
   let objects = 0;
-  let isWhole = false;
+  let isComplete = false;
   for await (const chunk of chunks) {
-    if (isWhole) throw damaged('it goes on after its end');
+    if (isComplete) throw corruptSnapshot('unexpected data after the end');
     if (header === undefined) {
       header = readHeader(chunk);
       continue;
     }
-    const slice = recordOf(chunk);
+    const slice = decodeRecord(chunk);
     if (slice.table === undefined) {
-      if (slice.objects !== objects) throw damaged(`it has ${objects} objects of ${String(slice.objects)}`);
-      isWhole = true;
+      if (slice.objects !== objects)
+        throw corruptSnapshot(`found ${objects} objects, expected ${String(slice.objects)}`);
+      isComplete = true;
       continue;
     }
-    if (!isTableName(slice.table) || !Array.isArray(slice.objects)) throw damaged('a slice names no table');
-    // Sealed and written by ourselves: what the checksum of the log lets through is what we wrote.
+    if (!isTableName(slice.table) || !Array.isArray(slice.objects))
+      throw corruptSnapshot('a slice has an invalid table or object list');
+    // The cast is safe because a manager wrote this data and the WAL verifies its integrity.
     for (const object of slice.objects) put(slice.table, object as Tables[TableName]);
     objects += slice.objects.length;
   }
-  if (header === undefined || !isWhole) throw damaged('its end is missing');
+  if (header === undefined || !isComplete) throw corruptSnapshot('the end marker is missing');
   return header;
 }
 
@@ -100,13 +105,16 @@ function sliceFrom(rows: readonly Tables[TableName][], from: number): readonly T
   return rows.slice(from, to);
 }
 
-/** At least what it takes encoded: a letter has up to three bytes. Any text may be large, also the name of a label. */
+/**
+ * Returns an upper bound on the encoded size, at three bytes per character. Keys count too, because a label name can be
+ * large.
+ */
 function estimatedBytes(value: unknown): number {
   if (typeof value === 'string') return VALUE_BYTES + 3 * value.length;
   if (typeof value !== 'object' || value === null) return VALUE_BYTES;
   let bytes = VALUE_BYTES;
-  // Hot path, bench `store`: a million tasks. No list of the fields is made, and lists are apart: one loop over the places of both
-  // takes three times as long, for V8 compiles it again and again.
+  // This is a hot path, measured by the `store` benchmark with a million tasks. It avoids allocating key lists. Arrays
+  // have their own loop, because a shared loop makes V8 recompile repeatedly and takes three times as long.
   if (Array.isArray(value)) {
     for (const item of value) bytes += estimatedBytes(item);
     return bytes;
@@ -115,7 +123,7 @@ function estimatedBytes(value: unknown): number {
   return bytes;
 }
 
-function headerChunk({ index, storeTime }: HeldState): Uint8Array {
+function headerChunk({ index, storeTime }: CapturedState): Uint8Array {
   const body = packer.pack({ index, storeTime });
   const chunk = new Uint8Array(body.length + 1);
   chunk[0] = FORMAT_VERSION;
@@ -126,24 +134,25 @@ function headerChunk({ index, storeTime }: HeldState): Uint8Array {
 function readHeader(chunk: Uint8Array): SnapshotHeader {
   const version = chunk[0];
   if (version !== FORMAT_VERSION)
-    throw storeError('snapshot-version', { version: version ?? 0, known: FORMAT_VERSION });
-  const { index, storeTime } = recordOf(chunk.subarray(1));
-  if (typeof index !== 'number' || typeof storeTime !== 'number') throw damaged('its header names no index');
+    throw storeError('snapshot-version', { version: version ?? 0, supported: FORMAT_VERSION });
+  const { index, storeTime } = decodeRecord(chunk.subarray(1));
+  if (typeof index !== 'number' || typeof storeTime !== 'number')
+    throw corruptSnapshot('the header has no index or store time');
   return { index, storeTime };
 }
 
-function recordOf(chunk: Uint8Array): Readonly<Record<string, unknown>> {
+function decodeRecord(chunk: Uint8Array): Readonly<Record<string, unknown>> {
   let value: unknown;
   try {
     value = packer.unpack(chunk);
   } catch (cause) {
-    throw damaged('a slice cannot be read', cause);
+    throw corruptSnapshot('a chunk is not valid MessagePack', cause);
   }
-  if (typeof value !== 'object' || value === null) throw damaged('a slice is no record');
-  // Checked: an object, whose fields the caller checks one by one.
+  if (typeof value !== 'object' || value === null) throw corruptSnapshot('a chunk is not an object');
+  // The value is an object, and the caller validates each field.
   return value as Record<string, unknown>;
 }
 
-function damaged(problem: string, cause?: unknown): RucheError {
-  return storeError('snapshot-damaged', { problem, ...(cause === undefined ? {} : { cause }) });
+function corruptSnapshot(problem: string, cause?: unknown): RucheError {
+  return storeError('snapshot-corrupt', { problem, ...(cause === undefined ? {} : { cause }) });
 }

@@ -1,22 +1,27 @@
-/** Up to this many ids stand in a plain array; more in a set. Slots hold up to six tasks, nodes hundreds. */
-const SMALL = 8;
+/**
+ * Groups of up to this many IDs use an array, and larger groups use a set. A slot has up to six tasks; a node has
+ * hundreds.
+ */
+const MAX_ARRAY_SIZE = 8;
 
 type Group = string | string[] | Set<string>;
 
 /**
- * Ids by key, compact: most keys have one id or a few, and there are a million of them (bench `store`). A group of one is the id
- * itself, a small one an array, a large one a set.
+ * A compact multimap from keys to IDs.
+ *
+ * There can be a million keys, and most have only a few IDs (see the `store` benchmark). To save memory, a single ID is
+ * stored as a string, a small group as an array, and a large group as a set.
  */
 export class IdGroups<K> {
   readonly #groups = new Map<K, Group>();
 
-  /** Adding an id twice is a bug of the caller's; small groups would hold it twice. */
+  /** The caller must not add an ID twice, because small groups are not deduplicated. */
   add(key: K, id: string): void {
     const group = this.#groups.get(key);
     if (group === undefined) this.#groups.set(key, id);
     else if (typeof group === 'string') this.#groups.set(key, [group, id]);
     else if (!Array.isArray(group)) group.add(id);
-    else if (group.length < SMALL) group.push(id);
+    else if (group.length < MAX_ARRAY_SIZE) group.push(id);
     else this.#groups.set(key, new Set([...group, id]));
   }
 
@@ -41,7 +46,7 @@ export class IdGroups<K> {
     return Array.isArray(group) ? group.includes(id) : group.has(id);
   }
 
-  of(key: K): Iterable<string> {
+  get(key: K): Iterable<string> {
     const group = this.#groups.get(key);
     if (group === undefined) return [];
     return typeof group === 'string' ? [group] : group;

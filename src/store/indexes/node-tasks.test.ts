@@ -4,8 +4,8 @@ import { NodeTasks } from './node-tasks.ts';
 
 const node = (name: string) => name as NodeId;
 
-/** An index over a table of tasks that are nothing but where they are. */
-function index() {
+/** Creates an index over stub tasks that have only a node ID. */
+function createIndex() {
   const rows = new Map<string, Task>();
   const tasks = new NodeTasks(rows);
   const put = (id: string, to: string | undefined) => {
@@ -18,21 +18,21 @@ function index() {
   return { tasks, put };
 }
 
-test('a task is listed where it is, once, in the order of coming', () => {
-  const { tasks, put } = index();
+test('lists each task once under its current node, in assignment order', () => {
+  const { tasks, put } = createIndex();
   for (const id of ['a', 'b', 'c']) put(id, 'one');
   put('a', 'other');
   put('a', 'one');
   put('b', undefined);
-  expect(tasks.of(node('one'))).toEqual(['a', 'c']);
-  expect(tasks.of(node('other'))).toEqual([]);
+  expect(tasks.get(node('one'))).toEqual(['a', 'c']);
+  expect(tasks.get(node('other'))).toEqual([]);
 });
 
-test('of many that came and went only those that are there are listed', () => {
-  const { tasks, put } = index();
+test('lists only the remaining tasks after many additions and removals', () => {
+  const { tasks, put } = createIndex();
   for (let round = 0; round < 1_000; round++) {
     put(`task${round}`, 'one');
     if (round >= 3) put(`task${round - 3}`, undefined);
   }
-  expect(tasks.of(node('one'))).toEqual(['task997', 'task998', 'task999']);
+  expect(tasks.get(node('one'))).toEqual(['task997', 'task998', 'task999']);
 });

@@ -1,56 +1,58 @@
 import type { IdMap } from '../../base/index.ts';
 import type { NodeId, Task } from '../../model/index.ts';
 
-/** Ids that left a node may stay in its list up to this number, or half of it. */
-const MAX_LEFT = 32;
+/** Stale IDs are swept from a node's list once they exceed both this number and half of the list. */
+const MAX_STALE_IDS = 32;
 
-interface Listed {
+interface TaskList {
   ids: string[];
-  /** How many of `ids` are not there any more. */
-  left: number;
+  /** The number of entries in `ids` whose task is no longer on the node. */
+  staleCount: number;
 }
 
 /**
- * Ids of tasks by their node. A list a node, to which an id is added at its end and from which it is taken out when half have gone or
- * somebody reads: to find its place at once would cost each task 30 bytes, and each placement a fifth of what committing it takes
- * (bench `scheduler`).
+ * Task IDs by node.
+ *
+ * Each node has an append-only list. Removal is lazy: stale IDs are swept when the list is read or when more than half
+ * of it is stale. Tracking positions for immediate removal would cost 30 bytes per task and a fifth of the commit time
+ * of each placement (see the `scheduler` benchmark).
  */
 export class NodeTasks {
   readonly #rows: Pick<IdMap<string, Task>, 'get'>;
-  readonly #nodes = new Map<NodeId, Listed>();
+  readonly #nodes = new Map<NodeId, TaskList>();
 
-  /** `rows` is the table of tasks; it shows a write before this index is told of it. */
+  /** @param rows The task table. It must already reflect a write when this index is updated. */
   constructor(rows: Pick<IdMap<string, Task>, 'get'>) {
     this.#rows = rows;
   }
 
-  /** In the order in which they came to the node. */
-  of(nodeId: NodeId): readonly string[] {
-    const listed = this.#nodes.get(nodeId);
-    if (listed === undefined) return [];
-    if (listed.left > 0) this.#sweep(nodeId, listed);
-    return listed.ids;
+  /** Returns the IDs of the node's tasks in assignment order. */
+  get(nodeId: NodeId): readonly string[] {
+    const list = this.#nodes.get(nodeId);
+    if (list === undefined) return [];
+    if (list.staleCount > 0) this.#sweep(nodeId, list);
+    return list.ids;
   }
 
   add(nodeId: NodeId, id: string): void {
-    const listed = this.#nodes.get(nodeId);
-    if (listed === undefined) this.#nodes.set(nodeId, { ids: [id], left: 0 });
-    else listed.ids.push(id);
+    const list = this.#nodes.get(nodeId);
+    if (list === undefined) this.#nodes.set(nodeId, { ids: [id], staleCount: 0 });
+    else list.ids.push(id);
   }
 
-  /** A task that was added is on the node no more. */
+  /** Records that one previously added task has left the node. */
   remove(nodeId: NodeId): void {
-    const listed = this.#nodes.get(nodeId);
-    if (listed === undefined) return;
-    listed.left++;
-    if (listed.left === listed.ids.length) this.#nodes.delete(nodeId);
-    else if (listed.left > MAX_LEFT && listed.left * 2 > listed.ids.length) this.#sweep(nodeId, listed);
+    const list = this.#nodes.get(nodeId);
+    if (list === undefined) return;
+    list.staleCount++;
+    if (list.staleCount === list.ids.length) this.#nodes.delete(nodeId);
+    else if (list.staleCount > MAX_STALE_IDS && list.staleCount * 2 > list.ids.length) this.#sweep(nodeId, list);
   }
 
-  #sweep(nodeId: NodeId, listed: Listed): void {
-    // One that left and came back is listed twice.
-    const there = new Set(listed.ids.filter((id) => this.#rows.get(id)?.NodeID === nodeId));
-    listed.ids = [...there];
-    listed.left = 0;
+  #sweep(nodeId: NodeId, list: TaskList): void {
+    // The set removes duplicates: a task that left the node and returned is listed twice.
+    const liveIds = new Set(list.ids.filter((id) => this.#rows.get(id)?.NodeID === nodeId));
+    list.ids = [...liveIds];
+    list.staleCount = 0;
   }
 }

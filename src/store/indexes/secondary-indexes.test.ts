@@ -10,28 +10,28 @@ const ports = (...numbers: ReadonlyArray<readonly [number, ('ingress' | 'host')?
   },
 });
 
-test('ports are found by what services ask for and by what they were given', () => {
+test('indexes services by both requested and allocated ports', () => {
   const store = cluster({ services: [{ spec: ports([80], [0]) }, { spec: ports([80, 'host'], [81, 'host']) }] });
-  const found = (key: string) => [...store.find('service', 'port', key)].map(({ ID }) => ID);
-  expect([found('tcp/80'), found('tcp/81'), found('udp/80'), found('tcp/0')]).toEqual([
+  const findIds = (key: string) => [...store.find('service', 'port', key)].map(({ ID }) => ID);
+  expect([findIds('tcp/80'), findIds('tcp/81'), findIds('udp/80'), findIds('tcp/0')]).toEqual([
     ['service1', 'service2'],
     ['service2'],
     [],
     [],
   ]);
   const [first] = store.list('service');
-  const given: Service = {
+  const allocated: Service = {
     ...serviceObject(),
     ...first,
     Endpoint: { Ports: [{ Protocol: 'tcp', PublishedPort: 30_000 }] },
   };
-  write(store, [put('service', given)]);
-  expect(found('tcp/30000')).toEqual(['service1']);
+  write(store, [put('service', allocated)]);
+  expect(findIds('tcp/30000')).toEqual(['service1']);
   write(store, [{ kind: 'remove', table: 'service', id: 'service1' }]);
-  expect([found('tcp/30000'), found('tcp/80')]).toEqual([[], ['service2']]);
+  expect([findIds('tcp/30000'), findIds('tcp/80')]).toEqual([[], ['service2']]);
 });
 
-test('a port is free for who would clash with nobody', () => {
+test('portFree holds unless another service publishes the port in a conflicting mode', () => {
   const store = cluster({ services: [{ spec: ports([80], [8080, 'host']) }] });
   const isFree = (port: string, mode: 'ingress' | 'host', exceptId?: string) => {
     const precondition: Precondition = {
@@ -57,7 +57,7 @@ test('a port is free for who would clash with nobody', () => {
   expect(isFree('tcp/8080', 'host')).toBe(true);
 });
 
-test('an object is unused while no service names it', () => {
+test('an object is unused when no service references it', () => {
   const TaskTemplate = { Networks: [{ Target: 'net1' }] };
   const store = cluster({ services: [{ spec: { TaskTemplate } }] });
   const isUnused = (id: string) => {
@@ -68,13 +68,14 @@ test('an object is unused while no service names it', () => {
   expect([isUnused('net1'), isUnused('net2')]).toEqual([false, true]);
 });
 
-test('templates are found by the networks that their tasks join', () => {
+test('indexes templates by the networks that their tasks attach to', () => {
   const TaskTemplate = { Networks: [{ Target: 'net1' }], ContainerSpec: { Image: 'web:1' } };
   const store = cluster({
     services: [{ spec: { TaskTemplate } }, { spec: ports([80]) }, { spec: ports([80, 'host']) }],
   });
-  const found = (network: string) => [...store.find('template', 'network', network)].map(({ ServiceID }) => ServiceID);
-  expect([found('net1'), found(INGRESS), found('net2')]).toEqual([['service1'], ['service2'], []]);
+  const findIds = (network: string) =>
+    [...store.find('template', 'network', network)].map(({ ServiceID }) => ServiceID);
+  expect([findIds('net1'), findIds(INGRESS), findIds('net2')]).toEqual([['service1'], ['service2'], []]);
   write(store, [{ kind: 'remove', table: 'service', id: 'service1' }]);
-  expect(found('net1')).toEqual([]);
+  expect(findIds('net1')).toEqual([]);
 });

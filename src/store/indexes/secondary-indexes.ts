@@ -25,13 +25,13 @@ export class SecondaryIndexes<T extends TableName> {
 
   /** Returns the IDs of the objects with this name, ignoring case. */
   byName(name: string): Iterable<string> {
-    return this.#names.of(nameKey(name));
+    return this.#names.get(nameKey(name));
   }
 
   find(name: IndexName<T>, key: string): Iterable<string> {
     const index = this.#indexes.find((candidate) => candidate.name === name);
-    assert(index !== undefined, 'the kind declares the index', { name });
-    return index.ids.of(key);
+    assert(index !== undefined, 'the index must be declared by the object kind', { name });
+    return index.ids.get(key);
   }
 
   /** Updates the indexes for one write. `before` is undefined for a creation, and `after` for a removal. */
@@ -40,7 +40,7 @@ export class SecondaryIndexes<T extends TableName> {
       const oldKeys = before && keysOf(before);
       const newKeys = after && keysOf(after);
       if (oldKeys === newKeys) continue;
-      const [from, to] = [listOf(oldKeys), listOf(newKeys)];
+      const [from, to] = [toArray(oldKeys), toArray(newKeys)];
       if (from.length === to.length && from.every((key, at) => key === to[at])) continue;
       for (const key of from) ids.remove(key, id);
       for (const key of to) ids.add(key, id);
@@ -48,6 +48,6 @@ export class SecondaryIndexes<T extends TableName> {
   }
 }
 
-function listOf(keys: string | readonly string[] | undefined): readonly string[] {
+function toArray(keys: string | readonly string[] | undefined): readonly string[] {
   return typeof keys === 'string' ? [keys] : (keys ?? []);
 }

@@ -1,43 +1,47 @@
 import { assert } from '../../base/index.ts';
 
-/** Ids of one chunk: an insert moves half of them, 2 KiB, which takes less than the search for the place. */
-const CHUNK = 512;
+/**
+ * Maximum number of IDs per chunk. An insert moves about half of them (2 KiB), which is faster than the binary search.
+ */
+const MAX_CHUNK_SIZE = 512;
 
 /**
- * Ids in order, for lookups by prefix: a row of sorted chunks. Search, insert and removal take O(log n) comparisons; a chunk that is
- * full is cut in two, so that no insert moves more than a chunk and, once in 256 times, the row of a million ids' 4,000 chunks.
+ * A sorted set of IDs for prefix lookups, stored as a list of sorted chunks.
+ *
+ * Search, insertion and removal take O(log n) comparisons. A full chunk is split in two, so an insert moves at most one
+ * chunk's entries. About one insert in 256 also shifts the chunk list, which has 4,000 entries for a million IDs.
  */
 export class SortedIds {
   readonly #chunks: string[][] = [];
 
   add(id: string): void {
-    const at = this.#chunkOf(id);
-    const chunk = this.#chunks[at];
+    const chunkIndex = this.#findChunkIndex(id);
+    const chunk = this.#chunks[chunkIndex];
     if (chunk === undefined) {
       this.#chunks.push([id]);
       return;
     }
     chunk.splice(lowerBound(chunk, id), 0, id);
-    if (chunk.length > CHUNK) this.#chunks.splice(at + 1, 0, chunk.splice(CHUNK >> 1));
+    if (chunk.length > MAX_CHUNK_SIZE) this.#chunks.splice(chunkIndex + 1, 0, chunk.splice(MAX_CHUNK_SIZE >> 1));
   }
 
   remove(id: string): void {
-    const at = this.#chunkOf(id);
-    const chunk = this.#chunks[at];
-    const place = chunk === undefined ? -1 : lowerBound(chunk, id);
-    assert(chunk?.[place] === id, 'the id to remove is in the index', { id });
-    chunk.splice(place, 1);
-    if (chunk.length === 0) this.#chunks.splice(at, 1);
+    const chunkIndex = this.#findChunkIndex(id);
+    const chunk = this.#chunks[chunkIndex];
+    const position = chunk === undefined ? -1 : lowerBound(chunk, id);
+    assert(chunk?.[position] === id, 'the ID to remove must be in the index', { id });
+    chunk.splice(position, 1);
+    if (chunk.length === 0) this.#chunks.splice(chunkIndex, 1);
   }
 
-  /** The ids that begin with `prefix`, in order. */
+  /** Returns the IDs that start with `prefix`, in sorted order. */
   withPrefix(prefix: string): string[] {
     const found: string[] = [];
-    let at = this.#chunkOf(prefix);
-    let place = lowerBound(this.#chunks[at] ?? [], prefix);
-    for (let chunk = this.#chunks[at]; chunk !== undefined; chunk = this.#chunks[++at], place = 0) {
-      for (; place < chunk.length; place++) {
-        const id = chunk[place];
+    let chunkIndex = this.#findChunkIndex(prefix);
+    let position = lowerBound(this.#chunks[chunkIndex] ?? [], prefix);
+    for (let chunk = this.#chunks[chunkIndex]; chunk !== undefined; chunk = this.#chunks[++chunkIndex], position = 0) {
+      for (; position < chunk.length; position++) {
+        const id = chunk[position];
         if (id === undefined || !id.startsWith(prefix)) return found;
         found.push(id);
       }
@@ -45,8 +49,8 @@ export class SortedIds {
     return found;
   }
 
-  /** The last chunk that begins at or below `id`, or the first. */
-  #chunkOf(id: string): number {
+  /** Returns the index of the last chunk whose first ID is at most `id`, or 0 if there is none. */
+  #findChunkIndex(id: string): number {
     let low = 0;
     let high = this.#chunks.length;
     while (low < high) {
@@ -59,7 +63,7 @@ export class SortedIds {
   }
 }
 
-/** The first place in a sorted array whose id is not below `id`. */
+/** Returns the first position in a sorted array whose ID is greater than or equal to `id`. */
 function lowerBound(ids: readonly string[], id: string): number {
   let low = 0;
   let high = ids.length;

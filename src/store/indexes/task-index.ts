@@ -5,11 +5,11 @@ import { NodeTasks } from './node-tasks.ts';
 
 /** Task IDs by service, slot and node. Both the store and the staged view of the control loops use this class. */
 export class TaskIndex {
-  /** By service, then by slot; a service's tasks are those of its slots, so that a task stands in one index less. */
+  /** Task IDs by service, then by slot. Lookups by service iterate over the slots, which avoids a separate index. */
   readonly #slots = new IdMap<ServiceId, IdGroups<number>>();
   readonly #byNode: NodeTasks;
 
-  /** `rows` is the table of tasks; it shows a write before this index is told of it. */
+  /** @param rows The task table. It must already reflect a write when this index is updated. */
   constructor(rows: Pick<IdMap<string, Task>, 'get'>) {
     this.#byNode = new NodeTasks(rows);
   }
@@ -17,7 +17,7 @@ export class TaskIndex {
   *ofService(serviceId: ServiceId): Iterable<string> {
     const slots = this.#slots.get(serviceId);
     if (slots === undefined) return;
-    for (const slot of slots.keys()) yield* slots.of(slot);
+    for (const slot of slots.keys()) yield* slots.get(slot);
   }
 
   slotsOf(serviceId: ServiceId): Iterable<number> {
@@ -25,14 +25,14 @@ export class TaskIndex {
   }
 
   ofSlot(serviceId: ServiceId, slot: number): Iterable<string> {
-    return this.#slots.get(serviceId)?.of(slot) ?? [];
+    return this.#slots.get(serviceId)?.get(slot) ?? [];
   }
 
   ofNode(nodeId: NodeId): Iterable<string> {
-    return this.#byNode.of(nodeId);
+    return this.#byNode.get(nodeId);
   }
 
-  /** Called for every write of a task; touches only the indexes whose key changed. */
+  /** Updates the indexes for one task write. Indexes whose key did not change are left untouched. */
   replace(before: Task | undefined, after: Task | undefined): void {
     if (before?.ServiceID !== after?.ServiceID || before?.Slot !== after?.Slot) {
       if (before !== undefined) this.#removeSlot(before);

@@ -2,84 +2,88 @@ import { IdMap } from '../../base/index.ts';
 import type { ServiceId, TaskTemplate } from '../../model/index.ts';
 import { templateKey } from '../tables.ts';
 
-interface Held {
+interface TemplateEntry {
   readonly serviceId: ServiceId;
   readonly specVersion: number;
   template: TaskTemplate | undefined;
-  /** How many services and tasks name it. */
+  /** The number of services and tasks that reference the template. */
   references: number;
-  /** That of another spec of the service. */
-  next: Held | undefined;
+  /** The entry for another spec version of the same service. */
+  next: TemplateEntry | undefined;
 }
 
 /**
- * Templates by their service, and how often each is named. A service has one or two: found without putting a key together, which
- * takes longer than the look-up, for each task that is created or placed (bench `scheduler`, `single`).
+ * Stores task templates by service and counts the references to each.
+ *
+ * A service usually has one or two templates, so they form a linked list. Building a composite key would take longer
+ * than the lookup itself, which runs for every task that is created or placed (see the `scheduler` benchmark, case
+ * `single`).
  */
 export class TemplateReferences {
-  readonly #ofService = new IdMap<ServiceId, Held>();
-  /** Those whose last reference went; they may be named again before they are swept. */
-  readonly #unnamed = new Map<string, Held>();
+  readonly #byService = new IdMap<ServiceId, TemplateEntry>();
+  /** Entries whose reference count dropped to zero. They may be referenced again before they are swept. */
+  readonly #unreferenced = new Map<string, TemplateEntry>();
 
-  of(serviceId: ServiceId, specVersion: number): TaskTemplate | undefined {
+  get(serviceId: ServiceId, specVersion: number): TaskTemplate | undefined {
     return this.#find(serviceId, specVersion)?.template;
   }
 
   replace(before: TaskTemplate | undefined, after: TaskTemplate | undefined): void {
-    if (after !== undefined) this.#held(after.ServiceID, after.SpecVersion).template = after;
+    if (after !== undefined) this.#getOrCreate(after.ServiceID, after.SpecVersion).template = after;
     else if (before !== undefined) this.#drop(before);
   }
 
-  name(serviceId: ServiceId, specVersion: number): void {
-    this.#held(serviceId, specVersion).references++;
+  addReference(serviceId: ServiceId, specVersion: number): void {
+    this.#getOrCreate(serviceId, specVersion).references++;
   }
 
-  unname(serviceId: ServiceId, specVersion: number): void {
-    const held = this.#held(serviceId, specVersion);
-    held.references--;
-    if (held.references <= 0) this.#unnamed.set(templateKey(serviceId, specVersion), held);
+  removeReference(serviceId: ServiceId, specVersion: number): void {
+    const entry = this.#getOrCreate(serviceId, specVersion);
+    entry.references--;
+    if (entry.references <= 0) this.#unreferenced.set(templateKey(serviceId, specVersion), entry);
   }
 
-  /** Keys of templates that nothing names any more. */
-  takeUnnamed(): readonly string[] {
-    if (this.#unnamed.size === 0) return [];
+  /** Returns the keys of the templates that are no longer referenced, and clears the pending set. */
+  drainUnreferenced(): readonly string[] {
+    if (this.#unreferenced.size === 0) return [];
     const keys: string[] = [];
-    for (const [key, held] of this.#unnamed) {
-      if (held.references > 0) continue;
-      if (held.template === undefined) this.#forget(held);
+    for (const [key, entry] of this.#unreferenced) {
+      if (entry.references > 0) continue;
+      if (entry.template === undefined) this.#unlink(entry);
       else keys.push(key);
     }
-    this.#unnamed.clear();
+    this.#unreferenced.clear();
     return keys;
   }
 
-  #find(serviceId: ServiceId, specVersion: number): Held | undefined {
-    let held = this.#ofService.get(serviceId);
-    while (held !== undefined && held.specVersion !== specVersion) held = held.next;
-    return held;
+  #find(serviceId: ServiceId, specVersion: number): TemplateEntry | undefined {
+    let entry = this.#byService.get(serviceId);
+    while (entry !== undefined && entry.specVersion !== specVersion) entry = entry.next;
+    return entry;
   }
 
-  #held(serviceId: ServiceId, specVersion: number): Held {
-    const known = this.#find(serviceId, specVersion);
-    if (known !== undefined) return known;
-    const next = this.#ofService.get(serviceId);
-    const held: Held = { serviceId, specVersion, template: undefined, references: 0, next };
-    this.#ofService.set(serviceId, held);
-    return held;
+  #getOrCreate(serviceId: ServiceId, specVersion: number): TemplateEntry {
+    const existing = this.#find(serviceId, specVersion);
+    if (existing !== undefined) return existing;
+    const next = this.#byService.get(serviceId);
+    const entry: TemplateEntry = { serviceId, specVersion, template: undefined, references: 0, next };
+    this.#byService.set(serviceId, entry);
+    return entry;
   }
 
   #drop({ ServiceID, SpecVersion }: TaskTemplate): void {
-    const held = this.#find(ServiceID, SpecVersion);
-    if (held === undefined) return;
-    held.template = undefined;
-    if (held.references <= 0) this.#forget(held);
+    const entry = this.#find(ServiceID, SpecVersion);
+    if (entry === undefined) return;
+    entry.template = undefined;
+    if (entry.references <= 0) this.#unlink(entry);
   }
 
-  #forget(held: Held): void {
-    const first = this.#ofService.get(held.serviceId);
-    if (first !== held) {
-      for (let one = first; one !== undefined; one = one.next) if (one.next === held) one.next = held.next;
-    } else if (held.next === undefined) this.#ofService.delete(held.serviceId);
-    else this.#ofService.set(held.serviceId, held.next);
+  #unlink(entry: TemplateEntry): void {
+    const first = this.#byService.get(entry.serviceId);
+    if (first !== entry) {
+      for (let current = first; current !== undefined; current = current.next)
+        if (current.next === entry) current.next = entry.next;
+    } else if (entry.next === undefined) this.#byService.delete(entry.serviceId);
+    else this.#byService.set(entry.serviceId, entry.next);
   }
 }

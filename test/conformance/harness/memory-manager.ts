@@ -5,10 +5,13 @@ import type { NodeId } from '../../../src/model/index.ts';
 import { type Commit, type Outcome, Store, type Transaction, type View } from '../../../src/store/index.ts';
 import { nodeStep } from './scripted-node.ts';
 
-/** A real log holds some entries before the first object, so that version 1 is nobody's, as the recording expects. */
+/**
+ * A real Raft log has entries before the first object is created. The recording relies on this: no object has version
+ * 1.
+ */
 const FIRST_INDEX = 10;
 
-/** The real store and the leader's real loops over a log in memory, with one scripted node. */
+/** An in-memory manager that runs the real store and the real control loops with one scripted node. */
 export class MemoryManager implements ManagerPort {
   readonly #clock: Clock;
   readonly #random: Random;
@@ -17,8 +20,8 @@ export class MemoryManager implements ManagerPort {
   readonly #loops = createLoops();
   readonly #listeners = new Set<(commit: Commit) => void>();
   #isStopped = false;
-  #isStepDue = false;
-  #cancelAlarm: Cancel = () => undefined;
+  #isStepScheduled = false;
+  #cancelTimer: Cancel = () => undefined;
 
   constructor(clock: Clock, random: Random, self: NodeId) {
     this.#clock = clock;
@@ -31,12 +34,12 @@ export class MemoryManager implements ManagerPort {
   }
 
   async readBarrier(): Promise<void> {
-    // One member that applies what it proposes within the same turn: everything committed is here.
+    // The single member applies proposals synchronously, so the store already contains everything that was committed.
   }
 
   async update(build: (view: View, now: number) => Transaction): Promise<Outcome> {
     const [outcome] = this.#apply([build(this.view(), this.#clock.now())]);
-    if (outcome === undefined) throw new Error('the store told no outcome');
+    if (outcome === undefined) throw new Error('the store returned no outcome for the transaction');
     return outcome;
   }
 
@@ -53,15 +56,15 @@ export class MemoryManager implements ManagerPort {
     return this.#clock.now();
   }
 
-  /** Begins to run the loops and the node. */
-  lead(): void {
+  /** Starts the control loops and the scripted node. */
+  start(): void {
     for (const loop of this.#loops) loop.start(this.view());
-    this.#stepSoon();
+    this.#scheduleStep();
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancelAlarm();
+    this.#cancelTimer();
   }
 
   #apply(transactions: readonly Transaction[]): readonly Outcome[] {
@@ -69,15 +72,15 @@ export class MemoryManager implements ManagerPort {
     const { commit, outcomes } = this.#store.apply(Math.max(FIRST_INDEX, this.view().index + 1), entry);
     for (const loop of this.#loops) loop.mark(commit);
     for (const listener of this.#listeners) listener(commit);
-    this.#stepSoon();
+    this.#scheduleStep();
     return outcomes;
   }
 
-  #stepSoon(): void {
-    if (this.#isStepDue || this.#isStopped) return;
-    this.#isStepDue = true;
+  #scheduleStep(): void {
+    if (this.#isStepScheduled || this.#isStopped) return;
+    this.#isStepScheduled = true;
     setImmediate(() => {
-      this.#isStepDue = false;
+      this.#isStepScheduled = false;
       if (!this.#isStopped) this.#step();
     });
   }
@@ -85,13 +88,13 @@ export class MemoryManager implements ManagerPort {
   #step(): void {
     const now = this.#clock.now();
     for (const loop of this.#loops) {
-      const transactions = loop.act(this.view(), { now, random: this.#random });
+      const transactions = loop.reconcile(this.view(), { now, random: this.#random });
       if (transactions.length > 0) this.#apply(transactions);
     }
     const reported = nodeStep(this.view(), this.#self, now);
     if (reported !== undefined) this.#apply([reported]);
-    this.#cancelAlarm();
-    const due = Math.min(...this.#loops.map((loop) => loop.nextDeadline() ?? Number.POSITIVE_INFINITY));
-    if (Number.isFinite(due)) this.#cancelAlarm = this.#clock.after(due - now, () => this.#stepSoon());
+    this.#cancelTimer();
+    const deadline = Math.min(...this.#loops.map((loop) => loop.nextDeadline() ?? Number.POSITIVE_INFINITY));
+    if (Number.isFinite(deadline)) this.#cancelTimer = this.#clock.after(deadline - now, () => this.#scheduleStep());
   }
 }

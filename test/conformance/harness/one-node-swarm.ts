@@ -7,7 +7,7 @@ import {
   type SwarmMembership,
 } from '../../../src/api/index.ts';
 import { baseError, type Cancel, type Clock, type Random } from '../../../src/base/index.ts';
-import { changeUnlockKey, ownRoot, parseJoinToken } from '../../../src/ca/index.ts';
+import { changeUnlockKey, parseCustomRoot, parseJoinToken } from '../../../src/ca/index.ts';
 import { ingressNetwork } from '../../../src/manager/bootstrap.ts';
 import type { Cluster, ClusterId, NetworkId, Node, NodeId, NodeRole, SwarmSpec } from '../../../src/model/index.ts';
 import { newId, timestamp } from '../../../src/model/index.ts';
@@ -17,7 +17,7 @@ import { MemoryManager } from './memory-manager.ts';
 const pem = '-----BEGIN CERTIFICATE-----\nMIIBajCCARCgAwIBAgIU\n-----END CERTIFICATE-----\n';
 const tlsInfo = { TrustRoot: pem, CertIssuerSubject: 'MBMxETAPBgNVBAMTCHN3YXJtLWNh', CertIssuerPublicKey: 'MFkw' };
 
-/** Becoming the only manager of a swarm and leaving it, in memory: what the daemon does with certificates and a disk. */
+/** An in-memory `SwarmControl` for a single-manager swarm. It replaces the daemon's certificate and disk handling. */
 export class OneNodeSwarm implements SwarmControl {
   readonly #clock: Clock;
   readonly #random: Random;
@@ -42,7 +42,7 @@ export class OneNodeSwarm implements SwarmControl {
 
   async init(init: ResolvedInit): Promise<NodeId> {
     const node = this.#firstNode(init);
-    const ingressId = newId(this.#random) as NetworkId; // a new id is of the kind that it is made for
+    const ingressId = newId(this.#random) as NetworkId;
     const manager = new MemoryManager(this.#clock, this.#random, node.ID);
     manager.watch((commit) => {
       for (const listener of this.#listeners) listener(commit);
@@ -55,7 +55,7 @@ export class OneNodeSwarm implements SwarmControl {
         { kind: 'put', table: 'network', object: ingressNetwork(ingressId), newVersion: true },
       ],
     }));
-    manager.lead();
+    manager.start();
     this.#manager = manager;
     const addr = `${init.advertise.host}:${init.advertise.port}`;
     const remoteManagers = [{ NodeID: node.ID, Addr: addr }];
@@ -65,12 +65,12 @@ export class OneNodeSwarm implements SwarmControl {
       nodeId: node.ID,
       nodeAddr: init.advertise.host,
       remoteManagers,
-      place: init,
+      addresses: init,
     };
     return node.ID;
   }
 
-  /** It is the only manager already. */
+  /** Does nothing, because this node is already the only manager. */
   async forceNewCluster(): Promise<NodeId> {
     if (this.#membership.kind !== 'active') throw apiError('not-a-manager');
     return this.#membership.nodeId;
@@ -82,7 +82,7 @@ export class OneNodeSwarm implements SwarmControl {
 
   async join(join: ResolvedJoin): Promise<void> {
     parseJoinToken(join.request.JoinToken ?? '');
-    throw baseError('not-built-yet', { what: 'joining a swarm' });
+    throw baseError('not-implemented', { what: 'joining a swarm' });
   }
 
   async leave(): Promise<void> {
@@ -91,9 +91,9 @@ export class OneNodeSwarm implements SwarmControl {
     this.#membership = { kind: 'inactive' };
   }
 
-  /** Its root is none that signs. */
+  /** Only validates the configuration, because the fake root CA cannot sign certificates. */
   async changeRoot(cluster: Cluster, config: SwarmSpec['CAConfig']): Promise<Cluster> {
-    await ownRoot(config, this.#clock.now());
+    await parseCustomRoot(config, this.#clock.now());
     return cluster;
   }
 
@@ -125,7 +125,7 @@ export class OneNodeSwarm implements SwarmControl {
   #firstNode(init: ResolvedInit): Node {
     const now = timestamp(this.#clock.now());
     return {
-      ID: newId(this.#random) as NodeId, // a new id is of the kind that it is made for
+      ID: newId(this.#random) as NodeId,
       Version: { Index: 0 },
       CreatedAt: now,
       UpdatedAt: now,
@@ -147,7 +147,7 @@ export class OneNodeSwarm implements SwarmControl {
     const now = timestamp(this.#clock.now());
     const { request } = init;
     return {
-      ID: newId(this.#random) as ClusterId, // a new id is of the kind that it is made for
+      ID: newId(this.#random) as ClusterId,
       Version: { Index: 0 },
       CreatedAt: now,
       UpdatedAt: now,

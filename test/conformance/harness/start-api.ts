@@ -5,11 +5,11 @@ import { type ApiPorts, createApi } from '../../../src/api/index.ts';
 import type { Clock, Random } from '../../../src/base/index.ts';
 import { timestamp } from '../../../src/model/index.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
-import { type Ask, askOver } from './ask.ts';
 import { OneNodeSwarm } from './one-node-swarm.ts';
+import { createRequester, type SendRequest } from './request.ts';
 import { loggerOutput } from './scripted-node.ts';
 
-/** Longest delay that a timer of Node keeps. */
+/** The longest delay that a Node.js timer supports, in milliseconds. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 const wallClock: Clock = {
@@ -20,46 +20,50 @@ const wallClock: Clock = {
   },
 };
 
-/** The API on a socket of its own, over a node that is in no swarm. What the API notes as its own faults is collected. */
+/**
+ * Starts the API on a temporary socket, for a node that is not in a swarm. Logged warnings and errors are collected in
+ * `faults`.
+ */
 export async function startApi(): Promise<{
   readonly socket: string;
-  readonly ask: Ask;
+  readonly request: SendRequest;
   readonly faults: readonly string[];
   readonly stop: () => Promise<void>;
 }> {
-  const folder = await mkdtemp(join(tmpdir(), 'ruche-conformance-'));
-  const socket = join(folder, 'api.sock');
-  // The recording asks for names as short as `ov`, with which an id may begin by chance.
+  const directory = await mkdtemp(join(tmpdir(), 'ruche-conformance-'));
+  const socket = join(directory, 'api.sock');
+  // Use a fixed seed. The recording looks up names as short as `ov`, which could match the prefix of a random ID.
   const random = new SeededRandom(1);
   const swarm = new OneNodeSwarm(wallClock, random, 'vm');
   const faults: string[] = [];
-  const api = createApi(portsOver(swarm, random, faults));
+  const api = createApi(createPorts(swarm, random, faults));
   await api.listen({ kind: 'unix', path: socket });
   const stop = async () => {
     await swarm.leave();
     await api.close(0);
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   };
-  return { socket, ask: askOver(socket), faults, stop };
+  return { socket, request: createRequester(socket), faults, stop };
 }
 
-function portsOver(swarm: OneNodeSwarm, random: Random, faults: string[]): ApiPorts {
-  const note = (facts: Readonly<Record<string, unknown>>, event: string) => {
-    const { error } = facts;
-    faults.push(`${event}: ${error instanceof Error ? error.stack : JSON.stringify(facts)}`);
+function createPorts(swarm: OneNodeSwarm, random: Random, faults: string[]): ApiPorts {
+  const recordFault = (fields: Readonly<Record<string, unknown>>, event: string) => {
+    const { error } = fields;
+    faults.push(`${event}: ${error instanceof Error ? error.stack : JSON.stringify(fields)}`);
   };
   return {
     clock: wallClock,
     random,
-    log: { warn: note, error: note },
+    log: { warn: recordFault, error: recordFault },
     swarm,
-    backup: () => Promise.reject(new Error('not asked for here')),
+    backup: () => Promise.reject(new Error('backup is not supported by the conformance harness')),
     logs: {
       async *taskLogs(task, options, signal) {
         if (!options.follow && task.Status.State === 'new') return;
-        const wanted = loggerOutput.filter(({ stream }) => options[stream]);
-        const shown = options.tail === undefined ? wanted : wanted.slice(wanted.length - options.tail);
-        for (const { stream, text } of shown) yield { stream, at: timestamp(Date.now()), bytes: Buffer.from(text) };
+        const selectedLines = loggerOutput.filter(({ stream }) => options[stream]);
+        const tailLines =
+          options.tail === undefined ? selectedLines : selectedLines.slice(selectedLines.length - options.tail);
+        for (const { stream, text } of tailLines) yield { stream, at: timestamp(Date.now()), bytes: Buffer.from(text) };
         if (options.follow) await new Promise((resolve) => signal.addEventListener('abort', resolve));
       },
     },

@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Cluster } from '../../support/cluster.ts';
-import { untilStopped } from '../../support/engines.ts';
-import { untilRunning } from '../../support/services.ts';
+import { runUntilStopped } from '../../support/engines.ts';
+import { waitForReplicas } from '../../support/services.ts';
 
-/** Points of Swarm's checklist that no other test holds (test/conformance/checklist.md). */
+/** Covers the items of test/conformance/checklist.md that no other test covers. */
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -13,7 +13,7 @@ afterAll(() => cluster?.dispose(), 120_000);
 
 const docker = (line: string) => cluster.docker(...line.split(' '));
 
-test('three characters of an id name a service, also to remove it', async () => {
+test('a three-character ID prefix identifies a service for inspect and rm', async () => {
   const ids: string[] = [];
   for (let number = 1; number <= 3; number++)
     ids.push(
@@ -28,18 +28,18 @@ test('three characters of an id name a service, also to remove it', async () => 
   );
 });
 
-test('a filter by name takes what begins with it; the CLI asks for one service and gets that one', async () => {
+test('the name filter matches by prefix, and the CLI still resolves the exact name', async () => {
   for (const name of ['we', 'web'])
-    await cluster.docker('service', 'create', '-d', '-q', '--name', name, 'busybox', ...untilStopped());
+    await cluster.docker('service', 'create', '-d', '-q', '--name', name, 'busybox', ...runUntilStopped());
   expect((await docker('service ls --filter name=we --format {{.Name}}')).split('\n').sort()).toEqual(['we', 'web']);
-  await untilRunning(cluster.manager, 'we');
+  await waitForReplicas(cluster.manager, 'we');
   expect(await docker('service ps we --format {{.Name}}')).toBe('we.1');
 });
 
-test('a stack that is deployed again as it was keeps its tasks, and a changed one does not', async () => {
+test('redeploying an unchanged stack keeps its tasks, and a changed stack replaces them', async () => {
   const deploy = (environment: readonly string[], replicas = 2) => {
     const app = { image: 'busybox', command: ['sleep', '600'], stop_signal: 'KILL', environment, networks: ['a', 'b'] };
-    // Its tasks wait for a node: these daemons share a machine, of which one alone can have networks.
+    // The constraint keeps the tasks pending. These daemons share a host, so only one of them could set up networks.
     const services = { app: { ...app, deploy: { replicas, placement: { constraints: ['node.labels.a==b'] } } } };
     const input = JSON.stringify({ version: '3.8', services, networks: { a: {}, b: {} } });
     return cluster.manager.dockerOk(['stack', 'deploy', '--resolve-image', 'never', '-c', '-', 'shop'], { input });
@@ -49,7 +49,7 @@ test('a stack that is deployed again as it was keeps its tasks, and a changed on
   await expect.poll(tasks).toHaveLength(2);
   const first = await tasks();
   await deploy(['B=2', 'A=1']);
-  // The leader has seen the second deployment when it has acted on what came after it.
+  // Once the leader has reconciled this later change, it has also processed the second deployment.
   await docker('service scale -d shop_app=3');
   await expect.poll(tasks).toHaveLength(3);
   const all = await tasks();
@@ -59,18 +59,18 @@ test('a stack that is deployed again as it was keeps its tasks, and a changed on
   await docker('stack rm shop');
 });
 
-test('a rotated token: the old one is refused, the nodes that are in stay', async () => {
-  const [worker, newcomer] = cluster.workers;
-  if (worker === undefined || newcomer === undefined) throw new Error('two workers');
-  await newcomer.dockerOk(['swarm', 'leave']);
+test('after token rotation, the old token is rejected and existing nodes remain members', async () => {
+  const [worker, joiningNode] = cluster.workers;
+  if (worker === undefined || joiningNode === undefined) throw new Error('the cluster must have two workers');
+  await joiningNode.dockerOk(['swarm', 'leave']);
   const old = await docker('swarm join-token -q worker');
   const fresh = await docker('swarm join-token --rotate -q worker');
   expect(fresh).not.toBe(old);
-  const join = (token: string) => newcomer.docker(['swarm', 'join', '--token', token, cluster.manager.address]);
-  const refused = await join(old);
-  expect(refused.status).not.toBe(0);
-  expect(refused.stderr).toContain('A valid join token is necessary to join this cluster');
+  const join = (token: string) => joiningNode.docker(['swarm', 'join', '--token', token, cluster.manager.address]);
+  const rejected = await join(old);
+  expect(rejected.status).not.toBe(0);
+  expect(rejected.stderr).toContain('A valid join token is necessary to join this cluster');
   expect((await join(fresh)).status).toBe(0);
-  await cluster.untilNodes((nodes) => nodes.filter(({ Status }) => Status === 'Ready').length === 3);
+  await cluster.waitForNodes((nodes) => nodes.filter(({ Status }) => Status === 'Ready').length === 3);
   expect(await worker.docker(['info', '--format', '{{.Swarm.LocalNodeState}}'])).toMatchObject({ stdout: 'active\n' });
 });

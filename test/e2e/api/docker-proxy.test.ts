@@ -16,8 +16,8 @@ import { type Dockerd, requiresDockerd, startDockerd } from '../../support/docke
 
 const run = promisify(execFile);
 
-/** CLI 28 speaks API 1.50, dockerd 20.10 speaks 1.41: all that the CLI does must cross. */
-describe('the docker CLI in front of an older engine', requiresDockerd, () => {
+/** CLI 28 uses API 1.50 and dockerd 20.10 uses API 1.41, so the proxy must translate every CLI command. */
+describe('the Docker CLI through the proxy to an older engine', requiresDockerd, () => {
   let dockerd: Dockerd;
   let connection: EngineConnection;
   let server: Server;
@@ -25,7 +25,7 @@ describe('the docker CLI in front of an older engine', requiresDockerd, () => {
   const stopping = new AbortController();
 
   beforeAll(async () => {
-    dockerd = await startDockerd('handover');
+    dockerd = await startDockerd('proxy');
     connection = new EngineConnection(parseEngineAddress(dockerd.socket));
     const pong = () => ({ kind: 'text', status: 200, text: 'OK', headers: { Swarm: 'inactive' } }) as const;
     const router = new Router([
@@ -33,8 +33,8 @@ describe('the docker CLI in front of an older engine', requiresDockerd, () => {
       route('HEAD /_ping', 'system', 'read', pong),
       ...engineRoutes(createDockerProxy(connection)),
     ]);
-    const noted: unknown[] = [];
-    const log = { warn: (facts: unknown) => noted.push(facts), error: (facts: unknown) => noted.push(facts) };
+    const logged: unknown[] = [];
+    const log = { warn: (fields: unknown) => logged.push(fields), error: (fields: unknown) => logged.push(fields) };
     const standard = standardHeaders('0.0.0');
     server = createHttpServer({
       router,
@@ -56,34 +56,43 @@ describe('the docker CLI in front of an older engine', requiresDockerd, () => {
     await dockerd?.stop();
   });
 
-  const settings = () => ({ env: { ...process.env, DOCKER_HOST: `unix://${host}`, DOCKER_CONFIG: dockerd.directory } });
-  const docker = async (...words: string[]) => (await run('docker', words, { ...settings(), timeout: 30_000 })).stdout;
-  const refused = async (...words: string[]): Promise<string> => {
+  const spawnOptions = () => ({
+    env: { ...process.env, DOCKER_HOST: `unix://${host}`, DOCKER_CONFIG: dockerd.directory },
+  });
+  const docker = async (...args: string[]) =>
+    (await run('docker', args, { ...spawnOptions(), timeout: 30_000 })).stdout;
+  const dockerFails = async (...args: string[]): Promise<string> => {
     try {
-      await run('docker', words, { ...settings(), timeout: 30_000 });
+      await run('docker', args, { ...spawnOptions(), timeout: 30_000 });
     } catch (error) {
       return (error as { readonly stderr: string }).stderr;
     }
-    throw new Error(`docker ${words.join(' ')} went well, it should have failed`);
+    throw new Error(`expected docker ${args.join(' ')} to fail, but it succeeded`);
   };
-  /** Runs a command in a terminal and types a line once it has written `type`; what it wrote, and its exit code. */
-  const typeHello = async (words: string): Promise<{ shown: string; code: number | null }> => {
-    const child = spawn('script', ['-qec', words, '/dev/null'], { ...settings(), stdio: ['pipe', 'pipe', 'inherit'] });
-    const ended = once(child, 'exit');
-    let shown = '';
+  /**
+   * Runs a command in a terminal and types "hello" once the command prints `type`. Returns the output and the exit
+   * code.
+   */
+  const typeHello = async (args: string): Promise<{ output: string; code: number | null }> => {
+    const child = spawn('script', ['-qec', args, '/dev/null'], {
+      ...spawnOptions(),
+      stdio: ['pipe', 'pipe', 'inherit'],
+    });
+    const exited = once(child, 'exit');
+    let output = '';
     let isTyped = false;
     for await (const chunk of child.stdout as AsyncIterable<Buffer>) {
-      shown += chunk.toString('utf8');
-      if (!shown.includes('type') || isTyped) continue;
+      output += chunk.toString('utf8');
+      if (!output.includes('type') || isTyped) continue;
       child.stdin.write('hello\n');
       isTyped = true;
     }
-    const [code] = (await ended) as [number | null];
-    return { shown, code };
+    const [code] = (await exited) as [number | null];
+    return { output, code };
   };
-  /** A command with something on its standard input, which ends after it. */
-  const fed = async (input: string, ...words: string[]): Promise<string> => {
-    const child = spawn('docker', words, { ...settings(), stdio: ['pipe', 'pipe', 'inherit'] });
+  /** Runs a docker command with `input` on stdin and returns its stdout. */
+  const dockerWithInput = async (input: string, ...args: string[]): Promise<string> => {
+    const child = spawn('docker', args, { ...spawnOptions(), stdio: ['pipe', 'pipe', 'inherit'] });
     child.stdin.end(input);
     const chunks = await Array.fromAsync(child.stdout as AsyncIterable<Buffer>);
     return Buffer.concat(chunks).toString('utf8');
@@ -96,45 +105,47 @@ describe('the docker CLI in front of an older engine', requiresDockerd, () => {
     expect(await docker('logs', 'one')).toBe('out\n');
     expect(await docker('logs', '--timestamps', '--tail', '1', 'one')).toMatch(/^(\d{4}-\d\d-\d\dT\S+ out\n)?$/);
     expect(await docker('rm', 'one')).toBe('one\n');
-    expect(await refused('inspect', 'one')).toContain('No such object: one');
+    expect(await dockerFails('inspect', 'one')).toContain('No such object: one');
   });
 
-  test('the exit code of what ran is the one of run', async () => {
-    await expect(run('docker', ['run', '--rm', 'busybox', 'sh', '-c', 'exit 9'], settings())).rejects.toMatchObject({
-      code: 9,
-    });
+  test("docker run returns the container's exit code", async () => {
+    await expect(run('docker', ['run', '--rm', 'busybox', 'sh', '-c', 'exit 9'], spawnOptions())).rejects.toMatchObject(
+      {
+        code: 9,
+      },
+    );
   });
 
-  test('what a client sends reaches a program, and the end of it too', async () => {
+  test('forwards stdin and its EOF to the container', async () => {
     const input = 'x'.repeat(3_000_000);
-    expect(await fed(input, 'run', '--rm', '-i', 'busybox', 'wc', '-c')).toBe('3000000\n');
+    expect(await dockerWithInput(input, 'run', '--rm', '-i', 'busybox', 'wc', '-c')).toBe('3000000\n');
   });
 
-  test('exec takes input, gives both streams and the exit code', async () => {
+  test('exec forwards stdin, separates stdout from stderr, and returns the exit code', async () => {
     await docker('run', '-d', '--name', 'two', 'busybox', 'sleep', '600');
-    expect(await fed('a\nb\n', 'exec', '-i', 'two', 'sort', '-r')).toBe('b\na\n');
+    expect(await dockerWithInput('a\nb\n', 'exec', '-i', 'two', 'sort', '-r')).toBe('b\na\n');
     expect(await docker('exec', 'two', 'sh', '-c', 'echo err >&2; echo out')).toBe('out\n');
-    const failed = run('docker', ['exec', 'two', 'sh', '-c', 'exit 4'], settings());
+    const failed = run('docker', ['exec', 'two', 'sh', '-c', 'exit 4'], spawnOptions());
     await expect(failed).rejects.toMatchObject({ code: 4 });
-    expect(await refused('exec', 'none', 'true')).toContain('No such container: none');
+    expect(await dockerFails('exec', 'none', 'true')).toContain('No such container: none');
     expect(await docker('exec', '-d', 'two', 'touch', '/tmp/here')).toBe('');
     expect(await docker('exec', 'two', 'ls', '/tmp')).toBe('here\n');
   });
 
-  test('exec in a terminal has the size of the client’s', async () => {
-    const reads = 'sh -c "echo type; read x; echo got \\$x"';
-    // An engine of this age is told the size after the start: the program asks until it has one.
-    const asks = 'sh -c "until stty size 2>/dev/null | grep \'37 123\'; do :; done"';
-    const words = `stty rows 37 cols 123; docker exec -it two ${asks}; docker exec -it two ${reads}`;
-    const { shown } = await typeHello(words);
-    expect(shown).toContain('37 123');
-    expect(shown).toContain('got hello');
+  test("exec with a TTY uses the client's terminal size", async () => {
+    const readScript = 'sh -c "echo type; read x; echo got \\$x"';
+    // This engine version receives the terminal size only after the start, so the script polls for it.
+    const pollSizeScript = 'sh -c "until stty size 2>/dev/null | grep \'37 123\'; do :; done"';
+    const args = `stty rows 37 cols 123; docker exec -it two ${pollSizeScript}; docker exec -it two ${readScript}`;
+    const { output } = await typeHello(args);
+    expect(output).toContain('37 123');
+    expect(output).toContain('got hello');
   });
 
-  test('run in a terminal takes what is typed, and gives the exit code', async () => {
-    const words = `docker run --rm -it busybox sh -c 'echo type; read x; echo got $x; exit 5'`;
-    const { shown, code } = await typeHello(words);
-    expect(shown).toContain('got hello');
+  test('run with a TTY forwards typed input and returns the exit code', async () => {
+    const args = `docker run --rm -it busybox sh -c 'echo type; read x; echo got $x; exit 5'`;
+    const { output, code } = await typeHello(args);
+    expect(output).toContain('got hello');
     expect(code).toBe(5);
   });
 
@@ -170,32 +181,32 @@ describe('the docker CLI in front of an older engine', requiresDockerd, () => {
     await mkdir(folder, { recursive: true });
     await writeFile(join(folder, 'Dockerfile'), 'FROM busybox\nRUN echo built > /built\nCMD cat /built\n');
     await run('docker', ['build', '-t', 'built:1', folder], {
-      ...settings(),
-      env: { ...settings().env, DOCKER_BUILDKIT: '0' },
+      ...spawnOptions(),
+      env: { ...spawnOptions().env, DOCKER_BUILDKIT: '0' },
     });
     expect(await docker('run', '--rm', 'built:1')).toBe('built\n');
     await docker('rmi', 'mine:1', 'built:1');
-    expect(await refused('rmi', 'mine:1')).toContain('No such image: mine:1');
-    expect(await refused('pull', 'registry.invalid/nothing:1')).toContain('registry.invalid');
+    expect(await dockerFails('rmi', 'mine:1')).toContain('No such image: mine:1');
+    expect(await dockerFails('pull', 'registry.invalid/nothing:1')).toContain('registry.invalid');
   });
 
-  test('volumes are made, listed and removed; pruning never takes more than the client meant', async () => {
+  test('creates, lists and removes volumes, and never prunes more than the client requested', async () => {
     expect(await docker('volume', 'create', 'data')).toBe('data\n');
     expect(await docker('volume', 'ls', '-q')).toBe('data\n');
-    expect(await refused('volume', 'prune', '-f')).toContain('needs Docker Engine API 1.42');
+    expect(await dockerFails('volume', 'prune', '-f')).toContain('requires Docker Engine API 1.42');
     expect(await docker('volume', 'ls', '-q')).toBe('data\n');
     expect(await docker('volume', 'prune', '-f', '--all')).toContain('data');
     expect(await docker('system', 'df')).toContain('Images');
   });
 
-  test('a field that the engine is too old for is refused by name', async () => {
+  test('rejects a field that the engine is too old to support and names it in the error', async () => {
     const health = ['--health-cmd', 'true', '--health-start-interval', '1s'];
-    expect(await refused('run', ...health, 'busybox', 'true')).toContain(
-      'Healthcheck.StartInterval needs Docker Engine API 1.44, the engine of this node speaks 1.41',
+    expect(await dockerFails('run', ...health, 'busybox', 'true')).toContain(
+      'Healthcheck.StartInterval requires Docker Engine API 1.44, but the engine on this node supports 1.41',
     );
   });
 
-  test('logs are followed until the container ends', async () => {
+  test('follows logs until the container exits', async () => {
     await docker(
       'run',
       '-d',
@@ -210,9 +221,9 @@ describe('the docker CLI in front of an older engine', requiresDockerd, () => {
     await docker('rm', '-f', 'four');
   });
 
-  test('a follower that goes away is let go by the engine too', async () => {
+  test("closes the engine's log stream when a following client disconnects", async () => {
     await docker('run', '-d', '--name', 'five', 'busybox', 'sh', '-c', 'while :; do echo tick; sleep 0.05; done');
-    const child = spawn('docker', ['logs', '-f', 'five'], { ...settings(), stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn('docker', ['logs', '-f', 'five'], { ...spawnOptions(), stdio: ['ignore', 'pipe', 'inherit'] });
     await once(child.stdout, 'data');
     expect(await openLogs(dockerd)).toBe(2);
     child.kill('SIGKILL');
@@ -220,15 +231,16 @@ describe('the docker CLI in front of an older engine', requiresDockerd, () => {
     await docker('rm', '-f', 'five');
   });
 
-  test('the framed stream has the name that clients of 1.42 and newer know it by', async () => {
+  test('uses the multiplexed-stream content type for clients of API 1.42 and later', async () => {
     await docker('run', '--name', 'six', 'busybox', 'echo', 'hi');
-    const typeOf = async (version: string) => (await get(host, `/v${version}/containers/six/logs?stdout=1`)).type;
-    expect(await typeOf('1.50')).toBe('application/vnd.docker.multiplexed-stream');
-    expect(await typeOf('1.41')).not.toBe('application/vnd.docker.multiplexed-stream');
+    const contentTypeFor = async (version: string) =>
+      (await get(host, `/v${version}/containers/six/logs?stdout=1`)).type;
+    expect(await contentTypeFor('1.50')).toBe('application/vnd.docker.multiplexed-stream');
+    expect(await contentTypeFor('1.41')).not.toBe('application/vnd.docker.multiplexed-stream');
     await docker('rm', 'six');
   });
 
-  test('an image has the fields of the client’s version', async () => {
+  test("image inspect returns the fields of the client's API version", async () => {
     const fields = async (version: string) =>
       Object.keys(JSON.parse((await get(host, `/v${version}/images/busybox/json`)).text));
     expect(await fields('1.41')).toEqual(expect.arrayContaining(['VirtualSize', 'ContainerConfig']));
@@ -238,23 +250,23 @@ describe('the docker CLI in front of an older engine', requiresDockerd, () => {
     expect(newer).not.toContain('ContainerConfig');
   });
 
-  test('an engine that is gone is told with 503, and serves again once it is back', async () => {
+  test('returns 503 while the engine is down and recovers when it restarts', async () => {
     await dockerd.crash();
-    const answer = await get(host, '/v1.50/containers/json');
-    expect(answer.status).toBe(503);
-    expect(JSON.parse(answer.text).message).toContain('Cannot connect to the Docker Engine');
+    const response = await get(host, '/v1.50/containers/json');
+    expect(response.status).toBe(503);
+    expect(JSON.parse(response.text).message).toContain('Cannot connect to the Docker Engine');
     await dockerd.restart();
     expect((await get(host, '/v1.50/containers/json')).status).toBe(200);
   });
 });
 
-interface Got {
+interface HttpResponse {
   readonly status: number;
   readonly type: string | undefined;
   readonly text: string;
 }
 
-function get(socketPath: string, path: string): Promise<Got> {
+function get(socketPath: string, path: string): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     httpRequest({ socketPath, path, agent: false }, async (response) => {
       const chunks = await Array.fromAsync(response as AsyncIterable<Buffer>);
@@ -266,11 +278,11 @@ function get(socketPath: string, path: string): Promise<Got> {
   });
 }
 
-/** How many logs of containers the engine holds open: one for each that runs, and one for each reader. */
+/** Returns the number of container log files that the engine has open: one per running container and one per reader. */
 async function openLogs(dockerd: Dockerd): Promise<number> {
   const descriptors = `/proc/${dockerd.pid}/fd`;
   const targets = await Promise.all(
-    (await readdir(descriptors)).map((name) => readlink(join(descriptors, name)).catch(() => 'closed meanwhile')),
+    (await readdir(descriptors)).map((name) => readlink(join(descriptors, name)).catch(() => 'already closed')),
   );
   return targets.filter((target) => target.endsWith('-json.log')).length;
 }

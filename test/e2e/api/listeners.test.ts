@@ -3,8 +3,8 @@ import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { makeAuthority } from '../../support/certificates.ts';
-import { run, until } from '../../support/command.ts';
+import { createTestAuthority } from '../../support/certificates.ts';
+import { run, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 
 let directory: string;
@@ -18,36 +18,45 @@ afterEach(async () => {
   await rm(directory, { recursive: true });
 });
 
-/** A daemon that also listens on a port of loopback, and that port. */
-async function listening(flags: readonly string[]): Promise<{ daemon: Daemon; port: string }> {
+/** Starts a daemon that also listens on a loopback port. Returns the daemon and the port. */
+async function startWithTcpListener(flags: readonly string[]): Promise<{ daemon: Daemon; port: string }> {
   const started = await Daemon.start({
     engine: 'embedded',
     flags: ['--listen', '127.0.0.1:0', ...flags],
   });
   daemon = started;
-  // What it says of itself comes by another way than its answers, and may be read after them.
-  const port = await until(
-    'the daemon tells its port',
+  // The daemon's output arrives independently of its API responses, so the port may not have been read yet.
+  const port = await waitFor(
+    'the daemon prints its port',
     async () => /tcp:\/\/127\.0\.0\.1:(\d+)/.exec(started.output)?.[1],
   );
   return { daemon: started, port };
 }
 
 describe('TLS with client certificates', () => {
-  test('serves who has one of the right authority, and nobody else', async () => {
-    const [ours, strange] = [await makeAuthority(directory, 'ours'), await makeAuthority(directory, 'strange')];
-    const server = await ours.issue('server');
-    const tls = ['--tlsverify', '--tlscacert', ours.caFile, '--tlscert', server.cert, '--tlskey', server.key];
-    const { daemon, port } = await listening(tls);
+  test('accepts only clients with a certificate from the configured CA', async () => {
+    const [trustedCa, untrustedCa] = [
+      await createTestAuthority(directory, 'ours'),
+      await createTestAuthority(directory, 'strange'),
+    ];
+    const server = await trustedCa.issue('server');
+    const tls = ['--tlsverify', '--tlscacert', trustedCa.caFile, '--tlscert', server.cert, '--tlskey', server.key];
+    const { daemon, port } = await startWithTcpListener(tls);
     const docker = (files: readonly string[]) => {
-      const host = ['-H', `tcp://127.0.0.1:${port}`, '--tls', '--tlsverify', '--tlscacert', ours.caFile];
+      const host = ['-H', `tcp://127.0.0.1:${port}`, '--tls', '--tlsverify', '--tlscacert', trustedCa.caFile];
       return run('docker', [...host, ...files, 'version', '--format', '{{.Server.APIVersion}}']);
     };
-    const [friend, foe] = [await ours.issue('friend'), await strange.issue('foe')];
-    const withCertificate = ({ cert, key }: typeof friend) => docker(['--tlscert', cert, '--tlskey', key]);
+    const [trustedClient, untrustedClient] = [await trustedCa.issue('friend'), await untrustedCa.issue('foe')];
+    const withCertificate = ({ cert, key }: typeof trustedClient) => docker(['--tlscert', cert, '--tlskey', key]);
 
-    expect(await withCertificate(friend)).toMatchObject({ status: 0, stdout: expect.stringMatching(/^1\.\d+\n$/) });
-    expect(await withCertificate(foe)).toMatchObject({ status: 1, stderr: expect.stringMatching(/certificate/) });
+    expect(await withCertificate(trustedClient)).toMatchObject({
+      status: 0,
+      stdout: expect.stringMatching(/^1\.\d+\n$/),
+    });
+    expect(await withCertificate(untrustedClient)).toMatchObject({
+      status: 1,
+      stderr: expect.stringMatching(/certificate/),
+    });
     const anonymous = await run('docker', ['-H', `tcp://127.0.0.1:${port}`, '--tls', 'version']);
     expect(anonymous.status).not.toBe(0);
     const plain = await run('docker', ['-H', `tcp://127.0.0.1:${port}`, 'version']);
@@ -56,9 +65,9 @@ describe('TLS with client certificates', () => {
   });
 });
 
-describe('a port of loopback without TLS, by explicit flag', () => {
-  test('serves local programs, and no web page: a foreign Origin or Host is refused', async () => {
-    const { port } = await listening(['--insecure-loopback']);
+describe('plain TCP on loopback with --insecure-loopback', () => {
+  test('serves local clients but rejects browser requests with a foreign Origin or Host', async () => {
+    const { port } = await startWithTcpListener(['--insecure-loopback']);
     const host = `127.0.0.1:${port}`;
     const docker = await run('docker', ['-H', `tcp://${host}`, 'version', '--format', '{{.Server.APIVersion}}']);
     expect(docker.status).toBe(0);
@@ -72,7 +81,7 @@ describe('a port of loopback without TLS, by explicit flag', () => {
   });
 });
 
-/** Status of a ping with these headers. */
+/** Sends a ping with the specified headers and returns its status. */
 function get(authority: string, headers: Readonly<Record<string, string>>): Promise<{ readonly status: number }> {
   const [hostname, port] = authority.split(':');
   return new Promise((resolve, reject) => {
@@ -85,9 +94,9 @@ function get(authority: string, headers: Readonly<Record<string, string>>): Prom
 }
 
 test.each([
-  ['without TLS and without the flag', [], 'refusing to serve the API on tcp://'],
-  ['with the flag, but beyond loopback', ['--insecure-loopback', '--listen', '0.0.0.0:0'], 'loopback'],
-  ['with TLS, but without files', ['--tlsverify'], 'tlsCa'],
-])('%s a port is refused at the start', async (_what, flags, words) => {
-  await expect(listening(flags)).rejects.toThrow(words);
+  ['without TLS or --insecure-loopback', [], 'refusing to serve the API on tcp://'],
+  ['with --insecure-loopback on a non-loopback address', ['--insecure-loopback', '--listen', '0.0.0.0:0'], 'loopback'],
+  ['with TLS but no certificate files', ['--tlsverify'], 'tlsCa'],
+])('fails to start with a TCP listener %s', async (_description, flags, message) => {
+  await expect(startWithTcpListener(flags)).rejects.toThrow(message);
 });

@@ -1,59 +1,59 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Cluster } from '../../support/cluster.ts';
-import { run, until } from '../../support/command.ts';
-import { untilStopped } from '../../support/engines.ts';
+import { run, waitFor } from '../../support/command.ts';
+import { runUntilStopped } from '../../support/engines.ts';
 
-/** Two nodes, of which the second offers two graphics cards. */
+/** A two-node cluster in which the second node has two GPUs. */
 let cluster: Cluster;
 beforeAll(async () => {
-  const cards = { nodeGenericResources: ['gpu=one', 'gpu=two'] };
-  cluster = await Cluster.start({ workers: 1, configuration: (at) => (at === 1 ? cards : {}) });
+  const gpus = { nodeGenericResources: ['gpu=one', 'gpu=two'] };
+  cluster = await Cluster.start({ workers: 1, configuration: (at) => (at === 1 ? gpus : {}) });
 }, 120_000);
 afterAll(() => cluster?.dispose(), 120_000);
 
-/** What `ruche explain` prints, line by line, or as the API answers. */
+/** Returns the output of `ruche explain`, which is text, or the API response with `--json`. */
 async function explain(name: string, ...flags: readonly string[]): Promise<string> {
   const args = ['dist/ruche.mjs', 'explain', name, '--socket', cluster.manager.socket, ...flags];
   const { status, stdout, stderr } = await run(process.execPath, args);
-  if (status !== 0) throw new Error(`explain ended with ${status}: ${stderr}`);
+  if (status !== 0) throw new Error(`ruche explain exited with status ${status}: ${stderr}`);
   return stdout.trimEnd();
 }
 
 const create = (name: string, ...flags: string[]) =>
-  cluster.docker('service', 'create', '-q', '--detach', '--name', name, ...flags, 'busybox', ...untilStopped());
+  cluster.docker('service', 'create', '-q', '--detach', '--name', name, ...flags, 'busybox', ...runUntilStopped());
 
-test('cards are handed out by name, and who gets none is told by each node what it lacks', async () => {
+test('assigns GPUs by name and explains which resource each node is missing', async () => {
   await create('render', '--replicas', '3', '--generic-resource', 'gpu=1');
-  await cluster.untilPlaces('render', (places) => places.length === 2);
-  expect(await cluster.placesOf('render')).toEqual(['node2', 'node2']);
+  await cluster.waitForTaskNodes('render', (places) => places.length === 2);
+  expect(await cluster.runningTaskNodes('render')).toEqual(['node2', 'node2']);
   expect(await explain('render')).toBe(
     [
       'node1  no    0 tasks, 0 of the service',
-      '             resource: 1 of gpu asked for, 0 free',
+      '             resource: 1 gpu requested, 0 available',
       'node2  no    2 tasks, 2 of the service',
-      '             resource: 1 of gpu asked for, 0 free',
+      '             resource: 1 gpu requested, 0 available',
     ].join('\n'),
   );
   const containers = (await cluster.node('node2').dockerOk(['ps', '-q'])).split('\n');
-  const cards = await Promise.all(
+  const gpus = await Promise.all(
     containers.map((id) => cluster.node('node2').dockerOk(['exec', id, 'sh', '-c', 'echo $DOCKER_RESOURCE_GPU'])),
   );
-  expect(cards.sort()).toEqual(['one', 'two']);
+  expect(gpus.sort()).toEqual(['one', 'two']);
 
   await cluster.docker('service', 'scale', '--detach=true', 'render=1');
   const isFree = async () => (await explain('render')).startsWith('node2  fits  1 tasks, 1 of the service');
-  await until('a card is free again', isFree);
-  const [waiting] = JSON.parse(await explain('render', '--json'));
-  expect(waiting).toMatchObject({ Hostname: 'node1', Fits: false, Failures: 0, Avoided: false });
+  await waitFor('a GPU is free again', isFree);
+  const [explanation] = JSON.parse(await explain('render', '--json'));
+  expect(explanation).toMatchObject({ Hostname: 'node1', Fits: false, Failures: 0, Avoided: false });
   await cluster.docker('service', 'rm', 'render');
 });
 
-test('a node where a spec failed again and again says that others come first', async () => {
-  // Of each slot only the last few tasks are kept.
+test('reports that a node is deprioritized after a spec fails on it repeatedly', async () => {
+  // Use several replicas, because each slot retains only its last few tasks.
   const flags = ['--replicas', '3', '--restart-delay', '1ms', '--constraint', 'node.hostname==node2'];
   await cluster.docker('service', 'create', '-q', '--detach', '--name', 'broken', ...flags, 'busybox', 'false');
-  await until('node2 is avoided', async () => (await explain('broken')).includes('others come first'), 40_000);
-  const [, answer] = JSON.parse(await explain('broken', '--json'));
-  expect(answer).toMatchObject({ Hostname: 'node2', Fits: true, Avoided: true });
+  await waitFor('node2 is avoided', async () => (await explain('broken')).includes('deprioritized'), 40_000);
+  const [, explanation] = JSON.parse(await explain('broken', '--json'));
+  expect(explanation).toMatchObject({ Hostname: 'node2', Fits: true, Avoided: true });
   await cluster.docker('service', 'rm', 'broken');
 });

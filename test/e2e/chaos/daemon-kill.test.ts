@@ -1,44 +1,52 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
-import { until } from '../../support/command.ts';
+import { waitFor } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
-import { type Bed, type EngineKind, makeBed } from '../../support/engines.ts';
-import { startService, untilRunning } from '../../support/services.ts';
+import { createDaemonFixture, type DaemonFixture, type EngineKind } from '../../support/engines.ts';
+import { startService, waitForReplicas } from '../../support/services.ts';
 
-/** Two hundred together, most of them where the engine dies with the daemon. One takes nearly a second of a processor. */
+/**
+ * 200 kills in total, mostly with the embedded engine, which dies with the daemon. Each kill costs almost a second of
+ * CPU time.
+ */
 const KILLS: Readonly<Record<EngineKind, number>> = {
   embedded: Number(process.env.KILLS ?? 180),
   docker: Number(process.env.KILLS ?? 20),
 };
-/** After one kill of so many, one more meets the start: the log is being read and cut, containers are being found again. */
-const IN_START_EVERY = 8;
+/**
+ * After every Nth kill, the daemon is also killed during startup, while it recovers the Raft log and its containers.
+ */
+const STARTUP_KILL_INTERVAL = 8;
 const WRITERS = 4;
 const RETRY_MS = 25;
-/** What is looked at after each kill: older services are removed again, so that the last kill costs what the first did. */
-const KEPT = 60;
-/** Tasks that end by themselves while the daemon is killed again and again; each with a code of its own. */
-const ENDINGS = 12;
-/** Entries from one snapshot to the next: so few that kills also meet snapshots being written and segments being removed. */
+/**
+ * The number of services to verify after each kill. Older ones are removed, so that every iteration takes the same
+ * time.
+ */
+const RETAINED_SERVICES = 60;
+/** The number of tasks that exit on their own during the kills, each with a distinct exit code. */
+const EXITING_TASKS = 12;
+/** Entries between snapshots. The value is low so that kills also interrupt snapshot writes and segment removals. */
 const SNAPSHOT_INTERVAL = 300;
 
 interface Acknowledged {
   readonly name: string;
   readonly id: string;
-  /** The last label value whose update was answered with success, and the last that was sent. */
+  /** `label` is the last acknowledged label value, and `sent` is the last value that was sent. */
   label: number;
   sent: number;
 }
 
 describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the %s engine', (engine) => {
-  let bed: Bed;
+  let fixture: DaemonFixture;
   beforeAll(async () => {
-    bed = await makeBed(engine);
+    fixture = await createDaemonFixture(engine);
   });
-  afterAll(() => bed?.dispose());
+  afterAll(() => fixture?.dispose());
 
   test('loses no acknowledged write, no container and no exit code', async () => {
-    const { daemon } = bed;
+    const { daemon } = fixture;
     const random = new SeededRandom(Number(process.env.SEED ?? Date.now() % 100_000));
     await daemon.initSwarm();
     await daemon.dockerOk(['swarm', 'update', '--snapshot-interval', String(SNAPSHOT_INTERVAL)]);
@@ -46,18 +54,19 @@ describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the 
     const steady = await daemon.dockerOk(['ps', '-q', '--no-trunc']);
     const acknowledged: Acknowledged[] = [];
     const removed = new Set<string>();
-    let endings = 0;
+    let exitingTasks = 0;
     let startMs = 0;
     for (let kill = 0; kill < KILLS[engine]; kill++) {
-      if (kill >= (endings * KILLS[engine]) / ENDINGS) await createEnding(daemon, endings++, random);
+      if (kill >= (exitingTasks * KILLS[engine]) / EXITING_TASKS)
+        await createExitingTask(daemon, exitingTasks++, random);
       await killUnderLoad(daemon, acknowledged, { kill }, async (written) => {
-        // So that there is something to lose, also on a busy machine.
+        // Wait for an acknowledged write, so that there is data to lose even on a busy host.
         await written;
         await sleep(random.below(120));
       });
-      if (kill % IN_START_EVERY === 1) {
+      if (kill % STARTUP_KILL_INTERVAL === 1) {
         const starting = await daemon.spawn();
-        // It loads its program in the first third.
+        // Skip the first third of the startup time, in which the daemon only loads its code.
         await killUnderLoad(daemon, acknowledged, { kill, isStarting: true }, () =>
           sleep((startMs * (30 + random.below(80))) / 100),
         );
@@ -67,48 +76,53 @@ describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the 
       await daemon.launch();
       startMs = performance.now() - launchedAt;
       await verify(daemon, acknowledged, removed);
-      for (const { id } of acknowledged.splice(0, Math.max(0, acknowledged.length - KEPT))) {
+      for (const { id } of acknowledged.splice(0, Math.max(0, acknowledged.length - RETAINED_SERVICES))) {
         expect((await daemon.call('DELETE', `/services/${id}`)).status).toBe(200);
         removed.add(id);
       }
     }
     expect(acknowledged.length + removed.size).toBeGreaterThanOrEqual(KILLS[engine]);
-    await untilRunning(daemon, 'steady', 2);
+    await waitForReplicas(daemon, 'steady', 2);
     const name = 'label=com.docker.swarm.service.name=steady';
     const now = await daemon.dockerOk(['ps', '-q', '--no-trunc', '--filter', name]);
     expect(now.split('\n').sort()).toEqual(steady.split('\n').sort());
-    for (let i = 0; i < endings; i++) await verifyEnding(daemon, i);
+    for (let i = 0; i < exitingTasks; i++) await verifyExitingTask(daemon, i);
   }, 1_800_000);
 });
 
-/** Clients call until `moment` resolves, which is given the first answer to a write. */
+/**
+ * Runs writers against the daemon and kills it when `waitForKillTime` resolves. That callback receives a promise for
+ * the first acknowledged write.
+ */
 async function killUnderLoad(
   daemon: Daemon,
   acknowledged: Acknowledged[],
   { kill, isStarting = false }: { readonly kill: number; readonly isStarting?: boolean },
-  moment: (written: Promise<void>) => Promise<void>,
+  waitForKillTime: (written: Promise<void>) => Promise<void>,
 ): Promise<void> {
   const name = isStarting ? `${kill}-start` : `${kill}`;
   const load = new AbortController();
   const first = Promise.withResolvers<void>();
-  const note = (entry: Acknowledged): void => {
+  const onAcknowledged = (entry: Acknowledged): void => {
     acknowledged.push(entry);
     first.resolve();
   };
   const writers = Promise.all(
-    Array.from({ length: WRITERS }, (_, i) => write(daemon, note, `${name}-${i}`, { signal: load.signal, isStarting })),
+    Array.from({ length: WRITERS }, (_, i) =>
+      runWriter(daemon, onAcknowledged, `${name}-${i}`, { signal: load.signal, isStarting }),
+    ),
   );
-  // A writer that finds something wrong ends the test.
-  await Promise.race([moment(first.promise), writers])
+  // A failed assertion in a writer fails the test immediately.
+  await Promise.race([waitForKillTime(first.promise), writers])
     .then(() => daemon.kill())
     .finally(() => load.abort());
   await writers;
 }
 
-/** Creates services and updates their labels, as soon as the daemon answers and until it dies. */
-async function write(
+/** Creates services and updates their labels from the time the daemon responds until it dies. */
+async function runWriter(
   daemon: Daemon,
-  note: (entry: Acknowledged) => void,
+  onAcknowledged: (entry: Acknowledged) => void,
   name: string,
   { signal, isStarting }: { readonly signal: AbortSignal; readonly isStarting: boolean },
 ): Promise<void> {
@@ -120,7 +134,7 @@ async function write(
       Mode: { Replicated: { Replicas: 0 } },
     });
     const created = await daemon.call('POST', '/services/create', spec(0)).catch(() => undefined);
-    // One that is starting may say so.
+    // A daemon that is still starting may return 503.
     if (created === undefined || (created.status === 503 && isStarting)) {
       await sleep(RETRY_MS);
       continue;
@@ -128,7 +142,7 @@ async function write(
     expect(created.status, JSON.stringify(created.body)).toBe(201);
     const { ID: id } = created.body as { ID: string };
     const entry: Acknowledged = { name: spec(0).Name, id, label: 0, sent: 0 };
-    note(entry);
+    onAcknowledged(entry);
     for (let label = 1; label <= 3 && !signal.aborted; label++) {
       const read = await daemon.get(`/services/${id}`).catch(() => undefined);
       if (read === undefined) return;
@@ -149,7 +163,7 @@ async function verify(
   acknowledged: readonly Acknowledged[],
   removed: ReadonlySet<string>,
 ): Promise<void> {
-  const services = await until('the manager is back', async () => {
+  const services = await waitFor('the manager is back', async () => {
     const { status, body } = await daemon.get('/services');
     return status === 200 && (body as Array<{ ID: string; Spec: { Name: string; Labels: { at?: string } } }>);
   });
@@ -163,27 +177,30 @@ async function verify(
   }
 }
 
-const endingCode = (i: number) => 30 + i;
+const exitCodeFor = (i: number) => 30 + i;
 
-/** A task that runs once, writes a line and ends with its own code at some moment of the next seconds. */
-async function createEnding(daemon: Daemon, i: number, random: SeededRandom): Promise<void> {
-  const script = `sleep ${(0.2 + random.below(4000) / 1000).toFixed(2)}; echo last words ${i}; exit ${endingCode(i)}`;
+/**
+ * Creates a task that runs once, prints a line, and exits with a distinct code at a random time in the next few
+ * seconds.
+ */
+async function createExitingTask(daemon: Daemon, i: number, random: SeededRandom): Promise<void> {
+  const script = `sleep ${(0.2 + random.below(4000) / 1000).toFixed(2)}; echo last words ${i}; exit ${exitCodeFor(i)}`;
   const flags = ['--detach', '--restart-condition', 'none', '--name', `ending-${i}`];
   await daemon.dockerOk(['service', 'create', '-q', ...flags, 'busybox', 'sh', '-c', script]);
 }
 
-async function verifyEnding(daemon: Daemon, i: number): Promise<void> {
+async function verifyExitingTask(daemon: Daemon, i: number): Promise<void> {
   const filters = encodeURIComponent(JSON.stringify({ service: [`ending-${i}`] }));
-  type Ended = { Status: { State: string; Err?: string; ContainerStatus?: { ExitCode?: number } } };
-  const tasks = await until(`ending-${i} has ended`, async () => {
-    const listed = (await daemon.get(`/tasks?filters=${filters}`)).body as Ended[];
+  type ExitedTask = { Status: { State: string; Err?: string; ContainerStatus?: { ExitCode?: number } } };
+  const tasks = await waitFor(`ending-${i} has exited`, async () => {
+    const listed = (await daemon.get(`/tasks?filters=${filters}`)).body as ExitedTask[];
     return listed.every((task) => ['failed', 'complete', 'rejected'].includes(task.Status.State)) && listed;
   });
   expect(tasks).toHaveLength(1);
   expect(tasks[0]?.Status).toMatchObject({
     State: 'failed',
-    Err: `task: non-zero exit (${endingCode(i)})`,
-    ContainerStatus: { ExitCode: endingCode(i) },
+    Err: `task: non-zero exit (${exitCodeFor(i)})`,
+    ContainerStatus: { ExitCode: exitCodeFor(i) },
   });
   expect(await daemon.dockerOk(['service', 'logs', '--raw', `ending-${i}`])).toBe(`last words ${i}`);
 }

@@ -3,11 +3,11 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Random } from '../../../src/base/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
-import { until } from '../../support/command.ts';
+import { waitFor } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { Registers } from '../../support/registers.ts';
 
-/** Every trouble comes at least once; with CHAOS_SECONDS=600 they go on for as long as was promised. */
+/** The test duration. Every fault is injected at least once. Set CHAOS_SECONDS=600 for the full run. */
 const SECONDS = Number(process.env.CHAOS_SECONDS ?? 60);
 const CLIENTS = 4;
 
@@ -17,12 +17,12 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => swarm?.down(), 60_000);
 
-interface Trouble {
-  readonly what: string;
-  /** How long it lasts at least and at most, ms. A leader that is cut off has a successor after 2 s. */
-  readonly lasts: readonly [number, number];
-  /** Breaks something; gives what mends it. */
-  readonly begin: (random: Random) => Promise<() => Promise<void>>;
+interface Fault {
+  readonly description: string;
+  /** The minimum and maximum duration in milliseconds. A partitioned leader is replaced after 2 s. */
+  readonly durationMs: readonly [number, number];
+  /** Injects the fault and returns a function that reverts it. */
+  readonly inject: (random: Random) => Promise<() => Promise<void>>;
 }
 
 const pick = (random: Random, names: readonly string[]) => names[random.below(names.length)] ?? '';
@@ -37,24 +37,36 @@ async function kill(host: string): Promise<() => Promise<void>> {
   return () => swarm.start(host);
 }
 
-async function cutOff(host: string): Promise<() => Promise<void>> {
-  await swarm.cutOff(host);
+async function isolate(host: string): Promise<() => Promise<void>> {
+  await swarm.isolate(host);
   return () => swarm.heal();
 }
 
-const troubles: readonly Trouble[] = [
-  { what: 'leader killed', lasts: [0, 1_500], begin: async () => kill(await swarm.leader()) },
-  { what: 'follower killed', lasts: [0, 1_500], begin: async (random) => kill(pick(random, await followers())) },
-  { what: 'worker killed', lasts: [0, 1_500], begin: async (random) => kill(pick(random, swarm.workers)) },
-  { what: 'leader cut off', lasts: [2_000, 4_000], begin: async () => cutOff(await swarm.leader()) },
-  { what: 'follower cut off', lasts: [1_000, 4_000], begin: async (random) => cutOff(pick(random, await followers())) },
-  { what: 'worker cut off', lasts: [500, 2_000], begin: async (random) => cutOff(pick(random, swarm.workers)) },
+const faults: readonly Fault[] = [
+  { description: 'leader killed', durationMs: [0, 1_500], inject: async () => kill(await swarm.leader()) },
   {
-    what: 'leader cut off, follower killed',
-    lasts: [500, 2_000],
-    begin: async (random) => {
+    description: 'follower killed',
+    durationMs: [0, 1_500],
+    inject: async (random) => kill(pick(random, await followers())),
+  },
+  { description: 'worker killed', durationMs: [0, 1_500], inject: async (random) => kill(pick(random, swarm.workers)) },
+  { description: 'leader partitioned', durationMs: [2_000, 4_000], inject: async () => isolate(await swarm.leader()) },
+  {
+    description: 'follower partitioned',
+    durationMs: [1_000, 4_000],
+    inject: async (random) => isolate(pick(random, await followers())),
+  },
+  {
+    description: 'worker partitioned',
+    durationMs: [500, 2_000],
+    inject: async (random) => isolate(pick(random, swarm.workers)),
+  },
+  {
+    description: 'leader partitioned, follower killed',
+    durationMs: [500, 2_000],
+    inject: async (random) => {
       const start = await kill(pick(random, await followers()));
-      const heal = await cutOff(await swarm.leader());
+      const heal = await isolate(await swarm.leader());
       return async () => {
         await start();
         await heal();
@@ -63,61 +75,67 @@ const troubles: readonly Trouble[] = [
   },
 ];
 
-/** Brings all troubles in turn, each time in another order, until the time is over; gives what came. */
-async function trouble(random: Random): Promise<readonly string[]> {
-  const end = performance.now() + SECONDS * 1_000;
-  const told: string[] = [];
-  const goesOn = () => told.length < troubles.length || performance.now() < end;
+/**
+ * Injects all faults in rounds, each in a new random order, until the time is up. Returns the descriptions of the
+ * injected faults.
+ */
+async function injectFaults(random: Random): Promise<readonly string[]> {
+  const deadline = performance.now() + SECONDS * 1_000;
+  const injected: string[] = [];
+  const shouldContinue = () => injected.length < faults.length || performance.now() < deadline;
   do {
-    const left = [...troubles];
-    while (left.length > 0 && goesOn())
-      for (const { what, lasts, begin } of left.splice(random.below(left.length), 1)) {
-        told.push(what);
-        const mend = await begin(random);
-        await delay(lasts[0] + random.below(lasts[1] - lasts[0]));
-        await mend();
+    const remaining = [...faults];
+    while (remaining.length > 0 && shouldContinue())
+      for (const { description, durationMs, inject } of remaining.splice(random.below(remaining.length), 1)) {
+        injected.push(description);
+        const revert = await inject(random);
+        await delay(durationMs[0] + random.below(durationMs[1] - durationMs[0]));
+        await revert();
         await delay(random.below(1_000));
       }
-  } while (goesOn());
-  return told;
+  } while (shouldContinue());
+  return injected;
 }
 
-/** What runs on each host, once there is something on each. */
+/** Returns the container IDs on each host, or `undefined` if some host has no container yet. */
 async function containers(): Promise<readonly string[] | undefined> {
   const listed = await Promise.all(
     swarm.hosts.map((host) => apiCallOk(swarm.socketOf(host), 'GET', '/containers/json')),
   );
-  const running = (listed as { readonly Id: string }[][]).map((ones) => ones.map(({ Id }) => Id).join());
+  const running = (listed as { readonly Id: string }[][]).map((hostContainers) =>
+    hostContainers.map(({ Id }) => Id).join(),
+  );
   return running.every((ids) => ids !== '') ? running : undefined;
 }
 
-test('managers that are killed and cut off lose no acknowledged write and show nothing old', async () => {
+test('killing and partitioning managers causes no lost writes or stale reads', async () => {
   const seed = Number(process.env.SEED ?? Date.now() % 100_000);
-  const ask = (method: string, path: string, body?: unknown) => apiCallOk(swarm.socketOf('node1'), method, path, body);
+  const request = (method: string, path: string, body?: unknown) =>
+    apiCallOk(swarm.socketOf('node1'), method, path, body);
   const TaskTemplate = { ContainerSpec: { Image: 'busybox', Command: ['sleep', '86400'] } };
-  await ask('POST', '/services/create', { Name: 'steady', Mode: { Global: {} }, TaskTemplate });
-  // Nobody is away for long enough to be called down: its tasks would move.
-  const { Version, Spec } = (await ask('GET', '/swarm')) as { Version: { Index: number }; Spec: object };
-  const patient = { ...Spec, Dispatcher: { HeartbeatPeriod: 10_000_000_000 } };
-  await ask('POST', `/swarm/update?version=${Version.Index}`, patient);
-  const before = await until('tasks run on all hosts', containers);
+  await request('POST', '/services/create', { Name: 'steady', Mode: { Global: {} }, TaskTemplate });
+  // Use a long heartbeat period so that no node is marked down, which would reschedule its tasks.
+  const { Version, Spec } = (await request('GET', '/swarm')) as { Version: { Index: number }; Spec: object };
+  const slowHeartbeatSpec = { ...Spec, Dispatcher: { HeartbeatPeriod: 10_000_000_000 } };
+  await request('POST', `/swarm/update?version=${Version.Index}`, slowHeartbeatSpec);
+  const before = await waitFor('tasks run on all hosts', containers);
 
   const registers = new Registers(new Map(swarm.managers.map((host) => [host, swarm.socketOf(host)])), seed);
   const stop = new AbortController();
-  const clients = Array.from({ length: CLIENTS }, () => registers.work(stop.signal));
-  const told = await trouble(new SeededRandom(seed));
+  const clients = Array.from({ length: CLIENTS }, () => registers.runClient(stop.signal));
+  const injected = await injectFaults(new SeededRandom(seed));
   stop.abort();
   await Promise.all(clients);
   await registers.readAll();
-  const story = `seed ${seed}: ${told.join('; ')}: ${registers.counted()}`;
-  console.log(story);
-  expect(registers.withoutWrites(), story).toEqual([]);
-  expect(registers.history.violations(), story).toEqual([]);
-  expect(await containers(), story).toEqual(before);
+  const summary = `seed ${seed}: ${injected.join('; ')}: ${registers.summary()}`;
+  console.log(summary);
+  expect(registers.managersWithoutWrites(), summary).toEqual([]);
+  expect(registers.history.violations(), summary).toEqual([]);
+  expect(await containers(), summary).toEqual(before);
 
   await Promise.all(swarm.hosts.map((host) => swarm.kill(host)));
   await swarm.start(...swarm.hosts);
   await registers.readAll();
-  expect(registers.history.violations(), `${story}; then all killed at once`).toEqual([]);
-  expect(await containers(), story).toEqual(before);
+  expect(registers.history.violations(), `${summary}; after killing all hosts simultaneously`).toEqual([]);
+  expect(await containers(), summary).toEqual(before);
 }, 900_000);

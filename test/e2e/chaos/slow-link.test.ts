@@ -2,16 +2,16 @@ import { readFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { apiCallOk } from '../../support/api-call.ts';
-import { until } from '../../support/command.ts';
+import { waitFor } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 
 /**
- * What was promised is SNAPSHOT_MB=500 LINK_MBIT=100, which takes minutes. The smaller one is under way for as long as several elections take, and
- * whatever is in the way of a heartbeat is so for longer on a slower link.
+ * The full test uses SNAPSHOT_MB=500 LINK_MBIT=100 and takes minutes. The smaller default transfer still lasts for
+ * several election timeouts, and its slower link delays heartbeats even more.
  */
 const SNAPSHOT_MB = Number(process.env.SNAPSHOT_MB ?? 16);
 const LINK_MBIT = Number(process.env.LINK_MBIT ?? 25);
-/** Each has labels of 1 MB, which stand in the template of its tasks, too. */
+/** Each service adds 2 MB, because its 1 MB of labels is also stored in its task template. */
 const SERVICES = SNAPSHOT_MB / 2;
 
 let swarm: LabSwarm;
@@ -20,19 +20,20 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => swarm?.down(), 60_000);
 
-interface Note {
+interface LogEntry {
   readonly msg: string;
   readonly role?: string;
 }
 
-async function notesOf(host: string): Promise<readonly Note[]> {
+async function readLogEntries(host: string): Promise<readonly LogEntry[]> {
   const lines = (await readFile(swarm.logOf(host), 'utf8')).split('\n').filter((line) => line.startsWith('{'));
-  return lines.map((line) => JSON.parse(line) as Note);
+  return lines.map((line) => JSON.parse(line) as LogEntry);
 }
 
-const elections = async (host: string) => (await notesOf(host)).filter(({ msg }) => msg === 'leadership changed');
+const elections = async (host: string) =>
+  (await readLogEntries(host)).filter(({ msg }) => msg === 'leadership changed');
 
-/** Reads a stream of the API for as long as it lasts; tells how much came so far. */
+/** Consumes an API stream until it closes, and counts the bytes received. */
 function drain(socketPath: string, method: string, path: string, body?: unknown) {
   let bytes = 0;
   const headers = { 'content-type': 'application/json' };
@@ -44,28 +45,29 @@ function drain(socketPath: string, method: string, path: string, body?: unknown)
   });
   call.on('error', () => undefined);
   call.end(body === undefined ? undefined : JSON.stringify(body));
-  return { bytes: () => bytes, end: () => call.destroy() };
+  return { bytes: () => bytes, close: () => call.destroy() };
 }
 
-test('a manager gets a large snapshot over a slow link that output floods, and nobody stands for an election', async () => {
+test('sending a large snapshot over a slow link saturated with container output triggers no election', async () => {
   const leader = await swarm.leader();
-  const [late = '', other = ''] = swarm.managers.filter((host) => host !== leader);
-  const ask = (method: string, path: string, body?: unknown) => apiCallOk(swarm.socketOf(leader), method, path, body);
-  // Twice what the link carries.
-  const writing = `while :; do head -c ${LINK_MBIT * 12_500} /dev/zero | tr '\\0' x; echo; sleep 0.05; done`;
-  const ContainerSpec = { Image: 'busybox', Command: ['sh', '-c', writing] };
+  const [laggingManager = '', other = ''] = swarm.managers.filter((host) => host !== leader);
+  const callLeader = (method: string, path: string, body?: unknown) =>
+    apiCallOk(swarm.socketOf(leader), method, path, body);
+  // Produces twice as much output as the link can carry.
+  const floodScript = `while :; do head -c ${LINK_MBIT * 12_500} /dev/zero | tr '\\0' x; echo; sleep 0.05; done`;
+  const ContainerSpec = { Image: 'busybox', Command: ['sh', '-c', floodScript] };
   const Placement = { Constraints: [`node.hostname==${leader}`] };
-  await ask('POST', '/services/create', { Name: 'flood', TaskTemplate: { ContainerSpec, Placement } });
+  await callLeader('POST', '/services/create', { Name: 'flood', TaskTemplate: { ContainerSpec, Placement } });
 
-  await swarm.kill(late);
-  const { Version, Spec } = (await ask('GET', '/swarm')) as { Version: { Index: number }; Spec: object };
-  // The log alone would not do for one that was away.
+  await swarm.kill(laggingManager);
+  const { Version, Spec } = (await callLeader('GET', '/swarm')) as { Version: { Index: number }; Spec: object };
+  // Retain no entries for slow followers, so that the stopped manager needs a snapshot.
   const Raft = { SnapshotInterval: Math.ceil(SERVICES / 4), LogEntriesForSlowFollowers: 0 };
-  await ask('POST', `/swarm/update?version=${Version.Index}`, { ...Spec, Raft });
+  await callLeader('POST', `/swarm/update?version=${Version.Index}`, { ...Spec, Raft });
   for (let number = 0; number < SERVICES; number++) {
     const Labels = { large: String(number).padEnd(1_000_000, 'x') };
     const TaskTemplate = { ContainerSpec: { Image: 'busybox' } };
-    await ask('POST', '/services/create', {
+    await callLeader('POST', '/services/create', {
       Name: `large${number}`,
       Labels,
       TaskTemplate,
@@ -73,34 +75,35 @@ test('a manager gets a large snapshot over a slow link that output floods, and n
     });
   }
 
-  const [running] = await until('the flood is there', async () => {
-    const found = (await ask('GET', '/containers/json')) as { readonly Id: string }[];
+  const [running] = await waitFor('the flood container is running', async () => {
+    const found = (await callLeader('GET', '/containers/json')) as { readonly Id: string }[];
     return found.length > 0 && found;
   });
   const AttachStdout = true;
-  const exec = { AttachStdout, Cmd: ['sh', '-c', writing] };
-  const { Id } = (await ask('POST', `/containers/${running?.Id}/exec`, exec)) as { readonly Id: string };
-  const ended = new AbortController();
-  onTestFinished(() => ended.abort());
-  const fromAfar = await swarm.remoteSocketOf(leader, other, ended.signal);
-  await swarm.limitLinks(LINK_MBIT);
+  const exec = { AttachStdout, Cmd: ['sh', '-c', floodScript] };
+  const { Id } = (await callLeader('POST', `/containers/${running?.Id}/exec`, exec)) as { readonly Id: string };
+  const teardown = new AbortController();
+  onTestFinished(() => teardown.abort());
+  const remoteSocket = await swarm.remoteSocketOf(leader, other, teardown.signal);
+  await swarm.limitBandwidth(LINK_MBIT);
   const floods = [
-    drain(fromAfar, 'POST', `/exec/${Id}/start`, { Detach: false, Tty: false }),
+    drain(remoteSocket, 'POST', `/exec/${Id}/start`, { Detach: false, Tty: false }),
     drain(swarm.socketOf(other), 'GET', '/services/flood/logs?stdout=true&follow=true'),
   ];
-  const begunAt = performance.now();
+  const startedAt = performance.now();
   const before = [await elections(leader), await elections(other)];
-  await swarm.start(late);
-  const isInstalled = async () => (await notesOf(late)).some(({ msg }) => msg === 'snapshot installed');
-  await until('the snapshot is there', isInstalled, 600_000);
-  const seconds = (performance.now() - begunAt) / 1_000;
+  await swarm.start(laggingManager);
+  const isInstalled = async () =>
+    (await readLogEntries(laggingManager)).some(({ msg }) => msg === 'snapshot installed');
+  await waitFor('the snapshot is installed', isInstalled, 600_000);
+  const seconds = (performance.now() - startedAt) / 1_000;
   const megabytes = floods.map(({ bytes }) => Math.round(bytes() / 1_000_000));
-  for (const { end } of floods) end();
+  for (const { close } of floods) close();
   console.log(
-    `${SNAPSHOT_MB} MB over ${LINK_MBIT} Mbit/s in ${seconds.toFixed(1)} s, beside ${megabytes.join(' and ')} MB of output; ` +
-      'SNAPSHOT_MB=500 LINK_MBIT=100 is the full one, which takes minutes',
+    `${SNAPSHOT_MB} MB over ${LINK_MBIT} Mbit/s in ${seconds.toFixed(1)} s, alongside ${megabytes.join(' and ')} MB of output; ` +
+      'set SNAPSHOT_MB=500 LINK_MBIT=100 for the full test, which takes minutes',
   );
   for (const { bytes } of floods) expect(bytes()).toBeGreaterThan(1_000_000);
-  // The one that was away may look for a leader until it hears of this one.
+  // The restarted manager is not checked, because it may campaign until it hears from the leader.
   expect([await elections(leader), await elections(other)]).toEqual(before);
 }, 900_000);

@@ -2,10 +2,10 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { importBusybox } from '../../support/busybox.ts';
-import { until } from '../../support/command.ts';
+import { waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 
-const needsKey =
+const lockedMessage =
   'Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.';
 
 let daemon: Daemon;
@@ -27,12 +27,12 @@ async function bytesOnDisk(): Promise<string> {
   return texts.join('\n');
 }
 
-test('a locked manager wants its key after a restart, and goes on with what it had', async () => {
+test('a locked manager requires its key after a restart and then resumes with its previous state', async () => {
   await daemon.initSwarm();
   await daemon.dockerOk(['service', 'create', '-q', '--name', 'web', 'busybox', 'sleep', '86400']);
   const container = await daemon.dockerOk(['ps', '-q']);
   expect(await daemon.dockerOk(['swarm', 'update', '--autolock'])).toContain('docker swarm unlock');
-  const former = await daemon.dockerOk(['swarm', 'unlock-key', '-q']);
+  const oldKey = await daemon.dockerOk(['swarm', 'unlock-key', '-q']);
   await daemon.dockerOk(['swarm', 'unlock-key', '--rotate', '-q']);
   const unlockKey = await daemon.dockerOk(['swarm', 'unlock-key', '-q']);
   await restart();
@@ -46,22 +46,22 @@ test('a locked manager wants its key after a restart, and goes on with what it h
     ['swarm', 'join-token', 'worker'],
   ]) {
     const { status, stderr } = await daemon.docker(args);
-    expect([args, status, stderr.trim()]).toEqual([args, 1, expect.stringContaining(needsKey)]);
+    expect([args, status, stderr.trim()]).toEqual([args, 1, expect.stringContaining(lockedMessage)]);
   }
   expect((await daemon.get('/nodes')).status).toBe(503);
   expect((await daemon.docker(['swarm', 'leave'])).stderr).toContain('Swarm is encrypted and locked');
-  const wrong = await daemon.docker(['swarm', 'unlock'], { input: `${former}\n` });
+  const wrong = await daemon.docker(['swarm', 'unlock'], { input: `${oldKey}\n` });
   expect([wrong.status, wrong.stderr]).toEqual([1, expect.stringContaining('invalid key provided')]);
-  expect((await daemon.call('POST', '/swarm/unlock', { UnlockKey: former })).status).toBe(401);
+  expect((await daemon.call('POST', '/swarm/unlock', { UnlockKey: oldKey })).status).toBe(401);
 
   await daemon.dockerOk(['swarm', 'unlock'], { input: `${unlockKey}\n` });
   expect(await daemon.dockerOk(state)).toBe('active');
-  await until('the service runs', async () =>
+  await waitFor('the service is running', async () =>
     (await daemon.dockerOk(['service', 'ls', '--format', '{{.Replicas}}'])).startsWith('1/1'),
   );
   expect(await daemon.dockerOk(['ps', '-q'])).toBe(container);
   const written = `${daemon.output}${await bytesOnDisk()}`;
-  expect([former, unlockKey, 'PRIVATE KEY'].filter((secret) => written.includes(secret))).toEqual([]);
+  expect([oldKey, unlockKey, 'PRIVATE KEY'].filter((secret) => written.includes(secret))).toEqual([]);
 
   await daemon.dockerOk(['swarm', 'update', '--autolock=false']);
   await restart();

@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Cluster } from '../../support/cluster.ts';
-import { run, until } from '../../support/command.ts';
+import { run, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 
 let cluster: Cluster;
-/** Takes the manager's place. */
+/** The daemon that replaces the manager. */
 let restored: Daemon | undefined;
 let directory: string;
 beforeAll(async () => {
@@ -22,7 +22,7 @@ afterAll(async () => {
 
 const ruche = (...args: string[]) => run(process.execPath, ['dist/ruche.mjs', ...args], { input: 'open sesame\n' });
 
-test('a backup brings the swarm back on a new machine, and its workers return to it', async () => {
+test('restores a swarm from a backup on a new host, and its workers reconnect', async () => {
   const { manager, workers } = cluster;
   const constraint = ['--constraint', 'node.hostname==node2'];
   await cluster.docker('service', 'create', '-q', '--name', 'web', ...constraint, 'busybox', 'sleep', '86400');
@@ -31,7 +31,7 @@ test('a backup brings the swarm back on a new machine, and its workers return to
   expect((await ruche('backup', file, ...socket)).stderr).toContain('--passphrase-file');
   const key = ['--passphrase-file', '-'];
   expect(await ruche('backup', file, ...socket, ...key)).toMatchObject({ status: 0, stderr: '' });
-  expect((await ruche('backup', file, ...socket, ...key)).stderr).toContain('is there already');
+  expect((await ruche('backup', file, ...socket, ...key)).stderr).toContain('already exists');
   expect((await ruche('backup', 'verify', file, ...key)).stdout).toContain('2 nodes, 1 services');
   await cluster.docker('service', 'create', '-q', '--detach', '--name', 'later', '--replicas', '0', 'busybox');
 
@@ -45,8 +45,8 @@ test('a backup brings the swarm back on a new machine, and its workers return to
   restored = await Daemon.start({ engine: 'embedded', directory, configuration: { hostname: 'node9' } });
 
   const nodes = ['node', 'ls', '--format', '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'];
-  await until(
-    'the worker is back',
+  await waitFor(
+    'the worker has reconnected',
     async () => {
       const lines = (await restored?.dockerOk(nodes))?.split('\n').map((line) => line.trim());
       return lines?.sort().join() === 'node2 Ready,node9 Ready Leader';

@@ -4,13 +4,13 @@ import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { addressOf, findLab, listLabs, pathsOf } from '../../../src/lab/index.ts';
+import { findLab, hostPaths, labHostAddress, listLabs } from '../../../src/lab/index.ts';
 import type { Node } from '../../../src/model/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importBusybox } from '../../support/busybox.ts';
-import { run, succeed, until } from '../../support/command.ts';
-import { lab, labOk, marksOf } from '../../support/lab.ts';
-import { expectNothingOf } from '../../support/lab-leftovers.ts';
+import { run, succeed, waitFor } from '../../support/command.ts';
+import { lab, labMarkers, labOk } from '../../support/lab.ts';
+import { expectNoLabLeftovers } from '../../support/lab-leftovers.ts';
 
 const name = `e2e-${process.pid}`;
 const exec = (host: string, ...command: string[]) => labOk(['exec', '--lab', name, host, ...command]);
@@ -21,50 +21,51 @@ describe('a lab', () => {
   const up = ['up', '--lab', name, ...size, '--attach'];
   beforeAll(async () => {
     attached = spawn(process.execPath, ['dist/ruche.mjs', 'lab', ...up]);
-    let said = '';
-    for (const output of [attached.stdout, attached.stderr]) output?.on('data', (text) => (said += String(text)));
-    await until('the lab is ready', async () => {
-      if (attached.exitCode !== null) throw new Error(`it ended: ${said}`);
-      return said.includes('Ctrl-C takes it down');
+    let output = '';
+    for (const stream of [attached.stdout, attached.stderr]) stream?.on('data', (text) => (output += String(text)));
+    await waitFor('the lab is ready', async () => {
+      if (attached.exitCode !== null) throw new Error(`lab up exited early: ${output}`);
+      return output.includes('Press Ctrl-C to remove the lab');
     });
-    await importBusybox({ socket: pathsOf(await findLab(name), { name: 'hub' }).socket });
+    await importBusybox({ socket: hostPaths(await findLab(name), { name: 'hub' }).socket });
   });
   afterAll(async () => {
-    const marks = await marksOf(name);
+    const markers = await labMarkers(name);
     await exec('node2', 'docker', 'run', '-d', 'busybox', 'sleep', '1000');
     attached.kill('SIGINT');
     expect(await once(attached, 'exit')).toEqual([0, null]);
-    await expectNothingOf(marks);
+    await expectNoLabLeftovers(markers);
   });
 
-  /** Whether a host has an answer of another; one that is not expected need not be waited for as long. */
+  /** Reports whether one host can ping another. Pass a shorter `waitS` when no reply is expected. */
   const reaches = async (from: string, to: string, waitS = 5) => {
     const found = await findLab(name);
-    const ping = ['busybox', 'ping', '-c', '1', '-W', String(waitS), addressOf(found, { name: to })];
+    const ping = ['busybox', 'ping', '-c', '1', '-W', String(waitS), labHostAddress(found, { name: to })];
     return (await run('nsenter', [`--net=/run/netns/ruche-lab${found.number}-${from}`, ...ping])).status === 0;
   };
-  /** The API of a host, which must do what it is asked. */
-  const ask = async (host: string, method: string, path: string, body?: unknown) =>
-    await apiCallOk(pathsOf(await findLab(name), { name: host }).socket, method, path, body);
+  /** Calls a host's API and throws if the request fails. */
+  const request = async (host: string, method: string, path: string, body?: unknown) =>
+    await apiCallOk(hostPaths(await findLab(name), { name: host }).socket, method, path, body);
 
-  test('is left to the terminal that has it, and to who names it', async () => {
+  test('is not taken over by a second `lab up --attach`, and `lab down` defaults to a fixed name', async () => {
     const second = await labOk(up);
-    expect(second).toContain('It was up before, and stays.');
+    expect(second).toContain('The lab was already running and will stay up.');
     expect(await labOk(['ls'])).toContain(name);
-    // Said without a name it would take another's lab down on the way to fail.
+    // Check only the help text. If the default were wrong, running `lab down` without a name could remove an unrelated
+    // lab.
     expect(await labOk(['down', '--help'])).toContain('(default: "lab")');
   });
 
-  test('has hosts with names, addresses and daemons of their own, and one store of images', async () => {
+  test('gives each host its own name, address and daemon, with a shared image store', async () => {
     expect(await exec('hub', 'hostname')).toBe('hub');
     expect(await exec('node3', 'docker', 'info', '--format', '{{.Name}} {{.Swarm.NodeAddr}}')).toMatch(
       /^node3 198\.18\.\d+\.13$/,
     );
     expect(await exec('node3', 'ruche', 'version')).toContain('ruche');
     expect(await exec('hub', 'sh', '-c', 'ip -4 -oneline address show eth0')).toMatch(/ 198\.18\.\d+\.11\/24 /);
-    const shown = await labOk(['ls']);
-    expect(shown).toMatch(
-      new RegExp(`^${name}; each host offers 1.0 GiB\\n +hub +manager +\\S+ +up .*\\n +node2 +worker`, 'm'),
+    const listing = await labOk(['ls']);
+    expect(listing).toMatch(
+      new RegExp(`^${name}; each host has 1.0 GiB\\n +hub +manager +\\S+ +up .*\\n +node2 +worker`, 'm'),
     );
     await exec('hub', 'docker', 'node', 'promote', 'node2');
     await expect.poll(() => labOk(['ls'])).toMatch(/node2 +manager/);
@@ -75,28 +76,29 @@ describe('a lab', () => {
     );
   });
 
-  test('gives the status of the command that ran, and its own words for what is not there', async () => {
+  test('returns the exit status of a command, and reports unknown hosts and labs', async () => {
     expect((await lab(['exec', '--lab', name, 'hub', 'sh', '-c', 'exit 7'])).status).toBe(7);
     expect((await lab(['exec', '--lab', name, 'node9', 'true'])).stderr).toContain(
-      'has no host node9; it has hub, node2',
+      'has no host node9; its hosts are hub, node2',
     );
-    expect((await lab(['heal', '--lab', 'none'])).stderr).toContain('there is no lab "none"');
+    expect((await lab(['heal', '--lab', 'none'])).stderr).toContain('lab "none" not found');
     expect((await lab(['up', '--lab', name, '--no-swarm'])).stderr).toContain('already');
   });
 
-  test('is parted and healed, also one way, while the machine reaches all', async () => {
+  test('can be partitioned in one or both directions, and healed', async () => {
     expect(await reaches('hub', 'node2')).toBe(true);
     await labOk(['partition', '--lab', name, 'hub', '/', 'node2', 'node3']);
     expect([await reaches('hub', 'node2', 1), await reaches('node2', 'node3')]).toEqual([false, true]);
-    expect(await labOk(['ls'])).toContain('parted hub / node2 node3');
+    expect(await labOk(['ls'])).toContain('partitioned hub / node2 node3');
     await labOk(['partition', '--lab', name, '--one-way', 'hub / node2']);
-    // Nobody answers where only one direction is open; who was parted before is not any more.
+    // A ping needs both directions, so it fails across a one-way partition. The new partition replaces the previous
+    // one.
     expect([await reaches('node2', 'hub', 1), await reaches('hub', 'node3')]).toEqual([false, true]);
     await labOk(['heal', '--lab', name]);
     expect(await reaches('hub', 'node2')).toBe(true);
   });
 
-  test('loses a host with all that it runs, as by a power cut, and has it back with what it kept', async () => {
+  test('kills a host as a power loss would, and restarts it with its persistent state', async () => {
     const id = await exec('node3', 'docker', 'run', '-d', '--network', 'host', 'busybox', 'sleep', '1000');
     await exec('node3', 'nft', 'add', 'table', 'ip', 'by_hand');
     await labOk(['kill', '--lab', name, 'node3']);
@@ -104,22 +106,23 @@ describe('a lab', () => {
     expect((await run('pgrep', ['-f', id])).stdout).toBe('');
     expect(await labOk(['ls'])).toMatch(/node3 +worker +\S+ +down/);
     await labOk(['start', '--lab', name]);
-    // For three seconds after the ping above the kernel asks who has the address; then it drops what has waited for the answer.
-    await until('it is reached again', () => reaches('hub', 'node3', 1), 5_000);
+    // After the ping above, the kernel retries ARP for three seconds and then drops the packets that were queued for
+    // the reply.
+    await waitFor('node3 is reachable again', () => reaches('hub', 'node3', 1), 5_000);
     expect(await exec('node3', 'docker', 'ps', '-aq', '--no-trunc', '--filter', 'status=exited')).toBe(id);
     expect(await exec('node3', 'docker', 'inspect', '--format', '{{.State.Error}}', id)).toBe(
-      'the machine was restarted while the container ran',
+      'the host was restarted while the container was running',
     );
     expect(await exec('node3', 'nft', 'list', 'tables')).not.toContain('by_hand');
   });
 
-  test('reaches what the machine reaches, under the address of the machine', async () => {
+  test('reaches external networks through NAT on the outer host', async () => {
     const [outside, link, range] = [`ruche-outside-${process.pid}`, `ruche${process.pid}`, '198.19.255'];
     const ip = (...lines: string[]) => succeed('ip', ['-batch', '-'], { input: `${lines.join('\n')}\n` });
     await ip(`netns add ${outside}`);
     onTestFinished(async () => void (await ip(`link delete ${link}`, `netns delete ${outside}`)));
     await ip(`link add ${link} up type veth peer eth0 netns ${outside}`, `address add ${range}.1/30 dev ${link}`);
-    // As the lab does for the machine's ways out. The other end knows no way to the lab.
+    // Enable forwarding, as the lab does for the outer host's uplinks. The remote end has no route to the lab.
     await writeFile(`/proc/sys/net/ipv4/conf/${link}/forwarding`, '1');
     await succeed('ip', ['-netns', outside, '-batch', '-'], {
       input: `address add ${range}.2/30 dev eth0\nlink set eth0 up\n`,
@@ -127,141 +130,141 @@ describe('a lab', () => {
     expect(await exec('node2', 'busybox', 'ping', '-c', '1', '-W', '5', `${range}.2`)).toContain('1 packets received');
   });
 
-  test('has its published ports on the loopback of the machine, but for those that the machine needs', async () => {
-    const own = createServer((connection) => connection.end('the machine')).listen(0, '127.0.0.1');
-    await once(own, 'listening');
-    const taken = (own.address() as AddressInfo).port;
+  test("forwards published ports from the outer host's loopback, unless the port is already in use there", async () => {
+    const hostServer = createServer((connection) => connection.end('the machine')).listen(0, '127.0.0.1');
+    await once(hostServer, 'listening');
+    const taken = (hostServer.address() as AddressInfo).port;
     const free = taken < 40_000 ? taken + 1 : taken - 1;
     const Ports = [free, taken].map((PublishedPort) => ({ TargetPort: 80, PublishedPort }));
     const Command = ['nc', '-ll', '-p', '80', '-e', 'echo', 'the lab'];
     const TaskTemplate = { ContainerSpec: { Image: 'busybox', Command } };
-    await ask('hub', 'POST', '/services/create', { Name: 'published', TaskTemplate, EndpointSpec: { Ports } });
-    const heard = async (port: number) =>
+    await request('hub', 'POST', '/services/create', { Name: 'published', TaskTemplate, EndpointSpec: { Ports } });
+    const readPort = async (port: number) =>
       (await run('busybox', ['nc', '127.0.0.1', String(port)], { input: '' })).stdout;
-    await until('the port leads to the lab', async () => (await heard(free)) === 'the lab\n');
-    expect(await heard(taken)).toBe('the machine');
-    own.close();
+    await waitFor('the port is forwarded to the lab', async () => (await readPort(free)) === 'the lab\n');
+    expect(await readPort(taken)).toBe('the machine');
+    hostServer.close();
   });
 
-  test('is one swarm, which sees a host that is cut off, and is there again after a power cut of all', async () => {
-    const are = (wanted: string) => async () => {
-      const nodes = (await ask('hub', 'GET', '/nodes')) as Node[];
+  test('forms one swarm that detects a partitioned host and recovers after all hosts lose power', async () => {
+    const hasNodeStates = (expected: string) => async () => {
+      const nodes = (await request('hub', 'GET', '/nodes')) as Node[];
       const states = nodes.map(({ Description, Status }) => `${Description?.Hostname} ${Status.State}`);
-      return states.sort().join() === wanted;
+      return states.sort().join() === expected;
     };
-    const allReady = are('hub ready,node2 ready,node3 ready');
-    await until('all are ready', allReady);
+    const allReady = hasNodeStates('hub ready,node2 ready,node3 ready');
+    await waitFor('all nodes are ready', allReady);
     const ContainerSpec = { Image: 'busybox', Command: ['sleep', '10000'] };
-    await ask('hub', 'POST', '/services/create', {
+    await request('hub', 'POST', '/services/create', {
       Name: 'all',
       Mode: { Global: {} },
       TaskTemplate: { ContainerSpec },
     });
     const running = async (host: string) =>
-      ((await ask(host, 'GET', '/containers/json')) as { readonly Id: string }[]).map(({ Id }) => Id).join();
+      ((await request(host, 'GET', '/containers/json')) as { readonly Id: string }[]).map(({ Id }) => Id).join();
     const runsEverywhere = async () => (await Promise.all(['hub', 'node2', 'node3'].map(running))).every(Boolean);
-    await until('tasks run on all hosts', runsEverywhere);
+    await waitFor('tasks run on all hosts', runsEverywhere);
     const before = await running('node3');
     await labOk(['restart', '--lab', name, 'node3']);
     expect(await running('node3')).toBe(before);
     await labOk(['partition', '--lab', name, 'node2 / hub node3']);
-    await until('node2 is down', are('hub ready,node2 down,node3 ready'));
+    await waitFor('node2 is down', hasNodeStates('hub ready,node2 down,node3 ready'));
     await labOk(['heal', '--lab', name]);
-    await until('all are ready', allReady);
+    await waitFor('all nodes are ready', allReady);
     await labOk(['kill', '--lab', name, 'hub', 'node2', 'node3']);
     await labOk(['up', '--lab', name, '--managers', '1', '--workers', '2', '--memory', '1g', '--names', 'hub']);
-    await until('all are ready', allReady);
-    await until('tasks run on all hosts', runsEverywhere);
+    await waitFor('all nodes are ready', allReady);
+    await waitFor('tasks run on all hosts', runsEverywhere);
   });
 
-  test('has a worker that comes back before its managers run what it had, but for what needs a secret', async () => {
+  test('a worker that boots before its managers restarts its tasks, except those that need a secret', async () => {
     const docker = (host: string, ...args: string[]) => exec(host, 'docker', ...args);
     const create = ['service', 'create', '--detach', '--constraint', 'node.hostname==node3'];
-    await ask('hub', 'POST', '/secrets/create', { Name: 'word', Data: btoa('open') });
-    await ask('hub', 'POST', '/networks/create', { Name: 'inner', Driver: 'overlay' });
+    await request('hub', 'POST', '/secrets/create', { Name: 'word', Data: btoa('open') });
+    await request('hub', 'POST', '/networks/create', { Name: 'inner', Driver: 'overlay' });
     await docker('hub', ...create, '--name', 'locked', '--secret', 'word', 'busybox', 'sleep', '10000');
     const serve = ['busybox', 'nc', '-ll', '-p', '80', '-e', 'echo', 'here'];
     await docker('hub', ...create, '--name', 'kept', '--network', 'inner', '--publish', '31080:80', ...serve);
     const running = async (service: string) => {
       const filters = encodeURIComponent(JSON.stringify({ label: [`com.docker.swarm.service.name=${service}`] }));
-      const found = (await ask('node3', 'GET', `/containers/json?filters=${filters}`)) as { readonly Id: string }[];
+      const found = (await request('node3', 'GET', `/containers/json?filters=${filters}`)) as { readonly Id: string }[];
       return found.map(({ Id }) => Id).join();
     };
-    const address = addressOf(await findLab(name), { name: 'node3' });
-    const answers = async () =>
+    const address = labHostAddress(await findLab(name), { name: 'node3' });
+    const responds = async () =>
       (await run('busybox', ['nc', '-w', '1', address, '31080'], { input: '' })).stdout === 'here\n';
-    await until('both run', async () => (await running('locked')) !== '' && (await answers()));
+    await waitFor('both services are running', async () => (await running('locked')) !== '' && (await responds()));
     const before = await running('kept');
 
     await labOk(['kill', '--lab', name, 'hub', 'node3']);
     await labOk(['start', '--lab', name, 'node3']);
-    await until('it serves without a manager', answers, 45_000);
+    await waitFor('the service responds without a manager', responds, 45_000);
     expect([await running('kept'), await running('locked')]).toEqual([before, '']);
-    const { log } = pathsOf(await findLab(name), { name: 'node3' });
+    const { log } = hostPaths(await findLab(name), { name: 'node3' });
     await expect.poll(() => readFile(log, 'utf8')).toContain('waiting for a manager to send secret word');
 
     await labOk(['start', '--lab', name]);
-    await until('the secret is there again', async () => (await running('locked')) !== '');
-    await until('it still serves', answers);
+    await waitFor('the task with the secret is running again', async () => (await running('locked')) !== '');
+    await waitFor('the service still responds', responds);
   }, 120_000);
 });
 
-describe('a lab that was not finished', () => {
-  const begin = (other: string) => {
+describe('a partially created lab', () => {
+  const spawnLabUp = (other: string) => {
     const args = ['dist/ruche.mjs', 'lab', 'up', '--lab', other, '--no-swarm', '--managers', '1', '--workers', '1'];
     return spawn(process.execPath, args, { stdio: 'ignore' });
   };
-  const isBegun = async (other: string) =>
-    (await listLabs()).some((each) => each.name === other && existsSync(pathsOf(each, { name: 'node1' }).log));
+  const hasStartedDaemons = async (other: string) =>
+    (await listLabs()).some((each) => each.name === other && existsSync(hostPaths(each, { name: 'node1' }).log));
 
-  test('is taken down whole when its builder is interrupted', async () => {
+  test('is removed completely when `lab up` is interrupted', async () => {
     const other = `${name}-int`;
-    const building = begin(other);
-    await until('daemons are started', () => isBegun(other));
-    // It would be done before the next command on an idle machine.
+    const building = spawnLabUp(other);
+    await waitFor('the daemons are starting', () => hasStartedDaemons(other));
+    // Pause the process. On an idle host it would otherwise finish before the next command runs.
     building.kill('SIGSTOP');
-    const marks = await marksOf(other);
+    const markers = await labMarkers(other);
     expect((await lab(['down', '--lab', other])).stderr).toContain('is being built by process');
     building.kill('SIGCONT');
     building.kill('SIGINT');
     expect(await once(building, 'exit')).toEqual([1, null]);
-    await expectNothingOf(marks);
+    await expectNoLabLeftovers(markers);
   });
 
-  test('is taken down whole by `lab down` when its builder was killed, also without its record', async () => {
+  test('is removed completely by `lab down` after `lab up` was killed, even if lab.json is corrupt', async () => {
     const other = `${name}-kill`;
-    const building = begin(other);
-    await until('daemons are started', () => isBegun(other));
-    const marks = await marksOf(other);
+    const building = spawnLabUp(other);
+    await waitFor('the daemons are starting', () => hasStartedDaemons(other));
+    const markers = await labMarkers(other);
     building.kill('SIGKILL');
     await once(building, 'exit');
     const { number } = await findLab(other);
     await writeFile(`/var/lib/ruche-lab/${number}/lab.json`, '{');
     await labOk(['down', '--lab', `damaged${number}`]);
-    await expectNothingOf(marks);
+    await expectNoLabLeftovers(markers);
   });
 });
 
-test('a lab is not left behind when the command fails that it was made for', async () => {
+test('`lab up --run` removes the lab when the command fails', async () => {
   const size = ['--lab', `${name}-run`, '--no-swarm', '--managers', '1', '--workers', '0'];
   const { status, stderr } = await lab(['up', ...size, '--run', 'docker ps -q && exit 3']);
-  expect([status, stderr.split('\n').at(-2)]).toEqual([1, 'ruche: docker ps -q && exit 3 failed: it ended with 3']);
+  expect([status, stderr.split('\n').at(-2)]).toEqual([1, 'ruche: docker ps -q && exit 3 failed: it exited with 3']);
   expect((await listLabs()).map((each) => each.name)).not.toContain(`${name}-run`);
 });
 
-test('a terminal whose lab was taken down ends, and leaves the one alone that has its number now', async () => {
+test('an attached process exits when its lab is removed, and does not touch a new lab with the same number', async () => {
   const [first, next] = [`${name}-first`, `${name}-next`];
   const size = ['--no-swarm', '--managers', '1', '--workers', '0'];
   const attached = spawn(process.execPath, ['dist/ruche.mjs', 'lab', 'up', '--lab', first, ...size, '--attach']);
-  let said = '';
-  for (const output of [attached.stdout, attached.stderr]) output.on('data', (text) => (said += String(text)));
-  await until('the first is up', async () => said.includes('Ctrl-C takes it down'));
+  let output = '';
+  for (const stream of [attached.stdout, attached.stderr]) stream.on('data', (text) => (output += String(text)));
+  await waitFor('the first lab is up', async () => output.includes('Press Ctrl-C to remove the lab'));
   attached.kill('SIGSTOP');
   await labOk(['down', '--lab', first]);
   await labOk(['up', '--lab', next, ...size]);
   attached.kill('SIGCONT');
   expect(await once(attached, 'close')).toEqual([0, null]);
-  expect(said).toContain('it was taken down from elsewhere');
+  expect(output).toContain('the lab was removed by another process');
   expect(await labOk(['exec', '--lab', next, 'node1', 'hostname'])).toBe('node1');
   await labOk(['down', '--lab', next]);
 });

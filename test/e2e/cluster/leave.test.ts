@@ -2,7 +2,7 @@ import { access, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { importBusybox } from '../../support/busybox.ts';
-import { until } from '../../support/command.ts';
+import { waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 
 const REPLICAS = 3;
@@ -19,21 +19,21 @@ afterAll(async () => {
 });
 
 const state = (): string => join(daemon.directory, 'state');
-const isThere = (path: string): Promise<boolean> =>
+const exists = (path: string): Promise<boolean> =>
   access(path).then(
     () => true,
     () => false,
   );
 const membership = (): Promise<string> => daemon.dockerOk(['info', '--format', '{{.Swarm.LocalNodeState}}']);
 
-/** A swarm with containers that take a second to stop; gives the ids of their tasks. */
+/** Creates a swarm with containers that take a second to stop. Returns their task IDs. */
 async function deploy(): Promise<string[]> {
   await daemon.initSwarm();
   const command = ['sh', '-c', 'trap "sleep 1; exit 0" TERM; sleep 9999 & wait'];
   const flags = ['-q', '--detach', '--name', 'slow', '--replicas', String(REPLICAS)];
   await daemon.dockerOk(['service', 'create', ...flags, 'busybox', ...command]);
   const running = async () => (await daemon.dockerOk(['ps', '-q'])).split('\n').filter((id) => id !== '').length;
-  await until('all tasks run', async () => (await running()) === REPLICAS);
+  await waitFor('all tasks are running', async () => (await running()) === REPLICAS);
   const { body } = await daemon.get('/tasks');
   return (body as { ID: string }[]).map(({ ID }) => ID);
 }
@@ -45,22 +45,22 @@ async function expectNothingLeft(taskIds: readonly string[]): Promise<void> {
   expect((await readdir(state())).filter((name) => name.startsWith('swarm'))).toEqual([]);
 }
 
-test('a daemon that is killed while it leaves goes on leaving when it starts again', async () => {
+test('a daemon killed during a leave finishes leaving after a restart', async () => {
   const taskIds = await deploy();
   expect(taskIds).toHaveLength(REPLICAS);
   const leaving = daemon.docker(['swarm', 'leave', '--force']);
-  await until('the leave has begun', () => isThere(join(state(), 'swarm', 'leaving.json')));
+  await waitFor('the leave has started', () => exists(join(state(), 'swarm', 'leaving.json')));
   await daemon.kill();
   expect((await leaving).status).not.toBe(0);
   await daemon.launch();
-  await until('the swarm is left', async () => (await membership()) === 'inactive', 40_000);
+  await waitFor('the node has left the swarm', async () => (await membership()) === 'inactive', 40_000);
   await expectNothingLeft(taskIds);
 });
 
-test('a second leave and an init during a leave are told what the node is busy with, and an init after it works', async () => {
+test('rejects leave and init while a leave is in progress, and accepts init afterward', async () => {
   const taskIds = await deploy();
   const leaving = daemon.dockerOk(['swarm', 'leave', '--force']);
-  await until('the leave has begun', () => isThere(join(state(), 'swarm', 'leaving.json')));
+  await waitFor('the leave has started', () => exists(join(state(), 'swarm', 'leaving.json')));
   for (const command of [['leave', '--force'], ['init']])
     expect((await daemon.docker(['swarm', ...command])).stderr).toContain('this node is busy with "swarm leave"');
   await leaving;

@@ -20,31 +20,31 @@ afterAll(async () => {
 const rotate = (...flags: string[]) => manager.docker(['swarm', 'ca', '--rotate', '--quiet', ...flags]);
 const currentRoot = () => manager.dockerOk(['swarm', 'ca']);
 const joinToken = () => manager.dockerOk(['swarm', 'join-token', '-q', 'worker']);
-const trust = () => manager.dockerOk(['node', 'ls', '--format', '{{.Status}} {{.TLSStatus}}']);
+const tlsStatuses = () => manager.dockerOk(['node', 'ls', '--format', '{{.Status}} {{.TLSStatus}}']);
 
-test('the CLI replaces the root, by a new one and by one’s own, and all nodes follow', async () => {
+test('rotates to a generated root CA and then to a custom one, and all nodes follow', async () => {
   const [root, token] = [await currentRoot(), await joinToken()];
   const rotated = await rotate();
   expect([rotated.status, rotated.stderr]).toEqual([0, '']);
   expect(await currentRoot()).not.toBe(root);
   expect(await joinToken()).not.toBe(token);
-  expect(await trust()).toBe('Ready Ready\nReady Ready');
+  expect(await tlsStatuses()).toBe('Ready Ready\nReady Ready');
 
-  const own = await foreignRoot(Date.now());
+  const customRoot = await foreignRoot(Date.now());
   const [certificate, key] = [join(manager.directory, 'ca.pem'), join(manager.directory, 'ca.key')];
-  await writeFile(certificate, own.certificate);
-  await writeFile(key, own.privateKey);
+  await writeFile(certificate, customRoot.certificate);
+  await writeFile(key, customRoot.privateKey);
   expect(await rotate('--ca-cert', certificate, '--ca-key', key)).toMatchObject({ status: 0, stderr: '' });
-  expect(await currentRoot()).toBe(own.certificate.trim());
-  expect(await trust()).toBe('Ready Ready\nReady Ready');
+  expect(await currentRoot()).toBe(customRoot.certificate.trim());
+  expect(await tlsStatuses()).toBe('Ready Ready\nReady Ready');
 });
 
-test('an authority that keeps its key elsewhere is refused, with what to do instead', async () => {
+test('rejects an external CA and suggests an alternative', async () => {
   const root = await currentRoot();
   const certificate = join(manager.directory, 'ca.pem');
   const external = ['--external-ca', 'protocol=cfssl,url=https://192.0.2.1/sign'];
-  const refused = { status: 1, stderr: expect.stringContaining('with --ca-cert and --ca-key') };
-  expect(await rotate('--ca-cert', certificate, ...external)).toMatchObject(refused);
-  expect(await manager.docker(['swarm', 'update', ...external])).toMatchObject(refused);
+  const rejected = { status: 1, stderr: expect.stringContaining('with --ca-cert and --ca-key') };
+  expect(await rotate('--ca-cert', certificate, ...external)).toMatchObject(rejected);
+  expect(await manager.docker(['swarm', 'update', ...external])).toMatchObject(rejected);
   expect(await currentRoot()).toBe(root);
 });

@@ -1,19 +1,20 @@
 import { describe, expect, test } from 'vitest';
-import { asExpected, builtGroups, checkAnswers } from '../../conformance/check.ts';
+import { checkResponses, cleanVerdict, singleNodeGroups } from '../../conformance/check.ts';
 import { daemonDifferences } from '../../conformance/differences-daemon.ts';
-import { type EngineKind, engineKinds, makeBed } from '../../support/engines.ts';
-import { OwnNetwork } from '../../support/network.ts';
+import { createDaemonFixture, type EngineKind, engineKinds } from '../../support/engines.ts';
+import { NetworkNamespace } from '../../support/network-namespace.ts';
 
-// All groups on both: they build on each other, and as most of the time is waiting for monitor periods to end, both engines wait at once.
-describe.concurrent('every family that is built answers as recorded', () => {
-  test.each(engineKinds)('the daemon on the %s engine', { timeout: 240_000 }, verdictOn);
+// All groups run in order on each engine, because they depend on each other. The engines run concurrently, because most
+// of the time is spent waiting for monitor periods.
+describe.concurrent('responses of all implemented endpoints match the recording', () => {
+  test.each(engineKinds)('the daemon on the %s engine', { timeout: 240_000 }, checkEngine);
 });
 
-async function verdictOn(engine: EngineKind): Promise<void> {
-  const bed = await makeBed(engine, { network: await OwnNetwork.make() });
+async function checkEngine(engine: EngineKind): Promise<void> {
+  const fixture = await createDaemonFixture(engine, { network: await NetworkNamespace.create() });
   try {
-    expect(await checkAnswers(bed.daemon.socket, builtGroups, daemonDifferences)).toEqual(asExpected);
+    expect(await checkResponses(fixture.daemon.socket, singleNodeGroups, daemonDifferences)).toEqual(cleanVerdict);
   } finally {
-    await bed.dispose();
+    await fixture.dispose();
   }
 }

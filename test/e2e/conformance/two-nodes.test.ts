@@ -1,13 +1,15 @@
 import { expect, test } from 'vitest';
-import { asExpected, checkAnswers } from '../../conformance/check.ts';
+import { checkResponses, cleanVerdict } from '../../conformance/check.ts';
 import { daemonDifferences } from '../../conformance/differences-daemon.ts';
 import { twoNodesDifferences } from '../../conformance/differences-two-nodes.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { Daemon } from '../../support/daemon.ts';
-import { OwnNetwork } from '../../support/network.ts';
+import { NetworkNamespace } from '../../support/network-namespace.ts';
 
-test('a second node joins, is refused, shown and removed as recorded', { timeout: 240_000 }, async () => {
-  const network = await OwnNetwork.make();
+test('responses for joining, inspecting and removing a second node match the recording', {
+  timeout: 240_000,
+}, async () => {
+  const network = await NetworkNamespace.create();
   const daemons: Daemon[] = [];
   try {
     for (let at = 0; at < 2; at++) {
@@ -16,11 +18,16 @@ test('a second node joins, is refused, shown and removed as recorded', { timeout
       await importBusybox(daemon);
     }
     const [first, second] = daemons;
-    if (first === undefined || second === undefined) throw new Error('there are two daemons');
-    const two = { second: { socket: second.socket, address: '127.0.0.2' } };
+    if (first === undefined || second === undefined) throw new Error('expected two daemons');
+    const twoNodeOptions = { second: { socket: second.socket, address: '127.0.0.2' } };
     expect(
-      await checkAnswers(first.socket, ['init', 'two-nodes'], [...daemonDifferences, ...twoNodesDifferences], two),
-    ).toEqual(asExpected);
+      await checkResponses(
+        first.socket,
+        ['init', 'two-nodes'],
+        [...daemonDifferences, ...twoNodesDifferences],
+        twoNodeOptions,
+      ),
+    ).toEqual(cleanVerdict);
   } finally {
     for (const daemon of daemons.reverse()) await daemon.dispose();
     await network.dispose();

@@ -3,16 +3,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { importBusybox } from '../../support/busybox.ts';
-import { succeed, until } from '../../support/command.ts';
+import { succeed, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
-import { untilStopped } from '../../support/engines.ts';
+import { runUntilStopped } from '../../support/engines.ts';
 import { startService } from '../../support/services.ts';
 
-/** Room for all that the test writes into the log, an image and some containers. */
+/** Large enough for the test's Raft log entries, one image and a few containers. */
 const DISK_BYTES = 128 * 1024 * 1024;
-/** Each write of the test takes so much of the log, so that what was set aside for it ends soon. */
+/** Each test write is this large, so that the Raft log's preallocated space runs out quickly. */
 const LABEL_BYTES = 400_000;
-/** Twice what the log sets aside ahead; without a refusal by then there is none. */
+/** These writes add up to twice the preallocated space, so one of them must be rejected. */
 const MAX_WRITES = 80;
 
 let daemon: Daemon;
@@ -27,7 +27,7 @@ beforeAll(async () => {
   await daemon.initSwarm();
 });
 afterAll(async () => {
-  await free();
+  await freeSpace();
   await daemon?.clean();
   await daemon?.stop();
   await succeed('umount', [state]);
@@ -35,10 +35,10 @@ afterAll(async () => {
 });
 
 const ballast = (): string => join(state, 'ballast');
-const free = (): Promise<void> => rm(ballast(), { force: true });
+const freeSpace = (): Promise<void> => rm(ballast(), { force: true });
 
-/** Takes all room that is left on the state's disk, to the last block. */
-async function fill(): Promise<void> {
+/** Fills the state disk to the last block. */
+async function fillDisk(): Promise<void> {
   const file = await open(ballast(), 'a');
   try {
     for (let size = 1024 * 1024; size >= 512; ) {
@@ -62,27 +62,27 @@ const large = (name: string) => ({
   Mode: { Replicated: { Replicas: 0 } },
 });
 
-interface Answer {
+interface ResponseBody {
   readonly ID: string;
   readonly message: string;
 }
 
-/** Creates services until one is refused; gives the ids that were acknowledged, and the refusal. */
-async function createUntilRefused(prefix: string): Promise<{ ids: string[]; status: number; message: string }> {
+/** Creates services until one is rejected. Returns the acknowledged IDs and the error response. */
+async function createUntilRejected(prefix: string): Promise<{ ids: string[]; status: number; message: string }> {
   const ids: string[] = [];
   for (let i = 0; i < MAX_WRITES; i++) {
     const { status, body } = await daemon.call('POST', '/services/create', large(`${prefix}-${i}`));
-    const { ID, message } = body as Answer;
+    const { ID, message } = body as ResponseBody;
     if (status !== 201) return { ids, status, message };
     ids.push(ID);
   }
-  throw new Error(`${MAX_WRITES} services were taken on a full disk`);
+  throw new Error(`${MAX_WRITES} services were accepted on a full disk`);
 }
 
 async function serviceIds(): Promise<Set<string>> {
   const { status, body } = await daemon.get('/services');
   expect(status).toBe(200);
-  return new Set((body as Answer[]).map(({ ID }) => ID));
+  return new Set((body as ResponseBody[]).map(({ ID }) => ID));
 }
 
 const taskErrors = (service: string): Promise<string> =>
@@ -90,44 +90,44 @@ const taskErrors = (service: string): Promise<string> =>
 
 describe('on a full disk', () => {
   let steady: string;
-  let full: Awaited<ReturnType<typeof createUntilRefused>>;
+  let full: Awaited<ReturnType<typeof createUntilRejected>>;
   beforeAll(async () => {
     await startService(daemon, 'steady');
     steady = await daemon.dockerOk(['ps', '-q', '--no-trunc']);
-    await daemon.dockerOk(['run', '-d', '--name', 'ends', 'busybox', ...untilStopped(7)]);
-    await fill();
-    full = await createUntilRefused('full');
+    await daemon.dockerOk(['run', '-d', '--name', 'ends', 'busybox', ...runUntilStopped(7)]);
+    await fillDisk();
+    full = await createUntilRejected('full');
   });
 
-  test('a write is refused with words that say what to do', async () => {
+  test('rejects a write with an error that says what to do', async () => {
     expect(full.status).toBe(503);
     expect(full.message).toBe(
-      'the disk that holds the cluster state is full: nothing was written. Free some space and try again',
+      'the disk that holds the cluster state is full, so nothing was written. Free some space and try again',
     );
     expect((await daemon.call('POST', '/services/create', large('again'))).status).toBe(503);
   });
 
-  test('reads go on and show what was acknowledged, and nothing of what was refused', async () => {
-    const there = await serviceIds();
-    for (const id of full.ids) expect(there).toContain(id);
+  test('reads still return acknowledged writes and no rejected ones', async () => {
+    const existingIds = await serviceIds();
+    for (const id of full.ids) expect(existingIds).toContain(id);
     expect((await daemon.get(`/services/full-${full.ids.length}`)).status).toBe(404);
     expect((await daemon.get('/services/again')).status).toBe(404);
   });
 
-  test('containers run on', async () => {
+  test('containers keep running', async () => {
     expect(await daemon.dockerOk(['ps', '-q', '--no-trunc'])).toContain(steady);
     expect(await daemon.dockerOk(['exec', steady, 'echo', 'alive'])).toBe('alive');
   });
 
-  test('a container that ends is shown with its exit code', async () => {
-    await fill();
+  test('reports the exit code of a container that exits', async () => {
+    await fillDisk();
     await daemon.dockerOk(['kill', '--signal', 'TERM', 'ends']);
     expect(await daemon.dockerOk(['wait', 'ends'])).toBe('7');
     await daemon.dockerOk(['rm', 'ends']);
-    await fill();
+    await fillDisk();
   });
 
-  test('an import and a container are refused with the reason', async () => {
+  test('image import and container creation fail with the reason', async () => {
     const archive = await mkdtemp(join(tmpdir(), 'ruche-e2e-archive-'));
     try {
       await succeed('sh', [
@@ -148,51 +148,62 @@ describe('on a full disk', () => {
     expect(created.stderr).toMatch(/no space left/i);
   });
 
-  test('after space was freed the same daemon writes again', async () => {
-    await free();
+  test('accepts writes again without a restart once space is freed', async () => {
+    await freeSpace();
     const created = await daemon.call('POST', '/services/create', large('after'));
     expect(created.body).toMatchObject({ ID: expect.any(String) });
     await startService(daemon, 'later');
     expect(daemon.output).not.toContain('"level":"fatal"');
   });
 
-  test('a daemon that is killed on the full disk says so when it starts, and leads again once there is room', async () => {
-    await fill();
-    const more = await createUntilRefused('killed');
+  test('a restarted daemon reports the full disk and becomes leader again once space is freed', async () => {
+    await fillDisk();
+    const lastWrites = await createUntilRejected('killed');
     const before = await serviceIds();
     await daemon.kill();
-    await fill();
+    await fillDisk();
     await daemon.launch();
     const info = await daemon.dockerOk(['info', '--format', '{{.Swarm.LocalNodeState}} {{.Swarm.Error}}']);
-    expect(info).toMatch(/^error the disk that holds the cluster state is full.*starts by itself when there is room/);
+    expect(info).toMatch(
+      /^error the disk that holds the cluster state is full.*will start automatically when disk space is available/,
+    );
     const nodes = await daemon.docker(['node', 'ls']);
     expect(nodes.stderr).toMatch(/the disk that holds the cluster state is full/);
     expect((await daemon.docker(['swarm', 'init'])).stderr).toMatch(/already part of a swarm/);
     await truncate(ballast(), 0);
-    await until('the manager is back', async () => (await daemon.get('/services')).status === 200, 40_000);
+    await waitFor('the manager is back', async () => (await daemon.get('/services')).status === 200, 40_000);
     expect(await serviceIds()).toEqual(before);
-    for (const id of more.ids) expect(before).toContain(id);
+    for (const id of lastWrites.ids) expect(before).toContain(id);
     expect(await daemon.dockerOk(['ps', '-q', '--no-trunc'])).toContain(steady);
   });
 
-  test('a task that finds no room says so and runs once there is some', async () => {
-    await free();
-    await fill();
-    // What the log set aside takes the service; the agent and the container find nothing.
-    await daemon.dockerOk(['service', 'create', '-q', '--detach', '--name', 'squeezed', 'busybox', ...untilStopped()]);
-    await until('the task says why', async () => /no space left/i.test(await taskErrors('squeezed')));
-    await free();
-    await until('the task runs', async () => /^Running/m.test(await taskErrors('squeezed')), 40_000);
+  test('a task reports the lack of space and runs once space is freed', async () => {
+    await freeSpace();
+    await fillDisk();
+    // The service fits in the Raft log's preallocated space, but there is no space for the agent or the container.
+    await daemon.dockerOk([
+      'service',
+      'create',
+      '-q',
+      '--detach',
+      '--name',
+      'squeezed',
+      'busybox',
+      ...runUntilStopped(),
+    ]);
+    await waitFor('the task reports the error', async () => /no space left/i.test(await taskErrors('squeezed')));
+    await freeSpace();
+    await waitFor('the task is running', async () => /^Running/m.test(await taskErrors('squeezed')), 40_000);
   });
 
-  test('a node leaves its swarm on a full disk and leaves nothing behind', async () => {
-    await free();
-    await fill();
+  test('a node can leave the swarm and removes all swarm state', async () => {
+    await freeSpace();
+    await fillDisk();
     await daemon.dockerOk(['swarm', 'leave', '--force']);
     expect(await daemon.dockerOk(['info', '--format', '{{.Swarm.LocalNodeState}}'])).toBe('inactive');
     expect(await daemon.dockerOk(['ps', '-aq'])).toBe('');
     expect((await readdir(state)).filter((name) => name.startsWith('swarm'))).toEqual([]);
-    await free();
+    await freeSpace();
     await daemon.initSwarm();
   });
 });

@@ -18,7 +18,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true });
 });
 
-/** A daemon that is to be refused, with the group of the file that the first one was started with. */
+/** Runs a daemon that is expected to fail. It reuses the first daemon's configuration file for the socket group. */
 const start = (...flags: string[]) =>
   run(process.execPath, [
     ...['dist/ruche.mjs', 'daemon', '--config', join(daemon.directory, 'ruche.json')],
@@ -26,32 +26,32 @@ const start = (...flags: string[]) =>
     ...['--socket', join(directory, 'ruche.sock'), ...flags],
   ]);
 
-test('a daemon whose socket another one serves leaves nothing behind', async () => {
-  const refused = await start('--socket', daemon.socket);
-  expect(refused).toMatchObject({ status: 1, stderr: expect.stringContaining('is served by another process already') });
+test('fails if the socket is in use and leaves no files behind', async () => {
+  const result = await start('--socket', daemon.socket);
+  expect(result).toMatchObject({ status: 1, stderr: expect.stringContaining('is already in use by another process') });
   expect(await readdir(directory)).toEqual([]);
   expect((await daemon.get('/_ping')).status).toBe(200);
 });
 
-test('a daemon whose state directory another one has is told its process, and makes no run directory', async () => {
-  const refused = await start('--state', join(daemon.directory, 'state'), '--socket', daemon.socket);
-  expect(refused).toMatchObject({ status: 1, stderr: expect.stringContaining(`process ${daemon.pid}`) });
+test('fails if the state directory is in use, names the owning process, and creates no run directory', async () => {
+  const result = await start('--state', join(daemon.directory, 'state'), '--socket', daemon.socket);
+  expect(result).toMatchObject({ status: 1, stderr: expect.stringContaining(`process ${daemon.pid}`) });
   expect(await readdir(directory)).toEqual([]);
 });
 
-test('a socket in a directory that is not there is refused with the command that makes it, before anything is made', async () => {
-  const refused = await start('--socket', join(directory, 'missing/ruche.sock'));
-  expect(refused).toMatchObject({ status: 1, stderr: expect.stringContaining(`mkdir -p ${directory}/missing`) });
+test('fails before creating any files if the socket directory is missing, and suggests the mkdir command', async () => {
+  const result = await start('--socket', join(directory, 'missing/ruche.sock'));
+  expect(result).toMatchObject({ status: 1, stderr: expect.stringContaining(`mkdir -p ${directory}/missing`) });
   expect(await readdir(directory)).toEqual([]);
 });
 
-test('a swarm is not taken up on another engine, and goes on with its own', async () => {
+test('fails to start a swarm member with a different engine, and resumes with the original one', async () => {
   await daemon.stop();
   const state = join(daemon.directory, 'state');
   const before = await readdir(state);
   const other = ['--state', state, '--engine', 'docker', '--docker-socket', join(directory, 'docker.sock')];
-  const refused = await start(...other);
-  expect(refused).toMatchObject({ status: 1, stderr: expect.stringContaining('start with --engine embedded') });
+  const result = await start(...other);
+  expect(result).toMatchObject({ status: 1, stderr: expect.stringContaining('start with --engine embedded') });
   expect(await readdir(state)).toEqual(before);
   expect(existsSync(join(directory, 'run'))).toBe(false);
   await daemon.launch();

@@ -1,35 +1,35 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Daemon } from '../../support/daemon.ts';
-import { type Bed, makeBed } from '../../support/engines.ts';
+import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import { startService } from '../../support/services.ts';
 
-let bed: Bed;
+let fixture: DaemonFixture;
 let other: Daemon | undefined;
 let container: string;
 beforeAll(async () => {
-  bed = await makeBed('embedded');
-  await bed.daemon.initSwarm();
-  await startService(bed.daemon, 'steady');
-  container = await bed.daemon.dockerOk(['ps', '-q', '--no-trunc']);
+  fixture = await createDaemonFixture('embedded');
+  await fixture.daemon.initSwarm();
+  await startService(fixture.daemon, 'steady');
+  container = await fixture.daemon.dockerOk(['ps', '-q', '--no-trunc']);
 });
 afterAll(async () => {
   await other?.dispose();
-  await bed?.dispose();
+  await fixture?.dispose();
 });
 
-const pidOf = () => bed.daemon.dockerOk(['inspect', '--format', '{{.State.Pid}}', container]);
+const containerPid = () => fixture.daemon.dockerOk(['inspect', '--format', '{{.State.Pid}}', container]);
 
-test('a daemon with another state directory leaves the containers alone whose run directory it shares', async () => {
-  const pid = await pidOf();
-  other = await Daemon.start({ engine: 'embedded', runDirectory: join(bed.daemon.directory, 'run') });
+test('a daemon does not touch the containers of another daemon that shares its run directory', async () => {
+  const pid = await containerPid();
+  other = await Daemon.start({ engine: 'embedded', runDirectory: join(fixture.daemon.directory, 'run') });
   expect(await other.dockerOk(['ps', '-aq'])).toBe('');
-  expect(await pidOf()).toBe(pid);
+  expect(await containerPid()).toBe(pid);
 
-  // Nor when the daemon that knows them does not run.
+  // The same holds while the daemon that owns the containers is stopped.
   await other.stop();
-  await bed.daemon.stop();
+  await fixture.daemon.stop();
   await other.launch();
-  await bed.daemon.launch();
-  expect(await pidOf()).toBe(pid);
+  await fixture.daemon.launch();
+  expect(await containerPid()).toBe(pid);
 });

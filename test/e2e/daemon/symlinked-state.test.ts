@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { importBusybox } from '../../support/busybox.ts';
 import { Daemon } from '../../support/daemon.ts';
 
-test('directories of state and run that are reached by links: containers start, devices are mounted once and unmounted', async () => {
+test('with symlinked state and run directories, containers start and a volume is mounted once and then unmounted', async () => {
   const real = await mkdtemp(join(tmpdir(), 'ruche-e2e-real-'));
   const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-link-'));
   for (const name of ['state', 'run']) {

@@ -2,15 +2,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { importImages } from '../../support/busybox.ts';
 import { Cluster } from '../../support/cluster.ts';
-import { until } from '../../support/command.ts';
-import { untilRunning } from '../../support/services.ts';
+import { waitFor } from '../../support/command.ts';
+import { waitForReplicas } from '../../support/services.ts';
 
-/** Says which version it is; ends at once when it is told to, and of SIGTERM. */
+/** Dockerfile lines for an image that sets its version in the environment and exits with status 143 on SIGTERM. */
 const slip = (version: string) => [
   `ENV VERSION=${version}`,
   'ENTRYPOINT ["sh", "-c", "trap \\"exit 143\\" TERM; sleep 9999 & wait"]',
 ];
-/** Healthy at the first look, and not looked at again soon: each look starts processes. */
+/** Passes the first health check and then uses a long interval, because each check starts processes. */
 const HEALTHY = 'HEALTHCHECK --start-period=60s --start-interval=200ms --interval=60s CMD true';
 const UNHEALTHY = 'HEALTHCHECK --interval=200ms --retries=3 CMD false';
 
@@ -20,7 +20,7 @@ const images = {
   'ippontrain/slip:v3.0.0': [...slip('v3.0.0'), UNHEALTHY],
 };
 
-/** A task as the API has it, as far as these tests look. */
+/** The fields of an API task that these tests use. */
 interface Task {
   readonly ID: string;
   readonly Slot: number;
@@ -32,14 +32,14 @@ interface Task {
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await Cluster.start({ workers: 2, isWired: true });
+  cluster = await Cluster.start({ workers: 2, isolateNetworks: true });
   for (const name of ['node1', 'node2', 'node3']) await importImages(cluster.node(name), images);
 }, 180_000);
 afterAll(() => cluster?.dispose(), 120_000);
 
-/** A line of a slide, after the word docker: words, or texts in quotes. */
-const words = (line: string) => (line.match(/'[^']*'|\S+/g) ?? []).map((word) => word.replace(/^'(.*)'$/, '$1'));
-const docker = (line: string) => cluster.docker(...words(line));
+/** Splits a docker command from a slide into arguments, honoring single quotes. */
+const splitArgs = (line: string) => (line.match(/'[^']*'|\S+/g) ?? []).map((word) => word.replace(/^'(.*)'$/, '$1'));
+const docker = (line: string) => cluster.docker(...splitArgs(line));
 
 async function tasks(service: string): Promise<readonly Task[]> {
   const filters = encodeURIComponent(JSON.stringify({ service: { [service]: true } }));
@@ -54,42 +54,44 @@ const statusOf = async (service: string) =>
     State: string;
     Message: string;
   };
-const at = (time: string) => Date.parse(time);
+const parseTime = (time: string) => Date.parse(time);
 
-describe('updates, as the talks show them', () => {
-  test('start-first with a delay: one at a time, the new one runs before the old one goes, five seconds between', async () => {
+describe('update demos from the talks', () => {
+  test('start-first with a delay updates one task at a time, five seconds apart, and starts each new task before stopping the old one', async () => {
     await docker('network create --driver overlay disco');
     await docker(
       'service create --update-parallelism 1 --update-order start-first --update-delay 5s --replicas 3 --name slip --network disco --detach=true ippontrain/slip:v1.0.0',
     );
-    await untilRunning(cluster.manager, 'slip', 3);
-    const most = watchRunning('slip');
+    await waitForReplicas(cluster.manager, 'slip', 3);
+    const stopWatching = watchRunning('slip');
     expect(await docker('service update --image ippontrain/slip:v2.0.0 slip')).toContain('converged');
-    const seen = await most();
-    // Three always run, and never more than one beside them.
-    expect([seen.least, seen.most]).toEqual([3, 4]);
+    const runningRange = await stopWatching();
+    // At least three and at most four tasks run at any time.
+    expect([runningRange.min, runningRange.max]).toEqual([3, 4]);
     const all = await tasks('slip');
-    const made = all.filter((task) => versionOf(task) === 'v2.0.0').sort((a, b) => at(a.CreatedAt) - at(b.CreatedAt));
-    expect(made.map(({ Slot }) => Slot)).toEqual([1, 2, 3]);
-    for (const [number, task] of made.entries()) {
+    const newTasks = all
+      .filter((task) => versionOf(task) === 'v2.0.0')
+      .sort((a, b) => parseTime(a.CreatedAt) - parseTime(b.CreatedAt));
+    expect(newTasks.map(({ Slot }) => Slot)).toEqual([1, 2, 3]);
+    for (const [number, task] of newTasks.entries()) {
       const old = all.find(({ Slot, ID }) => Slot === task.Slot && ID !== task.ID);
-      expect(at(old?.Status.Timestamp ?? '')).toBeGreaterThan(at(task.Status.Timestamp));
-      const next = made[number + 1];
+      expect(parseTime(old?.Status.Timestamp ?? '')).toBeGreaterThan(parseTime(task.Status.Timestamp));
+      const next = newTasks[number + 1];
       if (next === undefined) continue;
-      const pause = at(next.CreatedAt) - at(task.Status.Timestamp);
+      const pause = parseTime(next.CreatedAt) - parseTime(task.Status.Timestamp);
       expect(pause).toBeGreaterThanOrEqual(4_900);
     }
   });
 
-  test('an unhealthy version rolls back by itself where it is asked to', async () => {
-    // The CLI leaves an update once its tasks run; it is over only when they were watched.
-    await until('the update before is over', async () => (await statusOf('slip')).State === 'completed');
+  test('an unhealthy update rolls back automatically with the rollback failure action', async () => {
+    // The CLI returns once the tasks are running, but the update completes only after the monitor period.
+    await waitFor('the previous update has completed', async () => (await statusOf('slip')).State === 'completed');
     const since = new Date().toISOString();
     await cluster.manager.docker(
       'service update --update-failure-action rollback --image ippontrain/slip:v3.0.0 slip'.split(' '),
     );
-    await until('the service is back', async () => (await statusOf('slip')).State === 'rollback_completed');
-    // The CLI looks now and then, and tells of a rollback only when it sees one under way; events tell of each.
+    await waitFor('the rollback has completed', async () => (await statusOf('slip')).State === 'rollback_completed');
+    // The CLI polls and can miss a short rollback, so check the events instead.
     const events = await docker(`events --since ${since} --until ${new Date().toISOString()} --filter type=service`);
     expect([...events.matchAll(/updatestate\.new=(\w+)/g)].map(([, state]) => state)).toEqual([
       'updating',
@@ -97,16 +99,18 @@ describe('updates, as the talks show them', () => {
       'rollback_completed',
     ]);
     expect((await running('slip')).map(versionOf)).toEqual(['v2.0.0', 'v2.0.0', 'v2.0.0']);
-    const shown = await docker('service ps --no-trunc slip');
-    expect(shown).toMatch(/slip:v3\.0\.0\S* .*Failed .*"task: non-zero exit \(143\): dockerexec: unhealthy container"/);
+    const psOutput = await docker('service ps --no-trunc slip');
+    expect(psOutput).toMatch(
+      /slip:v3\.0\.0\S* .*Failed .*"task: non-zero exit \(143\): dockerexec: unhealthy container"/,
+    );
     expect(await docker('service inspect slip --format {{.Spec.TaskTemplate.ContainerSpec.Image}}')).toContain(
       'v2.0.0',
     );
   });
 
-  test('or pauses, with the other slots as they were; or goes on to the end', async () => {
+  test('the pause failure action leaves the other slots unchanged, and continue completes the update', async () => {
     await docker('service create --replicas 2 --name paused --detach=true ippontrain/slip:v2.0.0');
-    await untilRunning(cluster.manager, 'paused', 2);
+    await waitForReplicas(cluster.manager, 'paused', 2);
     const failed = await cluster.manager.docker(
       'service update --update-failure-action pause --image ippontrain/slip:v3.0.0 paused'.split(' '),
     );
@@ -115,15 +119,15 @@ describe('updates, as the talks show them', () => {
       /service update paused: update paused due to failure or early termination of task \w+/,
     );
     expect((await running('paused')).map((task) => [task.Slot, versionOf(task)])).toEqual([[2, 'v2.0.0']]);
-    // A new update goes on from there.
+    // A new update resumes from the paused state.
     expect(await docker('service update --image ippontrain/slip:v2.0.0 paused')).toContain('converged');
     expect((await running('paused')).map(versionOf)).toEqual(['v2.0.0', 'v2.0.0']);
     await docker('service update --detach=true --update-failure-action continue --image ippontrain/slip:v3.0.0 paused');
-    await until('the update is completed', async () => (await statusOf('paused')).State === 'completed');
+    await waitFor('the update is completed', async () => (await statusOf('paused')).State === 'completed');
     await docker('service rm paused');
   });
 
-  test('docker service update --rollback and docker service rollback: there and back again', async () => {
+  test('docker service update --rollback and docker service rollback both swap the current and previous specs', async () => {
     const imageOf = (spec: string) =>
       docker(`service inspect slip --format {{.${spec}.TaskTemplate.ContainerSpec.Image}}`);
     await docker('service update --image ippontrain/slip:v1.0.0 --update-delay 0s slip');
@@ -142,7 +146,7 @@ describe('updates, as the talks show them', () => {
     expect((await running('slip')).map(versionOf)).toEqual(['v1.0.0', 'v1.0.0', 'v1.0.0']);
   });
 
-  test('changed settings of updates restart nothing', async () => {
+  test('changing update or rollback settings does not restart tasks', async () => {
     const before = (await running('slip')).map(({ ID }) => ID).sort();
     for (const option of [
       '--update-delay 5s',
@@ -155,7 +159,7 @@ describe('updates, as the talks show them', () => {
     expect(await docker('service inspect slip --format {{.Spec.UpdateConfig.Parallelism}}')).toBe('2');
   });
 
-  test('docker service update --replicas is docker service scale', async () => {
+  test('docker service update --replicas is equivalent to docker service scale', async () => {
     await docker('service create --name worker --detach=true ippontrain/slip:v1.0.0');
     expect(await docker('service update --replicas 10 worker')).toContain('converged');
     expect(await running('worker')).toHaveLength(10);
@@ -169,39 +173,45 @@ describe('updates, as the talks show them', () => {
     await docker('service rm worker');
   });
 
-  test('stop-first: the new task is prepared and not started until the old one has stopped', async () => {
+  test('stop-first prepares the new task but starts it only after the old one has stopped', async () => {
     await docker('service create --name order --detach=true ippontrain/slip:v1.0.0');
-    await untilRunning(cluster.manager, 'order');
-    const most = watchRunning('order');
+    await waitForReplicas(cluster.manager, 'order');
+    const stopWatching = watchRunning('order');
     expect(await docker('service update --image ippontrain/slip:v2.0.0 order')).toContain('converged');
-    expect((await most()).most).toBe(1);
+    expect((await stopWatching()).max).toBe(1);
     const all = await tasks('order');
     const [fresh, old] = ['v2.0.0', 'v1.0.0'].map((version) => all.find((task) => versionOf(task) === version));
     expect(old?.Status.State).toBe('shutdown');
-    expect(at(fresh?.Status.Timestamp ?? '')).toBeGreaterThan(at(old?.Status.Timestamp ?? ''));
-    expect(at(fresh?.CreatedAt ?? '')).toBeLessThan(at(old?.Status.Timestamp ?? ''));
+    expect(parseTime(fresh?.Status.Timestamp ?? '')).toBeGreaterThan(parseTime(old?.Status.Timestamp ?? ''));
+    expect(parseTime(fresh?.CreatedAt ?? '')).toBeLessThan(parseTime(old?.Status.Timestamp ?? ''));
     await docker('service rm order slip');
   });
 });
 
-/** Between two looks, ms: the shortest overlap of two tasks, in which one starts and one stops, takes some hundred. */
-const LOOK_EVERY_MS = 20;
+/**
+ * The polling interval in milliseconds. The shortest overlap between a starting and a stopping task lasts a few hundred
+ * milliseconds.
+ */
+const POLL_INTERVAL_MS = 20;
 
-/** Asks again and again how many tasks of a service are seen running, until it is called: the least and the most. */
-function watchRunning(service: string): () => Promise<{ readonly least: number; readonly most: number }> {
-  let isOver = false;
-  let [least, most] = [Number.POSITIVE_INFINITY, 0];
+/**
+ * Polls the number of running tasks of a service. The returned function stops polling and returns the minimum and
+ * maximum counts.
+ */
+function watchRunning(service: string): () => Promise<{ readonly min: number; readonly max: number }> {
+  let isStopped = false;
+  let [min, max] = [Number.POSITIVE_INFINITY, 0];
   const watch = async () => {
-    while (!isOver) {
+    while (!isStopped) {
       const count = (await tasks(service)).filter(({ Status }) => Status.State === 'running').length;
-      [least, most] = [Math.min(least, count), Math.max(most, count)];
-      await delay(LOOK_EVERY_MS);
+      [min, max] = [Math.min(min, count), Math.max(max, count)];
+      await delay(POLL_INTERVAL_MS);
     }
   };
   const watching = watch();
   return async () => {
-    isOver = true;
+    isStopped = true;
     await watching;
-    return { least, most };
+    return { min, max };
   };
 }

@@ -1,15 +1,15 @@
-import { makeDirectories, openEngine, removeDirectories } from '../../support/embedded.ts';
+import { createDirectories, openEngine, removeDirectories } from '../../support/embedded.ts';
 import { engineSuite } from '../../support/engine/contract/suite.ts';
 
 engineSuite({
   name: 'embedded',
   image: 'busybox',
   start: async () => {
-    const directories = makeDirectories();
+    const directories = createDirectories();
     return {
       engine: await openEngine(directories),
       reopen: () => openEngine(directories),
-      end: async () => removeDirectories(directories),
+      stop: async () => removeDirectories(directories),
     };
   },
 });

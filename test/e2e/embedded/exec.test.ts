@@ -4,25 +4,25 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { EmbeddedEngine } from '../../../src/engine/embedded/index.ts';
 import type { ExecCreate, ProcessStream } from '../../../src/engine/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';
-import { type EngineBed, makeEngineBed, soon, startLong } from '../../support/embedded.ts';
+import { createEngineFixture, type EngineFixture, startLongRunning, stepTimeout } from '../../support/embedded.ts';
 
-let bed: EngineBed;
+let fixture: EngineFixture;
 let engine: EmbeddedEngine;
 let container: ContainerId;
 beforeAll(async () => {
-  bed = await makeEngineBed();
-  ({ engine } = bed);
-  container = await startLong(engine, { Env: ['OWN=1'] });
+  fixture = await createEngineFixture();
+  ({ engine } = fixture);
+  container = await startLongRunning(engine, { Env: ['OWN=1'] });
 });
-afterAll(() => bed?.dispose());
+afterAll(() => fixture?.dispose());
 
 const attached = { AttachStdin: true, AttachStdout: true, AttachStderr: true };
 
 async function start(
   create: ExecCreate,
 ): Promise<{ id: string; stream: Awaited<ReturnType<EmbeddedEngine['startExec']>> }> {
-  const id = await engine.createExec(container, create, soon());
-  return { id, stream: await engine.startExec(id, soon()) };
+  const id = await engine.createExec(container, create, stepTimeout());
+  return { id, stream: await engine.startExec(id, stepTimeout()) };
 }
 
 async function collect(stream: ProcessStream): Promise<{ stdout: string; stderr: string }> {
@@ -31,13 +31,13 @@ async function collect(stream: ProcessStream): Promise<{ stdout: string; stderr:
   return output;
 }
 
-/** Reads until the output so far satisfies; the iterator stays open. */
+/** Reads output until `isDone` accepts the accumulated text. The iterator stays open. */
 async function readUntil(
   output: AsyncIterator<{ bytes: Uint8Array }>,
-  isThere: (text: string) => boolean,
+  isDone: (text: string) => boolean,
 ): Promise<string> {
   let text = '';
-  while (!isThere(text)) {
+  while (!isDone(text)) {
     const next = await output.next();
     if (next.done) throw new Error(`the output ended: ${JSON.stringify(text)}`);
     text += Buffer.from(next.value.bytes).toString();
@@ -46,7 +46,7 @@ async function readUntil(
 }
 
 describe('exec without a terminal', () => {
-  test('both streams, exit code, environment, user and directory', async () => {
+  test('returns both streams and the exit code, and applies the environment, user and working directory', async () => {
     const { id, stream } = await start({
       ...attached,
       Cmd: [
@@ -63,10 +63,10 @@ describe('exec without a terminal', () => {
     expect(stderr).toBe('err\n');
     expect(await stream.exitCode).toBe(7);
     expect(engine.inspectExec(id as never)).toMatchObject({ Running: false, ExitCode: 7, ContainerID: container });
-    await expect(engine.startExec(id as never, soon())).rejects.toMatchObject({ code: 'exec-started-already' });
+    await expect(engine.startExec(id as never, stepTimeout())).rejects.toMatchObject({ code: 'exec-already-started' });
   });
 
-  test('input goes in, and its end ends it while output goes on', async () => {
+  test('forwards stdin and keeps streaming output after stdin is closed', async () => {
     const { stream } = await start({ ...attached, Cmd: ['sh', '-c', 'cat; echo after'] });
     await stream.write(Buffer.from('one\n'));
     await stream.write(Buffer.from('two\n'));
@@ -75,15 +75,15 @@ describe('exec without a terminal', () => {
     expect(await stream.exitCode).toBe(0);
   });
 
-  test('ten megabytes through it arrive whole', async () => {
+  test('streams 10 MB of output without loss', async () => {
     const { stream } = await start({ ...attached, Cmd: ['head', '-c', '10485760', '/dev/zero'] });
     let size = 0;
     for await (const { bytes } of stream.output) size += bytes.length;
     expect(size).toBe(10_485_760);
   });
 
-  /** Why a command can't be run, as Docker Engine 20.10 says it. */
-  const refusals: ReadonlyArray<readonly [ExecCreate, string]> = [
+  /** Commands that cannot be run, with the error messages of Docker Engine 20.10. */
+  const failureCases: ReadonlyArray<readonly [ExecCreate, string]> = [
     [
       { Cmd: ['no-such-program'] },
       'OCI runtime exec failed: exec failed: unable to start container process: exec: "no-such-program": executable file not found in $PATH: unknown',
@@ -104,8 +104,8 @@ describe('exec without a terminal', () => {
     [{ Cmd: ['true'], User: '5:no-group' }, 'unable to find group no-group: no matching entries in group file'],
   ];
 
-  test('what can’t be run: 126 and the reason alone, with and without a terminal; nothing is left of it', async () => {
-    for (const [create, reason] of refusals) {
+  test('returns exit code 126 and only the error for a command that cannot run, with or without a TTY, and cleans up', async () => {
+    for (const [create, reason] of failureCases) {
       for (const Tty of [false, true]) {
         const { id, stream } = await start({ ...attached, ...create, Tty });
         expect(await collect(stream)).toEqual({ stdout: `${reason}\r\n`, stderr: '' });
@@ -113,39 +113,39 @@ describe('exec without a terminal', () => {
         expect(engine.inspectExec(id as never)).toMatchObject({ Running: false, ExitCode: 126 });
         await engine.resizeExec(id as never, 20, 20);
       }
-      const id = await engine.createExec(container, create, soon());
-      await expect(engine.startExecDetached(id, soon())).rejects.toThrow(reason);
+      const id = await engine.createExec(container, create, stepTimeout());
+      await expect(engine.startExecDetached(id, stepTimeout())).rejects.toThrow(reason);
       expect(engine.inspectExec(id)?.ExitCode).toBe(126);
     }
-    // Of runs that have ended directories go right after the end is told.
-    const left = join(bed.directories.root, 'run/exec');
-    while (readdirSync(left).length > 0) await new Promise((resolve) => setTimeout(resolve, 5));
+    // The directory of a finished exec is removed shortly after its exit is reported.
+    const execDirectory = join(fixture.directories.root, 'run/exec');
+    while (readdirSync(execDirectory).length > 0) await new Promise((resolve) => setTimeout(resolve, 5));
   });
 
-  test('a container that ends takes its processes with it', async () => {
-    const id = await startLong(engine);
-    const exec = await engine.createExec(id, { ...attached, Cmd: ['sh', '-c', 'echo up; sleep 777'] }, soon());
-    const stream = await engine.startExec(exec, soon());
+  test('kills exec processes when the container stops', async () => {
+    const id = await startLongRunning(engine);
+    const exec = await engine.createExec(id, { ...attached, Cmd: ['sh', '-c', 'echo up; sleep 777'] }, stepTimeout());
+    const stream = await engine.startExec(exec, stepTimeout());
     const output = stream.output[Symbol.asyncIterator]();
     await readUntil(output, (text) => text.includes('up'));
-    await engine.stopContainer(id, 0, soon());
+    await engine.stopContainer(id, 0, stepTimeout());
     expect((await output.next()).done).toBe(true);
     expect(await stream.exitCode).toBe(137);
-    await engine.removeContainer(id, soon());
+    await engine.removeContainer(id, stepTimeout());
   });
 
-  test('detached: runs on its own, its code is kept', async () => {
+  test('runs a detached exec in the background and records its exit code', async () => {
     const id = await engine.createExec(
       container,
       { Cmd: ['sh', '-c', 'test -e /go || touch /started; while ! test -e /go; do sleep 0.02; done; exit 9'] },
-      soon(),
+      stepTimeout(),
     );
-    await engine.startExecDetached(id, soon());
+    await engine.startExecDetached(id, stepTimeout());
     expect(engine.inspectExec(id)).toMatchObject({ Running: true, ExitCode: null, Pid: expect.any(Number) });
     const ended = new Promise<void>((resolve) => {
-      const release = engine.subscribe(({ Action, Actor }) => {
+      const unsubscribe = engine.subscribe(({ Action, Actor }) => {
         if (Action !== 'exec_die' || Actor.Attributes.execID !== id) return;
-        release();
+        unsubscribe();
         resolve();
       });
     });
@@ -154,28 +154,30 @@ describe('exec without a terminal', () => {
     expect(engine.inspectExec(id)).toMatchObject({ Running: false, ExitCode: 9 });
   });
 
-  test('a client that goes away takes the process with it', async () => {
+  test('kills the process when the client disconnects', async () => {
     const { stream } = await start({ ...attached, Cmd: ['sh', '-c', 'echo up; sleep 777'] });
     await readUntil(stream.output[Symbol.asyncIterator](), (text) => text.includes('up'));
     stream.close();
     expect(await stream.exitCode).toBe(137);
   });
 
-  test('no command, privileged and a container that does not run are refused', async () => {
-    await expect(engine.createExec(container, { Cmd: [] }, soon())).rejects.toMatchObject({ code: 'exec-no-command' });
-    await expect(engine.createExec(container, { Cmd: ['id'], Privileged: true }, soon())).rejects.toMatchObject({
-      code: 'container-field-not-built',
+  test('rejects an empty command, a privileged exec and a container that is not running', async () => {
+    await expect(engine.createExec(container, { Cmd: [] }, stepTimeout())).rejects.toMatchObject({
+      code: 'exec-no-command',
     });
-    const idle = await engine.createContainer('idle', { Image: 'busybox' }, { signal: soon() });
-    await expect(engine.createExec(idle, { Cmd: ['id'] }, soon())).rejects.toMatchObject({
+    await expect(engine.createExec(container, { Cmd: ['id'], Privileged: true }, stepTimeout())).rejects.toMatchObject({
+      code: 'container-field-unsupported',
+    });
+    const idle = await engine.createContainer('idle', { Image: 'busybox' }, { signal: stepTimeout() });
+    await expect(engine.createExec(idle, { Cmd: ['id'] }, stepTimeout())).rejects.toMatchObject({
       code: 'container-not-running',
     });
-    await engine.removeContainer(idle, soon());
+    await engine.removeContainer(idle, stepTimeout());
   });
 });
 
 describe('exec with a terminal', () => {
-  test('is one, of the size asked for; typed lines are echoed once; the size changes; the code is right', async () => {
+  test('allocates a TTY of the requested size, echoes input once, resizes and returns the exit code', async () => {
     const { id, stream } = await start({ ...attached, Tty: true, Cmd: ['sh'], ConsoleSize: [30, 100] });
     const output = stream.output[Symbol.asyncIterator]();
     await readUntil(output, (text) => text.includes('# '));
@@ -190,7 +192,7 @@ describe('exec with a terminal', () => {
     expect(await stream.exitCode).toBe(5);
   });
 
-  test('lines end alike whether or not a program puts back the settings that its terminal began with', async () => {
+  test('produces the same line endings before and after a program sets onlcr', async () => {
     const Cmd = ['sh', '-c', 'read go; echo a; stty onlcr; echo b'];
     const { stream } = await start({ ...attached, Tty: true, Cmd });
     const collected = collect(stream);
@@ -198,7 +200,7 @@ describe('exec with a terminal', () => {
     expect((await collected).stdout).toBe('\r\na\r\nb\r\n');
   });
 
-  test('a terminal has no half-close; its end of input is typed', async () => {
+  test('signals end of input with Ctrl-D, because a TTY has no half-close', async () => {
     const { stream } = await start({ ...attached, Tty: true, Cmd: ['cat'] });
     const collected = collect(stream);
     await stream.write(Buffer.from('line\n'));
@@ -208,7 +210,7 @@ describe('exec with a terminal', () => {
     expect(await stream.exitCode).toBe(0);
   });
 
-  test('a client that goes away takes the process with it', async () => {
+  test('kills the process when the client disconnects', async () => {
     const { stream } = await start({ ...attached, Tty: true, Cmd: ['sleep', '778'] });
     const drained = collect(stream);
     stream.close();
@@ -218,7 +220,7 @@ describe('exec with a terminal', () => {
 });
 
 describe('attach', () => {
-  test('input reaches the first process, output comes piece by piece, and the end of input is its end', async () => {
+  test('forwards stdin and its EOF to the main process, and streams partial lines of output', async () => {
     const id = await engine.createContainer(
       'attached',
       {
@@ -227,13 +229,13 @@ describe('attach', () => {
         OpenStdin: true,
         StdinOnce: true,
       },
-      { signal: soon() },
+      { signal: stepTimeout() },
     );
-    await engine.startContainer(id, soon());
+    await engine.startContainer(id, stepTimeout());
     const stream = await engine.attachContainer(
       id,
       { stdin: true, stdout: true, stderr: true, logs: true, stream: true },
-      soon(),
+      stepTimeout(),
     );
     const output = stream.output[Symbol.asyncIterator]();
     await readUntil(output, (text) => text === 'name? ');
@@ -242,95 +244,99 @@ describe('attach', () => {
     stream.endInput();
     await readUntil(output, (text) => text.includes('over\n'));
     expect((await output.next()).done).toBe(true);
-    expect(await engine.waitContainer(id, 'not-running', soon())).toBe(0);
-    await engine.removeContainer(id, soon());
+    expect(await engine.waitContainer(id, 'not-running', stepTimeout())).toBe(0);
+    await engine.removeContainer(id, stepTimeout());
   });
 
   const withInput = { Image: 'busybox', OpenStdin: true, StdinOnce: true };
-  const everything = { stdin: true, stdout: true, stderr: true, logs: false, stream: true };
+  const attachOptions = { stdin: true, stdout: true, stderr: true, logs: false, stream: true };
 
-  test('before the start: input and its end wait for the run, in every run; only its output comes', async () => {
+  test('buffers input and EOF sent before each start, and returns only the output of that run', async () => {
     const create = { ...withInput, Cmd: ['sh', '-c', 'cat; printf over; exit 3'] };
-    const id = await engine.createContainer('waits', create, { signal: soon() });
-    for (const words of ['first', 'second', '']) {
-      const stream = await engine.attachContainer(id, everything, soon());
-      const written = words === '' ? undefined : stream.write(Buffer.from(words));
+    const id = await engine.createContainer('waits', create, { signal: stepTimeout() });
+    for (const input of ['first', 'second', '']) {
+      const stream = await engine.attachContainer(id, attachOptions, stepTimeout());
+      const written = input === '' ? undefined : stream.write(Buffer.from(input));
       stream.endInput();
       const output = collect(stream);
-      await engine.startContainer(id, soon());
-      expect(await output).toEqual({ stdout: `${words}over`, stderr: '' });
+      await engine.startContainer(id, stepTimeout());
+      expect(await output).toEqual({ stdout: `${input}over`, stderr: '' });
       await written;
-      expect(await engine.waitContainer(id, 'not-running', soon())).toBe(3);
+      expect(await engine.waitContainer(id, 'not-running', stepTimeout())).toBe(3);
       stream.close();
     }
-    await engine.removeContainer(id, soon());
+    await engine.removeContainer(id, stepTimeout());
   });
 
-  test('before a start that fails, and to a container that is removed before it started, it ends', async () => {
-    const id = await engine.createContainer('fails', { ...withInput, Cmd: ['no-such-program'] }, { signal: soon() });
+  test('closes the stream when the start fails or the container is removed before it starts', async () => {
+    const id = await engine.createContainer(
+      'fails',
+      { ...withInput, Cmd: ['no-such-program'] },
+      { signal: stepTimeout() },
+    );
     const [failed, removed] = [
-      await engine.attachContainer(id, everything, soon()),
-      await engine.attachContainer(id, everything, soon()),
+      await engine.attachContainer(id, attachOptions, stepTimeout()),
+      await engine.attachContainer(id, attachOptions, stepTimeout()),
     ];
     const writing = failed.write(Buffer.from('x'));
-    await expect(engine.startContainer(id, soon())).rejects.toThrow(
+    await expect(engine.startContainer(id, stepTimeout())).rejects.toThrow(
       'failed to create shim task: OCI runtime create failed: runc create failed: unable to start container process: exec: "no-such-program": executable file not found in $PATH: unknown',
     );
     await expect(writing).rejects.toMatchObject({ code: 'exec-input-closed' });
     expect(await collect(failed)).toEqual({ stdout: '', stderr: '' });
-    await engine.removeContainer(id, soon());
+    await engine.removeContainer(id, stepTimeout());
     expect(await collect(removed)).toEqual({ stdout: '', stderr: '' });
   });
 
-  test('a client that goes away before the start leaves nothing behind, and the next one is served', async () => {
-    const id = await engine.createContainer('left', { ...withInput, Cmd: ['cat'] }, { signal: soon() });
-    const gone = await engine.attachContainer(id, everything, soon());
-    const writing = gone.write(Buffer.from('lost'));
-    gone.close();
+  test('discards the input of a client that disconnects before the start, and serves the next client', async () => {
+    const id = await engine.createContainer('left', { ...withInput, Cmd: ['cat'] }, { signal: stepTimeout() });
+    const disconnected = await engine.attachContainer(id, attachOptions, stepTimeout());
+    const writing = disconnected.write(Buffer.from('lost'));
+    disconnected.close();
     await expect(writing).rejects.toMatchObject({ code: 'exec-input-closed' });
-    const stream = await engine.attachContainer(id, everything, soon());
+    const stream = await engine.attachContainer(id, attachOptions, stepTimeout());
     const output = collect(stream);
-    await engine.startContainer(id, soon());
+    await engine.startContainer(id, stepTimeout());
     await stream.write(Buffer.from('kept'));
     stream.endInput();
     expect((await output).stdout).toBe('kept');
-    await engine.removeContainer(id, soon());
+    await engine.removeContainer(id, stepTimeout());
   });
 
-  test('a terminal stays open for the next client when one goes away', async () => {
+  test('keeps the TTY open for the next client when a client disconnects', async () => {
     const create = { ...withInput, Tty: true, Cmd: ['sh'] };
-    const id = await engine.createContainer('terminal', create, { signal: soon() });
-    await engine.startContainer(id, soon());
+    const id = await engine.createContainer('terminal', create, { signal: stepTimeout() });
+    await engine.startContainer(id, stepTimeout());
     for (const word of ['one', 'two']) {
-      const stream = await engine.attachContainer(id, everything, soon());
+      const stream = await engine.attachContainer(id, attachOptions, stepTimeout());
       const output = stream.output[Symbol.asyncIterator]();
       await stream.write(Buffer.from(`echo ${word}""!\n`));
       await readUntil(output, (text) => text.includes(`${word}!`));
       stream.close();
     }
-    await engine.removeContainer(id, soon());
+    await engine.removeContainer(id, stepTimeout());
   });
 
-  test('a terminal is resized', async () => {
-    const id = await startLong(engine, { Cmd: ['sh'], Tty: true, OpenStdin: true });
+  test('resizes the TTY', async () => {
+    const id = await startLongRunning(engine, { Cmd: ['sh'], Tty: true, OpenStdin: true });
     const stream = await engine.attachContainer(
       id,
       { stdin: true, stdout: true, stderr: true, logs: true, stream: true },
-      soon(),
+      stepTimeout(),
     );
     const output = stream.output[Symbol.asyncIterator]();
     await engine.resizeContainer(id, 33, 111);
     await stream.write(Buffer.from('until test "$(stty size)" = "33 111"; do sleep 0.01; done; echo si""zed\n'));
     await readUntil(output, (text) => text.includes('sized'));
     stream.close();
-    await engine.removeContainer(id, soon());
+    await engine.removeContainer(id, stepTimeout());
   });
 });
 
 describe('health', () => {
-  test('the verdict follows the check and is told', async () => {
+  test('updates the health status from check results and emits events', async () => {
     const MS = 1_000_000;
-    const id = await startLong(engine, {
+    const id = await startLongRunning(engine, {
       Healthcheck: {
         Test: ['CMD-SHELL', 'echo looked; until test -e /asked; do sleep 0.02; done; test -e /fine'],
         Interval: 50 * MS,
@@ -338,29 +344,29 @@ describe('health', () => {
         Retries: 2,
       },
     });
-    const verdict = (status: string): Promise<void> =>
+    const waitForHealthStatus = (status: string): Promise<void> =>
       new Promise((resolve) => {
-        const release = engine.subscribe((message) => {
+        const unsubscribe = engine.subscribe((message) => {
           if (message.Actor.ID !== id || message.Action !== `health_status: ${status}`) return;
-          release();
+          unsubscribe();
           resolve();
         });
       });
     const touch = async (path: string): Promise<void> =>
-      engine.startExecDetached(await engine.createExec(id, { Cmd: ['touch', path] }, soon()), soon());
-    expect((await engine.inspectContainer(id, soon()))?.State.Health?.Status).toBe('starting');
-    const unhealthy = verdict('unhealthy');
+      engine.startExecDetached(await engine.createExec(id, { Cmd: ['touch', path] }, stepTimeout()), stepTimeout());
+    expect((await engine.inspectContainer(id, stepTimeout()))?.State.Health?.Status).toBe('starting');
+    const unhealthy = waitForHealthStatus('unhealthy');
     await touch('/asked');
     await unhealthy;
-    const healthy = verdict('healthy');
+    const healthy = waitForHealthStatus('healthy');
     await touch('/fine');
     await healthy;
-    expect((await engine.inspectContainer(id, soon()))?.State.Health).toMatchObject({
+    expect((await engine.inspectContainer(id, stepTimeout()))?.State.Health).toMatchObject({
       Status: 'healthy',
       FailingStreak: 0,
       Log: expect.arrayContaining([expect.objectContaining({ ExitCode: 0, Output: 'looked\n' })]),
     });
     expect(engine.listContainerSummaries({ all: false, filters: { health: ['healthy'] } })).toMatchObject([{ Id: id }]);
-    await engine.removeContainer(id, soon());
+    await engine.removeContainer(id, stepTimeout());
   });
 });

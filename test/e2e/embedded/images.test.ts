@@ -6,13 +6,13 @@ import { join, relative } from 'node:path';
 import { createInterface } from 'node:readline';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { digestOf } from '../../../src/engine/embedded/images/digest.ts';
+import { computeDigest } from '../../../src/engine/embedded/images/digest.ts';
 import { DEFAULT_LAYER_LIMITS } from '../../../src/engine/embedded/images/layers/limits.ts';
 import { unpackLayer } from '../../../src/engine/embedded/images/layers/unpack.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
-import { archiveOf, type Member, member } from '../../support/engine/embedded/images/archive.ts';
-import { never, once, type TestStore, testStore } from '../../support/engine/embedded/images/store.ts';
-import { makeProgram } from '../../support/program.ts';
+import { buildArchive, type Member, member } from '../../support/engine/embedded/images/archive.ts';
+import { neverAborted, singleChunk, type TestStore, testStore } from '../../support/engine/embedded/images/store.ts';
+import { bundleProgram } from '../../support/program.ts';
 
 let store: TestStore;
 const mounts: string[] = [];
@@ -25,26 +25,26 @@ afterEach(async () => {
   await store.remove();
 });
 
-/** A `docker save` archive of these layers, bottom first. */
-function saved(name: string, layers: readonly Buffer[]): Buffer {
-  const config = JSON.stringify({ os: 'linux', rootfs: { type: 'layers', diff_ids: layers.map(digestOf) } });
-  const manifest = [{ Config: 'config', RepoTags: [name], Layers: layers.map((_, at) => `${at}.tar`) }];
-  return archiveOf([
-    ...layers.map((body, at) => ({ name: `${at}.tar`, body })),
+/** Builds a `docker save` archive from `layers`, which are ordered from bottom to top. */
+function buildSavedImage(name: string, layers: readonly Buffer[]): Buffer {
+  const config = JSON.stringify({ os: 'linux', rootfs: { type: 'layers', diff_ids: layers.map(computeDigest) } });
+  const manifest = [{ Config: 'config', RepoTags: [name], Layers: layers.map((_, index) => `${index}.tar`) }];
+  return buildArchive([
+    ...layers.map((body, index) => ({ name: `${index}.tar`, body })),
     { name: 'config', body: config },
     { name: 'manifest.json', body: JSON.stringify(manifest) },
   ]);
 }
 
-/** Mounts the image as a container would see it. */
-async function mounted(layers: readonly Buffer[]): Promise<string> {
+/** Loads an image with these layers, mounts it as a container's root file system and returns the mount point. */
+async function mountImage(layers: readonly Buffer[]): Promise<string> {
   const images = await store.open();
-  await images.load(once(saved('app:v1', layers)), { signal: never });
+  await images.load(singleChunk(buildSavedImage('app:v1', layers)), { signal: neverAborted });
   const image = await images.resolve('app:v1');
   const scratch = join(store.directory, 'scratch');
   const root = join(scratch, 'root');
   for (const name of ['upper', 'work', 'root']) await mkdir(join(scratch, name), { recursive: true });
-  // Relative, as the monitors mount them: the kernel takes one page of options.
+  // Use relative paths, as the container monitors do, because the kernel limits mount options to one page.
   const lower = image?.layers.map((path) => relative(store.directory, path)).join(':');
   const options = `lowerdir=${lower},upperdir=scratch/upper,workdir=scratch/work`;
   execFileSync('mount', ['-t', 'overlay', 'overlay', '-o', options, 'scratch/root'], { cwd: store.directory });
@@ -53,10 +53,10 @@ async function mounted(layers: readonly Buffer[]): Promise<string> {
 }
 
 describe('layers under overlayfs', () => {
-  test('whiteouts and opaque directories hide what is below', async () => {
-    const root = await mounted([
-      archiveOf(['gone', 'kept', 'd/a', 'd/b', 'o/x', 'swapped/y', 'low/z'].map(member)),
-      archiveOf([
+  test('whiteouts and opaque directories hide files in lower layers', async () => {
+    const root = await mountImage([
+      buildArchive(['gone', 'kept', 'd/a', 'd/b', 'o/x', 'swapped/y', 'low/z'].map(member)),
+      buildArchive([
         member('.wh.gone'),
         member('d/.wh.a'),
         member('o/.wh..wh..opq'),
@@ -65,7 +65,7 @@ describe('layers under overlayfs', () => {
         member('swapped/'),
         member('swapped/fresh'),
       ]),
-      archiveOf([member('top')]),
+      buildArchive([member('top')]),
     ]);
     const list = async (path: string) => (await readdir(join(root, path))).sort();
     expect(await list('')).toEqual(['d', 'kept', 'low', 'o', 'swapped', 'top']);
@@ -74,16 +74,19 @@ describe('layers under overlayfs', () => {
     expect(await list('swapped')).toEqual(['fresh']);
   });
 
-  test('an opaque root hides all layers below', async () => {
-    const root = await mounted([archiveOf([member('old')]), archiveOf([member('.wh..wh..opq'), member('new')])]);
+  test('an opaque root directory hides all lower layers', async () => {
+    const root = await mountImage([
+      buildArchive([member('old')]),
+      buildArchive([member('.wh..wh..opq'), member('new')]),
+    ]);
     expect(await readdir(root)).toEqual(['new']);
   });
 
-  test('owners, setuid, devices, times and capabilities are as the archive says', async () => {
-    // cap_setuid+ep in the kernel's own form: bytes above 127 must survive too.
+  test('preserves owners, setuid bits, devices, timestamps and capabilities from the archive', async () => {
+    // This is cap_setuid+ep in the kernel's binary format. It checks that bytes above 127 are preserved.
     const capability = Buffer.from('010000028000000000000000000000000000000000'.slice(0, 40), 'hex').toString('latin1');
-    const root = await mounted([
-      archiveOf([
+    const root = await mountImage([
+      buildArchive([
         { name: 'home/', kind: 'directory', mode: 0o2750, uid: 1000, gid: 50 },
         { name: 'home/su', mode: 0o4711, uid: 7, gid: 3_000_000_000, modifiedAt: '123456.5' },
         { name: 'home/hard', kind: 'hardLink', linkName: 'home/su' },
@@ -107,20 +110,20 @@ describe('layers under overlayfs', () => {
     expect(names.map((name) => name.toString('latin1'))).toEqual(expect.arrayContaining(['n\xc3\xa4me', 'n\xe4me']));
   });
 
-  test('as many layers as an image may have fit into one mount', async () => {
+  test('mounts an image with the maximum number of layers', async () => {
     const layers = Array.from({ length: 127 }, (_, at) =>
-      archiveOf([member(`layer-${at}`), { name: 'last', body: String(at) }]),
+      buildArchive([member(`layer-${at}`), { name: 'last', body: String(at) }]),
     );
-    const root = await mounted(layers);
+    const root = await mountImage(layers);
     expect(await readdir(root)).toHaveLength(128);
     expect(await readFile(join(root, 'last'), 'utf8')).toBe('126');
   });
 });
 
-test('the mode of directories that the archive leaves out does not hang on the mask of the process', async () => {
+test('creates implicit parent directories with mode 0755 regardless of the umask', async () => {
   const before = process.umask(0o077);
   try {
-    const root = await mounted([archiveOf([member('deep/er/file')])]);
+    const root = await mountImage([buildArchive([member('deep/er/file')])]);
     expect((await stat(join(root, 'deep/er'))).mode & 0o777).toBe(0o755);
     const images = await store.open();
     const [layer = ''] = (await images.resolve('app:v1'))?.layers ?? [];
@@ -130,28 +133,30 @@ test('the mode of directories that the archive leaves out does not hang on the m
   }
 });
 
-test('a full disk is said, and nothing of the failed image stays', async () => {
+test('reports a full disk and removes all files of the failed image', async () => {
   execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', store.directory]);
   mounts.push(store.directory);
   const images = await store.open();
-  const big = archiveOf([{ name: 'big', body: Buffer.alloc(600_000) }]);
-  await expect(images.import(once(Buffer.concat([big, big])), { signal: never })).rejects.toMatchObject({
+  const big = buildArchive([{ name: 'big', body: Buffer.alloc(600_000) }]);
+  await expect(images.import(singleChunk(Buffer.concat([big, big])), { signal: neverAborted })).rejects.toMatchObject({
     code: 'image-disk-full',
     kind: 'unavailable',
   });
-  // The archive fits, its unpacked files don't.
-  await expect(images.import(once(big), { signal: never })).rejects.toMatchObject({ code: 'image-disk-full' });
+  // The archive fits on the disk, but its unpacked files do not.
+  await expect(images.import(singleChunk(big), { signal: neverAborted })).rejects.toMatchObject({
+    code: 'image-disk-full',
+  });
   await images.collectGarbage();
   expect(await readdir(join(store.directory, 'tmp'))).toEqual([]);
-  await images.import(once(archiveOf([member('small')])), { reference: 'small', signal: never });
+  await images.import(singleChunk(buildArchive([member('small')])), { reference: 'small', signal: neverAborted });
   expect(images.list()).toHaveLength(1);
 });
 
-test('an image that was acknowledged survives kill -9 at any moment', async () => {
+test('keeps every acknowledged image after a SIGKILL at a random time', async () => {
   const random = new SeededRandom(7);
   const acknowledged = new Set<string>();
   const program = join(store.directory, 'importer.mjs');
-  await makeProgram(importer, program);
+  await bundleProgram(importer, program);
   for (let round = 0; round < 6; round++) {
     const child = spawn(process.execPath, [program, store.directory, String(round)], {
       stdio: ['ignore', 'pipe', 'inherit'],
@@ -160,7 +165,7 @@ test('an image that was acknowledged survives kill -9 at any moment', async () =
     let seen = 0;
     for await (const line of createInterface(child.stdout)) {
       acknowledged.add(line);
-      // Not between two images, but at some point of the next one.
+      // The random delay makes the kill land during the next import instead of between two imports.
       if (++seen === killAfter) setTimeout(() => child.kill('SIGKILL'), random.below(40));
     }
     if (child.exitCode === null && child.signalCode === null) await eventOnce(child, 'exit');
@@ -175,10 +180,10 @@ test('an image that was acknowledged survives kill -9 at any moment', async () =
   expect(acknowledged.size).toBeGreaterThan(12);
 });
 
-/** A program that imports image after image and says each name once it is acknowledged. */
+/** Source of a program that imports images in a loop and prints each name once the import is acknowledged. */
 const importer = `
   import { openImages } from './src/engine/embedded/images/index.ts';
-  import { archiveOf } from './test/support/engine/embedded/images/archive.ts';
+  import { buildArchive } from './test/support/engine/embedded/images/archive.ts';
   const [directory, round] = process.argv.slice(2);
   const clock = { now: () => Date.now(), after: () => () => undefined };
   const log = { info() {}, warn(fields) { console.error(fields); } };
@@ -187,11 +192,11 @@ const importer = `
   async function* once(bytes) { yield bytes; }
   for (let at = 0; at < 200; at++) {
     const reference = 'app-' + round + ':' + at;
-    await images.import(once(archiveOf([{ name: 'name', body: reference }])), { reference, signal: new AbortController().signal });
+    await images.import(once(buildArchive([{ name: 'name', body: reference }])), { reference, signal: new AbortController().signal });
     process.stdout.write(reference + '\\n');
   }`;
 
-describe('no archive reaches out of its directory', () => {
+describe('an archive cannot write outside its layer directory', () => {
   let jail: string;
 
   beforeEach(async () => {
@@ -204,38 +209,41 @@ describe('no archive reaches out of its directory', () => {
     await rm(jail, { recursive: true, force: true });
   });
 
-  /** Everything in the jail but the layer, with what could have been changed. */
-  async function outside(): Promise<string[]> {
-    const lines = await below('.');
+  /** Describes each path in the jail outside the layer, including the attributes that an escape could change. */
+  async function snapshotOutsideLayer(): Promise<string[]> {
+    const lines = await listPaths('.');
     return await Promise.all(
       lines.sort().map(async (path) => {
-        const facts = await lstat(join(jail, path));
-        const content = facts.isFile()
+        const stats = await lstat(join(jail, path));
+        const content = stats.isFile()
           ? await readFile(join(jail, path), 'utf8')
-          : facts.isSymbolicLink()
+          : stats.isSymbolicLink()
             ? await readlink(join(jail, path))
             : '';
         return [
           path,
-          facts.mode,
-          facts.uid,
-          facts.nlink,
-          facts.ino,
-          facts.mtimeMs * Number(!facts.isDirectory()),
+          stats.mode,
+          stats.uid,
+          stats.nlink,
+          stats.ino,
+          stats.mtimeMs * Number(!stats.isDirectory()),
           content,
         ].join(' ');
       }),
     );
   }
 
-  /** Paths in the jail without the layer. Goes through no link: one in a layer may lead anywhere, also back to the jail. */
-  async function below(folder: string): Promise<string[]> {
+  /**
+   * Lists the paths in the jail, excluding the layer. Symlinks are not followed, because they may point anywhere,
+   * including back into the jail.
+   */
+  async function listPaths(folder: string): Promise<string[]> {
     const entries = await readdir(join(jail, folder), { withFileTypes: true });
     const paths = await Promise.all(
       entries.map(async (entry) => {
         const path = join(folder, entry.name);
         if (path === 'deep/layer') return [];
-        const inside = entry.isDirectory() ? await below(path) : [];
+        const inside = entry.isDirectory() ? await listPaths(path) : [];
         return path === 'deep' ? inside : [path, ...inside];
       }),
     );
@@ -247,7 +255,7 @@ describe('no archive reaches out of its directory', () => {
     await rm(join(jail, 'deep'), { recursive: true, force: true });
     await mkdir(join(jail, 'deep'));
     await writeFile(file, archive);
-    const result = unpackLayer(file, join(jail, 'deep/layer'), { limits: DEFAULT_LAYER_LIMITS, signal: never });
+    const result = unpackLayer(file, join(jail, 'deep/layer'), { limits: DEFAULT_LAYER_LIMITS, signal: neverAborted });
     const outcome = await result.then(
       () => undefined,
       (error: unknown) => error,
@@ -256,8 +264,8 @@ describe('no archive reaches out of its directory', () => {
     return outcome;
   }
 
-  const part = fc.constantFrom('a', 'b', 'c', 'etc', 'secret', '..', '.', '', '.wh.a', '.wh..wh..opq', '.wh...');
-  const path = fc.array(part, { minLength: 1, maxLength: 5 }).map((parts) => parts.join('/'));
+  const segment = fc.constantFrom('a', 'b', 'c', 'etc', 'secret', '..', '.', '', '.wh.a', '.wh..wh..opq', '.wh...');
+  const path = fc.array(segment, { minLength: 1, maxLength: 5 }).map((segments) => segments.join('/'));
   const kind = fc.constantFrom(
     'file',
     'directory',
@@ -276,7 +284,7 @@ describe('no archive reaches out of its directory', () => {
     fc.constant('JAIL/etc/secret'),
     fc.constant('JAIL'),
   );
-  // An arbitrary of parts has wider types than the members it makes.
+  // The cast is needed because fast-check infers wider types than `Member` allows.
   const hostile = fc.record({
     name: path,
     kind,
@@ -284,51 +292,57 @@ describe('no archive reaches out of its directory', () => {
     mode: fc.constantFrom(0o644, 0o777, 0o4755, 0),
   }) as fc.Arbitrary<Member>;
 
-  test('made of links, ways up, whiteouts and devices', async () => {
-    const before = await outside();
+  test('with links, ".." segments, whiteouts and devices', async () => {
+    const before = await snapshotOutsideLayer();
     await fc.assert(
       fc.asyncProperty(fc.array(hostile, { minLength: 1, maxLength: 12 }), async (members) => {
-        const placed = members.map((each) => ({
+        const resolvedMembers = members.map((each) => ({
           ...each,
           linkName: (each.linkName ?? '').replace('JAIL', jail),
           body: each.kind === 'file' ? 'harm' : '',
         }));
-        const error = await unpack(archiveOf(placed));
-        // tar itself refuses some archives that contradict themselves; that is no harm.
+        const error = await unpack(buildArchive(resolvedMembers));
+        // tar rejects some inconsistent archives, which is harmless.
         if (error !== undefined)
           expect(error).toMatchObject({ code: expect.stringMatching(/^image-layer-(unsafe|unpack-failed)$/) });
-        expect(await outside()).toEqual(before);
+        expect(await snapshotOutsideLayer()).toEqual(before);
       }),
       { numRuns: 250 },
     );
   });
 
-  test('damaged at random', async () => {
-    const before = await outside();
-    const good = archiveOf([
+  test('with random corruption', async () => {
+    const before = await snapshotOutsideLayer();
+    const validArchive = buildArchive([
       { name: 'a', kind: 'symlink', linkName: '../../etc' },
       { name: 'a/secret', body: 'harm' },
       { name: 'b', kind: 'hardLink', linkName: 'etc/secret' },
       { name: `${'c'.repeat(120)}`, xattrs: new Map([['user.x', 'y']]) },
       { name: 'd/.wh.a' },
     ]);
-    const damage = fc.array(
-      fc.tuple(fc.nat(good.length - 1), fc.constantFrom(0, 0x2e, 0x2f, 0x30, 0x31, 0x32, 0x35, 0x37, 0x78, 0xff)),
+    const corruptions = fc.array(
+      fc.tuple(
+        fc.nat(validArchive.length - 1),
+        fc.constantFrom(0, 0x2e, 0x2f, 0x30, 0x31, 0x32, 0x35, 0x37, 0x78, 0xff),
+      ),
       { minLength: 1, maxLength: 6 },
     );
     await fc.assert(
-      fc.asyncProperty(damage, async (changes) => {
-        const damaged = Buffer.from(good);
-        for (const [at, value] of changes) damaged[at] = value;
-        await unpack(withChecksums(damaged));
-        expect(await outside()).toEqual(before);
+      fc.asyncProperty(corruptions, async (changes) => {
+        const corrupted = Buffer.from(validArchive);
+        for (const [at, value] of changes) corrupted[at] = value;
+        await unpack(withChecksums(corrupted));
+        expect(await snapshotOutsideLayer()).toEqual(before);
       }),
       { numRuns: 150 },
     );
   });
 });
 
-/** Makes the damage pass the first check: every block that may be a header gets a right checksum. */
+/**
+ * Recomputes the checksum of every block that looks like a tar header, so that a corrupted archive passes the checksum
+ * test.
+ */
 function withChecksums(archive: Buffer): Buffer {
   for (let at = 0; at + 512 <= archive.length; at += 512) {
     const block = archive.subarray(at, at + 512);

@@ -7,28 +7,28 @@ import type { ContainerId } from '../../../src/model/index.ts';
 import { SeededRandom } from '../../support/base/seeded-random.ts';
 import {
   busyboxImages,
+  createDirectories,
   type EngineDirectories,
-  freshName,
   logged,
-  makeDirectories,
   openEngine,
-  outputOf,
+  readOutput,
   removeContainers,
   removeDirectories,
-  soon,
-  startLong,
+  startLongRunning,
+  stepTimeout,
+  uniqueName,
 } from '../../support/embedded.ts';
-import { traces, untilNoTrace } from '../../support/leftovers.ts';
-import { makeProgram } from '../../support/program.ts';
+import { findLeftovers, waitForNoLeftovers } from '../../support/leftovers.ts';
+import { bundleProgram } from '../../support/program.ts';
 
-/** Moments at which the daemon is killed: from its first step to well within its work. */
-const KILLS = 40;
+/** The daemon is killed this many times, each after a random delay of up to `KILL_WITHIN_MS`. */
+const KILL_COUNT = 40;
 const KILL_WITHIN_MS = 400;
 
 let directories: EngineDirectories;
 let engine: EmbeddedEngine | undefined;
 beforeEach(() => {
-  directories = makeDirectories();
+  directories = createDirectories();
   busyboxImages(directories.root);
 });
 afterEach(async () => {
@@ -37,13 +37,13 @@ afterEach(async () => {
     await engine.close();
   }
   engine = undefined;
-  await untilNothingIsLeft(directories);
+  await expectNoLeftovers(directories);
   removeDirectories(directories);
 });
 
-/** Of the containers nothing may be left, neither in the kernel nor in these directories. */
-async function untilNothingIsLeft({ root, cgroupParent }: EngineDirectories): Promise<void> {
-  await untilNoTrace([root, cgroupParent]);
+/** Asserts that no container state remains in the kernel or in the engine's directories. */
+async function expectNoLeftovers({ root, cgroupParent }: EngineDirectories): Promise<void> {
+  await waitForNoLeftovers([root, cgroupParent]);
   for (const path of ['run/runc', 'run/exec', 'state/containers', 'state/exit'])
     expect(existsSync(join(root, path)) ? readdirSync(join(root, path)) : [], path).toEqual([]);
 }
@@ -51,8 +51,8 @@ async function untilNothingIsLeft({ root, cgroupParent }: EngineDirectories): Pr
 interface Child {
   readonly process: ChildProcess;
   readonly lines: string[];
-  /** Resolves when it has acknowledged a first step: there is something to lose. */
-  readonly hasBegun: Promise<void>;
+  /** Resolves when the child has acknowledged its first step, so that there is state to lose. */
+  readonly firstAck: Promise<void>;
 }
 
 function startChild(program: string, prefix: string): Child {
@@ -60,36 +60,36 @@ function startChild(program: string, prefix: string): Child {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const lines: string[] = [];
-  let rest = '';
-  const hasBegun = new Promise<void>((resolve, reject) => {
-    child.once('exit', () => reject(new Error('the daemon ended before it acknowledged anything')));
+  let partialLine = '';
+  const firstAck = new Promise<void>((resolve, reject) => {
+    child.once('exit', () => reject(new Error('the daemon exited before it acknowledged any step')));
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
-      const whole = (rest + text).split('\n');
-      rest = whole.pop() ?? '';
-      lines.push(...whole);
-      // The first says that it is open.
+      const completeLines = (partialLine + text).split('\n');
+      partialLine = completeLines.pop() ?? '';
+      lines.push(...completeLines);
+      // The first line only reports that the engine is open.
       if (lines.length > 1) resolve();
     });
   });
-  hasBegun.catch(() => undefined); // A daemon that is killed while it opens is wanted too.
-  return { process: child, lines, hasBegun };
+  firstAck.catch(() => undefined); // Some rounds intentionally kill the daemon during startup.
+  return { process: child, lines, firstAck };
 }
 
 async function killChild(child: Child): Promise<void> {
-  const gone = new Promise((resolve) => child.process.once('close', resolve));
+  const closed = new Promise((resolve) => child.process.once('close', resolve));
   child.process.kill('SIGKILL');
-  await gone;
+  await closed;
 }
 
-test('killed at any moment: nothing acknowledged is lost, nothing half-made stays, every exit code is true', async () => {
+test('keeps acknowledged steps and exit codes, and leaves no partial containers, after a SIGKILL at a random time', async () => {
   const random = new SeededRandom(Number(process.env.SEED ?? Date.now() % 100_000));
   const acknowledged = new Map<string, { step: string; id: string }>();
   const removing = new Set<string>();
   const program = join(directories.root, 'child.mjs');
-  await makeProgram("import './test/support/embedded-child.ts';", program);
-  for (let kill = 0; kill < KILLS; kill++) {
+  await bundleProgram("import './test/support/embedded-child.ts';", program);
+  for (let kill = 0; kill < KILL_COUNT; kill++) {
     const child = startChild(program, `k${kill}`);
-    if (kill % 4 !== 0) await child.hasBegun;
+    if (kill % 4 !== 0) await child.firstAck;
     await new Promise((resolve) => setTimeout(resolve, random.below(KILL_WITHIN_MS)));
     await killChild(child);
     for (const line of child.lines) {
@@ -102,124 +102,127 @@ test('killed at any moment: nothing acknowledged is lost, nothing half-made stay
   }
   engine = await openEngine(directories);
   for (const [name, { step, id }] of acknowledged) {
-    const inspect = await engine.inspectContainer(name, soon());
+    const inspect = await engine.inspectContainer(name, stepTimeout());
     if (inspect === undefined) {
-      expect(removing.has(name), `${name} was ${step} and is gone`).toBe(true);
+      expect(removing.has(name), `${name} was acknowledged as ${step} but no longer exists`).toBe(true);
       continue;
     }
     expect(inspect.Id).toBe(id);
     if (step === 'created') continue;
-    const code = await engine.waitContainer(inspect.Id, 'not-running', soon());
+    const code = await engine.waitContainer(inspect.Id, 'not-running', stepTimeout());
     expect(code, name).toBe(Number(inspect.Config.Labels?.code));
-    expect((await outputOf(engine, inspect.Id)).stdout).toBe(`${name}\n`);
+    expect((await readOutput(engine, inspect.Id)).stdout).toBe(`${name}\n`);
   }
-  expect(acknowledged.size).toBeGreaterThan(KILLS / 2);
+  expect(acknowledged.size).toBeGreaterThan(KILL_COUNT / 2);
   const states = (engine.listContainerSummaries({ all: true, filters: {} }) as ReadonlyArray<{ State: string }>).map(
     ({ State }) => State,
   );
   expect(states.filter((state) => state !== 'exited' && state !== 'created')).toEqual([]);
 }, 600_000);
 
-test('what ended while no daemon ran has its true code, time, memory verdict and output', async () => {
+test('recovers the exit code, exit time, OOM status and output of containers that exited while the daemon was down', async () => {
   engine = await openEngine(directories);
   const Mounts = [{ Type: 'bind', Source: join(directories.root, 'signal'), Target: '/signal' }] as const;
   mkdirSync(join(directories.root, 'signal'));
-  const ends = await startLong(engine, {
+  const exiting = await startLongRunning(engine, {
     HostConfig: { Mounts },
     Cmd: ['sh', '-c', 'echo early; until test -e /signal/go; do sleep 0.02; done; echo late; exit 42'],
   });
-  const oom = await startLong(engine, {
+  const oom = await startLongRunning(engine, {
     Cmd: ['sh', '-c', 'until test -e /signal/go; do sleep 0.02; done; head -c 60m /dev/zero | tail'],
     HostConfig: { Memory: 16_777_216, MemorySwap: 16_777_216, Mounts },
   });
-  const lives = await startLong(engine);
-  const pidBefore = (await engine.inspectContainer(lives, soon()))?.State.Pid;
+  const surviving = await startLongRunning(engine);
+  const pidBefore = (await engine.inspectContainer(surviving, stepTimeout()))?.State.Pid;
   await engine.close();
   writeFileSync(join(directories.root, 'signal/go'), '');
-  const exits = [ends, oom].map((id) => join(directories.root, 'state/exit', id));
+  const exits = [exiting, oom].map((id) => join(directories.root, 'state/exit', id));
   while (!exits.every((path) => existsSync(path))) await new Promise((resolve) => setTimeout(resolve, 10));
-  const endedBy = Date.now();
+  const exitedBy = Date.now();
   await new Promise((resolve) => setTimeout(resolve, 300));
   engine = await openEngine(directories);
-  const state = (await engine.inspectContainer(ends, soon()))?.State;
+  const state = (await engine.inspectContainer(exiting, stepTimeout()))?.State;
   expect(state).toMatchObject({ Status: 'exited', ExitCode: 42, OOMKilled: false });
-  expect(Date.parse(state?.FinishedAt ?? '')).toBeLessThanOrEqual(endedBy);
-  expect((await outputOf(engine, ends)).stdout).toBe('early\nlate\n');
-  expect((await engine.inspectContainer(oom, soon()))?.State.OOMKilled).toBe(true);
-  expect((await engine.inspectContainer(lives, soon()))?.State).toMatchObject({ Running: true, Pid: pidBefore });
-  await engine.stopContainer(lives, 0, soon());
-  expect((await engine.inspectContainer(lives, soon()))?.State.ExitCode).toBe(137);
+  expect(Date.parse(state?.FinishedAt ?? '')).toBeLessThanOrEqual(exitedBy);
+  expect((await readOutput(engine, exiting)).stdout).toBe('early\nlate\n');
+  expect((await engine.inspectContainer(oom, stepTimeout()))?.State.OOMKilled).toBe(true);
+  expect((await engine.inspectContainer(surviving, stepTimeout()))?.State).toMatchObject({
+    Running: true,
+    Pid: pidBefore,
+  });
+  await engine.stopContainer(surviving, 0, stepTimeout());
+  expect((await engine.inspectContainer(surviving, stepTimeout()))?.State.ExitCode).toBe(137);
 });
 
-test('a monitor that was killed: 255 with the reason, its container ended', async () => {
+test('stops a container whose monitor was killed and reports exit code 255 with the reason', async () => {
   engine = await openEngine(directories);
-  const [here, away] = [await startLong(engine), await startLong(engine)];
-  const monitorOf = (id: ContainerId): number =>
+  const [whileOpen, whileClosed] = [await startLongRunning(engine), await startLongRunning(engine)];
+  const readMonitorPid = (id: ContainerId): number =>
     Number(readFileSync(join(directories.root, 'state/containers', id, 'conmon.pid'), 'utf8'));
-  process.kill(monitorOf(here), 'SIGKILL');
-  expect(await engine.waitContainer(here, 'not-running', soon())).toBe(255);
+  process.kill(readMonitorPid(whileOpen), 'SIGKILL');
+  expect(await engine.waitContainer(whileOpen, 'not-running', stepTimeout())).toBe(255);
   await engine.close();
-  const monitor = monitorOf(away);
+  const monitor = readMonitorPid(whileClosed);
   process.kill(monitor, 'SIGKILL');
-  while (traces([directories.root]).processes.some((line) => line.startsWith(`${monitor} `)))
+  while (findLeftovers([directories.root]).processes.some((line) => line.startsWith(`${monitor} `)))
     await new Promise((resolve) => setTimeout(resolve, 5));
   engine = await openEngine(directories);
-  for (const id of [here, away])
-    expect((await engine.inspectContainer(id, soon()))?.State).toMatchObject({
+  for (const id of [whileOpen, whileClosed])
+    expect((await engine.inspectContainer(id, stepTimeout()))?.State).toMatchObject({
       Status: 'exited',
       ExitCode: 255,
       Error: expect.stringContaining('monitor was killed'),
     });
 });
 
-test('after a restart of the machine nothing runs, whatever process numbers say', async () => {
+test('reports containers as exited after a host reboot, even if their PIDs exist', async () => {
   engine = await openEngine(directories);
-  const id = await startLong(engine);
+  const id = await startLongRunning(engine);
   await engine.close();
-  // What the record would hold had the machine been restarted since: another boot id; runc's state is from before.
+  // Simulate a reboot by changing the boot ID in the record. The runc state is left as it was.
   const record = join(directories.root, 'state/containers', id, 'container.json');
   const text = readFileSync(record, 'utf8');
   writeFileSync(record, text.replace(/"bootId":"[^"]+"/, '"bootId":"00000000-0000-0000-0000-000000000000"'));
   engine = await openEngine(directories);
-  const state = (await engine.inspectContainer(id, soon()))?.State;
+  const state = (await engine.inspectContainer(id, stepTimeout()))?.State;
   expect(state).toMatchObject({
     Status: 'exited',
     ExitCode: 255,
-    Error: expect.stringContaining('machine was restarted'),
+    Error: expect.stringContaining('host was restarted'),
   });
-  await engine.startContainer(id, soon());
-  expect((await engine.inspectContainer(id, soon()))?.State.Running).toBe(true);
+  await engine.startContainer(id, stepTimeout());
+  expect((await engine.inspectContainer(id, stepTimeout()))?.State.Running).toBe(true);
 });
 
-test('a container whose files an end of the machine took back starts again afterwards', async () => {
+test('starts a container whose unsynced files were lost in a host crash', async () => {
   engine = await openEngine(directories);
   const create = { Image: 'busybox', Cmd: ['sh', '-c', 'grep -q localhost /etc/hosts'] };
-  const id = await engine.createContainer(freshName(), create, { signal: soon() });
+  const id = await engine.createContainer(uniqueName(), create, { signal: stepTimeout() });
   await engine.close();
-  // Names reach the disk with the record, contents that were not synced may not.
+  // Directory entries are persisted with the record, but file contents that were not synced can be lost.
   const bundle = join(directories.root, 'state/containers', id);
   for (const name of ['config.json', 'files/hosts', 'files/hostname']) writeFileSync(join(bundle, name), '');
   writeFileSync(join(directories.root, 'run/boot-id'), '00000000-0000-0000-0000-000000000000');
   engine = await openEngine(directories);
-  await engine.startContainer(id, soon());
-  expect(await engine.waitContainer(id, 'not-running', soon())).toBe(0);
+  await engine.startContainer(id, stepTimeout());
+  expect(await engine.waitContainer(id, 'not-running', stepTimeout())).toBe(0);
 });
 
-test('what is assigned to nobody is cleaned: directories without a record, exit files, anonymous volumes', async () => {
+test('removes container directories without a record and orphaned exit files at startup', async () => {
   engine = await openEngine(directories);
   await engine.close();
-  const stray = 'f'.repeat(64);
-  execFileSync('mkdir', ['-p', join(directories.root, 'state/containers', stray, 'upper')]);
-  writeFileSync(join(directories.root, 'state/exit', stray), '0');
+  const orphanId = 'f'.repeat(64);
+  execFileSync('mkdir', ['-p', join(directories.root, 'state/containers', orphanId, 'upper')]);
+  writeFileSync(join(directories.root, 'state/exit', orphanId), '0');
   engine = await openEngine(directories);
   expect(readdirSync(join(directories.root, 'state/containers'))).toEqual([]);
   expect(readdirSync(join(directories.root, 'state/exit'))).toEqual([]);
   expect(logged.filter(({ level }) => level === 'error')).toEqual([]);
 });
 
-test('a volume of nobody that can’t be taken away keeps no daemon from starting, and goes once it can', async () => {
+test('starts even if an orphaned volume cannot be removed, and removes the volume at a later startup', async () => {
   engine = await openEngine(directories);
-  const id = await engine.createContainer(freshName(), { Image: 'with-volume' }, { signal: soon() });
+  const id = await engine.createContainer(uniqueName(), { Image: 'with-volume' }, { signal: stepTimeout() });
   await engine.close();
   rmSync(join(directories.root, 'state/containers', id), { recursive: true });
   const volumes = join(directories.root, 'state/volumes');
@@ -234,51 +237,52 @@ test('a volume of nobody that can’t be taken away keeps no daemon from startin
       await engine.close();
     }
   } finally {
-    for (const left of readdirSync(volumes)) execFileSync('umount', [join(volumes, left, '_data/busy')]);
+    for (const volume of readdirSync(volumes)) execFileSync('umount', [join(volumes, volume, '_data/busy')]);
   }
   engine = await openEngine(directories);
   expect(readdirSync(volumes)).toEqual([]);
 });
 
-test('a record that can’t be read is set aside with its container ended; all others are served', async () => {
+test('stops and quarantines a container with an unreadable record without affecting the others', async () => {
   engine = await openEngine(directories);
-  const [damaged, whole] = [await startLong(engine), await startLong(engine)];
+  const [corrupted, intact] = [await startLongRunning(engine), await startLongRunning(engine)];
   await engine.close();
-  const bundle = join(directories.root, 'state/containers', damaged);
+  const bundle = join(directories.root, 'state/containers', corrupted);
   writeFileSync(join(bundle, 'container.json'), '{"version":1,"id":"');
   engine = await openEngine(directories);
-  expect((await engine.inspectContainer(whole, soon()))?.State.Running).toBe(true);
-  expect(await engine.inspectContainer(damaged, soon())).toBeUndefined();
-  expect(traces([damaged]).processes).toEqual([]);
-  const aside = `${bundle}.damaged`;
-  expect(existsSync(join(aside, 'container.json'))).toBe(true);
-  const told = logged.filter(({ level }) => level === 'error').splice(0);
-  expect(told).toMatchObject([
-    { event: 'container record unreadable, set aside', facts: { container: damaged, path: aside } },
+  expect((await engine.inspectContainer(intact, stepTimeout()))?.State.Running).toBe(true);
+  expect(await engine.inspectContainer(corrupted, stepTimeout())).toBeUndefined();
+  expect(findLeftovers([corrupted]).processes).toEqual([]);
+  const quarantinePath = `${bundle}.damaged`;
+  expect(existsSync(join(quarantinePath, 'container.json'))).toBe(true);
+  const errors = logged.filter(({ level }) => level === 'error').splice(0);
+  expect(errors).toMatchObject([
+    { event: 'quarantined container with unreadable record', fields: { container: corrupted, path: quarantinePath } },
   ]);
   logged.length = 0;
   await engine.close();
   engine = await openEngine(directories);
   expect(logged.filter(({ level }) => level === 'error')).toEqual([]);
-  rmSync(aside, { recursive: true });
+  rmSync(quarantinePath, { recursive: true });
 });
 
-test('one that ended just before its start was recorded is seen as exited with its code, and does not run again', async () => {
+test('recovers the exit code of a container that exited before its start was recorded, and does not run it again', async () => {
   engine = await openEngine(directories);
-  const mark = join(directories.root, 'runs');
-  mkdirSync(mark);
-  const id = await startLong(engine, {
+  const markerDirectory = join(directories.root, 'runs');
+  mkdirSync(markerDirectory);
+  const id = await startLongRunning(engine, {
     Cmd: ['sh', '-c', 'echo run; until test -e /mark/end; do sleep 0.01; done; exit 7'],
-    HostConfig: { Mounts: [{ Type: 'bind', Source: mark, Target: '/mark' }] },
+    HostConfig: { Mounts: [{ Type: 'bind', Source: markerDirectory, Target: '/mark' }] },
   });
-  const pid = (await engine.inspectContainer(id, soon()))?.State.Pid ?? 0;
+  const pid = (await engine.inspectContainer(id, stepTimeout()))?.State.Pid ?? 0;
   const bundle = join(directories.root, 'state/containers', id);
   const monitor = Number(readFileSync(join(bundle, 'conmon.pid'), 'utf8'));
   await engine.close();
-  // The daemon was killed between the start and its record; the container ends while its monitor has not said so yet.
+  // Simulate a daemon crash between starting the container and recording the start. The container exits while its
+  // monitor is stopped, so the exit is not reported yet.
   process.kill(monitor, 'SIGSTOP');
   try {
-    writeFileSync(join(mark, 'end'), '');
+    writeFileSync(join(markerDirectory, 'end'), '');
     while (!/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8')))
       await new Promise((resolve) => setTimeout(resolve, 5));
     const record = JSON.parse(readFileSync(join(bundle, 'container.json'), 'utf8'));
@@ -289,62 +293,65 @@ test('one that ended just before its start was recorded is seen as exited with i
   } finally {
     process.kill(monitor, 'SIGCONT');
   }
-  expect(await engine.waitContainer(id, 'not-running', soon())).toBe(7);
-  expect((await engine.inspectContainer(id, soon()))?.State).toMatchObject({ Status: 'exited', ExitCode: 7 });
-  expect((await outputOf(engine, id)).stdout).toBe('run\n');
+  expect(await engine.waitContainer(id, 'not-running', stepTimeout())).toBe(7);
+  expect((await engine.inspectContainer(id, stepTimeout()))?.State).toMatchObject({ Status: 'exited', ExitCode: 7 });
+  expect((await readOutput(engine, id)).stdout).toBe('run\n');
 });
 
-test('one that was let go before its daemon could take note of it runs on', async () => {
+test('keeps a container running that started before the daemon could record the start', async () => {
   engine = await openEngine(directories);
-  const id = await startLong(engine);
-  const Pid = (await engine.inspectContainer(id, soon()))?.State.Pid;
+  const id = await startLongRunning(engine);
+  const Pid = (await engine.inspectContainer(id, stepTimeout()))?.State.Pid;
   await engine.close();
   const path = join(directories.root, 'state/containers', id, 'container.json');
   const record = JSON.parse(readFileSync(path, 'utf8'));
   const { bootId, startedAt } = record.state;
   writeFileSync(path, JSON.stringify({ ...record, state: { kind: 'starting', bootId, at: startedAt } }));
-  // By it runc knows a container that was not let go yet.
+  // runc treats a container that still has this FIFO as created but not yet started.
   execFileSync('mkfifo', [join(directories.root, 'run/runc', id, 'exec.fifo')]);
   engine = await openEngine(directories);
-  expect((await engine.inspectContainer(id, soon()))?.State).toMatchObject({ Running: true, Pid });
-  await engine.stopContainer(id, 0, soon());
-  expect((await engine.inspectContainer(id, soon()))?.State.ExitCode).toBe(137);
+  expect((await engine.inspectContainer(id, stepTimeout()))?.State).toMatchObject({ Running: true, Pid });
+  await engine.stopContainer(id, 0, stepTimeout());
+  expect((await engine.inspectContainer(id, stepTimeout()))?.State.ExitCode).toBe(137);
 });
 
-test('a container whose start was killed in the midst of runc’s work can be started', async () => {
+test('can start a container whose previous start was interrupted while runc was running', async () => {
   engine = await openEngine(directories);
-  const id = await startLong(engine);
+  const id = await startLongRunning(engine);
   const bundle = join(directories.root, 'state/containers', id);
   const { bootId } = JSON.parse(readFileSync(join(bundle, 'container.json'), 'utf8')).state;
-  await engine.stopContainer(id, 0, soon());
+  await engine.stopContainer(id, 0, stepTimeout());
   await engine.close();
   const record = JSON.parse(readFileSync(join(bundle, 'container.json'), 'utf8'));
   const state = { kind: 'starting', bootId, at: record.createdAt };
   writeFileSync(join(bundle, 'container.json'), JSON.stringify({ ...record, state }));
   writeFileSync(join(bundle, '.pidfile'), '');
   engine = await openEngine(directories);
-  await engine.startContainer(id, soon());
-  expect((await engine.inspectContainer(id, soon()))?.State.Running).toBe(true);
+  await engine.startContainer(id, stepTimeout());
+  expect((await engine.inspectContainer(id, stepTimeout()))?.State.Running).toBe(true);
 });
 
-test('what the checks of a container had shown is known to the next daemon, also of one that has ended', async () => {
+test('restores the health status of running and exited containers after a daemon restart', async () => {
   engine = await openEngine(directories);
   const MS = 1_000_000;
   const Healthcheck = { Test: ['CMD', 'false'], Interval: 50 * MS, Timeout: 5000 * MS, Retries: 2 };
   const unhealthy = new Set<string | undefined>();
-  const bothAre = Promise.withResolvers<void>();
-  // Asked for before the first starts: one may be unhealthy before the other runs.
+  const bothUnhealthy = Promise.withResolvers<void>();
+  // Subscribe first, because one container can become unhealthy before the other has started.
   engine.subscribe((message) => {
     if (message.Action === 'health_status: unhealthy') unhealthy.add(message.Actor.ID);
-    if (unhealthy.size === 2) bothAre.resolve();
+    if (unhealthy.size === 2) bothUnhealthy.resolve();
   });
-  const [lives, ends] = [await startLong(engine, { Healthcheck }), await startLong(engine, { Healthcheck })];
-  await bothAre.promise;
-  await engine.stopContainer(ends, 0, soon());
+  const [surviving, exiting] = [
+    await startLongRunning(engine, { Healthcheck }),
+    await startLongRunning(engine, { Healthcheck }),
+  ];
+  await bothUnhealthy.promise;
+  await engine.stopContainer(exiting, 0, stepTimeout());
   await engine.close();
   engine = await openEngine(directories);
-  for (const id of [lives, ends]) {
-    const { Status, FailingStreak, Log } = ((await engine.inspectContainer(id, soon()))?.State.Health ?? {}) as {
+  for (const id of [surviving, exiting]) {
+    const { Status, FailingStreak, Log } = ((await engine.inspectContainer(id, stepTimeout()))?.State.Health ?? {}) as {
       readonly Status?: string;
       readonly FailingStreak?: number;
       readonly Log?: readonly unknown[];
@@ -353,6 +360,6 @@ test('what the checks of a container had shown is known to the next daemon, also
     expect(FailingStreak).toBeGreaterThanOrEqual(2);
     expect(Log?.length).toBeGreaterThanOrEqual(2);
   }
-  await engine.startContainer(ends, soon());
-  expect((await engine.inspectContainer(ends, soon()))?.State.Health?.Status).toBe('starting');
+  await engine.startContainer(exiting, stepTimeout());
+  expect((await engine.inspectContainer(exiting, stepTimeout()))?.State.Health?.Status).toBe('starting');
 });

@@ -2,27 +2,27 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { until } from '../../support/command.ts';
+import { waitFor } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
-import { type Bed, makeBed } from '../../support/engines.ts';
+import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 
-let bed: Bed;
+let fixture: DaemonFixture;
 let daemon: Daemon;
 beforeAll(async () => {
-  bed = await makeBed('embedded');
-  ({ daemon } = bed);
+  fixture = await createDaemonFixture('embedded');
+  ({ daemon } = fixture);
 });
-afterAll(() => bed?.dispose());
+afterAll(() => fixture?.dispose());
 afterEach(() => daemon.clean());
 
 const docker = (...args: string[]) => daemon.docker(args);
 const ok = (...args: string[]) => daemon.dockerOk(args);
-const names = () => ok('ps', '--all', '--format', '{{.Names}}');
+const listNames = () => ok('ps', '--all', '--format', '{{.Names}}');
 
-/** Says how it was told to end, and ends. */
-const loop = ['sh', '-c', 'trap "echo bye; exit 7" TERM; echo up; sleep 9999 & wait'];
+/** A command that runs until SIGTERM, then prints "bye" and exits with code 7. */
+const trapScript = ['sh', '-c', 'trap "echo bye; exit 7" TERM; echo up; sleep 9999 & wait'];
 
-/** Events of containers from now on, as `action name`. */
+/** Collects container events from now on, formatted as `action name`. */
 class Events {
   readonly #child: ChildProcess;
   #text = '';
@@ -36,13 +36,13 @@ class Events {
     });
   }
 
-  /** What was told until the last of `lines` came; of containers alone. */
-  async untilLast(last: string): Promise<string[]> {
+  /** Waits for the event `last` and returns all container events received so far. */
+  async waitForEvent(last: string): Promise<string[]> {
     const read = () => {
       const lines = this.#text.replaceAll('<no value>', '').split('\n');
       return lines.filter((line) => line.startsWith('container ')).map((line) => line.replace('container ', ''));
     };
-    await until(`the event ${last}`, async () => read().includes(last));
+    await waitFor(`the event ${last}`, async () => read().includes(last));
     return read();
   }
 
@@ -59,7 +59,7 @@ describe('docker run --rm', () => {
   });
   afterEach(() => events.close());
 
-  test('gives all its output and its code, and leaves nothing, anonymous volumes included', async () => {
+  test('returns all output and the exit code, and removes the container and its anonymous volumes', async () => {
     const script = 'seq 1 20000; echo last >&2; exit 3';
     const { status, stdout, stderr } = await docker(
       'run',
@@ -77,9 +77,9 @@ describe('docker run --rm', () => {
     );
     expect({ status, stderr }).toEqual({ status: 3, stderr: 'last\n' });
     expect(stdout.split('\n').length).toBe(20_001);
-    expect(await names()).toBe('');
+    expect(await listNames()).toBe('');
     expect(await ok('volume', 'ls', '-q')).toBe('');
-    expect(await events.untilLast('destroy brief')).toEqual([
+    expect(await events.waitForEvent('destroy brief')).toEqual([
       'create brief',
       'attach brief',
       'start brief',
@@ -88,35 +88,35 @@ describe('docker run --rm', () => {
     ]);
   });
 
-  test('many at once lose no line of their last words', async () => {
+  test('loses no trailing output when several containers run concurrently', async () => {
     const runs = Array.from({ length: 6 }, () =>
       docker('run', '--rm', 'busybox', 'sh', '-c', 'seq 1 3000; printf end'),
     );
     for (const { status, stdout } of await Promise.all(runs))
-      expect({ status, end: stdout.slice(-8) }).toEqual({ status: 0, end: '3000\nend' });
-    expect(await names()).toBe('');
+      expect({ status, stop: stdout.slice(-8) }).toEqual({ status: 0, stop: '3000\nend' });
+    expect(await listNames()).toBe('');
   });
 
-  test('one that can not be started is gone as well', async () => {
+  test('removes a container that fails to start', async () => {
     expect((await docker('run', '--rm', '--name', 'none', 'busybox', 'no-such-program')).status).toBe(127);
-    await events.untilLast('destroy none');
-    expect(await names()).toBe('');
+    await events.waitForEvent('destroy none');
+    expect(await listNames()).toBe('');
   });
 
-  test('a restart keeps it, a stop is told before it goes, and who waits for its removal hears the code', async () => {
-    await ok('run', '-d', '--rm', '--name', 'kept', 'busybox', ...loop);
+  test('keeps the container on restart, emits stop before destroy, and returns the exit code to a wait for removal', async () => {
+    await ok('run', '-d', '--rm', '--name', 'kept', 'busybox', ...trapScript);
     await ok('restart', 'kept');
-    expect(await names()).toBe('kept');
+    expect(await listNames()).toBe('kept');
     const waited = daemon.call('POST', '/v1.41/containers/kept/wait?condition=removed');
     await ok('stop', 'kept');
     expect((await waited).body).toEqual({ StatusCode: 7 });
-    expect(await events.untilLast('destroy kept')).toEqual([
+    expect(await events.waitForEvent('destroy kept')).toEqual([
       ...['create kept', 'start kept', 'kill kept', 'die kept7', 'stop kept', 'start kept', 'restart kept'],
       ...['kill kept', 'die kept7', 'stop kept', 'destroy kept'],
     ]);
   });
 
-  test('what ended or was only made while the daemon was down goes when it starts again; what runs stays', async () => {
+  test('removes exited and never-started containers when the daemon restarts, and keeps running ones', async () => {
     await ok('run', '-d', '--rm', '--name', 'stays', '-v', '/data', 'busybox', 'sleep', '1000');
     await ok('create', '--rm', '--name', 'made', 'busybox', 'true');
     await ok('run', '-d', '--rm', '--name', 'ends', '-v', '/data', 'busybox', 'sleep', '1000');
@@ -124,35 +124,37 @@ describe('docker run --rm', () => {
     await daemon.kill();
     process.kill(pid, 'SIGKILL');
     await daemon.launch();
-    expect(await until('the ended one is gone', async () => (await names()) === 'stays' && 'stays')).toBe('stays');
+    expect(
+      await waitFor('the exited container is removed', async () => (await listNames()) === 'stays' && 'stays'),
+    ).toBe('stays');
     expect((await ok('volume', 'ls', '-q')).split('\n')).toHaveLength(1);
     await ok('kill', 'stays');
-    await until('all are gone', async () => (await names()) === '');
+    await waitFor('all containers are removed', async () => (await listNames()) === '');
   });
 
-  test('a restart policy beside it is refused', async () => {
+  test('rejects a restart policy', async () => {
     const { stderr } = await docker('create', '--rm', '--restart', 'always', 'busybox', 'true');
     expect(stderr).toMatch(/cannot specify both --restart and --rm/);
     const HostConfig = { AutoRemove: true, RestartPolicy: { Name: 'always' } };
-    const answer = await daemon.call('POST', '/v1.41/containers/create', { Image: 'busybox', HostConfig });
-    expect(answer).toMatchObject({
+    const response = await daemon.call('POST', '/v1.41/containers/create', { Image: 'busybox', HostConfig });
+    expect(response).toMatchObject({
       status: 400,
       body: { message: "can't create 'AutoRemove' container with restart policy" },
     });
   });
 });
 
-test('a program finds the size of the client’s terminal from its first instruction on', async () => {
+test("sets the client's terminal size before the process starts", async () => {
   const create = {
     Image: 'busybox',
     Cmd: ['sh', '-c', 'stty size; sleep 600'],
     Tty: true,
     HostConfig: { ConsoleSize: [33, 99], NetworkMode: 'none' },
   };
-  const made = await daemon.call('POST', '/v1.50/containers/create?name=sized', create);
-  expect(made.status, JSON.stringify(made.body)).toBe(201);
+  const created = await daemon.call('POST', '/v1.50/containers/create?name=sized', create);
+  expect(created.status, JSON.stringify(created.body)).toBe(201);
   await ok('start', 'sized');
-  expect(await until('it has said so', () => ok('logs', 'sized'))).toBe('33 99');
+  expect(await waitFor('the container has printed its terminal size', () => ok('logs', 'sized'))).toBe('33 99');
   const exec = { AttachStdout: true, Tty: true, ConsoleSize: [21, 77], Cmd: ['stty', 'size'] };
   const { body } = await daemon.call('POST', '/v1.50/containers/sized/exec', exec);
   const { Id } = body as { readonly Id: string };
@@ -164,7 +166,7 @@ test('a program finds the size of the client’s terminal from its first instruc
 describe('docker run --log-driver none', () => {
   const none = ['run', '--rm', '--network', 'none', '--log-driver', 'none'];
 
-  test('shows both streams whole, takes input, has a terminal, and keeps no log', async () => {
+  test('streams complete stdout and stderr, accepts input and stores no logs', async () => {
     const script = 'echo out; echo err >&2; seq 1 20000; exit 4';
     const { status, stdout, stderr } = await docker(...none, 'busybox', 'sh', '-c', script);
     expect({ status, stderr, length: stdout.split('\n').length }).toEqual({
@@ -176,12 +178,12 @@ describe('docker run --log-driver none', () => {
       input: 'one\ntwo\n',
     });
     expect(echoed.stdout).toBe('one\ntwo\nover\n');
-    await ok('run', '-d', '--name', 'silent', '--log-driver', 'none', 'busybox', ...loop);
+    await ok('run', '-d', '--name', 'silent', '--log-driver', 'none', 'busybox', ...trapScript);
     expect((await docker('logs', 'silent')).stderr).toContain('does not support reading');
     expect((await docker('attach', '--help')).status).toBe(0);
   });
 
-  test('ten megabytes to a client that reads slowly arrive whole', async () => {
+  test('delivers 10 MB to a slow client without loss', async () => {
     const child = spawn('docker', [...none, 'busybox', 'head', '-c', '10485760', '/dev/zero'], {
       env: { ...process.env, DOCKER_HOST: `unix://${daemon.socket}` },
     });
@@ -194,7 +196,7 @@ describe('docker run --log-driver none', () => {
   });
 });
 
-test('a walk over the commands of a container run by hand', async () => {
+test('supports the Docker CLI commands for standalone containers', async () => {
   expect((await daemon.docker(['run', '-i', '--name', 'in', 'busybox', 'cat'], { input: 'typed\n' })).stdout).toBe(
     'typed\n',
   );
@@ -206,7 +208,7 @@ test('a walk over the commands of a container run by hand', async () => {
   const terminal = await run('script', ['-qec', line, '/dev/null'], { env, input: { open: true } });
   expect(terminal).toMatchObject({ status: 6, stdout: expect.stringContaining('/dev/pts/') });
 
-  await ok('run', '-d', '--name', 'web', 'busybox', ...loop);
+  await ok('run', '-d', '--name', 'web', 'busybox', ...trapScript);
   expect(await ok('exec', 'web', 'echo', 'within')).toBe('within');
   expect(await ok('top', 'web')).toContain('trap');
   expect(await ok('stats', '--no-stream', '--format', '{{.Name}} {{.PIDs}}', 'web')).toMatch(/^web [1-9]/);
@@ -214,7 +216,9 @@ test('a walk over the commands of a container run by hand', async () => {
   await ok('restart', 'web');
   const attached = docker('attach', '--no-stdin', 'web');
   const waited = docker('wait', 'web');
-  await until('both are there', async () => (await ok('events', '--since', '1m', '--until', '0s')).includes('attach'));
+  await waitFor('the client has attached', async () =>
+    (await ok('events', '--since', '1m', '--until', '0s')).includes('attach'),
+  );
   await ok('stop', 'web');
   expect(await attached).toMatchObject({ status: 7, stdout: 'bye\n' });
   expect((await waited).stdout).toBe('7\n');
@@ -224,10 +228,10 @@ test('a walk over the commands of a container run by hand', async () => {
   expect(await ok('inspect', '--format', '{{.State.Status}} {{.State.ExitCode}}', 'web')).toBe('exited 137');
   await ok('start', 'web');
   await ok('rm', '-f', 'web', 'in');
-  expect(await names()).toBe('');
+  expect(await listNames()).toBe('');
 });
 
-test('a container that is paused stands still, over a restart of the daemon too, until it may go on or is to end', async () => {
+test('keeps a container paused across a daemon restart until it is unpaused or stopped', async () => {
   const flags = ['--health-cmd', 'true', '--health-interval', '100ms'];
   await ok(
     'run',
@@ -252,14 +256,14 @@ test('a container that is paused stands still, over a restart of the daemon too,
   expect(await ok('inspect', '--format', '{{.State.Status}} {{.State.Running}}', 'still')).toBe('paused true');
   expect(await lines()).toBe(before);
   await ok('unpause', 'still');
-  await until('it goes on', async () => (await lines()) > before);
+  await waitFor('the container resumes its output', async () => (await lines()) > before);
   expect((await docker('unpause', 'still')).stderr).toContain('is not paused');
   await ok('pause', 'still');
   await ok('stop', 'still');
   expect(await status()).toMatch(/^Exited \(7\)/);
 });
 
-test('a container gets another name, which a new daemon knows too, and its old one is free', async () => {
+test('persists a rename across a daemon restart and frees the old name', async () => {
   await ok('run', '-d', '--name', 'first', 'busybox', 'sleep', '1000');
   await ok('create', '--name', 'other', 'busybox');
   expect((await docker('rename', 'first', 'other')).stderr).toContain('"/other" is already in use');
@@ -268,11 +272,11 @@ test('a container gets another name, which a new daemon knows too, and its old o
   await ok('create', '--name', 'first', 'busybox');
   await daemon.kill();
   await daemon.launch();
-  expect((await names()).split('\n').sort()).toEqual(['first', 'other', 'second']);
+  expect((await listNames()).split('\n').sort()).toEqual(['first', 'other', 'second']);
   expect(await ok('inspect', '--format', '{{.State.Running}}', 'second')).toBe('true');
 });
 
-test('inspect shows what is in force', async () => {
+test('inspect shows the effective configuration', async () => {
   await ok('create', '--name', 'shown', '-v', '/data', 'busybox', 'true');
   const [{ HostConfig, Config }] = JSON.parse(await ok('inspect', 'shown'));
   expect(HostConfig).toMatchObject({
@@ -288,8 +292,8 @@ test('inspect shows what is in force', async () => {
 });
 
 describe('attach', () => {
-  test('keys that are none are refused with the words of Docker', async () => {
-    await ok('run', '-d', '--name', 'keys', 'busybox', ...loop);
+  test("rejects invalid detach keys with Docker's error messages", async () => {
+    await ok('run', '-d', '--name', 'keys', 'busybox', ...trapScript);
     const attach = await daemon.call('POST', '/v1.41/containers/keys/attach?stream=1&detachKeys=ctrl-foo');
     expect(attach).toMatchObject({ status: 400, body: { message: 'Invalid detach keys (ctrl-foo) provided' } });
     const exec = { Cmd: ['true'], DetachKeys: 'ctrl-foo' };
@@ -302,7 +306,7 @@ describe('attach', () => {
     );
   });
 
-  test('without an upgrade the output is the answer', async () => {
+  test('streams the output in the response body when the connection is not upgraded', async () => {
     await ok('create', '--name', 'plain', 'busybox', 'sh', '-c', 'printf out; printf err >&2');
     const path = '/v1.41/containers/plain/attach?stream=1&stdout=1&stderr=1';
     const call = request({ socketPath: daemon.socket, method: 'POST', path });

@@ -9,31 +9,31 @@ import { succeed } from '../../support/command.ts';
 const [one, other] = ['one' as TaskId, 'other' as TaskId];
 const file = (text: string) => ({ bytes: Buffer.from(text), uid: 0, gid: 0, mode: 0o444 });
 
-let above: string;
+let parent: string;
 let directory: string;
 beforeEach(async () => {
-  above = await mkdtemp(join(tmpdir(), 'ruche-files-'));
-  directory = join(above, 'secrets');
+  parent = await mkdtemp(join(tmpdir(), 'ruche-files-'));
+  directory = join(parent, 'secrets');
 });
 afterEach(async () => {
   await (await TmpfsFiles.open(directory)).keepOnly(() => false);
-  await rm(above, { recursive: true });
+  await rm(parent, { recursive: true });
 });
 
-test('the next process finds what is whole, and nothing stays after the last task', async () => {
+test('detects complete and incomplete files after reopening, and removes the directory with the last task', async () => {
   const before = await TmpfsFiles.open(directory);
   await Promise.all([before.write(one, [file('a')]), before.write(other, [file('b')]), before.empty(other)]);
   expect((await stat(directory)).mode & 0o777).toBe(0o700);
   const files = await TmpfsFiles.open(directory);
-  const seen = async (id: TaskId) => [await files.isWhole(id), await readFile(files.pathOf(id, 0), 'utf8')];
-  expect(await seen(other)).toEqual([false, '']);
+  const readState = async (id: TaskId) => [await files.isComplete(id), await readFile(files.pathOf(id, 0), 'utf8')];
+  expect(await readState(other)).toEqual([false, '']);
   await files.keepOnly((id) => id === one);
-  expect(await seen(one)).toEqual([true, 'a']);
+  expect(await readState(one)).toEqual([true, 'a']);
   await files.remove(one);
-  expect(await readdir(above)).toEqual([]);
+  expect(await readdir(parent)).toEqual([]);
 });
 
-test('a task for which there is no room gets none of its files, and others keep theirs', async () => {
+test("writes none of a task's files when the tmpfs is full, and keeps the files of other tasks", async () => {
   const files = await TmpfsFiles.open(directory);
   await files.write(one, [file('a')]);
   await succeed('mount', ['-o', 'remount,size=16k', directory]);
@@ -42,11 +42,13 @@ test('a task for which there is no room gets none of its files, and others keep 
 });
 
 test.each([
-  ['of another user', () => mkdir(directory, 0o700).then(() => chown(directory, 1000, 1000))],
-  ['that all may enter', () => mkdir(directory).then(() => chmod(directory, 0o755))],
-  ['that is a link', () => symlink(above, directory)],
-])('nothing is written into a directory %s', async (_which, make) => {
-  await make();
-  await expect((await TmpfsFiles.open(directory)).write(one, [file('a')])).rejects.toThrow('is open to others');
+  ['owned by another user', () => mkdir(directory, 0o700).then(() => chown(directory, 1000, 1000))],
+  ['that is world-accessible', () => mkdir(directory).then(() => chmod(directory, 0o755))],
+  ['that is a symlink', () => symlink(parent, directory)],
+])('refuses to write into a directory %s', async (_description, createDirectory) => {
+  await createDirectory();
+  await expect((await TmpfsFiles.open(directory)).write(one, [file('a')])).rejects.toThrow(
+    'is accessible to other users',
+  );
   expect(await readdir(directory)).not.toContain(one);
 });

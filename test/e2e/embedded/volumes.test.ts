@@ -19,7 +19,7 @@ import { Volumes } from '../../../src/engine/embedded/volumes/volumes.ts';
 import { embeddedError } from '../../../src/engine/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';
 import { importBusybox } from '../../support/busybox.ts';
-import { succeed, until } from '../../support/command.ts';
+import { succeed, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { systemClock, systemRandom } from '../../support/embedded.ts';
 
@@ -35,19 +35,19 @@ afterAll(async () => {
   await daemon.dispose();
 }, 60_000);
 
-const name = (): string => `v${randomUUID().slice(0, 8)}`;
-const names = async (...filters: string[]): Promise<string[]> => {
+const uniqueVolumeName = (): string => `v${randomUUID().slice(0, 8)}`;
+const listVolumes = async (...filters: string[]): Promise<string[]> => {
   const flags = filters.flatMap((filter) => ['--filter', filter]);
   return (await daemon.dockerOk(['volume', 'ls', '-q', ...flags])).split('\n').filter((line) => line !== '');
 };
-const mounts = (): string[] =>
+const listMounts = (): string[] =>
   readFileSync('/proc/self/mountinfo', 'utf8')
     .split('\n')
     .filter((line) => line.includes(daemon.directory));
 
 describe('docker volume', () => {
-  test('create, ls, inspect, rm: labels and time are what they were after a crash', async () => {
-    const volume = name();
+  test('supports create, ls, inspect and rm, and keeps labels and creation time after a crash', async () => {
+    const volume = uniqueVolumeName();
     expect(await daemon.dockerOk(['volume', 'create', '--label', 'tier=db', volume])).toBe(volume);
     const [before] = JSON.parse(await daemon.dockerOk(['volume', 'inspect', volume]));
     expect(before).toMatchObject({
@@ -61,16 +61,16 @@ describe('docker volume', () => {
     await daemon.kill();
     await daemon.launch();
     expect(JSON.parse(await daemon.dockerOk(['volume', 'inspect', volume]))).toEqual([before]);
-    expect(await names('label=tier=db')).toEqual([volume]);
-    expect(await names('label=tier=web')).toEqual([]);
-    expect(await names(`name=${volume}`, 'dangling=true', 'driver=local')).toEqual([volume]);
+    expect(await listVolumes('label=tier=db')).toEqual([volume]);
+    expect(await listVolumes('label=tier=web')).toEqual([]);
+    expect(await listVolumes(`name=${volume}`, 'dangling=true', 'driver=local')).toEqual([volume]);
     expect(await daemon.dockerOk(['volume', 'rm', volume])).toBe(volume);
-    expect(await names()).not.toContain(volume);
+    expect(await listVolumes()).not.toContain(volume);
     expect(existsSync(before.Mountpoint)).toBe(false);
   });
 
-  test('one that a container uses is kept, also by force; one that is not there is 404', async () => {
-    const volume = name();
+  test('refuses to remove a volume in use even with force, and returns 404 for a missing volume', async () => {
+    const volume = uniqueVolumeName();
     const id = await daemon.dockerOk([
       'run',
       '-d',
@@ -81,14 +81,14 @@ describe('docker volume', () => {
       '-c',
       'echo kept > /data/f',
     ]);
-    const refused = await daemon.call('DELETE', `/volumes/${volume}?force=1`);
-    expect(refused).toMatchObject({ status: 409, body: { message: `remove ${volume}: volume is in use - [${id}]` } });
+    const rejected = await daemon.call('DELETE', `/volumes/${volume}?force=1`);
+    expect(rejected).toMatchObject({ status: 409, body: { message: `remove ${volume}: volume is in use - [${id}]` } });
     await daemon.dockerOk(['rm', '-f', id]);
     expect(
       await daemon.dockerOk(['run', '-v', `${volume}:/data:ro`, '--name', volume, 'busybox', 'cat', '/data/f']),
     ).toBe('kept');
     await daemon.dockerOk(['rm', '-v', volume]);
-    expect(await names()).toContain(volume);
+    expect(await listVolumes()).toContain(volume);
     expect((await daemon.call('DELETE', `/volumes/${volume}`)).status).toBe(204);
     expect(await daemon.call('DELETE', `/volumes/${volume}`)).toMatchObject({
       status: 404,
@@ -97,25 +97,25 @@ describe('docker volume', () => {
     expect((await daemon.call('DELETE', `/volumes/${volume}?force=1`)).status).toBe(204);
   });
 
-  test('a volume without a name goes with its container by rm -v, and outlives it otherwise, also a restart', async () => {
-    const before = await names();
-    const goes = await daemon.dockerOk(['create', '-v', '/anon', 'busybox']);
-    const stays = await daemon.dockerOk(['create', '-v', '/anon', 'busybox']);
-    expect((await names()).length).toBe(before.length + 2);
-    await daemon.dockerOk(['rm', '-v', goes]);
-    await daemon.dockerOk(['rm', stays]);
-    expect((await names()).length).toBe(before.length + 1);
+  test('removes an anonymous volume with rm -v, and otherwise keeps it, even across a daemon restart', async () => {
+    const before = await listVolumes();
+    const removedWithVolumes = await daemon.dockerOk(['create', '-v', '/anon', 'busybox']);
+    const removedWithoutVolumes = await daemon.dockerOk(['create', '-v', '/anon', 'busybox']);
+    expect((await listVolumes()).length).toBe(before.length + 2);
+    await daemon.dockerOk(['rm', '-v', removedWithVolumes]);
+    await daemon.dockerOk(['rm', removedWithoutVolumes]);
+    expect((await listVolumes()).length).toBe(before.length + 1);
     await daemon.kill();
     await daemon.launch();
-    const [left = ''] = (await names()).filter((each) => !before.includes(each));
-    expect(left).toMatch(/^[0-9a-f]{64}$/);
+    const [remaining = ''] = (await listVolumes()).filter((each) => !before.includes(each));
+    expect(remaining).toMatch(/^[0-9a-f]{64}$/);
     const pruned = await daemon.dockerOk(['volume', 'prune', '-f']);
-    expect(pruned).toContain(left);
-    expect(await names()).toEqual(before);
+    expect(pruned).toContain(remaining);
+    expect(await listVolumes()).toEqual(before);
   });
 
-  test('prune takes the unnamed only, with --all what nobody uses, and says how much that was', async () => {
-    const [unused, used] = [name(), name()];
+  test('prunes only anonymous volumes by default and all unused volumes with --all, and reports the reclaimed space', async () => {
+    const [unused, used] = [uniqueVolumeName(), uniqueVolumeName()];
     await daemon.dockerOk(['volume', 'create', unused]);
     await daemon.dockerOk(['volume', 'create', '--label', 'keep', used]);
     const { Mountpoint } = JSON.parse(await daemon.dockerOk(['volume', 'inspect', unused]))[0];
@@ -124,7 +124,7 @@ describe('docker volume', () => {
     expect(await daemon.dockerOk(['volume', 'prune', '-af', '--filter', 'label!=keep'])).toMatch(
       new RegExp(`${unused}[^]*reclaimed space: 10kB`),
     );
-    expect(await names()).toEqual([used]);
+    expect(await listVolumes()).toEqual([used]);
     await daemon.dockerOk(['volume', 'rm', used]);
   });
 
@@ -138,22 +138,22 @@ describe('docker volume', () => {
     [{ Name: 'o3', DriverOpts: { size: '1m' } }, 400, 'create o3: quota size requested but no quota support'],
     [{ Name: 'cv', ClusterVolumeSpec: { Group: 'g' } }, 501, 'creating cluster volumes is not'],
     [{ Labels: 3 }, 400, 'json: cannot unmarshal number into Go struct field VolumeCreateBody.Labels'],
-  ])('POST /volumes/create %j is %i', async (body, status, text) => {
-    const answer = await daemon.call('POST', '/volumes/create', body);
-    expect(answer.status).toBe(status);
-    expect((answer.body as { message: string }).message).toContain(text);
+  ])('POST /volumes/create %j returns %i', async (body, status, text) => {
+    const response = await daemon.call('POST', '/volumes/create', body);
+    expect(response.status).toBe(status);
+    expect((response.body as { message: string }).message).toContain(text);
   });
 
   test.each([
     ['GET', '/volumes?filters={"foo":["x"]}', "Invalid filter 'foo'"],
     ['GET', '/volumes?filters={"dangling":["x"]}', "Invalid filter 'dangling=[x]'"],
     ['POST', '/v1.41/volumes/prune?filters={"all":["1"]}', "Invalid filter 'all'"],
-  ])('%s %s is refused', async (method, path, message) => {
+  ])('rejects %s %s', async (method, path, message) => {
     expect(await daemon.call(method, encodeURI(path))).toMatchObject({ status: 400, body: { message } });
   });
 
-  test('what happens to volumes is told', async () => {
-    const volume = name();
+  test('emits volume events', async () => {
+    const volume = uniqueVolumeName();
     const since = String(Date.now() / 1000);
     await daemon.dockerOk(['volume', 'create', volume]);
     const id = await daemon.dockerOk(['run', '-d', '-v', `${volume}:/x`, 'busybox', 'true']);
@@ -162,53 +162,55 @@ describe('docker volume', () => {
     await daemon.dockerOk(['volume', 'rm', volume]);
     const filters = ['--filter', 'type=volume', '--filter', `volume=${volume}`];
     const range = ['--since', since, '--until', String(Date.now() / 1000 + 1)];
-    const told = await daemon.dockerOk(['events', ...range, ...filters, '--format', '{{json .}}']);
-    for (const line of told.split('\n')) events.push(JSON.parse(line));
+    const observed = await daemon.dockerOk(['events', ...range, ...filters, '--format', '{{json .}}']);
+    for (const line of observed.split('\n')) events.push(JSON.parse(line));
     expect(events.map(({ Action }) => Action)).toEqual(['create', 'mount', 'unmount', 'destroy']);
   });
 });
 
-test('what the image has at a volume’s place comes into it in one step: no crash leaves the volume without a directory', async () => {
-  const volume = name();
+test('populates a volume from the image atomically, so that a crash cannot leave it without a data directory', async () => {
+  const volume = uniqueVolumeName();
   await daemon.dockerOk(['volume', 'create', volume]);
   const mountpoint = await daemon.dockerOk(['volume', 'inspect', '-f', '{{.Mountpoint}}', volume]);
-  const told: Array<string | null> = [];
-  const watcher = watch(dirname(mountpoint), (kind, file) => void (kind === 'rename' && told.push(file)));
+  const observed: Array<string | null> = [];
+  const watcher = watch(dirname(mountpoint), (kind, file) => void (kind === 'rename' && observed.push(file)));
   const id = await daemon.dockerOk(['create', '-v', `${volume}:/bin`, 'busybox']);
-  await until('the copy has its name', async () => told.includes('_data'));
+  await waitFor('the copy is renamed to _data', async () => observed.includes('_data'));
   watcher.close();
-  // A removal of the empty directory before would have been told as well.
-  expect(told.filter((file) => file === '_data')).toHaveLength(1);
+  // Removing the empty directory first would have produced a second event.
+  expect(observed.filter((file) => file === '_data')).toHaveLength(1);
   expect(readdirSync(mountpoint)).toContain('busybox');
   await daemon.dockerOk(['rm', id]);
   await daemon.dockerOk(['volume', 'rm', volume]);
 });
 
 describe('volumes with a device', () => {
-  test('tmpfs: shared while containers run, empty again after the last', async () => {
-    const volume = name();
+  test('shares a tmpfs volume between running containers and empties it after the last one stops', async () => {
+    const volume = uniqueVolumeName();
     const options = ['--opt', 'type=tmpfs', '--opt', 'o=size=1m,mode=0750', '--opt', 'device=tmpfs'];
     await daemon.dockerOk(['volume', 'create', ...options, volume]);
-    const use = ['-v', `${volume}:/t`, 'busybox'];
-    const writer = await daemon.dockerOk(['run', '-d', ...use, 'sh', '-c', 'echo shared > /t/f; sleep 1000']);
-    await until(
-      'the file is there',
+    const runArgs = ['-v', `${volume}:/t`, 'busybox'];
+    const writer = await daemon.dockerOk(['run', '-d', ...runArgs, 'sh', '-c', 'echo shared > /t/f; sleep 1000']);
+    await waitFor(
+      'the file exists',
       async () => (await daemon.docker(['exec', writer, 'test', '-e', '/t/f'])).status === 0,
     );
-    expect(await daemon.dockerOk(['run', ...use, 'cat', '/t/f'])).toBe('shared');
-    expect(mounts()).toHaveLength(1);
+    expect(await daemon.dockerOk(['run', ...runArgs, 'cat', '/t/f'])).toBe('shared');
+    expect(listMounts()).toHaveLength(1);
     await daemon.kill();
     await daemon.launch();
-    expect(await daemon.dockerOk(['run', ...use, 'cat', '/t/f'])).toBe('shared');
+    expect(await daemon.dockerOk(['run', ...runArgs, 'cat', '/t/f'])).toBe('shared');
     await daemon.dockerOk(['rm', '-f', writer]);
-    expect(mounts()).toHaveLength(0);
-    expect(await daemon.dockerOk(['run', ...use, 'sh', '-c', 'ls /t; df -k /t | tail -n 1'])).toMatch(/^tmpfs +1024 /);
+    expect(listMounts()).toHaveLength(0);
+    expect(await daemon.dockerOk(['run', ...runArgs, 'sh', '-c', 'ls /t; df -k /t | tail -n 1'])).toMatch(
+      /^tmpfs +1024 /,
+    );
     await daemon.clean();
     await daemon.dockerOk(['volume', 'rm', volume]);
   });
 
-  test('bind: the directory of the host, which the volume’s removal leaves as it is', async () => {
-    const [volume, source] = [name(), join(daemon.directory, name())];
+  test('mounts a host directory as a bind volume and leaves it intact when the volume is removed', async () => {
+    const [volume, source] = [uniqueVolumeName(), join(daemon.directory, uniqueVolumeName())];
     mkdirSync(source);
     writeFileSync(join(source, 'mine'), 'precious');
     const options = ['--opt', 'type=none', '--opt', 'o=bind', '--opt', `device=${source}`];
@@ -220,8 +222,8 @@ describe('volumes with a device', () => {
     expect(readdirSync(source)).toEqual(['mine']);
   });
 
-  test('a tree of shared mounts that was bound stays mounted on the host', async () => {
-    const [volume, tree] = [name(), mkdtempSync(join(tmpdir(), 'ruche-e2e-tree-'))];
+  test('leaves shared submounts mounted on the host after an rbind volume is unmounted', async () => {
+    const [volume, tree] = [uniqueVolumeName(), mkdtempSync(join(tmpdir(), 'ruche-e2e-tree-'))];
     const inner = join(tree, 'inner');
     try {
       await succeed('mount', ['-t', 'tmpfs', 'tree', tree]);
@@ -231,7 +233,7 @@ describe('volumes with a device', () => {
       const options = ['--opt', 'type=none', '--opt', 'o=rbind', '--opt', `device=${tree}`];
       await daemon.dockerOk(['volume', 'create', ...options, volume]);
       expect(await daemon.dockerOk(['run', '-v', `${volume}:/b`, 'busybox', 'ls', '/b'])).toBe('inner');
-      await until('the volume is unmounted', async () => mounts().length === 0);
+      await waitFor('the volume is unmounted', async () => listMounts().length === 0);
       expect(readFileSync('/proc/self/mountinfo', 'utf8')).toContain(` ${inner} `);
       await daemon.clean();
       await daemon.dockerOk(['volume', 'rm', volume]);
@@ -241,50 +243,53 @@ describe('volumes with a device', () => {
     }
   });
 
-  test('one that a crash left mounted, and whose server does not answer, keeps no daemon from starting', async () => {
+  test('starts even if a volume left mounted by a crash has an unresponsive server', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'ruche-e2e-mounted-'));
-    const warned: unknown[] = [];
-    const log = { warn: ({ cause }: { readonly cause?: unknown }) => void warned.push(cause), error: () => undefined };
+    const warnings: unknown[] = [];
+    const log = {
+      warn: ({ cause }: { readonly cause?: unknown }) => void warnings.push(cause),
+      error: () => undefined,
+    };
     const open = (run: typeof runCommand) =>
       new Volumes({
         directory,
         clock: systemClock,
         random: systemRandom,
-        launcher: { run: (...order) => run(order[0], order[1]) },
+        launcher: { run: (...args) => run(args[0], args[1]) },
         log,
       });
     const before = open(runCommand);
     await before.load();
     await before.create({ name: 'far', driver: '', options: { type: 'tmpfs', device: 'tmpfs' }, labels: {} });
     const mount = { kind: 'volume', volumeName: 'far', target: '/far' } as ResolvedMount;
-    await before.begin({ id: '1'.repeat(64) as ContainerId, mounts: [mount] });
+    await before.mount({ id: '1'.repeat(64) as ContainerId, mounts: [mount] });
     try {
-      const late = embeddedError('engine-tool-failed', { tool: 'mount', why: 'it did not end in time' });
-      const after = open(() => Promise.reject(late));
+      const timeoutError = embeddedError('engine-tool-failed', { tool: 'mount', reason: 'timed out' });
+      const after = open(() => Promise.reject(timeoutError));
       await after.load();
       await after.recover([]);
-      expect(warned).toEqual([late]);
+      expect(warnings).toEqual([timeoutError]);
     } finally {
       await succeed('umount', [join(directory, 'far/_data')]);
       rmSync(directory, { recursive: true });
     }
   });
 
-  test('a device that is not there fails the start with its name, and leaves nothing mounted', async () => {
-    const volume = name();
+  test('fails the start with an error that names a missing device, and leaves nothing mounted', async () => {
+    const volume = uniqueVolumeName();
     const options = ['--opt', 'type=none', '--opt', 'o=bind', '--opt', 'device=/nowhere'];
     await daemon.dockerOk(['volume', 'create', ...options, volume]);
     const { status, stderr } = await daemon.docker(['run', '-d', '-v', `${volume}:/b`, 'busybox', 'true']);
     expect(status).not.toBe(0);
     expect(stderr).toMatch(/error while mounting volume '.*': failed to mount local volume: .*\/nowhere/);
-    expect(mounts()).toHaveLength(0);
+    expect(listMounts()).toHaveLength(0);
     await daemon.clean();
     await daemon.dockerOk(['volume', 'rm', volume]);
   });
 });
 
-test('a service makes its volume with driver and labels, and it is seen', async () => {
-  const volume = name();
+test("creates a service's volume with its driver options and labels", async () => {
+  const volume = uniqueVolumeName();
   await daemon.initSwarm();
   const mount = `type=volume,source=${volume},target=/data,volume-label=of=web,volume-opt=type=tmpfs,volume-opt=device=tmpfs`;
   const create = [
@@ -301,20 +306,23 @@ test('a service makes its volume with driver and labels, and it is seen', async 
     '1000',
   ];
   await daemon.dockerOk(create);
-  const [seen] = JSON.parse(await daemon.dockerOk(['volume', 'inspect', volume]));
-  expect(seen).toMatchObject({ Labels: { of: 'web' }, Options: { type: 'tmpfs', device: 'tmpfs' } });
+  const [inspected] = JSON.parse(await daemon.dockerOk(['volume', 'inspect', volume]));
+  expect(inspected).toMatchObject({ Labels: { of: 'web' }, Options: { type: 'tmpfs', device: 'tmpfs' } });
   await daemon.dockerOk(['service', 'rm', 'web']);
-  const ofService = ['ps', '-aq', '--filter', 'label=com.docker.swarm.service.name=web'];
-  await until('its container is gone', async () => (await daemon.dockerOk(ofService)) === '');
-  expect(mounts()).toHaveLength(0);
+  const listServiceContainers = ['ps', '-aq', '--filter', 'label=com.docker.swarm.service.name=web'];
+  await waitFor(
+    "the service's container is removed",
+    async () => (await daemon.dockerOk(listServiceContainers)) === '',
+  );
+  expect(listMounts()).toHaveLength(0);
   await daemon.dockerOk(['volume', 'rm', volume]);
   await daemon.dockerOk(['swarm', 'leave', '--force']);
 });
 
-test('disk usage and prune: what is there, how large, and what can go', async () => {
+test('reports disk usage and reclaimable space, and prunes containers', async () => {
   await daemon.clean();
-  const volume = name();
-  const use = [
+  const volume = uniqueVolumeName();
+  const runArgs = [
     '-v',
     `${volume}:/v`,
     'busybox',
@@ -322,7 +330,7 @@ test('disk usage and prune: what is there, how large, and what can go', async ()
     '-c',
     'head -c 5000 /dev/zero > /v/f; head -c 7000 /dev/zero > /f',
   ];
-  const id = await daemon.dockerOk(['run', '-d', ...use]);
+  const id = await daemon.dockerOk(['run', '-d', ...runArgs]);
   await daemon.dockerOk(['wait', id]);
   const { body } = await daemon.get('/v1.51/system/df');
   expect(body).toMatchObject({
@@ -339,7 +347,7 @@ test('disk usage and prune: what is there, how large, and what can go', async ()
   expect(await daemon.dockerOk(['system', 'prune', '-f'])).toContain('Total reclaimed space');
 });
 
-test('docker network ls shows what containers can be connected to', async () => {
+test('docker network ls lists the networks that containers can connect to', async () => {
   const listed = await daemon.dockerOk(['network', 'ls', '--format', '{{.Name}} {{.Driver}} {{.Scope}}']);
   expect(listed.split('\n')).toEqual(['bridge bridge local', 'host host local', 'none null local']);
   const id = await daemon.dockerOk(['run', '-d', '--name', 'alone', 'busybox', 'sleep', '1000']);

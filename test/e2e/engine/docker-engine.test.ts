@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DockerEngine, EngineConnection, parseEngineAddress } from '../../../src/engine/docker/index.ts';
-import { onlyImage } from '../../../src/engine/embedded/images/index.ts';
+import { extractVerifiedImage } from '../../../src/engine/embedded/images/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importImages } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';
@@ -13,18 +13,18 @@ const open = (dockerd: Dockerd, deadlines = {}) => {
   return DockerEngine.connect(connection, AbortSignal.timeout(20_000), deadlines);
 };
 
-describe('on Debian 20.10', requiresDockerd, () => {
+describe('Docker Engine 20.10 from Debian', requiresDockerd, () => {
   engineSuite({
     name: 'docker',
     image: 'busybox:latest',
     start: async () => {
       const dockerd = await startDockerd('suite');
-      return { engine: await open(dockerd), reopen: () => open(dockerd), end: () => dockerd.stop() };
+      return { engine: await open(dockerd), reopen: () => open(dockerd), stop: () => dockerd.stop() };
     },
   });
 });
 
-describe('a Docker Engine, also one that fails', requiresDockerd, () => {
+describe('Docker Engine client, including engine failures', requiresDockerd, () => {
   let dockerd: Dockerd;
   const signal = () => AbortSignal.timeout(30_000);
   beforeAll(async () => {
@@ -32,7 +32,7 @@ describe('a Docker Engine, also one that fails', requiresDockerd, () => {
   });
   afterAll(() => dockerd?.stop());
 
-  test('one that hangs is told from one that answers by its deadline', async () => {
+  test('reports a hung engine as unreachable after the deadline', async () => {
     const engine = await open(dockerd, { queryMs: 300 });
     await dockerd.halt();
     try {
@@ -46,24 +46,27 @@ describe('a Docker Engine, also one that fails', requiresDockerd, () => {
     }
   });
 
-  test('one that crashes ends the watch, is unreachable, and is driven again once it is back', async () => {
+  test('ends the watch when the engine crashes, and reconnects after it restarts', async () => {
     const engine = await open(dockerd);
     const watch = engine.watch(signal())[Symbol.asyncIterator]();
     expect((await watch.next()).value).toBe('listening');
-    const ends = expect(watch.next()).rejects.toMatchObject({ code: 'engine-connection-lost', kind: 'unavailable' });
+    const watchFails = expect(watch.next()).rejects.toMatchObject({
+      code: 'engine-connection-lost',
+      kind: 'unavailable',
+    });
     await dockerd.crash();
-    await ends;
+    await watchFails;
     await expect(engine.describe(signal())).rejects.toMatchObject({ code: 'engine-unreachable', kind: 'unavailable' });
     await dockerd.restart();
     expect((await engine.describe(signal())).Engine?.EngineVersion).toMatch(/^20\.10\./);
     await engine.close();
   });
 
-  test('an image goes out and comes in as an archive', async () => {
+  test('saves and loads an image as an archive', async () => {
     const engine = await open(dockerd);
     await apiCallOk(dockerd.socket, 'POST', '/images/busybox:latest/tag?repo=travels&tag=1');
     const archive: Uint8Array[] = [];
-    for await (const piece of engine.saveImage('travels:1', signal())) archive.push(piece);
+    for await (const chunk of engine.saveImage('travels:1', signal())) archive.push(chunk);
     await apiCallOk(dockerd.socket, 'DELETE', '/images/travels:1');
     await engine.loadImages(Readable.from(archive), signal());
     expect(await engine.findImage('travels:1', signal())).toEqual(await engine.findImage('busybox:latest', signal()));
@@ -73,18 +76,18 @@ describe('a Docker Engine, also one that fails', requiresDockerd, () => {
     await engine.close();
   });
 
-  test('what is left of its archive when nothing but the id is believed is the same image to it', async () => {
+  test('loads an archive that was verified against its image ID as the same image', async () => {
     const engine = await open(dockerd);
     await importImages(dockerd, { 'by-id:1': ['LABEL by=id'] });
     const { id } = (await engine.findImage('by-id:1', signal())) ?? expect.unreachable();
-    const saved = (await Array.fromAsync(engine.saveImage(id, signal()))).map((piece) => Buffer.from(piece));
+    const saved = (await Array.fromAsync(engine.saveImage(id, signal()))).map((chunk) => Buffer.from(chunk));
     await apiCallOk(dockerd.socket, 'DELETE', `/images/${id}`);
-    await engine.loadImages(await onlyImage(id, () => Readable.from(saved)), signal());
+    await engine.loadImages(await extractVerifiedImage(id, () => Readable.from(saved)), signal());
     expect(await engine.findImage(id, signal())).toMatchObject({ id });
     await engine.close();
   });
 
-  test('an image that was packed on this machine runs there, as the user that it names', async () => {
+  test('runs an image built with "ruche image pack" as the configured user', async () => {
     const pack = [
       'image',
       'pack',
@@ -103,25 +106,22 @@ describe('a Docker Engine, also one that fails', requiresDockerd, () => {
     const { stdout, stderr } = await run('docker', ['run', '--rm', '--network=none', 'docs', 'sh', '-c', script], {
       env: { DOCKER_HOST: `unix://${dockerd.socket}` },
     });
-    expect([stdout, stderr]).toEqual([
-      '# A lab: several hosts on one machine\n',
-      expect.stringMatching(/create \/b: Permission denied/),
-    ]);
+    expect([stdout, stderr]).toEqual(['# Architecture\n', expect.stringMatching(/create \/b: Permission denied/)]);
   });
 
-  test('a field that its API is too old for is refused by name', async () => {
+  test('rejects a field that requires a newer API version and names the field', async () => {
     const engine = await open(dockerd);
     const Healthcheck = { Test: ['CMD', 'true'], StartInterval: 1_000_000_000 };
-    const made = engine.createContainer('late', { Image: 'busybox:latest', Healthcheck }, { signal: signal() });
-    await expect(made).rejects.toMatchObject({
+    const creating = engine.createContainer('late', { Image: 'busybox:latest', Healthcheck }, { signal: signal() });
+    await expect(creating).rejects.toMatchObject({
       code: 'engine-field-too-old',
-      message: expect.stringContaining('Healthcheck.StartInterval needs Docker Engine API 1.44'),
+      message: expect.stringContaining('Healthcheck.StartInterval requires Docker Engine API 1.44'),
     });
     expect(await engine.inspectContainer('late', signal())).toBeUndefined();
     await engine.close();
   });
 
-  test('a container’s health is told as it changes', async () => {
+  test("reports changes of a container's health status", async () => {
     const engine = await open(dockerd);
     const watch = engine.watch(signal())[Symbol.asyncIterator]();
     expect((await watch.next()).value).toBe('listening');
@@ -137,21 +137,21 @@ describe('a Docker Engine, also one that fails', requiresDockerd, () => {
     await engine.close();
   });
 
-  test('a pull without a way out says what the engine says', async () => {
+  test("returns the engine's error when the registry is unreachable", async () => {
     const engine = await open(dockerd);
     const pulled = engine.pullImage('registry.invalid/nothing:1', { signal: signal() });
     await expect(pulled).rejects.toMatchObject({ message: expect.stringContaining('registry.invalid') });
     await engine.close();
   });
 
-  test('one that is in swarm mode is refused with the way out', async () => {
-    const plain = new EngineConnection(parseEngineAddress(dockerd.socket));
+  test('rejects an engine in swarm mode and explains how to leave it', async () => {
+    const connection = new EngineConnection(parseEngineAddress(dockerd.socket));
     const body = { ListenAddr: '127.0.0.1:23770', AdvertiseAddr: '127.0.0.1' };
-    await plain.call({ method: 'POST', path: '/swarm/init', body, timeoutMs: 30_000, signal: signal() });
+    await connection.call({ method: 'POST', path: '/swarm/init', body, timeoutMs: 30_000, signal: signal() });
     await expect(open(dockerd)).rejects.toMatchObject({
       code: 'engine-in-swarm-mode',
       message: expect.stringContaining('docker swarm leave'),
     });
-    await plain.close();
+    await connection.close();
   });
 });

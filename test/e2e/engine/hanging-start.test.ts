@@ -2,26 +2,27 @@ import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { succeed, until } from '../../support/command.ts';
-import { type Bed, makeBed } from '../../support/engines.ts';
+import { succeed, waitFor } from '../../support/command.ts';
+import { createDaemonFixture, type DaemonFixture } from '../../support/engines.ts';
 import { startService } from '../../support/services.ts';
 
-let bed: Bed;
+let fixture: DaemonFixture;
 let fifo: string;
 beforeAll(async () => {
-  bed = await makeBed('docker');
-  await bed.daemon.initSwarm();
-  fifo = join(bed.daemon.directory, 'fifo');
+  fixture = await createDaemonFixture('docker');
+  await fixture.daemon.initSwarm();
+  fifo = join(fixture.daemon.directory, 'fifo');
   await succeed('mkfifo', [fifo]);
 });
-afterAll(() => bed?.dispose());
+afterAll(() => fixture?.dispose());
 
-test('a container that hangs in its start holds up no other task of a Docker Engine', async () => {
-  const { daemon } = bed;
-  // As on a file server that is gone: the runtime waits for the list of users, and the engine shows nothing of the container meanwhile.
+test('a container that hangs while starting does not block other tasks on a Docker Engine', async () => {
+  const { daemon } = fixture;
+  // Simulate an unreachable file server. The runtime blocks while reading /etc/passwd, and in the meantime the engine
+  // returns no information about the container.
   const flags = ['--restart-condition=none', `--mount=type=bind,src=${fifo},dst=/etc/passwd`];
   await daemon.dockerOk(['service', 'create', '-qd', '--name=hangs', ...flags, 'busybox', 'true']);
-  const writer = await until('the runtime reads', () =>
+  const writer = await waitFor('the runtime opens the FIFO', () =>
     open(fifo, constants.O_WRONLY | constants.O_NONBLOCK).catch(() => undefined),
   );
   try {

@@ -5,20 +5,20 @@ import { importBusybox } from '../../support/busybox.ts';
 import { run } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { requiresDockerd } from '../../support/dockerd.ts';
-import { type Bed, makeBed, untilStopped } from '../../support/engines.ts';
-import { untilRunning } from '../../support/services.ts';
+import { createDaemonFixture, type DaemonFixture, runUntilStopped } from '../../support/engines.ts';
+import { waitForReplicas } from '../../support/services.ts';
 
-/** An engine's silence is told after ten seconds; the rest is for a machine that is busy, ms. */
-const TOLD_WITHIN_MS = 20_000;
-/** The others wait for a second at most; the rest is for a machine that is busy, ms. */
-const SHOWN_WITHIN_MS = 5_000;
+/** An unresponsive engine is reported after 10 seconds. The remainder is slack for a busy host. */
+const ERROR_LIMIT_MS = 20_000;
+/** Logs from other nodes are delayed by at most 1 second. The remainder is slack for a busy host. */
+const FIRST_OUTPUT_LIMIT_MS = 5_000;
 
-describe('a service on two nodes, of which the engine of one hangs', requiresDockerd, () => {
-  let bed: Bed;
+describe('service logs when the engine on one of two nodes hangs', requiresDockerd, () => {
+  let fixture: DaemonFixture;
   let other: Daemon;
   beforeAll(async () => {
-    bed = await makeBed('docker');
-    const { daemon } = bed;
+    fixture = await createDaemonFixture('docker');
+    const { daemon } = fixture;
     await daemon.initSwarm();
     other = await Daemon.start({ engine: 'embedded', configuration: { hostname: 'other' } });
     await importBusybox(other);
@@ -35,43 +35,45 @@ describe('a service on two nodes, of which the engine of one hangs', requiresDoc
       '--name',
       'talker',
     ];
-    await daemon.dockerOk([...create, 'busybox', ...untilStopped()]);
-    await untilRunning(daemon, 'talker', 2);
-    await bed.dockerd?.halt();
+    await daemon.dockerOk([...create, 'busybox', ...runUntilStopped()]);
+    await waitForReplicas(daemon, 'talker', 2);
+    await fixture.dockerd?.halt();
   });
   afterAll(async () => {
-    bed?.dockerd?.resume();
+    fixture?.dockerd?.resume();
     await other?.dispose();
-    await bed?.dispose();
+    await fixture?.dispose();
   });
 
-  test.each(['0', '1'])('its logs begin with what the other node has (follow=%s)', async (follow) => {
-    const askedAt = performance.now();
+  test.each(['0', '1'])('returns the logs of the healthy node promptly (follow=%s)', async (follow) => {
+    const startedAt = performance.now();
     const path = `/services/talker/logs?stdout=1&stderr=1&follow=${follow}`;
-    const asked = request({ socketPath: bed.daemon.socket, path, agent: false }).end();
-    const [answer] = (await once(asked, 'response')) as [IncomingMessage];
-    const [chunk] = await once(answer, 'data');
+    const logRequest = request({ socketPath: fixture.daemon.socket, path, agent: false }).end();
+    const [response] = (await once(logRequest, 'response')) as [IncomingMessage];
+    const [chunk] = await once(response, 'data');
     expect(String(chunk)).toContain('started');
-    expect(performance.now() - askedAt).toBeLessThan(SHOWN_WITHIN_MS);
-    asked.destroy();
+    expect(performance.now() - startedAt).toBeLessThan(FIRST_OUTPUT_LIMIT_MS);
+    logRequest.destroy();
   });
 
-  test('the CLI shows them, and the reason why that was not all: at the end, or among those that it follows', async () => {
-    const DOCKER_HOST = `unix://${bed.daemon.socket}`;
-    const seconds = String(TOLD_WITHIN_MS / 1_000);
+  test('the CLI prints the available logs and a warning, at the end or inline when following', async () => {
+    const DOCKER_HOST = `unix://${fixture.daemon.socket}`;
+    const seconds = String(ERROR_LIMIT_MS / 1_000);
     const following = run('timeout', [seconds, 'docker', 'service', 'logs', '-f', 'talker'], { env: { DOCKER_HOST } });
-    const askedAt = performance.now();
-    const { status, stdout, stderr } = await bed.daemon.docker(['service', 'logs', 'talker']);
-    expect(performance.now() - askedAt).toBeLessThan(TOLD_WITHIN_MS);
+    const startedAt = performance.now();
+    const { status, stdout, stderr } = await fixture.daemon.docker(['service', 'logs', 'talker']);
+    expect(performance.now() - startedAt).toBeLessThan(ERROR_LIMIT_MS);
     expect(stdout).toMatch(/^talker\.\S+@other +\| started\n$/);
     expect(stderr).toMatch(
-      /^error from daemon in stream: Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream\. some logs could not be retrieved for the following reasons: .* it hangs/,
+      /^error from daemon in stream: Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream\. some logs could not be retrieved for the following reasons: .* the engine is not responding/,
     );
     expect(status).toBe(1);
     const followed = await following;
     expect(followed.stdout).toMatch(/^talker\.\S+@other +\| started\n$/);
-    expect(followed.stderr).toMatch(/^talker\.\S+@\S+ +\| .*warning: incomplete log stream\. .* it hangs .*\n$/);
-    // Until it was killed.
+    expect(followed.stderr).toMatch(
+      /^talker\.\S+@\S+ +\| .*warning: incomplete log stream\. .* the engine is not responding .*\n$/,
+    );
+    // Exit status 124 means that the CLI kept following until `timeout` killed it.
     expect(followed.status).toBe(124);
   });
 });

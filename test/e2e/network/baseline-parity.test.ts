@@ -1,18 +1,19 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ByHand } from '../../../bench/dataplane/baseline.ts';
-import { Product } from '../../../bench/dataplane/product.ts';
+import { BaselineNetwork } from '../../../bench/dataplane/baseline.ts';
+import { RucheNetwork } from '../../../bench/dataplane/product.ts';
 import { succeed } from '../../support/command.ts';
 
-// What would make networks slower shows here without a clock: they are held against the hand-made floor of the `dataplane` bench.
-const [product, floor] = [new Product(), new ByHand()];
+// These tests catch network performance regressions without measuring time. They compare Ruche's kernel configuration
+// with the manually configured baseline of the `dataplane` benchmark.
+const [product, baseline] = [new RucheNetwork(), new BaselineNetwork()];
 beforeAll(async () => {
-  await product.begin();
-  await floor.begin();
+  await product.start();
+  await baseline.start();
 });
-afterAll(() => Promise.all([product.end(), floor.end()]));
+afterAll(() => Promise.all([product.stop(), baseline.stop()]));
 
-const STATIONS = ['machine', 'sandbox', 'task'] as const;
-const inside = (namespace: string, ...command: string[]) =>
+const NAMESPACE_KINDS = ['machine', 'sandbox', 'task'] as const;
+const runInNamespace = (namespace: string, ...command: string[]) =>
   succeed('nsenter', [`--net=/run/netns/${namespace}`, ...command]);
 
 interface Device {
@@ -25,28 +26,33 @@ interface Device {
   readonly linkinfo?: { readonly info_kind: string; readonly info_data?: { readonly udp_csum?: boolean } };
 }
 
-/** Each sort once: the product has two networks where the floor has one. */
-async function devices(namespace: string): Promise<ReadonlySet<string>> {
-  const listed: readonly Device[] = JSON.parse(await inside(namespace, 'ip', '-j', '-d', 'link'));
-  const sorts = listed
+/**
+ * Describes the devices that are up. Duplicates are dropped, because Ruche has two networks and the baseline has one.
+ */
+async function describeDevices(namespace: string): Promise<ReadonlySet<string>> {
+  const listed: readonly Device[] = JSON.parse(await runInNamespace(namespace, 'ip', '-j', '-d', 'link'));
+  const descriptions = listed
     .filter(({ ifname, flags }) => ifname !== 'lo' && flags.includes('UP'))
     .map(async ({ ifname, linkinfo, mtu, qdisc, master, gso_max_size }) => {
-      const offloads = (await inside(namespace, 'ethtool', '-k', ifname)).match(/\S+(?=: on)/g);
+      const offloads = (await runInNamespace(namespace, 'ethtool', '-k', ifname)).match(/\S+(?=: on)/g);
       return [linkinfo?.info_kind, linkinfo?.info_data?.udp_csum, mtu, qdisc, master, gso_max_size, offloads].join(' ');
     });
-  return new Set(await Promise.all(sorts));
+  return new Set(await Promise.all(descriptions));
 }
 
-async function switches(namespace: string): Promise<ReadonlySet<string>> {
+async function readSysctls(namespace: string): Promise<ReadonlySet<string>> {
   const pattern = String.raw`^net\.(bridge|ipv4\.(ip_|tcp_|udp_|conf\.all))`;
-  return new Set((await inside(namespace, 'sysctl', '--all', '--pattern', pattern)).split('\n'));
+  return new Set((await runInNamespace(namespace, 'sysctl', '--all', '--pattern', pattern)).split('\n'));
 }
 
-/** The chains that every packet meets, and how many rules each has. Those that translate addresses see the first of a connection alone. */
-async function filters(namespace: string): Promise<readonly string[]> {
+/**
+ * Lists the filter chains that every packet traverses, with their rule counts. NAT chains are excluded because they
+ * only see the first packet of a connection.
+ */
+async function listFilterChains(namespace: string): Promise<readonly string[]> {
   type Named = Readonly<Partial<Record<'family' | 'name' | 'chain' | 'type' | 'hook', string>>>;
   const { nftables }: { nftables: readonly { chain?: Named; rule?: Named }[] } = JSON.parse(
-    await inside(namespace, 'nft', '-j', 'list', 'ruleset'),
+    await runInNamespace(namespace, 'nft', '-j', 'list', 'ruleset'),
   );
   return nftables
     .flatMap(({ chain }) => {
@@ -57,23 +63,26 @@ async function filters(namespace: string): Promise<readonly string[]> {
     .sort();
 }
 
-test.each(STATIONS)('the %s has the devices of the floor, with their sizes, queues and offloads', async (station) => {
-  const wanted = await devices(floor.stations[station]);
-  expect(wanted.size).toBeGreaterThan(0);
-  expect(await devices(product.stations[station])).toEqual(wanted);
+test.each(
+  NAMESPACE_KINDS,
+)('the %s namespace has the same devices, MTUs, qdiscs and offloads as the baseline', async (kind) => {
+  const expected = await describeDevices(baseline.serverNamespaces[kind]);
+  expect(expected.size).toBeGreaterThan(0);
+  expect(await describeDevices(product.serverNamespaces[kind])).toEqual(expected);
 });
 
-test.each(STATIONS)('the %s has its switches', async (station) => {
-  const wanted = await switches(floor.stations[station]);
-  expect(wanted.size).toBeGreaterThan(0);
-  expect(await switches(product.stations[station])).toEqual(wanted);
+test.each(NAMESPACE_KINDS)('the %s namespace has the same sysctls as the baseline', async (kind) => {
+  const expected = await readSysctls(baseline.serverNamespaces[kind]);
+  expect(expected.size).toBeGreaterThan(0);
+  expect(await readSysctls(product.serverNamespaces[kind])).toEqual(expected);
 });
 
-test('where the floor has no filter at all, packets meet these and no more', async () => {
-  const of = ({ stations }: Product | ByHand) => Promise.all(STATIONS.map((station) => filters(stations[station])));
-  expect(await of(floor)).toEqual([[], [], []]);
-  const [machine, sandbox, task] = await of(product);
-  expect({ machine, sandbox, task }).toMatchInlineSnapshot(`
+test('adds only the expected filter chains and rules to the baseline, which has none', async () => {
+  const listAllFilterChains = ({ serverNamespaces }: RucheNetwork | BaselineNetwork) =>
+    Promise.all(NAMESPACE_KINDS.map((kind) => listFilterChains(serverNamespaces[kind])));
+  expect(await listAllFilterChains(baseline)).toEqual([[], [], []]);
+  const [hostNamespace, sandbox, task] = await listAllFilterChains(product);
+  expect({ hostNamespace, sandbox, task }).toMatchInlineSnapshot(`
     {
       "machine": [
         "inet forward: 7",

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { examineRuleKinds, type Finding } from '../../../src/diagnostics/index.ts';
+import { checkNftFeatures, type Finding } from '../../../src/diagnostics/index.ts';
 import type { NetworkId } from '../../../src/model/index.ts';
 import type { PublishedPort } from '../../../src/network/index.ts';
 import { plannedNetwork, plannedNetworks, taskAddresses } from '../../support/planned-network.ts';
@@ -13,9 +13,9 @@ const nodes = new PlannedNodes((host, at) => {
     protocol: 'tcp',
     published: 8080,
     target: 80,
-    backends: HOSTS.map((other) => taskAddresses(subnets, other)),
+    backends: HOSTS.map((remoteCheck) => taskAddresses(subnets, remoteCheck)),
     balance: 'random',
-    keepsClient: true,
+    preservesClientIp: true,
   };
   const id = 'doctornetworkofpublished0' as NetworkId;
   return plannedNetworks(at, host, [
@@ -27,24 +27,24 @@ const nodes = new PlannedNodes((host, at) => {
     }),
   ]);
 });
-let names: ChildProcess;
+let dnsServer: ChildProcess;
 
 beforeAll(async () => {
-  await nodes.begin();
+  await nodes.start();
   await nodes.serve();
-  // Answers whatever it is asked.
+  // A fake DNS server that echoes every query.
   const listener = 'UDP4-RECVFROM:10053,bind=169.254.255.53,fork';
-  const args = [`--net=/run/netns/${nodes.machine(1)}`, 'socat', listener, 'EXEC:cat'];
-  names = spawn('nsenter', args, { stdio: 'ignore' });
+  const args = [`--net=/run/netns/${nodes.hostNamespace(1)}`, 'socat', listener, 'EXEC:cat'];
+  dnsServer = spawn('nsenter', args, { stdio: 'ignore' });
 });
 afterAll(async () => {
-  names?.kill('SIGKILL');
-  await nodes.end();
+  dnsServer?.kill('SIGKILL');
+  await nodes.dispose();
 });
 
-/** What the doctor finds amiss on host 1, by name. */
-async function amiss(): Promise<Readonly<Record<string, Finding>>> {
-  const { status, stdout, stderr } = await nodes.onMachine(
+/** Runs `ruche network doctor` on host 1 and returns the failed checks by name. */
+async function runDoctor(): Promise<Readonly<Record<string, Finding>>> {
+  const { status, stdout, stderr } = await nodes.onHost(
     1,
     process.execPath,
     'dist/ruche.mjs',
@@ -59,72 +59,82 @@ async function amiss(): Promise<Readonly<Record<string, Finding>>> {
   return Object.fromEntries(missing.map((finding) => [finding.name, finding]));
 }
 
-const [near, far] = [nodes.machine(1), nodes.machine(2)];
-const other = `node ${nodeAddress(2)}`;
+const [localHost, remoteHost] = [nodes.hostNamespace(1), nodes.hostNamespace(2)];
+const remoteCheck = `node ${nodeAddress(2)}`;
 const hook = (name: string) => `{ type filter hook ${name} priority 0; policy accept; }`;
 
 test.each([
-  ['forwarding is off', near, 'sysctl -wq net.ipv4.ip_forward=0', 'forwarding', 'passes no packets on'],
   [
-    'a rule drops packets of other nodes',
-    near,
+    'IP forwarding is disabled',
+    localHost,
+    'sysctl -wq net.ipv4.ip_forward=0',
+    'forwarding',
+    'IP forwarding is disabled',
+  ],
+  [
+    'a rule drops packets from other nodes',
+    localHost,
     `nft add table inet wall; nft 'add chain inet wall input ${hook('input')}'; nft add rule inet wall input udp dport 4789 drop`,
     'firewall',
-    'udp dport 4789 drop (inet wall input)',
+    '"udp dport 4789 drop" in chain inet wall input',
   ],
   [
-    'what no rule allows is not forwarded',
-    near,
+    'the forward chain drops by default',
+    localHost,
     `nft add table ip strict; nft 'add chain ip strict forward ${hook('forward').replace('accept', 'drop')}'`,
     'firewall',
-    'policy drop (ip strict forward)',
+    '"policy drop" in chain ip strict forward',
   ],
-  ['packets are too large', near, 'ip link set eth0 mtu 1400', other, 'packets of 1500 bytes do not arrive'],
-])('%s: it says so, and what it says mends it', async (_what, namespace, command, name, detail) => {
+  ['the MTU is too small', localHost, 'ip link set eth0 mtu 1400', remoteCheck, 'packets of 1500 bytes are dropped'],
+])('%s: reports the problem and suggests a command that succeeds', async (_description, namespace, command, name, detail) => {
   await nodes.in(namespace, ['sh', '-c', command]);
-  const found = (await amiss())[name];
+  const found = (await runDoctor())[name];
   expect(found?.detail).toContain(detail);
-  const [mend = ''] = found?.mend?.split(', or ') ?? [];
-  expect((await nodes.in(namespace, ['sh', '-c', mend])).status).toBe(0);
+  const [fix = ''] = found?.fix?.split(', or ') ?? [];
+  expect((await nodes.in(namespace, ['sh', '-c', fix.replace(/^run "(.*)"$/, '$1')])).status).toBe(0);
 });
 
 test.each([
-  ['echoes alone are forwarded, as ufw lets them', 'forward', 'ip protocol tcp drop'],
-  ['answers of the name server may not leave', 'output', 'udp sport 53 drop'],
-])('%s: it names the rule, and what it says mends it', async (_what, chain, rule) => {
-  await nodes.in(near, [
+  ['only ping is forwarded, as with ufw', 'forward', 'ip protocol tcp drop'],
+  ['DNS responses are dropped', 'output', 'udp sport 53 drop'],
+])('%s: names the rule and suggests a working fix', async (_description, chain, rule) => {
+  await nodes.in(localHost, [
     'nft',
     `add table ip picky; add chain ip picky ${chain} ${hook(chain)}; add rule ip picky ${chain} ${rule}`,
   ]);
-  const { firewall } = await amiss();
-  expect(firewall?.detail).toContain(`${rule} (ip picky ${chain})`);
-  await nodes.in(near, ['sh', '-c', firewall?.mend ?? '']);
-  expect(await amiss()).toEqual({});
+  const { firewall } = await runDoctor();
+  expect(firewall?.detail).toContain(`"${rule}" in chain ip picky ${chain}`);
+  await nodes.in(localHost, ['sh', '-c', firewall?.fix ?? '']);
+  expect(await runDoctor()).toEqual({});
 });
 
-test('finds nothing where all is well, or was mended', async () => {
-  expect(await amiss()).toEqual({});
+test('reports no problems after all fixes are applied', async () => {
+  expect(await runDoctor()).toEqual({});
 });
 
-test('where echoes pass and TCP does not, it names the offload that does that', async () => {
-  // The protocol of the packet within: behind UDP, VXLAN, Ethernet and nine bytes of IP.
+test('suggests disabling checksum offload when ping works but TCP does not', async () => {
+  // Match the inner packet's protocol field, which follows the UDP, VXLAN and Ethernet headers and 9 bytes of the IP
+  // header.
   const rule = 'udp dport 4789 @th,312,8 6 drop';
-  await nodes.in(far, ['nft', `table inet sums { chain input { type filter hook input priority 0; ${rule}; }; }`]);
-  expect((await amiss())[other]?.mend).toContain('ethtool -K eth0 tx-checksum-ip-generic off');
-  await nodes.in(far, ['nft', 'delete table inet sums']);
+  await nodes.in(remoteHost, [
+    'nft',
+    `table inet sums { chain input { type filter hook input priority 0; ${rule}; }; }`,
+  ]);
+  expect((await runDoctor())[remoteCheck]?.fix).toContain('ethtool -K eth0 tx-checksum-ip-generic off');
+  await nodes.in(remoteHost, ['nft', 'delete table inet sums']);
 });
 
-test('tells what is amiss elsewhere from what is amiss here', async () => {
+test('distinguishes problems on other nodes from local problems', async () => {
   const drop = [`nft 'add chain inet wall input ${hook('input')}'`, 'nft add rule inet wall input udp dport 4789 drop'];
-  await nodes.in(far, ['sh', '-c', ['nft add table inet wall', ...drop].join(';')]);
-  await nodes.in(near, ['nft', 'flush ruleset; add table ip filter; add chain ip filter ufw-user-input']);
-  const found = await amiss();
-  expect(found[other]?.detail).toContain('UDP port 4789 is blocked on the way');
-  expect(found[other]?.mend).toContain('ufw allow 4789/udp');
-  expect(found.rules?.detail).toContain('there is no table');
-  expect(found.names?.detail).toContain('a question of a task is not answered');
+  await nodes.in(remoteHost, ['sh', '-c', ['nft add table inet wall', ...drop].join(';')]);
+  await nodes.in(localHost, ['nft', 'flush ruleset; add table ip filter; add chain ip filter ufw-user-input']);
+  const found = await runDoctor();
+  expect(found[remoteCheck]?.detail).toContain('UDP port 4789 is blocked');
+  expect(found[remoteCheck]?.fix).toContain('ufw allow 4789/udp');
+  expect(found.rules?.detail).toContain('does not exist');
+  expect(found.DNS?.detail).toContain('a query from a task got no response');
 });
 
-test('a kernel that holds networks is found to lack nothing', async () => {
-  expect(await examineRuleKinds()).toMatchObject({ state: 'ok' });
+test('reports no missing nftables features on a kernel that can run the networks', async () => {
+  expect(await checkNftFeatures()).toMatchObject({ state: 'ok' });
 });

@@ -9,26 +9,26 @@ beforeAll(async () => {
 let traffic: Traffic | undefined;
 afterAll(async () => {
   try {
-    await traffic?.end();
+    await traffic?.stop();
   } finally {
     await swarm?.down();
   }
 });
 
 test('no request fails while a service is scaled, updated and drained', async () => {
-  const load = await Traffic.begin(swarm, 2, 50);
+  const load = await Traffic.start(swarm, 2, 50);
   traffic = load;
   const docker = (line: string) => load.docker('node1', ...line.split(' '));
   await docker('service scale -d served=4');
-  await load.untilSettled(4);
+  await load.waitForConvergence(4);
   await docker('service update -q -d --no-resolve-image --image traffic:2 --update-order start-first served');
-  await load.untilSettled(4);
+  await load.waitForConvergence(4);
   await docker('node update --availability drain node3');
-  await load.untilSettled(4);
+  await load.waitForConvergence(4);
   await docker('service scale -d served=2');
-  await load.untilSettled(2);
-  const { kept, new: fresh, lookups } = await load.end();
-  expect([kept.failures, fresh.failures, lookups.failures]).toEqual([[], [], []]);
-  expect(kept.all.length).toBeGreaterThan(100);
-  expect(fresh.all.length).toBeGreaterThan(100);
+  await load.waitForConvergence(2);
+  const { keepAlive, new: newConnections, lookups } = await load.stop();
+  expect([keepAlive.failures, newConnections.failures, lookups.failures]).toEqual([[], [], []]);
+  expect(keepAlive.all.length).toBeGreaterThan(100);
+  expect(newConnections.all.length).toBeGreaterThan(100);
 }, 180_000);

@@ -1,45 +1,47 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { importImages } from '../../support/busybox.ts';
-import { until } from '../../support/command.ts';
-import { type Bed, type EngineKind, makeBed } from '../../support/engines.ts';
-import { untilRunning } from '../../support/services.ts';
+import { waitFor } from '../../support/command.ts';
+import { createDaemonFixture, type DaemonFixture, type EngineKind } from '../../support/engines.ts';
+import { waitForReplicas } from '../../support/services.ts';
 
-/** Runs until SIGTERM, which ends it as one without a handler. Healthy while `/tmp/ok` is there. */
-const SLIP = 'CMD ["sh", "-c", "trap \\"exit 143\\" TERM; touch /tmp/ok; sleep 9999 & wait"]';
+/**
+ * Runs until SIGTERM and then exits with 143, like a process without a handler. It is healthy while `/tmp/ok` exists.
+ */
+const CMD = 'CMD ["sh", "-c", "trap \\"exit 143\\" TERM; touch /tmp/ok; sleep 9999 & wait"]';
 const CHECK = 'HEALTHCHECK --interval=200ms --timeout=10s --retries=2 CMD test -f /tmp/ok';
-const UNHEALTHY_TEXT = 'task: non-zero exit (143): dockerexec: unhealthy container';
+const UNHEALTHY_ERROR = 'task: non-zero exit (143): dockerexec: unhealthy container';
 
-describe('health of services on the embedded engine', () => testHealth('embedded'));
-describe('health of services on the docker engine', () => testHealth('docker'));
+describe('service health checks on the embedded engine', () => testHealth('embedded'));
+describe('service health checks on the docker engine', () => testHealth('docker'));
 
 function testHealth(engine: EngineKind): void {
-  let bed: Bed;
+  let fixture: DaemonFixture;
   beforeAll(async () => {
-    bed = await makeBed(engine);
-    await importImages(bed.daemon, {
-      'slip:v1.0.0': [SLIP, CHECK],
-      'slip:v2.0.0': [SLIP, CHECK],
-      'slip:v3.0.0': [SLIP, 'HEALTHCHECK --interval=200ms --timeout=10s --retries=2 CMD echo no answer; false'],
-      'slip:unchecked': [SLIP, 'HEALTHCHECK NONE'],
+    fixture = await createDaemonFixture(engine);
+    await importImages(fixture.daemon, {
+      'slip:v1.0.0': [CMD, CHECK],
+      'slip:v2.0.0': [CMD, CHECK],
+      'slip:v3.0.0': [CMD, 'HEALTHCHECK --interval=200ms --timeout=10s --retries=2 CMD echo no answer; false'],
+      'slip:unchecked': [CMD, 'HEALTHCHECK NONE'],
       'slip:spelled': [
-        SLIP,
+        CMD,
         'HEALTHCHECK --interval=30s --timeout=30s --retries=3 --start-period=1s CMD test -f /tmp/ok',
       ],
-      'slip:defaults': [SLIP, 'HEALTHCHECK CMD ["test", "-f", "/tmp/ok"]'],
+      'slip:defaults': [CMD, 'HEALTHCHECK CMD ["test", "-f", "/tmp/ok"]'],
     });
-    await bed.daemon.initSwarm();
+    await fixture.daemon.initSwarm();
   });
-  afterAll(() => bed?.dispose());
+  afterAll(() => fixture?.dispose());
 
-  const docker = (...args: string[]) => bed.daemon.dockerOk(args);
-  const quick = ['--restart-delay', '0s', '--update-monitor', '200ms'];
+  const docker = (...args: string[]) => fixture.daemon.dockerOk(args);
+  const shortDelays = ['--restart-delay', '0s', '--update-monitor', '200ms'];
   const create = (name: string, ...flags: string[]) =>
-    docker('service', 'create', '-q', '--no-resolve-image', ...quick, '--name', name, ...flags);
+    docker('service', 'create', '-q', '--no-resolve-image', ...shortDelays, '--name', name, ...flags);
   const statusOf = (service: string) =>
     docker('container', 'ls', '--filter', `label=com.docker.swarm.service.name=${service}`, '--format', '{{.Status}}');
   const containerOf = (service: string) =>
     docker('ps', '-q', '--filter', `label=com.docker.swarm.service.name=${service}`);
-  const psOf = (service: string) =>
+  const servicePs = (service: string) =>
     docker(
       'service',
       'ps',
@@ -49,21 +51,21 @@ function testHealth(engine: EngineKind): void {
       '{{.Image}} {{.DesiredState}} {{.CurrentState}} {{.Error}}',
     );
 
-  test("an image's check: the service converges once it is healthy, and docker container ls shows it", async () => {
+  test("a service converges once the image's health check passes, and docker container ls shows the status", async () => {
     await create('plain', 'slip:v1.0.0');
     expect(await statusOf('plain')).toMatch(/^Up .*\(healthy\)$/);
     expect(await docker('inspect', await containerOf('plain'), '--format', '{{.State.Health.Status}}')).toBe('healthy');
     await docker('service', 'rm', 'plain');
   });
 
-  test('HEALTHCHECK NONE and --no-healthcheck switch the check off', async () => {
+  test('HEALTHCHECK NONE and --no-healthcheck disable the health check', async () => {
     await create('none', 'slip:unchecked');
     await create('off', '--no-healthcheck', 'slip:v3.0.0');
     for (const service of ['none', 'off']) expect(await statusOf(service)).toMatch(/^Up (?!.*health)/);
     await docker('service', 'rm', 'none', 'off');
   });
 
-  test('without options a check comes after half a minute: until then the task is starting', async () => {
+  test('a task stays in the starting state until its first health check, which runs after 30 s by default', async () => {
     for (const [image, check] of [
       [
         'slip:spelled',
@@ -72,10 +74,10 @@ function testHealth(engine: EngineKind): void {
       ['slip:defaults', { Test: ['CMD', 'test', '-f', '/tmp/ok'] }],
     ] as const) {
       await create('slow', '--detach', image);
-      await until('the container runs', async () => (await statusOf('slow')).endsWith('(health: starting)'));
-      const shown = await docker('inspect', await containerOf('slow'), '--format', '{{json .Config.Healthcheck}}');
-      expect(JSON.parse(shown)).toEqual(check);
-      await until('the task says what it waits for', async () => {
+      await waitFor('the container is running', async () => (await statusOf('slow')).endsWith('(health: starting)'));
+      const inspected = await docker('inspect', await containerOf('slow'), '--format', '{{json .Config.Healthcheck}}');
+      expect(JSON.parse(inspected)).toEqual(check);
+      await waitFor('the task reports that it is waiting for the health check', async () => {
         const id = await docker('service', 'ps', '-q', '--no-trunc', 'slow');
         return (await docker('inspect', id, '--format', '{{.Status.State}} {{.Status.Message}}')).startsWith(
           'starting starting: the health check has not succeeded yet',
@@ -83,16 +85,16 @@ function testHealth(engine: EngineKind): void {
       });
       expect(await docker('service', 'ls', '--filter', 'name=slow', '--format', '{{.Replicas}}')).toBe('0/1');
       await docker('service', 'rm', 'slow');
-      await until('it is gone', async () => (await containerOf('slow')) === '');
+      await waitFor('the container is removed', async () => (await containerOf('slow')) === '');
     }
   });
 
-  test("options of the service override the image's check", async () => {
+  test("service options override the image's health check", async () => {
     const check = ['--health-cmd', 'test -f /tmp/ok', '--health-interval', '100ms', '--health-retries', '4'];
     await create('own', ...check, '--health-timeout', '9s', '--health-start-period', '20s', 'slip:v3.0.0');
     expect(await statusOf('own')).toContain('(healthy)');
-    const shown = await docker('inspect', await containerOf('own'), '--format', '{{json .Config.Healthcheck}}');
-    expect(JSON.parse(shown)).toEqual({
+    const inspected = await docker('inspect', await containerOf('own'), '--format', '{{json .Config.Healthcheck}}');
+    expect(JSON.parse(inspected)).toEqual({
       Test: ['CMD-SHELL', 'test -f /tmp/ok'],
       Interval: 100_000_000,
       Timeout: 9_000_000_000,
@@ -106,55 +108,57 @@ function testHealth(engine: EngineKind): void {
     await create('sick', 'slip:v1.0.0');
     const container = await containerOf('sick');
     await docker('exec', container, 'rm', '/tmp/ok');
-    await until('the unhealthy task has failed', async () => (await psOf('sick')).includes('Failed'));
-    await untilRunning(bed.daemon, 'sick');
-    const [now = '', before = ''] = (await psOf('sick')).split('\n');
-    expect(now).toMatch(/^slip:v1.0.0 Running Running /);
-    expect(before).toMatch(/^slip:v1.0.0 Shutdown Failed /);
-    expect(before).toContain(`"${UNHEALTHY_TEXT}"`);
+    await waitFor('the unhealthy task has failed', async () => (await servicePs('sick')).includes('Failed'));
+    await waitForReplicas(fixture.daemon, 'sick');
+    const [current = '', previous = ''] = (await servicePs('sick')).split('\n');
+    expect(current).toMatch(/^slip:v1.0.0 Running Running /);
+    expect(previous).toMatch(/^slip:v1.0.0 Shutdown Failed /);
+    expect(previous).toContain(`"${UNHEALTHY_ERROR}"`);
     expect(await containerOf('sick')).not.toBe(container);
     const [, failed = ''] = (await docker('service', 'ps', '-q', '--no-trunc', 'sick')).split('\n');
     const status = JSON.parse(await docker('inspect', failed, '--format', '{{json .Status}}'));
-    expect(status.Message).toBe('the health check failed 2 times in a row, at last with exit code 1');
+    expect(status.Message).toBe('the health check failed 2 times in a row, most recently with exit code 1');
     await docker('service', 'rm', 'sick');
   });
 
-  test('a task that never becomes healthy never runs', async () => {
+  test('a task that never becomes healthy fails', async () => {
     await create('never', '--detach', '--restart-condition', 'none', 'slip:v3.0.0');
-    await until('the task has failed', async () => (await psOf('never')).includes('Failed'));
-    expect(await psOf('never')).toContain(UNHEALTHY_TEXT);
-    const events = (await bed.daemon.get('/tasks')).body as ReadonlyArray<{
+    await waitFor('the task has failed', async () => (await servicePs('never')).includes('Failed'));
+    expect(await servicePs('never')).toContain(UNHEALTHY_ERROR);
+    const tasks = (await fixture.daemon.get('/tasks')).body as ReadonlyArray<{
       readonly Status: { readonly Message: string };
     }>;
-    expect(events.map(({ Status }) => Status.Message)).toContainEqual(
-      'the health check failed 2 times in a row, at last with exit code 1: no answer',
+    expect(tasks.map(({ Status }) => Status.Message)).toContainEqual(
+      'the health check failed 2 times in a row, most recently with exit code 1: no answer',
     );
     await docker('service', 'rm', 'never');
   });
 
-  test('start-first: the old task goes only once the new one is healthy', async () => {
+  test('a start-first update stops the old task only after the new one is healthy', async () => {
     const order = ['--update-order', 'start-first', '--update-monitor', '100ms', '--health-start-period', '30s'];
     await create('hand', ...order, '--env', 'V=1', 'slip:v1.0.0');
     const old = await containerOf('hand');
-    const slow = ['--health-cmd', 'test -f /tmp/go', '--health-interval', '100ms', '--detach'];
-    await docker('service', 'update', ...slow, '--env-add', 'V=2', 'hand');
-    const both = await until('both containers are there', async () => {
+    const gatedCheck = ['--health-cmd', 'test -f /tmp/go', '--health-interval', '100ms', '--detach'];
+    await docker('service', 'update', ...gatedCheck, '--env-add', 'V=2', 'hand');
+    const both = await waitFor('both containers are running', async () => {
       const ids = (await containerOf('hand')).split('\n');
       return ids.length === 2 && ids;
     });
-    const fresh = both.find((id) => id !== old) ?? '';
-    await until('the new task is starting', async () => (await psOf('hand')).includes(' Running Starting '));
-    expect(await docker('ps', '--format', '{{.ID}} {{.Status}}')).toMatch(new RegExp(`${fresh} .*health: starting`));
-    await docker('exec', fresh, 'touch', '/tmp/go');
-    await until('the old one is gone', async () => (await containerOf('hand')) === fresh);
+    const replacement = both.find((id) => id !== old) ?? '';
+    await waitFor('the new task is starting', async () => (await servicePs('hand')).includes(' Running Starting '));
+    expect(await docker('ps', '--format', '{{.ID}} {{.Status}}')).toMatch(
+      new RegExp(`${replacement} .*health: starting`),
+    );
+    await docker('exec', replacement, 'touch', '/tmp/go');
+    await waitFor('the old container has stopped', async () => (await containerOf('hand')) === replacement);
     expect(await statusOf('hand')).toContain('(healthy)');
     await docker('service', 'rm', 'hand');
   });
 
-  test('an unhealthy version is rolled back by itself', async () => {
+  test('rolls back an unhealthy version automatically', async () => {
     const update = ['--update-parallelism', '1', '--update-order', 'start-first', '--update-delay', '200ms'];
     await create('slip', ...update, '--replicas', '3', '--detach=true', 'slip:v1.0.0');
-    await untilRunning(bed.daemon, 'slip', 3);
+    await waitForReplicas(fixture.daemon, 'slip', 3);
     await docker(
       'service',
       'update',
@@ -168,13 +172,13 @@ function testHealth(engine: EngineKind): void {
     );
     const action = ['--update-failure-action', 'rollback', '--rollback-monitor', '200ms', '--detach'];
     await docker('service', 'update', ...action, '--no-resolve-image', '--image', 'slip:v3.0.0', 'slip');
-    const stateOf = () => docker('service', 'inspect', 'slip', '--format', '{{.UpdateStatus.State}}');
-    await until('the update is rolled back', async () => (await stateOf()) === 'rollback_completed', 40_000);
+    const updateState = () => docker('service', 'inspect', 'slip', '--format', '{{.UpdateStatus.State}}');
+    await waitFor('the update is rolled back', async () => (await updateState()) === 'rollback_completed', 40_000);
     expect(await docker('service', 'inspect', 'slip', '--format', '{{.Spec.TaskTemplate.ContainerSpec.Image}}')).toBe(
       'slip:v2.0.0',
     );
-    await untilRunning(bed.daemon, 'slip', 3);
-    const tasks = (await psOf('slip')).split('\n');
+    await waitForReplicas(fixture.daemon, 'slip', 3);
+    const tasks = (await servicePs('slip')).split('\n');
     expect(tasks.filter((line) => line.startsWith('slip:v2.0.0 Running Running'))).toHaveLength(3);
     expect(tasks).toContainEqual(
       expect.stringMatching(
@@ -184,21 +188,21 @@ function testHealth(engine: EngineKind): void {
     await docker('service', 'rm', 'slip');
   });
 
-  test('a daemon that is killed while a task is checked goes on with it', async () => {
-    const slow = ['--health-cmd', 'test -f /tmp/go', '--health-interval', '100ms', '--health-start-period', '5m'];
-    await create('cut', '--detach', ...slow, 'slip:v1.0.0');
-    const container = await until('the container runs', async () => (await containerOf('cut')) || undefined);
-    await until('the task is starting', async () => (await psOf('cut')).includes(' Running Starting '));
-    await bed.daemon.kill();
-    await bed.daemon.launch();
-    expect(await psOf('cut')).toContain(' Running Starting ');
+  test("resumes a task's health checks after the daemon is killed and restarted", async () => {
+    const gatedCheck = ['--health-cmd', 'test -f /tmp/go', '--health-interval', '100ms', '--health-start-period', '5m'];
+    await create('cut', '--detach', ...gatedCheck, 'slip:v1.0.0');
+    const container = await waitFor('the container is running', async () => (await containerOf('cut')) || undefined);
+    await waitFor('the task is starting', async () => (await servicePs('cut')).includes(' Running Starting '));
+    await fixture.daemon.kill();
+    await fixture.daemon.launch();
+    expect(await servicePs('cut')).toContain(' Running Starting ');
     await docker('exec', container, 'touch', '/tmp/go');
-    await untilRunning(bed.daemon, 'cut');
-    await bed.daemon.kill();
-    await bed.daemon.launch();
+    await waitForReplicas(fixture.daemon, 'cut');
+    await fixture.daemon.kill();
+    await fixture.daemon.launch();
     await docker('exec', container, 'rm', '/tmp/go');
-    await until('the unhealthy task has failed', async () => (await psOf('cut')).includes('Failed'));
-    expect(await psOf('cut')).toContain(UNHEALTHY_TEXT);
+    await waitFor('the unhealthy task has failed', async () => (await servicePs('cut')).includes('Failed'));
+    expect(await servicePs('cut')).toContain(UNHEALTHY_ERROR);
     await docker('service', 'rm', 'cut');
   });
 }

@@ -1,40 +1,40 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { run, until } from '../../support/command.ts';
-import { type Bed, engineKinds, makeBed, untilStopped } from '../../support/engines.ts';
-import { OwnNetwork } from '../../support/network.ts';
+import { run, waitFor } from '../../support/command.ts';
+import { createDaemonFixture, type DaemonFixture, engineKinds, runUntilStopped } from '../../support/engines.ts';
+import { NetworkNamespace } from '../../support/network-namespace.ts';
 
 describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
-  let bed: Bed;
+  let fixture: DaemonFixture;
   beforeAll(async () => {
-    bed = await makeBed(engine, { network: await OwnNetwork.make() });
+    fixture = await createDaemonFixture(engine, { network: await NetworkNamespace.create() });
   });
-  afterAll(() => bed?.dispose());
+  afterAll(() => fixture?.dispose());
 
-  const docker = (...args: string[]) => bed.daemon.dockerOk(args);
-  const refused = async (...args: string[]): Promise<string> => {
-    const { status, stderr } = await bed.daemon.docker(args);
+  const docker = (...args: string[]) => fixture.daemon.dockerOk(args);
+  const dockerError = async (...args: string[]): Promise<string> => {
+    const { status, stderr } = await fixture.daemon.docker(args);
     expect(status).not.toBe(0);
     return stderr;
   };
 
-  test('before init, swarm commands say what to do', async () => {
-    expect(await refused('service', 'ls')).toContain('This node is not a swarm manager. Use "docker swarm init"');
+  test('swarm commands explain what to do before swarm init', async () => {
+    expect(await dockerError('service', 'ls')).toContain('This node is not a swarm manager. Use "docker swarm init"');
     expect(await docker('info', '--format', '{{.Swarm.LocalNodeState}}')).toBe('inactive');
   });
 
-  test('swarm init makes a manager that shows itself', async () => {
+  test('swarm init creates a manager that appears in node ls', async () => {
     expect(await docker('swarm', 'init', '--advertise-addr', '127.0.0.1')).toContain(
       'docker swarm join --token SWMTKN-1-',
     );
     expect(await docker('node', 'ls', '--format', '{{.Status}} {{.Availability}} {{.ManagerStatus}}')).toBe(
       'Ready Active Leader',
     );
-    expect(await refused('swarm', 'init')).toContain('This node is already part of a swarm');
+    expect(await dockerError('swarm', 'init')).toContain('This node is already part of a swarm');
     expect(await docker('swarm', 'join-token', '-q', 'worker')).toMatch(/^SWMTKN-1-[0-9a-z]{50}-[0-9a-z]{25}$/);
   });
 
-  test('service create converges in the foreground and shows everywhere', async () => {
-    const out = await docker('service', 'create', '--name', 'web', '--replicas', '3', 'busybox', ...untilStopped());
+  test('service create converges in the foreground, and the service appears in ls, ps and inspect', async () => {
+    const out = await docker('service', 'create', '--name', 'web', '--replicas', '3', 'busybox', ...runUntilStopped());
     expect(out).toContain('converged');
     expect(await docker('service', 'ls', '--format', '{{.Name}} {{.Mode}} {{.Replicas}}')).toBe('web replicated 3/3');
     const tasks = await docker('service', 'ps', 'web', '--format', '{{.Name}} {{.DesiredState}} {{.CurrentState}}');
@@ -48,25 +48,27 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
     expect(await docker('service', 'inspect', '--pretty', 'web')).toContain('Replicas:	3');
   });
 
-  test('every API version from 1.24 to 1.51 is served, and none beside', async () => {
+  test('serves API versions 1.24 to 1.51 and rejects all others', async () => {
     const paths = ['_ping', 'version', 'info', 'swarm', 'nodes', 'services', 'tasks', 'containers/json', 'images/json'];
     for (let minor = 24; minor <= 51; minor++) {
       for (const path of paths) {
-        const { status, body } = await bed.daemon.get(`/v1.${minor}/${path}`);
+        const { status, body } = await fixture.daemon.get(`/v1.${minor}/${path}`);
         expect(status, `${minor} ${path} ${JSON.stringify(body)}`).toBe(200);
         if (path === 'services' || path === 'containers/json') expect(body).not.toEqual([]);
       }
     }
-    const beside = await Promise.all(['1.23', '1.52'].map((version) => bed.daemon.get(`/v${version}/services`)));
-    expect(beside).toMatchObject([
+    const unsupported = await Promise.all(
+      ['1.23', '1.52'].map((version) => fixture.daemon.get(`/v${version}/services`)),
+    );
+    expect(unsupported).toMatchObject([
       { status: 400, body: { message: expect.stringContaining('Minimum supported API version is 1.24') } },
       { status: 400, body: { message: expect.stringContaining('Maximum supported API version is 1.51') } },
     ]);
   });
 
-  test('logs of a service and of a task, with and without a tail', async () => {
-    const lines = await until('all three have written', async () => {
-      const { stdout } = await bed.daemon.docker(['service', 'logs', 'web']);
+  test('returns service and task logs, with and without --tail', async () => {
+    const lines = await waitFor('all three tasks have logged a line', async () => {
+      const { stdout } = await fixture.daemon.docker(['service', 'logs', 'web']);
       return stdout.trim().split('\n').length === 3 && stdout;
     });
     expect(lines).toMatch(/web\.1\.[0-9a-z]+@\S+ +\| started/);
@@ -77,36 +79,37 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
     expect(await docker('service', 'logs', '--raw', '--tail', '0', 'web')).toBe('');
   });
 
-  test('exec runs in a task, with its exit code, with input, and on a terminal', async () => {
+  test('exec in a task supports exit codes, stdin and a TTY', async () => {
     const container = (await docker('ps', '-q')).split('\n')[0] ?? '';
     expect(await docker('exec', container, 'echo', 'inside')).toBe('inside');
-    expect((await bed.daemon.docker(['exec', container, 'sh', '-c', 'exit 7'])).status).toBe(7);
-    const fed = await bed.daemon.docker(['exec', '-i', container, 'wc', '-c'], { input: 'x'.repeat(100_000) });
-    expect(fed.stdout.trim()).toBe('100000');
-    const env = { DOCKER_HOST: `unix://${bed.daemon.socket}` };
-    // busybox says "standard input" and succeeds while the size is not known yet.
-    const inside = 'test -t 0 && test -t 1 && until stty size | grep "30 100"; do sleep 0.1; done; exit 3';
-    const typed = `stty rows 30 cols 100; docker exec -it ${container} sh -c '${inside}'`;
-    const terminal = await run('script', ['-qec', typed, '/dev/null'], { env, input: { open: true } });
+    expect((await fixture.daemon.docker(['exec', container, 'sh', '-c', 'exit 7'])).status).toBe(7);
+    const piped = await fixture.daemon.docker(['exec', '-i', container, 'wc', '-c'], { input: 'x'.repeat(100_000) });
+    expect(piped.stdout.trim()).toBe('100000');
+    const env = { DOCKER_HOST: `unix://${fixture.daemon.socket}` };
+    // busybox `stty size` prints "standard input" and succeeds while the terminal size is not set yet.
+    const script = 'test -t 0 && test -t 1 && until stty size | grep "30 100"; do sleep 0.1; done; exit 3';
+    const command = `stty rows 30 cols 100; docker exec -it ${container} sh -c '${script}'`;
+    const terminal = await run('script', ['-qec', command, '/dev/null'], { env, input: { open: true } });
     expect(terminal.stdout).toContain('30 100');
     expect(terminal.status).toBe(3);
   });
 
-  test('inspect of a container names its task', async () => {
+  test('inspecting a container shows its service label', async () => {
     const container = (await docker('ps', '-q')).split('\n')[0] ?? '';
     const label = '{{index .Config.Labels "com.docker.swarm.service.name"}} {{.State.Status}}';
     expect(await docker('inspect', container, '--format', label)).toBe('web running');
   });
 
-  test('scale up and down', async () => {
+  test('scales a service up and down', async () => {
     expect(await docker('service', 'scale', 'web=5')).toContain('converged');
     expect(await docker('service', 'ls', '--format', '{{.Replicas}}')).toBe('5/5');
     expect(await docker('service', 'scale', 'web=2')).toContain('converged');
-    await until('two containers are left', async () => (await docker('ps', '-q')).split('\n').length === 2);
+    await waitFor('two containers are left', async () => (await docker('ps', '-q')).split('\n').length === 2);
   });
 
-  test('an update replaces tasks one by one and keeps their history', async () => {
-    // The CLI ends as soon as the update is completed, which with so short a monitor may be before it has seen it stable.
+  test('an update replaces tasks and keeps their history', async () => {
+    // The CLI exits as soon as the update completes. With such a short monitor period, that can happen before it
+    // reports convergence.
     await docker('service', 'update', '--update-monitor', '100ms', '--env-add', 'A=1', 'web');
     expect(await docker('service', 'inspect', 'web', '--format', '{{.UpdateStatus.State}}')).toBe('completed');
     const states = (await docker('service', 'ps', 'web', '--format', '{{.DesiredState}}')).split('\n');
@@ -116,17 +119,17 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
       expect(await docker('exec', id, 'sh', '-c', 'echo $A')).toBe('1');
   });
 
-  test('settings of updates and labels restart nothing', async () => {
+  test('changing update settings or labels does not restart tasks', async () => {
     const before = await docker('ps', '-q', '--no-trunc');
     await docker('service', 'update', '--detach', '--update-delay', '1s', '--label-add', 'x=y', 'web');
     expect(await docker('service', 'inspect', 'web', '--format', '{{index .Spec.Labels "x"}}')).toBe('y');
     expect(await docker('ps', '-q', '--no-trunc')).toBe(before);
   });
 
-  test('a task that fails shows its exit code, is replaced, and its output is kept', async () => {
+  test('a failed task reports its exit code, is replaced, and keeps its logs', async () => {
     const flags = ['--detach', '--restart-delay', '100ms', '--restart-max-attempts', '1'];
     await docker('service', 'create', '--name', 'bad', ...flags, 'busybox', 'sh', '-c', 'echo going down; exit 42');
-    const errors = await until('both attempts have failed', async () => {
+    const errors = await waitFor('both attempts have failed', async () => {
       const rows = (
         await docker('service', 'ps', '--no-trunc', 'bad', '--format', '{{.CurrentState}} {{.Error}}')
       ).split('\n');
@@ -137,7 +140,7 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
     await docker('service', 'rm', 'bad');
   });
 
-  test('a killed container is replaced in its slot', async () => {
+  test('replaces a killed container in the same slot', async () => {
     // This update replaces the tasks. The command returns when it has converged, so that the kill is the only cause left.
     await docker('service', 'update', '--quiet', '--restart-delay', '0s', '--update-monitor', '1s', 'web');
     const [target = ''] = (await docker('ps', '-q', '--no-trunc')).split('\n');
@@ -147,7 +150,7 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
     const slotOf = (container: string) => container.split('.').slice(0, 2).join('.');
     const before = await containers();
     await docker('kill', target);
-    const after = await until('a new container is running', async () => {
+    const after = await waitFor('a new container is running', async () => {
       const running = await containers();
       return running.length === 2 && !running.some((container) => container.endsWith(target)) && running;
     });
@@ -157,33 +160,36 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
     );
   });
 
-  test('a stop signal and a grace period are obeyed', async () => {
-    const ignoring = ['sh', '-c', 'trap "" TERM; trap "exit 0" USR1; while :; do sleep 1; done'];
-    await docker('service', 'create', '--name', 'deaf', '--stop-grace-period', '1s', 'busybox', ...ignoring);
+  test('waits for the stop grace period before killing a container', async () => {
+    const ignoreSigterm = ['sh', '-c', 'trap "" TERM; trap "exit 0" USR1; while :; do sleep 1; done'];
+    await docker('service', 'create', '--name', 'deaf', '--stop-grace-period', '1s', 'busybox', ...ignoreSigterm);
     const startedAt = performance.now();
     await docker('service', 'rm', 'deaf');
-    await until('it is gone', async () => (await docker('ps', '-aq', '--filter', 'name=deaf[.]')) === '');
+    await waitFor(
+      'the container is removed',
+      async () => (await docker('ps', '-aq', '--filter', 'name=deaf[.]')) === '',
+    );
     expect(performance.now() - startedAt).toBeGreaterThan(900);
   });
 
-  test('a task that fits nowhere stays pending and says why', async () => {
+  test('a task with no suitable node stays pending and reports the reason', async () => {
     const flags = ['--detach', '--constraint', 'node.labels.zone==moon'];
-    await docker('service', 'create', '--name', 'lost', ...flags, 'busybox', ...untilStopped());
-    await until('it says why', async () =>
+    await docker('service', 'create', '--name', 'lost', ...flags, 'busybox', ...runUntilStopped());
+    await waitFor('the task reports the scheduling error', async () =>
       (await docker('service', 'ps', '--no-trunc', 'lost', '--format', '{{.CurrentState}} {{.Error}}')).includes(
         'no suitable node (scheduling constraints not satisfied on 1 node)',
       ),
     );
     const node = await docker('node', 'ls', '-q');
     await docker('node', 'update', '--label-add', 'zone=moon', node);
-    await until(
-      'it runs',
+    await waitFor(
+      'the task is running',
       async () => (await docker('service', 'ls', '--filter', 'name=lost', '--format', '{{.Replicas}}')) === '1/1',
     );
     await docker('service', 'rm', 'lost');
   });
 
-  test('an image that is nowhere is said on the task', async () => {
+  test('reports a missing image as a task error', async () => {
     await docker(
       'service',
       'create',
@@ -194,17 +200,17 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
       'localhost:1/nosuch:1',
       'true',
     );
-    await until('it says so', async () =>
+    await waitFor('the task is rejected', async () =>
       /Rejected.*(No such image|localhost:1)/s.test(await docker('service', 'ps', '--no-trunc', 'imageless')),
     );
     await docker('service', 'rm', 'imageless');
   });
 
-  test('service rm ends the containers, and the name is free at once', async () => {
+  test('service rm removes the containers and frees the name immediately', async () => {
     await docker('service', 'rm', 'web');
-    await docker('service', 'create', '--detach', '--name', 'web', 'busybox', ...untilStopped());
+    await docker('service', 'create', '--detach', '--name', 'web', 'busybox', ...runUntilStopped());
     await docker('service', 'rm', 'web');
-    await until('no container is left', async () => (await docker('ps', '-aq')) === '');
+    await waitFor('no container is left', async () => (await docker('ps', '-aq')) === '');
     expect(await docker('service', 'ls', '-q')).toBe('');
   });
 });

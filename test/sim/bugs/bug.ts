@@ -2,19 +2,30 @@ import type { Random } from '../../../src/base/index.ts';
 import type { FaultKind } from '../plan/index.ts';
 import type { Seams } from '../world/seams.ts';
 
-/** A bug that the simulator must find: what a careless change could bring, put in at a seam of the simulated world. */
+/**
+ * A bug that the self-test injects at a seam of the simulated world. It imitates a plausible regression that the
+ * invariants must detect.
+ */
 export interface Bug {
-  /** Kept for good: people and the CI name it. */
+  /** Stable identifier, used by `--bug` and in CI. It also seeds the bug's random stream. */
   readonly name: string;
-  readonly about: string;
-  /** It is looked for in clusters of so many managers; without it in those of the plan. */
+  readonly description: string;
+  /** Number of managers needed to expose the bug. Defaults to the number in the plan. */
   readonly managers?: number;
-  /** Faults that bring it to light: it is looked for with these more often and the others more seldom; none is few of all. */
-  readonly often?: readonly FaultKind[];
-  /** How long faults and requests come where it is looked for, ms: one that shows only once all is quiet needs few of them. */
-  readonly turmoilMs?: number;
-  /** One that finds it, where the first does not, or late: it is tried before all others, and costs no more than time once it finds it no more. */
+  /**
+   * Faults that expose the bug. These are injected more often and all others less often. An empty list makes all faults
+   * rare.
+   */
+  readonly emphasizedFaults?: readonly FaultKind[];
+  /**
+   * Length of the fault phase, in milliseconds. A short phase is enough for a bug that only shows during convergence.
+   */
+  readonly faultPhaseMs?: number;
+  /**
+   * A seed that is known to expose the bug, for bugs that the first seeds miss. It is tried first. An outdated value
+   * only costs time.
+   */
   readonly seed?: number;
-  /** The seams of one run that have it; `random` is that run's own. */
+  /** Returns the seams that inject the bug into one run. `random` is private to that run. */
   readonly seams: (random: Random) => Partial<Seams>;
 }

@@ -1,10 +1,10 @@
 import type { Bug } from './bug.ts';
 
-/** Bugs of the clock that a daemon goes by. */
+/** Bugs in a daemon's clock. */
 export const clockBugs: readonly Bug[] = [
   {
-    name: 'early-alarms',
-    about: 'an alarm rings a millisecond before its time, and when it is set for the rest at once again',
+    name: 'early-timers',
+    description: 'timers fire a millisecond early, and fire again immediately when rescheduled for the remainder',
     seams: () => ({
       clock: (clock) => ({
         now: () => clock.now(),

@@ -1,19 +1,19 @@
 import type { Loop } from '../../../src/control/index.ts';
 import { type Node, rucheVersionOf } from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
-import { happens } from '../virtual/index.ts';
+import { withProbability } from '../virtual/index.ts';
 import type { Bug } from './bug.ts';
 
-/** One more loop of the leader, which writes nodes as `change` gives them. */
-function rewritingNodes(change: (node: Node, view: View) => Node | undefined) {
+/** Adds a leader loop that rewrites nodes with `transform`. */
+function withNodeRewriteLoop(transform: (node: Node, view: View) => Node | undefined) {
   const loop: Loop = {
-    name: 'a bug',
+    name: 'injected bug',
     start: () => undefined,
     mark: () => undefined,
     nextDeadline: () => undefined,
-    act: (view) =>
+    reconcile: (view) =>
       [...view.list('node')].flatMap((node): Transaction[] => {
-        const object = change(node, view);
+        const object = transform(node, view);
         if (object === undefined) return [];
         const unchanged = { kind: 'revision', table: 'node', id: node.ID, revision: node.Internal.Revision } as const;
         return [{ preconditions: [unchanged], changes: [{ kind: 'put', table: 'node', object }] }];
@@ -22,13 +22,13 @@ function rewritingNodes(change: (node: Node, view: View) => Node | undefined) {
   return (loops: readonly Loop[]): readonly Loop[] => [...loops, loop];
 }
 
-/** Raises the feature level to what the first node can do. */
-const hastyLevel: Loop = {
-  name: 'a bug',
+/** A loop that raises the feature level as soon as any one node supports it. */
+const prematureLevelLoop: Loop = {
+  name: 'injected bug',
   start: () => undefined,
   mark: () => undefined,
   nextDeadline: () => undefined,
-  act: (view): readonly Transaction[] => {
+  reconcile: (view): readonly Transaction[] => {
     const cluster = view.cluster();
     const FeatureLevel = Math.max(
       ...[...view.list('node')].map((node) => rucheVersionOf(node.Description).NewestLevel),
@@ -39,55 +39,59 @@ const hastyLevel: Loop = {
   },
 };
 
-/** Bugs that only several managers can have with each other. */
+/** Bugs that require several managers. */
 export const clusterBugs: readonly Bug[] = [
   {
-    name: 'late-word-of-a-manager',
-    about: 'now and then a node is called down that has its session with another manager',
+    name: 'connected-node-marked-down',
+    description: 'a node that has a session with another manager is occasionally marked down',
     managers: 3,
-    often: [],
+    emphasizedFaults: [],
     seams: (random) => ({
-      loops: rewritingNodes((node, view) => {
-        const isElsewhere = node.Internal.Holder !== undefined && node.Status.State === 'ready';
-        if (!isElsewhere || view.storeTime % 7 !== 0 || !happens(random, 1 / 100)) return undefined;
-        const { SessionID: _over, Holder: _gone, ...Internal } = node.Internal;
+      loops: withNodeRewriteLoop((node, view) => {
+        const hasSession = node.Internal.SessionOwner !== undefined && node.Status.State === 'ready';
+        if (!hasSession || view.storeTime % 7 !== 0 || !withProbability(random, 1 / 100)) return undefined;
+        const { SessionID: _sessionId, SessionOwner: _sessionOwner, ...Internal } = node.Internal;
         const Status = { ...node.Status, State: 'down', Message: 'heartbeat failure' } as const;
         return { ...node, Status, Internal: { ...Internal, DownSince: view.storeTime } };
       }),
     }),
   },
   {
-    name: 'unasked-managers',
-    about: 'a task stops when the nodes of one manager leave it out of their balancers, and not all',
+    name: 'drain-skips-other-managers',
+    description: "a task is stopped when only one manager's nodes have removed it from their load balancers",
     managers: 3,
-    turmoilMs: 60_000,
+    faultPhaseMs: 60_000,
     seed: 8,
-    often: [],
+    emphasizedFaults: [],
     seams: () => ({
-      askManager:
+      queryManager:
         () =>
-        async (_other, { index }) =>
+        async (_manager, { index }) =>
           index,
     }),
   },
   {
-    name: 'hasty-level',
-    about: 'the feature level rises with the first node that can do more, not with the last',
+    name: 'premature-feature-level',
+    description: 'the feature level is raised when the first node supports it instead of the last',
     managers: 3,
-    often: ['upgrade'],
-    seams: () => ({ loops: (loops) => [...loops, hastyLevel] }),
+    emphasizedFaults: ['upgrade'],
+    seams: () => ({ loops: (loops) => [...loops, prematureLevelLoop] }),
   },
   {
-    name: 'nobody-answers',
-    about: 'nodes whose manager is gone are waited for without end',
+    name: 'unowned-nodes-never-down',
+    description: 'nodes whose manager has died are never marked down',
     seed: 8,
     managers: 3,
-    often: ['powerLoss'],
+    emphasizedFaults: ['powerLoss'],
     seams: () => ({
-      loops: rewritingNodes((node) => {
+      loops: withNodeRewriteLoop((node) => {
         if (node.Status.State !== 'down') return undefined;
         const { DownSince: _since, ...Internal } = node.Internal;
-        return { ...node, Status: { ...node.Status, State: 'unknown', Message: 'it may come back' }, Internal };
+        return {
+          ...node,
+          Status: { ...node.Status, State: 'unknown', Message: 'waiting for the node to reconnect' },
+          Internal,
+        };
       }),
     }),
   },

@@ -1,15 +1,15 @@
 import type { FaultKind, Plan } from '../plan/index.ts';
 
-/** How much more often the faults come that a bug needs, and how much more seldom the others. */
+/** Emphasized faults occur this many times more often, and all other faults this many times less often. */
 const FACTOR = 4;
 
 /**
- * The plan for a bug that few faults bring to light: the same kinds, these more often and all others more seldom, so that what the bug
- * does is not undone by the next restart before anybody could see it.
+ * Adjusts a plan for a bug that only certain faults expose. Those faults become more frequent and all others less
+ * frequent, so that an unrelated restart does not hide the bug's effect before an invariant detects it.
  */
-export function withOften(plan: Plan, often: readonly FaultKind[] | undefined): Plan {
-  if (often === undefined) return plan;
-  const kinds: readonly string[] = often;
+export function emphasizeFaults(plan: Plan, emphasized: readonly FaultKind[] | undefined): Plan {
+  if (emphasized === undefined) return plan;
+  const kinds: readonly string[] = emphasized;
   const faults = plan.faults.map((family) => ({
     ...family,
     everyMs: kinds.includes(family.kind) ? Math.ceil(family.everyMs / FACTOR) : family.everyMs * FACTOR,

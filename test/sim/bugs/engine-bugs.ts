@@ -1,8 +1,8 @@
 import type { ContainerInspect, Engine } from '../../../src/engine/index.ts';
 import type { Bug } from './bug.ts';
 
-/** An engine, with some of its calls replaced. */
-function engineWith(engine: Engine, calls: Partial<Engine>): Engine {
+/** Wraps an engine and overrides some of its methods. */
+function engineWith(engine: Engine, overrides: Partial<Engine>): Engine {
   return {
     kind: engine.kind,
     startParallelism: engine.startParallelism,
@@ -18,7 +18,7 @@ function engineWith(engine: Engine, calls: Partial<Engine>): Engine {
     watch: (signal) => engine.watch(signal),
     logs: (id, options, signal) => engine.logs(id, options, signal),
     close: () => engine.close(),
-    ...calls,
+    ...overrides,
   };
 }
 
@@ -26,71 +26,72 @@ function asRunning(container: ContainerInspect): ContainerInspect {
   return { ...container, State: { ...container.State, Status: 'running', Running: true } };
 }
 
-/** An engine whose containers are looked at by this. */
-function lookedAt(engine: Engine, look: (container: ContainerInspect) => ContainerInspect): Engine {
+/** Wraps an engine so that inspect and list results pass through `transform`. */
+function mapInspections(engine: Engine, transform: (container: ContainerInspect) => ContainerInspect): Engine {
   return engineWith(engine, {
     inspectContainer: async (idOrName, signal) => {
       const found = await engine.inspectContainer(idOrName, signal);
-      return found === undefined ? undefined : look(found);
+      return found === undefined ? undefined : transform(found);
     },
-    listContainers: async (label, signal) => (await engine.listContainers(label, signal)).map(look),
+    listContainers: async (label, signal) => (await engine.listContainers(label, signal)).map(transform),
   });
 }
 
-/** A container of one health is taken for healthy. */
-function healthyInstead(status: 'starting' | 'unhealthy') {
+/** Reports containers with the given health status as healthy. */
+function reportAsHealthy(status: 'starting' | 'unhealthy') {
   return (container: ContainerInspect): ContainerInspect =>
     container.State.Health?.Status === status
       ? { ...container, State: { ...container.State, Health: { Status: 'healthy' } } }
       : container;
 }
 
-function withoutError(container: ContainerInspect): ContainerInspect {
+function withZeroExitCode(container: ContainerInspect): ContainerInspect {
   return { ...container, State: { ...container.State, ExitCode: 0 } };
 }
 
-/** Bugs of an agent's dealings with its engine, and of the engine itself. */
+/** Bugs in the container engine and in the agent's use of it. */
 export const engineBugs: readonly Bug[] = [
   {
-    name: 'deaf-stop',
-    about: 'containers are not stopped, though the engine says so',
-    turmoilMs: 30_000,
+    name: 'ignored-stop',
+    description: 'the engine reports success without stopping the container',
+    faultPhaseMs: 30_000,
     seams: () => ({ engine: (engine) => engineWith(engine, { stopContainer: () => Promise.resolve() }) }),
   },
   {
     name: 'forgotten-containers',
-    about: 'after a restart the agent finds none of its containers again',
-    turmoilMs: 30_000,
+    description: 'the agent does not find its containers after a restart',
+    faultPhaseMs: 30_000,
     seams: () => ({ engine: (engine) => engineWith(engine, { listContainers: () => Promise.resolve([]) }) }),
   },
   {
     name: 'unremoved-containers',
-    about: 'ended containers are never removed',
-    turmoilMs: 30_000,
+    description: 'exited containers are never removed',
+    faultPhaseMs: 30_000,
     seams: () => ({ engine: (engine) => engineWith(engine, { removeContainer: () => Promise.resolve() }) }),
   },
   {
-    name: 'unnoticed-end',
-    about: 'a container that has ended is taken for running',
-    turmoilMs: 30_000,
+    name: 'missed-exit',
+    description: 'an exited container is reported as running',
+    faultPhaseMs: 30_000,
     seams: () => ({
-      engine: (engine) => lookedAt(engine, (found) => (found.State.Status === 'exited' ? asRunning(found) : found)),
+      engine: (engine) =>
+        mapInspections(engine, (found) => (found.State.Status === 'exited' ? asRunning(found) : found)),
     }),
   },
   {
-    name: 'forgiven-failure',
-    about: 'a container that failed is taken for one that ended well',
-    seams: () => ({ engine: (engine) => lookedAt(engine, withoutError) }),
+    name: 'masked-exit-code',
+    description: 'a failed container is reported with exit code 0',
+    seams: () => ({ engine: (engine) => mapInspections(engine, withZeroExitCode) }),
   },
   {
-    name: 'unchecked-start',
-    about: 'a task is reported running as soon as its container has started, whatever its health check will say',
-    seams: () => ({ engine: (engine) => lookedAt(engine, healthyInstead('starting')) }),
+    name: 'running-before-healthy',
+    description: 'a task is reported running as soon as its container starts, without waiting for the health check',
+    seams: () => ({ engine: (engine) => mapInspections(engine, reportAsHealthy('starting')) }),
   },
   {
     name: 'ignored-health',
-    about: 'a container that has turned unhealthy is left alone',
+    description: 'an unhealthy container is left running',
     seed: 2,
-    seams: () => ({ engine: (engine) => lookedAt(engine, healthyInstead('unhealthy')) }),
+    seams: () => ({ engine: (engine) => mapInspections(engine, reportAsHealthy('unhealthy')) }),
   },
 ];

@@ -1,5 +1,5 @@
-import { streamOf } from '../virtual/index.ts';
-import { type Seams, untouched } from '../world/seams.ts';
+import { randomStream } from '../virtual/index.ts';
+import { defaultSeams, type Seams } from '../world/seams.ts';
 import type { Bug } from './bug.ts';
 import { clockBugs } from './clock-bugs.ts';
 import { clusterBugs } from './cluster-bugs.ts';
@@ -13,9 +13,9 @@ import { placementBugs } from './placement-bugs.ts';
 import { rolloutBugs } from './rollout-bugs.ts';
 
 export type { Bug } from './bug.ts';
-export { withOften } from './emphasis.ts';
+export { emphasizeFaults } from './emphasis.ts';
 
-/** Every bug that the self-test puts in, one at a time. A simulator that misses one proves nothing there. */
+/** All bugs that the self-test injects, one at a time. A bug that goes undetected shows a gap in the invariants. */
 export const bugs: readonly Bug[] = [
   ...logBugs,
   ...messageBugs,
@@ -29,7 +29,7 @@ export const bugs: readonly Bug[] = [
   ...clusterBugs,
 ];
 
-/** The seams of a run of this seed that has the bug. */
+/** Returns the seams that inject the bug into the run with the given seed. */
 export function seamsWith(bug: Bug, seed: number): Seams {
-  return { ...untouched, ...bug.seams(streamOf(seed, `bug ${bug.name}`)) };
+  return { ...defaultSeams, ...bug.seams(randomStream(seed, `bug ${bug.name}`)) };
 }

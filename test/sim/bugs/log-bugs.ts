@@ -1,16 +1,16 @@
-import type { Recovered, SyncPoint, WriteAheadLog } from '../../../src/wal/index.ts';
+import type { RecoveredState, SyncPoint, WriteAheadLog } from '../../../src/wal/index.ts';
 import type { Bug } from './bug.ts';
 
-function skipped(point: SyncPoint, about: string): Bug {
-  return { name: `skipped-${point}-sync`, about, seams: () => ({ skipSync: point }) };
+function skippedSyncBug(point: SyncPoint, description: string): Bug {
+  return { name: `skipped-${point}-sync`, description, seams: () => ({ skipSync: point }) };
 }
 
-function withoutRecords(found: Recovered, count: number): Recovered {
-  return { ...found, records: found.records.slice(0, Math.max(0, found.records.length - count)) };
+function withoutRecords(recovered: RecoveredState, count: number): RecoveredState {
+  return { ...recovered, records: recovered.records.slice(0, Math.max(0, recovered.records.length - count)) };
 }
 
-/** A log, with some of its calls replaced. */
-function logWith(log: WriteAheadLog, calls: Partial<WriteAheadLog>): WriteAheadLog {
+/** Wraps a write-ahead log and overrides some of its methods. */
+function logWith(log: WriteAheadLog, overrides: Partial<WriteAheadLog>): WriteAheadLog {
   return {
     reserve: (sizeBytes) => log.reserve(sizeBytes),
     append: (records, hardState) => log.append(records, hardState),
@@ -21,36 +21,36 @@ function logWith(log: WriteAheadLog, calls: Partial<WriteAheadLog>): WriteAheadL
       return log.lastIndex;
     },
     close: () => log.close(),
-    ...calls,
+    ...overrides,
   };
 }
 
-/** Nobody waits for the disk, nor hears what it says. */
-function appendInPassing(log: WriteAheadLog, entries: Parameters<WriteAheadLog['append']>): Promise<void> {
+/** Appends without waiting for the disk, and ignores errors. */
+function appendWithoutWaiting(log: WriteAheadLog, entries: Parameters<WriteAheadLog['append']>): Promise<void> {
   log.append(...entries).catch(() => undefined);
   return Promise.resolve();
 }
 
-/** Bugs of the log and of what is told about it. */
+/** Bugs in the write-ahead log and in the acknowledgment of writes. */
 export const logBugs: readonly Bug[] = [
-  skipped('batch', 'entries are acknowledged that only memory holds'),
-  skipped('segment', 'a new segment has its name before its header is on the disk'),
-  skipped('segment-name', 'a new segment is written to before its name is on the disk'),
-  skipped('snapshot', 'the log lets go of entries whose snapshot is not on the disk'),
-  skipped('snapshot-name', 'the log lets go of entries whose snapshot has no name on the disk yet'),
+  skippedSyncBug('batch', 'entries are acknowledged before they are synced'),
+  skippedSyncBug('segment', 'a new segment is renamed into place before its header is synced'),
+  skippedSyncBug('segment-name', 'a new segment is written to before its directory entry is synced'),
+  skippedSyncBug('snapshot', 'the log is compacted before the snapshot is synced'),
+  skippedSyncBug('snapshot-name', "the log is compacted before the snapshot's directory entry is synced"),
   {
-    name: 'answer-before-commit',
-    about: 'a client is told that its change is made before it is',
-    seams: () => ({ answersEarly: true }),
+    name: 'response-before-commit',
+    description: 'a client receives a success response before its change is committed',
+    seams: () => ({ respondsEarly: true }),
   },
   {
-    name: 'hasty-append',
-    about: 'the log says that entries are durable as soon as it has them',
-    seams: () => ({ wal: (log) => logWith(log, { append: (...entries) => appendInPassing(log, entries) }) }),
+    name: 'unawaited-append',
+    description: 'the log reports entries as durable before writing them',
+    seams: () => ({ wal: (log) => logWith(log, { append: (...entries) => appendWithoutWaiting(log, entries) }) }),
   },
   {
-    name: 'mislabelled-snapshot',
-    about: 'a snapshot says that it holds one entry more than it does',
+    name: 'wrong-snapshot-index',
+    description: "a snapshot's index is one higher than the last entry that it contains",
     seams: () => ({
       wal: (log) =>
         logWith(log, {
@@ -61,14 +61,15 @@ export const logBugs: readonly Bug[] = [
   },
   {
     name: 'forgotten-last-entry',
-    about: 'a restart does not apply the last entry of the log',
-    seams: () => ({ recovered: (found) => withoutRecords(found, 1) }),
+    description: 'recovery drops the last log entry',
+    seams: () => ({ recovered: (recovered) => withoutRecords(recovered, 1) }),
   },
   {
     name: 'forgotten-entries-after-snapshot',
-    about: 'a restart begins with the snapshot and forgets what follows it',
+    description: 'recovery restores the snapshot and drops the entries after it',
     seams: () => ({
-      recovered: (found) => (found.snapshot === undefined ? found : withoutRecords(found, found.records.length)),
+      recovered: (recovered) =>
+        recovered.snapshot === undefined ? recovered : withoutRecords(recovered, recovered.records.length),
     }),
   },
 ];

@@ -1,38 +1,38 @@
 import type { Loop } from '../../../src/control/index.ts';
 import { newId, type Task, type TaskId } from '../../../src/model/index.ts';
 import type { Change, Transaction } from '../../../src/store/index.ts';
-import { happens } from '../virtual/index.ts';
+import { withProbability } from '../virtual/index.ts';
 import type { Bug } from './bug.ts';
-import { deciding, seeingNodes, writingTasks } from './changed-loop.ts';
+import { mapReadNodes, mapTransactions, mapWrittenTasks } from './loop-wrappers.ts';
 
-/** One in so many decisions is hit where a bug hits some only. */
-const SOME = 1 / 25;
+/** Probability that an intermittent bug affects a decision. */
+const BUG_PROBABILITY = 1 / 25;
 
-/** How far ahead a leader's idea of store time is, ms, where it is. */
+/** How far the `early-deadline` bug moves the loops' time ahead, in milliseconds. */
 const AHEAD_MS = 30_000;
 
 function createsTask(change: Change): change is Extract<Change, { table: 'task' }> & { kind: 'put' } {
   return change.kind === 'put' && change.table === 'task' && change.object.Version.Index === 0;
 }
 
-function withTimes(loops: readonly Loop[], more: (loop: Loop) => Partial<Loop>): readonly Loop[] {
+function withOverrides(loops: readonly Loop[], overrides: (loop: Loop) => Partial<Loop>): readonly Loop[] {
   return loops.map((loop) => ({
     name: loop.name,
     start: (view) => loop.start(view),
     mark: (commit) => loop.mark(commit),
-    act: (view, context) => loop.act(view, context),
+    reconcile: (view, context) => loop.reconcile(view, context),
     nextDeadline: () => loop.nextDeadline(),
-    ...more(loop),
+    ...overrides(loop),
   }));
 }
 
-/** The loop goes on a second after it wanted to tell of a late task. */
-function silentOnLateTasks(loop: Loop): Partial<Loop> {
+/** Drops transactions that report a missed update deadline, and runs the loop again a second later. */
+function dropDeadlineReports(loop: Loop): Partial<Loop> {
   let wakeAt: number | undefined;
   return {
-    act(view, context) {
-      const decided = loop.act(view, context);
-      const written = decided.filter(({ changes }) => !changes.some(tellsOfLateTask));
+    reconcile(view, context) {
+      const decided = loop.reconcile(view, context);
+      const written = decided.filter(({ changes }) => !changes.some(reportsMissedDeadline));
       wakeAt = written.length < decided.length ? context.now + 1_000 : undefined;
       return written;
     },
@@ -40,38 +40,39 @@ function silentOnLateTasks(loop: Loop): Partial<Loop> {
   };
 }
 
-function tellsOfLateTask(change: Change): boolean {
+function reportsMissedDeadline(change: Change): boolean {
   const isService = change.kind === 'put' && change.table === 'service';
-  return isService && change.object.UpdateStatus?.Message.includes('did not run within') === true;
+  return isService && change.object.UpdateStatus?.Message.includes('did not start within') === true;
 }
 
-/** Bugs of the leader's decisions. */
+/** Bugs in the leader's control loops. */
 export const loopBugs: readonly Bug[] = [
   {
     name: 'double-replacement',
-    about: 'now and then a task is created twice',
+    description: 'a task is occasionally created twice',
     seed: 6,
     seams: (random) => ({
-      loops: deciding((transactions, _view, context) =>
+      loops: mapTransactions((transactions, _view, context) =>
         transactions.map((transaction): Transaction => {
           const created = transaction.changes.find(createsTask);
-          if (created === undefined || !happens(random, SOME)) return transaction;
-          // Two with the same addresses would be found for those.
+          if (created === undefined || !withProbability(random, BUG_PROBABILITY)) return transaction;
+          // Skip tasks with addresses. The duplicate would violate the allocation invariant instead of the one under
+          // test.
           if (created.object.NetworksAttachments !== undefined) return transaction;
-          const twin: Task = { ...created.object, ID: newId(context.random) as TaskId };
-          return { ...transaction, changes: [...transaction.changes, { ...created, object: twin }] };
+          const duplicate: Task = { ...created.object, ID: newId(context.random) as TaskId };
+          return { ...transaction, changes: [...transaction.changes, { ...created, object: duplicate }] };
         }),
       ),
     }),
   },
   {
     name: 'unstopped-predecessor',
-    about: 'a replacement is created and its predecessor not told to stop',
+    description: 'a replacement is created without shutting down its predecessor',
     seed: 5,
     seams: (random) => ({
-      loops: deciding((transactions) =>
+      loops: mapTransactions((transactions) =>
         transactions.map((transaction): Transaction => {
-          if (!transaction.changes.some(createsTask) || !happens(random, SOME)) return transaction;
+          if (!transaction.changes.some(createsTask) || !withProbability(random, BUG_PROBABILITY)) return transaction;
           return { ...transaction, changes: transaction.changes.filter(createsTask) };
         }),
       ),
@@ -79,32 +80,34 @@ export const loopBugs: readonly Bug[] = [
   },
   {
     name: 'missed-deadline',
-    about: 'a loop does not wake by itself: what waits for time alone waits for ever',
-    seams: () => ({ loops: (loops) => withTimes(loops, () => ({ nextDeadline: () => undefined })) }),
+    description: 'loops never wake for their deadlines',
+    seams: () => ({ loops: (loops) => withOverrides(loops, () => ({ nextDeadline: () => undefined })) }),
   },
   {
     name: 'early-deadline',
-    about: 'deadlines pass half a minute before their time',
+    description: 'deadlines expire 30 s early',
     seams: () => ({
       loops: (loops) =>
-        withTimes(loops, (loop) => ({
-          act: (view, context) => loop.act(view, { ...context, now: context.now + AHEAD_MS }),
+        withOverrides(loops, (loop) => ({
+          reconcile: (view, context) => loop.reconcile(view, { ...context, now: context.now + AHEAD_MS }),
         })),
     }),
   },
   {
     name: 'forgotten-preconditions',
-    about: 'decisions are written though what they were decided on has changed',
+    description: 'transactions are committed even though their preconditions no longer hold',
     seed: 5,
     seams: () => ({
-      loops: deciding((transactions) => transactions.map((transaction) => ({ ...transaction, preconditions: [] }))),
+      loops: mapTransactions((transactions) =>
+        transactions.map((transaction) => ({ ...transaction, preconditions: [] })),
+      ),
     }),
   },
   {
     name: 'overbooked-nodes',
-    about: 'the scheduler takes nodes for larger than they are',
+    description: 'the scheduler overestimates node resources',
     seams: () => ({
-      loops: seeingNodes((node) => ({
+      loops: mapReadNodes((node) => ({
         ...node,
         ...(node.Description === undefined
           ? {}
@@ -114,35 +117,35 @@ export const loopBugs: readonly Bug[] = [
   },
   {
     name: 'drained-node-chosen',
-    about: 'the loops take every node for active',
-    seams: () => ({ loops: seeingNodes((node) => ({ ...node, Spec: { ...node.Spec, Availability: 'active' } })) }),
+    description: 'the loops treat every node as active',
+    seams: () => ({ loops: mapReadNodes((node) => ({ ...node, Spec: { ...node.Spec, Availability: 'active' } })) }),
   },
   {
-    name: 'reaper-asleep',
-    about: 'no task is ever deleted',
+    name: 'disabled-reaper',
+    description: 'no task is ever deleted',
     seams: () => ({
-      loops: deciding((transactions) =>
+      loops: mapTransactions((transactions) =>
         transactions.filter(({ changes }) => !changes.some(({ kind, table }) => kind === 'remove' && table === 'task')),
       ),
     }),
   },
   {
-    name: 'silent-states',
-    about: 'now and then a task does not say why it is where it is',
+    name: 'missing-status-message',
+    description: 'a task is occasionally written without a status message',
     seams: (random) => ({
-      loops: writingTasks((task) =>
-        happens(random, SOME) ? { ...task, Status: { ...task.Status, Message: '' } } : task,
+      loops: mapWrittenTasks((task) =>
+        withProbability(random, BUG_PROBABILITY) ? { ...task, Status: { ...task.Status, Message: '' } } : task,
       ),
     }),
   },
   {
     name: 'resurrected-tasks',
-    about: 'a task that was told to stop is told to run again',
+    description: 'a task with desired state shutdown is occasionally set back to running',
     seed: 21,
     seams: (random) => ({
-      loops: writingTasks((task, view) => {
+      loops: mapWrittenTasks((task, view) => {
         const before = view.get('task', task.ID);
-        return before !== undefined && before.DesiredState === 'shutdown' && happens(random, SOME)
+        return before !== undefined && before.DesiredState === 'shutdown' && withProbability(random, BUG_PROBABILITY)
           ? { ...task, DesiredState: 'running' }
           : task;
       }),
@@ -150,27 +153,29 @@ export const loopBugs: readonly Bug[] = [
   },
   {
     name: 'endless-update',
-    about: 'that a new task of an update is late is never written',
+    description: 'a missed update deadline is never recorded',
     seed: 4,
-    often: ['registryDown', 'registryHangs', 'engineHangs'],
-    seams: () => ({ loops: (loops) => withTimes(loops, silentOnLateTasks) }),
+    emphasizedFaults: ['registryDown', 'registryHangs', 'engineHangs'],
+    seams: () => ({ loops: (loops) => withOverrides(loops, dropDeadlineReports) }),
   },
   {
-    name: 'impatient-drain',
-    about: 'a task that shall leave its drained node once it is replaced stops at once',
+    name: 'premature-drain-stop',
+    description: 'a task on a drained node is stopped without waiting for its replacement',
     seed: 4,
     seams: () => ({
-      loops: writingTasks((task) =>
+      loops: mapWrittenTasks((task) =>
         task.Internal.LeaveBy === undefined ? task : { ...task, DesiredState: 'shutdown' },
       ),
     }),
   },
   {
-    name: 'lost-orders-to-stop',
-    about: 'now and then a task that shall stop is not told',
+    name: 'dropped-shutdown',
+    description: "a change of a task's desired state to shutdown is occasionally dropped",
     seed: 2,
     seams: (random) => ({
-      loops: writingTasks((task) => (task.DesiredState === 'shutdown' && happens(random, SOME) ? undefined : task)),
+      loops: mapWrittenTasks((task) =>
+        task.DesiredState === 'shutdown' && withProbability(random, BUG_PROBABILITY) ? undefined : task,
+      ),
     }),
   },
 ];

@@ -1,35 +1,35 @@
 import { compareStates, isTerminal } from '../../../src/model/index.ts';
 import type { Assignments, ManagerMessage } from '../../../src/rpc/index.ts';
-import { happens } from '../virtual/index.ts';
+import { withProbability } from '../virtual/index.ts';
 import type { Bug } from './bug.ts';
-import { seeingTasks } from './changed-loop.ts';
+import { mapReadTasks } from './loop-wrappers.ts';
 
-/** One in so many messages is hit where a bug hits some only. */
-const SOME = 1 / 25;
+/** Probability that an intermittent bug affects a message. */
+const BUG_PROBABILITY = 1 / 25;
 
-function changedAssignments(change: (assignments: Assignments) => Assignments | undefined) {
+function mapIncrementalAssignments(transform: (assignments: Assignments) => Assignments | undefined) {
   return (message: ManagerMessage): ManagerMessage | undefined => {
     if (message.kind !== 'assignments' || message.assignments.kind !== 'incremental') return message;
-    const assignments = change(message.assignments);
+    const assignments = transform(message.assignments);
     return assignments === undefined ? undefined : { ...message, assignments };
   };
 }
 
-/** Bugs of the dispatcher's and the agent's talk. */
+/** Bugs in the protocol between the dispatcher and the agent. */
 export const messageBugs: readonly Bug[] = [
   {
     name: 'lost-increment',
-    about: 'now and then an increment is not sent, and the next ones hide it',
-    turmoilMs: 30_000,
+    description: 'an incremental update is occasionally dropped, and later updates hide the gap',
+    faultPhaseMs: 30_000,
     seed: 11,
-    // What was lost comes again with the next session.
-    often: [],
+    // Keep faults rare, because a new session resends the lost assignments.
+    emphasizedFaults: [],
     seams: (random) => {
       let appliesTo: Assignments['fence'] | undefined;
       return {
-        toAgent: changedAssignments((assignments) => {
+        toAgent: mapIncrementalAssignments((assignments) => {
           const base = appliesTo ?? assignments.appliesTo;
-          if (happens(random, SOME)) {
+          if (withProbability(random, BUG_PROBABILITY)) {
             appliesTo ??= assignments.appliesTo;
             return undefined;
           }
@@ -41,127 +41,128 @@ export const messageBugs: readonly Bug[] = [
   },
   {
     name: 'withheld-secret',
-    about: 'increments come without the secrets of their tasks',
-    seams: () => ({ toAgent: changedAssignments((assignments) => ({ ...assignments, payloads: [] })) }),
+    description: 'incremental updates omit the secrets of their tasks',
+    seams: () => ({ toAgent: mapIncrementalAssignments((assignments) => ({ ...assignments, payloads: [] })) }),
   },
   {
     name: 'unwritten-secret',
-    about: 'the files of a task are taken to be there',
-    seams: () => ({ taskFiles: (files) => Object.assign(files, { isWhole: async () => true }) }),
+    description: "the agent assumes that a task's secret and config files are already written",
+    seams: () => ({ taskFiles: (files) => Object.assign(files, { isComplete: async () => true }) }),
   },
   {
     name: 'lingering-secret',
-    about: 'the secrets of a task that has ended stay on its node',
+    description: 'the secrets of a terminated task stay on its node',
     seed: 2,
-    often: [],
+    emphasizedFaults: [],
     seams: () => ({ taskFiles: (files) => Object.assign(files, { empty: async () => undefined }) }),
   },
   {
     name: 'emptied-increment',
-    about: 'now and then an increment comes without its tasks',
-    turmoilMs: 60_000,
-    often: [],
+    description: 'an incremental update occasionally omits its tasks',
+    faultPhaseMs: 60_000,
+    emphasizedFaults: [],
     seams: (random) => ({
-      toAgent: changedAssignments((assignments) =>
-        happens(random, SOME) ? { ...assignments, tasks: [] } : assignments,
+      toAgent: mapIncrementalAssignments((assignments) =>
+        withProbability(random, BUG_PROBABILITY) ? { ...assignments, tasks: [] } : assignments,
       ),
     }),
   },
   {
     name: 'lost-removal',
-    about: 'increments do not say which tasks are gone',
-    turmoilMs: 30_000,
+    description: 'incremental updates omit removed tasks',
+    faultPhaseMs: 30_000,
     seed: 3,
-    seams: () => ({ toAgent: changedAssignments((assignments) => ({ ...assignments, removedTasks: [] })) }),
+    seams: () => ({ toAgent: mapIncrementalAssignments((assignments) => ({ ...assignments, removedTasks: [] })) }),
   },
   {
-    name: 'lingering-names',
-    about: 'increments do not say which tasks take no connections any more',
-    often: [],
+    name: 'stale-endpoints',
+    description: 'incremental updates omit endpoints that have stopped serving',
+    emphasizedFaults: [],
     seams: () => ({
-      toAgent: changedAssignments(({ facts = [], removedFacts: _, ...assignments }) => ({
+      toAgent: mapIncrementalAssignments(({ records = [], removedRecords: _, ...assignments }) => ({
         ...assignments,
-        facts: facts.filter((fact) => fact.Kind !== 'task' || fact.IsServing),
+        records: records.filter((record) => record.Kind !== 'task' || record.IsServing),
       })),
     }),
   },
   {
-    name: 'named-when-dead',
-    about: 'increments say which tasks take no connections any more only of those that are told to stop',
-    often: [],
+    name: 'stale-endpoints-after-exit',
+    description:
+      'incremental updates remove the endpoints of tasks that are shut down, but not of tasks that exit on their own',
+    emphasizedFaults: [],
     seams: () => {
       const stopped = new Set<string>();
       return {
-        loops: seeingTasks((task) => {
+        loops: mapReadTasks((task) => {
           if (compareStates(task.DesiredState, 'running') > 0 && !isTerminal(task.Status.State)) stopped.add(task.ID);
           return task;
         }),
-        toAgent: changedAssignments(({ facts = [], removedFacts = [], ...assignments }) => ({
+        toAgent: mapIncrementalAssignments(({ records = [], removedRecords = [], ...assignments }) => ({
           ...assignments,
-          facts: facts.filter((fact) => fact.Kind !== 'task' || fact.IsServing || stopped.has(fact.ID)),
-          removedFacts: removedFacts.filter((key) => [...stopped].some((id) => key.includes(id))),
+          records: records.filter((record) => record.Kind !== 'task' || record.IsServing || stopped.has(record.ID)),
+          removedRecords: removedRecords.filter((key) => [...stopped].some((id) => key.includes(id))),
         })),
       };
     },
   },
   {
-    name: 'lost-part',
-    about: 'many a part of what a node shall run is not sent',
-    often: ['cut'],
+    name: 'lost-chunk',
+    description: 'half of the chunks after the first in an assignment set are dropped',
+    emphasizedFaults: ['disconnect'],
     seams: (random) => ({
       toAgent: (message) =>
-        message.kind === 'assignments' && (message.assignments.part?.number ?? 1) > 1 && happens(random, 1 / 2)
+        message.kind === 'assignments' && (message.assignments.chunk?.number ?? 1) > 1 && withProbability(random, 1 / 2)
           ? undefined
           : message,
     }),
   },
   {
-    name: 'part-for-all',
-    about: 'the first part of what a node shall run is told as if it were all',
-    turmoilMs: 30_000,
+    name: 'first-chunk-as-complete',
+    description: 'the first chunk of an assignment set is sent as if it were the complete set',
+    faultPhaseMs: 30_000,
     seams: () => ({
       toAgent: (message) => {
-        if (message.kind !== 'assignments' || message.assignments.part === undefined) return message;
-        const { part, ...assignments } = message.assignments;
-        return part.number === 1 ? { ...message, assignments } : undefined;
+        if (message.kind !== 'assignments' || message.assignments.chunk === undefined) return message;
+        const { chunk, ...assignments } = message.assignments;
+        return chunk.number === 1 ? { ...message, assignments } : undefined;
       },
     }),
   },
   {
-    name: 'early-confirmation',
-    about: 'nodes say that their kernels hold what they were only told',
-    often: [],
+    name: 'early-endpoint-ack',
+    description: 'nodes acknowledge endpoint changes before applying them to the kernel',
+    emphasizedFaults: [],
     seams: () => ({
       toManager: (message) =>
         message.kind === 'applied' ? { ...message, fence: { ...message.fence, index: 1e9 } } : message,
     }),
   },
   {
-    name: 'lost-withdrawals',
-    about: 'agents do not hear that balancers leave out what they are to stop',
-    often: [],
-    seams: () => ({ toAgent: (message) => (message.kind === 'withdrawn' ? undefined : message) }),
+    name: 'lost-drain-notifications',
+    description: "agents are not notified when a task's endpoint has been drained",
+    emphasizedFaults: [],
+    seams: () => ({ toAgent: (message) => (message.kind === 'drained' ? undefined : message) }),
   },
   {
-    name: 'old-description',
-    about: 'that a machine has changed is not told while its session lasts',
+    name: 'stale-description',
+    description: "changes to a node's description are not reported during a session",
     seed: 3,
-    often: ['shrink'],
+    emphasizedFaults: ['reduceResources'],
     seams: () => ({ toManager: (message) => (message.kind === 'description' ? undefined : message) }),
   },
   {
     name: 'mistaken-removal',
-    about: 'now and then a node whose session ends takes that for its removal',
-    turmoilMs: 40_000,
+    description: 'an agent occasionally treats the end of its session as removal from the cluster',
+    faultPhaseMs: 40_000,
     seed: 13,
     seams: (random) => ({
       toAgent: (message) =>
-        message.kind === 'sessionEnded' && happens(random, 1 / 2) ? { ...message, removed: true } : message,
+        message.kind === 'sessionEnded' && withProbability(random, 1 / 2) ? { ...message, removed: true } : message,
     }),
   },
   {
     name: 'lost-template',
-    about: 'tasks come without the templates that they name',
+    description: 'assignments omit the templates that their tasks reference',
     seams: () => ({
       toAgent: (message) =>
         message.kind === 'assignments'
@@ -170,19 +171,21 @@ export const messageBugs: readonly Bug[] = [
     }),
   },
   {
-    name: 'forgotten-beats',
-    about: 'agents do not send heartbeats',
-    turmoilMs: 60_000,
+    name: 'missing-heartbeats',
+    description: 'agents do not send heartbeats',
+    faultPhaseMs: 60_000,
     seams: () => ({ toManager: (message) => (message.kind === 'heartbeat' ? undefined : message) }),
   },
   {
     name: 'lost-statuses',
-    about: 'some batches of statuses are acknowledged and not looked at',
-    turmoilMs: 30_000,
-    often: [],
+    description: 'some status batches are acknowledged but not processed',
+    faultPhaseMs: 30_000,
+    emphasizedFaults: [],
     seams: (random) => ({
       toManager: (message) =>
-        message.kind === 'statuses' && happens(random, SOME) ? { ...message, statuses: [] } : message,
+        message.kind === 'statuses' && withProbability(random, BUG_PROBABILITY)
+          ? { ...message, statuses: [] }
+          : message,
     }),
   },
 ];

@@ -1,27 +1,34 @@
 import { isTerminal, type Network, type Service, type Task } from '../../../src/model/index.ts';
 import type { Change, Transaction, View } from '../../../src/store/index.ts';
-import { happens } from '../virtual/index.ts';
+import { withProbability } from '../virtual/index.ts';
 import type { Bug } from './bug.ts';
-import { beginningWithTasks, deciding, seeingTasks, writing, writingServices, writingTasks } from './changed-loop.ts';
+import {
+  mapReadTasks,
+  mapTasksAtStart,
+  mapTransactions,
+  mapWrites,
+  mapWrittenServices,
+  mapWrittenTasks,
+} from './loop-wrappers.ts';
 
-/** One in so many decisions is hit where a bug hits some only. */
-const SOME = 1 / 10;
+/** Probability that an intermittent bug affects a decision. */
+const BUG_PROBABILITY = 1 / 10;
 
-/** Another live task in the first network of this one. */
-function neighbourOf(task: Task, view: View): Task | undefined {
-  const [own] = task.NetworksAttachments ?? [];
+/** Finds another live task whose first network is the same as this task's. */
+function findNeighbor(task: Task, view: View): Task | undefined {
+  const [attachment] = task.NetworksAttachments ?? [];
   for (const other of view.list('task'))
     if (
       other.ID !== task.ID &&
       !isTerminal(other.Status.State) &&
-      other.NetworksAttachments?.[0]?.Network === own?.Network
+      other.NetworksAttachments?.[0]?.Network === attachment?.Network
     )
       return other;
   return undefined;
 }
 
-function otherService(service: Service, view: View, has: (other: Service) => boolean): Service | undefined {
-  for (const other of view.list('service')) if (other.ID !== service.ID && has(other)) return other;
+function findOtherService(service: Service, view: View, predicate: (other: Service) => boolean): Service | undefined {
+  for (const other of view.list('service')) if (other.ID !== service.ID && predicate(other)) return other;
   return undefined;
 }
 
@@ -29,16 +36,16 @@ function withoutAddresses({ NetworksAttachments: _, ...task }: Task): Task {
   return task;
 }
 
-/** Bugs of what the cluster gives out. */
+/** Bugs in the allocation of addresses, ports, subnets and VXLAN IDs. */
 export const networkBugs: readonly Bug[] = [
   {
     name: 'reused-address',
-    about: 'now and then a task gets an address that another has',
+    description: "a task occasionally gets another task's address",
     seams: (random) => ({
-      loops: writingTasks((task, view) => {
+      loops: mapWrittenTasks((task, view) => {
         const isNew =
           view.get('task', task.ID)?.NetworksAttachments === undefined && task.NetworksAttachments !== undefined;
-        const other = isNew && happens(random, SOME) ? neighbourOf(task, view) : undefined;
+        const other = isNew && withProbability(random, BUG_PROBABILITY) ? findNeighbor(task, view) : undefined;
         return other?.NetworksAttachments === undefined
           ? task
           : { ...task, NetworksAttachments: other.NetworksAttachments };
@@ -47,118 +54,130 @@ export const networkBugs: readonly Bug[] = [
   },
   {
     name: 'unattached-task',
-    about: 'now and then a task goes on without its addresses',
+    description: 'a task is occasionally written without its addresses',
     seams: (random) => ({
-      loops: writingTasks((task) => {
-        if (task.NetworksAttachments === undefined || !happens(random, SOME)) return task;
-        const { NetworksAttachments: _, ...bare } = task;
-        return bare;
+      loops: mapWrittenTasks((task) => {
+        if (task.NetworksAttachments === undefined || !withProbability(random, BUG_PROBABILITY)) return task;
+        const { NetworksAttachments: _, ...unattached } = task;
+        return unattached;
       }),
     }),
   },
   {
     name: 'double-vip',
-    about: 'a service gets the virtual address of another',
+    description: "a service gets another service's VIP",
     seams: (random) => ({
-      loops: writingServices((service, view) => {
+      loops: mapWrittenServices((service, view) => {
         const [ip] = service.Endpoint?.VirtualIPs ?? [];
-        const twin = otherService(
+        const victim = findOtherService(
           service,
           view,
           ({ Endpoint }) => Endpoint?.VirtualIPs?.[0]?.NetworkID === ip?.NetworkID,
         );
-        if (ip === undefined || twin?.Endpoint?.VirtualIPs === undefined || !happens(random, SOME)) return service;
-        return { ...service, Endpoint: { ...service.Endpoint, VirtualIPs: twin.Endpoint.VirtualIPs } };
+        if (ip === undefined || victim?.Endpoint?.VirtualIPs === undefined || !withProbability(random, BUG_PROBABILITY))
+          return service;
+        return { ...service, Endpoint: { ...service.Endpoint, VirtualIPs: victim.Endpoint.VirtualIPs } };
       }),
     }),
   },
   {
     name: 'double-port',
-    about: 'a service gets the port of another',
+    description: "a service gets another service's published port",
     seams: (random) => ({
-      loops: writingServices((service, view) => {
-        const twin = otherService(service, view, ({ Endpoint }) => (Endpoint?.Ports?.length ?? 0) > 0);
-        if (service.Endpoint?.Ports === undefined || twin?.Endpoint?.Ports === undefined || !happens(random, SOME))
+      loops: mapWrittenServices((service, view) => {
+        const victim = findOtherService(service, view, ({ Endpoint }) => (Endpoint?.Ports?.length ?? 0) > 0);
+        if (
+          service.Endpoint?.Ports === undefined ||
+          victim?.Endpoint?.Ports === undefined ||
+          !withProbability(random, BUG_PROBABILITY)
+        )
           return service;
-        return { ...service, Endpoint: { ...service.Endpoint, Ports: twin.Endpoint.Ports } };
+        return { ...service, Endpoint: { ...service.Endpoint, Ports: victim.Endpoint.Ports } };
       }),
     }),
   },
   {
     name: 'shared-subnet',
-    about: 'a network gets subnet and VXLAN id of another',
+    description: "a network gets another network's subnet and VXLAN ID",
     seams: () => ({
-      loops: writing((one, view) => {
-        if (one.kind !== 'put' || one.table !== 'network' || one.object.Allocated === undefined) return one;
+      loops: mapWrites((change, view) => {
+        if (change.kind !== 'put' || change.table !== 'network' || change.object.Allocated === undefined) return change;
         const other = [...view.list('network')].find(
-          ({ ID, Allocated }) => ID !== one.object.ID && Allocated !== undefined,
+          ({ ID, Allocated }) => ID !== change.object.ID && Allocated !== undefined,
         );
-        return other?.Allocated === undefined ? one : { ...one, object: { ...one.object, Allocated: other.Allocated } };
+        return other?.Allocated === undefined
+          ? change
+          : { ...change, object: { ...change.object, Allocated: other.Allocated } };
       }),
     }),
   },
   {
     name: 'reused-vxlan-id',
-    about: 'a network gets the VXLAN ids of the one that was removed last',
+    description: 'a new network gets the VXLAN IDs of the most recently removed network',
     seed: 23,
     seams: () => {
-      const known = new Map<string, Network['Allocated']>();
-      const optionsOfLastGone = (view: View) =>
-        [...known].findLast(([id]) => view.get('network', id) === undefined)?.[1]?.Options;
+      const allocations = new Map<string, Network['Allocated']>();
+      const lastRemovedOptions = (view: View) =>
+        [...allocations].findLast(([id]) => view.get('network', id) === undefined)?.[1]?.Options;
       return {
-        loops: writing((one, view) => {
-          if (one.kind !== 'put' || one.table !== 'network' || one.object.Allocated === undefined) return one;
-          const isNew = view.get('network', one.object.ID)?.Allocated === undefined;
-          const Options = isNew ? optionsOfLastGone(view) : undefined;
-          const Allocated = Options === undefined ? one.object.Allocated : { ...one.object.Allocated, Options };
-          known.set(one.object.ID, Allocated);
-          return { ...one, object: { ...one.object, Allocated } };
+        loops: mapWrites((change, view) => {
+          if (change.kind !== 'put' || change.table !== 'network' || change.object.Allocated === undefined)
+            return change;
+          const isNew = view.get('network', change.object.ID)?.Allocated === undefined;
+          const Options = isNew ? lastRemovedOptions(view) : undefined;
+          const Allocated = Options === undefined ? change.object.Allocated : { ...change.object.Allocated, Options };
+          allocations.set(change.object.ID, Allocated);
+          return { ...change, object: { ...change.object, Allocated } };
         }),
       };
     },
   },
   {
     name: 'forgotten-release',
-    about: 'the addresses of tasks that are deleted are never given again',
+    description: 'the addresses of deleted tasks are never reused',
     seed: 21,
     seams: () => ({
-      loops: deciding((transactions, view) =>
+      loops: mapTransactions((transactions, view) =>
         transactions.map((transaction): Transaction => {
-          const gone = transaction.changes.flatMap((one) =>
-            one.kind === 'remove' && one.table === 'task' ? (view.get('task', one.id)?.NetworksAttachments ?? []) : [],
+          const released = transaction.changes.flatMap((change) =>
+            change.kind === 'remove' && change.table === 'task'
+              ? (view.get('task', change.id)?.NetworksAttachments ?? [])
+              : [],
           );
-          const more = gone.flatMap(({ Network: id, Addresses }): Change[] => {
+          const extraChanges = released.flatMap(({ Network: id, Addresses }): Change[] => {
             const network = view.get('network', id);
             if (network === undefined) return [];
-            const old = network.Internal.Resting ?? [];
-            const Resting = [...old, ...Addresses.map((Address) => ({ Address, Until: Number.MAX_SAFE_INTEGER }))];
+            const old = network.Internal.Cooldowns ?? [];
+            const Cooldowns = [...old, ...Addresses.map((Address) => ({ Address, Until: Number.MAX_SAFE_INTEGER }))];
             return [
-              { kind: 'put', table: 'network', object: { ...network, Internal: { ...network.Internal, Resting } } },
+              { kind: 'put', table: 'network', object: { ...network, Internal: { ...network.Internal, Cooldowns } } },
             ];
           });
-          return more.length === 0 ? transaction : { ...transaction, changes: [...transaction.changes, ...more] };
+          return extraChanges.length === 0
+            ? transaction
+            : { ...transaction, changes: [...transaction.changes, ...extraChanges] };
         }),
       ),
     }),
   },
   {
-    name: 'restless-addresses',
-    about: 'an address that was given back goes to the next at once',
+    name: 'skipped-address-cooldown',
+    description: 'a released address is reused without a cooldown',
     seed: 6,
     seams: () => ({
-      loops: seeingTasks((task) => (isTerminal(task.Status.State) ? withoutAddresses(task) : task)),
+      loops: mapReadTasks((task) => (isTerminal(task.Status.State) ? withoutAddresses(task) : task)),
     }),
   },
   {
-    name: 'forgetful-leader',
-    about: 'a new leader does not find the addresses that were given before it',
-    seams: () => ({ loops: beginningWithTasks(withoutAddresses) }),
+    name: 'allocations-not-restored',
+    description: 'a new leader does not restore existing address allocations',
+    seams: () => ({ loops: mapTasksAtStart(withoutAddresses) }),
   },
   {
     name: 'forgotten-vip',
-    about: 'services get no virtual addresses',
+    description: 'services get no VIPs',
     seams: () => ({
-      loops: writingServices((service) => {
+      loops: mapWrittenServices((service) => {
         if (service.Endpoint?.VirtualIPs === undefined) return service;
         const { VirtualIPs: _ips, ...Endpoint } = service.Endpoint;
         return { ...service, Endpoint };
@@ -166,11 +185,13 @@ export const networkBugs: readonly Bug[] = [
     }),
   },
   {
-    name: 'bare-nodes',
-    about: 'nodes get no addresses of their own',
+    name: 'unattached-nodes',
+    description: 'nodes get no network attachments',
     seams: () => ({
-      loops: deciding((transactions) =>
-        transactions.filter(({ changes }) => !changes.some((one) => one.kind === 'put' && one.table === 'node')),
+      loops: mapTransactions((transactions) =>
+        transactions.filter(
+          ({ changes }) => !changes.some((change) => change.kind === 'put' && change.table === 'node'),
+        ),
       ),
     }),
   },

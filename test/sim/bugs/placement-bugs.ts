@@ -1,14 +1,21 @@
 import type { Node, NodeId, Task, TaskTemplate } from '../../../src/model/index.ts';
 import type { Assign, Change, Changed, View } from '../../../src/store/index.ts';
-import { happens } from '../virtual/index.ts';
+import { withProbability } from '../virtual/index.ts';
 import type { Bug } from './bug.ts';
-import { hearing, seeingNodes, seeingTemplates, without, writing, writingTasks } from './changed-loop.ts';
+import {
+  mapCommits,
+  mapReadNodes,
+  mapReadTemplates,
+  mapWrites,
+  mapWrittenTasks,
+  withoutLoop,
+} from './loop-wrappers.ts';
 
-/** One in so many decisions is hit where a bug hits some only. */
-const SOME = 1 / 10;
+/** Probability that an intermittent bug affects a decision. */
+const BUG_PROBABILITY = 1 / 10;
 
-function withoutMaximum(template: TaskTemplate): TaskTemplate {
-  const { MaxReplicas: _most, ...Placement } = template.Spec.Placement ?? {};
+function withoutMaxReplicas(template: TaskTemplate): TaskTemplate {
+  const { MaxReplicas: _maxReplicas, ...Placement } = template.Spec.Placement ?? {};
   return { ...template, Spec: { ...template.Spec, Placement } };
 }
 
@@ -17,82 +24,91 @@ function withoutHostPorts(template: TaskTemplate): TaskTemplate {
   return { ...template, EndpointSpec: { ...template.EndpointSpec, Ports } };
 }
 
-/** The task with the first device of its kind, whoever has that. */
+/** Gives the task the first device of each kind, even if another task already has it. */
 function withFirstDevice(task: Task): Task {
   if (task.GenericResources === undefined) return task;
-  const GenericResources = task.GenericResources.map((one) =>
-    one.NamedResourceSpec === undefined ? one : { NamedResourceSpec: { ...one.NamedResourceSpec, Value: 'a' } },
+  const GenericResources = task.GenericResources.map((resource) =>
+    resource.NamedResourceSpec === undefined
+      ? resource
+      : { NamedResourceSpec: { ...resource.NamedResourceSpec, Value: 'a' } },
   );
   return { ...task, GenericResources };
 }
 
-/** Assignments of which some lead to another node than was chosen. */
-function misled(change: Change, view: View, isHit: () => boolean): Change {
+/** Redirects some placements to a different node than the scheduler chose. */
+function redirectPlacements(change: Change, view: View, shouldRedirect: () => boolean): Change {
   if (change.kind !== 'assign') return change;
   const nodes = [...view.list('node')];
-  const places = change.places.map((place): Assign['places'][number] => {
-    const at = nodes.findIndex(({ ID }) => ID === place.nodeId);
-    const next: Node | undefined = nodes[(at + 1) % nodes.length];
-    return isHit() && next !== undefined ? { ...place, nodeId: next.ID as NodeId } : place;
+  const placements = change.placements.map((placement): Assign['placements'][number] => {
+    const index = nodes.findIndex(({ ID }) => ID === placement.nodeId);
+    const next: Node | undefined = nodes[(index + 1) % nodes.length];
+    return shouldRedirect() && next !== undefined ? { ...placement, nodeId: next.ID as NodeId } : placement;
   });
-  return { ...change, places };
+  return { ...change, placements };
 }
 
-function isEndOfTask({ table, after }: Changed): boolean {
+function isTaskShutdownOrDeletion({ table, after }: Changed): boolean {
   return table === 'task' && (after === undefined || after.Status.State === 'shutdown');
 }
 
-/** Bugs of where tasks are put, and of what they get there. */
+/** Bugs in task placement and resource assignment. */
 export const placementBugs: readonly Bug[] = [
   {
     name: 'mistaken-labels',
-    about: 'the loops take every node for one with the disk that services ask for',
+    description: 'the loops treat every node as having the label disk=ssd',
     seams: () => ({
-      loops: seeingNodes((node) => ({ ...node, Spec: { ...node.Spec, Labels: { ...node.Spec.Labels, disk: 'ssd' } } })),
-    }),
-  },
-  {
-    name: 'sleeping-enforcer',
-    about: 'nobody looks whether tasks still fit a node that has changed',
-    often: ['shrink'],
-    seams: () => ({ serviceLoops: without('enforce') }),
-  },
-  {
-    name: 'ignored-maximum',
-    about: 'a node gets more tasks of a service than that allows',
-    seams: () => ({ loops: seeingTemplates(withoutMaximum) }),
-  },
-  {
-    name: 'ignored-host-ports',
-    about: 'ports of nodes are given without a look at who has them',
-    seams: () => ({ loops: seeingTemplates(withoutHostPorts) }),
-  },
-  {
-    name: 'double-device',
-    about: 'every task gets the first device of a node',
-    seed: 2,
-    seams: () => ({ loops: writingTasks(withFirstDevice) }),
-  },
-  {
-    name: 'misled-assignments',
-    about: 'now and then a task is assigned to the node behind the one that was chosen',
-    seams: (random) => ({ loops: writing((one, view) => misled(one, view, () => happens(random, SOME))) }),
-  },
-  {
-    name: 'unreturned-room',
-    about: 'the scheduler does not hear that tasks were shut down or deleted: what they held is never free again',
-    seams: () => ({
-      serviceLoops: hearing('schedule', (commit) => ({
-        ...commit,
-        changes: commit.changes.filter((changed) => !isEndOfTask(changed)),
+      loops: mapReadNodes((node) => ({
+        ...node,
+        Spec: { ...node.Spec, Labels: { ...node.Spec.Labels, disk: 'ssd' } },
       })),
     }),
   },
   {
-    name: 'unheard-nodes',
-    about: 'the scheduler does not hear that nodes have changed',
+    name: 'disabled-enforcer',
+    description: 'tasks are not rechecked against constraints and resources when their node changes',
+    emphasizedFaults: ['reduceResources'],
+    seams: () => ({ serviceLoops: withoutLoop('enforce') }),
+  },
+  {
+    name: 'ignored-max-replicas',
+    description: 'the scheduler ignores the limit on replicas per node',
+    seams: () => ({ loops: mapReadTemplates(withoutMaxReplicas) }),
+  },
+  {
+    name: 'ignored-host-ports',
+    description: 'the scheduler ignores host port conflicts',
+    seams: () => ({ loops: mapReadTemplates(withoutHostPorts) }),
+  },
+  {
+    name: 'double-device',
+    description: 'every task gets the first device of a node',
+    seed: 2,
+    seams: () => ({ loops: mapWrittenTasks(withFirstDevice) }),
+  },
+  {
+    name: 'wrong-node-assignment',
+    description: 'a task is occasionally assigned to the node after the chosen one',
+    seams: (random) => ({
+      loops: mapWrites((change, view) =>
+        redirectPlacements(change, view, () => withProbability(random, BUG_PROBABILITY)),
+      ),
+    }),
+  },
+  {
+    name: 'leaked-reservations',
+    description: 'the scheduler misses task shutdowns and deletions, so it never releases their resources',
     seams: () => ({
-      serviceLoops: hearing('schedule', (commit) => ({
+      serviceLoops: mapCommits('schedule', (commit) => ({
+        ...commit,
+        changes: commit.changes.filter((changed) => !isTaskShutdownOrDeletion(changed)),
+      })),
+    }),
+  },
+  {
+    name: 'missed-node-changes',
+    description: 'the scheduler misses node changes',
+    seams: () => ({
+      serviceLoops: mapCommits('schedule', (commit) => ({
         ...commit,
         changes: commit.changes.filter(({ table }) => table !== 'node'),
       })),

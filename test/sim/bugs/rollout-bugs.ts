@@ -1,10 +1,10 @@
 import type { RestartPolicy, ServiceSpec, Task, TaskTemplate, UpdateConfig } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import type { Bug } from './bug.ts';
-import { hearing, seeingSpecs, seeingTemplates, without, writingTasks } from './changed-loop.ts';
+import { mapCommits, mapReadSpecs, mapReadTemplates, mapWrittenTasks, withoutLoop } from './loop-wrappers.ts';
 
-/** Specs whose roll-outs and roll-backs have other settings. */
-function rolledOut(settings: UpdateConfig) {
+/** Overrides the update and rollback settings of a spec. */
+function withUpdateConfig(settings: UpdateConfig) {
   return (spec: ServiceSpec): ServiceSpec => ({
     ...spec,
     ...(spec.UpdateConfig !== undefined && { UpdateConfig: { ...spec.UpdateConfig, ...settings } }),
@@ -12,99 +12,99 @@ function rolledOut(settings: UpdateConfig) {
   });
 }
 
-/** Templates whose tasks are restarted otherwise. */
-function restarted(settings: RestartPolicy) {
+/** Overrides the restart policy of a template. */
+function withRestartPolicy(settings: RestartPolicy) {
   return (template: TaskTemplate): TaskTemplate => ({
     ...template,
     Spec: { ...template.Spec, RestartPolicy: { ...template.Spec.RestartPolicy, ...settings } },
   });
 }
 
-/** A new task made of what the service was before. */
-function ofSpecBefore(task: Task, view: View): Task {
+/** Makes a new task use the service's previous spec version. */
+function withPreviousSpec(task: Task, view: View): Task {
   const version = view.get('service', task.ServiceID)?.Internal.PreviousSpecVersion;
   if (task.Version.Index !== 0 || version === undefined) return task;
   return { ...task, Internal: { ...task.Internal, SpecVersion: version } };
 }
 
-/** Bugs of roll-outs and restarts. */
+/** Bugs in rolling updates and restarts. */
 export const rolloutBugs: readonly Bug[] = [
   {
-    name: 'sleeping-updater',
-    about: 'a changed service is never rolled out',
-    turmoilMs: 60_000,
-    seams: () => ({ serviceLoops: without('update') }),
+    name: 'disabled-updater',
+    description: 'a service update is never rolled out',
+    faultPhaseMs: 60_000,
+    seams: () => ({ serviceLoops: withoutLoop('update') }),
   },
   {
     name: 'ignored-parallelism',
-    about: 'a roll-out replaces all slots at once, whatever its parallelism',
-    seams: () => ({ loops: seeingSpecs(rolledOut({ Parallelism: 0 })) }),
+    description: 'an update replaces all slots simultaneously, ignoring its parallelism',
+    seams: () => ({ loops: mapReadSpecs(withUpdateConfig({ Parallelism: 0 })) }),
   },
   {
-    name: 'unwatched-update',
-    about: 'a roll-out is over as soon as its tasks run',
-    seams: () => ({ loops: seeingSpecs(rolledOut({ Monitor: 1 })) }),
+    name: 'ignored-monitor-period',
+    description: 'an update completes as soon as its tasks run, ignoring the monitor period',
+    seams: () => ({ loops: mapReadSpecs(withUpdateConfig({ Monitor: 1 })) }),
   },
   {
-    name: 'hasty-hand-over',
-    about: 'a start-first roll-out stops first',
-    seams: () => ({ loops: seeingSpecs(rolledOut({ Order: 'stop-first' })) }),
+    name: 'ignored-start-first',
+    description: 'a start-first update stops the old task first',
+    seams: () => ({ loops: mapReadSpecs(withUpdateConfig({ Order: 'stop-first' })) }),
   },
   {
     name: 'stale-template',
-    about: 'new tasks are made of what the service was before its last change',
-    seams: () => ({ loops: writingTasks(ofSpecBefore) }),
+    description: "new tasks are created from the service's previous spec",
+    seams: () => ({ loops: mapWrittenTasks(withPreviousSpec) }),
   },
   {
     name: 'ignored-condition',
-    about: 'whatever has ended is restarted',
-    seams: () => ({ loops: seeingTemplates(restarted({ Condition: 'any' })) }),
+    description: 'every terminated task is restarted, ignoring the restart condition',
+    seams: () => ({ loops: mapReadTemplates(withRestartPolicy({ Condition: 'any' })) }),
   },
   {
     name: 'unlimited-attempts',
-    about: 'restarts are not counted',
+    description: 'restart attempts are not limited',
     seed: 7,
-    often: ['unhealthy', 'engineFails'],
-    seams: () => ({ loops: seeingTemplates(restarted({ MaxAttempts: 0 })) }),
+    emphasizedFaults: ['unhealthy', 'engineFails'],
+    seams: () => ({ loops: mapReadTemplates(withRestartPolicy({ MaxAttempts: 0 })) }),
   },
   {
     name: 'ignored-restart-delay',
-    about: 'what has ended is restarted at once',
-    seams: () => ({ loops: seeingTemplates(restarted({ Delay: 0 })) }),
+    description: 'terminated tasks are restarted without the restart delay',
+    seams: () => ({ loops: mapReadTemplates(withRestartPolicy({ Delay: 0 })) }),
   },
   {
-    name: 'unleft-nodes',
-    about: 'that a node is down is not heard by those who restart tasks',
-    often: ['partition'],
+    name: 'missed-node-down',
+    description: 'the restart loop misses nodes going down',
+    emphasizedFaults: ['partition'],
     seams: () => ({
-      serviceLoops: hearing('restart', (commit) => ({
+      serviceLoops: mapCommits('restart', (commit) => ({
         ...commit,
         changes: commit.changes.filter(({ table, after }) => table !== 'node' || after?.Status.State !== 'down'),
       })),
     }),
   },
   {
-    name: 'unmanned-nodes',
-    about: 'global services get no tasks on nodes that come or come back',
-    turmoilMs: 30_000,
+    name: 'missing-global-tasks',
+    description: 'global services get no tasks on nodes that join or come back',
+    faultPhaseMs: 30_000,
     seed: 2,
     seams: () => ({
-      serviceLoops: hearing('global', (commit) => ({
+      serviceLoops: mapCommits('global', (commit) => ({
         ...commit,
         changes: commit.changes.filter(({ table }) => table !== 'node'),
       })),
     }),
   },
   {
-    name: 'restless-loop',
-    about: 'a loop always wants to act at once, and decides nothing',
+    name: 'spinning-loop',
+    description: 'a loop always requests an immediate reconcile pass and makes no progress',
     seams: () => ({
       loops: (loops) =>
         loops.map((loop) => ({
           name: loop.name,
           start: (view) => loop.start(view),
           mark: (commit) => loop.mark(commit),
-          act: (view, context) => loop.act(view, context),
+          reconcile: (view, context) => loop.reconcile(view, context),
           nextDeadline: () => 0,
         })),
     }),

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { parseArguments } from './arguments.ts';
 
-test('seeds are a number of them, a range, or one', () => {
+test('parses seeds as a count, a range or a single seed', () => {
   const seeds = (line: string) => parseArguments(line.split(' ')).seeds;
   expect(['--seeds 5', '--seeds 3-9', '--seed 0'].map(seeds)).toEqual([
     [1, 5],
@@ -10,6 +10,6 @@ test('seeds are a number of them, a range, or one', () => {
   ]);
 });
 
-test.each(['0', '9-3'])('--seeds %s is refused: a run of nothing would pass', (seeds) => {
-  expect(() => parseArguments(['--seeds', seeds])).toThrow('names no seed');
+test.each(['0', '9-3'])('rejects --seeds %s because an empty run would pass', (seeds) => {
+  expect(() => parseArguments(['--seeds', seeds])).toThrow('is an empty range');
 });

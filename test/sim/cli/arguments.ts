@@ -3,39 +3,43 @@ import { namedPlans } from '../plan/index.ts';
 
 export interface Arguments {
   readonly seeds: readonly [from: number, to: number];
-  /** Virtual minutes of faults and requests; the plan's own unless given. */
+  /** Length of the fault phase, in virtual minutes. Defaults to the plan's value. */
   readonly minutes: number | undefined;
   readonly plan: string | undefined;
-  /** Of the cluster, where no plan is given. */
+  /** Number of managers. Used only when no plan is specified. */
   readonly managers: number;
   readonly trace: boolean;
   readonly selfTest: boolean;
-  /** Only these bugs of the self-test. */
+  /** Restricts the self-test to these bugs. */
   readonly bugs: readonly string[];
-  readonly shrinks: boolean;
+  readonly shouldShrink: boolean;
   readonly requireCoverage: boolean;
-  /** Where `npm run soak` keeps its progress; absent for `npm run sim`. */
+  /** Path of the progress file for `npm run soak`. Undefined for `npm run sim`. */
   readonly soak: string | undefined;
   readonly json: boolean;
   readonly help: boolean;
-  /** Threads that play; one for each processor unless given. */
+  /** Number of worker threads. Defaults to one per CPU. */
   readonly threads: number | undefined;
 }
 
 export const usage = `npm run sim -- [--seed N | --seeds N | --seeds FROM-TO] [--minutes M] [--plan NAME | --plan FILE | --managers N] [--trace] [--no-shrink]
                [--require-coverage] [--json] [--threads N] | --self-test [--bug NAME …] [--threads N]
 npm run soak -- [--seeds N] [--minutes M] [--plan NAME | --plan FILE | --managers N] [--progress FILE] [--threads N]
-Plans with names: ${namedPlans.map(({ name }) => name).join(', ')}.
-Exit code 0: all held; 1: something failed, or was never reached; 2: wrong arguments or plan; 130: interrupted.
+Named plans: ${namedPlans.map(({ name }) => name).join(', ')}.
+Exit codes: 0 success; 1 an invariant failed or coverage is incomplete; 2 invalid arguments or plan; 130 interrupted.
 `;
 
 const DEFAULT_SEEDS = 20;
 const DEFAULT_SOAK_SEEDS = 10_000;
 
-/** Reads the command line; throws an `Error` that says what is wrong with it. */
-export function parseArguments(given: readonly string[]): Arguments {
+/**
+ * Parses the command line.
+ *
+ * @throws {Error} If an argument is invalid.
+ */
+export function parseArguments(argv: readonly string[]): Arguments {
   const { values } = parseArgs({
-    args: [...given],
+    args: [...argv],
     options: {
       seed: { type: 'string' },
       seeds: { type: 'string' },
@@ -54,46 +58,51 @@ export function parseArguments(given: readonly string[]): Arguments {
       progress: { type: 'string', default: 'soak-progress.json' },
     },
   });
-  if (values.seed !== undefined && values.seeds !== undefined) throw new Error('--seed and --seeds exclude each other');
+  if (values.seed !== undefined && values.seeds !== undefined)
+    throw new Error('--seed and --seeds cannot be used together');
   const managers = Number(values.managers);
   if (!Number.isInteger(managers) || managers < 1 || managers > 7)
-    throw new Error(`--managers takes a number from 1 to 7, not ${values.managers}`);
+    throw new Error(`--managers must be an integer from 1 to 7, got ${values.managers}`);
   const minutes = values.minutes === undefined ? undefined : Number(values.minutes);
   if (minutes !== undefined && !(minutes > 0))
-    throw new Error(`--minutes takes a positive number, not ${values.minutes}`);
+    throw new Error(`--minutes must be a positive number, got ${values.minutes}`);
   return {
-    seeds: values.seed === undefined ? seedsOf(values.seeds, values.soak) : [number(values.seed), number(values.seed)],
+    seeds:
+      values.seed === undefined
+        ? parseSeedRange(values.seeds, values.soak)
+        : [parseSeed(values.seed), parseSeed(values.seed)],
     minutes,
     plan: values.plan,
     managers,
     trace: values.trace,
     selfTest: values['self-test'] || values.bug.length > 0,
     bugs: values.bug,
-    shrinks: !values['no-shrink'],
+    shouldShrink: !values['no-shrink'],
     requireCoverage: values['require-coverage'],
     soak: values.soak ? values.progress : undefined,
     json: values.json,
     help: values.help,
-    threads: values.threads === undefined ? undefined : threadsOf(values.threads),
+    threads: values.threads === undefined ? undefined : parseThreads(values.threads),
   };
 }
 
-function seedsOf(text: string | undefined, isSoak: boolean): readonly [number, number] {
+function parseSeedRange(text: string | undefined, isSoak: boolean): readonly [number, number] {
   if (text === undefined) return [1, isSoak ? DEFAULT_SOAK_SEEDS : DEFAULT_SEEDS];
   const [first = '', last] = text.split('-');
-  const [from, to] = last === undefined ? [1, number(first)] : [number(first), number(last)];
-  if (from > to) throw new Error(`--seeds ${text} names no seed`);
+  const [from, to] = last === undefined ? [1, parseSeed(first)] : [parseSeed(first), parseSeed(last)];
+  if (from > to) throw new Error(`--seeds ${text} is an empty range`);
   return [from, to];
 }
 
-function number(text: string): number {
+function parseSeed(text: string): number {
   const value = Number(text);
-  if (text === '' || !Number.isInteger(value) || value < 0) throw new Error(`a seed is a whole number, not ${text}`);
+  if (text === '' || !Number.isInteger(value) || value < 0)
+    throw new Error(`a seed must be a non-negative integer, got ${text}`);
   return value;
 }
 
-function threadsOf(text: string): number {
+function parseThreads(text: string): number {
   const threads = Number(text);
-  if (!Number.isInteger(threads) || threads < 1) throw new Error(`--threads takes a number from 1 up, not ${text}`);
+  if (!Number.isInteger(threads) || threads < 1) throw new Error(`--threads must be a positive integer, got ${text}`);
   return threads;
 }

@@ -6,18 +6,18 @@ import { defaultPlan } from '../plan/index.ts';
 import { parseArguments } from './arguments.ts';
 import { soak } from './soak.ts';
 
-test('a soak goes on behind the last seed that it played, and not with another plan', async () => {
+test('resumes after the last completed seed and rejects a different plan', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-soak-'));
   onTestFinished(() => rm(directory, { recursive: true }));
   const file = join(directory, 'progress.json');
-  const play = async (seeds: string, turmoilMs = 1_000) => {
-    const said: string[] = [];
-    const plan = { ...defaultPlan, turmoilMs, faults: [], workload: { everyMs: 1_000, services: 0 } };
-    const shell = { plan, signal: new AbortController().signal, write: (text: string) => void said.push(text) };
-    return [await soak(parseArguments(['--soak', '--seeds', seeds, '--threads', '1']), file, shell), said.join('')];
+  const runSoak = async (seeds: string, faultPhaseMs = 1_000) => {
+    const output: string[] = [];
+    const plan = { ...defaultPlan, faultPhaseMs, faults: [], workload: { everyMs: 1_000, services: 0 } };
+    const context = { plan, signal: new AbortController().signal, write: (text: string) => void output.push(text) };
+    return [await soak(parseArguments(['--soak', '--seeds', seeds, '--threads', '1']), file, context), output.join('')];
   };
-  expect(await play('2')).toEqual([0, expect.stringContaining('seed 2 of 2: 2 runs')]);
-  expect(await play('3')).toEqual([0, expect.stringContaining('going on with seed 3')]);
-  expect(await play('4', 2_000)).toEqual([2, expect.stringContaining('is of another soak')]);
+  expect(await runSoak('2')).toEqual([0, expect.stringContaining('seed 2 of 2: 2 runs')]);
+  expect(await runSoak('3')).toEqual([0, expect.stringContaining('resuming at seed 3')]);
+  expect(await runSoak('4', 2_000)).toEqual([2, expect.stringContaining('belongs to a different soak run')]);
   expect(JSON.parse(await readFile(file, 'utf8'))).toMatchObject({ next: 4, runs: 3 });
 });

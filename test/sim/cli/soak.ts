@@ -2,41 +2,43 @@ import { hash } from 'node:crypto';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { messageOf } from '../../../src/base/index.ts';
 import type { Plan } from '../plan/index.ts';
-import { playAll } from '../pool/pool.ts';
+import { runJobs } from '../pool/pool.ts';
 import type { RunResult } from '../run.ts';
 import type { Arguments } from './arguments.ts';
-import { coverageText } from './report.ts';
-import type { Shell } from './shell.ts';
-import { seedJobs, showFailure } from './simulate.ts';
+import type { CommandContext } from './command-context.ts';
+import { formatCoverage } from './report.ts';
+import { reportFailure, seedJobs } from './simulate.ts';
 
-/** A line about the state of things so often, ms of real time. */
-const TOLD_EVERY_MS = 10_000;
+/** Interval between progress lines, in milliseconds of real time. */
+const REPORT_INTERVAL_MS = 10_000;
 
-/** What the progress file holds. */
+/** Contents of the progress file. */
 interface Progress {
   readonly version: 1;
   readonly plan: string;
-  readonly turmoilMs: number;
-  /** Of all that the plan says: under another one a seed is another run. */
+  readonly faultPhaseMs: number;
+  /** Hash of the full plan. The same seed produces a different run under a different plan. */
   readonly digest: string;
-  /** The next seed to play. */
+  /** The next seed to run. */
   next: number;
   runs: number;
   events: number;
   virtualMs: number;
   elapsedMs: number;
-  /** Seeds that failed, with what did not hold. */
+  /** Maps each failed seed to its failure. */
   readonly failed: Record<string, string>;
   readonly counts: Record<string, number>;
 }
 
 /**
- * `npm run soak`: plays seed after seed and writes after each where it is, so that it goes on there when it is started again. 0 when
- * all seeds are done and held, 1 when some failed.
+ * Implements `npm run soak`: runs many seeds and saves its progress after each one, so that it can resume after an
+ * interruption.
+ *
+ * @returns The exit code: 0 if no seed failed, 1 if any failed, and 2 if the progress file is unusable.
  */
-export async function soak(given: Arguments, file: string, shell: Shell): Promise<number> {
-  const { plan, signal, write } = shell;
-  const [from, to] = given.seeds;
+export async function soak(args: Arguments, file: string, context: CommandContext): Promise<number> {
+  const { plan, signal, write } = context;
+  const [from, to] = args.seeds;
   let progress: Progress;
   try {
     progress = readProgress(file, plan, from);
@@ -44,33 +46,33 @@ export async function soak(given: Arguments, file: string, shell: Shell): Promis
     write(`${messageOf(error)}\n`);
     return 2;
   }
-  if (progress.next > from) write(`going on with seed ${progress.next}, as ${file} says\n`);
-  let toldAt = performance.now();
-  let countedUntil = toldAt;
-  const { threads } = given;
-  for await (const played of playAll(seedJobs([progress.next, to]), { plan, threads, signal })) {
-    if (played.kind !== 'seed') continue;
-    const { result } = played;
+  if (progress.next > from) write(`resuming at seed ${progress.next} from ${file}\n`);
+  let reportedAt = performance.now();
+  let countedUntil = reportedAt;
+  const { threads } = args;
+  for await (const outcome of runJobs(seedJobs([progress.next, to]), { plan, threads, signal })) {
+    if (outcome.kind !== 'seed') continue;
+    const { result } = outcome;
     const now = performance.now();
-    note(progress, result, now - countedUntil);
+    recordResult(progress, result, now - countedUntil);
     countedUntil = now;
     writeProgress(file, progress);
-    if (result.failure !== undefined) await showFailure(result, given, shell);
-    if (performance.now() - toldAt < TOLD_EVERY_MS) continue;
-    toldAt = performance.now();
-    write(textOf(progress, to));
+    if (result.failure !== undefined) await reportFailure(result, args, context);
+    if (performance.now() - reportedAt < REPORT_INTERVAL_MS) continue;
+    reportedAt = performance.now();
+    write(formatProgress(progress, to));
   }
-  write(`${coverageText(new Map(Object.entries(progress.counts)))}${textOf(progress, to)}`);
+  write(`${formatCoverage(new Map(Object.entries(progress.counts)))}${formatProgress(progress, to)}`);
   return Object.keys(progress.failed).length > 0 ? 1 : 0;
 }
 
-function readProgress(file: string, wanted: Plan, from: number): Progress {
-  const { name: plan, turmoilMs } = wanted;
-  const digest = hash('sha256', JSON.stringify(wanted));
-  const fresh = {
+function readProgress(file: string, currentPlan: Plan, from: number): Progress {
+  const { name: plan, faultPhaseMs } = currentPlan;
+  const digest = hash('sha256', JSON.stringify(currentPlan));
+  const initial = {
     version: 1,
     plan,
-    turmoilMs,
+    faultPhaseMs,
     digest,
     next: from,
     runs: 0,
@@ -78,17 +80,21 @@ function readProgress(file: string, wanted: Plan, from: number): Progress {
     virtualMs: 0,
     elapsedMs: 0,
   } as const;
-  if (!existsSync(file)) return { ...fresh, failed: {}, counts: {} };
-  // Written by this command; another version or plan is refused below.
-  const read = JSON.parse(readFileSync(file, 'utf8')) as Progress;
-  if (read.version !== 1 || read.digest !== digest)
+  if (!existsSync(file)) return { ...initial, failed: {}, counts: {} };
+  // This command wrote the file. A different version or plan is rejected below.
+  const saved = JSON.parse(readFileSync(file, 'utf8')) as Progress;
+  if (saved.version !== 1 || saved.digest !== digest)
     throw new Error(
-      `${file} is of another soak (plan ${read.plan} as it was then, ${read.turmoilMs} ms): name another with --progress`,
+      `${file} belongs to a different soak run (plan ${saved.plan}, fault phase ${saved.faultPhaseMs} ms): choose another file with --progress`,
     );
-  return read;
+  return saved;
 }
 
-function note(progress: Progress, { seed, failure, events, virtualMs, counts }: RunResult, elapsedMs: number): void {
+function recordResult(
+  progress: Progress,
+  { seed, failure, events, virtualMs, counts }: RunResult,
+  elapsedMs: number,
+): void {
   progress.next = seed + 1;
   progress.runs++;
   progress.events += events;
@@ -98,13 +104,13 @@ function note(progress: Progress, { seed, failure, events, virtualMs, counts }: 
   for (const [name, count] of counts) progress.counts[name] = (progress.counts[name] ?? 0) + count;
 }
 
-/** Whole or not at all: an interrupted write must not cost hours. */
+/** Writes the file atomically, so that an interrupted write cannot lose hours of progress. */
 function writeProgress(file: string, progress: Progress): void {
   writeFileSync(`${file}.tmp`, `${JSON.stringify(progress, undefined, 2)}\n`);
   renameSync(`${file}.tmp`, file);
 }
 
-function textOf({ next, runs, events, virtualMs, elapsedMs, failed }: Progress, to: number): string {
+function formatProgress({ next, runs, events, virtualMs, elapsedMs, failed }: Progress, to: number): string {
   const seeds = Object.keys(failed);
   const rate = Math.round(events / Math.max(0.001, elapsedMs / 1000));
   const failures = seeds.length === 0 ? 'none failed' : `${seeds.length} failed: ${seeds.slice(0, 20).join(', ')}`;

@@ -1,34 +1,34 @@
 import type { RunResult } from '../run.ts';
-import { seconds } from './report.ts';
+import { formatSeconds } from './report.ts';
 
-/** What several runs come to together. */
+/** Accumulates statistics over several runs. */
 export class Totals {
   runs = 0;
   failed = 0;
   events = 0;
   virtualMs = 0;
-  slowestSettlingMs = 0;
+  slowestConvergenceMs = 0;
   readonly counts = new Map<string, number>();
-  readonly #began = performance.now();
+  readonly #startedAt = performance.now();
 
   add(result: RunResult): void {
     this.runs++;
     if (result.failure !== undefined) this.failed++;
     this.events += result.events;
     this.virtualMs += result.virtualMs;
-    this.slowestSettlingMs = Math.max(this.slowestSettlingMs, result.settledMs ?? 0);
+    this.slowestConvergenceMs = Math.max(this.slowestConvergenceMs, result.settledMs ?? 0);
     for (const [name, count] of result.counts) this.counts.set(name, (this.counts.get(name) ?? 0) + count);
   }
 
   get elapsedMs(): number {
-    return performance.now() - this.#began;
+    return performance.now() - this.#startedAt;
   }
 
-  text(): string {
+  format(): string {
     const rate = Math.round(this.events / Math.max(0.001, this.elapsedMs / 1000));
     return (
-      `${this.runs} runs, ${this.failed} failed; ${(this.virtualMs / 60_000).toFixed(1)} virtual minutes in ${seconds(this.elapsedMs)} s, ` +
-      `${this.events} events, ${rate} events/s; slowest to settle after the last fault: ${seconds(this.slowestSettlingMs)} s\n`
+      `${this.runs} runs, ${this.failed} failed; ${(this.virtualMs / 60_000).toFixed(1)} virtual minutes in ${formatSeconds(this.elapsedMs)} s, ` +
+      `${this.events} events, ${rate} events/s; slowest convergence after the last fault: ${formatSeconds(this.slowestConvergenceMs)} s\n`
     );
   }
 }

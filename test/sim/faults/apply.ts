@@ -1,120 +1,123 @@
 import { unreachable } from '../../../src/base/index.ts';
 import { engineError } from '../../../src/engine/index.ts';
 import type { Fault } from '../plan/fault.ts';
-import { happens, type Micros, ms, type Process, streamOf } from '../virtual/index.ts';
-import { hardwareOf } from '../world/hardware.ts';
+import { type Micros, ms, type Process, randomStream, withProbability } from '../virtual/index.ts';
+import { describeHardware } from '../world/hardware.ts';
 import type { Host } from '../world/host.ts';
-import { versionAfter } from '../world/versions.ts';
+import { nextVersion } from '../world/versions.ts';
 import type { World } from '../world/world.ts';
-import { goOnAlone, makeBackup } from './recovery.ts';
+import { forceNewCluster, takeBackup } from './recovery.ts';
 
-/** After a lost message nothing arrives on its connection any more, and so long nobody may know. */
-const LOSS_NOTICED: Micros = ms(5_000);
+/** A lost message stalls its connection. Both ends can take this long to detect the stall. */
+const LOSS_DETECTION_TIME: Micros = ms(5_000);
 
-/** Does to a machine what a fault says, and takes it back when its time is over. */
+/** Injects a fault into its target hosts and reverts it when its duration has passed. */
 export function applyFault(world: World, fault: Fault): void {
-  const hosts = hostsOf(world, fault.node);
-  if (hosts.length === 0) world.count('fault on no machine');
-  for (const host of hosts) strike(world, host, fault);
+  const hosts = resolveTargets(world, fault.node);
+  if (hosts.length === 0) world.count('fault matched no host');
+  for (const host of hosts) injectFault(world, host, fault);
 }
 
-/** The machine of that name, or those that are the leader's, those of most managers, or those of all workers at present. */
-function hostsOf(world: World, name: string): readonly Host[] {
+/**
+ * Resolves a fault target to hosts. The target is a list of host names, the current leader, a quorum of managers, or
+ * all workers.
+ */
+function resolveTargets(world: World, name: string): readonly Host[] {
   const leader = world.leader();
   if (name === 'leader') return leader === undefined ? [] : [leader];
   const all = [...world.hosts.values()];
   if (name === 'allWorkers') return all.filter((host) => !host.isManager);
-  if (name === 'majority') {
+  if (name === 'quorum') {
     const managers = all.filter((host) => host.isManager);
     const others = managers.filter((host) => host !== leader);
     const count = Math.floor(managers.length / 2) + 1;
-    if (managers.length > 1) world.count('branch majority lost');
+    if (managers.length > 1) world.count('branch quorum lost');
     return [...(leader === undefined ? [] : [leader]), ...others].slice(0, count);
   }
-  return name.split(',').flatMap((one) => world.host(one) ?? []);
+  return name.split(',').flatMap((hostName) => world.host(hostName) ?? []);
 }
 
-function strike(world: World, host: Host, fault: Fault): void {
-  const { kind, node: _named, ...facts } = fault;
+function injectFault(world: World, host: Host, fault: Fault): void {
+  const { kind, node: _target, ...parameters } = fault;
   const node = host.name;
   world.count(`fault ${kind}`);
-  world.trace.note(node, `fault ${kind} ${JSON.stringify(facts)}`);
-  const lasts: Micros = 'forMs' in fault ? ms(fault.forMs) : 0;
-  host.disturb(world.timeline.now + lasts + (kind === 'loss' ? LOSS_NOTICED : 0));
-  const over = befall(world, host, fault, lasts);
-  if (over === undefined) return;
-  world.timeline.after(lasts, () => {
-    world.trace.note(node, `fault ${kind} over`);
-    over();
+  world.trace.record(node, `fault ${kind} ${JSON.stringify(parameters)}`);
+  const duration: Micros = 'forMs' in fault ? ms(fault.forMs) : 0;
+  host.markFaultyUntil(world.timeline.now + duration + (kind === 'loss' ? LOSS_DETECTION_TIME : 0));
+  const revert = startFault(world, host, fault, duration);
+  if (revert === undefined) return;
+  world.timeline.after(duration, () => {
+    world.trace.record(node, `fault ${kind} ended`);
+    revert();
   });
 }
 
-/** Begins the fault; what it gives is called at its end. */
-function befall(world: World, host: Host, fault: Fault, lasts: Micros): (() => void) | undefined {
-  const { link, engine, diskTraits } = host;
+/** Starts the fault. Returns the function that reverts it, if there is one. */
+function startFault(world: World, host: Host, fault: Fault, duration: Micros): (() => void) | undefined {
+  const { link, engine, diskFaults } = host;
   switch (fault.kind) {
     case 'crash':
-      world.kill(host, { tellsPeers: true });
+      world.kill(host, { resetsConnections: true });
       return () => world.start(host);
     case 'restart':
     case 'upgrade': {
-      const version = fault.kind === 'upgrade' ? versionAfter(world, host) : host.runs;
+      const version = fault.kind === 'upgrade' ? nextVersion(world, host) : host.version;
       world.stop(host, () => {
-        host.runs = version;
-        host.disturb(world.timeline.now + lasts);
-        world.timeline.after(lasts, () => world.start(host));
+        host.version = version;
+        host.markFaultyUntil(world.timeline.now + duration);
+        world.timeline.after(duration, () => world.start(host));
       });
       return undefined;
     }
     case 'powerLoss':
       return losePower(world, host);
     case 'powerLossInSync':
-      diskTraits.ambushes.set(fault.point, {
+      diskFaults.syncTriggers.set(fault.point, {
         isAfter: fault.isAfter,
-        strike: () => {
-          world.count(`branch power lost in the sync of a ${fault.point}`);
-          host.disturb(world.timeline.now + lasts);
-          const over = losePower(world, host);
-          if (over !== undefined) world.timeline.after(lasts, over);
+        fire: () => {
+          world.count(`branch power lost during ${fault.point} sync`);
+          host.markFaultyUntil(world.timeline.now + duration);
+          const revert = losePower(world, host);
+          if (revert !== undefined) world.timeline.after(duration, revert);
         },
       });
       return undefined;
     case 'pause':
-      return stand(world.daemon(host)?.threads ?? []);
+      return pauseThreads(world.daemon(host)?.threads ?? []);
     case 'busy': {
       const daemon = world.daemon(host);
-      return stand(daemon === undefined ? [] : [daemon.process]);
+      return pauseThreads(daemon === undefined ? [] : [daemon.process]);
     }
     case 'slow': {
       const threads = world.daemon(host)?.threads ?? [];
-      for (const thread of threads) thread.slow(ms(fault.byMs));
+      for (const thread of threads) thread.setExtraDelay(ms(fault.byMs));
       return () => {
-        for (const thread of threads) thread.slow(0);
+        for (const thread of threads) thread.setExtraDelay(0);
       };
     }
     case 'partition':
-      link.heldUntil = Math.max(link.heldUntil, world.timeline.now + lasts);
+      link.partitionedUntil = Math.max(link.partitionedUntil, world.timeline.now + duration);
       return undefined;
-    case 'unheard':
-      return unheard(world, host, fault);
-    case 'cut':
-      world.network.cut(link);
-      world.members.cut(link);
+    case 'managerPartition':
+      return partitionManagers(world, host, fault);
+    case 'disconnect':
+      world.network.disconnect(link);
+      world.members.disconnect(link);
       return undefined;
     case 'loss':
-      link.lossShare = fault.share;
+      link.lossProbability = fault.fraction;
       return () => {
-        link.lossShare = 0;
+        link.lossProbability = 0;
       };
-    case 'late':
-      link.lateness = ms(fault.byMs);
+    case 'delay':
+      link.extraLatency = ms(fault.byMs);
       return () => {
-        link.lateness = 0;
+        link.extraLatency = 0;
       };
-    case 'double':
-      link.doubleShare = fault.share;
+    case 'duplicate':
+      link.duplicateProbability = fault.fraction;
       return () => {
-        link.doubleShare = 0;
+        link.duplicateProbability = 0;
       };
     case 'engineFails':
       failNext(host, fault);
@@ -128,14 +131,14 @@ function befall(world: World, host: Host, fault: Fault, lasts: Micros): (() => v
       };
     case 'unhealthy':
       for (const container of engine.containers()) {
-        const random = streamOf(world.scenario.seed, `unhealthy ${container.name} at ${world.timeline.now}`);
-        if (happens(random, fault.share)) container.setHealth('unhealthy');
+        const random = randomStream(world.scenario.seed, `unhealthy ${container.name} at ${world.timeline.now}`);
+        if (withProbability(random, fault.fraction)) container.setHealth('unhealthy');
       }
       return undefined;
-    case 'engineMute':
-      host.muteness.isMute = true;
+    case 'engineDropsEvents':
+      host.eventFilter.isDropping = true;
       return () => {
-        host.muteness.isMute = false;
+        host.eventFilter.isDropping = false;
       };
     case 'registryDown':
     case 'registryHangs':
@@ -143,71 +146,75 @@ function befall(world: World, host: Host, fault: Fault, lasts: Micros): (() => v
       return () => {
         engine.registry = 'up';
       };
-    case 'shrink':
-      engine.description = hardwareOf(host.name, fault.share);
+    case 'reduceResources':
+      engine.description = describeHardware(host.name, fault.fraction);
       return () => {
-        engine.description = hardwareOf(host.name);
+        engine.description = describeHardware(host.name);
       };
     case 'clockJump':
       host.wallOffsetMs += fault.byMs;
       return undefined;
     case 'diskSlow':
-      diskTraits.slowness = ms(fault.byMs);
+      diskFaults.extraLatency = ms(fault.byMs);
       return () => {
-        diskTraits.slowness = 0;
+        diskFaults.extraLatency = 0;
       };
     case 'diskHangs':
-      diskTraits.hangs++;
+      diskFaults.hangs++;
       return () => {
-        diskTraits.hangs--;
-        if (diskTraits.hangs === 0) for (const goOn of diskTraits.held.splice(0)) goOn();
+        diskFaults.hangs--;
+        if (diskFaults.hangs === 0) for (const resume of diskFaults.blockedSyncs.splice(0)) resume();
       };
     case 'diskFull':
       host.disk.faults = { ...host.disk.faults, capacityBytes: host.disk.usedBytes };
       return () => {
-        const { capacityBytes: _full, ...faults } = host.disk.faults;
+        const { capacityBytes: _capacity, ...faults } = host.disk.faults;
         host.disk.faults = faults;
       };
     case 'diskFails':
       host.disk.faults = { ...host.disk.faults, failSync: 'batch' };
       return undefined;
     case 'backup':
-      return makeBackup(world, host);
-    case 'survive':
-      return goOnAlone(world, host, undefined);
+      return takeBackup(world, host);
+    case 'forceNewCluster':
+      return forceNewCluster(world, host, undefined);
     case 'restore':
-      return world.backup && goOnAlone(world, host, world.backup);
+      return world.backup && forceNewCluster(world, host, world.backup);
     default:
       return unreachable(fault);
   }
 }
 
-function stand(threads: readonly Process[]): () => void {
+function pauseThreads(threads: readonly Process[]): () => void {
   for (const thread of threads) thread.pause();
   return () => {
     for (const thread of threads) thread.resume();
   };
 }
 
-function unheard(world: World, host: Host, { by, areBothDeaf }: Extract<Fault, { kind: 'unheard' }>) {
+function partitionManagers(
+  world: World,
+  host: Host,
+  { by, isBidirectional }: Extract<Fault, { kind: 'managerPartition' }>,
+) {
   const other = world.host(by);
   if (other === undefined) return undefined;
-  other.disturb(host.calmFrom);
-  world.count(areBothDeaf ? 'branch managers apart' : 'branch manager heard by some only');
-  const over = [world.members.silence(host.nodeId, other.nodeId)];
-  if (areBothDeaf) over.push(world.members.silence(other.nodeId, host.nodeId));
+  other.markFaultyUntil(host.faultFreeFrom);
+  world.count(isBidirectional ? 'branch two-way manager partition' : 'branch one-way manager partition');
+  const reverts = [world.members.block(host.nodeId, other.nodeId)];
+  if (isBidirectional) reverts.push(world.members.block(other.nodeId, host.nodeId));
   return () => {
-    for (const end of over) end();
+    for (const revert of reverts) revert();
   };
 }
 
 function losePower(world: World, host: Host): (() => void) | undefined {
   if (!host.hasPower) return undefined;
-  // Nobody is told: the other sides find out by themselves.
-  world.kill(host, { tellsPeers: false });
+  // Peers get no connection reset and must detect the failure by timeout.
+  world.kill(host, { resetsConnections: false });
   host.losePower();
   return () => {
-    host.getPower();
+    host.powerOn();
     world.start(host);
   };
 }
@@ -215,7 +222,7 @@ function losePower(world: World, host: Host): (() => void) | undefined {
 function failNext({ engine }: Host, fault: Extract<Fault, { kind: 'engineFails' }>): void {
   const text = `simulated failure of ${fault.operation}`;
   for (let count = 0; count < fault.count; count++) {
-    const error = fault.isOutage ? engineError('simulated-outage') : engineError('simulated-refusal', { text });
+    const error = fault.isOutage ? engineError('simulated-outage') : engineError('simulated-error', { text });
     engine.failNext(fault.operation, error);
   }
 }

@@ -2,142 +2,154 @@ import { assert } from '../../../src/base/index.ts';
 
 interface Operation {
   readonly kind: 'read' | 'write';
-  /** Who asked whom, for people. */
-  readonly by: string;
-  /** What a write found: it takes effect on that value alone, as an update with a version does. */
+  /** Describes the caller, for failure messages. */
+  readonly caller: string;
+  /** The value that a write expects. The write only succeeds on this value, like a compare-and-swap. */
   readonly from: string;
-  /** What a write leaves, or a read saw. */
+  /** The value that a write stores or that a read returned. */
   value: string;
-  /** Unknown: a write may take effect at any later time, or never. */
-  outcome: 'done' | 'refused' | 'unknown';
+  /** A write with an unknown outcome may take effect at any later time, or never. */
+  outcome: 'done' | 'rejected' | 'unknown';
 }
 
-interface Moment {
-  readonly what: 'call' | 'answer';
+interface HistoryEvent {
+  readonly type: 'call' | 'response';
   readonly operation: Operation;
 }
 
-/** One way in which all that was answered so far can have come about: what the object is now, and what may still take effect. */
-interface Way {
+/**
+ * One possible linearization of the responses so far: the object's current value and the operations that may still take
+ * effect.
+ */
+interface Linearization {
   readonly value: string;
   readonly pending: ReadonlySet<Operation>;
 }
 
-/** Is told what the answer was. Without an answer nobody knows whether the write takes effect. */
+/** Records the response to a write. If neither method is called, the outcome stays unknown. */
 export interface Write {
   done(): void;
-  /** It has no effect and never will. */
-  refused(): void;
+  /** Records that the write did not take effect and never will. */
+  rejected(): void;
 }
 
 export interface Read {
-  saw(value: string): void;
+  returned(value: string): void;
 }
 
 /**
- * What clients asked of objects and were told, in the order in which that happened. It is linearizable when each operation can have taken
- * effect at one moment between its call and its answer, whoever was asked. Objects are judged one by one: when each is linearizable,
- * all are (Herlihy and Wing, 1990).
+ * Records client requests and responses in order, and checks them for linearizability.
+ *
+ * A history is linearizable if each operation can have taken effect at one instant between its request and its
+ * response. Objects are checked separately, because a history is linearizable if the history of each object is (Herlihy
+ * and Wing, 1990).
  */
 export class History {
   readonly #initial: string;
-  readonly #moments = new Map<string, Moment[]>();
+  readonly #events = new Map<string, HistoryEvent[]>();
 
-  /** `initial`: what every object is before its first write. */
+  /** @param initial The value of every object before its first write. */
   constructor(initial: string) {
     this.#initial = initial;
   }
 
-  /** A write is sent that brings an object from one value to another. */
-  write(object: string, by: string, { from, to }: { readonly from: string; readonly to: string }): Write {
-    const operation: Operation = { kind: 'write', by, from, value: to, outcome: 'unknown' };
-    this.#note(object, { what: 'call', operation });
-    const answer = (outcome: 'done' | 'refused') => {
-      assert(operation.outcome === 'unknown', 'a write has one answer', { object, by });
+  /** Records the start of a write that changes an object from one value to another. */
+  write(object: string, caller: string, { from, to }: { readonly from: string; readonly to: string }): Write {
+    const operation: Operation = { kind: 'write', caller, from, value: to, outcome: 'unknown' };
+    this.#record(object, { type: 'call', operation });
+    const respond = (outcome: 'done' | 'rejected') => {
+      assert(operation.outcome === 'unknown', 'a write must have only one response', { object, caller });
       operation.outcome = outcome;
-      this.#note(object, { what: 'answer', operation });
+      this.#record(object, { type: 'response', operation });
     };
-    return { done: () => answer('done'), refused: () => answer('refused') };
+    return { done: () => respond('done'), rejected: () => respond('rejected') };
   }
 
-  /** A read is sent. */
-  read(object: string, by: string): Read {
-    const operation: Operation = { kind: 'read', by, from: '', value: '', outcome: 'unknown' };
-    this.#note(object, { what: 'call', operation });
+  /** Records the start of a read. */
+  read(object: string, caller: string): Read {
+    const operation: Operation = { kind: 'read', caller, from: '', value: '', outcome: 'unknown' };
+    this.#record(object, { type: 'call', operation });
     return {
-      saw: (value) => {
-        assert(operation.outcome === 'unknown', 'a read has one answer', { object, by });
+      returned: (value) => {
+        assert(operation.outcome === 'unknown', 'a read must have only one response', { object, caller });
         operation.value = value;
         operation.outcome = 'done';
-        this.#note(object, { what: 'answer', operation });
+        this.#record(object, { type: 'response', operation });
       },
     };
   }
 
-  #note(object: string, moment: Moment): void {
-    const moments = this.#moments.get(object);
-    if (moments === undefined) this.#moments.set(object, [moment]);
-    else moments.push(moment);
+  #record(object: string, event: HistoryEvent): void {
+    const events = this.#events.get(object);
+    if (events === undefined) this.#events.set(object, [event]);
+    else events.push(event);
   }
 
-  /** For each object that is not linearizable a sentence with the first answer that does not fit. */
+  /** Returns one message for each object that is not linearizable, describing the first inconsistent response. */
   violations(): readonly string[] {
-    return [...this.#moments].flatMap(([object, moments]) => {
-      const found = violationOf(moments, this.#initial);
-      return found === undefined ? [] : [`${object}: ${found}`];
+    return [...this.#events].flatMap(([object, events]) => {
+      const violation = findViolation(events, this.#initial);
+      return violation === undefined ? [] : [`${object}: ${violation}`];
     });
   }
 }
 
-/** Follows all ways at once; an operation takes effect only when an answer asks for it (Lowe, Testing for linearizability, 2017). */
-function violationOf(moments: readonly Moment[], initial: string): string | undefined {
-  let ways: readonly Way[] = [{ value: initial, pending: new Set() }];
-  for (const { what, operation } of moments) {
-    const saysNothing = operation.kind === 'read' ? operation.outcome === 'unknown' : operation.outcome === 'refused';
-    if (saysNothing) continue;
-    if (what === 'call') {
-      ways = ways.map(({ value, pending }) => settled(value, new Set(pending).add(operation)));
+/**
+ * Tracks all candidate linearizations in parallel. An operation takes effect only when a response requires it (Lowe,
+ * Testing for linearizability, 2017).
+ */
+function findViolation(events: readonly HistoryEvent[], initial: string): string | undefined {
+  let candidates: readonly Linearization[] = [{ value: initial, pending: new Set() }];
+  for (const { type, operation } of events) {
+    const isIrrelevant = operation.kind === 'read' ? operation.outcome === 'unknown' : operation.outcome === 'rejected';
+    if (isIrrelevant) continue;
+    if (type === 'call') {
+      candidates = candidates.map(({ value, pending }) => applyReads(value, new Set(pending).add(operation)));
       continue;
     }
-    const left = distinct(ways.flatMap((way) => waysThrough(operation, way)));
-    if (left.length === 0) return sentence(operation, ways);
-    ways = left;
+    const remaining = distinct(candidates.flatMap((candidate) => linearizeThrough(operation, candidate)));
+    if (remaining.length === 0) return describeViolation(operation, candidates);
+    candidates = remaining;
   }
   return undefined;
 }
 
-/** Reads change nothing: each takes effect as soon as it can. Takes `pending` over. */
-function settled(value: string, pending: Set<Operation>): Way {
-  for (const each of pending) if (each.kind === 'read' && each.value === value) pending.delete(each);
+/** Applies every pending read that matches `value`, which is safe because reads change nothing. Mutates `pending`. */
+function applyReads(value: string, pending: Set<Operation>): Linearization {
+  for (const operation of pending)
+    if (operation.kind === 'read' && operation.value === value) pending.delete(operation);
   return { value, pending };
 }
 
-/** How it can go on from here so that `operation` has taken effect, with the fewest others before it. */
-function waysThrough(operation: Operation, way: Way): readonly Way[] {
-  if (!way.pending.has(operation)) return [way];
-  return [...way.pending]
-    .filter(({ kind, from }) => kind === 'write' && from === way.value)
+/**
+ * Returns the extensions of `candidate` in which `operation` has taken effect, applying as few other operations as
+ * possible.
+ */
+function linearizeThrough(operation: Operation, candidate: Linearization): readonly Linearization[] {
+  if (!candidate.pending.has(operation)) return [candidate];
+  return [...candidate.pending]
+    .filter(({ kind, from }) => kind === 'write' && from === candidate.value)
     .flatMap((write) => {
-      const pending = new Set(way.pending);
+      const pending = new Set(candidate.pending);
       pending.delete(write);
-      return waysThrough(operation, settled(write.value, pending));
+      return linearizeThrough(operation, applyReads(write.value, pending));
     });
 }
 
-/** Operations that took effect in another order may have led to the same. */
-function distinct(ways: readonly Way[]): readonly Way[] {
-  const found: Way[] = [];
-  for (const way of ways) {
-    const isThere = found.some(
-      ({ value, pending }) => value === way.value && pending.symmetricDifference(way.pending).size === 0,
+/** Removes duplicates, which occur when different orders of operations lead to the same state. */
+function distinct(candidates: readonly Linearization[]): readonly Linearization[] {
+  const unique: Linearization[] = [];
+  for (const candidate of candidates) {
+    const isDuplicate = unique.some(
+      ({ value, pending }) => value === candidate.value && pending.symmetricDifference(candidate.pending).size === 0,
     );
-    if (!isThere) found.push(way);
+    if (!isDuplicate) unique.push(candidate);
   }
-  return found;
+  return unique;
 }
 
-function sentence({ kind, by, from, value }: Operation, ways: readonly Way[]): string {
-  const possible = [...new Set(ways.map((way) => way.value))].join(' or ');
-  const told = kind === 'read' ? `saw ${value}` : `was told that ${from} became ${value}`;
-  return `${by} ${told}, after others were told of ${possible}`;
+function describeViolation({ kind, caller, from, value }: Operation, candidates: readonly Linearization[]): string {
+  const possible = [...new Set(candidates.map((candidate) => candidate.value))].join(' or ');
+  const response = kind === 'read' ? `returned ${value}` : `changed ${from} to ${value}`;
+  return `${caller} ${response}, but earlier responses imply ${possible}`;
 }

@@ -4,18 +4,21 @@ import { type Micros, ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
 
-/** A manager that was missed for a moment tells of its nodes again as soon as that is written. */
-const TOLD_AGAIN = ms(5_000);
+/** Time for a manager that was briefly unreachable to report its sessions again after it is marked reachable. */
+const SESSION_REPORT_DELAY = ms(5_000);
 
-/** Who is called down while its manager has a session with it, and the leader hears that manager, loses its tasks for nothing. */
-export const heldNodesStayUp: Invariant = {
-  name: 'held-nodes-stay-up',
-  about: 'no node is called down while a manager that the leader hears holds its session',
+/**
+ * Checks that a node is not marked down while it has a session with a reachable manager, which would evict its tasks
+ * needlessly.
+ */
+export const connectedNodesStayUp: Invariant = {
+  name: 'connected-nodes-stay-up',
+  description: 'no node is marked down while it has a session with a manager that the leader can reach',
   observe: (world) => {
-    /** Since when managers are shown as reachable. */
+    /** Time since which each manager has been marked reachable. */
     const reachableSince = new Map<string, Micros>();
     return {
-      committed: ({ changes }) => {
+      onCommit: ({ changes }) => {
         for (const changed of changes) {
           if (changed.table !== 'node') continue;
           const { before, after } = changed;
@@ -24,15 +27,20 @@ export const heldNodesStayUp: Invariant = {
           else if (after !== undefined && !reachableSince.has(after.ID))
             reachableSince.set(after.ID, world.timeline.now);
           if (after?.Status.State !== 'down' || before === undefined || before.Status.State === 'down') continue;
-          const since = reachableSince.get(before.Internal.Holder ?? '');
-          if (since === undefined || world.timeline.now - since < TOLD_AGAIN || !isHeld(world, before)) continue;
+          const since = reachableSince.get(before.Internal.SessionOwner ?? '');
+          if (
+            since === undefined ||
+            world.timeline.now - since < SESSION_REPORT_DELAY ||
+            !hasOpenSession(world, before)
+          )
+            continue;
           world.fail(
-            'held-nodes-stay-up',
-            `${after.Description?.Hostname} is called down, and its manager holds its session`,
+            'connected-nodes-stay-up',
+            `${after.Description?.Hostname} was marked down while it had a session with its manager`,
           );
         }
       },
-      served: (_before: View | undefined, view) => {
+      onLeaderServing: (_before: View | undefined, view) => {
         reachableSince.clear();
         for (const { ID, ManagerStatus } of view.list('node'))
           if (ManagerStatus?.Reachability === 'reachable') reachableSince.set(ID, world.timeline.now);
@@ -41,9 +49,12 @@ export const heldNodesStayUp: Invariant = {
   },
 };
 
-/** Another session than the node shows is one that was opened in the moment in which the node was given up. */
-function isHeld(world: World, { ID, Internal }: Node): boolean {
+/**
+ * Returns whether the session recorded on the node is still open. A session with a different ID was opened just as the
+ * node was marked down.
+ */
+function hasOpenSession(world: World, { ID, Internal }: Node): boolean {
   for (const { host, manager } of world.managers())
-    if (host.nodeId === Internal.Holder) return manager.dispatcher.sessionOf(ID) === Internal.SessionID;
+    if (host.nodeId === Internal.SessionOwner) return manager.dispatcher.sessionOf(ID) === Internal.SessionID;
   return false;
 }

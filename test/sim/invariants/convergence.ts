@@ -1,16 +1,16 @@
 import { WAITING_MESSAGE } from '../../../src/control/index.ts';
-import { factsOfNetwork, toldNetworks } from '../../../src/manager/index.ts';
+import { recordsForNetwork, subscribedNetworks } from '../../../src/manager/index.ts';
 import {
   compareStates,
   desiredReplicas,
+  type EndpointRecord,
+  endpointRecordKey,
   equalCanonical,
   isJob,
   isTerminal,
   matchesConstraints,
   maxConcurrent,
-  type NetworkFact,
   type Node,
-  networkFactKey,
   parseConstraints,
   type Service,
   serviceModeKind,
@@ -18,54 +18,59 @@ import {
   type Task,
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
-import { getsDone, runsOn } from '../world/images.ts';
+import { isLongRunning, runsToCompletion } from '../world/images.ts';
 import type { World } from '../world/world.ts';
-import { freeIn } from './no-stuck-waiter.ts';
-import { placeText } from './slots.ts';
+import { countFreeAddresses } from './no-stuck-waiter.ts';
+import { slotName } from './slots.ts';
 
-/** Roll-outs that go on, so that the cluster is not where it is going. */
-const underWay: ReadonlySet<string> = new Set(['updating', 'rollback_started']);
+/** Update states in which a service has not converged yet. */
+const inProgressStates: ReadonlySet<string> = new Set(['updating', 'rollback_started']);
 
-/** What the cluster is not yet, but for what nodes know of networks: one sentence; nothing where it is as its specs say. */
+/**
+ * Describes the first difference between the cluster and its desired state, or returns `undefined` if it has converged.
+ * Endpoint records are checked separately by `findEndpointMismatch`.
+ */
 export function convergence(world: World): string | undefined {
   const view = world.view();
-  if (view === undefined) return 'no manager serves';
-  const { newest } = world.ledger;
-  if (view.index < newest) return `the store is at entry ${view.index}, and clients were told of ${newest}`;
+  if (view === undefined) return 'there is no leader';
+  const { lastAcknowledgedIndex } = world.ledger;
+  if (view.index < lastAcknowledgedIndex)
+    return `the store is at entry ${view.index}, but entry ${lastAcknowledgedIndex} was acknowledged to a client`;
   for (const node of view.list('node'))
     if (node.Status.State !== 'ready') return `node ${node.Description?.Hostname} is ${node.Status.State}`;
-  const able = Math.min(...[...world.hosts.values()].map(({ runs }) => runs.NewestLevel));
+  const supportedLevel = Math.min(...[...world.hosts.values()].map(({ version }) => version.NewestLevel));
   const level = view.cluster()?.Internal.FeatureLevel;
-  if (level !== able) return `the feature level is ${level}, and all can do ${able}`;
+  if (level !== supportedLevel) return `the feature level is ${level}, but all nodes support ${supportedLevel}`;
   for (const service of view.list('service')) {
-    const missing = missingOf(view, service);
-    if (missing !== undefined) return `service ${service.Spec.Name}: ${missing}`;
+    const problem = findServiceProblem(view, service);
+    if (problem !== undefined) return `service ${service.Spec.Name}: ${problem}`;
   }
-  return containersMissing(world, view);
+  return findContainerMismatch(world, view);
 }
 
-function missingOf(view: View, service: Service): string | undefined {
-  if (isJob(service.Spec)) return undone(view, service);
+function findServiceProblem(view: View, service: Service): string | undefined {
+  if (isJob(service.Spec)) return findJobProblem(view, service);
   const state = service.UpdateStatus?.State;
   const tasks = [...view.tasksOfService(service.ID)];
   const live = tasks.filter(({ DesiredState }) => DesiredState === 'running' || DesiredState === 'ready');
   const isSteady =
-    live.every((task) => runsOn(imageOfTask(view, task))) &&
-    runsOn(service.Spec.TaskTemplate?.ContainerSpec?.Image ?? '');
+    live.every((task) => isLongRunning(imageOfTask(view, task))) &&
+    isLongRunning(service.Spec.TaskTemplate?.ContainerSpec?.Image ?? '');
   if (!isSteady) return undefined;
-  // There may be less room than services reserve; then it is said, and what waits for it waits.
-  if (live.some(({ Status }) => isWithoutRoom(Status))) return undefined;
-  if (state !== undefined && underWay.has(state)) return `is ${state}: ${service.UpdateStatus?.Message ?? ''}`;
+  // Services may reserve more than the cluster has. Tasks that report this are allowed to stay pending.
+  if (live.some(({ Status }) => isWaitingForCapacity(Status))) return undefined;
+  if (state !== undefined && inProgressStates.has(state)) return `is ${state}: ${service.UpdateStatus?.Message ?? ''}`;
   const image = service.Spec.TaskTemplate?.ContainerSpec?.Image ?? '';
-  // Where attempts are counted, a slot whose new task used them all up keeps the old one.
-  const isLeft = isHeldUp(service) || !restartsAlways(service);
-  const old = isLeft ? undefined : live.find((task) => imageOfTask(view, task) !== image);
-  if (old !== undefined) return `task ${old.ID} is of ${imageOfTask(view, old)}, not of ${image}`;
-  const bare = networkWithoutVip(view, service);
-  if (bare !== undefined) return `has no virtual address in ${bare}`;
+  // With limited restart attempts, a slot keeps its old task if the new task used up all attempts.
+  const mayKeepOldTasks = isUpdatePaused(service) || !restartsAlways(service);
+  const outdated = mayKeepOldTasks ? undefined : live.find((task) => imageOfTask(view, task) !== image);
+  if (outdated !== undefined)
+    return `task ${outdated.ID} uses image ${imageOfTask(view, outdated)} instead of ${image}`;
+  const unallocated = networkWithoutVip(view, service);
+  if (unallocated !== undefined) return `has no VIP in network ${unallocated}`;
   if (restartsAlways(service)) {
-    const wanted = wantedTasks(view, service);
-    if (live.length !== wanted) return `has ${live.length} of ${wanted} tasks`;
+    const expected = desiredTaskCount(view, service);
+    if (live.length !== expected) return `has ${live.length} of ${expected} tasks`;
   }
   const waiting = live.find(({ Status }) => Status.State !== 'running');
   if (waiting !== undefined)
@@ -78,62 +83,71 @@ function missingOf(view: View, service: Service): string | undefined {
     : `task ${leftover.ID} is still ${leftover.Status.State}, desired ${leftover.DesiredState}`;
 }
 
-/** A job is done when its present run has its completions; one that fails for good, or waits for room, never is. */
-function undone(view: View, service: Service): string | undefined {
+/**
+ * Checks that a job's current iteration has all its completions. Jobs that fail permanently or wait for capacity are
+ * exempt.
+ */
+function findJobProblem(view: View, service: Service): string | undefined {
   const { Condition = 'any', MaxAttempts = 0 } = service.Spec.TaskTemplate?.RestartPolicy ?? {};
-  const repeats = Condition !== 'none' && Number(MaxAttempts) === 0;
+  const retriesForever = Condition !== 'none' && Number(MaxAttempts) === 0;
   const image = service.Spec.TaskTemplate?.ContainerSpec?.Image ?? '';
   const isGlobal = serviceModeKind(service.Spec) === 'global-job';
-  if (!repeats || !getsDone(image) || (!isGlobal && maxConcurrent(service.Spec) === 0)) return undefined;
+  if (!retriesForever || !runsToCompletion(image) || (!isGlobal && maxConcurrent(service.Spec) === 0)) return undefined;
   const tasks = [...view.tasksOfService(service.ID)];
-  if (tasks.some(({ Status }) => isWithoutRoom(Status))) return undefined;
-  const nodes = isGlobal ? nodesFor(view, service) : undefined;
-  const wanted = nodes?.length ?? desiredReplicas(service.Spec);
-  const run = service.JobStatus?.JobIteration.Index;
-  // What was done on a node that the constraints exclude since then counts no more.
-  const counts = ({ NodeID }: Task) => nodes === undefined || nodes.some(({ ID }) => ID === NodeID);
+  if (tasks.some(({ Status }) => isWaitingForCapacity(Status))) return undefined;
+  const nodes = isGlobal ? eligibleNodes(view, service) : undefined;
+  const expected = nodes?.length ?? desiredReplicas(service.Spec);
+  const iteration = service.JobStatus?.JobIteration.Index;
+  // A completion does not count if the constraints now exclude its node.
+  const isEligible = ({ NodeID }: Task) => nodes === undefined || nodes.some(({ ID }) => ID === NodeID);
   const done = tasks.filter(
-    (task) => task.JobIteration?.Index === run && task.Status.State === 'complete' && counts(task),
+    (task) => task.JobIteration?.Index === iteration && task.Status.State === 'complete' && isEligible(task),
   );
-  const places = new Set(done.map((task) => placeText(view, task)));
-  if (places.size !== wanted) return `has ${places.size} of ${wanted} completions`;
+  const completedSlots = new Set(done.map((task) => slotName(view, task)));
+  if (completedSlots.size !== expected) return `has ${completedSlots.size} of ${expected} completions`;
   const leftover = tasks.find(({ Status }) => !isTerminal(Status.State));
   return leftover === undefined ? undefined : `task ${leftover.ID} is still ${leftover.Status.State}`;
 }
 
-/** Waits for a node that may take it, or for addresses and ports: whether in vain is another invariant's to see. */
-function isWithoutRoom({ State, Message, Err = '' }: Task['Status']): boolean {
+/**
+ * Returns whether a task is waiting for a suitable node, an address or a port. Other invariants check that the wait is
+ * justified.
+ */
+function isWaitingForCapacity({ State, Message, Err = '' }: Task['Status']): boolean {
   if (State === 'new') return Message === WAITING_MESSAGE;
   return State === 'pending' && Err !== '';
 }
 
-/** Paused until somebody says how to go on: some slots are of the spec before. */
-function isHeldUp({ UpdateStatus }: Service): boolean {
+/** Returns whether the update is paused until an operator intervenes. Some slots then still run the previous spec. */
+function isUpdatePaused({ UpdateStatus }: Service): boolean {
   return UpdateStatus?.State === 'paused' || UpdateStatus?.State === 'rollback_paused';
 }
 
-/** A network of the service in which it should have a virtual address. It gets all that it lacks at once, so none while one of them is full. */
+/**
+ * Returns the name of a network in which the service should have a VIP but does not. VIPs are allocated together, so
+ * none is expected while one of the networks is full.
+ */
 function networkWithoutVip(view: View, { Spec, Endpoint }: Service): string | undefined {
-  const given = new Set<string>((Endpoint?.VirtualIPs ?? []).map(({ NetworkID }) => NetworkID));
-  const bare = (Spec.TaskTemplate?.Networks ?? []).flatMap(({ Target = '' }) =>
-    given.has(Target) ? [] : (view.get('network', Target) ?? []),
+  const allocated = new Set<string>((Endpoint?.VirtualIPs ?? []).map(({ NetworkID }) => NetworkID));
+  const unallocated = (Spec.TaskTemplate?.Networks ?? []).flatMap(({ Target = '' }) =>
+    allocated.has(Target) ? [] : (view.get('network', Target) ?? []),
   );
-  return bare.some((network) => freeIn(view, network) <= 0) ? undefined : bare[0]?.Spec.Name;
+  return unallocated.some((network) => countFreeAddresses(view, network) <= 0) ? undefined : unallocated[0]?.Spec.Name;
 }
 
-/** Where the policy forbids a restart a slot may rightly have nothing that runs. */
+/** Returns whether tasks are always restarted. With any other policy, a slot may legitimately have no running task. */
 function restartsAlways({ Spec }: Service): boolean {
   const { Condition = 'any', MaxAttempts = 0 } = Spec.TaskTemplate?.RestartPolicy ?? {};
   return Condition === 'any' && Number(MaxAttempts) === 0;
 }
 
-function wantedTasks(view: View, service: Service): number {
+function desiredTaskCount(view: View, service: Service): number {
   return serviceModeKind(service.Spec) === 'replicated'
     ? desiredReplicas(service.Spec)
-    : nodesFor(view, service).length;
+    : eligibleNodes(view, service).length;
 }
 
-function nodesFor(view: View, service: Service): readonly Node[] {
+function eligibleNodes(view: View, service: Service): readonly Node[] {
   const constraints = parseConstraints(service.Spec.TaskTemplate?.Placement?.Constraints ?? []);
   return [...view.list('node')].filter((node) => matchesConstraints(constraints, node));
 }
@@ -142,43 +156,49 @@ function imageOfTask(view: View, task: Task): string {
   return view.template(task.ServiceID, task.Internal.SpecVersion)?.Spec.ContainerSpec?.Image ?? '';
 }
 
-/** Every node knows of its networks what it has to, and nothing that is over or no use to it. */
-export function networksUnknown(world: World): string | undefined {
+/** Checks that every node has exactly the endpoint records that it needs. Describes the first mismatch, if any. */
+export function findEndpointMismatch(world: World): string | undefined {
   const view = world.view();
   if (view === undefined) return undefined;
   for (const host of world.hosts.values()) {
-    const wanted = new Map<string, NetworkFact>();
-    for (const network of toldNetworks(view, view.get('node', host.nodeId)))
-      for (const fact of factsOfNetwork(view, network, host.nodeId)) wanted.set(networkFactKey(fact), fact);
-    for (const [key, fact] of wanted)
-      if (!equalCanonical(host.networkFacts.get(key), fact))
-        return `${host.name} knows of ${key}: ${JSON.stringify(host.networkFacts.get(key))}, not ${JSON.stringify(fact)}`;
-    for (const key of host.networkFacts.keys()) if (!wanted.has(key)) return `${host.name} still knows of ${key}`;
+    const expected = new Map<string, EndpointRecord>();
+    for (const network of subscribedNetworks(view, view.get('node', host.nodeId)))
+      for (const record of recordsForNetwork(view, network, host.nodeId))
+        expected.set(endpointRecordKey(record), record);
+    for (const [key, record] of expected)
+      if (!equalCanonical(host.endpointRecords.get(key), record))
+        return `${host.name} has the wrong endpoint record for ${key}: got ${JSON.stringify(host.endpointRecords.get(key))}, expected ${JSON.stringify(record)}`;
+    for (const key of host.endpointRecords.keys())
+      if (!expected.has(key)) return `${host.name} has a stale endpoint record for ${key}`;
   }
   return undefined;
 }
 
-/** Store and machines agree: what is said to run has a container that runs, and nothing else does. */
-function containersMissing(world: World, view: View): string | undefined {
+/**
+ * Checks that the store and the hosts agree: every running task has a running container, and no other container is
+ * running.
+ */
+function findContainerMismatch(world: World, view: View): string | undefined {
   const running = new Set<string>();
   for (const host of world.hosts.values()) {
     for (const container of host.engine.containers()) {
       const id = container.create.Labels?.[TASK_ID_LABEL] ?? '';
       const task = view.get('task', id);
-      if (task === undefined) return `${host.name} still has ${container.name}, whose task is gone`;
+      if (task === undefined) return `${host.name} still has container ${container.name}, whose task was deleted`;
       if (!container.isRunning) continue;
       if (compareStates(task.DesiredState, 'shutdown') >= 0)
         return `${host.name} still runs ${container.name}, desired ${task.DesiredState}`;
       if (container.inspect().State.Health?.Status === 'unhealthy')
         return `${host.name} still runs ${container.name}, which is unhealthy`;
-      if (task.NodeID !== host.nodeId) return `${host.name} runs ${container.name}, whose task is elsewhere`;
+      if (task.NodeID !== host.nodeId)
+        return `${host.name} runs ${container.name}, whose task is assigned to another node`;
       running.add(id);
     }
   }
   for (const task of view.list('task')) {
     const image = imageOfTask(view, task);
-    if (task.Status.State === 'running' && runsOn(image) && !running.has(task.ID))
-      return `task ${task.ID} is said to run and has no container`;
+    if (task.Status.State === 'running' && isLongRunning(image) && !running.has(task.ID))
+      return `task ${task.ID} is reported running but has no running container`;
   }
   return undefined;
 }

@@ -3,40 +3,42 @@ import type { Host } from '../world/host.ts';
 import type { Invariant } from './invariant.ts';
 
 /**
- * A node is down 3 s after its last word where its manager lives. Where that is gone with it, the leader notices so within 3 s, and gives the
- * node 15 s to find another. And it is looked once a second.
+ * Upper bound for marking a dead node down. A live manager does so 3 s after the last heartbeat. If the manager died
+ * too, the leader notices within 3 s and gives the node 15 s to reconnect. The check runs once per second.
  */
 const DOWN_WITHIN = ms(22_000);
 
-/** Whoever held the session of a node that is gone, also one that is gone itself: a leader that is left alone calls it down in time. */
+/**
+ * Checks that a leader without faults marks a dead node down in time, even if the node's session owner has also died.
+ */
 export const deadNodesGoDown: Invariant = {
   name: 'dead-nodes-go-down',
-  about: 'a node whose daemon is gone is down within its time, whoever held its session',
+  description: 'a node whose daemon has died is marked down in time, regardless of which manager owned its session',
   observe: (world) => {
-    const goneSince = new Map<Host, Micros>();
-    let ledSince: Micros = 0;
+    const deadSince = new Map<Host, Micros>();
+    let leaderSince: Micros = 0;
     let committedAt: Micros = 0;
     return {
-      served: () => {
-        ledSince = world.timeline.now;
+      onLeaderServing: () => {
+        leaderSince = world.timeline.now;
       },
-      committed: () => {
+      onCommit: () => {
         committedAt = world.timeline.now;
       },
-      looked: (view) => {
+      onTick: (view) => {
         for (const host of world.hosts.values()) {
-          if (world.daemon(host) !== undefined) goneSince.delete(host);
-          else if (!goneSince.has(host)) goneSince.set(host, world.timeline.now);
+          if (world.daemon(host) !== undefined) deadSince.delete(host);
+          else if (!deadSince.has(host)) deadSince.set(host, world.timeline.now);
         }
         const leader = world.leader();
         if (view === undefined || leader === undefined) return;
-        for (const [host, since] of goneSince) {
-          // It may have lived between two looks.
-          const due = Math.max(since, host.startedAt, ledSince, leader.calmFrom) + DOWN_WITHIN;
+        for (const [host, since] of deadSince) {
+          // The daemon may have run briefly between two checks.
+          const deadline = Math.max(since, host.startedAt, leaderSince, leader.faultFreeFrom) + DOWN_WITHIN;
           const node = view.get('node', host.nodeId);
-          // A log that takes nothing keeps the news back.
-          if (node === undefined || node.Status.State === 'down' || committedAt <= due) continue;
-          world.fail('dead-nodes-go-down', `${host.name} is ${node.Status.State}, and its daemon is gone for long`);
+          // The leader cannot mark the node down while the Raft log is not committing entries.
+          if (node === undefined || node.Status.State === 'down' || committedAt <= deadline) continue;
+          world.fail('dead-nodes-go-down', `${host.name} is still ${node.Status.State} long after its daemon died`);
         }
       },
     };

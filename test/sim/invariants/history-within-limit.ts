@@ -1,5 +1,5 @@
 import {
-  ADDRESS_REST_MS,
+  ADDRESS_COOLDOWN_MS,
   isTerminal,
   restartPolicy,
   runningSince,
@@ -12,84 +12,101 @@ import { ms } from '../virtual/index.ts';
 import type { Invariant } from './invariant.ts';
 import { hasSlot } from './slots.ts';
 
-/** How long a slot may keep more than the limit: the reaper acts on the next commit. */
+/** How long a slot may exceed the limit. The reaper normally runs on the next commit. */
 const REAPED_WITHIN = ms(10_000);
 
-/** Ended tasks beyond the history limit are deleted, and all of a service that is gone. */
+/**
+ * Checks that the reaper deletes terminated tasks beyond the history limit, and all terminated tasks of a removed
+ * service.
+ */
 export const historyWithinLimit: Invariant = {
   name: 'history-within-limit',
-  about: 'ended tasks beyond the history limit of a slot, or of a removed service, are deleted',
+  description: "terminated tasks are deleted if they exceed a slot's history limit or their service was removed",
   observe: (world) => {
     const since = new Map<string, number>();
     return {
-      looked: (view) => {
+      onTick: (view) => {
         if (view === undefined) return;
         const now = world.timeline.now;
-        const over = placesOverLimit(view);
-        for (const place of since.keys()) if (!over.has(place)) since.delete(place);
-        for (const [place, text] of over) {
-          const first = since.get(place) ?? now;
-          since.set(place, first);
-          if (now - Math.max(first, world.calmSince()) > REAPED_WITHIN) world.fail('history-within-limit', text);
+        const overLimit = slotsOverLimit(view);
+        for (const slot of since.keys()) if (!overLimit.has(slot)) since.delete(slot);
+        for (const [slot, text] of overLimit) {
+          const first = since.get(slot) ?? now;
+          since.set(slot, first);
+          if (now - Math.max(first, world.faultFreeSince()) > REAPED_WITHIN) world.fail('history-within-limit', text);
         }
       },
     };
   },
 };
 
-function placesOverLimit(view: View): ReadonlyMap<string, string> {
-  const places = new Map<string, Task[]>();
+function slotsOverLimit(view: View): ReadonlyMap<string, string> {
+  const slots = new Map<string, Task[]>();
   for (const task of view.list('task')) {
-    if (mayRest(view, task)) continue;
-    const place = `${task.ServiceID} ${hasSlot(task) ? task.Slot : task.NodeID}`;
-    const tasks = places.get(place) ?? [];
+    if (mayBeInCooldown(view, task)) continue;
+    const slot = `${task.ServiceID} ${hasSlot(task) ? task.Slot : task.NodeID}`;
+    const tasks = slots.get(slot) ?? [];
     tasks.push(task);
-    places.set(place, tasks);
+    slots.set(slot, tasks);
   }
-  const over = new Map<string, string>();
-  for (const [place, tasks] of places) {
+  const overLimit = new Map<string, string>();
+  for (const [slot, tasks] of slots) {
     const [{ ServiceID } = { ServiceID: '' }] = tasks;
     const service = view.get('service', ServiceID);
-    const ended = tasks.filter(isPast).length;
+    const terminated = tasks.filter(isHistorical).length;
     if (service === undefined) {
-      const left = tasks.filter(({ Status }) => isTerminal(Status.State)).length;
-      if (left > 0) over.set(place, `${left} ended tasks of a removed service are still there: ${place}`);
+      const remaining = tasks.filter(({ Status }) => isTerminal(Status.State)).length;
+      if (remaining > 0) overLimit.set(slot, `${remaining} terminated tasks of a removed service still exist: ${slot}`);
       continue;
     }
     const { maxAttempts } = restartPolicy(service.Spec.TaskTemplate ?? {});
-    // Restarts that count stay with the task that each followed: in a slot they are a row with one before it; on a node others lie between.
-    // Where none is live the last one stays in its stead.
-    const live = Math.max(1, tasks.length - ended);
-    const rows = 1 + Math.min(maxAttempts, triedAgain(service, tasks));
-    const counted = tasks.some(hasSlot) ? maxAttempts + rows + live : 2 * maxAttempts + live;
-    const limit = maxAttempts > 0 ? counted : taskHistoryLimit(view.cluster()?.Spec ?? {});
-    // The last task of a slot that has finished stays, whatever the limit.
-    if (tasks.length > limit && ended > (hasGivenUpTry(service, tasks) ? 2 : 1))
-      over.set(place, `${service.Spec.Name}: ${tasks.length} tasks in a slot, ${ended} of them over, limit ${limit}`);
+    // The reaper retains each counted restart together with the task that it replaced. In a numbered slot, the restarts
+    // form a chain with one task before it. In a global service, other tasks can lie in between. If no task is live,
+    // the last one is retained instead.
+    const live = Math.max(1, tasks.length - terminated);
+    const chains = 1 + Math.min(maxAttempts, countUpdateRetries(service, tasks));
+    const restartHistoryLimit = tasks.some(hasSlot) ? maxAttempts + chains + live : 2 * maxAttempts + live;
+    const limit = maxAttempts > 0 ? restartHistoryLimit : taskHistoryLimit(view.cluster()?.Spec ?? {});
+    // The last task of a finished slot is retained regardless of the limit.
+    if (tasks.length > limit && terminated > (hasAbandonedAttempt(service, tasks) ? 2 : 1))
+      overLimit.set(
+        slot,
+        `${service.Spec.Name}: a slot has ${tasks.length} tasks, ${terminated} of them terminated, but the limit is ${limit}`,
+      );
   }
-  return over;
+  return overLimit;
 }
 
-/** Whether a roll-out is under way whose task here was given up before it ran: that stays, with the one that is judged in its stead. */
-function hasGivenUpTry({ UpdateStatus, Internal: { SpecVersion } }: Service, tasks: readonly Task[]): boolean {
+/**
+ * Returns whether an update in progress shut down its task in this slot before it ran. The reaper retains that task,
+ * and also the task that the updater evaluates instead.
+ */
+function hasAbandonedAttempt({ UpdateStatus, Internal: { SpecVersion } }: Service, tasks: readonly Task[]): boolean {
   if (UpdateStatus?.State !== 'updating' && UpdateStatus?.State !== 'rollback_started') return false;
-  const tries = tasks.filter(({ Internal }) => Internal.ByUpdate === true && Internal.SpecVersion === SpecVersion);
-  return tries.some((task) => task.Status.State === 'shutdown' && runningSince(task) === undefined);
+  const attempts = tasks.filter(({ Internal }) => Internal.ByUpdate === true && Internal.SpecVersion === SpecVersion);
+  return attempts.some((task) => task.Status.State === 'shutdown' && runningSince(task) === undefined);
 }
 
-/** How often a roll-out that was resumed has tried the spec in vain after earlier tasks of it: each such try begins a row of its own. */
-function triedAgain(service: Service, tasks: readonly Task[]): number {
-  const ended = tasks.filter((task) => isPast(task) && task.Internal.SpecVersion === service.Internal.SpecVersion);
-  const first = Math.min(...ended.map(({ Version }) => Version.Index));
-  return ended.filter(({ Internal, Version }) => Internal.ByUpdate === true && Version.Index > first).length;
+/**
+ * Counts the failed attempts of a resumed update that followed earlier tasks of the same spec. Each attempt starts its
+ * own restart chain.
+ */
+function countUpdateRetries(service: Service, tasks: readonly Task[]): number {
+  const terminated = tasks.filter(
+    (task) => isHistorical(task) && task.Internal.SpecVersion === service.Internal.SpecVersion,
+  );
+  const first = Math.min(...terminated.map(({ Version }) => Version.Index));
+  return terminated.filter(({ Internal, Version }) => Internal.ByUpdate === true && Version.Index > first).length;
 }
 
-/** One whose addresses rest stays until they have. */
-function mayRest(view: View, { Status, Internal, NetworksAttachments = [] }: Task): boolean {
+/**
+ * Returns whether the task's addresses may still be in cooldown. The reaper retains the task until the cooldown ends.
+ */
+function mayBeInCooldown(view: View, { Status, Internal, NetworksAttachments = [] }: Task): boolean {
   if (NetworksAttachments.length === 0 || !isTerminal(Status.State)) return false;
-  return view.storeTime < Internal.AppliedAt + 2 * ADDRESS_REST_MS;
+  return view.storeTime < Internal.AppliedAt + 2 * ADDRESS_COOLDOWN_MS;
 }
 
-function isPast({ DesiredState, Status }: Task): boolean {
+function isHistorical({ DesiredState, Status }: Task): boolean {
   return DesiredState !== 'running' && DesiredState !== 'ready' && isTerminal(Status.State);
 }

@@ -1,79 +1,80 @@
 import type { Observer } from '../world/observer.ts';
 import type { World } from '../world/world.ts';
-import { acknowledgedWritesStay } from './acknowledged-writes-persist.ts';
-import { heldNodesStayUp } from './connected-nodes-stay-up.ts';
+import { acknowledgedWritesPersist } from './acknowledged-writes-persist.ts';
+import { connectedNodesStayUp } from './connected-nodes-stay-up.ts';
 import { deadNodesGoDown } from './dead-nodes-go-down.ts';
-import { namesLeadToWhoRuns } from './dns-resolves-to-running-tasks.ts';
+import { dnsResolvesToRunningTasks } from './dns-resolves-to-running-tasks.ts';
+import { downNodesEvicted } from './down-nodes-evicted.ts';
 import { drainKeepsReplicas } from './drain-keeps-replicas.ts';
 import { drainedNodesEmpty } from './drained-nodes-empty.ts';
-import { endsToldTruly } from './exit-status-accurate.ts';
+import { exitStatusAccurate } from './exit-status-accurate.ts';
+import { featureLevelSupported } from './feature-level-supported.ts';
 import { historyWithinLimit } from './history-within-limit.ts';
-import { holdsAreKept } from './holds-are-kept.ts';
-import { indexesEqualRebuild } from './indexes-equal-rebuild.ts';
+import { indexesMatchTables } from './indexes-match-tables.ts';
 import type { Invariant } from './invariant.ts';
-import { jobsRunAsAsked } from './jobs-match-spec.ts';
-import { levelsFit } from './levels-fit.ts';
-import { lostNodesLeft } from './lost-nodes-left.ts';
+import { jobsMatchSpec } from './jobs-match-spec.ts';
 import { leadershipReturns, managersAgree, readsAreCurrent } from './managers-agree.ts';
-import { noRefusalOfOurs } from './no-internal-rejection.ts';
+import { noInternalRejection } from './no-internal-rejection.ts';
 import { noStrayContainer } from './no-stray-container.ts';
-import { nobodyWaitsInVain } from './no-stuck-waiter.ts';
-import { nodesShownAsTheyAre } from './node-status-accurate.ts';
+import { noStuckTask } from './no-stuck-task.ts';
+import { noStuckWaiter } from './no-stuck-waiter.ts';
+import { nodeStatusAccurate } from './node-status-accurate.ts';
 import { oneContainerPerTask } from './one-container-per-task.ts';
-import { oneOwner } from './one-owner.ts';
 import { oneTaskPerSlot } from './one-task-per-slot.ts';
-import { waitsOnlyForRoom } from './pending-only-without-capacity.ts';
-import { placesAsAsked } from './placement-matches-spec.ts';
+import { pendingOnlyWithoutCapacity } from './pending-only-without-capacity.ts';
+import { placementMatchesSpec } from './placement-matches-spec.ts';
 import { reservationsFit } from './reservations-fit.ts';
-import { restartsAsAsked } from './restarts-match-policy.ts';
+import { restartsMatchPolicy } from './restarts-match-policy.ts';
 import { runningMeansHealthy } from './running-means-healthy.ts';
 import { secretsWhereNeeded } from './secrets-where-needed.ts';
-import { statesEnd } from './states-end.ts';
-import { statesGoForward } from './states-go-forward.ts';
-import { stoppedWhenWithdrawn } from './stopped-after-draining.ts';
-import { updatesAsAsked } from './updates-match-config.ts';
-import { updatesComeOn } from './updates-progress.ts';
-import { vxlanIdsRest } from './vxlan-id-cooldown.ts';
+import { startDelaysHonored } from './start-delays-honored.ts';
+import { statesAreMonotonic } from './states-are-monotonic.ts';
+import { stoppedAfterDraining } from './stopped-after-draining.ts';
+import { uniqueAllocations } from './unique-allocations.ts';
+import { updatesMatchConfig } from './updates-match-config.ts';
+import { updatesProgress } from './updates-progress.ts';
+import { vxlanIdCooldown } from './vxlan-id-cooldown.ts';
 
-/** All that must hold, in the order in which they look. */
+/** All invariants, in the order in which they are checked. */
 export const invariants: readonly Invariant[] = [
-  statesGoForward,
+  statesAreMonotonic,
   oneTaskPerSlot,
   reservationsFit,
-  placesAsAsked,
-  waitsOnlyForRoom,
-  oneOwner,
-  vxlanIdsRest,
-  nobodyWaitsInVain,
-  holdsAreKept,
-  jobsRunAsAsked,
+  placementMatchesSpec,
+  pendingOnlyWithoutCapacity,
+  uniqueAllocations,
+  vxlanIdCooldown,
+  noStuckWaiter,
+  startDelaysHonored,
+  jobsMatchSpec,
   runningMeansHealthy,
-  stoppedWhenWithdrawn,
-  namesLeadToWhoRuns,
-  noRefusalOfOurs,
+  stoppedAfterDraining,
+  dnsResolvesToRunningTasks,
+  noInternalRejection,
   secretsWhereNeeded,
   oneContainerPerTask,
-  indexesEqualRebuild,
-  acknowledgedWritesStay,
+  indexesMatchTables,
+  acknowledgedWritesPersist,
   historyWithinLimit,
   noStrayContainer,
-  nodesShownAsTheyAre,
+  nodeStatusAccurate,
   drainedNodesEmpty,
   drainKeepsReplicas,
-  lostNodesLeft,
-  statesEnd,
-  updatesComeOn,
-  updatesAsAsked,
-  restartsAsAsked,
-  endsToldTruly,
-  heldNodesStayUp,
+  downNodesEvicted,
+  noStuckTask,
+  updatesProgress,
+  updatesMatchConfig,
+  restartsMatchPolicy,
+  exitStatusAccurate,
+  connectedNodesStayUp,
   deadNodesGoDown,
   managersAgree,
   leadershipReturns,
   readsAreCurrent,
-  levelsFit,
+  featureLevelSupported,
 ];
 
-export function observersOf(world: World): readonly Observer[] {
+/** Creates a fresh observer for each invariant. */
+export function createObservers(world: World): readonly Observer[] {
   return invariants.map((invariant) => invariant.observe(world));
 }

@@ -1,11 +1,11 @@
 import type { Observer } from '../world/observer.ts';
 import type { World } from '../world/world.ts';
 
-/** Something that must hold in every run. */
+/** A property that must hold in every run. */
 export interface Invariant {
-  /** What a failing run prints; kept for good, since seeds and the self-test name it. */
+  /** Stable identifier that failure reports and tests refer to. */
   readonly name: string;
-  readonly about: string;
-  /** Watches one run and calls `world.fail` where it does not hold. */
+  readonly description: string;
+  /** Creates an observer for one run. The observer calls `world.fail` when the invariant is violated. */
   readonly observe: (world: World) => Observer;
 }

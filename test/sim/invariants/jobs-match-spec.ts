@@ -10,42 +10,46 @@ import type { View } from '../../../src/store/index.ts';
 import { ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
-import { placeText, tasksOfPlace } from './slots.ts';
+import { slotName, tasksInSameSlot } from './slots.ts';
 
-/** By when tasks of earlier runs are told to go. */
-const LEFT_WITHIN = ms(10_000);
+/** Time limit for shutting down the tasks of earlier iterations. */
+const STOPPED_WITHIN = ms(10_000);
 
-/** A run of a job never has more tasks at once, nor more completions, than its spec says, and none twice in a place. */
-export const jobsRunAsAsked: Invariant = {
-  name: 'jobs-run-as-asked',
-  about:
-    'a run of a job has at most MaxConcurrent tasks wanted at once, one completion a place, and nothing of the run before',
+/**
+ * Checks that a job iteration stays within its concurrency and completion limits, and completes each slot only once.
+ */
+export const jobsMatchSpec: Invariant = {
+  name: 'jobs-match-spec',
+  description:
+    'a job iteration has at most MaxConcurrent active tasks and one completion per slot, and earlier iterations are stopped',
   observe: (world) => {
-    /** By job: since when its present run is. */
-    const since = new Map<string, number>();
+    /** Start time of each job's current iteration. */
+    const iterationStarts = new Map<string, number>();
     return {
-      committed: ({ changes }, view) => {
+      onCommit: ({ changes }, view) => {
         for (const changed of changes) {
           if (changed.table === 'service') {
-            const run = changed.after?.JobStatus?.JobIteration.Index;
-            if (run !== undefined && run !== changed.before?.JobStatus?.JobIteration.Index) {
-              since.set(changed.id, world.timeline.now);
-              if (run > 0) world.count('branch job run again');
+            const iteration = changed.after?.JobStatus?.JobIteration.Index;
+            if (iteration !== undefined && iteration !== changed.before?.JobStatus?.JobIteration.Index) {
+              iterationStarts.set(changed.id, world.timeline.now);
+              if (iteration > 0) world.count('branch job rerun');
             }
           } else if (changed.table === 'task' && changed.after !== undefined) checkTask(world, view, changed.after);
         }
       },
-      looked: (view) => {
+      onTick: (view) => {
         if (view === undefined) return;
         for (const service of view.list('service')) {
           if (!isJob(service.Spec)) continue;
-          const began = Math.max(since.get(service.ID) ?? 0, world.calmSince());
-          if (world.timeline.now - began < LEFT_WITHIN) continue;
-          const left = [...view.tasksOfService(service.ID)].find((task) => !isOfRun(service, task) && isWanted(task));
-          if (left !== undefined)
+          const startedAt = Math.max(iterationStarts.get(service.ID) ?? 0, world.faultFreeSince());
+          if (world.timeline.now - startedAt < STOPPED_WITHIN) continue;
+          const stale = [...view.tasksOfService(service.ID)].find(
+            (task) => !isCurrentIteration(service, task) && isActive(task),
+          );
+          if (stale !== undefined)
             world.fail(
-              'jobs-run-as-asked',
-              `${placeText(view, left)} still has a task of run ${left.JobIteration?.Index}`,
+              'jobs-match-spec',
+              `${slotName(view, stale)} still has a task of iteration ${stale.JobIteration?.Index}`,
             );
         }
       },
@@ -55,37 +59,40 @@ export const jobsRunAsAsked: Invariant = {
 
 function checkTask(world: World, view: View, task: Task): void {
   const service = view.get('service', task.ServiceID);
-  if (service === undefined || !isJob(service.Spec) || !isOfRun(service, task)) return;
-  const place = placeText(view, task);
-  const here = tasksOfPlace(view, task).filter((other) => isOfRun(service, other));
-  const done = here.filter(isDone).length;
-  const wanted = here.filter(isWanted).length;
-  if (wanted > 1 || done + wanted > 1)
-    world.fail('jobs-run-as-asked', `${place} has ${wanted} tasks wanted and ${done} done in one run`);
+  if (service === undefined || !isJob(service.Spec) || !isCurrentIteration(service, task)) return;
+  const slot = slotName(view, task);
+  const slotTasks = tasksInSameSlot(view, task).filter((other) => isCurrentIteration(service, other));
+  const done = slotTasks.filter(isCompleted).length;
+  const active = slotTasks.filter(isActive).length;
+  if (active > 1 || done + active > 1)
+    world.fail('jobs-match-spec', `${slot} has ${active} active and ${done} completed tasks in one iteration`);
   if (serviceModeKind(service.Spec) !== 'replicated-job') return;
-  const ofRun = [...view.tasksOfService(service.ID)].filter((other) => isOfRun(service, other));
-  const [atOnce, all] = [maxConcurrent(service.Spec), desiredReplicas(service.Spec)];
-  const live = ofRun.filter(isWanted).length;
-  const completed = ofRun.filter(isDone).length;
-  if (live > atOnce || live + completed > all)
+  const iterationTasks = [...view.tasksOfService(service.ID)].filter((other) => isCurrentIteration(service, other));
+  const [concurrency, totalCompletions] = [maxConcurrent(service.Spec), desiredReplicas(service.Spec)];
+  const live = iterationTasks.filter(isActive).length;
+  const completed = iterationTasks.filter(isCompleted).length;
+  if (live > concurrency || live + completed > totalCompletions)
     world.fail(
-      'jobs-run-as-asked',
-      `${place}: ${live} tasks wanted, ${completed} done; at most ${atOnce} at once, ${all} in all`,
+      'jobs-match-spec',
+      `${slot}: the job has ${live} active and ${completed} completed tasks, but allows ${concurrency} concurrently and ${totalCompletions} in total`,
     );
-  if (completed === all) world.count('branch job done');
-  if (live === atOnce && atOnce > 1) world.count('branch job runs as many as it may');
+  if (completed === totalCompletions) world.count('branch job completed');
+  if (live === concurrency && concurrency > 1) world.count('branch job at max concurrency');
 }
 
-function isOfRun(service: Service, task: Task): boolean {
+function isCurrentIteration(service: Service, task: Task): boolean {
   return task.JobIteration?.Index === service.JobStatus?.JobIteration.Index;
 }
 
-/** Done as it was asked; one that was given up for lost may be done all the same, while another is at it. */
-function isDone({ DesiredState, Status }: Task): boolean {
+/**
+ * Returns whether the task counts as a completion. A task that was written off as lost may still complete while its
+ * replacement runs, and does not count.
+ */
+function isCompleted({ DesiredState, Status }: Task): boolean {
   return DesiredState === 'complete' && Status.State === 'complete';
 }
 
-/** Wanted, and not done. */
-function isWanted({ DesiredState, Status }: Task): boolean {
+/** Returns whether the task is expected to run and has not completed yet. */
+function isActive({ DesiredState, Status }: Task): boolean {
   return DesiredState === 'ready' || (DesiredState === 'complete' && Status.State !== 'complete');
 }

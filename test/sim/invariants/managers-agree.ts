@@ -3,50 +3,58 @@ import { equalCanonical, kindNames } from '../../../src/model/index.ts';
 import { idOf, type View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
-import { noteRollbacks } from './acknowledged-writes-persist.ts';
+import { recordRollbacks } from './acknowledged-writes-persist.ts';
 import type { Invariant } from './invariant.ts';
 
-/** Looks, one a second, from one comparison of all stores to the next. */
-const COMPARED_EVERY = 5;
+/** Number of checks, one per second, between two comparisons of all stores. */
+const COMPARE_INTERVAL_CHECKS = 5;
 
-/** Two elections with all their chance, and the first entries. */
-const LED_WITHIN: Micros = ms(8_000);
+/** Time for two elections with the longest randomized timeouts, plus the first commits. */
+const ELECTED_WITHIN: Micros = ms(8_000);
 
-/** From the entry that makes a leader a worker until the next one leads: less than it takes followers to miss a leader. */
-const HANDED_OVER_WITHIN: Micros = ms(500);
+/**
+ * Time limit from the entry that demotes the leader until a new leader is elected. It is shorter than the election
+ * timeout.
+ */
+const TRANSFERRED_WITHIN: Micros = ms(500);
 
-/** What only several managers can get wrong: a term has one leader, and equal entries make equal stores. */
+/** Checks Raft safety: each term has at most one leader, and the same entries produce the same store. */
 export const managersAgree: Invariant = {
   name: 'managers-agree',
-  about: 'a term has one leader, and managers that applied the same entries hold the same',
+  description: 'each term has one leader, and managers that applied the same entries have identical stores',
   observe: (world) => {
     const leaders = new Map<number, string>();
-    let looks = 0;
+    let checks = 0;
     return {
-      led: ({ name }, term) => {
-        const known = leaders.get(term) ?? name;
+      onElected: ({ name }, term) => {
+        const firstLeader = leaders.get(term) ?? name;
         leaders.set(term, name);
-        if (known !== name) world.fail('managers-agree', `${known} and ${name} lead in term ${term}`);
+        if (firstLeader !== name)
+          world.fail('managers-agree', `${firstLeader} and ${name} are both leaders in term ${term}`);
       },
-      looked: (view) => {
-        if (view === undefined || !world.hasSeveralManagers || ++looks % COMPARED_EVERY !== 0) return;
+      onTick: (view) => {
+        if (view === undefined || !world.hasSeveralManagers || ++checks % COMPARE_INTERVAL_CHECKS !== 0) return;
         for (const { host, manager } of world.managers()) {
-          const own = manager.view();
-          if (own === view || own.index !== view.index) continue;
+          const localView = manager.view();
+          if (localView === view || localView.index !== view.index) continue;
           world.count('branch stores compared');
-          const difference = differenceOf(own, view);
+          const difference = findDifference(localView, view);
           if (difference !== undefined)
-            world.fail('managers-agree', `at entry ${own.index} ${host.name} and the leader differ: ${difference}`);
+            world.fail(
+              'managers-agree',
+              `at entry ${localView.index} ${host.name} and the leader differ: ${difference}`,
+            );
         }
       },
     };
   },
 };
 
-function differenceOf(one: View, other: View): string | undefined {
+function findDifference(one: View, other: View): string | undefined {
   if (one.storeTime !== other.storeTime) return 'store time';
   for (const table of kindNames) {
-    if (one.count(table) !== other.count(table)) return `${one.count(table)} and ${other.count(table)} of ${table}`;
+    if (one.count(table) !== other.count(table))
+      return `${one.count(table)} versus ${other.count(table)} ${table} objects`;
     for (const object of one.list(table)) {
       const id = idOf(object);
       if (!equalCanonical(other.get(table, id), object)) return `${table} ${id}`;
@@ -55,52 +63,53 @@ function differenceOf(one: View, other: View): string | undefined {
   return undefined;
 }
 
-/** Without a leader nothing goes on: there is one soon after the last fault of a manager. */
+/** Checks Raft liveness: a leader is elected soon after the last fault on a manager. */
 export const leadershipReturns: Invariant = {
   name: 'leadership-returns',
-  about: 'managers that no fault touches have a leader within seconds',
+  description: 'managers elect a leader within seconds when no fault affects them',
   observe: (world) => {
-    let handedOverBy: Micros = 0;
+    let transferDeadline: Micros = 0;
     return {
-      committed: ({ changes }) => {
+      onCommit: ({ changes }) => {
         for (const { table, id, before, after } of changes) {
           const isDemoted = table === 'node' && before?.Spec.Role === 'manager' && after?.Spec.Role === 'worker';
-          if (isDemoted && id === world.leader()?.nodeId) handedOverBy = world.timeline.now + HANDED_OVER_WITHIN;
+          if (isDemoted && id === world.leader()?.nodeId) transferDeadline = world.timeline.now + TRANSFERRED_WITHIN;
         }
       },
-      looked: (view) => {
-        if (view !== undefined || !world.hasSeveralManagers || world.timeline.now < handedOverBy) return;
-        const since = world.timeline.now - world.calmSince();
-        if (since > LED_WITHIN)
-          world.fail('leadership-returns', `no manager leads, ${since / 1_000_000} s after the last fault`);
+      onTick: (view) => {
+        if (view !== undefined || !world.hasSeveralManagers || world.timeline.now < transferDeadline) return;
+        const since = world.timeline.now - world.faultFreeSince();
+        if (since > ELECTED_WITHIN)
+          world.fail('leadership-returns', `there is no leader ${since / 1_000_000} s after the last fault`);
       },
     };
   },
 };
 
-/** Every manager serves reads: behind a barrier each shows what any client was told before. */
+/** Checks that a read on any manager, after a read barrier, includes every write that was acknowledged before it. */
 export const readsAreCurrent: Invariant = {
   name: 'reads-are-current',
-  about: 'a read on any manager shows all that was acknowledged before it began',
+  description: 'a read on any manager includes every write that was acknowledged before the read started',
   observe: (world) => ({
-    looked: (led) => {
+    onTick: (leaderView) => {
       if (!world.hasSeveralManagers) return;
       for (const running of world.managers()) {
         const { host, manager } = running;
         const before = world.ledger.version;
-        const saw = world.ledger.read(host.name);
+        const recordRead = world.ledger.read(host.name);
         world.readBarrier(running).then(
           () => {
-            saw(manager.view());
-            if (led !== undefined && world.view() === led) noteRollbacks(world, led.index, manager.view());
-            // What was told meanwhile need not be there yet.
+            recordRead(manager.view());
+            if (leaderView !== undefined && world.view() === leaderView)
+              recordRollbacks(world, leaderView.index, manager.view());
+            // The read does not have to include writes that were acknowledged after it started.
             if (world.ledger.version !== before) return;
             world.count(`branch read on a ${manager.leadership().role}`);
-            check(world, host.name, manager.view());
+            checkRead(world, host.name, manager.view());
           },
           (error: unknown) => {
             if (!(error instanceof RucheError)) throw error;
-            world.count(`branch read refused: ${error.code}`);
+            world.count(`branch read rejected: ${error.code}`);
           },
         );
       }
@@ -108,7 +117,7 @@ export const readsAreCurrent: Invariant = {
   }),
 };
 
-function check(world: World, name: string, view: View): void {
+function checkRead(world: World, name: string, view: View): void {
   const [first] = world.ledger.differences(view);
   if (first !== undefined) world.fail('reads-are-current', `on ${name}: ${first}`);
 }

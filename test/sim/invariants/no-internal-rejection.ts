@@ -1,18 +1,24 @@
 import type { Invariant } from './invariant.ts';
 
-/** How an agent says that it was not told what it needs. No run removes a secret. */
-const NOT_TOLD = /^the managers sent no specification|^secret \S+ not found/;
+/**
+ * Matches the errors that an agent reports when it did not receive a template or a secret. The workload never removes
+ * secrets.
+ */
+const MISSING_DEPENDENCY = /^the manager did not send spec version|^secret \S+ not found/;
 
-/** A task ends because of its image, its container or its machine, never because a message or a template was missing. */
-export const noRefusalOfOurs: Invariant = {
-  name: 'no-refusal-of-ours',
-  about: 'no task is turned down because its node was not told what it needs',
+/**
+ * Checks that tasks only fail because of their image, container or host, and never because a message or a template was
+ * missing.
+ */
+export const noInternalRejection: Invariant = {
+  name: 'no-internal-rejection',
+  description: 'no task is rejected because its node did not receive a template or a secret',
   observe: (world) => ({
-    committed: ({ changes }) => {
+    onCommit: ({ changes }) => {
       for (const changed of changes) {
         if (changed.table !== 'task' || changed.after?.Status.Err === undefined) continue;
         const { ID, Status } = changed.after;
-        if (NOT_TOLD.test(Status.Err ?? '')) world.fail('no-refusal-of-ours', `task ${ID}: ${Status.Err}`);
+        if (MISSING_DEPENDENCY.test(Status.Err ?? '')) world.fail('no-internal-rejection', `task ${ID}: ${Status.Err}`);
       }
     },
   }),

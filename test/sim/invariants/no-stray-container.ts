@@ -4,32 +4,32 @@ import type { Host } from '../world/host.ts';
 import type { Invariant } from './invariant.ts';
 
 /**
- * How long a container may run on when nobody wants it any more: the longest deadlines of calls that hang, one after another, and the
- * longest pause between tries.
+ * How long a container may keep running after its task is gone. This covers the longest timeouts of consecutive hanging
+ * calls, plus the longest retry backoff.
  */
 const STOPPED_WITHIN = ms(200_000);
 
-/** What runs is wanted: of a task of this node, of a service that is there. */
+/** Checks that every running container belongs to a task of that node and to a service that still exists. */
 export const noStrayContainer: Invariant = {
   name: 'no-stray-container',
-  about: 'no container runs longer than it takes to stop it once its task or service is gone',
+  description: 'a container is stopped in time after its task or service is removed',
   observe: (world) => {
-    const since = new Map<string, number>();
-    const check = (host: Host, isWanted: (task: string) => boolean) => {
+    const straySince = new Map<string, number>();
+    const check = (host: Host, isExpected: (task: string) => boolean) => {
       for (const container of host.engine.containers()) {
         const key = `${host.name} ${container.id}`;
-        if (!container.isRunning || isWanted(container.create.Labels?.[TASK_ID_LABEL] ?? '')) {
-          since.delete(key);
+        if (!container.isRunning || isExpected(container.create.Labels?.[TASK_ID_LABEL] ?? '')) {
+          straySince.delete(key);
           continue;
         }
-        const first = since.get(key) ?? world.timeline.now;
-        since.set(key, first);
-        if (world.timeline.now - Math.max(first, world.calmSince(host)) > STOPPED_WITHIN)
+        const first = straySince.get(key) ?? world.timeline.now;
+        straySince.set(key, first);
+        if (world.timeline.now - Math.max(first, world.faultFreeSince(host)) > STOPPED_WITHIN)
           world.fail('no-stray-container', `${container.name} still runs on ${host.name}`);
       }
     };
     return {
-      looked: (view) => {
+      onTick: (view) => {
         if (view === undefined) return;
         for (const host of world.hosts.values()) {
           check(host, (id) => {

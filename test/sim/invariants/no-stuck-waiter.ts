@@ -1,121 +1,134 @@
 import { WAITING_MESSAGE } from '../../../src/control/index.ts';
 import {
-  ADDRESS_REST_MS,
+  ADDRESS_COOLDOWN_MS,
   isTerminal,
   type Network,
   type NetworkAttachment,
   parsePrefix,
-  sizeOf,
+  prefixSize,
   type Task,
   type TaskId,
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
-import { owned } from '../../support/control/owner-watch.ts';
+import { listAllocations } from '../../support/control/allocation-checker.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
-import { placeText } from './slots.ts';
+import { slotName } from './slots.ts';
 
-/** How long a task may wait for what is there, or a node run a task without an address of its own, once all is calm. */
-const GIVEN_WITHIN = ms(20_000);
+/**
+ * How long, without faults, a task may wait for an available resource or a node may run a task without its own address.
+ */
+const ALLOCATED_WITHIN = ms(20_000);
 
-/** What waits for addresses or ports waits for what truly is not there, and nodes have the addresses that they need. */
-export const nobodyWaitsInVain: Invariant = {
-  name: 'nobody-waits-in-vain',
-  about:
-    'tasks and networks wait for addresses, ports and VXLAN ids only while there are none; a node has an address in each network of its tasks',
+/**
+ * Checks that tasks and networks only wait for resources that are really unavailable, and that nodes get the addresses
+ * they need.
+ */
+export const noStuckWaiter: Invariant = {
+  name: 'no-stuck-waiter',
+  description:
+    'tasks and networks only wait for addresses, ports and VXLAN IDs that are unavailable, and a node has an address in each network of its tasks',
   observe: (world) => {
     const since = new Map<string, Micros>();
     return {
-      looked: (view) => {
+      onTick: (view) => {
         if (view === undefined) return;
         const free = freeAddresses(view);
-        const found = new Map<string, string>([
-          ...waiters(world, view, free),
-          ...bareNodes(view, free),
-          ...bareNetworks(world, view),
+        const problems = new Map<string, string>([
+          ...stuckTasks(world, view, free),
+          ...unattachedNodes(view, free),
+          ...stuckNetworks(world, view),
         ]);
-        for (const key of since.keys()) if (!found.has(key)) since.delete(key);
-        for (const [key, text] of found) {
-          const from = Math.max(since.get(key) ?? world.timeline.now, world.calmSince());
+        for (const key of since.keys()) if (!problems.has(key)) since.delete(key);
+        for (const [key, text] of problems) {
+          const from = Math.max(since.get(key) ?? world.timeline.now, world.faultFreeSince());
           since.set(key, since.get(key) ?? world.timeline.now);
-          if (world.timeline.now - from > GIVEN_WITHIN) world.fail('nobody-waits-in-vain', text);
+          if (world.timeline.now - from > ALLOCATED_WITHIN) world.fail('no-stuck-waiter', text);
         }
       },
     };
   },
 };
 
-function* waiters(world: World, view: View, free: Free): Iterable<readonly [TaskId, string]> {
+function* stuckTasks(world: World, view: View, free: FreeAddressCounter): Iterable<readonly [TaskId, string]> {
   for (const task of view.list('task')) {
     if (task.Status.State !== 'new' || task.Status.Message !== WAITING_MESSAGE) continue;
     world.count('branch task waits for an address or port');
-    if (!lacks(view, task, free)) yield [task.ID, `${placeText(view, task)} waits in vain: ${task.Status.Err}`];
+    if (!isResourceUnavailable(view, task, free))
+      yield [task.ID, `${slotName(view, task)} is waiting for a resource that is available: ${task.Status.Err}`];
   }
 }
 
-/** Whether what a task says that it waits for is not there. */
-function lacks(view: View, { Status: { Err = '' } }: Task, free: Free): boolean {
+/** Returns whether the resource named in the task's error is really unavailable. */
+function isResourceUnavailable(view: View, { Status: { Err = '' } }: Task, free: FreeAddressCounter): boolean {
   const [, name = ''] = /network (\S+) /.exec(Err) ?? [];
   const network = view.byName('network', name)[0] ?? view.get('network', name);
-  if (Err.startsWith('no address is free'))
-    return network === undefined || free(network) <= keptForNodes(view, network);
+  if (Err.startsWith('no available IP addresses'))
+    return network === undefined || free(network) <= reservedForNodes(view, network);
   if (Err.startsWith('network ')) return network?.Allocated === undefined;
   const [, port = ''] = /^port (\d+)\//.exec(Err) ?? [];
   return [...view.find('service', 'port', `tcp/${port}`)].length > 0;
 }
 
-/** One for each task that has no place yet, and for the next, as far as there are nodes without. */
-function keptForNodes(view: View, { ID }: Network): number {
-  const isIn = (attachments: readonly NetworkAttachment[] = []) => attachments.some(({ Network: id }) => id === ID);
-  const bare = [...view.list('node')].filter(({ Internal }) => !isIn(Internal.Attachments));
+/**
+ * Returns the number of addresses reserved for nodes: one per pending task plus one for the next task, up to the number
+ * of nodes that have no address yet.
+ */
+function reservedForNodes(view: View, { ID }: Network): number {
+  const isAttached = (attachments: readonly NetworkAttachment[] = []) =>
+    attachments.some(({ Network: id }) => id === ID);
+  const unattached = [...view.list('node')].filter(({ Internal }) => !isAttached(Internal.Attachments));
   const unplaced = [...view.list('task')].filter(
-    (task) => task.Status.State === 'pending' && isIn(task.NetworksAttachments),
+    (task) => task.Status.State === 'pending' && isAttached(task.NetworksAttachments),
   );
-  return Math.min(bare.length, unplaced.length + 1);
+  return Math.min(unattached.length, unplaced.length + 1);
 }
 
-/** Free addresses by network. */
-type Free = (network: Network) => number;
+/** Returns the number of free addresses in a network. */
+type FreeAddressCounter = (network: Network) => number;
 
-/** What `freeIn` finds, counted once for each network that is asked for. */
-function freeAddresses(view: View): Free {
-  const found = new Map<Network, number>();
+/** Memoizes `countFreeAddresses` for one view. */
+function freeAddresses(view: View): FreeAddressCounter {
+  const cache = new Map<Network, number>();
   return (network) => {
-    const free = found.get(network) ?? freeIn(view, network);
-    found.set(network, free);
+    const free = cache.get(network) ?? countFreeAddresses(view, network);
+    cache.set(network, free);
     return free;
   };
 }
 
-/** Addresses that nothing has and that have rested, at least, in the subnet of a network that has the fewest. */
-export function freeIn(view: View, network: Network): number {
-  let taken = 0;
-  for (const { thing } of owned(view)) if (thing.endsWith(` of ${network.ID}`)) taken++;
+/**
+ * Returns a lower bound on the addresses that are neither allocated nor in cooldown, in the network's fullest subnet.
+ */
+export function countFreeAddresses(view: View, network: Network): number {
+  let used = 0;
+  for (const { resource } of listAllocations(view)) if (resource.endsWith(` of ${network.ID}`)) used++;
   for (const { NetworksAttachments = [], Status, Internal } of view.list('task'))
-    if (isTerminal(Status.State) && view.storeTime < Internal.AppliedAt + 2 * ADDRESS_REST_MS)
-      taken += NetworksAttachments.filter(({ Network: id }) => id === network.ID).length;
+    if (isTerminal(Status.State) && view.storeTime < Internal.AppliedAt + 2 * ADDRESS_COOLDOWN_MS)
+      used += NetworksAttachments.filter(({ Network: id }) => id === network.ID).length;
   const subnets = (network.Allocated?.IPAM.Config ?? []).flatMap(({ Subnet = '' }) => parsePrefix(Subnet) ?? []);
-  // Of a network with two families everything has two addresses, and its own two of each subnet are nobody's.
-  const perFamily = taken / Math.max(1, subnets.length);
-  return Math.min(...subnets.map((subnet) => Number(sizeOf(subnet)) - 2 - perFamily)) - services(view);
+  // In a dual-stack network, every endpoint has one address per subnet. Two addresses of each subnet are reserved.
+  const perFamily = used / Math.max(1, subnets.length);
+  return Math.min(...subnets.map((subnet) => Number(prefixSize(subnet)) - 2 - perFamily)) - maxVipsInCooldown(view);
 }
 
-/** Virtual addresses that were given back a moment ago rest too: no more than there are services. */
-function services(view: View): number {
+/** Returns an upper bound on the recently released VIPs that are still in cooldown: one per service. */
+function maxVipsInCooldown(view: View): number {
   return view.count('service');
 }
 
-/** Networks that wait for the VXLAN id of a removed one of which no task is left. */
-function* bareNetworks(world: World, view: View): Iterable<readonly [string, string]> {
+/** Yields the networks that wait for a removed network's VXLAN ID even though none of its tasks remain. */
+function* stuckNetworks(world: World, view: View): Iterable<readonly [string, string]> {
   for (const { ID, Internal, Spec } of view.list('network')) {
-    if (Internal.Waiting?.startsWith('VXLAN id') !== true) continue;
-    world.count('branch network waits for a VXLAN id');
-    if (!hasTaskOfRemoved(view)) yield [ID, `network ${Spec.Name} waits in vain: ${Internal.Waiting}`];
+    if (Internal.PendingReason?.startsWith('VXLAN ID') !== true) continue;
+    world.count('branch network waits for a VXLAN ID');
+    if (!hasTaskInRemovedNetwork(view))
+      yield [ID, `network ${Spec.Name} is waiting for a VXLAN ID that is available: ${Internal.PendingReason}`];
   }
 }
 
-function hasTaskOfRemoved(view: View): boolean {
+function hasTaskInRemovedNetwork(view: View): boolean {
   for (const { NetworksAttachments = [], Status } of view.list('task'))
     if (
       !isTerminal(Status.State) &&
@@ -125,14 +138,14 @@ function hasTaskOfRemoved(view: View): boolean {
   return false;
 }
 
-function* bareNodes(view: View, free: Free): Iterable<readonly [string, string]> {
+function* unattachedNodes(view: View, free: FreeAddressCounter): Iterable<readonly [string, string]> {
   for (const task of view.list('task')) {
     if (task.Status.State !== 'running' || task.NodeID === undefined) continue;
     const node = view.get('node', task.NodeID);
-    const own = new Set((node?.Internal.Attachments ?? []).map(({ Network }) => Network));
+    const attached = new Set((node?.Internal.Attachments ?? []).map(({ Network }) => Network));
     for (const { Network: id } of task.NetworksAttachments ?? []) {
       const network = view.get('network', id);
-      if (own.has(id) || network === undefined || free(network) <= 0) continue;
+      if (attached.has(id) || network === undefined || free(network) <= 0) continue;
       yield [`${task.NodeID} ${id}`, `node ${node?.Description?.Hostname} has no address in ${network.Spec.Name}`];
     }
   }

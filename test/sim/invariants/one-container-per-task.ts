@@ -1,23 +1,26 @@
 import { TASK_ID_LABEL } from '../../../src/model/index.ts';
 import type { Invariant } from './invariant.ts';
 
-/** A task has at most one container that runs, over all machines. */
+/** Checks that a task has at most one running container across all hosts. */
 export const oneContainerPerTask: Invariant = {
   name: 'one-container-per-task',
-  about: 'at most one container of a task runs, wherever, whatever has crashed',
+  description: 'a task has at most one running container across all hosts, even after crashes',
   observe: (world) => {
     const running = new Map<string, string>();
     return {
-      container: (host, { kind, id, labels }) => {
+      onContainerEvent: (host, { kind, id, labels }) => {
         const task = labels[TASK_ID_LABEL];
         if (task === undefined) return;
-        const own = `${host.name} ${id}`;
+        const containerKey = `${host.name} ${id}`;
         if (kind === 'started') {
           const other = running.get(task);
-          if (other !== undefined && other !== own)
-            world.fail('one-container-per-task', `task ${task} runs on ${host.name} and already ran as ${other}`);
-          running.set(task, own);
-        } else if ((kind === 'died' || kind === 'removed') && running.get(task) === own) running.delete(task);
+          if (other !== undefined && other !== containerKey)
+            world.fail(
+              'one-container-per-task',
+              `task ${task} started on ${host.name} while it was already running as ${other}`,
+            );
+          running.set(task, containerKey);
+        } else if ((kind === 'died' || kind === 'removed') && running.get(task) === containerKey) running.delete(task);
       },
     };
   },

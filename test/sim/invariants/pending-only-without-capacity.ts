@@ -1,66 +1,69 @@
 import type { Node, NodeId, Task, TaskId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
-import { type Held, hasRoomFor, heldOn, isWanted, templateOf } from './capacity.ts';
+import { hasCapacityFor, isDesired, type NodeUsage, nodeUsage, templateOf } from './capacity.ts';
 import type { Invariant } from './invariant.ts';
-import { placeText } from './slots.ts';
+import { slotName } from './slots.ts';
 
-/** How long a task may wait for a node that would take it, once managers are left alone: they place it at the next commit. */
+/**
+ * How long a task may stay pending while a node could accept it and no fault affects a manager. The scheduler normally
+ * assigns it on the next commit.
+ */
 const PLACED_WITHIN = ms(10_000);
 
-/** A task waits for a node only while there is none that may take it. */
-export const waitsOnlyForRoom: Invariant = {
-  name: 'waits-only-for-room',
-  about: 'no task waits to be placed while a node that meets its wishes has room for it',
+/** Checks that a task only stays pending while no node can accept it. */
+export const pendingOnlyWithoutCapacity: Invariant = {
+  name: 'pending-only-without-capacity',
+  description: 'no task stays pending while a node meets its requirements and has capacity for it',
   observe: (world) => {
     const pending = new Set<TaskId>();
-    /** Since when there is a node for them. */
-    const since = new Map<TaskId, Micros>();
+    /** Time since which a suitable node has existed for each pending task. */
+    const schedulableSince = new Map<TaskId, Micros>();
     return {
-      committed: ({ changes }) => {
+      onCommit: ({ changes }) => {
         for (const changed of changes) {
           if (changed.table !== 'task') continue;
-          const isPending = changed.after?.Status.State === 'pending' && isWanted(changed.after);
+          const isPending = changed.after?.Status.State === 'pending' && isDesired(changed.after);
           if (isPending) pending.add(changed.after.ID);
           else pending.delete(changed.id as TaskId);
         }
       },
-      served: (_before, view) => {
+      onLeaderServing: (_before, view) => {
         pending.clear();
         for (const task of view.list('task'))
-          if (task.Status.State === 'pending' && isWanted(task)) pending.add(task.ID);
+          if (task.Status.State === 'pending' && isDesired(task)) pending.add(task.ID);
       },
-      looked: (view) => {
-        for (const id of since.keys()) if (!pending.has(id)) since.delete(id);
+      onTick: (view) => {
+        for (const id of schedulableSince.keys()) if (!pending.has(id)) schedulableSince.delete(id);
         if (view === undefined || pending.size === 0) return;
-        const held = new Map<NodeId, Held>();
+        const usageByNode = new Map<NodeId, NodeUsage>();
         for (const id of pending) {
           const task = view.get('task', id);
-          const node = task === undefined ? undefined : nodeFor(view, task, held);
+          const node = task === undefined ? undefined : findSuitableNode(view, task, usageByNode);
           if (task === undefined || node === undefined) {
-            since.delete(id);
+            schedulableSince.delete(id);
             continue;
           }
-          const first = since.get(id) ?? world.timeline.now;
-          since.set(id, first);
-          if (world.timeline.now - Math.max(first, world.calmSince()) <= PLACED_WITHIN) continue;
+          const first = schedulableSince.get(id) ?? world.timeline.now;
+          schedulableSince.set(id, first);
+          if (world.timeline.now - Math.max(first, world.faultFreeSince()) <= PLACED_WITHIN) continue;
           const { Message, Err = '' } = task.Status;
-          const text = `${placeText(view, task)} waits, and ${node.Description?.Hostname} would take it`;
-          world.fail('waits-only-for-room', `${text}: ${Message}, ${Err}`);
+          const text = `${slotName(view, task)} is pending although ${node.Description?.Hostname} could accept it`;
+          world.fail('pending-only-without-capacity', `${text}: ${Message}, ${Err}`);
         }
       },
     };
   },
 };
 
-function nodeFor(view: View, task: Task, held: Map<NodeId, Held>): Node | undefined {
+function findSuitableNode(view: View, task: Task, usageByNode: Map<NodeId, NodeUsage>): Node | undefined {
   const template = templateOf(view, task);
   if (template === undefined) return undefined;
   for (const node of view.list('node')) {
     if (task.NodeID !== undefined && task.NodeID !== node.ID) continue;
-    const there = held.get(node.ID) ?? heldOn(view, node.ID);
-    held.set(node.ID, there);
-    if (hasRoomFor(node, there, template)) return node;
+    const usage = usageByNode.get(node.ID) ?? nodeUsage(view, node.ID);
+    usageByNode.set(node.ID, usage);
+    if (hasCapacityFor(node, usage, template)) return node;
   }
   return undefined;
 }

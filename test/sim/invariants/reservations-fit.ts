@@ -1,85 +1,92 @@
 import { compareStates, type Node, type NodeId, reservations, type Task } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
-import { amounts, type Held, heldOn, isWanted, templateOf } from './capacity.ts';
+import { countResources, isDesired, type NodeUsage, nodeUsage, templateOf } from './capacity.ts';
 import type { Invariant } from './invariant.ts';
 
-/** What was decided before a node described itself anew may still be on its way to the log. */
-const DECIDED_WITHIN = ms(1_000);
+/** A placement that was decided before the node's description changed may be in flight for this long. */
+const IN_FLIGHT_WINDOW = ms(1_000);
 
-/** By when tasks that a smaller node can't hold any more are taken from it. */
+/** Time limit for evicting tasks that no longer fit after a node's resources shrink. */
 const EVICTED_WITHIN = ms(15_000);
 
-/** What tasks reserve on a node is never more than it has as they come there; of a node that shrank, tasks are taken away. */
+/**
+ * Checks that reservations fit a node when a task is assigned, and that tasks are evicted when the node's resources
+ * shrink.
+ */
 export const reservationsFit: Invariant = {
   name: 'reservations-fit',
-  about: 'the reservations of the tasks on a node fit what it has, and no device is given to two',
+  description: 'the reservations on a node fit its resources, and no device is assigned to two tasks',
   observe: (world) => {
     const describedAt = new Map<string, Micros>();
-    const overfullSince = new Map<NodeId, Micros>();
+    const overcommittedSince = new Map<NodeId, Micros>();
     return {
-      committed: ({ changes }, view) => {
-        // First: a task that stands before the description in one entry was placed without it as well.
+      onCommit: ({ changes }, view) => {
+        // Record description changes first. A task that precedes one in the same entry was also placed using the old
+        // description.
         for (const { table, id, before, after } of changes)
           if (table === 'node' && before?.Description !== after?.Description) describedAt.set(id, world.timeline.now);
         for (const changed of changes) {
-          if (changed.table !== 'task' || !isPlacing(changed.before, changed.after)) continue;
+          if (changed.table !== 'task' || !isNewAssignment(changed.before, changed.after)) continue;
           const node = view.get('node', changed.after?.NodeID ?? '');
           if (node === undefined || changed.after === undefined) continue;
-          const isOld = world.timeline.now - (describedAt.get(node.ID) ?? 0) < DECIDED_WITHIN;
-          const wrong = wrongWith(view, changed.after, node, isOld);
-          if (wrong !== undefined) world.fail('reservations-fit', `node ${node.Description?.Hostname}: ${wrong}`);
+          const mayUseOldDescription = world.timeline.now - (describedAt.get(node.ID) ?? 0) < IN_FLIGHT_WINDOW;
+          const violation = findViolation(view, changed.after, node, mayUseOldDescription);
+          if (violation !== undefined)
+            world.fail('reservations-fit', `node ${node.Description?.Hostname}: ${violation}`);
         }
       },
-      looked: (view) => {
+      onTick: (view) => {
         if (view === undefined) return;
         for (const node of view.list('node')) {
-          const isKept = node.Status.State !== 'ready' || (node.Spec.Availability ?? 'active') !== 'active';
-          // How long one may take that was told to go is the engine's matter.
-          const overfull = isKept ? undefined : overfullBy(heldOn(view, node.ID, isWanted), node);
-          if (overfull === undefined) overfullSince.delete(node.ID);
-          else if (!overfullSince.has(node.ID)) overfullSince.set(node.ID, world.timeline.now);
-          const since = overfullSince.get(node.ID);
-          if (since !== undefined && world.timeline.now - Math.max(since, world.calmSince()) > EVICTED_WITHIN)
-            world.fail('reservations-fit', `node ${node.Description?.Hostname} keeps more than it has: ${overfull}`);
+          const isExempt = node.Status.State !== 'ready' || (node.Spec.Availability ?? 'active') !== 'active';
+          // Tasks that are already shutting down do not count, because the time that they take depends on the engine.
+          const overcommit = isExempt ? undefined : describeOvercommit(nodeUsage(view, node.ID, isDesired), node);
+          if (overcommit === undefined) overcommittedSince.delete(node.ID);
+          else if (!overcommittedSince.has(node.ID)) overcommittedSince.set(node.ID, world.timeline.now);
+          const since = overcommittedSince.get(node.ID);
+          if (since !== undefined && world.timeline.now - Math.max(since, world.faultFreeSince()) > EVICTED_WITHIN)
+            world.fail('reservations-fit', `node ${node.Description?.Hostname} is still overcommitted: ${overcommit}`);
         }
       },
     };
   },
 };
 
-export function isPlacing(before: Task | undefined, after: Task | undefined): boolean {
+export function isNewAssignment(before: Task | undefined, after: Task | undefined): boolean {
   return (
     after?.Status.State === 'assigned' && (before === undefined || compareStates(before.Status.State, 'assigned') < 0)
   );
 }
 
-/** What a task that comes to a node takes of it that is not there, or was not asked for. */
-function wrongWith(view: View, task: Task, node: Node, isOldDescription: boolean): string | undefined {
-  const held = heldOn(view, node.ID);
-  const asked = reservations(templateOf(view, task)?.Spec ?? {});
-  const given = amounts(task.GenericResources);
-  for (const [kind, count] of amounts(asked.generic))
-    if (given.get(kind) !== count)
-      return `task ${task.ID} asks for ${count} ${kind} and has ${given.get(kind) ?? 'none'}`;
-  for (const what of given.keys())
-    if (what.includes('/') && (held.generic.get(what) ?? 0) > 1) return `${what} is given to two tasks`;
+/** Describes how a newly assigned task exceeds the node's resources or differs from its own reservation, if it does. */
+function findViolation(view: View, task: Task, node: Node, isOldDescription: boolean): string | undefined {
+  const usage = nodeUsage(view, node.ID);
+  const requested = reservations(templateOf(view, task)?.Spec ?? {});
+  const assigned = countResources(task.GenericResources);
+  for (const [kind, count] of countResources(requested.generic))
+    if (assigned.get(kind) !== count)
+      return `task ${task.ID} reserved ${count} ${kind} but was assigned ${assigned.get(kind) ?? 'none'}`;
+  for (const key of assigned.keys())
+    if (key.includes('/') && (usage.generic.get(key) ?? 0) > 1) return `${key} is assigned to two tasks`;
   if (isOldDescription) return undefined;
-  const there = amounts(node.Description?.Resources?.GenericResources);
-  // Of devices with names each is counted for itself: a task that leaves may still have one that is not there any more.
-  const isNamed = (kind: string) => [...given.keys()].some((what) => what.startsWith(`${kind}/`));
-  for (const what of given.keys())
-    if (!isNamed(what) && (held.generic.get(what) ?? 0) > (there.get(what) ?? 0))
-      return `${held.generic.get(what)} of ${there.get(what) ?? 0} ${what} are given`;
+  const available = countResources(node.Description?.Resources?.GenericResources);
+  // Named devices are checked individually instead of by kind, because a stopping task may still have a device that no
+  // longer exists.
+  const isNamed = (kind: string) => [...assigned.keys()].some((key) => key.startsWith(`${kind}/`));
+  for (const key of assigned.keys())
+    if (!isNamed(key) && (usage.generic.get(key) ?? 0) > (available.get(key) ?? 0))
+      return `${usage.generic.get(key)} of ${available.get(key) ?? 0} ${key} are assigned`;
   const cpus = Number(node.Description?.Resources?.NanoCPUs ?? 0);
-  if (asked.nanoCpus > 0 && held.nanoCpus > cpus) return `${held.nanoCpus / 1e9} of ${cpus / 1e9} CPUs are reserved`;
+  if (requested.nanoCpus > 0 && usage.nanoCpus > cpus)
+    return `${usage.nanoCpus / 1e9} of ${cpus / 1e9} CPUs are reserved`;
   return undefined;
 }
 
-function overfullBy(held: Held, { Description }: Node): string | undefined {
+function describeOvercommit(usage: NodeUsage, { Description }: Node): string | undefined {
   const cpus = Number(Description?.Resources?.NanoCPUs ?? 0);
-  if (held.nanoCpus > cpus) return `${held.nanoCpus / 1e9} of ${cpus / 1e9} CPUs`;
-  const there = amounts(Description?.Resources?.GenericResources);
-  const more = [...held.generic].find(([what, count]) => count > (there.get(what) ?? 0));
-  return more === undefined ? undefined : `${more[1]} of ${there.get(more[0]) ?? 0} ${more[0]}`;
+  if (usage.nanoCpus > cpus) return `${usage.nanoCpus / 1e9} of ${cpus / 1e9} CPUs`;
+  const available = countResources(Description?.Resources?.GenericResources);
+  const excess = [...usage.generic].find(([key, count]) => count > (available.get(key) ?? 0));
+  return excess === undefined ? undefined : `${excess[1]} of ${available.get(excess[0]) ?? 0} ${excess[0]}`;
 }

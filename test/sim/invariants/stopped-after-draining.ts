@@ -1,45 +1,50 @@
 import { compareStates } from '../../../src/model/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { Invariant } from './invariant.ts';
-import { isCalmSince } from './quiescence.ts';
+import { isQuiescentSince } from './quiescence.ts';
 
-/** What a stop may wait for the balancers of nodes that answer: their kernels take 0.15 s. */
-const PROMPT: Micros = ms(3_000);
+/** How long a stop may wait for responsive nodes to update their load balancers. A kernel update takes 0.15 s. */
+const MAX_DRAIN_TIME: Micros = ms(3_000);
 
-/** Nobody begins a connection to a task that is being stopped, and no stop waits for those who answer for long. */
-export const stoppedWhenWithdrawn: Invariant = {
-  name: 'stopped-when-withdrawn',
-  about: 'a task that ran gets its stop signal when no node sends it connections any more, and soon after that',
+/**
+ * Checks that a task is only stopped after its endpoint is drained, and that draining is fast when all nodes respond.
+ */
+export const stoppedAfterDraining: Invariant = {
+  name: 'stopped-after-draining',
+  description: 'a running task gets its stop signal only after all load balancers have removed it, and soon afterward',
   observe: (world) => {
-    const wantedSince = new Map<string, Micros>();
+    const stopRequestedAt = new Map<string, Micros>();
     return {
-      committed: ({ changes }) => {
+      onCommit: ({ changes }) => {
         for (const { table, id, before, after } of changes) {
           if (table !== 'task') continue;
-          if (after === undefined) wantedSince.delete(id);
-          else if (isToStop(after.DesiredState) && !(before !== undefined && isToStop(before.DesiredState)))
-            wantedSince.set(id, world.timeline.now);
+          if (after === undefined) stopRequestedAt.delete(id);
+          else if (
+            isStopRequested(after.DesiredState) &&
+            !(before !== undefined && isStopRequested(before.DesiredState))
+          )
+            stopRequestedAt.set(id, world.timeline.now);
         }
       },
-      stopping: (host, taskId) => {
-        const since = wantedSince.get(taskId);
-        // An engine that failed to stop it is asked again, much later.
-        wantedSince.delete(taskId);
-        if (since === undefined || !isCalmSince(world, since)) return;
-        const chooser = [...world.hosts.values()].find(({ balancers }) => balancers.chosen.has(taskId));
-        if (chooser !== undefined)
+      onTaskStopping: (host, taskId) => {
+        const since = stopRequestedAt.get(taskId);
+        // Only check the first attempt. A failed stop is retried much later.
+        stopRequestedAt.delete(taskId);
+        if (since === undefined || !isQuiescentSince(world, since)) return;
+        const routingHost = [...world.hosts.values()].find(({ loadBalancers }) => loadBalancers.backends.has(taskId));
+        if (routingHost !== undefined)
           world.fail(
-            'stopped-when-withdrawn',
-            `task ${taskId} is stopped on ${host.name}, and ${chooser.name} sends it connections`,
+            'stopped-after-draining',
+            `task ${taskId} was stopped on ${host.name} while ${routingHost.name} still routed connections to it`,
           );
         const waited = world.timeline.now - since;
-        if (waited > PROMPT)
-          world.fail('stopped-when-withdrawn', `task ${taskId} waited ${waited / 1000} ms for its stop`);
+        if (waited > MAX_DRAIN_TIME)
+          world.fail('stopped-after-draining', `task ${taskId} waited ${waited / 1000} ms for its stop signal`);
       },
     };
   },
 };
 
-function isToStop(desired: Parameters<typeof compareStates>[0]): boolean {
+function isStopRequested(desired: Parameters<typeof compareStates>[0]): boolean {
   return compareStates(desired, 'complete') > 0;
 }

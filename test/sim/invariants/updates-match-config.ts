@@ -1,9 +1,9 @@
 import {
   compareStates,
-  instantOf,
   isTerminal,
   type Node,
   type NodeId,
+  parseInstant,
   rollbackPolicy,
   type Service,
   type Task,
@@ -12,36 +12,37 @@ import {
 } from '../../../src/model/index.ts';
 import type { Changed, Commit, View } from '../../../src/store/index.ts';
 import type { World } from '../world/world.ts';
-import { isWanted } from './capacity.ts';
+import { isDesired } from './capacity.ts';
 import type { Invariant } from './invariant.ts';
-import { placeText, tasksOfPlace } from './slots.ts';
+import { slotName, tasksInSameSlot } from './slots.ts';
 
 type TaskChange = Extract<Changed, { readonly table: 'task' }>;
 
-/** A roll-out changes as many slots at once as its spec says, in the order that it says, and is over once its tasks were watched. */
-export const updatesAsAsked: Invariant = {
-  name: 'updates-as-asked',
-  about:
-    'a roll-out keeps to its parallelism and order, and completes only when its tasks have run for the monitor period',
+/** Checks that a rolling update follows its configured parallelism, order and monitor period. */
+export const updatesMatchConfig: Invariant = {
+  name: 'updates-match-config',
+  description:
+    'an update respects its parallelism and order, and only completes after its tasks have run for the monitor period',
   observe: (world) => {
-    /** The last entry before which a node was down or drained. */
-    const givenUpBefore = new Map<NodeId, number>();
+    /** For each node, the index of the last entry before which it was down or drained. */
+    const unavailableBefore = new Map<NodeId, number>();
     return {
-      committed: ({ changes, index, storeTime }, view) => {
+      onCommit: ({ changes, index, storeTime }, view) => {
         for (const changed of changes)
-          if (changed.table === 'node' && changed.before !== undefined && isGivenUp(changed.before))
-            givenUpBefore.set(changed.before.ID, index);
-        // The first entry that whoever gave an order now may not have seen: each manager has one on its way.
+          if (changed.table === 'node' && changed.before !== undefined && isUnavailable(changed.before))
+            unavailableBefore.set(changed.before.ID, index);
+        // The first entry that the leader may not have seen when it made this decision. Each manager can have one entry
+        // in flight.
         const firstUnseen = index - [...world.managers()].length;
         const isLost = (nodeId: NodeId) =>
-          isGivenUp(view.get('node', nodeId)) || (givenUpBefore.get(nodeId) ?? 0) >= firstUnseen;
+          isUnavailable(view.get('node', nodeId)) || (unavailableBefore.get(nodeId) ?? 0) >= firstUnseen;
         for (const changed of changes) {
           if (changed.table === 'service') checkCompletion(world, changed, view, storeTime);
           if (changed.table !== 'task') continue;
           const { before, after } = changed;
           if (before === undefined && after?.Internal.ByUpdate === true)
             checkParallelism(world, view, after, storeTime);
-          if (after?.NodeID !== undefined && isOrderToStop(changed) && !isLost(after.NodeID))
+          if (after?.NodeID !== undefined && isShutdownOfRunningTask(changed) && !isLost(after.NodeID))
             checkOrder(world, view, after, changes);
         }
       },
@@ -49,26 +50,29 @@ export const updatesAsAsked: Invariant = {
   },
 };
 
-function policyOf(service: Service) {
+function activePolicy(service: Service) {
   return service.UpdateStatus?.State === 'rollback_started' ? rollbackPolicy(service.Spec) : updatePolicy(service.Spec);
 }
 
-/** New tasks of the present roll-out that do not run yet, of one slot each; it goes on from those that are late. */
+/**
+ * Checks the number of the current update's tasks that are not running yet, one per slot. Tasks past their deadline no
+ * longer count.
+ */
 function checkParallelism(world: World, view: View, { ServiceID }: Task, storeTime: number): void {
   const service = view.get('service', ServiceID);
   const state = service?.UpdateStatus?.State;
   if (service === undefined || (state !== 'updating' && state !== 'rollback_started')) return;
-  const { parallelism } = policyOf(service);
+  const { parallelism } = activePolicy(service);
   if (parallelism === 0) return;
-  let underWay = 0;
+  let inProgress = 0;
   for (const task of view.tasksOfService(ServiceID)) {
-    if (!isNewOf(service, task) || !isWanted(task) || isLateAt(storeTime, service, task)) continue;
-    if (compareStates(task.Status.State, 'running') < 0) underWay++;
+    if (!isFromCurrentUpdate(service, task) || !isDesired(task) || isPastDeadline(storeTime, service, task)) continue;
+    if (compareStates(task.Status.State, 'running') < 0) inProgress++;
   }
-  if (underWay > parallelism)
+  if (inProgress > parallelism)
     world.fail(
-      'updates-as-asked',
-      `${service.Spec.Name}: ${underWay} slots are replaced at once, of at most ${parallelism}`,
+      'updates-match-config',
+      `${service.Spec.Name}: ${inProgress} slots are being updated concurrently, but the parallelism is ${parallelism}`,
     );
 }
 
@@ -84,40 +88,46 @@ function checkCompletion(
   const { monitorMs, failureAction } = state === 'completed' ? updatePolicy(after.Spec) : rollbackPolicy(after.Spec);
   if (failureAction === 'continue') return;
   for (const task of view.tasksOfService(after.ID)) {
-    if (!isNewOf(after, task) || !isWanted(task) || task.Status.State !== 'running') continue;
+    if (!isFromCurrentUpdate(after, task) || !isDesired(task) || task.Status.State !== 'running') continue;
     const runningSince = task.Internal.AppliedAt;
-    if (isLateAt(runningSince, after, task)) continue;
-    const ran = storeTime - runningSince;
-    if (ran < monitorMs)
+    if (isPastDeadline(runningSince, after, task)) continue;
+    const ranMs = storeTime - runningSince;
+    if (ranMs < monitorMs)
       world.fail(
-        'updates-as-asked',
-        `${after.Spec.Name} is ${state}, ${placeText(view, task)} ran ${ran} of ${monitorMs} ms`,
+        'updates-match-config',
+        `${after.Spec.Name} is ${state}, but ${slotName(view, task)} only ran for ${ranMs} ms of the ${monitorMs} ms monitor period`,
       );
   }
 }
 
-/** Whether the task had not come to run within the time that the service gives it: it has failed then, and nobody waits for it. */
-function isLateAt(instant: number, service: Service, task: Task): boolean {
+/**
+ * Returns whether the task's update deadline had passed at `instant`. The updater then counts the task as failed and
+ * stops waiting for it.
+ */
+function isPastDeadline(instant: number, service: Service, task: Task): boolean {
   const deadlineMs = updateDeadlineMs(service.Spec) ?? Number.POSITIVE_INFINITY;
-  return instant - (instantOf(task.CreatedAt) ?? 0) >= deadlineMs;
+  return instant - (parseInstant(task.CreatedAt) ?? 0) >= deadlineMs;
 }
 
-/** Start-first: a slot that runs something is never left without by the update itself. */
+/** Checks that a start-first update never leaves a slot without a running task. */
 function checkOrder(world: World, view: View, after: Task, changes: Commit['changes']): void {
   const service = view.get('service', after.ServiceID);
-  if (service === undefined || policyOf(service).order !== 'start-first') return;
+  if (service === undefined || activePolicy(service).order !== 'start-first') return;
   const isUpdate = changes.some(
     (other) => other.table === 'task' && other.before === undefined && isSuccessor(other.after, after),
   );
   if (!isUpdate) return;
-  // An order that stands in one entry with a new spec was decided, and is applied, before it.
+  // A shutdown in the same entry as a new spec was decided and applied before that spec.
   if (changes.some((other) => other.table === 'service' && other.id === service.ID && hasNewSpec(other))) return;
-  const runsOn = tasksOfPlace(view, after).some((other) => isWanted(other) && other.Status.State === 'running');
-  if (!runsOn) world.fail('updates-as-asked', `${placeText(view, after)} is told to stop before its successor runs`);
+  const hasRunningTask = tasksInSameSlot(view, after).some(
+    (other) => isDesired(other) && other.Status.State === 'running',
+  );
+  if (!hasRunningTask)
+    world.fail('updates-match-config', `${slotName(view, after)} was shut down before its successor was running`);
 }
 
-/** Whether its tasks are told to stop, whatever the update does. */
-function isGivenUp(node: Node | undefined): boolean {
+/** Returns whether the node's tasks are shut down regardless of any update. */
+function isUnavailable(node: Node | undefined): boolean {
   return node === undefined || node.Status.State === 'down' || node.Spec.Availability === 'drain';
 }
 
@@ -125,21 +135,26 @@ function hasNewSpec({ before, after }: Extract<Changed, { readonly table: 'servi
   return before?.Spec !== after?.Spec;
 }
 
-function isSuccessor(task: Task | undefined, of: Task): boolean {
-  return task?.Internal.ByUpdate === true && task.ServiceID === of.ServiceID && task.Slot === of.Slot && task.Slot > 0;
+function isSuccessor(task: Task | undefined, predecessor: Task): boolean {
+  return (
+    task?.Internal.ByUpdate === true &&
+    task.ServiceID === predecessor.ServiceID &&
+    task.Slot === predecessor.Slot &&
+    task.Slot > 0
+  );
 }
 
-function isOrderToStop({ before, after }: TaskChange): boolean {
+function isShutdownOfRunningTask({ before, after }: TaskChange): boolean {
   return (
     before !== undefined &&
     after !== undefined &&
-    isWanted(before) &&
-    !isWanted(after) &&
+    isDesired(before) &&
+    !isDesired(after) &&
     before.Status.State === 'running' &&
     !isTerminal(after.Status.State)
   );
 }
 
-function isNewOf(service: Service, task: Task): boolean {
+function isFromCurrentUpdate(service: Service, task: Task): boolean {
   return task.Internal.ByUpdate === true && task.Version.Index > service.Version.Index;
 }

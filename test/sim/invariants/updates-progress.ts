@@ -1,6 +1,6 @@
 import {
   compareStates,
-  instantOf,
+  parseInstant,
   type Service,
   type Task,
   updateDeadlineMs,
@@ -9,41 +9,44 @@ import {
 import { ms } from '../virtual/index.ts';
 import type { Invariant } from './invariant.ts';
 
-/** How long a leader may take to say that a task is late, ms. */
-const TOLD_WITHIN_MS = 5_000;
+/** How long the leader may take to record a missed deadline, in milliseconds. */
+const RECORDED_WITHIN_MS = 5_000;
 
-/** An update whose service asks for that does not wait for a new task beyond its deadline. */
-export const updatesComeOn: Invariant = {
-  name: 'updates-come-on',
-  about: 'a new task that does not run by the deadline of its update is counted as failed',
+/** Checks that an update with a deadline stops waiting for a new task once the deadline has passed. */
+export const updatesProgress: Invariant = {
+  name: 'updates-progress',
+  description: 'a new task that is not running by its update deadline is counted as failed',
   observe: (world) => ({
-    committed: ({ changes }) => {
+    onCommit: ({ changes }) => {
       for (const changed of changes)
-        if (changed.table === 'service' && changed.after?.UpdateStatus?.Message.includes('did not run within'))
-          world.count('branch update too late');
+        if (changed.table === 'service' && changed.after?.UpdateStatus?.Message.includes('did not start within'))
+          world.count('branch update deadline exceeded');
     },
-    looked: (view) => {
+    onTick: (view) => {
       if (view === undefined) return;
       for (const service of view.list('service')) {
-        const deadlineMs = isWatched(service) ? updateDeadlineMs(service.Spec) : undefined;
+        const deadlineMs = countsFailures(service) ? updateDeadlineMs(service.Spec) : undefined;
         if (deadlineMs === undefined) continue;
         for (const task of view.tasksOfService(service.ID)) {
-          if (!isWaitedFor(service, task)) continue;
-          const late = view.storeTime - (instantOf(task.CreatedAt) ?? 0) - deadlineMs - TOLD_WITHIN_MS;
-          if (late > 0 && world.timeline.now - world.calmSince() > ms(TOLD_WITHIN_MS))
-            world.fail('updates-come-on', `task ${task.ID} of ${service.Spec.Name} is ${task.Status.State}, and late`);
+          if (!isAwaitedByUpdate(service, task)) continue;
+          const overdueMs = view.storeTime - (parseInstant(task.CreatedAt) ?? 0) - deadlineMs - RECORDED_WITHIN_MS;
+          if (overdueMs > 0 && world.timeline.now - world.faultFreeSince() > ms(RECORDED_WITHIN_MS))
+            world.fail(
+              'updates-progress',
+              `task ${task.ID} of ${service.Spec.Name} is still ${task.Status.State} after its update deadline`,
+            );
         }
       }
     },
   }),
 };
 
-/** Whether failures are counted: a roll-back has settings of its own. */
-function isWatched(service: Service): boolean {
+/** Returns whether the service's update counts failures. Rollbacks have their own settings and are not checked. */
+function countsFailures(service: Service): boolean {
   return service.UpdateStatus?.State === 'updating' && updatePolicy(service.Spec).failureAction !== 'continue';
 }
 
-function isWaitedFor(service: Service, task: Task): boolean {
+function isAwaitedByUpdate(service: Service, task: Task): boolean {
   if (task.Internal.ByUpdate !== true || task.Version.Index <= service.Version.Index) return false;
   if (compareStates(task.DesiredState, 'shutdown') >= 0 || compareStates(task.Status.State, 'running') >= 0)
     return false;

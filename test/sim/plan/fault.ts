@@ -1,10 +1,10 @@
 import Type, { type Static, type TProperties } from 'typebox';
 
 const node = Type.String({
-  description: 'the host: manager1, worker1, …; or several, as of a rack, with commas between them',
+  description: 'target host (manager1, worker1, …), or a comma-separated list of hosts',
 });
-const forMs = Type.Integer({ minimum: 0, description: 'how long it lasts, ms of virtual time' });
-const share = Type.Number({ minimum: 0, maximum: 1, description: 'probability' });
+const forMs = Type.Integer({ minimum: 0, description: 'duration in milliseconds of virtual time' });
+const fraction = Type.Number({ minimum: 0, maximum: 1, description: 'probability' });
 
 function fault<K extends string, P extends TProperties>(kind: K, properties: P) {
   return Type.Object({ kind: Type.Literal(kind), node, ...properties }, { additionalProperties: false });
@@ -12,36 +12,39 @@ function fault<K extends string, P extends TProperties>(kind: K, properties: P) 
 
 export const engineOperations = ['pull', 'create', 'start', 'stop', 'remove', 'inspect', 'list'] as const;
 
-export const syncPoints = ['batch', 'segment', 'segment-name', 'cut', 'snapshot', 'snapshot-name'] as const;
+export const syncPoints = ['batch', 'segment', 'segment-name', 'truncate', 'snapshot', 'snapshot-name'] as const;
 
-/** What may befall a machine. Each says which, and where it passes by itself, for how long. */
+/** A fault that the simulator can inject. Every fault names its target host. Temporary faults also have a duration. */
 export const faultSchema = Type.Union([
-  /** The daemon dies; containers live on, the disk keeps what was written. Started again after `forMs`. */
+  /** Kills the daemon and restarts it after `forMs`. Containers keep running, and the disk keeps all writes. */
   fault('crash', { forMs }),
-  /** A clean stop and start of the daemon. */
+  /** Stops the daemon gracefully and restarts it. */
   fault('restart', { forMs }),
-  /** The same, and it is started with the version that follows, once all machines have the one before. */
+  /** Like `restart`, but installs the next version if all hosts already run the current one. */
   fault('upgrade', { forMs }),
-  /** Unsynced sectors are lost or torn, containers gone; the machine boots again after `forMs`. */
+  /** Cuts the power and reboots the host after `forMs`. Unsynced sectors are lost or torn, and all containers stop. */
   fault('powerLoss', { forMs }),
-  /** The same, just before or after the next sync of this kind. */
+  /** Like `powerLoss`, but immediately before or after the next sync at `point`. */
   fault('powerLossInSync', { forMs, point: Type.Enum(syncPoints), isAfter: Type.Boolean() }),
-  /** The daemon stands still and goes on as if nothing had been. */
+  /** Freezes the daemon and later resumes it, like SIGSTOP and SIGCONT. */
   fault('pause', { forMs }),
-  /** The same, but for the log of a manager: its store has much to do. */
+  /** Like `pause`, but the Raft thread keeps running. Simulates a manager whose store is overloaded. */
   fault('busy', { forMs }),
-  /** All that the daemon waits for comes `byMs` later. */
+  /** Delays every timer and wait of the daemon by `byMs`. */
   fault('slow', { forMs, byMs: Type.Integer({ minimum: 1 }) }),
-  /** Nothing passes to or from the machine; what was on its way arrives afterwards. */
+  /** Blocks all traffic to and from the host. Messages in flight arrive after the partition heals. */
   fault('partition', { forMs }),
-  /** What a manager says to another one does not arrive, nor what that one says where both are deaf. */
-  fault('unheard', { forMs, by: node, areBothDeaf: Type.Boolean() }),
-  /** Its connections break. */
-  fault('cut', {}),
-  fault('loss', { forMs, share }),
-  fault('late', { forMs, byMs: Type.Integer({ minimum: 1 }) }),
-  fault('double', { forMs, share }),
-  /** The next calls of an operation fail, as an outage or as a refusal. */
+  /**
+   * Drops Raft messages from this manager to the manager named in `by`, and in the reverse direction if
+   * `isBidirectional` is set.
+   */
+  fault('managerPartition', { forMs, by: node, isBidirectional: Type.Boolean() }),
+  /** Breaks all connections of the host. */
+  fault('disconnect', {}),
+  fault('loss', { forMs, fraction }),
+  fault('delay', { forMs, byMs: Type.Integer({ minimum: 1 }) }),
+  fault('duplicate', { forMs, fraction }),
+  /** Fails the next `count` calls of an engine operation, either as an outage or as a rejected request. */
   fault('engineFails', {
     operation: Type.Enum(engineOperations),
     count: Type.Integer({ minimum: 1 }),
@@ -49,27 +52,30 @@ export const faultSchema = Type.Union([
   }),
   fault('engineDown', { forMs }),
   fault('engineHangs', { forMs }),
-  /** This share of the machine's containers that have a health check turn unhealthy. */
-  fault('unhealthy', { share }),
-  /** The engine's events do not arrive. */
-  fault('engineMute', { forMs }),
+  /** Marks this fraction of the host's health-checked containers as unhealthy. */
+  fault('unhealthy', { fraction }),
+  /** Drops the events that the engine emits. */
+  fault('engineDropsEvents', { forMs }),
   fault('registryDown', { forMs }),
   fault('registryHangs', { forMs }),
-  /** The machine's engine has only this share of its CPUs and devices to offer. */
-  fault('shrink', { forMs, share }),
-  /** The machine's time of day jumps. */
+  /** Reduces the CPUs and devices that the host's engine reports to this fraction. */
+  fault('reduceResources', { forMs, fraction }),
+  /** Steps the host's wall clock. */
   fault('clockJump', { byMs: Type.Integer() }),
   fault('diskSlow', { forMs, byMs: Type.Integer({ minimum: 1 }) }),
-  /** Syncs of the log that begin meanwhile are done when it is over, as on network storage that comes back. */
+  /** Blocks WAL syncs until the fault ends, like network storage during an outage. */
   fault('diskHangs', { forMs }),
   fault('diskFull', { forMs }),
-  /** The next sync of the log fails: the daemon must end and recover from what is there. */
+  /** Fails the next WAL sync. The daemon must exit and recover from the data on disk. */
   fault('diskFails', {}),
-  /** Somebody keeps the state that the machine's manager has. */
+  /** Takes a backup of the manager's state. */
   fault('backup', {}),
-  /** All other managers die, and come back as workers after `forMs`; this one goes on alone, as by `--force-new-cluster`. */
-  fault('survive', { forMs }),
-  /** The same, but from the last backup. */
+  /**
+   * Kills all other managers and restarts this one with `--force-new-cluster`. The others return as workers after
+   * `forMs`.
+   */
+  fault('forceNewCluster', { forMs }),
+  /** Like `forceNewCluster`, but starts from the latest backup. */
   fault('restore', { forMs }),
 ]);
 

@@ -1,37 +1,46 @@
-import { streamOf } from '../virtual/index.ts';
+import { randomStream } from '../virtual/index.ts';
 import type { FaultFamily, Plan } from './plan.ts';
 
 /**
- * The plan with the part of its trouble that this seed has. Faults hide each other: a restart mends what a lost message left wrong, and
- * nothing is held to its deadline while the next fault is under way. So most runs leave most kinds out (Groce and others, "Swarm Testing", 2012).
+ * Returns the plan with only the faults that this seed selects.
+ *
+ * Faults mask each other: a restart repairs the damage of a lost message, and no deadline is enforced while a fault is
+ * active. Most runs therefore omit most fault kinds (Groce et al., "Swarm Testing", 2012).
  */
-export function mixedBy(plan: Plan, seed: number): Plan {
+export function applyMix(plan: Plan, seed: number): Plan {
   const { mixes = [], workload } = plan;
   const mix = mixes[seed % Math.max(1, mixes.length)];
   if (mix === undefined) return plan;
   const { families = plan.faults.length, faultRate, requestRate } = mix;
-  const faults = someOf(plan.faults, families, seed).map((one) => ({
-    ...one,
-    everyMs: atRate(one.everyMs, faultRate),
+  const faults = sampleFamilies(plan.faults, families, seed).map((family) => ({
+    ...family,
+    everyMs: scaleInterval(family.everyMs, faultRate),
   }));
-  const { everyMs, membersEveryMs } = workload;
-  const members = membersEveryMs !== undefined && { membersEveryMs: atRate(membersEveryMs, requestRate) };
-  return { ...unmixed(plan), faults, workload: { ...workload, everyMs: atRate(everyMs, requestRate), ...members } };
+  const { everyMs, membershipEveryMs } = workload;
+  const members = membershipEveryMs !== undefined && {
+    membershipEveryMs: scaleInterval(membershipEveryMs, requestRate),
+  };
+  return {
+    ...withoutMixes(plan),
+    faults,
+    workload: { ...workload, everyMs: scaleInterval(everyMs, requestRate), ...members },
+  };
 }
 
-/** The plan with all its trouble in every run. */
-export function unmixed({ mixes: _mixes, ...plan }: Plan): Plan {
+/** Returns the plan without its mixes, so that every run includes all faults. */
+export function withoutMixes({ mixes: _mixes, ...plan }: Plan): Plan {
   return plan;
 }
 
-function atRate(everyMs: number, rate: number): number {
+function scaleInterval(everyMs: number, rate: number): number {
   return Math.max(1, Math.round(everyMs / rate));
 }
 
-/** So many of them, each as likely as any other, in their order (Knuth's algorithm S). */
-function someOf(all: readonly FaultFamily[], count: number, seed: number): readonly FaultFamily[] {
-  const random = streamOf(seed, 'families');
-  const some: FaultFamily[] = [];
-  for (const [at, family] of all.entries()) if (random.below(all.length - at) < count - some.length) some.push(family);
-  return some;
+/** Selects `count` families uniformly at random and preserves their order (Knuth's Algorithm S). */
+function sampleFamilies(all: readonly FaultFamily[], count: number, seed: number): readonly FaultFamily[] {
+  const random = randomStream(seed, 'families');
+  const selected: FaultFamily[] = [];
+  for (const [index, family] of all.entries())
+    if (random.below(all.length - index) < count - selected.length) selected.push(family);
+  return selected;
 }

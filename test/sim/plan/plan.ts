@@ -4,37 +4,43 @@ import { messageOf } from '../../../src/base/index.ts';
 import { engineOperations, faultSchema, syncPoints } from './fault.ts';
 import { requestSchema } from './request.ts';
 
-const range = Type.Tuple([Type.Integer(), Type.Integer()], { description: 'from … to, both included' });
+const range = Type.Tuple([Type.Integer(), Type.Integer()], { description: 'inclusive range [min, max]' });
 
-/** A number, or a range from which each seed draws its own. */
+/** Schema for a fixed number, or for a range from which each seed picks a value. */
 function size(maximum: number) {
   const number = Type.Integer({ minimum: 0, maximum });
   return Type.Union([number, Type.Tuple([number, number])]);
 }
 
-/** Faults of one kind that chance places: one about every `everyMs`, with what varies drawn from ranges. */
+/**
+ * Randomly generated faults of one kind. One occurs every `everyMs` on average, with parameters picked from the given
+ * ranges.
+ */
 const familySchema = Type.Object(
   {
     kind: Type.String(),
     everyMs: Type.Integer({ minimum: 1 }),
-    /** One of these, or `allWorkers`. `leader`, and `majority` of the managers with the leader among them: those that are it when it happens. */
-    on: Type.Enum(['any', 'managers', 'workers', 'allWorkers', 'leader', 'majority'] as const),
+    /**
+     * Selects the target: one random host of the group, or every worker for `allWorkers`. `leader` and `quorum` (which
+     * includes the leader) are resolved when the fault is injected.
+     */
+    on: Type.Enum(['any', 'managers', 'workers', 'allWorkers', 'leader', 'quorum'] as const),
     forMs: Type.Optional(range),
     byMs: Type.Optional(range),
     count: Type.Optional(range),
-    share: Type.Optional(Type.Number({ minimum: 0, maximum: 1 })),
+    fraction: Type.Optional(Type.Number({ minimum: 0, maximum: 1 })),
     points: Type.Optional(Type.Array(Type.Enum(syncPoints))),
     operations: Type.Optional(Type.Array(Type.Enum(engineOperations))),
   },
   { additionalProperties: false },
 );
 
-/** A part of a plan's trouble, for one run. */
+/** Selects the subset of a plan's faults that one run uses. */
 const mixSchema = Type.Object(
   {
-    /** How many of the plan's families of faults the seed draws; all without it. */
+    /** Number of fault families that the seed selects. Defaults to all. */
     families: Type.Optional(Type.Integer({ minimum: 0 })),
-    /** How much more often than the plan says those faults come, and requests. */
+    /** Multipliers for the plan's fault and request frequencies. */
     faultRate: Type.Number({ exclusiveMinimum: 0 }),
     requestRate: Type.Number({ exclusiveMinimum: 0 }),
   },
@@ -43,14 +49,14 @@ const mixSchema = Type.Object(
 
 const eventSchema = Type.Object(
   {
-    atMs: Type.Integer({ minimum: 0, description: 'ms of virtual time after the cluster has begun' }),
+    atMs: Type.Integer({ minimum: 0, description: 'virtual time since the cluster started, in milliseconds' }),
     fault: Type.Optional(faultSchema),
     request: Type.Optional(requestSchema),
   },
   { additionalProperties: false },
 );
 
-/** What a plan file holds: the cluster, what chance does to it, and events that are fixed. */
+/** Schema of a plan file: the cluster, the random faults and requests, and the fixed events. */
 export const planSchema = Type.Object(
   {
     version: Type.Literal(1),
@@ -59,30 +65,32 @@ export const planSchema = Type.Object(
       {
         managers: Type.Integer({ minimum: 1, maximum: 7 }),
         workers: size(10_000),
-        /** Workers join one by one, over this time; without it all are nodes from the beginning. */
+        /** Workers join one at a time over this period. By default, all workers are members from the start. */
         joinWithinMs: Type.Optional(Type.Integer({ minimum: 0 })),
         heartbeatMs: Type.Integer({ minimum: 1 }),
-        /** Log entries between two snapshots. */
+        /** Number of Raft log entries between snapshots. */
         snapshotEntries: Type.Integer({ minimum: 1 }),
         historyLimit: Type.Integer(),
       },
       { additionalProperties: false },
     ),
-    /** How long faults and requests go on, ms; `--minutes` sets another. */
-    turmoilMs: Type.Integer({ minimum: 0 }),
-    /** By when after it the cluster has come to what its specs say, ms. */
+    /** Duration of the phase with faults and requests, in milliseconds. `--minutes` overrides it. */
+    faultPhaseMs: Type.Integer({ minimum: 0 }),
+    /** Time allowed for the cluster to converge after the fault phase, in milliseconds. */
     settleMs: Type.Integer({ minimum: 1 }),
     workload: Type.Object(
       {
         everyMs: Type.Integer({ minimum: 1 }),
         services: size(10_000),
-        /** A node gets another role, or is removed and joins again, about so often. */
-        membersEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
+        /** Average interval between membership changes (a role change, or a removal and rejoin). */
+        membershipEveryMs: Type.Optional(Type.Integer({ minimum: 1 })),
       },
       { additionalProperties: false },
     ),
     faults: Type.Array(familySchema),
-    /** Seeds play these in turn; without any, each has all faults at their own rates. */
+    /**
+     * Consecutive seeds cycle through these mixes. Without mixes, every run uses all faults at their configured rates.
+     */
     mixes: Type.Optional(Type.Array(mixSchema)),
     events: Type.Array(eventSchema),
   },
@@ -90,7 +98,7 @@ export const planSchema = Type.Object(
 );
 
 export type Plan = Static<typeof planSchema>;
-/** A plan whose sizes a seed has drawn. */
+/** A plan whose size ranges have been resolved to numbers. */
 export type SizedPlan = Plan & {
   readonly cluster: { readonly workers: number };
   readonly workload: { readonly services: number };
@@ -98,15 +106,19 @@ export type SizedPlan = Plan & {
 export type FaultFamily = Static<typeof familySchema>;
 export type ScenarioEvent = Static<typeof eventSchema>;
 
-/** Reads a plan file; throws an `Error` that names the first thing wrong with it. */
+/**
+ * Parses and validates a plan file.
+ *
+ * @throws An `Error` that describes the first problem found.
+ */
 export function parsePlan(text: string): Plan {
-  let read: unknown;
+  let parsed: unknown;
   try {
-    read = JSON.parse(text);
+    parsed = JSON.parse(text);
   } catch (cause) {
-    throw new Error(`the plan is not JSON: ${messageOf(cause)}`, { cause });
+    throw new Error(`plan is not valid JSON: ${messageOf(cause)}`, { cause });
   }
-  if (Value.Check(planSchema, read)) return read;
-  const [first] = Value.Errors(planSchema, read);
-  throw new Error(`the plan is wrong at ${first?.instancePath || 'its top'}: ${first?.message ?? 'unknown'}`);
+  if (Value.Check(planSchema, parsed)) return parsed;
+  const [first] = Value.Errors(planSchema, parsed);
+  throw new Error(`invalid plan at ${first?.instancePath || 'the top level'}: ${first?.message ?? 'unknown'}`);
 }

@@ -1,14 +1,14 @@
 import Type, { type Static, type TProperties } from 'typebox';
 
-const service = Type.String({ description: 'the name of the service' });
+const service = Type.String({ description: 'service name' });
 
-/** What a service of the workload is to be, in few words; `workload/service-spec.ts` makes the spec. */
-export const wishSchema = Type.Object(
+/** Compact description of a workload service. `workload/service-spec.ts` converts it to a service spec. */
+export const paramsSchema = Type.Object(
   {
     mode: Type.Enum(['replicated', 'global', 'replicated-job', 'global-job'] as const),
-    /** Of a replicated job: the completions. */
+    /** For a replicated job, this is the total number of completions. */
     replicas: Type.Integer({ minimum: 0 }),
-    /** Tasks of a replicated job that may run at once. */
+    /** Maximum number of concurrent tasks of a replicated job. */
     concurrent: Type.Optional(Type.Integer({ minimum: 0 })),
     image: Type.String(),
     order: Type.Union([Type.Literal('stop-first'), Type.Literal('start-first')]),
@@ -20,67 +20,73 @@ export const wishSchema = Type.Object(
     restartDelayMs: Type.Integer({ minimum: 0 }),
     maxAttempts: Type.Integer({ minimum: 0 }),
     graceMs: Type.Integer({ minimum: 0 }),
-    /** Thousandths of a CPU reserved by each task. */
+    /** CPU reservation per task, in thousandths of a CPU. */
     milliCpus: Type.Integer({ minimum: 0 }),
-    /** Empty is none. */
+    /** Placement constraint. An empty string means no constraint. */
     constraint: Type.Optional(Type.String()),
-    /** The label of nodes to spread over. */
+    /** Node label to spread tasks over. */
     spread: Type.Optional(Type.String()),
-    /** Tasks on one node; 0 is any number. */
+    /** Maximum number of tasks per node. 0 means unlimited. */
     maxPerNode: Type.Optional(Type.Integer({ minimum: 0 })),
-    /** Generic resources reserved by each task: of a kind whose devices have names, and of one that is a number. */
+    /** Generic resource reservations per task. GPUs are named resources, and licenses are discrete resources. */
     gpus: Type.Optional(Type.Integer({ minimum: 0 })),
-    licences: Type.Optional(Type.Integer({ minimum: 0 })),
-    /** Ports of the nodes that the tasks are on. */
+    licenses: Type.Optional(Type.Integer({ minimum: 0 })),
+    /** Ports published in host mode. */
     hostPorts: Type.Optional(Type.Array(Type.Integer({ minimum: 1 }))),
-    /** Names of networks that its tasks join. */
+    /** Names of the networks that the tasks attach to. */
     networks: Type.Optional(Type.Array(Type.String())),
-    /** Ports on all nodes; 0 is one that the cluster chooses. */
+    /** Ports published in ingress mode. 0 lets the cluster assign a port. */
     ports: Type.Optional(Type.Array(Type.Integer({ minimum: 0 }))),
-    /** The name of a secret that its tasks get. */
+    /** Name of a secret to mount in the tasks. */
     secret: Type.Optional(Type.String()),
-    /** A health check of the service's own, or none whatever the image has. */
-    health: Type.Optional(Type.Union([Type.Literal('own'), Type.Literal('none')])),
-    /** How its tasks leave a drained node, where not as its updates, and how long they wait for that. */
+    /** Overrides the image's health check: `cmd` defines one in the service, and `none` disables it. */
+    health: Type.Optional(Type.Union([Type.Literal('cmd'), Type.Literal('none')])),
+    /** Order and timeout for moving tasks off a drained node. The order defaults to the update order. */
     drainOrder: Type.Optional(Type.Union([Type.Literal('stop-first'), Type.Literal('start-first')])),
     drainTimeoutMs: Type.Optional(Type.Integer({ minimum: 0 })),
-    /** How long its tasks are left on a node that is down. */
+    /** How long tasks stay assigned to a node that is down. */
     unreachableMs: Type.Optional(Type.Integer({ minimum: 0 })),
-    /** How long a new task of an update may take until it runs. */
+    /** Deadline for a new task to reach the running state during an update. */
     updateDeadlineMs: Type.Optional(Type.Integer({ minimum: 0 })),
   },
   { additionalProperties: false },
 );
 
-export type Wish = Static<typeof wishSchema>;
+export type ServiceParams = Static<typeof paramsSchema>;
 
 function request<K extends string, P extends TProperties>(kind: K, properties: P) {
   return Type.Object({ kind: Type.Literal(kind), ...properties }, { additionalProperties: false });
 }
 
-/** What a client asks of the API. One for a service that is not there is refused, as with any client that comes late. */
+/**
+ * An API request from a client. A request for a service that no longer exists is rejected, as it would be for a real
+ * client.
+ */
 export const requestSchema = Type.Union([
-  request('create', { service, wish: wishSchema }),
+  request('create', { service, defaultSpec: paramsSchema }),
   request('scale', { service, replicas: Type.Integer({ minimum: 0 }) }),
-  /** Replaces the fields that are given. */
-  request('update', { service, wish: Type.Partial(wishSchema) }),
-  /** Only labels: must restart nothing. */
+  /** Replaces only the specified fields. */
+  request('update', { service, defaultSpec: Type.Partial(paramsSchema) }),
+  /** Changes only labels, which must not restart any task. */
   request('relabel', { service }),
   request('force', { service }),
   request('rollback', { service }),
   request('remove', { service }),
-  /** With a subnet of its own, or one that the cluster chooses. */
-  request('createNetwork', { network: Type.String(), subnet: Type.Optional(Type.String()), six: Type.Boolean() }),
+  /** Without `subnet`, the cluster allocates one. */
+  request('createNetwork', { network: Type.String(), subnet: Type.Optional(Type.String()), ipv6: Type.Boolean() }),
   request('removeNetwork', { network: Type.String() }),
   request('availability', {
     node: Type.String(),
     to: Type.Union([Type.Literal('active'), Type.Literal('pause'), Type.Literal('drain')]),
   }),
-  /** Makes it a manager or a worker, as the cluster lets it. */
+  /** Promotes or demotes the node, if the cluster allows it. */
   request('role', { node: Type.String(), to: Type.Union([Type.Literal('manager'), Type.Literal('worker')]) }),
-  /** Takes it off the cluster by force; its machine is set up anew and joins again, in the role given. */
-  request('removeNode', { node: Type.String(), thenAs: Type.Union([Type.Literal('manager'), Type.Literal('worker')]) }),
-  /** Gives the node this label. */
+  /** Force-removes the node. Its host is reprovisioned and rejoins with the given role. */
+  request('removeNode', {
+    node: Type.String(),
+    rejoinAs: Type.Union([Type.Literal('manager'), Type.Literal('worker')]),
+  }),
+  /** Sets the node's `disk` label. */
   request('label', { node: Type.String(), disk: Type.String() }),
 ]);
 

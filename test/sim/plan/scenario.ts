@@ -1,52 +1,58 @@
 import { drawFaults } from '../faults/draw.ts';
-import { between, streamOf } from '../virtual/index.ts';
-import { drawRequests } from '../workload/draw.ts';
-import { drawMembership } from '../workload/membership.ts';
-import { mixedBy, unmixed } from './mix.ts';
+import { randomBetween, randomStream } from '../virtual/index.ts';
+import { generateRequests } from '../workload/generate.ts';
+import { generateMembershipChanges } from '../workload/membership.ts';
+import { applyMix, withoutMixes } from './mix.ts';
 import type { Plan, ScenarioEvent, SizedPlan } from './plan.ts';
 
-/** A plan drawn with a seed: everything that will be done to the cluster, and when. */
+/** A plan resolved with a seed: every fault and request of a run, with its time. */
 export interface Scenario {
   readonly seed: number;
   readonly plan: SizedPlan;
   readonly events: readonly ScenarioEvent[];
 }
 
-/** Draws what the plan leaves to chance. Equal seeds give equal scenarios. */
-export function drawScenario(plan: Plan, seed: number): Scenario {
-  const sized = sizedBy(mixedBy(plan, seed), seed);
+/** Generates the random faults and requests of a plan. The same seed always produces the same scenario. */
+export function generateScenario(plan: Plan, seed: number): Scenario {
+  const sized = resolveSizes(applyMix(plan, seed), seed);
   const hosts = hostNames(sized);
-  const drawn = [
+  const events = [
     ...sized.events,
     ...drawFaults(sized, hosts, seed),
-    ...drawRequests(sized, hosts, seed),
-    ...drawMembership(sized, hosts, seed),
+    ...generateRequests(sized, hosts, seed),
+    ...generateMembershipChanges(sized, hosts, seed),
   ];
-  return { seed, plan: sized, events: drawn.sort((a, b) => a.atMs - b.atMs) };
+  return { seed, plan: sized, events: events.sort((a, b) => a.atMs - b.atMs) };
 }
 
-function sizedBy(plan: Plan, seed: number): SizedPlan {
-  const random = streamOf(seed, 'sizes');
-  const drawn = (size: number | [number, number]) => (typeof size === 'number' ? size : between(random, size));
+function resolveSizes(plan: Plan, seed: number): SizedPlan {
+  const random = randomStream(seed, 'sizes');
+  const resolveSize = (size: number | [number, number]) =>
+    typeof size === 'number' ? size : randomBetween(random, size);
   return {
     ...plan,
-    cluster: { ...plan.cluster, workers: drawn(plan.cluster.workers) },
-    workload: { ...plan.workload, services: drawn(plan.workload.services) },
+    cluster: { ...plan.cluster, workers: resolveSize(plan.cluster.workers) },
+    workload: { ...plan.workload, services: resolveSize(plan.workload.services) },
   };
 }
 
-/** The plan with the upper ends of its sizes, and all its trouble: in such runs most comes about within the first minutes. */
-export function atItsLargest(plan: Plan): Plan {
+/**
+ * Returns the plan with its maximum sizes and all faults. Such runs reach most behaviors within the first few minutes.
+ */
+export function withMaxSizes(plan: Plan): Plan {
   const largest = (size: number | [number, number]) => (typeof size === 'number' ? size : size[1]);
   return {
-    ...unmixed(plan),
+    ...withoutMixes(plan),
     cluster: { ...plan.cluster, workers: largest(plan.cluster.workers) },
     workload: { ...plan.workload, services: largest(plan.workload.services) },
   };
 }
 
-/** The scenario as a plan of its own, with nothing left to chance but what the seed decides below events. */
-export function planOf({ plan, events }: Scenario): SizedPlan {
+/**
+ * Converts a scenario to a plan that contains only fixed events. The seed still controls lower-level details such as
+ * latencies.
+ */
+export function scenarioToPlan({ plan, events }: Scenario): SizedPlan {
   return { ...plan, workload: { everyMs: plan.workload.everyMs, services: 0 }, faults: [], events: [...events] };
 }
 
@@ -54,6 +60,6 @@ export function hostNames({ cluster }: SizedPlan): {
   readonly managers: readonly string[];
   readonly workers: readonly string[];
 } {
-  const numbered = (name: string, count: number) => Array.from({ length: count }, (_, at) => `${name}${at + 1}`);
+  const numbered = (name: string, count: number) => Array.from({ length: count }, (_, index) => `${name}${index + 1}`);
   return { managers: numbered('manager', cluster.managers), workers: numbered('worker', cluster.workers) };
 }

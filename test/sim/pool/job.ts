@@ -1,78 +1,83 @@
-import { type Bug, bugs, seamsWith, withOften } from '../bugs/index.ts';
-import { atItsLargest, clusterPlan, drawScenario, type Plan, type Scenario } from '../plan/index.ts';
+import { type Bug, bugs, emphasizeFaults, seamsWith } from '../bugs/index.ts';
+import { clusterPlan, generateScenario, type Plan, type Scenario, withMaxSizes } from '../plan/index.ts';
 import { type RunResult, runScenario } from '../run.ts';
 
-/** A bug that so many seeds do not find is not found. */
+/** Number of seeds to try before an injected bug counts as undetected. */
 export const MAX_BUG_SEEDS = 100;
 
-/** What one player does: play a seed, or play seeds with a bug put in until one finds it. Passes between threads. */
+/** A unit of work for a worker thread: run one seed, or run seeds with an injected bug until one detects it. */
 export type Job =
   | { readonly kind: 'seed'; readonly seed: number }
   | { readonly kind: 'bug'; readonly name: string; readonly from: number };
 
-export type Played =
+export type JobResult =
   | { readonly kind: 'seed'; readonly result: RunResult; readonly elapsedMs: number }
   | { readonly kind: 'bug'; readonly search: BugSearch; readonly elapsedMs: number };
 
 export interface BugSearch {
   readonly name: string;
-  /** The first run in which an invariant failed that holds without the bug. */
+  /** The first run that violated an invariant which holds without the bug. */
   readonly found: RunResult | undefined;
-  /** Runs of seeds that fail without any bug, and no later: they say nothing of it. */
-  readonly broken: readonly RunResult[];
+  /**
+   * Runs that also fail without the bug, at the same time or earlier. They are not evidence that the bug was detected.
+   */
+  readonly baselineFailures: readonly RunResult[];
 }
 
-/** Does the jobs of one plan on this thread, and remembers what the plan's seeds come to without any bug. */
-export class Playing {
+/** Runs the jobs of one plan on the current thread and caches the baseline (bug-free) result of each seed. */
+export class JobRunner {
   readonly #plan: Plan;
-  /** By seed, length and emphasis. */
-  readonly #withoutBug = new Map<string, { readonly result: RunResult; readonly untilMs: number }>();
+  /** Keyed by seed, duration, manager count and emphasized faults. */
+  readonly #baselines = new Map<string, { readonly result: RunResult; readonly untilMs: number }>();
 
   constructor(plan: Plan) {
     this.#plan = plan;
   }
 
-  async play(job: Job): Promise<Played> {
-    const began = performance.now();
+  async run(job: Job): Promise<JobResult> {
+    const startedAt = performance.now();
     const done =
       job.kind === 'seed'
-        ? { kind: job.kind, result: await runScenario({ scenario: drawScenario(this.#plan, job.seed) }) }
-        : { kind: job.kind, search: await this.#searchFor(job) };
-    return { ...done, elapsedMs: performance.now() - began };
+        ? { kind: job.kind, result: await runScenario({ scenario: generateScenario(this.#plan, job.seed) }) }
+        : { kind: job.kind, search: await this.#searchForBug(job) };
+    return { ...done, elapsedMs: performance.now() - startedAt };
   }
 
-  async #searchFor({ name, from }: Extract<Job, { kind: 'bug' }>): Promise<BugSearch> {
-    const bug = bugs.find((one) => one.name === name);
-    const broken: RunResult[] = [];
-    if (bug === undefined) return { name, found: undefined, broken };
-    const usual = bug.managers === undefined ? this.#plan : clusterPlan(bug.managers);
-    const { turmoilMs = usual.turmoilMs } = bug;
-    const plan = withOften(atItsLargest({ ...usual, turmoilMs }), bug.often);
+  async #searchForBug({ name, from }: Extract<Job, { kind: 'bug' }>): Promise<BugSearch> {
+    const bug = bugs.find((candidate) => candidate.name === name);
+    const baselineFailures: RunResult[] = [];
+    if (bug === undefined) return { name, found: undefined, baselineFailures };
+    const basePlan = bug.managers === undefined ? this.#plan : clusterPlan(bug.managers);
+    const { faultPhaseMs = basePlan.faultPhaseMs } = bug;
+    const plan = emphasizeFaults(withMaxSizes({ ...basePlan, faultPhaseMs }), bug.emphasizedFaults);
     for (const seed of seedsFor(bug, from)) {
-      const scenario = drawScenario(plan, seed);
+      const scenario = generateScenario(plan, seed);
       const result = await runScenario({ scenario, seams: seamsWith(bug, seed) });
       if (result.failure === undefined) continue;
-      const key = `${seed} ${turmoilMs} ${bug.managers ?? ''} ${bug.often?.join(' ') ?? ''}`;
-      const without = await this.#playWithoutBug(key, scenario, result.failure.atMs);
-      if (without === undefined) return { name, found: result, broken };
-      broken.push(without);
+      const key = `${seed} ${faultPhaseMs} ${bug.managers ?? ''} ${bug.emphasizedFaults?.join(' ') ?? ''}`;
+      const baseline = await this.#runBaseline(key, scenario, result.failure.atMs);
+      if (baseline === undefined) return { name, found: result, baselineFailures };
+      baselineFailures.push(baseline);
     }
-    return { name, found: undefined, broken };
+    return { name, found: undefined, baselineFailures };
   }
 
-  /** The run of the scenario as it is, where it fails up to this time; most is known, and no later than the bug's own failure matters. */
-  async #playWithoutBug(key: string, scenario: Scenario, untilMs: number): Promise<RunResult | undefined> {
-    let known = this.#withoutBug.get(key);
-    if (known === undefined || (known.result.failure === undefined && known.untilMs < untilMs)) {
-      known = { result: await runScenario({ scenario, untilMs }), untilMs };
-      this.#withoutBug.set(key, known);
+  /**
+   * Returns the bug-free run of the scenario if it fails by `untilMs`. Failures later than the one caused by the bug
+   * are irrelevant.
+   */
+  async #runBaseline(key: string, scenario: Scenario, untilMs: number): Promise<RunResult | undefined> {
+    let cached = this.#baselines.get(key);
+    if (cached === undefined || (cached.result.failure === undefined && cached.untilMs < untilMs)) {
+      cached = { result: await runScenario({ scenario, untilMs }), untilMs };
+      this.#baselines.set(key, cached);
     }
-    const { failure } = known.result;
-    return failure !== undefined && failure.atMs <= untilMs ? known.result : undefined;
+    const { failure } = cached.result;
+    return failure !== undefined && failure.atMs <= untilMs ? cached.result : undefined;
   }
 }
 
-function* seedsFor({ seed: known }: Bug, from: number): Generator<number> {
-  if (known !== undefined) yield known;
-  for (let seed = from; seed < from + MAX_BUG_SEEDS; seed++) if (seed !== known) yield seed;
+function* seedsFor({ seed: knownSeed }: Bug, from: number): Generator<number> {
+  if (knownSeed !== undefined) yield knownSeed;
+  for (let seed = from; seed < from + MAX_BUG_SEEDS; seed++) if (seed !== knownSeed) yield seed;
 }

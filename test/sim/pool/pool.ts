@@ -3,105 +3,110 @@ import { extname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import type { Plan } from '../plan/index.ts';
-import type { Job, Played } from './job.ts';
+import type { Job, JobResult } from './job.ts';
 
-/** Jobs that may be ahead of the one whose result is awaited, for each thread: one slow seed holds nobody up. */
-const AHEAD = 8;
+/**
+ * Jobs per thread that may be queued beyond the one being awaited, so that one slow seed does not leave threads idle.
+ */
+const LOOKAHEAD_PER_THREAD = 8;
 
-/** Half of the room for young objects, MB: events leave many, and with less of it the collector copies what would die soon. */
+/**
+ * V8 semi-space size in MB. Events allocate many short-lived objects, which the collector would copy needlessly in a
+ * smaller space.
+ */
 const SEMI_SPACE_MB = 32;
 
-/** Old objects before the collector looks at them for the first time, MB: a run leaves 20, and all of it is garbage once it is over. */
-const OLD_MB = 300;
+/** Initial V8 old-space size in MB. A run leaves about 20 MB, all of which is garbage when the run ends. */
+const OLD_SPACE_MB = 300;
 
-/** Beside this file among the sources, and beside the bundle that holds it. */
-const PLAYER = new URL(`./worker${extname(import.meta.url)}`, import.meta.url);
+/** The worker script is next to this file, both in the source tree and in the bundle. */
+const WORKER_URL = new URL(`./worker${extname(import.meta.url)}`, import.meta.url);
 
-export interface CrewOptions {
+export interface PoolOptions {
   readonly plan: Plan;
-  /** Threads; one for each processor unless given. */
+  /** Number of worker threads. Defaults to one per CPU. */
   readonly threads?: number | undefined;
   readonly signal: AbortSignal;
 }
 
 /**
- * Does jobs on several threads and gives what came of them in the order of the jobs, so that it does not depend on who was faster. A
- * signal that fires ends the threads and the list.
+ * Runs jobs on a pool of worker threads. Results are yielded in job order, so the output does not depend on thread
+ * timing. Aborting the signal terminates the threads and ends the iteration.
  */
-export async function* playAll(jobs: Iterable<Job>, options: CrewOptions): AsyncGenerator<Played> {
+export async function* runJobs(jobs: Iterable<Job>, options: PoolOptions): AsyncGenerator<JobResult> {
   const { plan, threads = availableParallelism(), signal } = options;
-  // Read by V8 when a thread begins: one that grows to these sizes by itself takes a tenth more time, or two.
+  // V8 reads these flags when a thread starts. Letting the heap grow to these sizes by itself is 10-20% slower.
   setFlagsFromString(`--min-semi-space-size=${SEMI_SPACE_MB}`);
-  setFlagsFromString(`--initial-old-space-size=${OLD_MB}`);
-  const players = Array.from({ length: threads }, () => new Player(plan));
-  const idle = [...players];
-  const wanted: ((player: Player) => void)[] = [];
-  const begin = async (job: Job): Promise<Played | undefined> => {
-    const player = idle.pop() ?? (await new Promise<Player>((resolve) => wanted.push(resolve)));
+  setFlagsFromString(`--initial-old-space-size=${OLD_SPACE_MB}`);
+  const workers = Array.from({ length: threads }, () => new PoolWorker(plan));
+  const idle = [...workers];
+  const waiters: ((worker: PoolWorker) => void)[] = [];
+  const dispatch = async (job: Job): Promise<JobResult | undefined> => {
+    const worker = idle.pop() ?? (await new Promise<PoolWorker>((resolve) => waiters.push(resolve)));
     try {
-      return await player.play(job);
+      return await worker.run(job);
     } finally {
-      const next = wanted.shift();
-      if (next === undefined) idle.push(player);
-      else next(player);
+      const next = waiters.shift();
+      if (next === undefined) idle.push(worker);
+      else next(worker);
     }
   };
-  const end = () => Promise.all(players.map((player) => player.end()));
-  signal.addEventListener('abort', end, { once: true });
-  const ahead: Promise<Played | undefined>[] = [];
+  const terminate = () => Promise.all(workers.map((worker) => worker.terminate()));
+  signal.addEventListener('abort', terminate, { once: true });
+  const pending: Promise<JobResult | undefined>[] = [];
   try {
     for (const job of jobs) {
       if (signal.aborted) return;
-      const played = begin(job);
-      // Awaited in its turn; until then an error is nobody's.
-      played.catch(() => undefined);
-      ahead.push(played);
-      if (ahead.length < threads * AHEAD) continue;
-      const first = await ahead.shift();
+      const result = dispatch(job);
+      // The promise is awaited later, in job order. Avoid an unhandled rejection until then.
+      result.catch(() => undefined);
+      pending.push(result);
+      if (pending.length < threads * LOOKAHEAD_PER_THREAD) continue;
+      const first = await pending.shift();
       if (first === undefined) return;
       yield first;
     }
-    for (const rest of ahead) {
-      const played = await rest;
-      if (played === undefined) return;
-      yield played;
+    for (const remaining of pending) {
+      const result = await remaining;
+      if (result === undefined) return;
+      yield result;
     }
   } finally {
-    signal.removeEventListener('abort', end);
-    await end();
+    signal.removeEventListener('abort', terminate);
+    await terminate();
   }
 }
 
-/** A thread that plays one job at a time. */
-class Player {
+/** A worker thread that runs one job at a time. */
+class PoolWorker {
   readonly #worker: Worker;
-  #underWay: { resolve: (played: Played | undefined) => void; reject: (error: unknown) => void } | undefined;
-  #hasEnded = false;
+  #inFlight: { resolve: (result: JobResult | undefined) => void; reject: (error: unknown) => void } | undefined;
+  #hasExited = false;
 
   constructor(plan: Plan) {
-    this.#worker = new Worker(PLAYER, {
+    this.#worker = new Worker(WORKER_URL, {
       workerData: { plan },
-      // V8 counts the room for young objects as three half spaces.
+      // V8 sizes the young generation as three semi-spaces.
       resourceLimits: { maxYoungGenerationSizeMb: 3 * SEMI_SPACE_MB },
     });
-    this.#worker.on('message', (played: Played) => this.#underWay?.resolve(played));
-    this.#worker.on('error', (error) => this.#underWay?.reject(error));
+    this.#worker.on('message', (result: JobResult) => this.#inFlight?.resolve(result));
+    this.#worker.on('error', (error) => this.#inFlight?.reject(error));
     this.#worker.on('exit', () => {
-      this.#hasEnded = true;
-      this.#underWay?.resolve(undefined);
+      this.#hasExited = true;
+      this.#inFlight?.resolve(undefined);
     });
   }
 
-  /** `undefined` when the thread was ended. */
-  play(job: Job): Promise<Played | undefined> {
-    if (this.#hasEnded) return Promise.resolve(undefined);
+  /** Resolves to `undefined` if the thread was terminated. */
+  run(job: Job): Promise<JobResult | undefined> {
+    if (this.#hasExited) return Promise.resolve(undefined);
     return new Promise((resolve, reject) => {
-      this.#underWay = { resolve, reject };
+      this.#inFlight = { resolve, reject };
       this.#worker.postMessage(job);
     });
   }
 
-  async end(): Promise<void> {
+  async terminate(): Promise<void> {
     await this.#worker.terminate();
   }
 }

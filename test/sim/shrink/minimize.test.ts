@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest';
-import { minimise } from './minimize.ts';
+import { minimize } from './minimize.ts';
 
-const numbers = Array.from({ length: 40 }, (_, at) => at);
+const numbers = Array.from({ length: 40 }, (_, index) => index);
 
-test('keeps just what makes it fail, wherever that stands', async () => {
-  const fails = async (some: readonly number[]) => [3, 17, 39].every((number) => some.includes(number));
-  expect(await minimise(numbers, fails)).toEqual([3, 17, 39]);
+test('keeps only the items that cause the failure, at any position', async () => {
+  const fails = async (subset: readonly number[]) => [3, 17, 39].every((number) => subset.includes(number));
+  expect(await minimize(numbers, fails)).toEqual([3, 17, 39]);
 });
 
-test('what fails whatever is left out shrinks to nothing', async () => {
-  expect(await minimise(numbers, async () => true)).toEqual([]);
+test('returns nothing when every subset fails', async () => {
+  expect(await minimize(numbers, async () => true)).toEqual([]);
 });
 
-test('what can do without nothing stays whole', async () => {
-  expect(await minimise(numbers, async (some) => some.length === numbers.length)).toEqual(numbers);
+test('keeps all items when every item is required', async () => {
+  expect(await minimize(numbers, async (subset) => subset.length === numbers.length)).toEqual(numbers);
 });

@@ -1,24 +1,24 @@
 /**
- * Delta debugging (Zeller's ddmin): the smallest part of `items` that it finds for which `stillFails` holds. It leaves parts out, large
- * ones first, and keeps what is left whenever that still fails.
+ * Finds a small subset of `items` for which `stillFails` is true, using delta debugging (Zeller's ddmin). It removes
+ * chunks, largest first, and keeps each removal after which the rest still fails.
  */
-export async function minimise<T>(
+export async function minimize<T>(
   items: readonly T[],
-  stillFails: (some: readonly T[]) => Promise<boolean>,
+  stillFails: (subset: readonly T[]) => Promise<boolean>,
 ): Promise<readonly T[]> {
-  let kept = items;
-  for (let parts = 2; kept.length > 0; ) {
-    const size = Math.ceil(kept.length / parts);
+  let remaining = items;
+  for (let chunkCount = 2; remaining.length > 0; ) {
+    const size = Math.ceil(remaining.length / chunkCount);
     let hasShrunk = false;
-    for (let from = 0; from < kept.length && !hasShrunk; from += size) {
-      const without = [...kept.slice(0, from), ...kept.slice(from + size)];
-      if (!(await stillFails(without))) continue;
-      kept = without;
+    for (let from = 0; from < remaining.length && !hasShrunk; from += size) {
+      const candidate = [...remaining.slice(0, from), ...remaining.slice(from + size)];
+      if (!(await stillFails(candidate))) continue;
+      remaining = candidate;
       hasShrunk = true;
     }
-    if (hasShrunk) parts = Math.max(2, parts - 1);
-    else if (size <= 1) return kept;
-    else parts = Math.min(kept.length, parts * 2);
+    if (hasShrunk) chunkCount = Math.max(2, chunkCount - 1);
+    else if (size <= 1) return remaining;
+    else chunkCount = Math.min(remaining.length, chunkCount * 2);
   }
-  return kept;
+  return remaining;
 }

@@ -1,27 +1,27 @@
 import { expect, test } from 'vitest';
-import { planText } from '../cli/report.ts';
-import { clusterPlan, defaultPlan, drawScenario, parsePlan, unmixed } from '../plan/index.ts';
+import { formatPlan } from '../cli/report.ts';
+import { clusterPlan, defaultPlan, generateScenario, parsePlan, withoutMixes } from '../plan/index.ts';
 import { runScenario } from '../run.ts';
-import { type Seams, untouched } from '../world/seams.ts';
+import { defaultSeams, type Seams } from '../world/seams.ts';
 import { shrink } from './shrink.ts';
 
-test('a failing run shrinks to one service and its networks, and its plan fails in the same way', async () => {
+test('shrinks a failing run to one service and its networks, and the saved plan reproduces the failure', async () => {
   const seams: Seams = {
-    ...untouched,
+    ...defaultSeams,
     toAgent: (message) =>
       message.kind === 'assignments' ? { ...message, assignments: { ...message.assignments, templates: [] } } : message,
   };
-  const scenario = drawScenario({ ...unmixed(defaultPlan), turmoilMs: 8_000 }, 1);
+  const scenario = generateScenario({ ...withoutMixes(defaultPlan), faultPhaseMs: 8_000 }, 1);
   const failed = await runScenario({ scenario, seams });
-  expect([scenario.events.length > 10, failed.failure?.invariant]).toEqual([true, 'no-refusal-of-ours']);
+  expect([scenario.events.length > 10, failed.failure?.invariant]).toEqual([true, 'no-internal-rejection']);
   const shrunk = await shrink(scenario, failed, { seams });
   const kinds = shrunk.scenario.events.map(({ fault, request }) => (fault ?? request)?.kind);
   expect(kinds.filter((kind) => kind !== 'createNetwork')).toEqual(['create']);
-  const again = await runScenario({ scenario: drawScenario(parsePlan(planText(shrunk.scenario)), 1), seams });
-  expect([again.failure?.invariant, again.digest]).toEqual(['no-refusal-of-ours', shrunk.result.digest]);
+  const replayed = await runScenario({ scenario: generateScenario(parsePlan(formatPlan(shrunk.scenario)), 1), seams });
+  expect([replayed.failure?.invariant, replayed.digest]).toEqual(['no-internal-rejection', shrunk.result.digest]);
 });
 
-test('the plan of a scenario adds nothing to it, also where nodes change their roles', () => {
-  const scenario = drawScenario(unmixed(clusterPlan(3)), 1);
-  expect(drawScenario(parsePlan(planText(scenario)), 1).events).toEqual(scenario.events);
+test('a plan saved from a scenario generates no extra events, including membership changes', () => {
+  const scenario = generateScenario(withoutMixes(clusterPlan(3)), 1);
+  expect(generateScenario(parsePlan(formatPlan(scenario)), 1).events).toEqual(scenario.events);
 });

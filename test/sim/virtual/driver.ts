@@ -1,51 +1,53 @@
-import { Guard } from './guard.ts';
+import { DeterminismGuard } from './guard.ts';
 import type { Timeline } from './timeline.ts';
 
-/** Steps between two turns of the real event loop, in which a signal or a test runner gets its time. */
-const STEPS_PER_TURN = 256;
+/** Number of steps between yields to the real event loop, where signal handlers and the test runner can run. */
+const STEPS_PER_BATCH = 256;
 
-export interface Drive {
-  /** Called before each event; a reason ends the drive. */
-  readonly isOver: () => boolean;
-  /** An event or a promise threw: always a bug. */
+export interface DriveOptions {
+  /** Called before each event. Returning true stops the run. */
+  readonly isDone: () => boolean;
+  /** Called when an event throws or a promise is rejected without a handler. This always indicates a bug. */
   readonly onError: (error: unknown) => void;
 }
 
 /**
- * Handles events until `isOver`, or until there are none. The rule that makes a run repeatable: each event is handled in an immediate
- * of its own, and Node drains all promises between two immediates, so that everything that an event set in motion has come to rest
- * before time moves on. Nothing else may set anything in motion: the guard sees to that.
+ * Processes events until `isDone` returns true or no events remain.
+ *
+ * Each event runs in its own immediate, and Node drains all microtasks between immediates. All work triggered by an
+ * event therefore finishes before virtual time advances, which makes runs deterministic. The guard ensures that nothing
+ * else triggers work.
  */
-export function drive(timeline: Timeline, { isOver, onError }: Drive): Promise<void> {
-  const guard = new Guard();
+export function drive(timeline: Timeline, { isDone, onError }: DriveOptions): Promise<void> {
+  const guard = new DeterminismGuard();
   const onRejection = (error: unknown) => onError(error);
   process.on('unhandledRejection', onRejection);
   return new Promise<void>((resolve) => {
-    let hasEnded = false;
+    let hasStopped = false;
     const step = () => {
-      if (hasEnded) return;
+      if (hasStopped) return;
       try {
-        hasEnded = isOver() || !timeline.step();
+        hasStopped = isDone() || !timeline.step();
       } catch (error) {
         onError(error);
-        hasEnded = true;
+        hasStopped = true;
       }
     };
-    const turn = () => {
-      // All of one turn are in the queue before the guard is up, and no other code runs between them.
-      for (let count = 0; count < STEPS_PER_TURN; count++) realImmediate(step);
+    const runBatch = () => {
+      // All steps of a batch are queued before the guard is enabled, so no other code runs between them.
+      for (let count = 0; count < STEPS_PER_BATCH; count++) realImmediate(step);
       realImmediate(() => {
-        guard.leave();
-        for (const what of guard.caught.splice(0)) {
-          hasEnded = true;
-          onError(new Error(`a run asked the real world for ${what}`));
+        guard.disable();
+        for (const api of guard.violations.splice(0)) {
+          hasStopped = true;
+          onError(new Error(`simulation called the nondeterministic API ${api}`));
         }
-        if (hasEnded) resolve();
-        else realImmediate(turn);
+        if (hasStopped) resolve();
+        else realImmediate(runBatch);
       });
-      guard.enter();
+      guard.enable();
     };
-    realImmediate(turn);
+    realImmediate(runBatch);
   }).finally(() => {
     process.removeListener('unhandledRejection', onRejection);
   });

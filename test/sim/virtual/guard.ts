@@ -1,21 +1,21 @@
-/** What a run must not ask: the answer would differ from one run of a seed to the next. */
-const forbidden = 'a simulated run asked the real world for';
+/** Error prefix for calls whose result would differ between two runs of the same seed. */
+const VIOLATION_PREFIX = 'simulation called the nondeterministic API';
 
 type Restore = () => void;
 
 /**
- * Makes real time and chance throw, between `enter` and `leave`. Only the steps of a run lie between them, so that whoever shares the
- * thread (the test runner, a progress bar) keeps its clock.
+ * Makes real clocks, timers and random sources throw between `enable` and `disable`. Only simulation steps run in that
+ * window, so other code on the thread (the test runner, a progress bar) can still use them.
  */
-export class Guard {
-  /** What was asked for, also when the asker caught the error. */
-  readonly caught: string[] = [];
-  readonly #patches: readonly { readonly enter: () => Restore }[];
+export class DeterminismGuard {
+  /** Names of the forbidden APIs that were called, even if the caller caught the error. */
+  readonly violations: string[] = [];
+  readonly #patches: readonly { readonly enable: () => Restore }[];
   #restore: Restore[] = [];
 
   constructor() {
     this.#patches = [
-      { enter: () => replaceDate(this.#thrower('Date.now'), this.#thrower('new Date()')) },
+      { enable: () => replaceDate(this.#thrower('Date.now'), this.#thrower('new Date()')) },
       this.#patch(Math, 'random'),
       this.#patch(performance, 'now'),
       this.#patch(globalThis, 'setTimeout'),
@@ -27,47 +27,47 @@ export class Guard {
     ];
   }
 
-  enter(): void {
-    this.#restore = this.#patches.map(({ enter }) => enter());
+  enable(): void {
+    this.#restore = this.#patches.map(({ enable }) => enable());
   }
 
-  leave(): void {
+  disable(): void {
     for (const restore of this.#restore.splice(0)) restore();
   }
 
-  #patch<T extends object>(owner: T, name: keyof T & string): { readonly enter: () => Restore } {
+  #patch<T extends object>(owner: T, name: keyof T & string): { readonly enable: () => Restore } {
     const thrower = this.#thrower(name);
-    const own = Object.getOwnPropertyDescriptor(owner, name);
+    const descriptor = Object.getOwnPropertyDescriptor(owner, name);
     return {
-      enter: () => {
+      enable: () => {
         Object.defineProperty(owner, name, { value: thrower, configurable: true, writable: true });
         return () => {
-          if (own === undefined) Reflect.deleteProperty(owner, name);
-          else Object.defineProperty(owner, name, own);
+          if (descriptor === undefined) Reflect.deleteProperty(owner, name);
+          else Object.defineProperty(owner, name, descriptor);
         };
       },
     };
   }
 
-  #thrower(what: string): () => never {
+  #thrower(api: string): () => never {
     return () => {
-      this.caught.push(what);
-      throw new Error(`${forbidden} ${what}`);
+      this.violations.push(api);
+      throw new Error(`${VIOLATION_PREFIX} ${api}`);
     };
   }
 }
 
-/** `new Date(instant)` and `Date.parse` stay: they ask for nothing. */
-function replaceDate(now: () => never, bare: () => never): Restore {
+/** `new Date(instant)` and `Date.parse` remain available because they are deterministic. */
+function replaceDate(now: () => never, constructWithoutArgs: () => never): Restore {
   const RealDate = globalThis.Date;
-  const Guarded = function guardedDate(...given: [] | [number | string]): Date {
-    return given.length === 0 ? bare() : new RealDate(...given);
+  const Guarded = function guardedDate(...args: [] | [number | string]): Date {
+    return args.length === 0 ? constructWithoutArgs() : new RealDate(...args);
   };
   Guarded.prototype = RealDate.prototype;
   Guarded.parse = RealDate.parse;
   Guarded.UTC = RealDate.UTC;
   Guarded.now = now;
-  // Has all that a Date has but its call signatures, which nobody uses without `new`.
+  // The cast is safe: only the call signatures are missing, and no code calls `Date` without `new`.
   globalThis.Date = Guarded as unknown as DateConstructor;
   return () => {
     globalThis.Date = RealDate;

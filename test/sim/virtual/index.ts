@@ -1,10 +1,10 @@
 /**
- * Virtual time: the events of a run and their order, processes that die, pause and lag, streams of chance, the trace. Nothing here
- * knows of clusters.
+ * Virtual time: the event queue, processes that can be killed, paused or slowed, seeded random streams, and the trace.
+ * This package has no knowledge of clusters.
  */
 
-export { type Drive, drive } from './driver.ts';
-export { clockOf, Process, WALL_START } from './process.ts';
-export { between, happens, pick, streamOf } from './random.ts';
+export { type DriveOptions, drive } from './driver.ts';
+export { createClock, Process, WALL_START } from './process.ts';
+export { pick, randomBetween, randomStream, withProbability } from './random.ts';
 export { type Micros, ms, Timeline } from './timeline.ts';
 export { Trace } from './trace.ts';

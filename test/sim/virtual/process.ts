@@ -2,22 +2,23 @@ import type { Cancel, Clock, Instant } from '../../../src/base/index.ts';
 import type { Micros, Timeline } from './timeline.ts';
 import { ms } from './timeline.ts';
 
-/** Wall clocks begin here, so that a run's times read like times: 2026-01-01. */
+/** Wall clocks start at 2026-01-01, so that timestamps in a run look realistic. */
 export const WALL_START: Instant = 1_767_225_600_000;
 
-/** What one turn of an event loop takes. */
-const TURN: Micros = 20;
+/** Duration of one event loop iteration. */
+const TICK: Micros = 20;
 
 /**
- * A process, or a machine between two boots: all that happens to it passes through here. Killed, it never hears of anything again,
- * though its code may still wait; paused, it hears of everything afterwards, in order; slow, it hears of everything late.
+ * A simulated process, or a host between two boots. All of its callbacks go through this class. A killed process never
+ * receives them, so its pending promises never settle. A paused process receives them in order after it resumes. A slow
+ * process receives them late.
  */
 export class Process {
   readonly name: string;
   readonly #timeline: Timeline;
   #state: 'running' | 'paused' | 'dead' = 'running';
-  #parked: (() => void)[] = [];
-  #slowness: Micros = 0;
+  #deferred: (() => void)[] = [];
+  #extraDelay: Micros = 0;
 
   constructor(timeline: Timeline, name: string) {
     this.#timeline = timeline;
@@ -28,24 +29,27 @@ export class Process {
     return this.#state !== 'dead';
   }
 
-  /** Runs at once, or when the process goes on, or never. */
+  /** Runs the callback immediately. A paused process defers it until it resumes, and a dead process drops it. */
   post(run: () => void): void {
     if (this.#state === 'running') run();
-    else if (this.#state === 'paused') this.#parked.push(run);
+    else if (this.#state === 'paused') this.#deferred.push(run);
   }
 
-  /** Runs `delay` from now, later if the process is slow. */
+  /** Runs the callback after `delay`, plus any injected slowdown. */
   after(delay: Micros, run: () => void): Cancel {
-    return this.#timeline.after(delay + this.#slowness, () => this.post(run));
+    return this.#timeline.after(delay + this.#extraDelay, () => this.post(run));
   }
 
-  /** Resolves in a later turn of this process's event loop. */
-  readonly turn = (): Promise<void> =>
+  /** Resolves in a later iteration of this process's event loop. */
+  readonly nextTick = (): Promise<void> =>
     new Promise((resolve) => {
-      this.after(TURN, resolve);
+      this.after(TICK, resolve);
     });
 
-  /** What another part of the world does for this process: its end comes to a living one only. */
+  /**
+   * Delivers the result of external work to this process. The returned promise never settles if the process is killed
+   * first.
+   */
   receive<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       work.then(
@@ -57,7 +61,7 @@ export class Process {
 
   kill(): void {
     this.#state = 'dead';
-    this.#parked = [];
+    this.#deferred = [];
   }
 
   pause(): void {
@@ -67,15 +71,18 @@ export class Process {
   resume(): void {
     if (this.#state !== 'paused') return;
     this.#state = 'running';
-    for (const [at, run] of this.#parked.splice(0).entries()) this.after(TURN * (at + 1), run);
+    for (const [index, run] of this.#deferred.splice(0).entries()) this.after(TICK * (index + 1), run);
   }
 
-  slow(by: Micros): void {
-    this.#slowness = by;
+  setExtraDelay(delay: Micros): void {
+    this.#extraDelay = delay;
   }
 }
 
-/** The clock that a process sees: timers by virtual time, the time of day with the machine's own error. */
-export function clockOf(process: Process, wall: () => Instant): Clock {
+/**
+ * Returns the clock of a process. Timers use virtual time, and `wall` supplies the time of day, including the host's
+ * clock skew.
+ */
+export function createClock(process: Process, wall: () => Instant): Clock {
   return { now: wall, after: (delayMs, wake) => process.after(ms(delayMs), wake) };
 }

@@ -4,7 +4,7 @@ import { drive } from './driver.ts';
 import { Process } from './process.ts';
 import { Timeline } from './timeline.ts';
 
-test('events come in order of their time, whatever the order of their setting', () => {
+test('runs events in time order regardless of the scheduling order', () => {
   const timeline = new Timeline(new SeededRandom(1));
   const random = new SeededRandom(2);
   const seen: number[] = [];
@@ -14,7 +14,7 @@ test('events come in order of their time, whatever the order of their setting', 
   expect(seen).toEqual([...seen].sort((a, b) => a - b));
 });
 
-test('chance decides between events of one instant, the same in each run', () => {
+test('orders simultaneous events randomly, but identically for the same seed', () => {
   const orderOf = (seed: number) => {
     const timeline = new Timeline(new SeededRandom(seed));
     const seen: number[] = [];
@@ -26,24 +26,24 @@ test('chance decides between events of one instant, the same in each run', () =>
   expect(orderOf(1)).not.toBe(orderOf(2));
 });
 
-test('a cancelled event never comes', () => {
+test('never runs a canceled event', () => {
   const timeline = new Timeline(new SeededRandom(1));
   const cancel = timeline.after(1, () => expect.unreachable());
   cancel();
   expect(timeline.step()).toBe(false);
 });
 
-test('time moves on only when everything that an event set in motion has come to rest', async () => {
+test('advances time only after all promises triggered by an event have settled', async () => {
   const timeline = new Timeline(new SeededRandom(1));
   const seen: string[] = [];
   timeline.after(1, () => {
     (async () => {
-      for (let turn = 0; turn < 50; turn++) await undefined;
+      for (let iteration = 0; iteration < 50; iteration++) await undefined;
       seen.push('after fifty promises');
     })();
   });
   timeline.after(2, () => seen.push('next event'));
-  await drive(timeline, { isOver: () => false, onError: (error) => expect.unreachable(String(error)) });
+  await drive(timeline, { isDone: () => false, onError: (error) => expect.unreachable(String(error)) });
   expect(seen).toEqual(['after fifty promises', 'next event']);
 });
 
@@ -54,32 +54,32 @@ test.each([
   ['setTimeout', () => setTimeout(() => undefined, 0)],
   ['now', () => performance.now()],
   ['randomUUID', () => crypto.randomUUID()],
-])('a run that asks the real world for %s is stopped, also when it catches the error', async (name, ask) => {
+])('stops a run that calls %s, even if it catches the error', async (name, call) => {
   const timeline = new Timeline(new SeededRandom(1));
   const errors: string[] = [];
   timeline.after(1, () => {
     try {
-      ask();
+      call();
     } catch {
       timeline.after(1_000_000, () => undefined);
     }
   });
-  await drive(timeline, { isOver: () => false, onError: (error) => errors.push(String(error)) });
-  expect(errors).toEqual([`Error: a run asked the real world for ${name}`]);
+  await drive(timeline, { isDone: () => false, onError: (error) => errors.push(String(error)) });
+  expect(errors).toEqual([`Error: simulation called the nondeterministic API ${name}`]);
   expect(Date.now()).toBeGreaterThan(0);
   expect(new Date(0).toISOString()).toBe('1970-01-01T00:00:00.000Z');
 });
 
-test('a promise that is rejected and owned by nobody ends a run', async () => {
+test('stops a run on an unhandled rejection', async () => {
   const timeline = new Timeline(new SeededRandom(1));
   const errors: unknown[] = [];
-  timeline.after(1, () => void Promise.reject(new Error('nobody cares')));
+  timeline.after(1, () => void Promise.reject(new Error('unhandled rejection')));
   for (let at = 2; at < 3_000; at++) timeline.after(at, () => undefined);
-  await drive(timeline, { isOver: () => errors.length > 0, onError: (error) => errors.push(error) });
-  expect(errors).toEqual([new Error('nobody cares')]);
+  await drive(timeline, { isDone: () => errors.length > 0, onError: (error) => errors.push(error) });
+  expect(errors).toEqual([new Error('unhandled rejection')]);
 });
 
-test('a paused process hears of everything afterwards, in order; a dead one of nothing', () => {
+test('delivers events in order after a paused process resumes, and never to a dead process', () => {
   const timeline = new Timeline(new SeededRandom(1));
   const [paused, dead] = [new Process(timeline, 'paused'), new Process(timeline, 'dead')];
   const seen: number[] = [];

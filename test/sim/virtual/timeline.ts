@@ -1,28 +1,31 @@
 import type { Cancel, Random } from '../../../src/base/index.ts';
 
-/** Virtual time in µs since the beginning of a run: an event loop's turns take less than a ms, and must take something. */
+/**
+ * Virtual time in microseconds since the start of a run. Milliseconds are too coarse, because event loop iterations
+ * need a nonzero duration.
+ */
 export type Micros = number;
 
-/** Microseconds of milliseconds. */
+/** Converts milliseconds to microseconds. */
 export const ms = (count: number): Micros => Math.round(count * 1000);
 
 interface Event {
   readonly at: Micros;
-  /** Chance decides between events of one instant, as on a real machine; the count decides where chance does not. */
-  readonly tie: number;
-  readonly count: number;
+  /** Random tiebreaker for simultaneous events, as on a real host. `sequence` breaks any remaining ties. */
+  readonly tiebreaker: number;
+  readonly sequence: number;
   run: (() => void) | undefined;
 }
 
 /**
- * The events of a run, in order of their time. Nothing else moves: between two events every promise that can go on has gone on.
- * Equal seeds give equal orders.
+ * The event queue of a run, ordered by virtual time. All runnable promises settle between two events. The same seed
+ * always produces the same order.
  */
 export class Timeline {
   readonly #random: Random;
   readonly #heap: Event[] = [];
   #now: Micros = 0;
-  #count = 0;
+  #nextSequence = 0;
   #handled = 0;
 
   constructor(random: Random) {
@@ -33,21 +36,21 @@ export class Timeline {
     return this.#now;
   }
 
-  /** Events handled so far. */
+  /** Number of events processed so far. */
   get handled(): number {
     return this.#handled;
   }
 
-  /** When the next event is due. Cancelled ones are dropped on the way. */
+  /** Time of the next event. Discards canceled events at the head of the queue. */
   get next(): Micros | undefined {
     for (let first = this.#heap[0]; first !== undefined; first = this.#heap[0]) {
       if (first.run !== undefined) return first.at;
-      this.#takeFirst();
+      this.#pop();
     }
     return undefined;
   }
 
-  /** Calls `run` once, `delay` from now, never within this call. */
+  /** Schedules `run` after `delay`. It is never called synchronously. */
   after(delay: Micros, run: () => void): Cancel {
     return this.at(this.#now + Math.max(0, delay), run);
   }
@@ -55,8 +58,8 @@ export class Timeline {
   at(at: Micros, run: () => void): Cancel {
     const event: Event = {
       at: Math.max(at, this.#now),
-      tie: this.#random.below(65_536),
-      count: this.#count++,
+      tiebreaker: this.#random.below(65_536),
+      sequence: this.#nextSequence++,
       run,
     };
     this.#insert(event);
@@ -65,9 +68,12 @@ export class Timeline {
     };
   }
 
-  /** Moves time to the next event and runs it; false when there is none. What it throws comes out. */
+  /**
+   * Advances time to the next event and runs it. Returns false if no event remains. Exceptions from the event
+   * propagate.
+   */
   step(): boolean {
-    for (let event = this.#takeFirst(); event !== undefined; event = this.#takeFirst()) {
+    for (let event = this.#pop(); event !== undefined; event = this.#pop()) {
       const { run } = event;
       if (run === undefined) continue;
       event.run = undefined;
@@ -79,42 +85,43 @@ export class Timeline {
     return false;
   }
 
-  // A binary heap by hand: a run handles a hundred thousand events a second (bench: `npm run sim`).
+  // The binary heap is hand-written because a run processes about 100,000 events per second (measure with `npm run
+  // sim`).
   #insert(event: Event): void {
     const heap = this.#heap;
-    let at = heap.push(event) - 1;
-    while (at > 0) {
-      const above = (at - 1) >> 1;
-      const parent = heap[above];
+    let index = heap.push(event) - 1;
+    while (index > 0) {
+      const parentIndex = (index - 1) >> 1;
+      const parent = heap[parentIndex];
       if (parent === undefined || isBefore(parent, event)) break;
-      heap[at] = parent;
-      at = above;
+      heap[index] = parent;
+      index = parentIndex;
     }
-    heap[at] = event;
+    heap[index] = event;
   }
 
-  #takeFirst(): Event | undefined {
+  #pop(): Event | undefined {
     const heap = this.#heap;
     const first = heap[0];
     const last = heap.pop();
     if (last === undefined || first === undefined || heap.length === 0) return first;
-    let at = 0;
+    let index = 0;
     for (;;) {
-      const left = 2 * at + 1;
+      const left = 2 * index + 1;
       const [leftChild, rightChild] = [heap[left], heap[left + 1]];
       if (leftChild === undefined) break;
-      const takesRight = rightChild !== undefined && isBefore(rightChild, leftChild);
-      const child = takesRight ? rightChild : leftChild;
+      const useRight = rightChild !== undefined && isBefore(rightChild, leftChild);
+      const child = useRight ? rightChild : leftChild;
       if (isBefore(last, child)) break;
-      heap[at] = child;
-      at = takesRight ? left + 1 : left;
+      heap[index] = child;
+      index = useRight ? left + 1 : left;
     }
-    heap[at] = last;
+    heap[index] = last;
     return first;
   }
 }
 
 function isBefore(a: Event, b: Event): boolean {
   if (a.at !== b.at) return a.at < b.at;
-  return a.tie === b.tie ? a.count < b.count : a.tie < b.tie;
+  return a.tiebreaker === b.tiebreaker ? a.sequence < b.sequence : a.tiebreaker < b.tiebreaker;
 }

@@ -4,10 +4,10 @@ import type { Transaction, View } from '../../../src/store/index.ts';
 import type { Request } from '../plan/request.ts';
 import type { Process } from '../virtual/index.ts';
 import { ABSENT, type Ledger, networkValue, nodeValue } from './ledger.ts';
-import { requestOf } from './service-spec.ts';
-import { transactionOf } from './transactions.ts';
+import { requestLabel } from './service-spec.ts';
+import { buildTransaction } from './transactions.ts';
 
-/** As often as the API decides anew after a conflict. */
+/** Matches the number of times that the API retries after a conflict. */
 const MAX_ATTEMPTS = 10;
 
 export interface Server {
@@ -18,91 +18,98 @@ export interface Server {
 export interface ClientOptions {
   readonly ledger: Ledger;
   readonly random: Random;
-  /** The manager that gets the next request. */
+  /** Picks the manager that receives the next request. */
   readonly server: () => Server | undefined;
-  readonly note: (who: string, what: string) => void;
-  readonly count: (what: string) => void;
-  readonly answersEarly: boolean;
+  readonly trace: (source: string, message: string) => void;
+  readonly count: (message: string) => void;
+  readonly respondsEarly: boolean;
 }
 
-/** Sends requests as the API's handlers would, one at a time for each object, and remembers in the ledger what it was told. */
+/** Submits requests as the API handlers would, one at a time per object, and records the responses in the ledger. */
 export class Client {
   readonly #options: ClientOptions;
-  /** What requests are about that have no answer yet, and who is to give it. */
-  readonly #underWay = new Map<string, Manager>();
-  #requests = 0;
+  /** Maps the key of each object with an in-flight request to the manager that handles the request. */
+  readonly #inFlight = new Map<string, Manager>();
+  #requestCount = 0;
 
   constructor(options: ClientOptions) {
     this.#options = options;
   }
 
   send(request: Request): void {
-    const { server, note, count } = this.#options;
-    const number = ++this.#requests;
-    const key = keyOf(request);
+    const { server, trace, count } = this.#options;
+    const requestNumber = ++this.#requestCount;
+    const key = objectKey(request);
     const target = server();
-    if (target === undefined || this.#underWay.has(key)) {
-      count(target === undefined ? 'request without manager' : 'request behind another');
+    if (target === undefined || this.#inFlight.has(key)) {
+      count(target === undefined ? 'request without manager' : 'request skipped while another is in flight');
       return;
     }
-    this.#underWay.set(key, target.manager);
+    this.#inFlight.set(key, target.manager);
     count(`request ${request.kind}`);
-    note('client', `${number} ${textOf(request)}`);
-    this.#carryOut(target, request, { number, key }).then((answer) => {
-      if (this.#underWay.get(key) === target.manager) this.#underWay.delete(key);
-      note('client', `${number} ${answer}`);
-      count(`answer ${answer}`);
+    trace('client', `${requestNumber} ${formatRequest(request)}`);
+    this.#execute(target, request, { requestNumber, key }).then((response) => {
+      if (this.#inFlight.get(key) === target.manager) this.#inFlight.delete(key);
+      trace('client', `${requestNumber} ${response}`);
+      count(`response ${response}`);
     });
   }
 
-  /** The manager is gone: nobody will ever answer what is under way. Not while it stops, for it may answer until its end. */
-  serverLost(manager: Manager): void {
-    const lost = [...this.#underWay].filter(([, server]) => server === manager);
-    if (lost.length > 0) this.#options.count('answer lost');
-    for (const [key] of lost) this.#underWay.delete(key);
+  /**
+   * Abandons the in-flight requests of a manager that has exited. Do not call this while it is still stopping, because
+   * it can still respond.
+   */
+  onServerLost(manager: Manager): void {
+    const lost = [...this.#inFlight].filter(([, server]) => server === manager);
+    if (lost.length > 0) this.#options.count('response lost');
+    for (const [key] of lost) this.#inFlight.delete(key);
   }
 
-  async #carryOut({ manager, process }: Server, request: Request, { number, key }: { number: number; key: string }) {
-    const { ledger, random, answersEarly } = this.#options;
+  async #execute(
+    { manager, process }: Server,
+    request: Request,
+    { requestNumber, key }: { requestNumber: number; key: string },
+  ) {
+    const { ledger, random, respondsEarly } = this.#options;
     let [before, after] = ['', ''];
     const build = (view: View, now: Instant): Transaction => {
-      const transaction = transactionOf(view, request, number, { random, now });
+      const transaction = buildTransaction(view, request, requestNumber, { random, now });
       before = valueBefore(view, request);
       after = valueAfter(transaction);
-      ledger.begin(key, after, before);
-      if (answersEarly) ledger.acknowledge(key, after, manager.view().index);
+      ledger.recordRequest(key, after, before);
+      if (respondsEarly) ledger.acknowledge(key, after, manager.view().index);
       return transaction;
     };
     try {
       for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-        // What a follower shows may be old.
+        // A follower's state may be stale.
         await process.receive(manager.readBarrier());
         const outcome = await process.receive(manager.update(build));
         if (outcome.applied) {
           ledger.acknowledge(key, after, manager.view().index);
           return 'done';
         }
-        ledger.refuse(key, after, before);
-        // The next try may be turned down before it asks for anything.
+        ledger.reject(key, after, before);
+        // The next attempt may be rejected before it proposes anything.
         after = '';
       }
-      return 'changed meanwhile';
+      return 'conflict';
     } catch (error) {
       if (!(error instanceof RucheError)) throw error;
-      if (isUnclear(error.code)) return error.code;
-      if (after !== '') ledger.refuse(key, after, before);
+      if (isIndeterminate(error.code)) return error.code;
+      if (after !== '') ledger.reject(key, after, before);
       return error.code;
     }
   }
 }
 
-/** Codes that leave open whether the change is made. */
-function isUnclear(code: ErrorCode): boolean {
+/** Returns whether the error leaves it unknown if the write was committed. */
+function isIndeterminate(code: ErrorCode): boolean {
   return code === 'outcome-unknown';
 }
 
-/** What a request is about: one at a time of each. */
-function keyOf(request: Request): string {
+/** Returns the key of the object that a request targets. Only one request per key is in flight. */
+function objectKey(request: Request): string {
   if ('node' in request) return `node ${request.node}`;
   return 'network' in request ? `network ${request.network}` : `service ${request.service}`;
 }
@@ -111,17 +118,17 @@ function valueBefore(view: View, request: Request): string {
   if ('network' in request) return networkValue(view.byName('network', request.network)[0]);
   if ('node' in request) return nodeValue(view.byName('node', request.node)[0]);
   const [service] = view.byName('service', request.service);
-  return service === undefined ? ABSENT : requestOf(service.Spec);
+  return service === undefined ? ABSENT : requestLabel(service.Spec);
 }
 
 function valueAfter({ changes: [change] }: Transaction): string {
   if (change?.kind !== 'put') return ABSENT;
   if (change.table === 'node') return nodeValue(change.object);
   if (change.table === 'network') return networkValue(change.object);
-  return change.table === 'service' ? requestOf(change.object.Spec) : ABSENT;
+  return change.table === 'service' ? requestLabel(change.object.Spec) : ABSENT;
 }
 
-function textOf(request: Request): string {
+function formatRequest(request: Request): string {
   const { kind, ...rest } = request;
   return `${kind} ${JSON.stringify(rest)}`;
 }

@@ -6,63 +6,65 @@ import { REQUEST_LABEL } from './service-spec.ts';
 
 const KEY = 'service web';
 
-/** What the ledger finds wrong with a store in which there is no service. */
+/** Compares the ledger with an empty store. */
 const differences = (ledger: Ledger) => ledger.differences(new Store());
 
-test('what was acknowledged must be there', () => {
+test('reports an acknowledged write that is missing', () => {
   const ledger = new Ledger();
-  ledger.begin(KEY, '1');
+  ledger.recordRequest(KEY, '1');
   expect(differences(ledger)).toEqual([]);
   ledger.acknowledge(KEY, '1', 1);
-  expect(differences(ledger)).toEqual(['service web is at request absent, clients were told 1']);
+  expect(differences(ledger)).toEqual(['service web has the value of request absent, but clients expect 1']);
 });
 
-test('a refused removal says nothing of another one whose outcome nobody knows', () => {
+test('a rejected removal does not rule out another removal with an unknown outcome', () => {
   const ledger = new Ledger();
-  ledger.begin(KEY, '1');
+  ledger.recordRequest(KEY, '1');
   ledger.acknowledge(KEY, '1', 1);
-  ledger.begin(KEY, ABSENT);
-  ledger.begin(KEY, ABSENT);
-  ledger.refuse(KEY, ABSENT, '1');
+  ledger.recordRequest(KEY, ABSENT);
+  ledger.recordRequest(KEY, ABSENT);
+  ledger.reject(KEY, ABSENT, '1');
   expect(differences(ledger)).toEqual([]);
-  ledger.refuse(KEY, ABSENT, '1');
-  expect(differences(ledger)).toEqual(['service web is at request absent, clients were told 1']);
+  ledger.reject(KEY, ABSENT, '1');
+  expect(differences(ledger)).toEqual(['service web has the value of request absent, but clients expect 1']);
 });
 
-test('an answer may come when the roll-out that it is about has failed, and been put back', () => {
+test('accepts a response that arrives after its update was rolled back', () => {
   const ledger = new Ledger();
-  ledger.begin(KEY, '1');
-  ledger.rolledBack(KEY, ABSENT);
+  ledger.recordRequest(KEY, '1');
+  ledger.recordRollback(KEY, ABSENT);
   ledger.acknowledge(KEY, '1', 1);
   expect(differences(ledger)).toEqual([]);
-  ledger.begin(KEY, '2');
+  ledger.recordRequest(KEY, '2');
   ledger.acknowledge(KEY, '2', 1);
-  expect(differences(ledger)).toEqual(['service web is at request absent, clients were told 2']);
+  expect(differences(ledger)).toEqual(['service web has the value of request absent, but clients expect 2']);
 });
 
-describe('reads and writes can have happened one after the other', () => {
-  const showing = (request: string) =>
+describe('linearizability', () => {
+  const viewWith = (request: string) =>
     cluster({ services: [{ name: 'web', spec: { Labels: { [REQUEST_LABEL]: request } } }] });
 
-  /** Of a service that was made by request 1 and changed by 2, when a read still shows 1. */
-  function oldRead({ isRolledBack }: { readonly isRolledBack: boolean }): readonly string[] {
+  /**
+   * Returns the violations when request 1 creates a service, request 2 updates it, and a later read still returns 1.
+   */
+  function staleReadViolations({ isRolledBack }: { readonly isRolledBack: boolean }): readonly string[] {
     const ledger = new Ledger();
-    ledger.begin(KEY, '1');
+    ledger.recordRequest(KEY, '1');
     ledger.acknowledge(KEY, '1', 1);
-    ledger.begin(KEY, '2', '1');
-    ledger.read('manager1')(showing('2'));
-    if (isRolledBack) ledger.rolledBack(KEY, '1');
-    ledger.read('manager2')(showing('1'));
-    return ledger.contradictions();
+    ledger.recordRequest(KEY, '2', '1');
+    ledger.read('manager1')(viewWith('2'));
+    if (isRolledBack) ledger.recordRollback(KEY, '1');
+    ledger.read('manager2')(viewWith('1'));
+    return ledger.violations();
   }
 
-  test('not when one shows what was before that which another one showed', () => {
-    expect(oldRead({ isRolledBack: false })).toEqual([
-      'service web: a read on manager2 saw 1, after others were told of 2',
+  test('reports a read that returns an older value than a previous read', () => {
+    expect(staleReadViolations({ isRolledBack: false })).toEqual([
+      'service web: a read on manager2 returned 1, but earlier responses imply 2',
     ]);
   });
 
-  test('but when a roll-out that failed put it back', () => {
-    expect(oldRead({ isRolledBack: true })).toEqual([]);
+  test('accepts the older value if a rollback restored it', () => {
+    expect(staleReadViolations({ isRolledBack: true })).toEqual([]);
   });
 });

@@ -16,60 +16,63 @@ import {
 import type { Precondition, Transaction, View } from '../../../src/store/index.ts';
 import type { ScenarioEvent } from '../plan/plan.ts';
 import type { Request } from '../plan/request.ts';
-import { happens, pick } from '../virtual/index.ts';
+import { pick, withProbability } from '../virtual/index.ts';
 import { REQUEST_LABEL } from './service-spec.ts';
 
 type NetworkRequest = Extract<Request, { kind: 'createNetwork' | 'removeNetwork' }>;
 
-/** One that is large, one in which addresses run out, one that comes and goes. */
+/** A large network, a small one that runs out of addresses, and one that is repeatedly removed and recreated. */
 const names = ['large', 'small', 'fleeting'] as const;
 const SMALL_SUBNET = '10.9.0.0/28';
-/** Asked for by name, so that the next network of that subnet wants it again at once. */
+/** The VXLAN ID is explicit, so that a recreated network immediately needs the same ID again. */
 const SMALL_VXLAN_ID = '9000';
 
-export function firstNetworks(random: Random): readonly Request[] {
-  return names.map((network) => creation(network, random));
+export function initialNetworkRequests(random: Random): readonly Request[] {
+  return names.map((network) => createNetworkRequest(network, random));
 }
 
-/** The network that comes and goes, now and then another. */
+/** Creates or removes a network, usually the short-lived one. */
 export function networkRequest(random: Random): Request {
-  const network = happens(random, 0.8) ? 'fleeting' : (pick(random, names) ?? 'fleeting');
-  return happens(random, 0.5) ? { kind: 'removeNetwork', network } : creation(network, random);
+  const network = withProbability(random, 0.8) ? 'fleeting' : (pick(random, names) ?? 'fleeting');
+  return withProbability(random, 0.5) ? { kind: 'removeNetwork', network } : createNetworkRequest(network, random);
 }
 
-/** Who removes a stack and makes it anew does not wait for its tasks to stop. Refused while other services are in the network. */
-export function networkAnew(atMs: number): readonly ScenarioEvent[] {
+/**
+ * Removes and recreates a network without waiting for tasks to stop, as when a stack is redeployed. The removal is
+ * rejected if other services use the network.
+ */
+export function recreateNetwork(atMs: number): readonly ScenarioEvent[] {
   const network = 'fleeting';
   return [
     { atMs: atMs + 20, request: { kind: 'removeNetwork', network } },
-    { atMs: atMs + 40, request: { kind: 'createNetwork', network, six: false } },
+    { atMs: atMs + 40, request: { kind: 'createNetwork', network, ipv6: false } },
   ];
 }
 
-function creation(network: string, random: Random): Request {
-  const six = happens(random, 0.4);
+function createNetworkRequest(network: string, random: Random): Request {
+  const ipv6 = withProbability(random, 0.4);
   return network === 'small'
-    ? { kind: 'createNetwork', network, subnet: SMALL_SUBNET, six: false }
-    : { kind: 'createNetwork', network, six };
+    ? { kind: 'createNetwork', network, subnet: SMALL_SUBNET, ipv6: false }
+    : { kind: 'createNetwork', network, ipv6 };
 }
 
-/** The request with networks and ports for some services that it makes or changes. */
-export function wired(request: Request, random: Random): Request {
+/** Randomly adds networks and published ports to a create or update request. */
+export function withNetworks(request: Request, random: Random): Request {
   if (request.kind !== 'create' && request.kind !== 'update') return request;
-  if (!happens(random, request.kind === 'create' ? 0.6 : 0.2)) return request;
-  const networks = names.filter((name) => happens(random, name === 'large' ? 0.6 : 0.25));
-  const ports = [0, 8_000 + random.below(4)].filter(() => happens(random, 0.25));
-  const wires = { ...(networks.length > 0 && { networks }), ...(ports.length > 0 && { ports }) };
+  if (!withProbability(random, request.kind === 'create' ? 0.6 : 0.2)) return request;
+  const networks = names.filter((name) => withProbability(random, name === 'large' ? 0.6 : 0.25));
+  const ports = [0, 8_000 + random.below(4)].filter(() => withProbability(random, 0.25));
+  const networking = { ...(networks.length > 0 && { networks }), ...(ports.length > 0 && { ports }) };
   return request.kind === 'create'
-    ? { ...request, wish: { ...request.wish, ...wires } }
-    : { ...request, wish: { ...request.wish, ...wires } };
+    ? { ...request, defaultSpec: { ...request.defaultSpec, ...networking } }
+    : { ...request, defaultSpec: { ...request.defaultSpec, ...networking } };
 }
 
-/** What the API makes of a request about a network. */
+/** Builds the transaction that the API would build for a network request. */
 export function networkTransaction(
   view: View,
   request: NetworkRequest,
-  number: number,
+  requestNumber: number,
   { random, now }: { readonly random: Random; readonly now: Instant },
 ): Transaction {
   const [network] = view.byName('network', request.network);
@@ -78,15 +81,15 @@ export function networkTransaction(
     return networkRemoval(view, network, now);
   }
   if (network !== undefined) throw apiError('network-name-taken', { name: request.network });
-  const { network: Name, subnet: Subnet, six } = request;
-  const sent = { Name, Labels: { [REQUEST_LABEL]: String(number) }, ...(six && { EnableIPv6: true }) };
-  const Spec = acceptNetworkSpec({ ...sent, ...(Subnet !== undefined && fixed(Subnet)) });
-  const at = timestamp(view.storeTime);
+  const { network: Name, subnet: Subnet, ipv6 } = request;
+  const sent = { Name, Labels: { [REQUEST_LABEL]: String(requestNumber) }, ...(ipv6 && { EnableIPv6: true }) };
+  const Spec = acceptNetworkSpec({ ...sent, ...(Subnet !== undefined && explicitIpamAndVxlan(Subnet)) });
+  const createdAt = timestamp(view.storeTime);
   const object: Network = {
-    ID: newId(random) as NetworkId, // a new id is of the kind that it is made for
+    ID: newId(random) as NetworkId, // A new ID can be cast to any ID type.
     Version: { Index: 0 },
-    CreatedAt: at,
-    UpdatedAt: at,
+    CreatedAt: createdAt,
+    UpdatedAt: createdAt,
     Spec,
     Internal: { Revision: 0 },
   };
@@ -99,11 +102,11 @@ export function networkTransaction(
   };
 }
 
-function fixed(Subnet: string) {
+function explicitIpamAndVxlan(Subnet: string) {
   return { IPAM: { Config: [{ Subnet }] }, Options: { [VXLAN_OPTION]: SMALL_VXLAN_ID } };
 }
 
-/** The spec with its networks by id, as the API stores it; refuses networks that are not there. */
+/** Replaces network names in the spec with IDs, as the API does. Throws if a network does not exist. */
 export function withNetworkIds(view: View, spec: ServiceSpec): ServiceSpec {
   const networks = spec.TaskTemplate?.Networks;
   if (networks === undefined) return spec;
@@ -116,8 +119,8 @@ export function withNetworkIds(view: View, spec: ServiceSpec): ServiceSpec {
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks } };
 }
 
-/** What must still hold when the spec is written, as the API asks for it. */
-export function stillFits(spec: ServiceSpec, own?: Service): readonly Precondition[] {
+/** Returns the network and port preconditions that the API attaches when it writes a spec. */
+export function specPreconditions(spec: ServiceSpec, existing?: Service): readonly Precondition[] {
   const ports = (spec.EndpointSpec?.Ports ?? []).filter(({ PublishedPort = 0 }) => PublishedPort !== 0);
   return [
     ...(spec.TaskTemplate?.Networks ?? []).map(
@@ -129,7 +132,7 @@ export function stillFits(spec: ServiceSpec, own?: Service): readonly Preconditi
         table: 'service',
         port: portKey(port),
         mode: port.PublishMode ?? 'ingress',
-        ...(own !== undefined && { exceptId: own.ID }),
+        ...(existing !== undefined && { exceptId: existing.ID }),
       }),
     ),
   ];

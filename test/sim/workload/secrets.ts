@@ -7,35 +7,37 @@ import {
   timestamp,
 } from '../../../src/model/index.ts';
 import type { Change, View } from '../../../src/store/index.ts';
-import type { Request, Wish } from '../plan/request.ts';
-import { happens } from '../virtual/index.ts';
+import type { Request, ServiceParams } from '../plan/request.ts';
+import { withProbability } from '../virtual/index.ts';
 
-/** Few, so that services share them. */
-const SECRETS = 3;
+/** The number is small, so that services share secrets. */
+const SECRET_COUNT = 3;
 
-/** The request with a secret for some services that it makes, or gives another image. */
+/** Randomly adds a secret to a request that creates a service or changes its image. */
 export function withSecret(request: Request, random: Random): Request {
   if (request.kind !== 'create' && request.kind !== 'update') return request;
-  if (request.wish.image === undefined || !happens(random, 0.25)) return request;
-  const secret = `key${random.below(SECRETS)}`;
+  if (request.defaultSpec.image === undefined || !withProbability(random, 0.25)) return request;
+  const secret = `key${random.below(SECRET_COUNT)}`;
   return request.kind === 'create'
-    ? { ...request, wish: { ...request.wish, secret } }
-    : { ...request, wish: { ...request.wish, secret } };
+    ? { ...request, defaultSpec: { ...request.defaultSpec, secret } }
+    : { ...request, defaultSpec: { ...request.defaultSpec, secret } };
 }
 
-/** A secret's name is also its id and its target. */
-export function secretsOf({ secret }: Wish): Pick<ContainerSpec, 'Secrets'> {
+/** Returns the secret references of a service. A secret's name also serves as its ID and its target file name. */
+export function secretsOf({ secret }: ServiceParams): Pick<ContainerSpec, 'Secrets'> {
   return secret === undefined ? {} : { Secrets: [{ SecretID: secret, SecretName: secret, File: { Name: secret } }] };
 }
 
-/** What the secret of this name holds. */
-export function secretText(name: string): string {
+/** Returns the content of the named secret. */
+export function secretContent(name: string): string {
   return `the secret ${name}`;
 }
 
-/** Secrets are made with the first service that names them. */
-export function missingSecrets(view: View, { TaskTemplate }: ServiceSpec): readonly Change[] {
-  const at = timestamp(view.storeTime);
+/**
+ * Returns the changes that create any missing secrets. A secret is created with the first service that references it.
+ */
+export function createMissingSecrets(view: View, { TaskTemplate }: ServiceSpec): readonly Change[] {
+  const createdAt = timestamp(view.storeTime);
   return secretReferences(TaskTemplate?.ContainerSpec ?? {})
     .filter(({ id }) => view.get('secret', id) === undefined)
     .map(({ id, name }) => ({
@@ -45,10 +47,10 @@ export function missingSecrets(view: View, { TaskTemplate }: ServiceSpec): reado
       object: {
         ID: id as SecretId,
         Version: { Index: 0 },
-        CreatedAt: at,
-        UpdatedAt: at,
+        CreatedAt: createdAt,
+        UpdatedAt: createdAt,
         Spec: { Name: name },
-        Internal: { Revision: 0, Data: btoa(secretText(name)) },
+        Internal: { Revision: 0, Data: btoa(secretContent(name)) },
       },
     }));
 }

@@ -5,58 +5,58 @@ import {
   type ServiceMode,
   type ServiceSpec,
 } from '../../../src/model/index.ts';
-import type { Wish } from '../plan/request.ts';
-import { kindOf, runsNever } from '../world/images.ts';
+import type { ServiceParams } from '../plan/request.ts';
+import { imageKindOf, neverStarts } from '../world/images.ts';
 import { secretsOf } from './secrets.ts';
 
-/** The label that says which request wrote a spec; changing it restarts nothing. */
+/** Label that records which request wrote a spec. Changing it does not restart tasks. */
 export const REQUEST_LABEL = 'sim.request';
 
-/** The newest version of the API. */
+/** The latest supported API minor version. */
 const API_MINOR = 51;
 
-const NANOSECONDS = 1_000_000;
+const NANOS_PER_MILLI = 1_000_000;
 
-/** The spec of a wish, brought into the form in which the API stores it. */
-export function specOf(name: string, wish: Wish, request: number, force = 0): ServiceSpec {
+/** Builds a service spec from the parameters and normalizes it as the API does. */
+export function buildSpec(name: string, params: ServiceParams, request: number, force = 0): ServiceSpec {
   const rollout = {
-    Parallelism: wish.parallelism,
-    Delay: wish.updateDelayMs * NANOSECONDS,
-    Monitor: wish.monitorMs * NANOSECONDS,
-    Order: wish.order,
+    Parallelism: params.parallelism,
+    Delay: params.updateDelayMs * NANOS_PER_MILLI,
+    Monitor: params.monitorMs * NANOS_PER_MILLI,
+    Order: params.order,
   };
   return acceptServiceSpec(
     {
       Name: name,
-      Labels: { [REQUEST_LABEL]: String(request), [WISH_LABEL]: JSON.stringify(wish), ...labelsOf(wish) },
+      Labels: { [REQUEST_LABEL]: String(request), [PARAMS_LABEL]: JSON.stringify(params), ...labelsOf(params) },
       TaskTemplate: {
         ContainerSpec: {
-          Image: wish.image,
-          StopGracePeriod: wish.graceMs * NANOSECONDS,
-          ...healthOf(wish),
-          ...secretsOf(wish),
+          Image: params.image,
+          StopGracePeriod: params.graceMs * NANOS_PER_MILLI,
+          ...healthOf(params),
+          ...secretsOf(params),
         },
         RestartPolicy: {
-          Condition: wish.condition,
-          Delay: restartDelayMs(wish) * NANOSECONDS,
-          MaxAttempts: wish.maxAttempts,
+          Condition: params.condition,
+          Delay: restartDelayMs(params) * NANOS_PER_MILLI,
+          MaxAttempts: params.maxAttempts,
         },
-        Resources: { Reservations: { NanoCPUs: wish.milliCpus * NANOSECONDS, ...genericOf(wish) } },
-        Placement: placementOf(wish),
+        Resources: { Reservations: { NanoCPUs: params.milliCpus * NANOS_PER_MILLI, ...genericResources(params) } },
+        Placement: placementOf(params),
         ForceUpdate: force,
-        ...(wish.networks === undefined ? {} : { Networks: wish.networks.map((Target) => ({ Target })) }),
+        ...(params.networks === undefined ? {} : { Networks: params.networks.map((Target) => ({ Target })) }),
       },
-      ...endpointOf(wish),
-      Mode: modeOf(wish),
-      // Nothing is rolled out in a job, and Swarm refuses one that says how.
-      ...(isJobMode(wish) ? {} : { UpdateConfig: { ...rollout, FailureAction: wish.failureAction } }),
-      RollbackConfig: { ...rollout, FailureAction: wish.failureAction === 'continue' ? 'continue' : 'pause' },
+      ...endpointOf(params),
+      Mode: modeOf(params),
+      // Jobs have no rolling updates, and Swarm rejects a job that has an update config.
+      ...(isJobMode(params) ? {} : { UpdateConfig: { ...rollout, FailureAction: params.failureAction } }),
+      RollbackConfig: { ...rollout, FailureAction: params.failureAction === 'continue' ? 'continue' : 'pause' },
     },
     API_MINOR,
   );
 }
 
-function placementOf({ constraint = '', spread, maxPerNode = 0 }: Wish): Placement {
+function placementOf({ constraint = '', spread, maxPerNode = 0 }: ServiceParams): Placement {
   return {
     ...(constraint !== '' && { Constraints: [constraint] }),
     ...(spread !== undefined && { Preferences: [{ Spread: { SpreadDescriptor: `node.labels.${spread}` } }] }),
@@ -64,37 +64,39 @@ function placementOf({ constraint = '', spread, maxPerNode = 0 }: Wish): Placeme
   };
 }
 
-function genericOf({ gpus = 0, licences = 0 }: Wish) {
-  const wanted = [
+function genericResources({ gpus = 0, licenses = 0 }: ServiceParams) {
+  const requested = [
     { Kind: 'gpu', Value: gpus },
-    { Kind: 'licence', Value: licences },
+    { Kind: 'license', Value: licenses },
   ].filter(({ Value }) => Value > 0);
-  return wanted.length === 0 ? {} : { GenericResources: wanted.map((one) => ({ DiscreteResourceSpec: one })) };
+  return requested.length === 0
+    ? {}
+    : { GenericResources: requested.map((resource) => ({ DiscreteResourceSpec: resource })) };
 }
 
-function endpointOf({ ports, hostPorts }: Wish) {
+function endpointOf({ ports, hostPorts }: ServiceParams) {
   if (ports === undefined && hostPorts === undefined) return {};
-  const onNodes = (hostPorts ?? []).map(
+  const hostModePorts = (hostPorts ?? []).map(
     (PublishedPort): PortConfig => ({ TargetPort: PublishedPort, PublishedPort, PublishMode: 'host' }),
   );
-  return { EndpointSpec: { Ports: [...(ports ?? []).map(portOf), ...onNodes] } };
+  return { EndpointSpec: { Ports: [...(ports ?? []).map(ingressPort), ...hostModePorts] } };
 }
 
-function portOf(PublishedPort: number, at: number): PortConfig {
-  return { TargetPort: 80 + at, ...(PublishedPort === 0 ? {} : { PublishedPort }), PublishMode: 'ingress' };
+function ingressPort(PublishedPort: number, index: number): PortConfig {
+  return { TargetPort: 80 + index, ...(PublishedPort === 0 ? {} : { PublishedPort }), PublishMode: 'ingress' };
 }
 
-/** What never starts is given a delay, whichever update came last: without one its failures would fill the run. */
-function restartDelayMs({ image, restartDelayMs }: Wish): number {
-  const kind = kindOf(image);
-  return kind !== undefined && runsNever(kind) ? Math.max(restartDelayMs, 500) : restartDelayMs;
+/** Enforces a minimum restart delay for images that never start. Without it, their failures would dominate the run. */
+function restartDelayMs({ image, restartDelayMs }: ServiceParams): number {
+  const kind = imageKindOf(image);
+  return kind !== undefined && neverStarts(kind) ? Math.max(restartDelayMs, 500) : restartDelayMs;
 }
 
-function isJobMode({ mode }: Wish): boolean {
+function isJobMode({ mode }: ServiceParams): boolean {
   return mode === 'replicated-job' || mode === 'global-job';
 }
 
-function modeOf({ mode, replicas, concurrent = 1 }: Wish): ServiceMode {
+function modeOf({ mode, replicas, concurrent = 1 }: ServiceParams): ServiceMode {
   switch (mode) {
     case 'global':
       return { Global: {} };
@@ -107,15 +109,15 @@ function modeOf({ mode, replicas, concurrent = 1 }: Wish): ServiceMode {
   }
 }
 
-function healthOf({ health }: Wish) {
+function healthOf({ health }: ServiceParams) {
   if (health === undefined) return {};
-  return { Healthcheck: { Test: health === 'own' ? ['CMD', 'check'] : ['NONE'] } };
+  return { Healthcheck: { Test: health === 'cmd' ? ['CMD', 'check'] : ['NONE'] } };
 }
 
-const WISH_LABEL = 'sim.wish';
+const PARAMS_LABEL = 'sim.args';
 
-function labelsOf(wish: Wish): Record<string, string> {
-  const { drainOrder, drainTimeoutMs, unreachableMs, updateDeadlineMs } = wish;
+function labelsOf(params: ServiceParams): Record<string, string> {
+  const { drainOrder, drainTimeoutMs, unreachableMs, updateDeadlineMs } = params;
   return {
     ...(unreachableMs === undefined ? {} : { 'ruche.unreachable.timeout': `${unreachableMs}ms` }),
     ...(drainOrder === undefined ? {} : { 'ruche.drain.order': drainOrder }),
@@ -124,12 +126,12 @@ function labelsOf(wish: Wish): Record<string, string> {
   };
 }
 
-/** The wish that a stored spec was made of. */
-export function wishOf(spec: ServiceSpec): Wish {
-  // Written by `specOf` above.
-  return JSON.parse(spec.Labels?.[WISH_LABEL] ?? '{}') as Wish;
+/** Returns the parameters that a stored spec was built from. */
+export function paramsOf(spec: ServiceSpec): ServiceParams {
+  // `buildSpec` wrote this label.
+  return JSON.parse(spec.Labels?.[PARAMS_LABEL] ?? '{}') as ServiceParams;
 }
 
-export function requestOf(spec: ServiceSpec | undefined): string {
+export function requestLabel(spec: ServiceSpec | undefined): string {
   return spec?.Labels?.[REQUEST_LABEL] ?? 'none';
 }

@@ -1,6 +1,6 @@
 import { apiError } from '../../../src/api/index.ts';
 import type { Instant, Random } from '../../../src/base/index.ts';
-import { controlError, demotion, nodeRemoval, restOf } from '../../../src/control/index.ts';
+import { controlError, cooldownWrites, demoteNode, nodeRemoval } from '../../../src/control/index.ts';
 import {
   isJob,
   type Node,
@@ -9,79 +9,83 @@ import {
   type ServiceId,
   type ServiceSpec,
   timestamp,
-  withNextRun,
+  withNextJobIteration,
 } from '../../../src/model/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
 import type { Request } from '../plan/request.ts';
-import { networkTransaction, stillFits, withNetworkIds } from './networks.ts';
+import { networkTransaction, specPreconditions, withNetworkIds } from './networks.ts';
 import { DISK_LABEL } from './placement.ts';
-import { missingSecrets } from './secrets.ts';
-import { specOf, wishOf } from './service-spec.ts';
+import { createMissingSecrets } from './secrets.ts';
+import { buildSpec, paramsOf } from './service-spec.ts';
 
-/** What the API makes of a request on the present state. Throws a `RucheError` where it would answer with one. */
-export function transactionOf(
+/**
+ * Builds the transaction that the API would build for a request in the current state.
+ *
+ * @throws {RucheError} If the API would reject the request.
+ */
+export function buildTransaction(
   view: View,
   request: Request,
-  number: number,
+  requestNumber: number,
   { random, now }: { readonly random: Random; readonly now: Instant },
 ): Transaction {
   switch (request.kind) {
     case 'create':
-      return create(view, withNetworkIds(view, specOf(request.service, request.wish, number)), random);
+      return create(view, withNetworkIds(view, buildSpec(request.service, request.defaultSpec, requestNumber)), random);
     case 'createNetwork':
     case 'removeNetwork':
-      return networkTransaction(view, request, number, { random, now });
+      return networkTransaction(view, request, requestNumber, { random, now });
     case 'scale': {
-      const service = serviceNamed(view, request.service);
-      return replace(view, service, changed(service, number, { replicas: request.replicas }));
+      const service = getServiceByName(view, request.service);
+      return replace(view, service, updatedSpec(service, requestNumber, { replicas: request.replicas }));
     }
     case 'update': {
-      const service = serviceNamed(view, request.service);
-      return replace(view, service, changed(service, number, request.wish));
+      const service = getServiceByName(view, request.service);
+      return replace(view, service, updatedSpec(service, requestNumber, request.defaultSpec));
     }
     case 'relabel': {
-      const service = serviceNamed(view, request.service);
-      return replace(view, service, changed(service, number, {}));
+      const service = getServiceByName(view, request.service);
+      return replace(view, service, updatedSpec(service, requestNumber, {}));
     }
     case 'force': {
-      const service = serviceNamed(view, request.service);
-      return replace(view, service, changed(service, number, {}, 1));
+      const service = getServiceByName(view, request.service);
+      return replace(view, service, updatedSpec(service, requestNumber, {}, 1));
     }
     case 'rollback':
-      return rollBack(view, serviceNamed(view, request.service));
+      return rollBack(view, getServiceByName(view, request.service));
     case 'remove': {
-      const { ID: id, Endpoint, Internal } = serviceNamed(view, request.service);
+      const { ID: id, Endpoint, Internal } = getServiceByName(view, request.service);
       const ips = (Endpoint?.VirtualIPs ?? []).map(({ NetworkID, Addr }) => ({
         Network: NetworkID,
         Addresses: [Addr],
       }));
-      const rests = restOf(view, ips, now);
+      const cooldowns = cooldownWrites(view, ips, now);
       return {
         preconditions: [
           { kind: 'revision', table: 'service', id, revision: Internal.Revision },
-          ...rests.preconditions,
+          ...cooldowns.preconditions,
         ],
-        changes: [{ kind: 'remove', table: 'service', id }, ...rests.changes],
+        changes: [{ kind: 'remove', table: 'service', id }, ...cooldowns.changes],
       };
     }
     case 'availability':
       return changeNode(view, request.node, () => ({ Availability: request.to }));
     case 'role':
-      return changeRole(view, nodeNamed(view, request.node), request.to);
+      return changeRole(view, getNodeByName(view, request.node), request.to);
     case 'removeNode':
-      return nodeRemoval(view, nodeNamed(view, request.node), true, now);
+      return nodeRemoval(view, getNodeByName(view, request.node), true, now);
     case 'label':
       return changeNode(view, request.node, ({ Labels }) => ({ Labels: { ...Labels, [DISK_LABEL]: request.disk } }));
   }
 }
 
 function changeRole(view: View, node: Node, to: Node['Spec']['Role']): Transaction {
-  if (to === 'worker') return demotion(view, node.ID);
+  if (to === 'worker') return demoteNode(view, node.ID);
   return changeNode(view, node.Description?.Hostname ?? '', () => ({ Role: 'manager' }));
 }
 
 function changeNode(view: View, name: string, change: (spec: Node['Spec']) => Partial<Node['Spec']>): Transaction {
-  const node = nodeNamed(view, name);
+  const node = getNodeByName(view, name);
   const object: Node = { ...node, Spec: { ...node.Spec, ...change(node.Spec) } };
   return {
     preconditions: [{ kind: 'revision', table: 'node', id: node.ID, revision: node.Internal.Revision }],
@@ -89,13 +93,13 @@ function changeNode(view: View, name: string, change: (spec: Node['Spec']) => Pa
   };
 }
 
-export function serviceNamed(view: View, name: string): Service {
+export function getServiceByName(view: View, name: string): Service {
   const [service] = view.byName('service', name);
   if (service === undefined) throw controlError('object-not-found', { object: 'service', id: name });
   return service;
 }
 
-function nodeNamed(view: View, name: string): Node {
+function getNodeByName(view: View, name: string): Node {
   const [node] = view.byName('node', name);
   if (node === undefined) throw controlError('object-not-found', { object: 'node', id: name });
   return node;
@@ -104,14 +108,14 @@ function nodeNamed(view: View, name: string): Node {
 function create(view: View, Spec: ServiceSpec, random: Random): Transaction {
   const Name = Spec.Name ?? '';
   if (view.byName('service', Name).length > 0) throw apiError('service-name-taken', { name: Name });
-  // A new id is of the kind that it is made for.
+  // A new ID can be cast to any ID type.
   const id = newId(random) as ServiceId;
-  const at = timestamp(view.storeTime);
+  const createdAt = timestamp(view.storeTime);
   const object: Service = {
     ID: id,
     Version: { Index: 0 },
-    CreatedAt: at,
-    UpdatedAt: at,
+    CreatedAt: createdAt,
+    UpdatedAt: createdAt,
     Spec,
     Internal: { Revision: 0, SpecVersion: 0 },
   };
@@ -119,31 +123,36 @@ function create(view: View, Spec: ServiceSpec, random: Random): Transaction {
     preconditions: [
       { kind: 'absent', table: 'service', id },
       { kind: 'nameFree', table: 'service', name: Name },
-      ...stillFits(Spec),
+      ...specPreconditions(Spec),
     ],
     changes: [
-      { kind: 'put', table: 'service', object: withNextRun(object, undefined, at), newVersion: true },
-      ...missingSecrets(view, Spec),
+      { kind: 'put', table: 'service', object: withNextJobIteration(object, undefined, createdAt), newVersion: true },
+      ...createMissingSecrets(view, Spec),
     ],
   };
 }
 
-function changed(service: Service, number: number, by: Partial<ReturnType<typeof wishOf>>, force = 0): ServiceSpec {
+function updatedSpec(
+  service: Service,
+  requestNumber: number,
+  overrides: Partial<ReturnType<typeof paramsOf>>,
+  force = 0,
+): ServiceSpec {
   const forced = Number(service.Spec.TaskTemplate?.ForceUpdate ?? 0) + force;
-  return specOf(service.Spec.Name ?? '', { ...wishOf(service.Spec), ...by }, number, forced);
+  return buildSpec(service.Spec.Name ?? '', { ...paramsOf(service.Spec), ...overrides }, requestNumber, forced);
 }
 
 function replace(view: View, service: Service, sent: ServiceSpec): Transaction {
   const Spec = withNetworkIds(view, sent);
-  const { UpdateStatus: _status, ...kept } = service;
+  const { UpdateStatus: _status, ...rest } = service;
   const { Rollout: _rollout, ...internal } = service.Internal;
   const object: Service = {
-    ...kept,
+    ...rest,
     Spec,
     PreviousSpec: service.Spec,
     Internal: { ...internal, PreviousSpecVersion: service.Internal.SpecVersion },
   };
-  return writing(view, service, object);
+  return updateTransaction(view, service, object);
 }
 
 function rollBack(view: View, service: Service): Transaction {
@@ -153,7 +162,7 @@ function rollBack(view: View, service: Service): Transaction {
     ...service,
     Spec: withNetworkIds(view, service.PreviousSpec),
     PreviousSpec: service.Spec,
-    // Nothing is rolled back in a job: it runs again.
+    // A job has no rollback status, because it simply runs again.
     ...(isJob(service.Spec)
       ? {}
       : {
@@ -165,17 +174,17 @@ function rollBack(view: View, service: Service): Transaction {
         }),
     Internal: { ...internal, PreviousSpecVersion: service.Internal.SpecVersion },
   };
-  return writing(view, service, object);
+  return updateTransaction(view, service, object);
 }
 
-function writing(view: View, service: Service, changed: Service): Transaction {
-  const object = withNextRun(changed, service, timestamp(view.storeTime));
+function updateTransaction(view: View, service: Service, updated: Service): Transaction {
+  const object = withNextJobIteration(updated, service, timestamp(view.storeTime));
   return {
     preconditions: [
       { kind: 'version', table: 'service', id: service.ID, index: service.Version.Index },
       { kind: 'revision', table: 'service', id: service.ID, revision: service.Internal.Revision },
-      ...stillFits(object.Spec, service),
+      ...specPreconditions(object.Spec, service),
     ],
-    changes: [{ kind: 'put', table: 'service', object, newVersion: true }, ...missingSecrets(view, object.Spec)],
+    changes: [{ kind: 'put', table: 'service', object, newVersion: true }, ...createMissingSecrets(view, object.Spec)],
   };
 }

@@ -1,64 +1,68 @@
 import type { AgentStateStorage } from '../../../src/agent/index.ts';
 import type { Random } from '../../../src/base/index.ts';
-import { between, happens, type Micros, ms, type Process } from '../virtual/index.ts';
+import { type Micros, ms, type Process, randomBetween, withProbability } from '../virtual/index.ts';
 
-/** What writing the agent's file takes: a sync, or two and a rename. */
-const APPEND: readonly [Micros, Micros] = [ms(0.3), ms(2)];
-const REPLACE: readonly [Micros, Micros] = [ms(0.5), ms(4)];
+/** Write latencies. An append needs one sync, and a replacement needs two syncs and a rename. */
+const APPEND_LATENCY: readonly [Micros, Micros] = [ms(0.3), ms(2)];
+const REPLACE_LATENCY: readonly [Micros, Micros] = [ms(0.5), ms(4)];
 
-/** How often, and for how long at most, a write is done before its process hears of it: then it may die in between. */
-const UNHEARD_SHARE = 0.1;
-const UNHEARD: readonly [Micros, Micros] = [0, ms(1)];
+/**
+ * Probability and duration of a delay between a write becoming durable and the process seeing it complete. The process
+ * can crash in that window.
+ */
+const COMPLETION_DELAY_PROBABILITY = 0.1;
+const COMPLETION_DELAY: readonly [Micros, Micros] = [0, ms(1)];
 
-/** The agent's file on a machine's disk: outlives processes and power. */
+/** The agent's state file on a host's disk. It survives process crashes and power loss. */
 export class AgentFile {
-  /** What was written, in order. In parts, for it grows with every status and is read once a start. */
-  #parts: Uint8Array[] | undefined;
+  /** The content is stored as chunks because it grows with every status update but is read only at startup. */
+  #chunks: Uint8Array[] | undefined;
 
   get content(): Uint8Array | undefined {
-    return this.#parts === undefined ? undefined : Buffer.concat(this.#parts);
+    return this.#chunks === undefined ? undefined : Buffer.concat(this.#chunks);
   }
 
   replace(content: Uint8Array): void {
-    this.#parts = [content];
+    this.#chunks = [content];
   }
 
-  /** Adds bytes; what is given back puts another addition in their place. */
-  append(bytes: Uint8Array): (instead: Uint8Array) => void {
-    this.#parts ??= [];
-    const parts = this.#parts;
-    const at = parts.push(bytes) - 1;
-    return (instead) => {
-      parts[at] = instead;
+  /** Appends bytes and returns a function that replaces the appended bytes. */
+  append(bytes: Uint8Array): (replacement: Uint8Array) => void {
+    this.#chunks ??= [];
+    const chunks = this.#chunks;
+    const index = chunks.push(bytes) - 1;
+    return (replacement) => {
+      chunks[index] = replacement;
     };
   }
 }
 
 /**
- * The file as one process writes it. A crash during a replacement leaves the old content or the new one, whole; one during an addition
- * leaves any part of it behind the old content.
+ * Returns one process's handle to the file. A crash during a replacement leaves either the complete old content or the
+ * complete new content. A crash during an append leaves an arbitrary prefix of the appended bytes.
  */
 export function agentStorage(file: AgentFile, process: Process, random: Random): AgentStateStorage {
   const wait = (delay: Micros) =>
     new Promise<void>((resolve) => {
       process.after(delay, resolve);
     });
-  const unheard = () => (happens(random, UNHEARD_SHARE) ? wait(between(random, UNHEARD)) : undefined);
+  const maybeDelayCompletion = () =>
+    withProbability(random, COMPLETION_DELAY_PROBABILITY) ? wait(randomBetween(random, COMPLETION_DELAY)) : undefined;
   return {
     read: () => process.receive(Promise.resolve(file.content)),
-    replace: async (parts) => {
-      const content = Buffer.concat([...parts]);
-      await wait(between(random, REPLACE));
+    replace: async (chunks) => {
+      const content = Buffer.concat([...chunks]);
+      await wait(randomBetween(random, REPLACE_LATENCY));
       file.replace(content);
-      await unheard();
+      await maybeDelayCompletion();
     },
-    append: async (parts) => {
-      const added = Buffer.concat([...parts]);
-      // From now on a part of it may be there, all of it once the process has waited for the sync.
+    append: async (chunks) => {
+      const added = Buffer.concat([...chunks]);
+      // Until the sync completes, only a prefix of the data is durable.
       const complete = file.append(added.subarray(0, random.below(added.length + 1)));
-      await wait(between(random, APPEND));
+      await wait(randomBetween(random, APPEND_LATENCY));
       complete(added);
-      await unheard();
+      await maybeDelayCompletion();
     },
     close: () => Promise.resolve(),
   };

@@ -4,8 +4,8 @@ import type { Transaction } from '../../../src/store/index.ts';
 import type { Plan } from '../plan/plan.ts';
 import type { Host } from './host.ts';
 
-/** What `swarm init` writes on this machine. */
-export function founding(host: Host, { cluster }: Plan): Transaction {
+/** Returns the transaction that `swarm init` writes on this host. */
+export function bootstrapTransaction(host: Host, { cluster }: Plan): Transaction {
   return bootstrap({
     ingressId: 'ingressnetworkofthecluste' as NetworkId,
     request: {
@@ -13,13 +13,13 @@ export function founding(host: Host, { cluster }: Plan): Transaction {
         Orchestration: { TaskHistoryRetentionLimit: cluster.historyLimit },
         Raft: {
           SnapshotInterval: cluster.snapshotEntries,
-          // Few, so that managers that were away get snapshots.
+          // Retain few entries, so that managers that were offline need a snapshot.
           ...(cluster.managers === 1 ? {} : { LogEntriesForSlowFollowers: 20 }),
         },
         Dispatcher: { HeartbeatPeriod: cluster.heartbeatMs * 1_000_000 },
       },
     },
-    // An id that no other object has.
+    // No other object has this ID.
     clusterId: 'cluster' as ClusterId,
     nodeId: host.nodeId,
     authority: {

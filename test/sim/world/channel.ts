@@ -1,6 +1,6 @@
 import type { Random } from '../../../src/base/index.ts';
-import { happens, type Micros, type Process, type Timeline } from '../virtual/index.ts';
-import { arrival, type Link } from './link.ts';
+import { type Micros, type Process, type Timeline, withProbability } from '../virtual/index.ts';
+import { arrivalTime, type Link } from './link.ts';
 
 export type Item =
   | { readonly kind: 'message'; readonly bytes: Uint8Array }
@@ -12,19 +12,19 @@ export interface Path {
   readonly from: Link;
   readonly to: Link;
   readonly receiver: Process;
-  /** Told of each fault that befell a message. */
-  readonly onFault: (what: 'lost' | 'doubled' | 'held') => void;
+  /** Called for each fault that affects a message. */
+  readonly onFault: (fault: 'lost' | 'duplicated' | 'blocked') => void;
 }
 
 /**
- * One direction of a connection. Like TCP it keeps the order: what is late makes all behind it late, and after a lost item nothing
- * arrives any more, the end of the connection neither.
+ * One direction of a connection. Like TCP, it preserves order, so a delayed item delays all later ones. After an item
+ * is lost, nothing more is delivered, not even the close.
  */
 export class Channel {
   readonly #path: Path;
   readonly #deliver: (item: Item) => void;
   readonly #queue: Item[] = [];
-  #isSilent = false;
+  #isBlackholed = false;
   #lastArrival: Micros = 0;
 
   constructor(path: Path, deliver: (item: Item) => void) {
@@ -34,16 +34,20 @@ export class Channel {
 
   send(item: Item): void {
     const { from, to, random, onFault } = this.#path;
-    if (this.#isSilent) return;
+    if (this.#isBlackholed) return;
     const isRemote = from !== to;
-    if (isRemote && happens(random, Math.max(from.lossShare, to.lossShare))) {
-      this.#isSilent = true;
+    if (isRemote && withProbability(random, Math.max(from.lossProbability, to.lossProbability))) {
+      this.#isBlackholed = true;
       onFault('lost');
       return;
     }
     this.#enqueue(item);
-    if (item.kind === 'message' && isRemote && happens(random, Math.max(from.doubleShare, to.doubleShare))) {
-      onFault('doubled');
+    if (
+      item.kind === 'message' &&
+      isRemote &&
+      withProbability(random, Math.max(from.duplicateProbability, to.duplicateProbability))
+    ) {
+      onFault('duplicated');
       this.#enqueue(item);
     }
   }
@@ -51,21 +55,21 @@ export class Channel {
   #enqueue(item: Item): void {
     const { from, to, random, timeline } = this.#path;
     this.#queue.push(item);
-    this.#arriveAt(Math.max(this.#lastArrival, arrival(from, to, timeline.now, random)));
+    this.#scheduleDelivery(Math.max(this.#lastArrival, arrivalTime(from, to, timeline.now, random)));
   }
 
-  #arriveAt(at: Micros): void {
+  #scheduleDelivery(at: Micros): void {
     const { from, to, timeline, receiver, onFault } = this.#path;
     this.#lastArrival = at;
     timeline.at(at, () => {
-      const held = from === to ? 0 : Math.max(from.heldUntil, to.heldUntil);
-      if (held > timeline.now) {
-        // A partition began while it was on its way.
-        onFault('held');
-        this.#arriveAt(Math.max(held, this.#lastArrival));
+      const blockedUntil = from === to ? 0 : Math.max(from.partitionedUntil, to.partitionedUntil);
+      if (blockedUntil > timeline.now) {
+        // A partition started while the item was in flight.
+        onFault('blocked');
+        this.#scheduleDelivery(Math.max(blockedUntil, this.#lastArrival));
         return;
       }
-      // The item is taken when the process gets to it, so that the order stays whatever the process does meanwhile.
+      // Dequeue only when the process runs the callback, so that order is preserved even if the process is paused.
       receiver.post(() => {
         const item = this.#queue.shift();
         if (item !== undefined) this.#deliver(item);

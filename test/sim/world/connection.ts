@@ -3,27 +3,27 @@ import type { Connection } from '../../../src/rpc/index.ts';
 import type { Process } from '../virtual/index.ts';
 import type { Item } from './channel.ts';
 
-export interface EndOptions<Send, Receive> {
+export interface ConnectionEndOptions<Send, Receive> {
   readonly process: Process;
   readonly encode: (message: Send) => Uint8Array;
   readonly decode: (bytes: Uint8Array) => Receive;
-  /** What goes onto the wire instead of a message; nothing where a bug loses it. */
-  readonly pass: (message: Send) => Send | undefined;
+  /** Intercepts an outgoing message. An injected bug can replace the message, or drop it by returning `undefined`. */
+  readonly intercept: (message: Send) => Send | undefined;
   readonly transmit: (item: Item) => void;
-  readonly noteReceived: (message: Receive) => void;
+  readonly onReceived: (message: Receive) => void;
 }
 
-/** One side of a connection: encodes what it sends, decodes what it receives, as on a wire. */
-export class End<Send, Receive> implements Connection<Send, Receive> {
+/** One end of a connection. It encodes and decodes messages with the real wire codecs. */
+export class ConnectionEnd<Send, Receive> implements Connection<Send, Receive> {
   readonly process: Process;
-  readonly #options: EndOptions<Send, Receive>;
-  #early: Receive[] = [];
+  readonly #options: ConnectionEndOptions<Send, Receive>;
+  #buffered: Receive[] = [];
   #isClosed = false;
   #closeReason: string | undefined;
   #messageListener: ((message: Receive) => void) | undefined;
   #closeListener: ((reason: string) => void) | undefined;
 
-  constructor(options: EndOptions<Send, Receive>) {
+  constructor(options: ConnectionEndOptions<Send, Receive>) {
     this.#options = options;
     this.process = options.process;
   }
@@ -34,38 +34,38 @@ export class End<Send, Receive> implements Connection<Send, Receive> {
 
   send(message: Send): void {
     if (this.#isClosed) return;
-    const passed = this.#options.pass(message);
-    if (passed !== undefined) this.#options.transmit({ kind: 'message', bytes: this.#options.encode(passed) });
+    const outgoing = this.#options.intercept(message);
+    if (outgoing !== undefined) this.#options.transmit({ kind: 'message', bytes: this.#options.encode(outgoing) });
   }
 
   onMessage(listener: (message: Receive) => void): void {
     this.#messageListener = listener;
-    for (const message of this.#early.splice(0)) this.process.turn().then(() => this.#hand(message));
+    for (const message of this.#buffered.splice(0)) this.process.nextTick().then(() => this.#deliver(message));
   }
 
   onClose(listener: (reason: string) => void): void {
     this.#closeListener = listener;
-    if (this.#closeReason !== undefined) this.#tellClosed(this.#closeReason);
+    if (this.#closeReason !== undefined) this.#notifyClosed(this.#closeReason);
   }
 
   close(reason: string): void {
     if (this.#isClosed) return;
     this.#options.transmit({ kind: 'close', reason });
-    this.end(reason);
+    this.markClosed(reason);
   }
 
-  /** Closed by the other side, or by what lies between. */
-  end(reason: string): void {
+  /** Marks the connection as closed by the peer or by the network. */
+  markClosed(reason: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#closeReason = reason;
-    this.#tellClosed(reason);
+    this.#notifyClosed(reason);
   }
 
   receive(item: Item): void {
     if (this.#isClosed) return;
     if (item.kind === 'close') {
-      this.end(item.reason);
+      this.markClosed(item.reason);
       return;
     }
     let message: Receive;
@@ -75,17 +75,17 @@ export class End<Send, Receive> implements Connection<Send, Receive> {
       this.close(messageOf(error));
       return;
     }
-    this.#options.noteReceived(message);
-    if (this.#messageListener === undefined) this.#early.push(message);
-    else this.#hand(message);
+    this.#options.onReceived(message);
+    if (this.#messageListener === undefined) this.#buffered.push(message);
+    else this.#deliver(message);
   }
 
-  #hand(message: Receive): void {
+  #deliver(message: Receive): void {
     if (!this.#isClosed) this.#messageListener?.(message);
   }
 
-  #tellClosed(reason: string): void {
+  #notifyClosed(reason: string): void {
     const listener = this.#closeListener;
-    if (listener !== undefined) this.process.turn().then(() => listener(reason));
+    if (listener !== undefined) this.process.nextTick().then(() => listener(reason));
   }
 }

@@ -3,10 +3,10 @@ import type { Clock, Random } from '../../../src/base/index.ts';
 import { createLoops, serviceLoops } from '../../../src/control/index.ts';
 import { type Manager, startManager } from '../../../src/manager/index.ts';
 import { type NodeRole, type TaskId, taskIdOf } from '../../../src/model/index.ts';
-import { LogServer, localLine, type ToLog, type ToStore } from '../../../src/replication/index.ts';
+import { type ClientMessage, localChannel, RaftServer, type ServerMessage } from '../../../src/replication/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
 import { openLog, type WriteAheadLog } from '../../../src/wal/index.ts';
-import { clockOf, Process, type Timeline } from '../virtual/index.ts';
+import { createClock, Process, type Timeline } from '../virtual/index.ts';
 import { agentStorage } from './agent-disk.ts';
 import { EngineLink } from './engine-link.ts';
 import type { Backup, Host } from './host.ts';
@@ -16,11 +16,11 @@ import type { Network } from './network.ts';
 import type { Seams } from './seams.ts';
 import { TimedDisk } from './timed-disk.ts';
 
-/** Few entries a file, so that runs of minutes go through many. */
+/** WAL segments are small, so that a run of a few minutes rotates through many of them. */
 const SEGMENT_BYTES = 32_768;
 
-/** Few tasks a message, so that a node is told of its own in several. */
-const PART_TASKS = 3;
+/** Chunks are small, so that a node's assignments span several messages. */
+const MAX_CHUNK_TASKS = 3;
 
 const DATA_KEY = new Uint8Array(32).fill(3);
 
@@ -34,28 +34,28 @@ export interface DaemonOptions {
   readonly bootstrap: Transaction | undefined;
   readonly members: MemberNetwork;
   readonly calls: ManagerCalls;
-  /** It leads. */
+  /** Called when this manager becomes the leader. */
   readonly onServing: (manager: Manager) => void;
   readonly onLeading: (term: number) => void;
-  readonly onServedOut: (manager: Manager) => void;
+  readonly onNotLeading: (manager: Manager) => void;
   readonly onStopping: (taskId: TaskId) => void;
-  /** The process must end: its state can't be trusted any more. */
+  /** Called when the process must exit because its state can no longer be trusted. */
   readonly onFatal: (error: Error) => void;
-  /** What the node is to the cluster, as the daemon learnt. */
+  /** Called when the daemon learns the node's role. */
   readonly onRole: (role: NodeRole) => void;
-  /** The node is none of the cluster any more. */
+  /** Called when the node has been removed from the cluster. */
   readonly onRemoved: () => void;
-  readonly onQuarantined: (what: string, error: unknown) => void;
-  /** Told what was rare in what the log held at the start. */
-  readonly onRecovered: (what: 'torn end of the log cut' | 'snapshot restored') => void;
+  readonly onQuarantined: (subject: string, error: unknown) => void;
+  /** Reports notable conditions found during WAL recovery. */
+  readonly onRecovered: (subject: 'torn WAL tail truncated' | 'snapshot restored') => void;
 }
 
-/** The daemon of one machine from its start to its end: the real agent, and the real manager where the machine has one. */
+/** One run of a host's daemon, from start to exit. It runs the real agent, and the real manager on manager hosts. */
 export class Daemon {
-  /** Its first thread: the store and all that needs it, and the agent. */
+  /** The main thread, which runs the store, everything that depends on it, and the agent. */
   readonly process: Process;
-  /** Of a manager's log, which goes on while the first one is busy. */
-  readonly logThread: Process;
+  /** The Raft thread, which keeps running while the main thread is busy. */
+  readonly raftThread: Process;
   manager: Manager | undefined;
   readonly #options: DaemonOptions;
   readonly #clock: Clock;
@@ -64,20 +64,20 @@ export class Daemon {
   constructor(options: DaemonOptions) {
     this.#options = options;
     this.process = new Process(options.timeline, options.host.name);
-    this.logThread = new Process(options.timeline, options.host.name);
-    this.#clock = this.#clockOf(this.process);
+    this.raftThread = new Process(options.timeline, options.host.name);
+    this.#clock = this.#createClock(this.process);
   }
 
   get threads(): readonly Process[] {
-    return [this.process, this.logThread];
+    return [this.process, this.raftThread];
   }
 
-  #clockOf(thread: Process): Clock {
+  #createClock(thread: Process): Clock {
     const { seams, host } = this.#options;
-    return seams.clock(clockOf(thread, host.wallSinceNow()));
+    return seams.clock(createClock(thread, host.createProcessWallClock()));
   }
 
-  /** Resolves when it serves; rejects when it can't start, as the real one would end with an error. */
+  /** Resolves when the daemon is serving. Rejects if startup fails, where the real daemon would exit with an error. */
   async start(): Promise<void> {
     const { host } = this.#options;
     if (host.isManager) await this.#startManager();
@@ -85,7 +85,7 @@ export class Daemon {
     await this.#agent.start();
   }
 
-  /** A clean end, as on SIGTERM. */
+  /** Shuts down gracefully, as on SIGTERM. */
   async stop(): Promise<void> {
     const { host, network } = this.#options;
     await this.#agent?.stop();
@@ -95,71 +95,71 @@ export class Daemon {
 
   async #startManager(): Promise<void> {
     const { host, random, seams, bootstrap, log, network, calls, onRole, onFatal, onQuarantined } = this.#options;
-    const { process, logThread } = this;
-    const asked = { process, link: host.link, manager: () => this.manager };
-    const [line, far] = localLine<ToLog, ToStore>(process.turn, logThread.turn);
-    await this.#startLog(far);
+    const { process, raftThread } = this;
+    const endpoint = { process, link: host.link, manager: () => this.manager };
+    const [channel, raftEnd] = localChannel<ClientMessage, ServerMessage>(process.nextTick, raftThread.nextTick);
+    await this.#startRaft(raftEnd);
     this.manager = await startManager({
       nodeId: host.nodeId,
-      runs: host.runs,
-      line,
+      runs: host.version,
+      channel,
       ...(bootstrap === undefined ? {} : { bootstrap }),
-      ...(host.survival && { survivorEpoch: host.survival.epoch }),
+      ...(host.forceNewCluster && { forceNewClusterEpoch: host.forceNewCluster.epoch }),
       clock: this.#clock,
       random,
       log,
       onFatal,
       onRemoved: () => onRole('worker'),
       onQuarantined: ({ loop, key, error }) => onQuarantined(`${loop} ${key}`, error),
-      nextTurn: process.turn,
+      nextTurn: process.nextTick,
       loops: seams.loops(createLoops(seams.serviceLoops(serviceLoops()))),
-      askManager: seams.askManager(calls.join(host.nodeId, asked)),
-      partTasks: PART_TASKS,
+      queryManager: seams.queryManager(calls.join(host.nodeId, endpoint)),
+      maxChunkTasks: MAX_CHUNK_TASKS,
     });
-    host.survival = undefined;
+    host.forceNewCluster = undefined;
     const { manager } = this;
-    manager.onLeadership(() => this.#follow(manager));
+    manager.onLeadership(() => this.#onLeadershipChange(manager));
     network.listen(host.name, {
       process,
       link: host.link,
       accept: (connection, peer) => manager.acceptAgent(connection, { address: `${peer.name}.sim` }),
     });
-    this.#follow(manager);
+    this.#onLeadershipChange(manager);
   }
 
-  async #startLog(line: ReturnType<typeof localLine<ToLog, ToStore>>[1]): Promise<void> {
+  async #startRaft(channel: ReturnType<typeof localChannel<ClientMessage, ServerMessage>>[1]): Promise<void> {
     const { host, random, seams, bootstrap, log, members, onFatal, onRecovered } = this.#options;
-    const { logThread } = this;
-    const backup = host.survival?.backup;
-    // Of a try that was cut short.
-    if (backup !== undefined) host.forgetLog();
-    const disk = new TimedDisk(host.disk, logThread, random, host.diskTraits);
+    const { raftThread } = this;
+    const backup = host.forceNewCluster?.backup;
+    // Discard any WAL left by an interrupted restore.
+    if (backup !== undefined) host.deleteRaftLog();
+    const disk = new TimedDisk(host.disk, raftThread, random, host.diskFaults);
     const randomBytes = (length: number) => random.bytes(length);
     const open = () => openLog({ disk, dataKey: DATA_KEY, segmentBytes: SEGMENT_BYTES, randomBytes, onFatal });
     if (backup !== undefined) await restore((await open()).log, backup);
     const opened = await open();
-    if (opened.recovered.cutBytes > 0) onRecovered('torn end of the log cut');
+    if (opened.recovered.truncatedBytes > 0) onRecovered('torn WAL tail truncated');
     if (opened.recovered.snapshot !== undefined) onRecovered('snapshot restored');
-    new LogServer({
-      line,
+    new RaftServer({
+      channel,
       id: host.nodeId,
       wal: seams.wal(opened.log),
       recovered: seams.recovered(opened.recovered),
-      transport: members.join(host.nodeId, logThread, host.link),
-      isSurvivor: host.survival !== undefined,
-      isFounder: bootstrap !== undefined,
-      clock: this.#clockOf(logThread),
+      transport: members.join(host.nodeId, raftThread, host.link),
+      forceNewCluster: host.forceNewCluster !== undefined,
+      shouldBootstrap: bootstrap !== undefined,
+      clock: this.#createClock(raftThread),
       random,
       log,
-      nextTurn: logThread.turn,
+      nextTurn: raftThread.nextTick,
     });
   }
 
-  #follow(manager: Manager): void {
-    const { onServing, onLeading, onServedOut } = this.#options;
+  #onLeadershipChange(manager: Manager): void {
+    const { onServing, onLeading, onNotLeading } = this.#options;
     const { role, term } = manager.leadership();
     if (role !== 'leader') {
-      onServedOut(manager);
+      onNotLeading(manager);
       return;
     }
     onLeading(term);
@@ -169,12 +169,12 @@ export class Daemon {
   #createAgent(): Agent {
     const { host, random, seams, network, log, onRole, onRemoved, onStopping } = this.#options;
     const { process } = this;
-    let tries = host.isManager ? 0 : random.below(host.managers.length);
-    // To the manager in its own process first; another one each time.
+    let attempts = host.isManager ? 0 : random.below(host.managers.length);
+    // Try the local manager first, then rotate through the others.
     const next = () => {
       const others = host.managers.filter((name) => name !== host.name);
       const all = host.isManager ? [host.name, ...others] : host.managers;
-      return all[tries++ % all.length] ?? host.name;
+      return all[attempts++ % all.length] ?? host.name;
     };
     return createAgent({
       nodeId: host.nodeId,
@@ -182,20 +182,20 @@ export class Daemon {
       clock: this.#clock,
       random,
       log,
-      engine: new EngineLink(seams.engine(host.engine), process, host.muteness, (id) => {
+      engine: new EngineLink(seams.engine(host.engine), process, host.eventFilter, (id) => {
         const taskId = taskIdOf(host.engine.container(id)?.inspect().Config.Labels);
         if (taskId !== undefined) onStopping(taskId);
       }),
       transport: network.transport({ process, link: host.link }, next),
-      network: host.balancers.networkOf(process, random, (facts) => {
-        host.networkFacts = facts;
+      network: host.loadBalancers.createAgentNetwork(process, random, (records) => {
+        host.endpointRecords = records;
       }),
-      onTold: ({ role, managers }) => {
+      onClusterInfo: ({ role, managers }) => {
         host.managers = managers.map(({ address }) => address.split('.')[0] ?? '');
         onRole(role);
       },
       onRemoved,
-      describeMore: () => ({ Internal: { Ruche: host.runs } }),
+      extendDescription: () => ({ Internal: { Ruche: host.version } }),
       files: seams.taskFiles(host.files),
       state: seams.agentState(agentStorage(host.agentFile, process, random)),
     });

@@ -10,30 +10,30 @@ import type {
 import type { ContainerId } from '../../../src/model/index.ts';
 import type { Process } from '../virtual/index.ts';
 
-/** What a machine's engine does not tell: set by a fault. */
-export interface Muteness {
-  isMute: boolean;
-  readonly onSwallowed: () => void;
+/** Controls whether a host's engine events are dropped. Set by the `engineDropsEvents` fault. */
+export interface EventFilter {
+  isDropping: boolean;
+  readonly onDropped: () => void;
 }
 
 /**
- * A machine's engine as one process sees it: what the process asked for has its effect also when the process dies meanwhile, but the
- * answer comes to a living one only.
+ * One process's connection to the host's engine. A request takes effect even if the process dies in the meantime, but
+ * only a live process receives the response.
  */
 export class EngineLink implements Engine {
   readonly kind: Engine['kind'];
   readonly startParallelism: number;
   readonly #engine: Engine;
   readonly #process: Process;
-  readonly #muteness: Muteness;
+  readonly #eventFilter: EventFilter;
   readonly #onStopping: (id: ContainerId) => void;
 
-  constructor(engine: Engine, process: Process, muteness: Muteness, onStopping: (id: ContainerId) => void) {
+  constructor(engine: Engine, process: Process, eventFilter: EventFilter, onStopping: (id: ContainerId) => void) {
     this.kind = engine.kind;
     this.startParallelism = engine.startParallelism;
     this.#engine = engine;
     this.#process = process;
-    this.#muteness = muteness;
+    this.#eventFilter = eventFilter;
     this.#onStopping = onStopping;
   }
 
@@ -79,7 +79,7 @@ export class EngineLink implements Engine {
     for (;;) {
       const next = await this.#process.receive(events.next());
       if (next.done === true) return;
-      if (this.#muteness.isMute && next.value !== 'listening') this.#muteness.onSwallowed();
+      if (this.#eventFilter.isDropping && next.value !== 'listening') this.#eventFilter.onDropped();
       else yield next.value;
     }
   }

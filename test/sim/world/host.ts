@@ -1,19 +1,19 @@
 import type { Instant, Random } from '../../../src/base/index.ts';
 import type { ContainerEvent } from '../../../src/engine/index.ts';
-import type { NetworkFact, NodeId, NodeRole } from '../../../src/model/index.ts';
+import type { EndpointRecord, NodeId, NodeRole } from '../../../src/model/index.ts';
 import type { SyncPoint } from '../../../src/wal/index.ts';
 import { MemoryTaskFiles } from '../../support/agent/memory-task-files.ts';
 import { SimulatedEngine } from '../../support/engine/simulated/index.ts';
 import { SimulatedDisk } from '../../support/wal/simulated/index.ts';
-import { clockOf, type Micros, Process, type Timeline, WALL_START } from '../virtual/index.ts';
+import { createClock, type Micros, Process, type Timeline, WALL_START } from '../virtual/index.ts';
 import { AgentFile } from './agent-disk.ts';
-import { Balancers } from './balancers.ts';
-import type { Muteness } from './engine-link.ts';
-import { hardwareOf } from './hardware.ts';
-import { behaviourOf, fillRegistry } from './images.ts';
-import { calmLink, type Link } from './link.ts';
-import type { DiskTraits } from './timed-disk.ts';
-import { versionOf } from './versions.ts';
+import type { EventFilter } from './engine-link.ts';
+import { describeHardware } from './hardware.ts';
+import { containerBehavior, fillRegistry } from './images.ts';
+import { healthyLink, type Link } from './link.ts';
+import { LoadBalancers } from './load-balancers.ts';
+import type { DiskFaultState } from './timed-disk.ts';
+import { versionForLevel } from './versions.ts';
 
 export interface HostOptions {
   readonly name: string;
@@ -25,57 +25,57 @@ export interface HostOptions {
   readonly random: Random;
   readonly skipSync: SyncPoint | undefined;
   readonly onContainer: (host: Host, event: ContainerEvent) => void;
-  readonly count: (what: string) => void;
+  readonly count: (name: string) => void;
 }
 
-/** The state of a cluster, as a manager gave it out. */
+/** A backup of the cluster state, exported by a manager. */
 export interface Backup {
   readonly index: number;
   readonly chunks: readonly Uint8Array[];
 }
 
-/** A machine: its clock, disk, engine and network card, which outlive the processes on it. */
+/** A simulated host with a clock, disk, engine and network link, all of which outlive its processes. */
 export class Host {
   readonly name: string;
-  /** Another one after each time that the machine was set up. */
+  /** Changes each time the host is reprovisioned. */
   nodeId: NodeId;
-  /** Whether its daemon has a manager, as far as the cluster has told it. */
+  /** Whether the daemon runs a manager, according to the last role that the cluster sent. */
   isManager: boolean;
-  /** The version of Ruche that is installed. */
-  runs = versionOf(1);
-  /** Until it has begun to go on as the only manager: from a backup, or with the log that it has. */
-  survival: { readonly epoch: number; readonly backup: Backup | undefined } | undefined;
-  /** What it joins as after it was removed. */
-  joinsAs: NodeRole = 'worker';
-  /** Names of the managers, as its daemon was told last. */
+  /** The installed version of Ruche. */
+  version = versionForLevel(1);
+  /** A pending force-new-cluster, from a backup or from the existing WAL. Cleared when the manager has started. */
+  forceNewCluster: { readonly epoch: number; readonly backup: Backup | undefined } | undefined;
+  /** The role in which the host rejoins after its node is removed. */
+  rejoinRole: NodeRole = 'worker';
+  /** The manager names that the daemon last received. */
   managers: readonly string[];
   readonly link: Link;
-  /** What its agent knows of its networks. */
-  networkFacts: ReadonlyMap<string, NetworkFact> = new Map();
-  readonly balancers = new Balancers();
-  /** Of this boot. */
+  /** The endpoint records that the agent currently has. */
+  endpointRecords: ReadonlyMap<string, EndpointRecord> = new Map();
+  readonly loadBalancers = new LoadBalancers();
+  /** Task files of the current boot. */
   files = new MemoryTaskFiles();
   engine: SimulatedEngine;
   agentFile = new AgentFile();
-  readonly diskTraits: DiskTraits = { slowness: 0, hangs: 0, held: [], ambushes: new Map() };
-  readonly muteness: Muteness;
+  readonly diskFaults: DiskFaultState = { extraLatency: 0, hangs: 0, blockedSyncs: [], syncTriggers: new Map() };
+  readonly eventFilter: EventFilter;
   disk: SimulatedDisk;
-  /** How far the machine's time of day is off, ms. */
+  /** Offset of the host's wall clock, in milliseconds. */
   wallOffsetMs = 0;
   boots = 1;
   hasPower = true;
-  /** Set up anew, and no node of the cluster yet: it has no agent to start. */
+  /** True while the host is not yet a cluster member. Its daemon cannot start until it has joined. */
   isJoining = false;
-  /** When its daemon was started last. */
+  /** Time of the most recent daemon start. */
   startedAt: Micros = 0;
-  /** The faults that touch this machine are over at this time, as far as is known. */
-  calmFrom: Micros = 0;
+  /** Time at which all faults injected so far on this host have ended. */
+  faultFreeFrom: Micros = 0;
   readonly #timeline: Timeline;
   readonly #random: Random;
   readonly #skipSync: SyncPoint | undefined;
   readonly #newEngine: () => SimulatedEngine;
-  /** What runs on the machine besides Ruche, from one boot to the next. */
-  #machine: Process;
+  /** Represents everything on the host other than Ruche. Replaced on each boot. */
+  #systemProcess: Process;
 
   constructor(options: HostOptions) {
     const { name, nodeId, isManager, managers, seed, timeline, random, skipSync, onContainer, count } = options;
@@ -86,10 +86,10 @@ export class Host {
     this.#timeline = timeline;
     this.#random = random;
     this.#skipSync = skipSync;
-    this.link = calmLink(name);
-    this.muteness = { isMute: false, onSwallowed: () => count('branch engine event swallowed') };
+    this.link = healthyLink(name);
+    this.eventFilter = { isDropping: false, onDropped: () => count('branch engine event dropped') };
     this.disk = this.#newDisk();
-    this.#machine = new Process(timeline, `${name} machine`);
+    this.#systemProcess = new Process(timeline, `${name} host`);
     this.#newEngine = () => {
       const clock = {
         now: this.wall,
@@ -97,8 +97,8 @@ export class Host {
       };
       const engine = new SimulatedEngine({
         clock,
-        behave: (create, container) => behaviourOf(create, container, seed),
-        description: hardwareOf(name),
+        behaviorFor: (create, container) => containerBehavior(create, container, seed),
+        description: describeHardware(name),
         onEvent: (event) => onContainer(this, event),
       });
       fillRegistry(engine);
@@ -111,25 +111,27 @@ export class Host {
     return `${this.name} boot ${this.boots}`;
   }
 
-  /** The machine's time of day, ms. */
+  /** Returns the host's wall-clock time in milliseconds. */
   readonly wall = (): Instant => WALL_START + Math.floor(this.#timeline.now / 1000) + this.wallOffsetMs;
 
-  /** What a process that starts now takes for the time of day: it reads it once, and counts from there. */
-  wallSinceNow(): () => Instant {
+  /**
+   * Returns the wall clock of a process that starts now. The process reads the time once and then counts monotonically.
+   */
+  createProcessWallClock(): () => Instant {
     const offset = WALL_START + this.wallOffsetMs;
     return () => offset + Math.floor(this.#timeline.now / 1000);
   }
 
-  /** The machine is not calm before this time. */
-  disturb(until: Micros): void {
-    this.calmFrom = Math.max(this.calmFrom, until);
+  /** Marks the host as affected by a fault until at least the given time. */
+  markFaultyUntil(until: Micros): void {
+    this.faultFreeFrom = Math.max(this.faultFreeFrom, until);
   }
 
-  /** All that was not on the disk is gone. */
+  /** Simulates a power loss, which discards everything that is not on disk. */
   losePower(): void {
     this.hasPower = false;
-    this.#machine.kill();
-    this.balancers.clear();
+    this.#systemProcess.kill();
+    this.loadBalancers.clear();
     this.files = new MemoryTaskFiles();
     this.engine.reboot();
     this.engine.setAvailability('down');
@@ -137,27 +139,27 @@ export class Host {
     this.disk = this.disk.crash(this.#random, { ...faults, ...(this.#skipSync && { skipSync: this.#skipSync }) });
   }
 
-  /** The managers' log is none of this machine's any more. */
-  forgetLog(): void {
+  /** Deletes the Raft log from this host. */
+  deleteRaftLog(): void {
     if (this.disk.usedBytes > 0) this.disk = this.#newDisk();
   }
 
-  /** The machine is set up anew: nothing is left of the node that it was. */
-  setUp(nodeId: NodeId): void {
+  /** Wipes the host and boots it with a new node identity. */
+  reprovision(nodeId: NodeId): void {
     this.losePower();
-    this.forgetLog();
+    this.deleteRaftLog();
     this.engine = this.#newEngine();
     this.agentFile = new AgentFile();
-    this.networkFacts = new Map();
+    this.endpointRecords = new Map();
     this.nodeId = nodeId;
-    this.isManager = this.joinsAs === 'manager';
-    this.getPower();
+    this.isManager = this.rejoinRole === 'manager';
+    this.powerOn();
   }
 
-  getPower(): void {
+  powerOn(): void {
     this.hasPower = true;
     this.boots++;
-    this.#machine = new Process(this.#timeline, `${this.name} machine`);
+    this.#systemProcess = new Process(this.#timeline, `${this.name} host`);
     this.engine.setAvailability('up');
   }
 
@@ -166,6 +168,6 @@ export class Host {
   }
 
   #clock() {
-    return clockOf(this.#machine, this.wall);
+    return createClock(this.#systemProcess, this.wall);
   }
 }

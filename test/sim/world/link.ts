@@ -1,30 +1,30 @@
 import type { Random } from '../../../src/base/index.ts';
-import { between, type Micros, ms } from '../virtual/index.ts';
+import { type Micros, ms, randomBetween } from '../virtual/index.ts';
 
-/** From one machine to another, and within one. */
+/** Message latency between hosts and within a host. */
 const LATENCY: readonly [Micros, Micros] = [ms(0.2), ms(1.2)];
 const LOCAL_LATENCY: readonly [Micros, Micros] = [20, 60];
 
-/** How a machine hangs on the network now: faults set it, messages feel it. */
+/** The current state of a host's network link. Faults modify it, and it affects every message. */
 export interface Link {
   readonly name: string;
-  /** Added to the way of each message. */
-  lateness: Micros;
-  /** Partitioned: nothing passes before this time. */
-  heldUntil: Micros;
-  /** Probability of a message to be lost, and with it all that follow on its connection. */
-  lossShare: number;
-  /** Probability of a message to arrive twice. */
-  doubleShare: number;
+  /** Extra latency added to each message. */
+  extraLatency: Micros;
+  /** The link is partitioned until this time. */
+  partitionedUntil: Micros;
+  /** Probability that a message is lost, along with all later messages on its connection. */
+  lossProbability: number;
+  /** Probability that a message is delivered twice. */
+  duplicateProbability: number;
 }
 
-export function calmLink(name: string): Link {
-  return { name, lateness: 0, heldUntil: 0, lossShare: 0, doubleShare: 0 };
+export function healthyLink(name: string): Link {
+  return { name, extraLatency: 0, partitionedUntil: 0, lossProbability: 0, duplicateProbability: 0 };
 }
 
-/** When something that leaves `from` now is at `to`. Within a machine no fault of the network is felt. */
-export function arrival(from: Link, to: Link, now: Micros, random: Random): Micros {
-  if (from === to) return now + between(random, LOCAL_LATENCY);
-  const earliest = now + between(random, LATENCY) + from.lateness + to.lateness;
-  return Math.max(earliest, from.heldUntil, to.heldUntil);
+/** Returns the arrival time of a message sent now. Network faults do not affect messages within a host. */
+export function arrivalTime(from: Link, to: Link, now: Micros, random: Random): Micros {
+  if (from === to) return now + randomBetween(random, LOCAL_LATENCY);
+  const earliest = now + randomBetween(random, LATENCY) + from.extraLatency + to.extraLatency;
+  return Math.max(earliest, from.partitionedUntil, to.partitionedUntil);
 }

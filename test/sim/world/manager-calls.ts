@@ -1,57 +1,62 @@
 import type { Random } from '../../../src/base/index.ts';
-import type { AskManager, Manager } from '../../../src/manager/index.ts';
+import type { Manager, QueryManager } from '../../../src/manager/index.ts';
 import type { NodeId } from '../../../src/model/index.ts';
-import { networksKnown, rpcError } from '../../../src/rpc/index.ts';
+import { networksSync, rpcError } from '../../../src/rpc/index.ts';
 import type { Timeline } from '../virtual/index.ts';
 import { Channel, type Item } from './channel.ts';
 import type { Endpoint } from './network.ts';
 
-interface Called extends Endpoint {
+interface ManagerEndpoint extends Endpoint {
   readonly manager: () => Manager | undefined;
 }
 
 export interface ManagerCallsOptions {
   readonly timeline: Timeline;
   readonly random: Random;
-  readonly count: (what: string) => void;
+  readonly count: (name: string) => void;
 }
 
-/** What managers ask each other: a question and its answer pass the real codecs, each late, doubled or lost for good as the links are. */
+/**
+ * Simulates RPCs between managers. Requests and responses use the real codecs and can be delayed, duplicated or lost by
+ * link faults.
+ */
 export class ManagerCalls {
   readonly #options: ManagerCallsOptions;
-  readonly #managers = new Map<NodeId, Called>();
+  readonly #managers = new Map<NodeId, ManagerEndpoint>();
 
   constructor(options: ManagerCallsOptions) {
     this.#options = options;
   }
 
-  /** How the manager of a process that starts asks others, and is asked by them. */
-  join(nodeId: NodeId, own: Called): AskManager {
-    this.#managers.set(nodeId, own);
+  /** Registers a starting manager to receive RPCs, and returns the function that it uses to call other managers. */
+  join(nodeId: NodeId, local: ManagerEndpoint): QueryManager {
+    this.#managers.set(nodeId, local);
     return (other, change) =>
       new Promise((resolve, reject) => {
         const to = this.#managers.get(other);
         if (to?.process.isAlive !== true) {
-          own.process.turn().then(() => reject(rpcError('peer-unreachable', { reason: 'nobody listens there' })));
+          local.process
+            .nextTick()
+            .then(() => reject(rpcError('peer-unreachable', { reason: 'no manager is listening' })));
           return;
         }
-        const { request, answer } = networksKnown;
-        const back = this.#channel(to, own, (bytes) => resolve(answer.decode(bytes).index));
-        const there = this.#channel(own, to, (bytes) => {
-          const asked = to.manager()?.dispatcher.withdrawals.known(request.decode(bytes));
-          // Who is refused hears nothing here, which takes longer than the refusal.
-          asked?.then(
-            (index) => back.send({ kind: 'message', bytes: answer.encode({ index }) }),
+        const { request, response } = networksSync;
+        const responseChannel = this.#channel(to, local, (bytes) => resolve(response.decode(bytes).index));
+        const requestChannel = this.#channel(local, to, (bytes) => {
+          const acknowledged = to.manager()?.dispatcher.drainer.waitForAcks(request.decode(bytes));
+          // Errors are not sent back. The caller gets no response, which is slower than receiving the error.
+          acknowledged?.then(
+            (index) => responseChannel.send({ kind: 'message', bytes: response.encode({ index }) }),
             () => undefined,
           );
         });
-        there.send({ kind: 'message', bytes: request.encode(change) });
+        requestChannel.send({ kind: 'message', bytes: request.encode(change) });
       });
   }
 
   #channel(from: Endpoint, to: Endpoint, deliver: (bytes: Uint8Array) => void): Channel {
     const { timeline, random, count } = this.#options;
-    const onFault = (what: string) => count(`call of a manager ${what}`);
+    const onFault = (name: string) => count(`manager RPC ${name}`);
     return new Channel(
       { timeline, random, from: from.link, to: to.link, receiver: to.process, onFault },
       (item: Item) => {

@@ -1,54 +1,62 @@
 import type { Cancel, Random } from '../../../src/base/index.ts';
 import type { NodeId } from '../../../src/model/index.ts';
-import type { MemberLane, MemberListener, MemberTransport } from '../../../src/replication/index.ts';
+import type { MemberChannel, MemberListener, MemberTransport } from '../../../src/replication/index.ts';
 import { ms, type Process, type Timeline } from '../virtual/index.ts';
 import { Channel } from './channel.ts';
 import type { Link } from './link.ts';
 
-/** When a connection on which nothing arrives any more is given up, and another one made. */
-const SILENCE_NOTICED = ms(5_000);
+/** Time until a connection that has stopped delivering is closed and reestablished. */
+const DEAD_CONNECTION_TIMEOUT = ms(5_000);
 
 interface Member {
   readonly id: NodeId;
   readonly process: Process;
   readonly link: Link;
   listener: MemberListener | undefined;
-  /** Its wires by lane and receiver: heartbeats must not make a key each. */
-  readonly out: Readonly<Record<MemberLane, Map<Member, Wire>>>;
+  /** Outgoing connections by channel and receiver. This avoids building a string key for every heartbeat. */
+  readonly outgoing: Readonly<Record<MemberChannel, Map<Member, MemberConnection>>>;
 }
 
-interface Wire {
+interface MemberConnection {
   readonly from: Member;
   readonly to: Member;
-  readonly lane: MemberLane;
+  readonly channelName: MemberChannel;
   readonly channel: Channel;
 }
 
 export interface MemberNetworkOptions {
   readonly timeline: Timeline;
   readonly random: Random;
-  readonly count: (what: string) => void;
+  readonly count: (name: string) => void;
 }
 
-/** The network between managers: a connection for each lane and direction, with the faults that the links have. */
+/**
+ * Simulates the Raft network between managers, with one connection per channel and direction. Link faults apply to it.
+ */
 export class MemberNetwork {
   readonly #options: MemberNetworkOptions;
   readonly #members = new Map<string, Member>();
-  readonly #wires = new Map<string, Wire>();
-  /** From whom to whom nothing passes, and how many faults say so. */
-  readonly #silences = new Map<string, number>();
+  readonly #connections = new Map<string, MemberConnection>();
+  /** Number of active faults that block each pair of sender and receiver. */
+  readonly #blocks = new Map<string, number>();
 
   constructor(options: MemberNetworkOptions) {
     this.#options = options;
   }
 
-  /** The transport of a manager that starts; the one before it on its machine is gone. */
+  /** Returns the transport for a starting manager, replacing any previous instance with the same ID. */
   join(id: NodeId, process: Process, link: Link): MemberTransport {
     this.#leave(id);
-    const member: Member = { id, process, link, listener: undefined, out: { control: new Map(), bulk: new Map() } };
+    const member: Member = {
+      id,
+      process,
+      link,
+      listener: undefined,
+      outgoing: { control: new Map(), bulk: new Map() },
+    };
     this.#members.set(id, member);
     return {
-      send: (to, lane, message) => this.#send(member, to, lane, message),
+      send: (to, channelName, message) => this.#send(member, to, channelName, message),
       listen: (listener) => {
         member.listener = listener;
         return () => {
@@ -59,62 +67,64 @@ export class MemberNetwork {
     };
   }
 
-  /** The process is gone and its machine tells the others. */
+  /** Resets the connections of a process that has exited, as its host's kernel would. */
   reset(process: Process): void {
-    for (const { id, process: own } of [...this.#members.values()]) if (own === process) this.#leave(id);
+    for (const { id, process: memberProcess } of [...this.#members.values()])
+      if (memberProcess === process) this.#leave(id);
   }
 
-  /** All connections over a link break. */
-  cut(link: Link): void {
-    for (const [key, { from, to }] of [...this.#wires]) if (from.link === link || to.link === link) this.#break(key);
+  /** Breaks all connections that use the link. */
+  disconnect(link: Link): void {
+    for (const [key, { from, to }] of [...this.#connections])
+      if (from.link === link || to.link === link) this.#break(key);
   }
 
-  /** What one says to the other gets lost until the call that this gives; then they connect anew. */
-  silence(from: NodeId, to: NodeId): Cancel {
+  /** Drops all messages from one member to another. The returned function removes the block and forces a reconnect. */
+  block(from: NodeId, to: NodeId): Cancel {
     const pair = `${from} ${to}`;
-    this.#silences.set(pair, (this.#silences.get(pair) ?? 0) + 1);
+    this.#blocks.set(pair, (this.#blocks.get(pair) ?? 0) + 1);
     return () => {
-      const left = (this.#silences.get(pair) ?? 1) - 1;
-      if (left > 0) {
-        this.#silences.set(pair, left);
+      const remaining = (this.#blocks.get(pair) ?? 1) - 1;
+      if (remaining > 0) {
+        this.#blocks.set(pair, remaining);
         return;
       }
-      this.#silences.delete(pair);
-      for (const lane of ['control', 'bulk']) this.#break(`${pair} ${lane}`);
+      this.#blocks.delete(pair);
+      for (const channelName of ['control', 'bulk']) this.#break(`${pair} ${channelName}`);
     };
   }
 
   #leave(id: string): void {
-    const left = this.#members.get(id);
-    if (left === undefined) return;
+    const member = this.#members.get(id);
+    if (member === undefined) return;
     this.#members.delete(id);
-    for (const [key, { from, to }] of [...this.#wires]) if (from === left || to === left) this.#break(key);
+    for (const [key, { from, to }] of [...this.#connections]) if (from === member || to === member) this.#break(key);
   }
 
-  #send(from: Member, toId: string, lane: MemberLane, bytes: Uint8Array): void {
+  #send(from: Member, toId: string, channelName: MemberChannel, bytes: Uint8Array): void {
     const to = this.#members.get(toId);
     if (to === undefined) {
-      this.#options.count('member message to nobody');
+      this.#options.count('member message to unknown peer');
       return;
     }
-    const wire = from.out[lane].get(to) ?? this.#wireOf(from, to, lane);
-    if (this.#silences.size > 0 && this.#silences.has(`${from.id} ${toId}`)) {
-      this.#options.count('member message unheard');
+    const connection = from.outgoing[channelName].get(to) ?? this.#getOrConnect(from, to, channelName);
+    if (this.#blocks.size > 0 && this.#blocks.has(`${from.id} ${toId}`)) {
+      this.#options.count('member message dropped');
       return;
     }
-    wire.channel.send({ kind: 'message', bytes });
+    connection.channel.send({ kind: 'message', bytes });
   }
 
-  #wireOf(from: Member, to: Member, lane: MemberLane): Wire {
-    const key = `${from.id} ${to.id} ${lane}`;
-    const known = this.#wires.get(key);
-    if (known !== undefined) return known;
+  #getOrConnect(from: Member, to: Member, channelName: MemberChannel): MemberConnection {
+    const key = `${from.id} ${to.id} ${channelName}`;
+    const existing = this.#connections.get(key);
+    if (existing !== undefined) return existing;
     const { timeline, random, count } = this.#options;
-    const onFault = (what: 'lost' | 'doubled' | 'held') => {
-      count(`member message ${what}`);
-      if (what !== 'lost') return;
-      timeline.after(SILENCE_NOTICED, () => {
-        if (this.#wires.get(key) === wire) this.#break(key);
+    const onFault = (name: 'lost' | 'duplicated' | 'blocked') => {
+      count(`member message ${name}`);
+      if (name !== 'lost') return;
+      timeline.after(DEAD_CONNECTION_TIMEOUT, () => {
+        if (this.#connections.get(key) === connection) this.#break(key);
       });
     };
     const channel = new Channel(
@@ -123,18 +133,18 @@ export class MemberNetwork {
         if (item.kind === 'message') to.listener?.received(from.id, item.bytes);
       },
     );
-    const wire = { from, to, lane, channel };
-    from.out[lane].set(to, wire);
-    this.#wires.set(key, wire);
-    return wire;
+    const connection = { from, to, channelName, channel };
+    from.outgoing[channelName].set(to, connection);
+    this.#connections.set(key, connection);
+    return connection;
   }
 
   #break(key: string): void {
-    const wire = this.#wires.get(key);
-    if (wire === undefined) return;
-    this.#wires.delete(key);
-    const { from, to, lane } = wire;
-    from.out[lane].delete(to);
+    const connection = this.#connections.get(key);
+    if (connection === undefined) return;
+    this.#connections.delete(key);
+    const { from, to, channelName } = connection;
+    from.outgoing[channelName].delete(to);
     from.process.post(() => from.listener?.disconnected(to.id));
     to.process.post(() => to.listener?.disconnected(from.id));
   }

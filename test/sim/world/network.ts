@@ -12,12 +12,12 @@ import {
 } from '../../../src/rpc/index.ts';
 import type { Process, Timeline } from '../virtual/index.ts';
 import { Channel } from './channel.ts';
-import { End } from './connection.ts';
-import { arrival, type Link } from './link.ts';
-import { messageText } from './message-text.ts';
+import { ConnectionEnd } from './connection.ts';
+import { formatMessage } from './format-message.ts';
+import { arrivalTime, type Link } from './link.ts';
 import type { Seams } from './seams.ts';
 
-/** A process and where its machine hangs on the network. */
+/** A process and the network link of its host. */
 export interface Endpoint {
   readonly process: Process;
   readonly link: Link;
@@ -31,27 +31,30 @@ export interface NetworkOptions {
   readonly timeline: Timeline;
   readonly random: Random;
   readonly seams: Seams;
-  readonly note: (who: string, what: string) => void;
-  readonly count: (what: string) => void;
+  readonly trace: (source: string, text: string) => void;
+  readonly count: (text: string) => void;
 }
 
-interface Wire {
-  readonly agent: End<AgentMessage, ManagerMessage>;
-  readonly manager: End<ManagerMessage, AgentMessage>;
+interface ConnectionPair {
+  readonly agent: ConnectionEnd<AgentMessage, ManagerMessage>;
+  readonly manager: ConnectionEnd<ManagerMessage, AgentMessage>;
   readonly links: readonly Link[];
 }
 
-/** The network between agents and managers: connections whose messages pass the real codecs and are late, lost or doubled by plan. */
+/**
+ * Simulates the network between agents and managers. Messages use the real codecs and can be delayed, lost or
+ * duplicated by faults.
+ */
 export class Network {
   readonly #options: NetworkOptions;
   readonly #listeners = new Map<string, Listener>();
-  #wires: Wire[] = [];
+  #pairs: ConnectionPair[] = [];
 
   constructor(options: NetworkOptions) {
     this.#options = options;
   }
 
-  /** A manager serves at an address, until its process is gone or it says `unlisten`. */
+  /** Registers a manager at an address until its process exits or `unlisten` is called. */
   listen(address: string, listener: Listener): void {
     this.#listeners.delete(address);
     this.#listeners.set(address, listener);
@@ -61,29 +64,29 @@ export class Network {
     this.#listeners.delete(address);
   }
 
-  /** How an agent reaches managers; `next` says which one the next time. */
+  /** Returns an agent's transport. `next` selects the manager for each connection attempt. */
   transport(agent: Endpoint, next: () => string): Transport {
     return {
       connect: (signal) => new Promise((resolve, reject) => this.#connect(agent, next(), signal, resolve, reject)),
     };
   }
 
-  /** The process is gone and its machine tells the other sides; a machine without power tells nobody. */
+  /** Resets the connections of a process that has exited, as its host's kernel would. Not called after a power loss. */
   reset(process: Process): void {
-    this.#forgetClosed();
-    for (const { agent, manager } of this.#wires) {
-      if (agent.process === process) manager.process.post(() => manager.end('connection reset by peer'));
-      if (manager.process === process) agent.process.post(() => agent.end('connection reset by peer'));
+    this.#pruneClosed();
+    for (const { agent, manager } of this.#pairs) {
+      if (agent.process === process) manager.process.post(() => manager.markClosed('connection reset by peer'));
+      if (manager.process === process) agent.process.post(() => agent.markClosed('connection reset by peer'));
     }
   }
 
-  /** All connections over a link break, on both sides. */
-  cut(link: Link): void {
-    this.#forgetClosed();
-    for (const { agent, manager, links } of this.#wires) {
+  /** Breaks both ends of every connection that uses the link. */
+  disconnect(link: Link): void {
+    this.#pruneClosed();
+    for (const { agent, manager, links } of this.#pairs) {
       if (!links.includes(link) || links[0] === links[1]) continue;
-      manager.process.post(() => manager.end('connection timed out'));
-      agent.process.post(() => agent.end('connection timed out'));
+      manager.process.post(() => manager.markClosed('connection timed out'));
+      agent.process.post(() => agent.markClosed('connection timed out'));
     }
   }
 
@@ -91,12 +94,12 @@ export class Network {
     agent: Endpoint,
     address: string,
     signal: AbortSignal,
-    resolve: (connection: End<AgentMessage, ManagerMessage>) => void,
+    resolve: (connection: ConnectionEnd<AgentMessage, ManagerMessage>) => void,
     reject: (error: Error) => void,
   ): void {
     const { timeline, random } = this.#options;
     const target = this.#listeners.get(address)?.link ?? agent.link;
-    timeline.at(arrival(agent.link, target, timeline.now, random), () => {
+    timeline.at(arrivalTime(agent.link, target, timeline.now, random), () => {
       const listener = this.#listeners.get(address);
       if (signal.aborted || !agent.process.isAlive) return;
       if (listener === undefined || !listener.process.isAlive) {
@@ -104,28 +107,28 @@ export class Network {
         return;
       }
       listener.process.post(() => {
-        const wire = this.#wire(agent, listener);
+        const pair = this.#createPair(agent, listener);
         try {
-          listener.accept(wire.manager, agent.link);
+          listener.accept(pair.manager, agent.link);
         } catch (cause) {
           const error = cause instanceof RucheError ? cause : rpcError('connection-refused', { address, cause });
           agent.process.post(() => reject(error));
           return;
         }
-        this.#wires.push(wire);
-        timeline.at(arrival(listener.link, agent.link, timeline.now, random), () =>
-          agent.process.post(() => resolve(wire.agent)),
+        this.#pairs.push(pair);
+        timeline.at(arrivalTime(listener.link, agent.link, timeline.now, random), () =>
+          agent.process.post(() => resolve(pair.agent)),
         );
       });
     });
   }
 
-  #wire(agent: Endpoint, manager: Endpoint): Wire {
-    const { timeline, random, seams, note, count } = this.#options;
-    const shared = { timeline, random, onFault: (what: string) => count(`message ${what}`) };
+  #createPair(agent: Endpoint, manager: Endpoint): ConnectionPair {
+    const { timeline, random, seams, trace, count } = this.#options;
+    const shared = { timeline, random, onFault: (text: string) => count(`message ${text}`) };
     const received = (direction: string, message: AgentMessage | ManagerMessage) => {
       count(`message ${message.kind}`);
-      note(agent.link.name, `${direction} ${messageText(message)}`);
+      trace(agent.link.name, `${direction} ${formatMessage(message)}`);
     };
     const up = new Channel({ ...shared, from: agent.link, to: manager.link, receiver: manager.process }, (item) =>
       managerEnd.receive(item),
@@ -133,26 +136,26 @@ export class Network {
     const down = new Channel({ ...shared, from: manager.link, to: agent.link, receiver: agent.process }, (item) =>
       agentEnd.receive(item),
     );
-    const agentEnd: Wire['agent'] = new End({
+    const agentEnd: ConnectionPair['agent'] = new ConnectionEnd({
       process: agent.process,
       encode: encodeAgentMessage,
       decode: decodeManagerMessage,
-      pass: seams.toManager,
+      intercept: seams.toManager,
       transmit: (item) => up.send(item),
-      noteReceived: (message) => received('<-', message),
+      onReceived: (message) => received('<-', message),
     });
-    const managerEnd: Wire['manager'] = new End({
+    const managerEnd: ConnectionPair['manager'] = new ConnectionEnd({
       process: manager.process,
       encode: encodeManagerMessage,
       decode: decodeAgentMessage,
-      pass: seams.toAgent,
+      intercept: seams.toAgent,
       transmit: (item) => down.send(item),
-      noteReceived: (message) => received('->', message),
+      onReceived: (message) => received('->', message),
     });
     return { agent: agentEnd, manager: managerEnd, links: [agent.link, manager.link] };
   }
 
-  #forgetClosed(): void {
-    this.#wires = this.#wires.filter(({ agent, manager }) => !agent.isClosed || !manager.isClosed);
+  #pruneClosed(): void {
+    this.#pairs = this.#pairs.filter(({ agent, manager }) => !agent.isClosed || !manager.isClosed);
   }
 }

@@ -2,24 +2,24 @@ import type { Random } from '../../../src/base/index.ts';
 import { type Node, timestamp } from '../../../src/model/index.ts';
 import { type Micros, ms, pick, type Timeline } from '../virtual/index.ts';
 import type { Host } from './host.ts';
-import { versionOfJoiner } from './versions.ts';
+import { versionForJoin } from './versions.ts';
 import type { RunningManager } from './world.ts';
 
-/** What it takes to set a machine up, and until one that could not join tries again. */
-const JOIN_AFTER: Micros = ms(3_000);
+/** Time to provision a host, and the delay before retrying a failed join. */
+const JOIN_DELAY: Micros = ms(3_000);
 
-/** A manager that has not answered by now never will. */
-const ANSWERED_WITHIN: Micros = ms(25_000);
+/** Time after which a join attempt is abandoned and retried. */
+const JOIN_TIMEOUT: Micros = ms(25_000);
 
 export interface RegistrarOptions {
   readonly timeline: Timeline;
-  /** Which manager is asked. */
+  /** Selects the manager to contact. */
   readonly random: Random;
   readonly managers: () => Iterable<RunningManager>;
   readonly onJoined: (host: Host) => void;
 }
 
-/** What `swarm join` does: makes machines nodes of the cluster by way of any manager, for as long as it takes. */
+/** Simulates `swarm join`. It registers a host as a node through a random manager and retries until it succeeds. */
 export class Registrar {
   readonly #options: RegistrarOptions;
 
@@ -27,56 +27,57 @@ export class Registrar {
     this.#options = options;
   }
 
-  /** Soon; the machine is not calm until then. */
-  admit(host: Host, later: Micros = 0): void {
+  /** Schedules a join attempt. The host counts as affected by a fault until then. */
+  scheduleJoin(host: Host, extraDelay: Micros = 0): void {
     const { timeline } = this.#options;
     host.isJoining = true;
-    host.disturb(timeline.now + JOIN_AFTER + later);
-    timeline.after(JOIN_AFTER + later, () => this.#ask(host));
+    host.markFaultyUntil(timeline.now + JOIN_DELAY + extraDelay);
+    timeline.after(JOIN_DELAY + extraDelay, () => this.#attemptJoin(host));
   }
 
-  #ask(host: Host): void {
+  #attemptJoin(host: Host): void {
     const { timeline, random, managers, onJoined } = this.#options;
     const running = pick(random, [...managers()]);
     if (running === undefined) {
-      this.admit(host);
+      this.scheduleJoin(host);
       return;
     }
     const { manager, process } = running;
-    let isOver = false;
-    const end = (then: () => void) => {
-      if (isOver) return;
-      isOver = true;
-      then();
+    let isSettled = false;
+    const settle = (callback: () => void) => {
+      if (isSettled) return;
+      isSettled = true;
+      callback();
     };
-    const again = () => end(() => this.admit(host));
-    const birth = manager.update((view, now) => {
-      host.runs = versionOfJoiner(view, host);
+    const retry = () => settle(() => this.scheduleJoin(host));
+    const creation = manager.update((view, now) => {
+      host.version = versionForJoin(view, host);
       return {
-        // An earlier try may have come through unanswered, and people may have changed the node since.
+        // An earlier attempt may have been committed without a response, and a client may have changed the node since
+        // then.
         preconditions: [{ kind: 'absent', table: 'node', id: host.nodeId }],
-        changes: [{ kind: 'put', table: 'node', object: nodeOf(host, now), newVersion: true }],
+        changes: [{ kind: 'put', table: 'node', object: buildNode(host, now), newVersion: true }],
       };
     });
     const joined = () => {
       host.isJoining = false;
       onJoined(host);
     };
-    process.receive(birth).then(() => end(joined), again);
-    timeline.after(ANSWERED_WITHIN, again);
+    process.receive(creation).then(() => settle(joined), retry);
+    timeline.after(JOIN_TIMEOUT, retry);
   }
 }
 
-export function nodeOf(host: Host, now: number): Node {
-  const at = timestamp(now);
+export function buildNode(host: Host, now: number): Node {
+  const createdAt = timestamp(now);
   const Role = host.isManager ? 'manager' : 'worker';
   return {
     ID: host.nodeId,
     Version: { Index: 0 },
-    CreatedAt: at,
-    UpdatedAt: at,
+    CreatedAt: createdAt,
+    UpdatedAt: createdAt,
     Spec: { Role, Availability: 'active' },
-    Description: { Hostname: host.name, Internal: { Ruche: host.runs } },
+    Description: { Hostname: host.name, Internal: { Ruche: host.version } },
     Status: { State: 'unknown', Addr: `${host.name}.sim` },
     Internal: { Revision: 0, Role, Membership: 'accepted' },
   };

@@ -2,53 +2,53 @@ import type { AgentStateStorage, TaskFiles } from '../../../src/agent/index.ts';
 import type { Clock } from '../../../src/base/index.ts';
 import type { Loop } from '../../../src/control/index.ts';
 import type { Engine } from '../../../src/engine/index.ts';
-import type { AskManager, Manager } from '../../../src/manager/index.ts';
+import type { Manager, QueryManager } from '../../../src/manager/index.ts';
 import type { AgentMessage, ManagerMessage } from '../../../src/rpc/index.ts';
-import type { Recovered, SyncPoint, WriteAheadLog } from '../../../src/wal/index.ts';
+import type { RecoveredState, SyncPoint, WriteAheadLog } from '../../../src/wal/index.ts';
 
 /**
- * Where a world lets something else into its place. By default everything passes unchanged; the self-test puts its bugs here, so that
- * no production code knows of them.
+ * Injection points of the simulation. By default, they pass everything through unchanged. The self-test injects its
+ * bugs here, so that production code needs no test hooks.
  */
 export interface Seams {
-  /** Syncs of the log's disk that do nothing. */
+  /** WAL syncs at this point become no-ops. */
   readonly skipSync: SyncPoint | undefined;
   readonly wal: (log: WriteAheadLog) => WriteAheadLog;
-  readonly recovered: (found: Recovered) => Recovered;
+  readonly recovered: (found: RecoveredState) => RecoveredState;
   readonly loops: (loops: readonly Loop[]) => readonly Loop[];
-  /** The loops of the pipeline for services, one by one. */
+  /** Wraps the individual loops of the service pipeline. */
   readonly serviceLoops: (loops: readonly Loop[]) => readonly Loop[];
   readonly engine: (engine: Engine) => Engine;
   readonly agentState: (storage: AgentStateStorage) => AgentStateStorage;
   readonly taskFiles: (files: TaskFiles) => TaskFiles;
-  /** A message as it goes onto the wire; `undefined` loses it without a trace. */
+  /** Intercepts a message before it is encoded. Returning `undefined` drops it silently. */
   readonly toAgent: (message: ManagerMessage) => ManagerMessage | undefined;
   readonly toManager: (message: AgentMessage) => AgentMessage | undefined;
-  /** How a manager asks others whether their nodes know of a change. */
-  readonly askManager: (ask: AskManager) => AskManager;
-  /** What a daemon tells the time by, and is woken by. */
+  /** Wraps the RPC that checks whether the nodes of another manager have acknowledged a change. */
+  readonly queryManager: (query: QueryManager) => QueryManager;
+  /** Wraps the clock that a daemon uses for time and timers. */
   readonly clock: (clock: Clock) => Clock;
-  /** What a reader waits for before it looks at what a manager shows. */
+  /** The barrier that a reader awaits before it reads a manager's state. */
   readonly readBarrier: (manager: Manager) => Promise<void>;
-  /** When a request's answer is told: before the change is made is a bug. */
-  readonly answersEarly: boolean;
+  /** Injects a bug that acknowledges a request before it is committed. */
+  readonly respondsEarly: boolean;
 }
 
-const same = <T>(value: T): T => value;
+const identity = <T>(value: T): T => value;
 
-export const untouched: Seams = {
+export const defaultSeams: Seams = {
   skipSync: undefined,
-  wal: same,
-  recovered: same,
-  loops: same,
-  serviceLoops: same,
-  engine: same,
-  agentState: same,
-  taskFiles: same,
-  toAgent: same,
-  toManager: same,
-  askManager: same,
-  clock: same,
+  wal: identity,
+  recovered: identity,
+  loops: identity,
+  serviceLoops: identity,
+  engine: identity,
+  agentState: identity,
+  taskFiles: identity,
+  toAgent: identity,
+  toManager: identity,
+  queryManager: identity,
+  clock: identity,
   readBarrier: (manager) => manager.readBarrier(),
-  answersEarly: false,
+  respondsEarly: false,
 };

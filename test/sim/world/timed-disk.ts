@@ -1,48 +1,48 @@
 import type { Random } from '../../../src/base/index.ts';
 import type { Disk, DiskFile, OpenFileOptions, SyncPoint } from '../../../src/wal/index.ts';
-import { between, happens, type Micros, ms, type Process } from '../virtual/index.ts';
+import { type Micros, ms, type Process, randomBetween, withProbability } from '../virtual/index.ts';
 
-/** What a sync takes on a common SSD. */
-const SYNC: readonly [Micros, Micros] = [ms(0.3), ms(2)];
+/** Sync latency of a typical SSD. */
+const SYNC_LATENCY: readonly [Micros, Micros] = [ms(0.3), ms(2)];
 
-/** How often, and for how long at most, a sync is done before its process hears of it. */
-const UNHEARD_SHARE = 0.1;
-const UNHEARD: readonly [Micros, Micros] = [0, ms(1)];
+/** Probability and duration of a delay between a sync finishing and the process seeing it complete. */
+const COMPLETION_DELAY_PROBABILITY = 0.1;
+const COMPLETION_DELAY: readonly [Micros, Micros] = [0, ms(1)];
 
-/** When what lies in wait for the end of a sync strikes. */
-const AFTERWARDS: readonly [Micros, Micros] = [0, ms(1.5)];
+/** Delay between the end of a sync and a trigger that fires after it. */
+const AFTER_SYNC_DELAY: readonly [Micros, Micros] = [0, ms(1.5)];
 
-/** What faults have made of a machine's disk: how slow it is beyond what it always takes, what holds it up, and what lies in wait. */
-export interface DiskTraits {
-  slowness: Micros;
-  /** Faults that hold up its syncs now, and the syncs that wait until there is none. */
+/** The faults that currently affect a host's disk: extra latency, hangs and pending triggers. */
+export interface DiskFaultState {
+  extraLatency: Micros;
+  /** Number of active hang faults. Syncs wait in `blockedSyncs` until it drops to zero. */
   hangs: number;
-  readonly held: (() => void)[];
-  /** By the kind of sync at whose next one they strike. */
-  readonly ambushes: Map<SyncPoint, Ambush>;
+  readonly blockedSyncs: (() => void)[];
+  /** Triggers that fire at the next sync of each kind. */
+  readonly syncTriggers: Map<SyncPoint, SyncTrigger>;
 }
 
-/** Strikes once: before a sync makes anything durable, or when it has. */
-export interface Ambush {
+/** A one-shot callback that fires before a sync makes data durable, or just after. */
+export interface SyncTrigger {
   readonly isAfter: boolean;
-  readonly strike: () => void;
+  readonly fire: () => void;
 }
 
 /**
- * A machine's disk as one process sees it: syncs take time, in which the process may die and leave them undone; a dead process hears
- * of nothing.
+ * One process's view of the host's disk. Syncs take time, so the process can die before they finish. A dead process
+ * receives no results.
  */
 export class TimedDisk implements Disk {
   readonly #disk: Disk;
   readonly #process: Process;
   readonly #random: Random;
-  readonly #traits: DiskTraits;
+  readonly #faults: DiskFaultState;
 
-  constructor(disk: Disk, process: Process, random: Random, traits: DiskTraits) {
+  constructor(disk: Disk, process: Process, random: Random, faults: DiskFaultState) {
     this.#disk = disk;
     this.#process = process;
     this.#random = random;
-    this.#traits = traits;
+    this.#faults = faults;
   }
 
   async open(name: string, { create, syncWrites }: OpenFileOptions): Promise<DiskFile> {
@@ -53,7 +53,7 @@ export class TimedDisk implements Disk {
       read: (offset, length) => receive(file.read(offset, length)),
       write: async (offset, bytes) => {
         await receive(file.write(offset, bytes));
-        // Apart, so that what strikes between the two finds it torn.
+        // Write and sync separately, so that a fault between the two can tear the write.
         if (syncWrites !== undefined) await this.#sync(syncWrites, () => file.sync(syncWrites));
       },
       truncate: (sizeBytes) => receive(file.truncate(sizeBytes)),
@@ -79,30 +79,31 @@ export class TimedDisk implements Disk {
     return this.#sync(point, () => this.#disk.syncDirectory(point));
   }
 
-  async #sync(point: SyncPoint, make: () => Promise<void>): Promise<void> {
-    await this.#wait(between(this.#random, SYNC) + this.#traits.slowness);
-    if (this.#traits.hangs > 0) await this.#process.receive(this.#held());
-    this.#spring(point, false);
-    await this.#process.receive(make());
-    this.#spring(point, true);
-    // Done, but not told yet: what dies now was durable without anybody knowing.
-    if (happens(this.#random, UNHEARD_SHARE)) await this.#wait(between(this.#random, UNHEARD));
+  async #sync(point: SyncPoint, doSync: () => Promise<void>): Promise<void> {
+    await this.#wait(randomBetween(this.#random, SYNC_LATENCY) + this.#faults.extraLatency);
+    if (this.#faults.hangs > 0) await this.#process.receive(this.#waitUntilUnblocked());
+    this.#fireTrigger(point, false);
+    await this.#process.receive(doSync());
+    this.#fireTrigger(point, true);
+    // The data is durable, but the process does not know it yet and can crash in this window.
+    if (withProbability(this.#random, COMPLETION_DELAY_PROBABILITY))
+      await this.#wait(randomBetween(this.#random, COMPLETION_DELAY));
   }
 
-  #held(): Promise<void> {
+  #waitUntilUnblocked(): Promise<void> {
     return new Promise((resolve) => {
-      this.#traits.held.push(resolve);
+      this.#faults.blockedSyncs.push(resolve);
     });
   }
 
-  #spring(point: SyncPoint, isAfter: boolean): void {
-    const { ambushes } = this.#traits;
-    const ambush = ambushes.get(point);
-    if (ambush?.isAfter !== isAfter || !this.#process.isAlive) return;
-    ambushes.delete(point);
-    // Afterwards means within what the sync was made for: what follows it may be half done.
-    if (isAfter) this.#process.after(between(this.#random, AFTERWARDS), ambush.strike);
-    else ambush.strike();
+  #fireTrigger(point: SyncPoint, isAfter: boolean): void {
+    const { syncTriggers } = this.#faults;
+    const trigger = syncTriggers.get(point);
+    if (trigger?.isAfter !== isAfter || !this.#process.isAlive) return;
+    syncTriggers.delete(point);
+    // Fire after a short delay, so that the steps following the sync may be partly complete.
+    if (isAfter) this.#process.after(randomBetween(this.#random, AFTER_SYNC_DELAY), trigger.fire);
+    else trigger.fire();
   }
 
   #wait(delay: Micros): Promise<void> {

@@ -3,34 +3,42 @@ import type { View } from '../../../src/store/index.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';
 
-/** One of the versions that follow each other: it can take part in a level of its own, and in that of the one before. */
-export const versionOf = (level: number): RucheVersion => ({
+/** Returns the simulated release for a feature level. It supports that level and the previous one. */
+export const versionForLevel = (level: number): RucheVersion => ({
   Version: `0.${level}.0`,
   OldestLevel: Math.max(1, level - 1),
   NewestLevel: level,
 });
 
-/** The version that follows, once the cluster uses all that this one brought: until then a person has the other machines to see to. */
-export function versionAfter(world: World, host: Host): RucheVersion {
-  // What a manager has on its own disk must be read by the next version.
+/**
+ * Returns the next version once the cluster has reached the installed version's feature level. Until then, it returns
+ * the installed version, because an operator would upgrade the other hosts first.
+ */
+export function nextVersion(world: World, host: Host): RucheVersion {
+  // A manager uses its own state, because the next version must be able to read its disk.
   const view = host.isManager ? world.daemon(host)?.manager?.view() : world.view();
   const level = view?.cluster()?.Internal.FeatureLevel ?? 0;
-  return level < host.runs.NewestLevel ? host.runs : versionOf(host.runs.NewestLevel + 1);
+  return level < host.version.NewestLevel ? host.version : versionForLevel(host.version.NewestLevel + 1);
 }
 
-/** What a machine has that joins as a manager: one that is too old for the cluster is refused with the version to install. */
-export function versionOfJoiner(view: View, { isManager, runs }: Host): RucheVersion {
+/**
+ * Returns the version with which a host joins. A manager that is too old would be rejected, so it gets the version that
+ * the cluster requires.
+ */
+export function versionForJoin(view: View, { isManager, version }: Host): RucheVersion {
   const level = view.cluster()?.Internal.FeatureLevel ?? 0;
-  return isManager && level > runs.NewestLevel ? versionOf(level) : runs;
+  return isManager && level > version.NewestLevel ? versionForLevel(level) : version;
 }
 
-/** What the refusal of a node asks for, a person does: the machine gets the version that its cluster works with. */
-export function installNeeded(world: World, nodeId: unknown): void {
-  const host = [...world.hosts.values()].find((one) => one.nodeId === nodeId);
+/**
+ * Simulates an operator who responds to a `version-too-old` error by installing the version that the cluster requires.
+ */
+export function installRequiredVersion(world: World, nodeId: unknown): void {
+  const host = [...world.hosts.values()].find((candidate) => candidate.nodeId === nodeId);
   const level = world.view()?.cluster()?.Internal.FeatureLevel;
-  if (host === undefined || level === undefined || level <= host.runs.NewestLevel) return;
+  if (host === undefined || level === undefined || level <= host.version.NewestLevel) return;
   world.count('branch node too old for its cluster');
-  host.runs = versionOf(level);
-  host.disturb(world.timeline.now);
+  host.version = versionForLevel(level);
+  host.markFaultyUntil(world.timeline.now);
   world.stop(host, () => world.start(host));
 }

@@ -4,28 +4,28 @@ import { type NodeId, type NodeRole, newId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import type { Request } from '../plan/request.ts';
 import { hostNames, type Scenario } from '../plan/scenario.ts';
-import { type Micros, ms, type Process, pick, streamOf, Timeline, Trace } from '../virtual/index.ts';
+import { type Micros, ms, type Process, pick, randomStream, Timeline, Trace } from '../virtual/index.ts';
 import { Client } from '../workload/client.ts';
 import { Ledger } from '../workload/ledger.ts';
-import { founding } from './bootstrap.ts';
-import { changeText } from './change-text.ts';
+import { bootstrapTransaction } from './bootstrap.ts';
 import { Daemon } from './daemon.ts';
+import { formatChange } from './format-change.ts';
+import { shortId } from './format-message.ts';
 import { type Backup, Host } from './host.ts';
 import { ManagerCalls } from './manager-calls.ts';
 import { MemberNetwork } from './member-network.ts';
-import { shortId } from './message-text.ts';
 import { Network } from './network.ts';
 import type { Observer } from './observer.ts';
-import { nodeOf, Registrar } from './registrar.ts';
+import { buildNode, Registrar } from './registrar.ts';
 import type { Seams } from './seams.ts';
-import { installNeeded } from './versions.ts';
+import { installRequiredVersion } from './versions.ts';
 
-/** How long systemd waits before it starts an ended daemon again. */
-const RESTART: Micros = ms(1_000);
+/** Delay before systemd restarts a daemon that has exited. */
+const RESTART_DELAY: Micros = ms(1_000);
 
-const LOOK_EVERY: Micros = ms(1_000);
+const TICK_INTERVAL: Micros = ms(1_000);
 
-/** What broke in a run. */
+/** An invariant violation. */
 export interface Failure {
   readonly invariant: string;
   readonly text: string;
@@ -38,142 +38,148 @@ export interface WorldOptions {
   readonly onLine?: (line: string) => void;
 }
 
-/** A manager that runs. */
+/** A running manager. */
 export interface RunningManager {
   readonly host: Host;
   readonly manager: Manager;
   readonly process: Process;
 }
 
-/** A cluster on virtual time: machines, the daemons on them, the network between, a client, and who watches. */
+/** A simulated cluster on virtual time: hosts, their daemons, the network, a client, and observers. */
 export class World {
   readonly scenario: Scenario;
   readonly timeline: Timeline;
   readonly trace: Trace;
   readonly network: Network;
-  /** Between managers. */
+  /** The Raft network between managers. */
   readonly members: MemberNetwork;
   readonly hasSeveralManagers: boolean;
   readonly hosts = new Map<string, Host>();
   readonly client: Client;
   readonly ledger = new Ledger();
-  /** How often each fault, request, answer, log event and rare branch was reached. */
+  /** Coverage counters for faults, requests, responses, log events and rare branches. */
   readonly counts = new Map<string, number>();
   readonly observers: Observer[] = [];
   failure: Failure | undefined;
-  /** The last one that was made. */
+  /** The most recent backup. */
   backup: Backup | undefined;
-  /** A survivor serves: what was seen until now may never have happened for it. */
+  /**
+   * Called when a leader starts serving after a force-new-cluster. Its state may lack changes that were observed
+   * earlier.
+   */
   onEpoch: () => void = () => undefined;
   readonly #calls: ManagerCalls;
   readonly #seams: Seams;
   readonly #daemons = new Map<Host, Daemon>();
-  /** The one that leads, as far as it knows. */
-  #serving: Manager | undefined;
-  #servedTerm = 0;
-  #servedEpoch = 1;
+  /** The manager that is considered the leader. It may not know yet that it has been deposed. */
+  #leader: Manager | undefined;
+  #leaderTerm = 0;
+  #leaderEpoch = 1;
   #stopWatching: Cancel = () => undefined;
-  /** The state of the manager that served before. */
+  /** The last state of the previous leader. */
   #lastView: View | undefined;
-  #hasBegun = false;
-  readonly #ids: Random;
+  #isBootstrapped = false;
+  readonly #idRandom: Random;
   readonly #registrar: Registrar;
-  /** Which manager the client asks. */
-  readonly #choice: Random;
+  /** Selects the manager that receives each client request. */
+  readonly #clientRandom: Random;
 
   constructor({ scenario, seams, onLine }: WorldOptions) {
     const { seed, plan } = scenario;
     this.scenario = scenario;
     this.#seams = seams;
-    this.timeline = new Timeline(streamOf(seed, 'order'));
+    this.timeline = new Timeline(randomStream(seed, 'order'));
     this.trace = new Trace(this.timeline, onLine);
-    const note = (who: string, what: string) => this.trace.note(who, what);
-    const count = (what: string) => this.count(what);
-    this.network = new Network({ timeline: this.timeline, random: streamOf(seed, 'network'), seams, note, count });
-    this.#choice = streamOf(seed, 'client choice');
-    this.#ids = streamOf(seed, 'ids');
+    const trace = (source: string, text: string) => this.trace.record(source, text);
+    const count = (text: string) => this.count(text);
+    this.network = new Network({ timeline: this.timeline, random: randomStream(seed, 'network'), seams, trace, count });
+    this.#clientRandom = randomStream(seed, 'client choice');
+    this.#idRandom = randomStream(seed, 'ids');
     const { managers, workers } = hostNames(plan);
     this.hasSeveralManagers = managers.length > 1;
-    this.members = new MemberNetwork({ timeline: this.timeline, random: streamOf(seed, 'members'), count });
-    this.#calls = new ManagerCalls({ timeline: this.timeline, random: streamOf(seed, 'calls'), count });
+    this.members = new MemberNetwork({ timeline: this.timeline, random: randomStream(seed, 'members'), count });
+    this.#calls = new ManagerCalls({ timeline: this.timeline, random: randomStream(seed, 'calls'), count });
     for (const name of [...managers, ...workers]) {
       const host = new Host({
         name,
-        // A new id is of the kind that it is made for.
-        nodeId: newId(this.#ids) as NodeId,
+        // A new ID can be cast to any ID type.
+        nodeId: newId(this.#idRandom) as NodeId,
         isManager: managers.includes(name),
         managers,
         seed,
         timeline: this.timeline,
-        random: streamOf(seed, `disk ${name}`),
+        random: randomStream(seed, `disk ${name}`),
         skipSync: seams.skipSync,
-        onContainer: (on, event) => {
-          note(on.name, `container ${event.kind} ${event.labels['com.docker.swarm.task.name'] ?? shortId(event.id)}`);
-          for (const observer of this.observers) observer.container?.(on, event);
+        onContainer: (eventHost, event) => {
+          trace(
+            eventHost.name,
+            `container ${event.kind} ${event.labels['com.docker.swarm.task.name'] ?? shortId(event.id)}`,
+          );
+          for (const observer of this.observers) observer.onContainerEvent?.(eventHost, event);
         },
         count,
       });
       this.hosts.set(name, host);
     }
-    const server = () => pick(this.#choice, [...this.managers()]);
+    const server = () => pick(this.#clientRandom, [...this.managers()]);
     this.#registrar = new Registrar({
       timeline: this.timeline,
-      random: streamOf(seed, 'registrar'),
+      random: randomStream(seed, 'registrar'),
       managers: () => this.managers(),
       onJoined: (host) => this.start(host),
     });
-    const { answersEarly } = seams;
+    const { respondsEarly } = seams;
     this.client = new Client({
       ledger: this.ledger,
-      random: streamOf(seed, 'client'),
+      random: randomStream(seed, 'client'),
       server,
-      note,
+      trace,
       count,
-      answersEarly,
+      respondsEarly,
     });
   }
 
-  /** Begins: the first manager makes the swarm, the others join. */
-  begin(): void {
-    const [founder] = this.hosts.values();
-    if (founder !== undefined) this.start(founder);
-    const look = () => {
-      for (const observer of this.observers) observer.looked?.(this.view());
-      this.timeline.after(LOOK_EVERY, look);
+  /** Starts the simulation. The first manager bootstraps the cluster, and the other hosts then join. */
+  startCluster(): void {
+    const [bootstrapHost] = this.hosts.values();
+    if (bootstrapHost !== undefined) this.start(bootstrapHost);
+    const tick = () => {
+      for (const observer of this.observers) observer.onTick?.(this.view());
+      this.timeline.after(TICK_INTERVAL, tick);
     };
-    this.timeline.after(LOOK_EVERY, look);
+    this.timeline.after(TICK_INTERVAL, tick);
   }
 
   host(name: string): Host | undefined {
     return this.hosts.get(name);
   }
 
-  /** The state as the serving manager has it. */
+  /** Returns the leader's view of the state. */
   view(): View | undefined {
-    return this.#serving?.view();
+    return this.#leader?.view();
   }
 
-  /** Resolves when a running manager shows all that was committed before this call. */
+  /** Resolves when the manager has applied everything that was committed before this call. */
   readBarrier({ manager, process }: RunningManager): Promise<void> {
     return process.receive(this.#seams.readBarrier(manager));
   }
 
-  /** Those that run, whether they lead or not. */
+  /** Yields all running managers, both leaders and followers. */
   *managers(): Generator<RunningManager> {
     for (const [host, { manager, process }] of this.#daemons)
       if (manager !== undefined && process.isAlive) yield { host, manager, process };
   }
 
-  /** The machine of the one that leads, as far as it knows. */
+  /** Returns the host of the manager that is considered the leader. */
   leader(): Host | undefined {
-    for (const { host, manager } of this.managers()) if (manager === this.#serving) return host;
+    for (const { host, manager } of this.managers()) if (manager === this.#leader) return host;
     return undefined;
   }
 
-  /** What a client asks for, and what a person does after it. */
-  ask(request: Request): void {
+  /** Submits a client request. For a node removal, it also records the role in which the host will rejoin. */
+  submit(request: Request): void {
     const host = request.kind === 'removeNode' ? this.hosts.get(request.node) : undefined;
-    if (host !== undefined && request.kind === 'removeNode') host.joinsAs = request.thenAs;
+    if (host !== undefined && request.kind === 'removeNode') host.rejoinRole = request.rejoinAs;
     this.client.send(request);
   }
 
@@ -181,210 +187,216 @@ export class World {
     return this.#daemons.get(host);
   }
 
-  /** Since when no fault touches the machine, nor any manager's: what must happen within a time is timed from here. */
-  calmSince(host?: Host): Micros {
-    let since = host?.calmFrom ?? 0;
-    for (const other of this.hosts.values()) if (other.isManager) since = Math.max(since, other.calmFrom);
+  /**
+   * Returns the time since which no fault has affected the host or any manager. Invariants measure their deadlines from
+   * this time.
+   */
+  faultFreeSince(host?: Host): Micros {
+    let since = host?.faultFreeFrom ?? 0;
+    for (const other of this.hosts.values()) if (other.isManager) since = Math.max(since, other.faultFreeFrom);
     return since;
   }
 
-  count(what: string): void {
-    this.counts.set(what, (this.counts.get(what) ?? 0) + 1);
+  count(text: string): void {
+    this.counts.set(text, (this.counts.get(text) ?? 0) + 1);
   }
 
-  /** Something is wrong: the run ends. The first failure counts. */
+  /** Records an invariant violation, which ends the run. Only the first violation is kept. */
   fail(invariant: string, text: string): void {
     if (this.failure !== undefined) return;
     this.failure = { invariant, text, atMs: this.timeline.now / 1000 };
-    this.trace.note('invariant', `${invariant}: ${text}`);
+    this.trace.record('invariant', `${invariant}: ${text}`);
   }
 
-  /** Starts the machine's daemon; again and again while its disk is full, as systemd would. */
+  /** Starts the host's daemon. Like systemd, it keeps retrying while the disk is full. */
   start(host: Host): void {
     if (this.#daemons.has(host) || !host.hasPower || host.isJoining) return;
     const { seed } = this.scenario;
     const daemon = new Daemon({
       host,
       timeline: this.timeline,
-      random: streamOf(seed, `daemon ${host.name} ${this.counts.get('daemon started') ?? 0}`),
+      random: randomStream(seed, `daemon ${host.name} ${this.counts.get('daemon started') ?? 0}`),
       network: this.network,
       seams: this.#seams,
-      log: this.#logOf(host),
-      bootstrap: host.isManager && !this.#hasBegun ? founding(host, this.scenario.plan) : undefined,
+      log: this.#createLogger(host),
+      bootstrap: host.isManager && !this.#isBootstrapped ? bootstrapTransaction(host, this.scenario.plan) : undefined,
       members: this.members,
       calls: this.#calls,
       onStopping: (taskId) => {
-        for (const observer of this.observers) observer.stopping?.(host, taskId);
+        for (const observer of this.observers) observer.onTaskStopping?.(host, taskId);
       },
-      onServing: (manager) => this.#serve(manager),
+      onServing: (manager) => this.#setLeader(manager),
       onLeading: (term) => {
-        for (const observer of this.observers) observer.led?.(host, term);
+        for (const observer of this.observers) observer.onElected?.(host, term);
       },
-      onServedOut: (manager) => this.#serveNoMore(manager),
-      onFatal: (error) => this.#end(host, daemon, messageOf(error)),
-      onRole: (role) => this.#follow(host, daemon, role),
-      onRemoved: () => this.#setUp(host, daemon),
-      onQuarantined: (what, error) => this.fail('no-quarantine', `${what}: ${messageOf(error)}`),
-      onRecovered: (what) => this.count(`branch ${what}`),
+      onNotLeading: (manager) => this.#clearLeader(manager),
+      onFatal: (error) => this.#onFatalError(host, daemon, messageOf(error)),
+      onRole: (role) => this.#onRoleChange(host, daemon, role),
+      onRemoved: () => this.#reprovision(host, daemon),
+      onQuarantined: (text, error) => this.fail('no-quarantine', `${text}: ${messageOf(error)}`),
+      onRecovered: (text) => this.count(`branch ${text}`),
     });
     this.#daemons.set(host, daemon);
     host.startedAt = this.timeline.now;
     this.count('daemon started');
-    this.trace.note(host.name, 'daemon started');
-    daemon.start().catch((error: unknown) => this.#notStarted(host, daemon, error));
+    this.trace.record(host.name, 'daemon started');
+    daemon.start().catch((error: unknown) => this.#onStartFailure(host, daemon, error));
   }
 
-  /** The daemon is gone without a word of its own. With power the machine's kernel tells the other sides. */
-  kill(host: Host, { tellsPeers }: { readonly tellsPeers: boolean }): void {
+  /**
+   * Kills the daemon without a graceful shutdown. With `resetsConnections`, the host's kernel resets the connections to
+   * its peers.
+   */
+  kill(host: Host, { resetsConnections }: { readonly resetsConnections: boolean }): void {
     const daemon = this.#daemons.get(host);
     if (daemon === undefined) return;
     this.#daemons.delete(host);
-    this.#forget(daemon, host);
+    this.#detachManager(daemon, host);
     for (const thread of daemon.threads) thread.kill();
-    if (!tellsPeers) return;
+    if (!resetsConnections) return;
     this.network.reset(daemon.process);
-    this.members.reset(daemon.logThread);
+    this.members.reset(daemon.raftThread);
   }
 
-  /** A clean stop; `then` is called when nothing of the daemon is left. */
-  stop(host: Host, then: () => void): void {
+  /** Stops the daemon gracefully and calls `onStopped` after it has exited. */
+  stop(host: Host, onStopped: () => void): void {
     const daemon = this.#daemons.get(host);
     if (daemon === undefined) {
-      then();
+      onStopped();
       return;
     }
     daemon.process.receive(daemon.stop()).then(
       () => {
-        // It may have been killed, or started anew, meanwhile.
-        if (this.#daemons.get(host) === daemon) this.kill(host, { tellsPeers: true });
-        then();
+        // The daemon may have been killed or restarted in the meantime.
+        if (this.#daemons.get(host) === daemon) this.kill(host, { resetsConnections: true });
+        onStopped();
       },
       (error: unknown) => this.fail('stops-cleanly', `${host.name}: ${messageOf(error)}`),
     );
   }
 
-  #serve(manager: Manager): void {
+  #setLeader(manager: Manager): void {
     const { term } = manager.leadership();
-    this.#noteEpoch(manager.view());
-    // One that was cut off, or busy, may not know yet that another leads or has led.
-    if (this.hasSeveralManagers && term < this.#servedTerm) return;
-    if (this.#serving !== undefined && this.#serving.leadership().term >= term) return;
-    if (this.#serving !== undefined) this.#serveNoMore(this.#serving);
-    this.#servedTerm = term;
-    this.#serving = manager;
-    for (const observer of this.observers) observer.served?.(this.#lastView, manager.view());
+    this.#updateEpoch(manager.view());
+    // A partitioned or busy manager may not know yet that a newer leader was elected.
+    if (this.hasSeveralManagers && term < this.#leaderTerm) return;
+    if (this.#leader !== undefined && this.#leader.leadership().term >= term) return;
+    if (this.#leader !== undefined) this.#clearLeader(this.#leader);
+    this.#leaderTerm = term;
+    this.#leader = manager;
+    for (const observer of this.observers) observer.onLeaderServing?.(this.#lastView, manager.view());
     this.#stopWatching = manager.watch((commit) => {
       for (const changed of commit.changes) {
-        const text = changeText(changed, manager.view());
-        if (text !== undefined) this.trace.note('store', `${commit.index} ${text}`);
+        const text = formatChange(changed, manager.view());
+        if (text !== undefined) this.trace.record('store', `${commit.index} ${text}`);
       }
-      for (const observer of this.observers) observer.committed?.(commit, manager.view());
+      for (const observer of this.observers) observer.onCommit?.(commit, manager.view());
     });
-    if (!this.#hasBegun) this.#join(manager);
+    if (!this.#isBootstrapped) this.#joinOtherHosts(manager);
   }
 
-  #noteEpoch(view: View): void {
-    const epoch = view.cluster()?.Internal.Epoch ?? this.#servedEpoch;
-    if (epoch === this.#servedEpoch) return;
+  #updateEpoch(view: View): void {
+    const epoch = view.cluster()?.Internal.Epoch ?? this.#leaderEpoch;
+    if (epoch === this.#leaderEpoch) return;
     this.count('branch new epoch');
-    [this.#servedEpoch, this.#servedTerm, this.#lastView] = [epoch, 0, undefined];
-    for (const host of this.hosts.values()) host.disturb(this.timeline.now);
-    this.ledger.beginAt(view);
+    [this.#leaderEpoch, this.#leaderTerm, this.#lastView] = [epoch, 0, undefined];
+    for (const host of this.hosts.values()) host.markFaultyUntil(this.timeline.now);
+    this.ledger.resetTo(view);
     this.onEpoch();
   }
 
-  #serveNoMore(manager: Manager): void {
-    if (this.#serving !== manager) return;
+  #clearLeader(manager: Manager): void {
+    if (this.#leader !== manager) return;
     this.#stopWatching();
     this.#lastView = manager.view();
-    this.#serving = undefined;
+    this.#leader = undefined;
   }
 
-  /** What `swarm join` will do: the nodes are known before their agents come. */
-  #join(manager: Manager): void {
-    this.#hasBegun = true;
+  /** Registers the other hosts as nodes before their agents connect, as `swarm join` does. */
+  #joinOtherHosts(manager: Manager): void {
+    this.#isBootstrapped = true;
     const [, ...all] = this.hosts.values();
     const { joinWithinMs } = this.scenario.plan.cluster;
     const others = joinWithinMs === undefined ? all : all.filter(({ isManager }) => isManager);
-    for (const [at, host] of all.slice(others.length).entries())
-      this.#registrar.admit(host, ms(((joinWithinMs ?? 0) * at) / all.length));
+    for (const [index, host] of all.slice(others.length).entries())
+      this.#registrar.scheduleJoin(host, ms(((joinWithinMs ?? 0) * index) / all.length));
     manager
       .update((_view, now) => ({
         preconditions: [],
-        changes: others.map((host) => ({ kind: 'put', table: 'node', object: nodeOf(host, now), newVersion: true })),
+        changes: others.map((host) => ({ kind: 'put', table: 'node', object: buildNode(host, now), newVersion: true })),
       }))
       .then(() => {
         for (const host of others) this.start(host);
       });
   }
 
-  /** A daemon is what the cluster says; a worker keeps nothing of the managers' log. */
-  #follow(host: Host, daemon: Daemon, role: NodeRole): void {
+  /** Restarts the daemon when its role changes. A worker deletes its Raft log. */
+  #onRoleChange(host: Host, daemon: Daemon, role: NodeRole): void {
     if (this.#daemons.get(host) !== daemon) return;
     const isManager = role === 'manager';
-    if (!isManager && !host.isManager) host.forgetLog();
+    if (!isManager && !host.isManager) host.deleteRaftLog();
     if (isManager === host.isManager) return;
     host.isManager = isManager;
-    host.disturb(this.timeline.now);
-    this.count(`branch ${isManager ? 'manager' : 'worker'} out of a ${isManager ? 'worker' : 'manager'}`);
-    this.trace.note(host.name, `is a ${role} now`);
+    host.markFaultyUntil(this.timeline.now);
+    this.count(`branch ${isManager ? 'worker' : 'manager'} became a ${isManager ? 'manager' : 'worker'}`);
+    this.trace.record(host.name, `role changed to ${role}`);
     this.stop(host, () => this.start(host));
   }
 
-  /** The cluster has removed the node: a person sets its machine up anew, and it joins as another one. */
-  #setUp(host: Host, daemon: Daemon): void {
+  /** Simulates an operator who reprovisions the host of a removed node, which then joins with a new identity. */
+  #reprovision(host: Host, daemon: Daemon): void {
     if (this.#daemons.get(host) !== daemon) return;
-    this.count('branch removed node joins again');
-    this.kill(host, { tellsPeers: true });
-    host.setUp(newId(this.#ids) as NodeId);
-    this.#registrar.admit(host);
+    this.count('branch removed node rejoined');
+    this.kill(host, { resetsConnections: true });
+    host.reprovision(newId(this.#idRandom) as NodeId);
+    this.#registrar.scheduleJoin(host);
   }
 
-  #forget(daemon: Daemon, host: Host): void {
+  #detachManager(daemon: Daemon, host: Host): void {
     if (daemon.manager === undefined) return;
     this.network.unlisten(host.name);
-    this.#serveNoMore(daemon.manager);
-    this.client.serverLost(daemon.manager);
+    this.#clearLeader(daemon.manager);
+    this.client.onServerLost(daemon.manager);
   }
 
-  #end(host: Host, daemon: Daemon, reason: string): void {
+  #onFatalError(host: Host, daemon: Daemon, reason: string): void {
     if (this.#daemons.get(host) !== daemon) return;
-    this.trace.note(host.name, `daemon ended: ${reason}`);
-    this.count('branch daemon ended by itself');
+    this.trace.record(host.name, `daemon exited: ${reason}`);
+    this.count('branch daemon exited on a fatal error');
     const { failSync: _once, ...faults } = host.disk.faults;
     host.disk.faults = faults;
-    host.disturb(this.timeline.now + RESTART);
-    this.kill(host, { tellsPeers: true });
-    this.timeline.after(RESTART, () => this.start(host));
+    host.markFaultyUntil(this.timeline.now + RESTART_DELAY);
+    this.kill(host, { resetsConnections: true });
+    this.timeline.after(RESTART_DELAY, () => this.start(host));
   }
 
-  #notStarted(host: Host, daemon: Daemon, error: unknown): void {
+  #onStartFailure(host: Host, daemon: Daemon, error: unknown): void {
     const isOutage = error instanceof RucheError && (error.code === 'log-disk-full' || error.code === 'log-failed');
-    if (isOutage) this.#end(host, daemon, messageOf(error));
+    if (isOutage) this.#onFatalError(host, daemon, messageOf(error));
     else this.fail('daemon-starts', `${host.name}: ${messageOf(error)}`);
   }
 
-  #logOf(host: Host) {
-    const log = (level: string) => (facts: Readonly<Record<string, unknown>>, event: string) => {
-      const reason = facts.reason ?? facts.error;
+  #createLogger(host: Host) {
+    const log = (level: string) => (fields: Readonly<Record<string, unknown>>, event: string) => {
+      const reason = fields.reason ?? fields.error;
       this.count(`log ${event}`);
-      this.trace.note(host.name, `${level} ${event}${typeof reason === 'string' ? `: ${reason}` : ''}`);
-      if (facts.code === 'version-too-old') installNeeded(this, facts.nodeId);
-      const isBug = facts.error instanceof AssertionFailed || brokenEvents.has(event);
-      if (level === 'error' && isBug) this.fail('no-broken-assertion', `${host.name} ${event}: ${String(reason)}`);
+      this.trace.record(host.name, `${level} ${event}${typeof reason === 'string' ? `: ${reason}` : ''}`);
+      if (fields.code === 'version-too-old') installRequiredVersion(this, fields.nodeId);
+      const isBug = fields.error instanceof AssertionFailed || internalBugMessages.has(event);
+      if (level === 'error' && isBug) this.fail('no-failed-assertion', `${host.name} ${event}: ${String(reason)}`);
     };
     return { debug: () => undefined, info: log('info'), warn: log('warn'), error: log('error') };
   }
 }
 
-/** What manager and agent log where a bug of their own was caught. */
-const brokenEvents: ReadonlySet<string> = new Set([
+/** Messages that the manager and the agent log when they catch an internal bug. */
+const internalBugMessages: ReadonlySet<string> = new Set([
   'loop failed',
   'watcher failed',
-  'commit not dispatched',
-  'assignments not sent',
-  'loop asks to act and decides nothing',
-  'task status dropped',
-  'message not handled',
+  'failed to dispatch commit',
+  'failed to send assignments',
+  'loop is spinning without making progress',
+  'dropped a task status that cannot be written',
+  'failed to handle agent message',
   'session failed',
 ]);

@@ -21,7 +21,7 @@ import {
 } from '../../../src/rpc/index.ts';
 import { ManualClock } from '../base/manual-clock.ts';
 import { SeededRandom } from '../base/seeded-random.ts';
-import { type ContainerBehaviour, SimulatedEngine, type SimulatedEngineOptions } from '../engine/simulated/index.ts';
+import { type ContainerBehavior, SimulatedEngine, type SimulatedEngineOptions } from '../engine/simulated/index.ts';
 import { MemoryTaskFiles } from './memory-task-files.ts';
 
 export const NODE = 'node1' as NodeId;
@@ -31,8 +31,8 @@ export const IMAGE = 'busybox:latest';
 const silent = () => undefined;
 export const silentLog: AgentLog = { debug: silent, info: silent, warn: silent, error: silent };
 
-export function fence(index: number, more: Partial<Fence> = {}): Fence {
-  return { epoch: 1, term: 1, index, ...more };
+export function fence(index: number, overrides: Partial<Fence> = {}): Fence {
+  return { epoch: 1, term: 1, index, ...overrides };
 }
 
 export function task(id: string, desired: DesiredState = 'running', state: TaskState = 'assigned'): AssignedTask {
@@ -47,12 +47,12 @@ export function task(id: string, desired: DesiredState = 'running', state: TaskS
   };
 }
 
-export function template(spec: ContainerSpec = {}, more: Partial<TaskTemplate['Spec']> = {}): TaskTemplate {
+export function template(spec: ContainerSpec = {}, overrides: Partial<TaskTemplate['Spec']> = {}): TaskTemplate {
   return {
     ServiceID: SERVICE,
     SpecVersion: 1,
     ServiceName: 'web',
-    Spec: { ContainerSpec: { Image: IMAGE, ...spec }, ...more },
+    Spec: { ContainerSpec: { Image: IMAGE, ...spec }, ...overrides },
     Internal: { Revision: 1 },
   };
 }
@@ -66,14 +66,16 @@ export function increment(from: number, to: number, change: Partial<Assignments>
   return { kind: 'incremental', fence: fence(to), appliesTo: fence(from), ...empty, ...change };
 }
 
-/** A manager that accepts sessions, keeps what it is told, and acknowledges it unless `acknowledges` is off. */
+/**
+ * A fake manager that accepts sessions and records messages. It acknowledges statuses unless `acknowledges` is false.
+ */
 export class ScriptedManager {
   readonly received: AgentMessage[] = [];
-  /** Every status in the order of arrival. */
+  /** All reported statuses, in the order received. */
   readonly statuses: Array<{ readonly taskId: TaskId; readonly status: TaskStatus }> = [];
   isUp = true;
   acknowledges = true;
-  /** Sent at the opening of each session. */
+  /** The assignments to send when a session opens. */
   assignments: Assignments | undefined;
   sessions = 0;
   #connection: ManagerConnection | undefined;
@@ -89,12 +91,12 @@ export class ScriptedManager {
     this.#connection?.send({ kind: 'assignments', assignments });
   }
 
-  /** Says that balancers leave a task out. */
-  withdraw(id: string): void {
-    this.#connection?.send({ kind: 'withdrawn', tasks: [id as TaskId] });
+  /** Notifies the agent that a task's endpoint is drained. */
+  confirmDrain(id: string): void {
+    this.#connection?.send({ kind: 'drained', tasks: [id as TaskId] });
   }
 
-  /** Ends the session; new ones are refused until `isUp` again. */
+  /** Closes the session and rejects new ones until `isUp` is set again. */
   goDown(): void {
     this.isUp = false;
     this.#connection?.close('manager went down');
@@ -112,13 +114,13 @@ export class ScriptedManager {
     return this.statuses.findLast(({ taskId }) => taskId === id)?.status;
   }
 
-  /** States of a task in order of arrival, each once. */
+  /** Returns the states reported for a task in order, without consecutive duplicates. */
   statesOf(id: string): readonly TaskState[] {
     const states = this.statuses.filter(({ taskId }) => taskId === id).map(({ status }) => status.State);
-    return states.filter((state, at) => state !== states[at - 1]);
+    return states.filter((state, index) => state !== states[index - 1]);
   }
 
-  kinds(kind: AgentMessage['kind']): readonly AgentMessage[] {
+  messagesOfKind(kind: AgentMessage['kind']): readonly AgentMessage[] {
     return this.received.filter((message) => message.kind === kind);
   }
 
@@ -142,23 +144,25 @@ export class ScriptedManager {
 }
 
 export interface WorldOptions {
-  readonly behave?: (name: string) => ContainerBehaviour;
+  readonly behave?: (name: string) => ContainerBehavior;
   readonly engine?: Partial<SimulatedEngineOptions>;
   readonly agent?: Partial<AgentOptions>;
 }
 
-/** A dead process writes nothing any more, whatever its code still does here. */
-function writtenBy(process: { readonly isDead: boolean }, storage: AgentStateStorage): AgentStateStorage {
-  const refused = () => Promise.reject(new Error('the process is dead'));
+/**
+ * Wraps the storage so that writes fail after a simulated crash, even though the old agent's code may still be running.
+ */
+function failAfterCrash(process: { readonly isDead: boolean }, storage: AgentStateStorage): AgentStateStorage {
+  const fail = () => Promise.reject(new Error('the process is dead'));
   return {
     read: () => storage.read(),
-    replace: (parts) => (process.isDead ? refused() : storage.replace(parts)),
-    append: (parts) => (process.isDead ? refused() : storage.append(parts)),
+    replace: (chunks) => (process.isDead ? fail() : storage.replace(chunks)),
+    append: (chunks) => (process.isDead ? fail() : storage.append(chunks)),
     close: () => storage.close(),
   };
 }
 
-/** One node on a virtual clock: its engine, its disk, a manager, and an agent that can crash and come back. */
+/** A test node on a virtual clock, with an engine, a disk, a fake manager, and an agent that can crash and restart. */
 export class AgentWorld {
   readonly clock = new ManualClock(1_000_000);
   readonly engine: SimulatedEngine;
@@ -175,7 +179,7 @@ export class AgentWorld {
     const behave = options.behave;
     this.engine = new SimulatedEngine({
       clock: this.clock,
-      ...(behave === undefined ? {} : { behave: (_create, name) => behave(name) }),
+      ...(behave === undefined ? {} : { behaviorFor: (_create, name) => behave(name) }),
       ...options.engine,
     });
     this.engine.addImage(IMAGE);
@@ -183,24 +187,24 @@ export class AgentWorld {
     this.agent = this.#newAgent();
   }
 
-  /** Moves time by `ms`, letting everything that is due happen. */
-  async pass(ms: number): Promise<void> {
+  /** Advances the clock by `ms` and runs all timers that become due. */
+  async advance(ms: number): Promise<void> {
     const end = this.clock.now() + ms;
-    await turn();
-    for (let next = this.clock.nextAlarm(); next !== undefined && next <= end; next = this.clock.nextAlarm()) {
+    await flushPromises();
+    for (let next = this.clock.nextTimer(); next !== undefined && next <= end; next = this.clock.nextTimer()) {
       this.clock.advance(Math.max(0, next - this.clock.now()));
-      await turn();
+      await flushPromises();
     }
     this.clock.advance(end - this.clock.now());
-    await turn();
+    await flushPromises();
   }
 
   async start(): Promise<void> {
     await this.agent.start();
-    await this.pass(0);
+    await this.advance(0);
   }
 
-  /** The process dies; what it had not written is lost. A new one starts. */
+  /** Crashes the agent, losing unsaved state, and starts a new one. */
   async restart(): Promise<void> {
     await this.crash();
     await this.start();
@@ -208,9 +212,9 @@ export class AgentWorld {
 
   async crash(): Promise<void> {
     this.#process.isDead = true;
-    const gone = this.agent.stop();
-    await this.pass(0);
-    await gone;
+    const stopped = this.agent.stop();
+    await this.advance(0);
+    await stopped;
     this.agent = this.#newAgent();
   }
 
@@ -218,11 +222,11 @@ export class AgentWorld {
     this.bootId = `${this.bootId}+`;
     await this.crash();
     this.engine.reboot();
-    this.files.ofTasks.clear();
+    this.files.filesByTask.clear();
     await this.start();
   }
 
-  /** Names of the containers that run. */
+  /** Returns the names of the running containers. */
   running(): readonly string[] {
     return this.engine
       .containers()
@@ -244,14 +248,14 @@ export class AgentWorld {
       log: silentLog,
       engine: this.engine,
       transport: this.manager.transport,
-      state: writtenBy(this.#process, this.state),
+      state: failAfterCrash(this.#process, this.state),
       files: this.files,
       ...this.#options.agent,
     });
   }
 }
 
-/** A world whose agent was just started with these tasks assigned. */
+/** Creates a test node and starts its agent with these tasks assigned. */
 export async function worldWith(ids: readonly string[], options: WorldOptions = {}): Promise<AgentWorld> {
   const world = new AgentWorld(options);
   const tasks = ids.map((id) => task(id));
@@ -260,8 +264,8 @@ export async function worldWith(ids: readonly string[], options: WorldOptions = 
   return world;
 }
 
-/** Lets all that waits for no time run to its end. */
-function turn(): Promise<void> {
+/** Yields to the event loop so that pending promises settle. */
+function flushPromises(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(resolve);
   });

@@ -1,16 +1,16 @@
 import { assert, type Cancel, type Clock, type Instant } from '../../../src/base/index.ts';
 
-interface Alarm {
+interface Timer {
   readonly at: Instant;
   readonly order: number;
   readonly wake: () => void;
 }
 
-/** Time that stands still until a test or the simulator moves it. */
+/** A clock that advances only when a test or the simulator calls `advance`. */
 export class ManualClock implements Clock {
   #now: Instant;
   #order = 0;
-  #alarms: Alarm[] = [];
+  #timers: Timer[] = [];
 
   constructor(start: Instant = 0) {
     this.#now = start;
@@ -21,35 +21,35 @@ export class ManualClock implements Clock {
   }
 
   after(delayMs: number, wake: () => void): Cancel {
-    const alarm = { at: this.#now + Math.max(0, delayMs), order: this.#order++, wake };
-    this.#alarms.push(alarm);
+    const timer = { at: this.#now + Math.max(0, delayMs), order: this.#order++, wake };
+    this.#timers.push(timer);
     return () => {
-      this.#alarms = this.#alarms.filter((other) => other !== alarm);
+      this.#timers = this.#timers.filter((other) => other !== timer);
     };
   }
 
-  /** When the next alarm is due, if any is set. */
-  nextAlarm(): Instant | undefined {
+  /** Returns when the next timer is due, if any is set. */
+  nextTimer(): Instant | undefined {
     return this.#earliest()?.at;
   }
 
-  /** Moves time forward, waking every alarm on the way in order of its time, then of its setting. */
+  /** Advances time and fires every timer that becomes due, ordered by due time and then by creation. */
   advance(byMs: number): void {
-    assert(byMs >= 0, 'time goes forward only', { byMs });
+    assert(byMs >= 0, 'cannot advance the clock by a negative duration', { byMs });
     const end = this.#now + byMs;
-    for (let alarm = this.#earliest(); alarm !== undefined && alarm.at <= end; alarm = this.#earliest()) {
-      this.#alarms.splice(this.#alarms.indexOf(alarm), 1);
-      this.#now = Math.max(this.#now, alarm.at);
-      alarm.wake();
+    for (let timer = this.#earliest(); timer !== undefined && timer.at <= end; timer = this.#earliest()) {
+      this.#timers.splice(this.#timers.indexOf(timer), 1);
+      this.#now = Math.max(this.#now, timer.at);
+      timer.wake();
     }
     this.#now = end;
   }
 
-  #earliest(): Alarm | undefined {
-    let first: Alarm | undefined;
-    for (const alarm of this.#alarms) {
-      if (first === undefined || alarm.at < first.at || (alarm.at === first.at && alarm.order < first.order))
-        first = alarm;
+  #earliest(): Timer | undefined {
+    let first: Timer | undefined;
+    for (const timer of this.#timers) {
+      if (first === undefined || timer.at < first.at || (timer.at === first.at && timer.order < first.order))
+        first = timer;
     }
     return first;
   }

@@ -1,6 +1,9 @@
 import type { Random } from '../../../src/base/index.ts';
 
-/** A repeatable sequence for tests and the simulator (splitmix32, Steele et al. 2014). Not for keys. */
+/**
+ * A deterministic generator for tests and the simulator (splitmix32, Steele et al. 2014). It is not cryptographically
+ * secure.
+ */
 export class SeededRandom implements Random {
   #state: number;
 

@@ -6,19 +6,19 @@ import type { Instant } from '../../../src/base/index.ts';
 import { createRoot, type KeyedCertificate, trustInfo } from '../../../src/ca/authority.ts';
 import {
   clientOptions,
-  type ShownByServer,
-  type ShownCertificate,
+  type PeerCertificate,
+  peerCertificate,
+  type ServerCertificate,
+  serverCertificate,
   serverOptions,
-  shownByPeer,
-  shownByServer,
 } from '../../../src/ca/handshake.ts';
-import { listed } from '../../../src/ca/issue.ts';
+import { certificateEntry } from '../../../src/ca/issue.ts';
 import { issueNodeCertificate } from '../../../src/ca/node-certificate.ts';
 import { trustedRoots } from '../../../src/ca/trust.ts';
 import { loadX509, toPem } from '../../../src/ca/x509.ts';
 import type { Cluster, ClusterId, Node, NodeId, NodeRole } from '../../../src/model/index.ts';
 
-/** For tests: roots as users bring them, and clusters and nodes with their certificates. */
+/** Test fixtures for user-supplied roots, clusters, and nodes with certificates. */
 
 export const HOUR = 3_600_000;
 export const DAY = 24 * HOUR;
@@ -35,7 +35,7 @@ function rsa(modulusLength: number, hash: string) {
   return { name: 'RSASSA-PKCS1-v1_5', modulusLength, publicExponent: new Uint8Array([1, 0, 1]), hash };
 }
 
-export interface RootTraits {
+export interface RootOptions {
   readonly key?: keyof typeof KEYS;
   readonly subject?: string;
   readonly isAuthority?: boolean;
@@ -43,31 +43,34 @@ export interface RootTraits {
   readonly hasKeyIdentifier?: boolean;
   readonly validFrom?: Instant;
   readonly validUntil?: Instant;
-  /** An ECDSA key on P-256 that there is already. */
+  /** An existing ECDSA P-256 key to use instead of a new one. */
   readonly privateKey?: string;
 }
 
-/** A self-signed certificate as people make them; good for ten years around `now` unless told otherwise. */
-export async function foreignRoot(now: Instant, traits: RootTraits = {}): Promise<KeyedCertificate> {
-  const { key = 'P-256', subject = 'CN=company-ca', isAuthority = true, hasKeyIdentifier = true } = traits;
+/**
+ * Creates a self-signed certificate such as a user would supply. By default it is valid from a day before `now` for ten
+ * years.
+ */
+export async function foreignRoot(now: Instant, options: RootOptions = {}): Promise<KeyedCertificate> {
+  const { key = 'P-256', subject = 'CN=company-ca', isAuthority = true, hasKeyIdentifier = true } = options;
   const x509 = await loadX509();
   const algorithm = KEYS[key];
   const keys =
-    traits.privateKey === undefined
+    options.privateKey === undefined
       ? await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify'])
       : {
-          privateKey: createPrivateKey(traits.privateKey).toCryptoKey(algorithm, true, ['sign']),
-          publicKey: createPublicKey(traits.privateKey).toCryptoKey(algorithm, true, ['verify']),
+          privateKey: createPrivateKey(options.privateKey).toCryptoKey(algorithm, true, ['sign']),
+          publicKey: createPublicKey(options.privateKey).toCryptoKey(algorithm, true, ['verify']),
         };
   const certificate = await x509.X509CertificateGenerator.createSelfSigned(
     {
       name: subject,
       keys,
       signingAlgorithm: { name: algorithm.name, hash: algorithm.hash },
-      notBefore: new Date(traits.validFrom ?? now - DAY),
-      notAfter: new Date(traits.validUntil ?? now + 3_650 * DAY),
+      notBefore: new Date(options.validFrom ?? now - DAY),
+      notAfter: new Date(options.validUntil ?? now + 3_650 * DAY),
       extensions: [
-        new x509.BasicConstraintsExtension(isAuthority, traits.pathLength, true),
+        new x509.BasicConstraintsExtension(isAuthority, options.pathLength, true),
         ...(hasKeyIdentifier
           ? [await x509.SubjectKeyIdentifierExtension.create(keys.publicKey, false, webcrypto)]
           : []),
@@ -82,13 +85,13 @@ export async function foreignRoot(now: Instant, traits: RootTraits = {}): Promis
   };
 }
 
-const unborn = { Version: { Index: 1 }, CreatedAt: '', UpdatedAt: '' };
+const objectMeta = { Version: { Index: 1 }, CreatedAt: '', UpdatedAt: '' };
 
-/** A cluster with a root of its own, or with this one. */
-export async function clusterWithRoot(now: Instant, given?: KeyedCertificate): Promise<Cluster> {
-  const root = given ?? (await createRoot(now));
+/** Creates a cluster with the given root, or with a generated one. */
+export async function clusterWithRoot(now: Instant, customRoot?: KeyedCertificate): Promise<Cluster> {
+  const root = customRoot ?? (await createRoot(now));
   return {
-    ...unborn,
+    ...objectMeta,
     ID: 'c'.repeat(25) as ClusterId,
     Spec: {},
     TLSInfo: trustInfo(root.certificate),
@@ -108,50 +111,55 @@ export async function clusterWithRoot(now: Instant, given?: KeyedCertificate): P
   };
 }
 
-/** A node, the certificate that it has, and the roots that it trusts. */
+/** A node with its certificate and trusted roots. */
 export interface Member {
   readonly node: Node;
-  readonly own: KeyedCertificate;
+  readonly credentials: KeyedCertificate;
   readonly roots: readonly string[];
 }
 
-/** A node of the cluster, `letter` in its id, whose certificate was issued at `now` for 90 days. */
+/** Creates a node whose ID repeats `letter`, with a 90-day certificate issued at `now`. */
 export async function member(cluster: Cluster, letter: string, role: NodeRole, now: Instant): Promise<Member> {
   const nodeId = letter.repeat(25) as NodeId;
   const { RootCACert: certificate, RootCAKey: privateKey } = cluster.Internal;
   const identity = { nodeId, clusterId: cluster.ID, role };
-  const own = await issueNodeCertificate({ certificate, privateKey }, identity, { now, expiryMs: 90 * DAY });
+  const credentials = await issueNodeCertificate({ certificate, privateKey }, identity, { now, expiryMs: 90 * DAY });
   const node: Node = {
-    ...unborn,
+    ...objectMeta,
     ID: nodeId,
     Spec: { Role: role, Availability: 'active' },
     Status: { State: 'ready' },
-    Internal: { Revision: 1, Role: role, Membership: 'accepted', Certificates: [listed(own.certificate)] },
+    Internal: {
+      Revision: 1,
+      Role: role,
+      Membership: 'accepted',
+      Certificates: [certificateEntry(credentials.certificate)],
+    },
   };
-  return { node, own, roots: trustedRoots(cluster) };
+  return { node, credentials, roots: trustedRoots(cluster) };
 }
 
-/** A real handshake on loopback: what the client learns of the server, and the server of the client. */
-export async function meet(
-  server: Pick<Member, 'own' | 'roots'>,
-  client: Pick<Member, 'roots'> & Partial<Pick<Member, 'own'>>,
-): Promise<{ readonly server: ShownByServer; readonly client: ShownCertificate | undefined }> {
-  const listener = createServer(serverOptions(server.own, server.roots));
-  const shown = new Promise<ShownCertificate | undefined>((resolve, reject) => {
+/** Performs a real TLS handshake on loopback and returns the certificate that each side presented. */
+export async function runHandshake(
+  server: Pick<Member, 'credentials' | 'roots'>,
+  client: Pick<Member, 'roots'> & Partial<Pick<Member, 'credentials'>>,
+): Promise<{ readonly server: ServerCertificate; readonly client: PeerCertificate | undefined }> {
+  const listener = createServer(serverOptions(server.credentials, server.roots));
+  const clientCertificate = new Promise<PeerCertificate | undefined>((resolve, reject) => {
     listener.once('tlsClientError', reject);
     listener.once('secureConnection', (socket) => {
-      resolve(shownByPeer(socket, server.roots));
+      resolve(peerCertificate(socket, server.roots));
       socket.end();
     });
   });
   try {
     await new Promise<void>((resolve) => listener.listen(0, '127.0.0.1', resolve));
-    const { port } = listener.address() as AddressInfo; // a server that listens on a port has one
-    const socket = connect({ ...clientOptions(client.own, client.roots), host: '127.0.0.1', port });
+    const { port } = listener.address() as AddressInfo; // A TCP server always returns an AddressInfo.
+    const socket = connect({ ...clientOptions(client.credentials, client.roots), host: '127.0.0.1', port });
     await once(socket, 'secureConnect');
-    const found = { server: shownByServer(socket), client: await shown };
+    const result = { server: serverCertificate(socket), client: await clientCertificate };
     socket.destroy();
-    return found;
+    return result;
   } finally {
     listener.close();
   }

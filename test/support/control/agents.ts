@@ -11,68 +11,71 @@ import {
 import type { Commit } from '../../../src/store/index.ts';
 import type { World } from './world.ts';
 
-/** How containers of an image behave. */
-export interface Behaviour {
+/** Describes how the containers of an image behave. */
+export interface ImageBehavior {
   readonly prepareMs?: number;
-  /** From the order to start to running. */
+  /** The time from the start request until the task is running. */
   readonly startMs?: number;
-  /** From the order to stop to the end. */
+  /** The time from the shutdown request until the task has stopped. */
   readonly stopMs?: number;
-  /** It can't be had: the task is rejected while it is prepared. */
+  /** The image cannot be pulled, so the task is rejected during preparation. */
   readonly missing?: boolean;
-  /** Ends by itself after this time of running, or instead of it when 0. */
-  readonly endsAfterMs?: number;
+  /** The container exits after running for this long. With 0, it exits without reaching the running state. */
+  readonly exitsAfterMs?: number;
   readonly exitCode?: number;
 }
 
-/** Agents of all nodes: they do what the store assigns, in the time that the image's behaviour says, and report at once. */
+/**
+ * Simulates the agents of all nodes. They run assigned tasks with the timing configured for each image, and report
+ * status changes immediately.
+ */
 export class FakeAgents {
   readonly #world: World;
-  readonly #behaviours = new Map<string, Behaviour>();
+  readonly #behaviors = new Map<string, ImageBehavior>();
   readonly #next = new Map<TaskId, { readonly state: TaskState; readonly cancel: Cancel }>();
-  readonly #silent = new Set<NodeId>();
+  readonly #poweredOff = new Set<NodeId>();
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  behave(image: string, behaviour: Behaviour): void {
-    this.#behaviours.set(image, behaviour);
+  setBehavior(image: string, behavior: ImageBehavior): void {
+    this.#behaviors.set(image, behavior);
   }
 
-  /** The node's power is off: it reports nothing and does nothing until `powerOn`. */
+  /** Powers off a node. It does nothing and reports nothing until `powerOn` is called. */
   powerOff(id: NodeId): void {
-    this.#silent.add(id);
+    this.#poweredOff.add(id);
   }
 
   powerOn(id: NodeId): void {
-    this.#silent.delete(id);
-    for (const task of [...this.#world.view.tasksOfNode(id)]) this.#plan(task);
+    this.#poweredOff.delete(id);
+    for (const task of [...this.#world.view.tasksOfNode(id)]) this.#scheduleStep(task);
   }
 
   observe(commit: Commit): void {
     for (const changed of commit.changes) {
       if (changed.table !== 'task') continue;
-      if (changed.after === undefined) this.#forget(changed.id as TaskId);
-      else this.#plan(changed.after);
+      if (changed.after === undefined) this.#cancelStep(changed.id as TaskId);
+      else this.#scheduleStep(changed.after);
     }
   }
 
-  /** A container ends by itself. */
-  end(task: Task, exitCode: number): void {
+  /** Makes a task's container exit on its own. */
+  exit(task: Task, exitCode: number): void {
     this.#report(task.ID, exitCode === 0 ? 'complete' : 'failed');
   }
 
-  #forget(id: TaskId): void {
+  #cancelStep(id: TaskId): void {
     this.#next.get(id)?.cancel();
     this.#next.delete(id);
   }
 
-  #plan(task: Task): void {
-    const isSilent = task.NodeID === undefined || this.#silent.has(task.NodeID);
-    const step = isSilent ? undefined : this.#stepOf(task);
+  #scheduleStep(task: Task): void {
+    const isUnreachable = task.NodeID === undefined || this.#poweredOff.has(task.NodeID);
+    const step = isUnreachable ? undefined : this.#nextStep(task);
     if (step !== undefined && this.#next.get(task.ID)?.state === step.state) return;
-    this.#forget(task.ID);
+    this.#cancelStep(task.ID);
     if (step === undefined) return;
     const cancel = this.#world.clock.after(step.afterMs, () => {
       this.#next.delete(task.ID);
@@ -81,24 +84,24 @@ export class FakeAgents {
     this.#next.set(task.ID, { state: step.state, cancel });
   }
 
-  #stepOf(task: Task): { readonly state: TaskState; readonly afterMs: number } | undefined {
+  #nextStep(task: Task): { readonly state: TaskState; readonly afterMs: number } | undefined {
     const { State } = task.Status;
     if (taskStateOrder[State] < taskStateOrder.assigned || taskStateOrder[State] > taskStateOrder.running)
       return undefined;
     const image = this.#world.view.template(task.ServiceID, task.Internal.SpecVersion)?.Spec.ContainerSpec?.Image ?? '';
-    const behaviour = this.#behaviours.get(image) ?? {};
+    const behavior = this.#behaviors.get(image) ?? {};
     if (task.DesiredState === 'shutdown' || task.DesiredState === 'remove')
-      return { state: 'shutdown', afterMs: State === 'running' ? (behaviour.stopMs ?? 1000) : 0 };
-    const ending: TaskState = (behaviour.exitCode ?? 0) === 0 ? 'complete' : 'failed';
+      return { state: 'shutdown', afterMs: State === 'running' ? (behavior.stopMs ?? 1000) : 0 };
+    const exitState: TaskState = (behavior.exitCode ?? 0) === 0 ? 'complete' : 'failed';
     switch (State) {
       case 'assigned':
-        return { state: behaviour.missing === true ? 'rejected' : 'ready', afterMs: behaviour.prepareMs ?? 500 };
+        return { state: behavior.missing === true ? 'rejected' : 'ready', afterMs: behavior.prepareMs ?? 500 };
       case 'ready':
         return task.DesiredState === 'ready' ? undefined : { state: 'starting', afterMs: 0 };
       case 'starting':
-        return { state: behaviour.endsAfterMs === 0 ? ending : 'running', afterMs: behaviour.startMs ?? 500 };
+        return { state: behavior.exitsAfterMs === 0 ? exitState : 'running', afterMs: behavior.startMs ?? 500 };
       case 'running':
-        return behaviour.endsAfterMs === undefined ? undefined : { state: ending, afterMs: behaviour.endsAfterMs };
+        return behavior.exitsAfterMs === undefined ? undefined : { state: exitState, afterMs: behavior.exitsAfterMs };
       default:
         return undefined;
     }

@@ -1,13 +1,13 @@
 import { assert } from '../../../src/base/index.ts';
 import {
   isAssigned,
-  isLeaving,
+  isInCurrentIteration,
   isLive,
-  isOfRun,
+  isMigrating,
   isReplicatedJob,
-  placeOf,
   slotKeyOf,
-  tasksOfPlace,
+  slotRefOf,
+  tasksInSlot,
 } from '../../../src/control/tasks/index.ts';
 import { rolloutPolicy } from '../../../src/control/update/replace-slot.ts';
 import {
@@ -23,65 +23,79 @@ import {
 import type { Commit, View } from '../../../src/store/index.ts';
 
 /**
- * What must hold after every log entry, looked at where the entry changed something. `handingOver` notes the services that could ever start first:
- * another policy does not undo what was begun.
+ * Asserts the invariants that must hold after every Raft log entry, checking only what the entry changed.
+ *
+ * @param startFirstServices Collects the services that have ever used start-first, because a policy change does not
+ *   undo an overlap that has already begun.
  */
-export function assertInvariants(view: View, commit: Commit, handingOver: Set<ServiceId>): void {
+export function assertInvariants(view: View, commit: Commit, startFirstServices: Set<ServiceId>): void {
   const slots = new Map<string, Task>();
   const jobs = new Map<string, Task>();
   const nodes = new Set<NodeId>();
   for (const changed of commit.changes) {
     if (changed.table === 'service' && changed.after !== undefined && mayStartFirst(changed.after))
-      handingOver.add(changed.after.ID);
+      startFirstServices.add(changed.after.ID);
     if (changed.table !== 'task' || changed.after === undefined) continue;
     const task = changed.after;
-    assert(task.Status.Message !== '', 'every state has a message', { id: task.ID, state: task.Status.State });
+    assert(task.Status.Message !== '', 'every task status must have a message', {
+      id: task.ID,
+      state: task.Status.State,
+    });
     slots.set(slotKeyOf(task), task);
-    if (changed.before !== undefined && goesOn(changed.before, task)) continue;
+    if (changed.before !== undefined && isUsageUnchanged(changed.before, task)) continue;
     jobs.set(slotKeyOf(task), task);
     if (task.NodeID !== undefined) nodes.add(task.NodeID);
   }
-  for (const task of slots.values()) assertOneRunning(view, task, handingOver.has(task.ServiceID) ? 2 : 1);
+  for (const task of slots.values()) assertOneRunning(view, task, startFirstServices.has(task.ServiceID) ? 2 : 1);
   for (const task of jobs.values()) assertJob(view, task);
   for (const id of nodes) assertReservationsFit(view, id);
 }
 
-/** It takes what it took: all tasks of its service and node need not be counted again, which for thousands would be most of the work. */
-const goesOn = (before: Task, after: Task): boolean =>
+/**
+ * Reports whether a task uses the same resources as before. Skipping such changes avoids recounting all tasks of the
+ * service and node, which would dominate tests with thousands of tasks.
+ */
+const isUsageUnchanged = (before: Task, after: Task): boolean =>
   before.DesiredState === after.DesiredState &&
   before.NodeID === after.NodeID &&
   isAssigned(before) === isAssigned(after) &&
   !isTerminal(after.Status.State);
 
-/** A slot never has two tasks that shall run, but while one hands over: in a start-first roll-out, or on leaving a drained node. */
-function assertOneRunning(view: View, task: Task, most: number): void {
+/**
+ * Asserts that a slot has only one task in desired state `running`, except during a start-first update or a migration
+ * off a drained node.
+ */
+function assertOneRunning(view: View, task: Task, max: number): void {
   const service = view.get('service', task.ServiceID);
   if (service === undefined || mayStartFirst(service)) return;
-  const wanted = tasksOfPlace(view, task.ServiceID, placeOf(task)).filter(
-    (one) => one.DesiredState === 'running' && !isLeaving(one),
+  const desiredRunning = tasksInSlot(view, task.ServiceID, slotRefOf(task)).filter(
+    (other) => other.DesiredState === 'running' && !isMigrating(other),
   );
-  assert(wanted.length <= most, 'one task of a slot shall run', {
+  assert(desiredRunning.length <= max, 'a slot has too many tasks in desired state running', {
     slot: slotKeyOf(task),
-    tasks: wanted.map(({ ID }) => ID),
+    tasks: desiredRunning.map(({ ID }) => ID),
   });
 }
 
 const mayStartFirst = (service: Service): boolean => rolloutPolicy(service).order === 'start-first';
 
-/** A run of a job has one task a place, and no more at once than it may. */
+/** Asserts that a job iteration has at most one live task per slot and does not exceed its concurrency limit. */
 function assertJob(view: View, task: Task): void {
   const service = view.get('service', task.ServiceID);
-  if (service === undefined || !isJob(service.Spec) || !isOfRun(service, task)) return;
-  const inRun = (tasks: Iterable<Task>) =>
-    [...tasks].filter((other) => isOfRun(service, other) && isLive(other)).length;
-  const here = inRun(tasksOfPlace(view, task.ServiceID, placeOf(task)));
-  assert(here <= 1, 'one task of a run is wanted in a place', { slot: slotKeyOf(task), here });
-  const live = inRun(view.tasksOfService(service.ID));
+  if (service === undefined || !isJob(service.Spec) || !isInCurrentIteration(service, task)) return;
+  const countLive = (tasks: Iterable<Task>) =>
+    [...tasks].filter((other) => isInCurrentIteration(service, other) && isLive(other)).length;
+  const liveInSlot = countLive(tasksInSlot(view, task.ServiceID, slotRefOf(task)));
+  assert(liveInSlot <= 1, 'a job iteration must have at most one live task per slot', {
+    slot: slotKeyOf(task),
+    liveInSlot,
+  });
+  const live = countLive(view.tasksOfService(service.ID));
   const isBounded = isReplicatedJob(service);
-  assert(!isBounded || live <= maxConcurrent(service.Spec), 'no more at once than may be', { live });
+  assert(!isBounded || live <= maxConcurrent(service.Spec), 'a job must not exceed MaxConcurrent', { live });
 }
 
-/** What tasks reserve on a node is never more than the node has. */
+/** Asserts that the reservations of a node's tasks do not exceed the node's resources. */
 function assertReservationsFit(view: View, id: NodeId): void {
   const resources = view.get('node', id)?.Description?.Resources;
   if (resources === undefined) return;
@@ -93,6 +107,9 @@ function assertReservationsFit(view: View, id: NodeId): void {
     nanoCpus += reserved.nanoCpus;
     memoryBytes += reserved.memoryBytes;
   }
-  assert(nanoCpus <= Number(resources.NanoCPUs ?? 0), 'reserved CPUs fit', { id, nanoCpus });
-  assert(memoryBytes <= Number(resources.MemoryBytes ?? 0), 'reserved memory fits', { id, memoryBytes });
+  assert(nanoCpus <= Number(resources.NanoCPUs ?? 0), 'CPU reservations must fit on the node', { id, nanoCpus });
+  assert(memoryBytes <= Number(resources.MemoryBytes ?? 0), 'memory reservations must fit on the node', {
+    id,
+    memoryBytes,
+  });
 }

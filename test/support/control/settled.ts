@@ -1,7 +1,7 @@
 import { web } from './specs.ts';
 import { World } from './world.ts';
 
-/** A world in which a service `web` of some replicas has run for ten seconds; what happened until then is not in its transcript. */
+/** Creates a world in which the service `web` has run for ten seconds, and clears the transcript. */
 export function settledWorld(replicas: number, nodes = 2) {
   const world = new World();
   world.addNodes(nodes);

@@ -1,41 +1,46 @@
 import type { ServiceSpec, UpdateConfig } from '../../../src/model/index.ts';
 
-/** Nanoseconds of seconds. */
+/** Converts seconds to nanoseconds. */
 export const seconds = (count: number) => count * 1e9;
 
-/** A replicated service of the image `web:1`. */
-export function web(replicas: number, more: Partial<ServiceSpec> = {}): ServiceSpec {
+/** Returns the spec of a replicated service with the image `web:1`. */
+export function web(replicas: number, overrides: Partial<ServiceSpec> = {}): ServiceSpec {
   return {
     Name: 'web',
-    ...more,
-    TaskTemplate: { ...image('web:1'), ...more.TaskTemplate },
+    ...overrides,
+    TaskTemplate: { ...image('web:1'), ...overrides.TaskTemplate },
     Mode: { Replicated: { Replicas: replicas } },
   };
 }
 
-export function globalWeb(more: Partial<ServiceSpec> = {}): ServiceSpec {
-  return { Name: 'web', ...more, TaskTemplate: { ...image('web:1'), ...more.TaskTemplate }, Mode: { Global: {} } };
+export function globalWeb(overrides: Partial<ServiceSpec> = {}): ServiceSpec {
+  return {
+    Name: 'web',
+    ...overrides,
+    TaskTemplate: { ...image('web:1'), ...overrides.TaskTemplate },
+    Mode: { Global: {} },
+  };
 }
 
-/** A job of so many completions of the image `web:1`, which a test lets end by itself. */
-export function job(completions: number, concurrent: number, more: Partial<ServiceSpec> = {}): ServiceSpec {
+/** Returns the spec of a replicated job with the image `web:1`. The test must make its tasks exit. */
+export function job(completions: number, concurrent: number, overrides: Partial<ServiceSpec> = {}): ServiceSpec {
   const mode = { ReplicatedJob: { TotalCompletions: completions, MaxConcurrent: concurrent } };
-  return { ...web(0, more), Mode: mode };
+  return { ...web(0, overrides), Mode: mode };
 }
 
-export function globalJob(more: Partial<ServiceSpec> = {}): ServiceSpec {
-  return { ...web(0, more), Mode: { GlobalJob: {} } };
+export function globalJob(overrides: Partial<ServiceSpec> = {}): ServiceSpec {
+  return { ...web(0, overrides), Mode: { GlobalJob: {} } };
 }
 
 const image = (name: string) => ({ ContainerSpec: { Image: name } });
 
-/** A change of the image. */
+/** Returns a spec mutation that changes the image. */
 export const toImage = (name: string) => (spec: ServiceSpec) => ({
   ...spec,
   TaskTemplate: { ...spec.TaskTemplate, ...image(name) },
 });
 
-/** A change of the image that comes with settings for the roll-out. */
+/** Returns a spec mutation that changes the image and the update config. */
 export const toImageWith = (name: string, config: UpdateConfig) => (spec: ServiceSpec) => ({
   ...toImage(name)(spec),
   UpdateConfig: config,

@@ -1,7 +1,7 @@
 import { assert, messageOf } from '../../../src/base/index.ts';
-import { networkRemoval, restOf } from '../../../src/control/allocator/index.ts';
+import { cooldownWrites, networkRemoval } from '../../../src/control/allocator/index.ts';
 import { createLoops } from '../../../src/control/loops.ts';
-import type { Loop, Quarantined } from '../../../src/control/runtime/loop.ts';
+import type { Loop, QuarantineReport } from '../../../src/control/runtime/loop.ts';
 import { isLive } from '../../../src/control/tasks/index.ts';
 import {
   type Cluster,
@@ -19,20 +19,22 @@ import {
   type SwarmSpec,
   type Task,
   timestamp,
-  withNextRun,
+  withNextJobIteration,
 } from '../../../src/model/index.ts';
 import { type Changed, Store, type Transaction, type View } from '../../../src/store/index.ts';
 import { ManualClock } from '../base/manual-clock.ts';
 import { SeededRandom } from '../base/seeded-random.ts';
 import { clusterObject } from '../store/fixtures.ts';
 import { FakeAgents } from './agents.ts';
+import { AllocationChecker } from './allocation-checker.ts';
 import { assertInvariants } from './invariants.ts';
-import { OwnerWatch } from './owner-watch.ts';
 
-/** More acts than any test needs at one instant: a loop that never comes to rest shows here. */
-const MAX_ACTS_AT_ONCE = 2_000;
+/**
+ * More reconcile passes than any test needs at one instant. Reaching this limit means that a loop does not converge.
+ */
+const MAX_PASSES_PER_INSTANT = 2_000;
 
-export interface NodeFacts {
+export interface NodeOptions {
   readonly cpus?: number;
   readonly memoryMiB?: number;
   readonly labels?: Readonly<Record<string, string>>;
@@ -40,34 +42,34 @@ export interface NodeFacts {
 }
 
 /**
- * A cluster in one process for tests: a store, the leader's loops and agents that move tasks along, on a clock that the test moves.
- * Invariants are checked after every log entry.
+ * An in-process cluster for tests. It has a store, the leader's control loops, fake agents and a manual clock, and it
+ * checks the invariants after every Raft log entry.
  */
 export class World {
   readonly clock = new ManualClock(Date.parse('2026-01-01T00:00:00Z'));
   readonly random: SeededRandom;
   readonly store = new Store();
-  /** Transactions that the store did not apply, since something they were decided on had changed. */
+  /** The number of transactions that the store did not apply because a precondition failed. */
   dropped = 0;
   readonly agents: FakeAgents;
-  readonly quarantined: Quarantined[] = [];
-  /** What a person would see happen, line by line; see `transcript`. */
+  readonly quarantined: QuarantineReport[] = [];
+  /** Human-readable events, one per line. See `transcript`. */
   readonly events: string[] = [];
-  /** Chooses transactions of the loops that come to nothing, as after a conflict. */
-  loses: (transaction: Transaction) => boolean = () => false;
-  /** Chooses transactions of the loops that the log refuses for good, as one that no entry can hold. */
-  refuses: (transaction: Transaction) => boolean = () => false;
-  /** Log entries that the loops proposed. */
+  /** Selects transactions from the loops to drop, as if they had a conflict. */
+  shouldDrop: (transaction: Transaction) => boolean = () => false;
+  /** Selects transactions from the loops to reject permanently, as if they were too large for a Raft log entry. */
+  shouldReject: (transaction: Transaction) => boolean = () => false;
+  /** The number of Raft log entries that the loops have proposed. */
   entries = 0;
   readonly #isBare: boolean;
-  readonly #owners = new OwnerWatch(this.store);
+  readonly #allocations = new AllocationChecker(this.store);
   readonly #start = this.clock.now();
   readonly #names = new Map<string, string>();
-  readonly #handingOver = new Set<ServiceId>();
+  readonly #startFirstServices = new Set<ServiceId>();
   #loops: readonly Loop[] = createLoops();
   #hosts = 0;
 
-  /** A bare one has no agents and checks nothing: for benchmarks. */
+  /** A bare world has no agents and checks no invariants. Benchmarks use it. */
   constructor(seed = 1, { isBare = false } = {}) {
     this.#isBare = isBare;
     this.random = new SeededRandom(seed);
@@ -80,35 +82,35 @@ export class World {
     return this.store;
   }
 
-  /** A leader dies and another begins, with nothing but the store. */
+  /** Simulates a leader change. The new leader starts with only the contents of the store. */
   changeLeader(): void {
     this.#loops = createLoops();
     this.#startLoops();
   }
 
-  addNode(facts: NodeFacts = {}): Node {
+  addNode(options: NodeOptions = {}): Node {
     const id = newId(this.random) as NodeId;
-    const at = timestamp(this.clock.now());
+    const createdAt = timestamp(this.clock.now());
     const node: Node = {
       ID: id,
       Version: { Index: 0 },
-      CreatedAt: at,
-      UpdatedAt: at,
-      Spec: { Role: facts.role ?? 'worker', Availability: 'active', Labels: facts.labels ?? {} },
+      CreatedAt: createdAt,
+      UpdatedAt: createdAt,
+      Spec: { Role: options.role ?? 'worker', Availability: 'active', Labels: options.labels ?? {} },
       Description: {
         Hostname: `host${++this.#hosts}`,
         Platform: { Architecture: 'x86_64', OS: 'linux' },
-        Resources: { NanoCPUs: (facts.cpus ?? 4) * 1e9, MemoryBytes: (facts.memoryMiB ?? 4096) * 2 ** 20 },
+        Resources: { NanoCPUs: (options.cpus ?? 4) * 1e9, MemoryBytes: (options.memoryMiB ?? 4096) * 2 ** 20 },
       },
       Status: { State: 'ready' },
-      Internal: { Revision: 0, Role: facts.role ?? 'worker', Membership: 'accepted' },
+      Internal: { Revision: 0, Role: options.role ?? 'worker', Membership: 'accepted' },
     };
     this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'node', object: node, newVersion: true }] }]);
     return this.node(id);
   }
 
-  addNodes(count: number, facts: NodeFacts = {}): readonly Node[] {
-    return Array.from({ length: count }, () => this.addNode(facts));
+  addNodes(count: number, options: NodeOptions = {}): readonly Node[] {
+    return Array.from({ length: count }, () => this.addNode(options));
   }
 
   node(id: NodeId): Node {
@@ -125,16 +127,16 @@ export class World {
     this.changeNode(id, (node) => ({ ...node, Spec: { ...node.Spec, Availability: availability } }));
   }
 
-  /** As the node's manager writes it; `Lost` is what it tells with a node that is down. */
-  setState(id: NodeId, state: Node['Status']['State'], Lost?: Node['Internal']['Lost']): void {
-    const down = state === 'down' ? { DownSince: this.clock.now(), ...(Lost && { Lost }) } : {};
+  /** Sets a node's state as the dispatcher would. `MarkedDown` is recorded only for the `down` state. */
+  setState(id: NodeId, state: Node['Status']['State'], MarkedDown?: Node['Internal']['MarkedDown']): void {
+    const down = state === 'down' ? { DownSince: this.clock.now(), ...(MarkedDown && { MarkedDown }) } : {};
     this.changeNode(id, (node) => {
-      const { DownSince: _over, Lost: _found, ...internal } = node.Internal;
+      const { DownSince: _downSince, MarkedDown: _markedDown, ...internal } = node.Internal;
       return { ...node, Status: { ...node.Status, State: state }, Internal: { ...internal, ...down } };
     });
   }
 
-  /** Its machine stands still, and the managers have noticed. */
+  /** Powers off a node and marks it as down. */
   loseNode(id: NodeId): void {
     this.agents.powerOff(id);
     this.setState(id, 'down');
@@ -142,33 +144,36 @@ export class World {
 
   changeSettings(settings: SwarmSpec): void {
     const cluster = this.store.cluster();
-    assert(cluster !== undefined, 'a world has a cluster');
+    assert(cluster !== undefined, 'the world must have a cluster object');
     const object = { ...cluster, Spec: { ...cluster.Spec, ...settings } };
     this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }]);
   }
 
-  /** The first live task of a service, which has a node. */
-  placed(id: ServiceId): Task & { readonly NodeID: NodeId } {
+  /** Returns the first live task of a service, which must be assigned to a node. */
+  assignedTask(id: ServiceId): Task & { readonly NodeID: NodeId } {
     const [task] = this.live(id);
-    assert(task?.NodeID !== undefined, 'the service has a task on a node', { id });
+    assert(task?.NodeID !== undefined, 'the service must have a task on a node', { id });
     return { ...task, NodeID: task.NodeID };
   }
 
   removeNode(id: NodeId): void {
-    const rests = restOf(this.store, this.node(id).Internal.Attachments ?? [], this.clock.now());
+    const cooldowns = cooldownWrites(this.store, this.node(id).Internal.Attachments ?? [], this.clock.now());
     this.apply([
-      { preconditions: rests.preconditions, changes: [{ kind: 'remove', table: 'node', id }, ...rests.changes] },
+      {
+        preconditions: cooldowns.preconditions,
+        changes: [{ kind: 'remove', table: 'node', id }, ...cooldowns.changes],
+      },
     ]);
   }
 
   createNetwork(spec: NetworkSpec): Network {
     const id = newId(this.random) as NetworkId;
-    const at = timestamp(this.clock.now());
+    const createdAt = timestamp(this.clock.now());
     const network: Network = {
       ID: id,
       Version: { Index: 0 },
-      CreatedAt: at,
-      UpdatedAt: at,
+      CreatedAt: createdAt,
+      UpdatedAt: createdAt,
       Spec: { Driver: 'overlay', ...spec },
       Internal: { Revision: 0 },
     };
@@ -190,23 +195,23 @@ export class World {
 
   createService(spec: ServiceSpec): Service {
     const id = newId(this.random) as ServiceId;
-    const at = timestamp(this.clock.now());
+    const createdAt = timestamp(this.clock.now());
     const created: Service = {
       ID: id,
       Version: { Index: 0 },
-      CreatedAt: at,
-      UpdatedAt: at,
+      CreatedAt: createdAt,
+      UpdatedAt: createdAt,
       Spec: { Name: 'web', ...spec },
       Internal: { Revision: 0, SpecVersion: 0 },
     };
-    const service = withNextRun(created, undefined, at);
+    const service = withNextJobIteration(created, undefined, createdAt);
     this.apply([
       { preconditions: [], changes: [{ kind: 'put', table: 'service', object: service, newVersion: true }] },
     ]);
     return this.service(id);
   }
 
-  /** What the API does with an accepted update: the status is reset, the old spec kept. */
+  /** Updates a service as the API does, by resetting the update status and saving the previous spec. */
   updateService(id: ServiceId, change: (spec: ServiceSpec) => ServiceSpec): void {
     const { UpdateStatus: _status, ...service } = this.service(id);
     const { Rollout: _rollout, ...internal } = service.Internal;
@@ -216,13 +221,13 @@ export class World {
       PreviousSpec: service.Spec,
       Internal: { ...internal, PreviousSpecVersion: service.Internal.SpecVersion },
     };
-    const updated = withNextRun(changed, service, timestamp(this.clock.now()));
+    const updated = withNextJobIteration(changed, service, timestamp(this.clock.now()));
     this.apply([
       { preconditions: [], changes: [{ kind: 'put', table: 'service', object: updated, newVersion: true }] },
     ]);
   }
 
-  /** What the API does with `rollback=previous`. */
+  /** Rolls a service back as the API does for `rollback=previous`. */
   rollBackService(id: ServiceId): void {
     const service = this.service(id);
     assert(service.PreviousSpec !== undefined, 'no previous spec', { id });
@@ -241,11 +246,11 @@ export class World {
     ]);
   }
 
-  /** As the API: what the service had rests. */
+  /** Removes a service as the API does, and starts the cooldown of its VIPs. */
   removeService(id: ServiceId): void {
     const ips = this.service(id).Endpoint?.VirtualIPs ?? [];
-    const held = ips.map(({ NetworkID, Addr }) => ({ Network: NetworkID, Addresses: [Addr] }));
-    const { preconditions, changes } = restOf(this.store, held, this.clock.now());
+    const attachments = ips.map(({ NetworkID, Addr }) => ({ Network: NetworkID, Addresses: [Addr] }));
+    const { preconditions, changes } = cooldownWrites(this.store, attachments, this.clock.now());
     this.apply([{ preconditions, changes: [{ kind: 'remove', table: 'service', id }, ...changes] }]);
   }
 
@@ -267,13 +272,13 @@ export class World {
     return this.tasks(id).filter(isLive);
   }
 
-  /** Lets time pass: everything that is due happens in order. */
+  /** Advances the clock and runs everything that becomes due, in order. */
   run(seconds: number): void {
     const end = this.clock.now() + seconds * 1000;
     for (;;) {
       this.settle();
       const next = Math.min(
-        this.clock.nextAlarm() ?? Infinity,
+        this.clock.nextTimer() ?? Infinity,
         ...this.#loops.map((loop) => loop.nextDeadline() ?? Infinity),
       );
       if (next > end) break;
@@ -283,42 +288,46 @@ export class World {
     this.settle();
   }
 
-  /** Acts until the loops have nothing more to do at this instant. */
+  /** Reconciles until the loops have nothing left to do at the current time. */
   settle(): void {
-    for (let acts = 0; this.act(); acts++) assert(acts < MAX_ACTS_AT_ONCE, 'the loops come to rest', { acts });
+    for (let passes = 0; this.reconcile(); passes++)
+      assert(passes < MAX_PASSES_PER_INSTANT, 'the control loops did not converge', { passes });
   }
 
-  /** One act of the loops and its log entry; whether there may be more to do at once. */
-  act(): boolean {
+  /** Runs one reconcile pass and applies its log entry. Returns whether more work may be ready. */
+  reconcile(): boolean {
     const decided = this.decide();
     if (decided.length === 0) return this.hasMore();
-    const transactions = decided.filter((transaction) => !this.#isRefused(transaction) && !this.loses(transaction));
+    const transactions = decided.filter(
+      (transaction) => !this.#isRejected(transaction) && !this.shouldDrop(transaction),
+    );
     this.entries++;
     this.apply(transactions);
     return true;
   }
 
-  #isRefused(transaction: Transaction): boolean {
-    if (!this.refuses(transaction)) return false;
+  #isRejected(transaction: Transaction): boolean {
+    if (!this.shouldReject(transaction)) return false;
     const context = { now: this.clock.now(), random: this.random };
-    for (const loop of this.#loops) loop.refuse?.(transaction, new Error('no entry can hold it'), context);
+    for (const loop of this.#loops)
+      loop.onRejected?.(transaction, new Error('transaction is too large for a Raft log entry'), context);
     return true;
   }
 
-  /** Whether the loops want to act again at once, as when not all was looked at. */
+  /** Reports whether any loop has work left that it can do immediately. */
   hasMore(): boolean {
     return this.#loops.some((loop) => loop.nextDeadline() === Number.NEGATIVE_INFINITY);
   }
 
-  /** What the loops propose next. It must be applied, or lost whole, before the next call. */
+  /** Returns the transactions that the loops propose next. They must all be applied or dropped before the next call. */
   decide(): readonly Transaction[] {
     const context = {
       now: this.clock.now(),
       random: this.random,
-      quarantined: (report: Quarantined) => this.quarantined.push(report),
+      onQuarantined: (report: QuarantineReport) => this.quarantined.push(report),
     };
-    const decided = this.#loops.flatMap((loop) => loop.act(this.store, context));
-    assert(this.quarantined.length === 0, 'no decision throws', {
+    const decided = this.#loops.flatMap((loop) => loop.reconcile(this.store, context));
+    assert(this.quarantined.length === 0, 'a control loop threw an error', {
       errors: this.quarantined.map(({ loop, key, error }) => `${loop} ${key}: ${messageOf(error)}`),
     });
     return decided;
@@ -331,24 +340,24 @@ export class World {
     for (const loop of this.#loops) loop.mark(commit);
     if (this.#isBare) return;
     for (const changed of commit.changes) this.#record(changed);
-    assertInvariants(this.store, commit, this.#handingOver);
-    const wrong = this.#owners.look(commit, this.store);
-    assert(wrong === undefined, wrong ?? '');
+    assertInvariants(this.store, commit, this.#startFirstServices);
+    const violation = this.#allocations.check(commit, this.store);
+    assert(violation === undefined, violation ?? '');
     this.agents.observe(commit);
   }
 
-  /** What happened since the last call. */
+  /** Returns and clears the events recorded since the last call. */
   transcript(): readonly string[] {
     return this.events.splice(0);
   }
 
   #createCluster(): void {
-    const at = timestamp(this.clock.now());
+    const createdAt = timestamp(this.clock.now());
     const cluster: Cluster = {
       ...clusterObject(),
       ID: newId(this.random) as ClusterId,
-      CreatedAt: at,
-      UpdatedAt: at,
+      CreatedAt: createdAt,
+      UpdatedAt: createdAt,
       DefaultAddrPool: [],
     };
     this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object: cluster }] }]);
@@ -358,13 +367,16 @@ export class World {
     for (const loop of this.#loops) loop.start(this.store);
   }
 
-  /** `1.5 web.2.b running`: seconds, slot, the how-manieth task of the slot, what happened. */
+  /**
+   * Records an event such as `1.5 web.2.b running`: the time in seconds, the task, and what happened. The letter counts
+   * the tasks of the slot.
+   */
   #record(changed: Changed): void {
     const seconds = ((this.clock.now() - this.#start) / 1000).toString();
     if (changed.table === 'service' && changed.after !== undefined) {
       const { before, after } = changed;
       if (before?.UpdateStatus?.State !== after.UpdateStatus?.State && after.UpdateStatus !== undefined)
-        this.events.push(`${seconds} ${after.UpdateStatus.State}: ${this.#named(after.UpdateStatus.Message)}`);
+        this.events.push(`${seconds} ${after.UpdateStatus.State}: ${this.#replaceTaskIds(after.UpdateStatus.Message)}`);
     }
     if (changed.table !== 'task') return;
     const { before, after } = changed;
@@ -383,8 +395,8 @@ export class World {
   }
 
   #nameOf(task: Task): string {
-    const known = this.#names.get(task.ID);
-    if (known !== undefined) return known;
+    const cached = this.#names.get(task.ID);
+    if (cached !== undefined) return cached;
     const slot =
       task.Slot > 0 ? String(task.Slot) : (this.store.get('node', task.NodeID ?? '')?.Description?.Hostname ?? '?');
     const prefix = `${this.store.get('service', task.ServiceID)?.Spec.Name ?? 'web'}.${slot}.`;
@@ -394,7 +406,7 @@ export class World {
     return name;
   }
 
-  #named(message: string): string {
+  #replaceTaskIds(message: string): string {
     return message.replace(/[0-9a-z]{25}/g, (id) => this.#names.get(id) ?? id);
   }
 }

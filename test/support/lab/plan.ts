@@ -1,6 +1,6 @@
-import { hostsOf, type Lab } from '../../../src/lab/plan/lab.ts';
+import { type Lab, planHosts } from '../../../src/lab/plan/lab.ts';
 
-/** A lab of one manager and some workers, the third of its machine. */
-export function labOf(workers: number, more: Partial<Lab> = {}): Lab {
-  return { name: 'lab', number: 3, hosts: hostsOf(1, workers), cpus: 0, memoryBytes: 0, isSwarm: true, ...more };
+/** Returns lab number 3, with one manager and the given number of workers. */
+export function testLab(workers: number, overrides: Partial<Lab> = {}): Lab {
+  return { name: 'lab', number: 3, hosts: planHosts(1, workers), cpus: 0, memoryBytes: 0, isSwarm: true, ...overrides };
 }

@@ -1,5 +1,5 @@
 import { Dispatcher } from '../../../src/manager/dispatcher/dispatcher.ts';
-import { UnheldNodes } from '../../../src/manager/dispatcher/liveness/unowned-nodes.ts';
+import { UnownedNodes } from '../../../src/manager/dispatcher/liveness/unowned-nodes.ts';
 import type { Peer } from '../../../src/manager/dispatcher/options.ts';
 import { Admission } from '../../../src/manager/membership/index.ts';
 import type { Node, NodeDescription, NodeId, Task } from '../../../src/model/index.ts';
@@ -12,19 +12,19 @@ import { MemoryLog, settle } from '../replication/fixtures.ts';
 import { type ClusterInput, cluster, put, write } from '../store/fixtures.ts';
 import { DirectProposer } from './fixtures.ts';
 
-/** For tests: a dispatcher on a store without a log, and agents that note what they hear. */
+/** Test helpers: a dispatcher on a store without a Raft log, and fake agents that record the messages they receive. */
 
 export const description: NodeDescription = { Hostname: 'alpha', Platform: { OS: 'linux', Architecture: 'x86_64' } };
 
-/** An agent's end of a connection that notes what it hears. */
+/** The agent's end of a connection. It records every message that it receives. */
 export class FakeAgent {
-  readonly heard: ManagerMessage[] = [];
+  readonly received: ManagerMessage[] = [];
   closed: string | undefined;
   readonly #connection: AgentConnection;
 
   constructor(connection: AgentConnection) {
     this.#connection = connection;
-    connection.onMessage((message) => this.heard.push(message));
+    connection.onMessage((message) => this.received.push(message));
     connection.onClose((reason) => {
       this.closed = reason;
     });
@@ -34,18 +34,18 @@ export class FakeAgent {
     this.#connection.send(message);
   }
 
-  open(nodeId = 'node1', given = description, bootId = 'boot'): void {
-    this.send({ kind: 'openSession', version: 1, nodeId: nodeId as NodeId, description: given, bootId });
+  open(nodeId = 'node1', nodeDescription = description, bootId = 'boot'): void {
+    this.send({ kind: 'openSession', version: 1, nodeId: nodeId as NodeId, description: nodeDescription, bootId });
   }
 
   get sessionId(): string {
-    const session = this.heard.find((message) => message.kind === 'session');
+    const session = this.received.find((message) => message.kind === 'session');
     return session?.kind === 'session' ? session.sessionId : '';
   }
 
-  /** What was heard since the last look, in short. */
+  /** Returns a short summary of each message received since the last call. */
   take(): string[] {
-    return this.heard.splice(0).map((message) => {
+    return this.received.splice(0).map((message) => {
       if (message.kind === 'sessionEnded') return `ended ${message.removed ? 'removed' : message.reason}`;
       if (message.kind === 'statusesAck') return `ack ${message.batch}`;
       if (message.kind !== 'assignments') return message.kind;
@@ -73,16 +73,16 @@ export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
     clock,
     random,
     storeNow: () => clock.now(),
-    awakeNow: () => clock.now(),
+    uptimeNow: () => clock.now(),
     log,
   };
-  /** One that is not in it can't be reached by the leader. */
+  /** The managers that the leader can reach. */
   const reachable = new Set(['manager', 'other']);
-  /** When it is missed, as a manager's log does. */
+  /** How long a manager has been silent by the time that Raft reports it as unreachable. */
   const silentMs = () => 1_500;
-  const managerOf = (nodeId: string, caughtUp = async (): Promise<void> => undefined) => {
-    const known = [{ nodeId: nodeId as NodeId, address: '192.0.2.1:2377' }];
-    const managers = () => known;
+  const startDispatcher = (nodeId: string, caughtUp = async (): Promise<void> => undefined) => {
+    const managerList = [{ nodeId: nodeId as NodeId, address: '192.0.2.1:2377' }];
+    const managers = () => managerList;
     const dispatcher = new Dispatcher({
       ...shared,
       nodeId: nodeId as NodeId,
@@ -92,40 +92,40 @@ export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
       admission: new Admission({ ...shared, wall: clock, managers }),
       managers,
     });
-    store.onCommit((commit) => dispatcher.noteCommit(commit));
+    store.onCommit((commit) => dispatcher.onCommit(commit));
     dispatcher.start();
     return dispatcher;
   };
-  const dispatcher = managerOf('manager');
-  const leader = new UnheldNodes({ ...shared, nodeId: 'manager' as NodeId, managers: () => reachable, silentMs });
-  store.onCommit((commit) => leader.noteCommit(commit));
+  const dispatcher = startDispatcher('manager');
+  const leader = new UnownedNodes({ ...shared, nodeId: 'manager' as NodeId, managers: () => reachable, silentMs });
+  store.onCommit((commit) => leader.onCommit(commit));
   leader.start();
   const connect = (peer?: Peer, to = dispatcher) => {
     const pair = memoryPair();
     to.accept(pair.manager, peer);
     return new FakeAgent(pair.agent);
   };
-  /** An agent whose session is open and whose first assignments are heard. */
+  /** Connects an agent, opens its session and consumes its initial assignments. */
   const join = async (nodeId = 'node1', to = dispatcher) => {
     const agent = connect({}, to);
     agent.open(nodeId);
     await settle();
     const sessionId = agent.sessionId;
     agent.take();
-    return Object.assign(agent, { joined: sessionId });
+    return Object.assign(agent, { joinedSessionId: sessionId });
   };
-  return { store, clock, log, proposer, dispatcher, leader, managerOf, reachable, connect, join };
+  return { store, clock, log, proposer, dispatcher, leader, startDispatcher, reachable, connect, join };
 }
 
 export function node(store: Store, id = 'node1'): Node {
   const found = store.get('node', id);
-  if (found === undefined) throw new Error('no node');
+  if (found === undefined) throw new Error('node not found');
   return found;
 }
 
 export function change(store: Store, id: string, fields: Partial<Task>): void {
   const task = store.get('task', id);
-  if (task === undefined) throw new Error('no task');
+  if (task === undefined) throw new Error('task not found');
   write(store, [put('task', { ...task, ...fields })]);
 }
 

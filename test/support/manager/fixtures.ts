@@ -5,7 +5,7 @@ import type { Outcome, Store, Transaction } from '../../../src/store/index.ts';
 import { walError } from '../../../src/wal/index.ts';
 import { testNodeId } from '../replication/fixtures.ts';
 
-/** What a swarm of one node with nothing else to tell begins with. */
+/** Returns the minimal input for bootstrapping a single-node swarm. */
 export const bootstrapInput = (request: SwarmInitRequest = {}): BootstrapInput => ({
   request,
   clusterId: 'cluster' as ClusterId,
@@ -21,14 +21,17 @@ export const bootstrapInput = (request: SwarmInitRequest = {}): BootstrapInput =
   nodeAddress: '192.0.2.1',
 });
 
-/** A proposer without a log: one entry for each call, applied at once, when `release` is called, or refused. */
+/**
+ * A proposer without a Raft log. Each call becomes one entry. Depending on `mode`, the entry is applied immediately,
+ * applied when `release` is called, or rejected.
+ */
 export class DirectProposer {
-  mood: 'good' | 'held' | 'refused' = 'good';
-  /** Transactions of each entry, in order. */
+  mode: 'normal' | 'blocked' | 'rejected' = 'normal';
+  /** The number of transactions in each entry, in order. */
   readonly entries: number[] = [];
   readonly #store: Store;
   readonly #storeNow: () => Instant;
-  #held: (() => void)[] = [];
+  #blocked: (() => void)[] = [];
 
   constructor(store: Store, storeNow: () => Instant = () => store.storeTime) {
     this.#store = store;
@@ -42,9 +45,9 @@ export class DirectProposer {
   }
 
   async submitAll(transactions: readonly Transaction[]): Promise<PromiseSettledResult<Outcome>[]> {
-    if (this.mood === 'refused')
+    if (this.mode === 'rejected')
       return transactions.map(() => ({ status: 'rejected', reason: walError('log-disk-full') }));
-    if (this.mood === 'held') await new Promise<void>((resolve) => this.#held.push(resolve));
+    if (this.mode === 'blocked') await new Promise<void>((resolve) => this.#blocked.push(resolve));
     const store = this.#store;
     if (transactions.length > 0) this.entries.push(transactions.length);
     const { outcomes } = store.apply(store.index + 1, {
@@ -57,6 +60,6 @@ export class DirectProposer {
   }
 
   release(): void {
-    for (const resolve of this.#held.splice(0)) resolve();
+    for (const resolve of this.#blocked.splice(0)) resolve();
   }
 }

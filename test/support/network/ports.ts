@@ -1,22 +1,22 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { threadId } from 'node:worker_threads';
 
-/** Below those that the kernel gives to whoever asks for any; a hundred for each thread. */
-let last = 20_000 + (threadId % 100) * 100;
+/** Each thread gets 100 ports below the kernel's ephemeral port range. */
+let lastPort = 20_000 + (threadId % 100) * 100;
 
 /**
- * For tests: a port that no socket has, found without opening one. One that `freePort` has just closed is still held by a program that
- * another thread is starting in that moment, once in a thousand times.
+ * Finds an unused port without opening a socket. `freePort` is flaky in tests: about once in a thousand calls, a child
+ * process that another thread is spawning still has the closed socket open.
  */
 export function unusedPort(): number {
-  const sockets = ['tcp', 'udp'].flatMap((protocol) => [protocol, `${protocol}6`]).map(socketsOf);
+  const sockets = ['tcp', 'udp'].flatMap((protocol) => [protocol, `${protocol}6`]).map(readSocketTable);
   const isUsed = (port: number) => sockets.some((list) => list.includes(`:${port.toString(16).toUpperCase()} `));
-  do last++;
-  while (isUsed(last));
-  return last;
+  do lastPort++;
+  while (isUsed(lastPort));
+  return lastPort;
 }
 
-function socketsOf(table: string): string {
+function readSocketTable(table: string): string {
   const file = `/proc/net/${table}`;
   return existsSync(file) ? readFileSync(file, 'utf8') : '';
 }

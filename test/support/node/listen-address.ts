@@ -2,11 +2,11 @@ import { randomBytes } from 'node:crypto';
 import type { HostPort } from '../../../src/api/index.ts';
 
 /**
- * For tests: where a manager listens whom nobody else must meet. Many run on one machine at the same time, and loopback has 16 million
- * addresses; the port is not that of a manager that listens on all of them.
+ * Returns a random loopback listen address for a test manager. Many managers run on one host at once, and loopback has
+ * 16 million addresses. The port differs from the default, on which another manager may listen on all addresses.
  */
-export function ownPlace(): HostPort & { readonly address: string } {
+export function uniqueListenAddress(): HostPort & { readonly address: string } {
   const [a = 0, b = 0, c = 0] = randomBytes(3);
-  const place = { host: `127.${a}.${b}.${1 + (c % 254)}`, port: 7377 };
-  return { ...place, address: `${place.host}:${place.port}` };
+  const hostPort = { host: `127.${a}.${b}.${1 + (c % 254)}`, port: 7377 };
+  return { ...hostPort, address: `${hostPort.host}:${hostPort.port}` };
 }

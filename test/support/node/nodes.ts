@@ -6,7 +6,7 @@ import { apiError, type ResolvedInit, type ResolvedJoin } from '../../../src/api
 import { assert, isRetryable } from '../../../src/base/index.ts';
 import { parseConfiguration } from '../../../src/daemon/configuration.ts';
 import { createLog } from '../../../src/daemon/log.ts';
-import { Measures } from '../../../src/daemon/metrics/measures.ts';
+import { Metrics } from '../../../src/daemon/metrics/metrics.ts';
 import { systemClock, systemEnvironment, wallClock } from '../../../src/daemon/system.ts';
 import type { NodeRole } from '../../../src/model/index.ts';
 import type { Log } from '../../../src/node/context.ts';
@@ -14,16 +14,16 @@ import { SwarmNode } from '../../../src/node/lifecycle/swarm-node.ts';
 import type { NodeEngine } from '../../../src/node/runtime/node-engine.ts';
 import type { Change, Precondition, Transaction, View } from '../../../src/store/index.ts';
 import { SimulatedEngine } from '../engine/simulated/index.ts';
-import { ownPlace } from './listen-address.ts';
+import { uniqueListenAddress } from './listen-address.ts';
 
 const { signal } = new AbortController();
-/** Elections, and a machine that is busy, ms. */
+/** Long enough for elections on a busy host, in milliseconds. */
 const CHANGE_TIMEOUT_MS = 30_000;
 
-/** For tests: daemons' places in swarms, on simulated engines, that meet over loopback. */
+/** Test fixture that runs swarm nodes on simulated engines. The nodes connect over loopback. */
 export class TestNodes {
   readonly directory: string;
-  /** By hostname. */
+  /** Engines by hostname. */
   readonly engines = new Map<string, SimulatedEngine>();
   readonly logs = new Map<string, Log>();
   readonly #opened: SwarmNode[] = [];
@@ -32,13 +32,13 @@ export class TestNodes {
     this.directory = directory;
   }
 
-  static async make(): Promise<TestNodes> {
+  static async create(): Promise<TestNodes> {
     return new TestNodes(await mkdtemp(join(tmpdir(), 'ruche-nodes-')));
   }
 
-  /** With a state directory of this name: the one that was there before goes on. */
-  async open(hostname: string, wall = wallClock, measures = new Measures()): Promise<SwarmNode> {
-    const nothing = () => Promise.reject(apiError('page-not-found'));
+  /** Opens a node whose state directory is named after `hostname`. Reusing a hostname resumes that node's state. */
+  async open(hostname: string, wall = wallClock, metrics = new Metrics()): Promise<SwarmNode> {
+    const notFound = () => Promise.reject(apiError('page-not-found'));
     const engine = new SimulatedEngine({ clock: systemClock() });
     this.engines.set(hostname, engine);
     const node: NodeEngine = {
@@ -46,7 +46,7 @@ export class TestNodes {
       archives: engine,
       network: noNetwork,
       apiBackend: { handlersFor: () => undefined },
-      info: { info: nothing },
+      info: { info: notFound },
       components: [],
       close: () => Promise.resolve(),
     };
@@ -61,7 +61,7 @@ export class TestNodes {
       log,
       version: '0.0.0',
       node,
-      measures,
+      metrics,
       fatal: (error) => {
         throw error;
       },
@@ -76,53 +76,58 @@ export class TestNodes {
   }
 }
 
-/** What `docker swarm init` asks for, at this place. */
-export function initAt(place: ReturnType<typeof ownPlace>): ResolvedInit {
-  return { request: { ListenAddr: place.address }, listen: place, advertise: place };
+/** Returns the request that `docker swarm init` would send for this listen address. */
+export function initAt(listenAddress: ReturnType<typeof uniqueListenAddress>): ResolvedInit {
+  return { request: { ListenAddr: listenAddress.address }, listen: listenAddress, advertise: listenAddress };
 }
 
-/** Joins the swarm of a manager that listens at `address`. A manager listens at a place of its own. */
+/**
+ * Joins `node` to the swarm of the manager that listens at `address`. By default the node gets a unique listen address.
+ */
 export async function joinAs(
   role: NodeRole,
   node: SwarmNode,
   manager: SwarmNode,
   address: string,
-  place = ownPlace(),
+  listenAddress = uniqueListenAddress(),
 ): Promise<void> {
   const { WorkerJoinToken, ManagerJoinToken } = manager.manager()?.view().cluster()?.Internal ?? {};
   const JoinToken = (role === 'manager' ? ManagerJoinToken : WorkerJoinToken) ?? '';
   const join: ResolvedJoin = {
     request: { RemoteAddrs: [address], JoinToken, Availability: 'active' },
-    listen: place,
-    advertise: place,
+    listen: listenAddress,
+    advertise: listenAddress,
   };
   await node.join(join, signal);
 }
 
 /**
- * Makes a change that may be made twice: a leader that a busy machine holds up can lose the first try. It is built again where the cluster
- * wrote one of its objects meanwhile, as a node's new certificate, which it would take back.
+ * Commits an idempotent change, retrying because a leader on a busy host can lose the first attempt. The change is
+ * rebuilt if the cluster wrote one of its objects in the meantime, so that it does not revert that write (for example a
+ * node's new certificate).
  */
-export async function change(by: SwarmNode, build: (view: View) => readonly Change[]): Promise<void> {
-  const manager = by.manager();
-  assert(manager !== undefined, 'only a manager makes changes');
-  for (const end = Date.now() + CHANGE_TIMEOUT_MS; ; ) {
+export async function commitChange(node: SwarmNode, build: (view: View) => readonly Change[]): Promise<void> {
+  const manager = node.manager();
+  assert(manager !== undefined, 'the node must be a manager');
+  for (const deadline = Date.now() + CHANGE_TIMEOUT_MS; ; ) {
     try {
-      const { applied } = await manager.update((view) => guarded(view, build(view)));
+      const { applied } = await manager.update((view) => withRevisionPreconditions(view, build(view)));
       if (applied) return;
-      assert(Date.now() <= end, 'the change is refused again and again');
+      assert(Date.now() <= deadline, 'the change kept failing its preconditions');
     } catch (error) {
-      if (!isRetryable(error) || Date.now() > end) throw error;
+      if (!isRetryable(error) || Date.now() > deadline) throw error;
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
   }
 }
 
-function guarded(view: View, changes: readonly Change[]): Transaction {
-  const preconditions = changes.flatMap((one): Precondition[] => {
-    if (one.kind !== 'put') return [];
-    const seen = view.get(one.table, one.object.ID);
-    return seen ? [{ kind: 'revision', table: one.table, id: seen.ID, revision: seen.Internal.Revision }] : [];
+function withRevisionPreconditions(view: View, changes: readonly Change[]): Transaction {
+  const preconditions = changes.flatMap((change): Precondition[] => {
+    if (change.kind !== 'put') return [];
+    const current = view.get(change.table, change.object.ID);
+    return current
+      ? [{ kind: 'revision', table: change.table, id: current.ID, revision: current.Internal.Revision }]
+      : [];
   });
   return { preconditions, changes };
 }

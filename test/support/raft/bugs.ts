@@ -2,174 +2,176 @@ import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { build } from 'esbuild';
 import { assert } from '../../../src/base/index.ts';
-import type { RaftMaker } from './simulated-member.ts';
+import type { RaftClass } from './simulated-member.ts';
 
-/** A bug that somebody could write: in one file of the core, one text in place of another. */
+/** A mutation for mutation testing: one piece of source text in a file of the core, and its faulty replacement. */
 export interface Bug {
   readonly name: string;
   readonly file: string;
-  readonly right: string;
-  readonly wrong: string;
+  readonly original: string;
+  readonly mutated: string;
 }
 
-/** Mistakes that Raft implementations have had, and some that this one nearly had. The promises must break with each. */
+/**
+ * Bugs that Raft implementations have had, and some that this one nearly had. Each must cause an invariant violation.
+ */
 export const bugs: readonly Bug[] = [
   {
-    name: 'a vote is told before it is durable',
+    name: 'a vote is sent before it is durable',
     file: 'election.ts',
-    right: "member.persistence.defer({ kind: 'vote-response', from: id, to: from, term, isGranted: true })",
-    wrong: "send(member, { kind: 'vote-response', from: id, to: from, term, isGranted: true })",
+    original: "member.persistence.defer({ kind: 'vote-response', from: id, to: from, term, isGranted: true })",
+    mutated: "send(member, { kind: 'vote-response', from: id, to: from, term, isGranted: true })",
   },
   {
     name: 'a member votes twice in a term',
     file: 'election.ts',
-    right: "member.vote === from || (member.vote === '' && member.leader === undefined)",
-    wrong: 'true',
+    original: "member.vote === from || (member.vote === '' && member.leader === undefined)",
+    mutated: 'true',
   },
   {
-    name: 'a vote does not look at the log',
+    name: 'a voter does not compare logs',
     file: 'election.ts',
-    right: '!isFree || log.isNewerThan(lastIndex, lastTerm)',
-    wrong: '!isFree',
+    original: '!canVote || log.isNewerThan(lastIndex, lastTerm)',
+    mutated: '!canVote',
   },
   {
-    name: 'a candidate asks for votes before its log is durable',
+    name: 'a candidate requests votes before its log is durable',
     file: 'election.ts',
-    right: "persistence.defer({ kind: 'vote',",
-    wrong: "send(member, { kind: 'vote',",
+    original: "persistence.defer({ kind: 'vote',",
+    mutated: "send(member, { kind: 'vote',",
   },
   {
     name: 'a restart forgets the vote',
     file: 'raft.ts',
-    right: 'hardState?.term === term ? hardState.vote',
-    wrong: "hardState?.term === term ? ''",
+    original: 'hardState?.term === term ? hardState.vote',
+    mutated: "hardState?.term === term ? ''",
   },
   {
     name: 'an entry is acknowledged before it is durable',
     file: 'follower.ts',
-    right: "persistence.defer({ kind: 'append-response'",
-    wrong: "send(member, { kind: 'append-response'",
+    original: "persistence.defer({ kind: 'append-response'",
+    mutated: "send(member, { kind: 'append-response'",
   },
   {
-    name: 'a leader counts itself before its own disk has the entry',
+    name: 'a leader counts itself before it has persisted the entry',
     file: 'commit.ts',
-    right: 'persistence.durableIndex',
-    wrong: 'log.lastIndex',
+    original: 'persistence.durableIndex',
+    mutated: 'log.lastIndex',
   },
   {
-    name: 'an entry of an earlier term is committed by counting',
+    name: 'an entry of an earlier term is committed by counting replicas',
     file: 'commit.ts',
-    right: '|| log.termAt(index) !== member.term',
-    wrong: '',
+    original: '|| log.termAt(index) !== member.term',
+    mutated: '',
   },
   {
-    name: 'learners count',
+    name: 'learners count toward the quorum',
     file: 'quorum.ts',
-    right: 'majorityIndex(voters, matchOf);',
-    wrong: 'majorityIndex([...voters, ...configuration.learners], matchOf);',
+    original: 'majorityIndex(voters, matchOf);',
+    mutated: 'majorityIndex([...voters, ...configuration.learners], matchOf);',
   },
   {
-    name: 'a joint configuration asks its new half only',
+    name: 'a joint configuration requires only its incoming voters',
     file: 'quorum.ts',
-    right: 'outgoingVoters.length === 0 ?',
-    wrong: 'outgoingVoters.length >= 0 ?',
+    original: 'outgoingVoters.length === 0 ?',
+    mutated: 'outgoingVoters.length >= 0 ?',
   },
   {
-    name: 'members that leave count together with those that come',
+    name: 'incoming and outgoing voters are counted as one set',
     file: 'quorum.ts',
-    right: 'const { voters, outgoingVoters } = configuration;',
-    wrong:
+    original: 'const { voters, outgoingVoters } = configuration;',
+    mutated:
       'const voters = [...new Set([...configuration.voters, ...configuration.outgoingVoters])], outgoingVoters: string[] = [];',
   },
   {
-    name: 'a heartbeat commits more than its receiver is known to have',
+    name: 'a heartbeat commits past the match index',
     file: 'leader.ts',
-    right: 'Math.min(match, log.committed)',
-    wrong: 'log.committed',
+    original: 'Math.min(match, log.committed)',
+    mutated: 'log.committed',
   },
   {
-    name: 'a follower takes entries that do not follow its own',
+    name: 'a follower skips the log matching check',
     file: 'follower.ts',
-    right: 'previousIndex > log.committed && log.termAt(previousIndex) !== previousTerm',
-    wrong: 'previousIndex > log.lastIndex',
+    original: 'previousIndex > log.committed && log.termAt(previousIndex) !== previousTerm',
+    mutated: 'previousIndex > log.lastIndex',
   },
   {
-    name: 'a follower commits entries that another leader gave it',
+    name: 'a follower commits entries from another leader',
     file: 'follower.ts',
-    right: 'Math.min(request.commit, known)',
-    wrong: 'Math.min(request.commit, log.lastIndex)',
+    original: 'Math.min(request.commit, lastNewIndex)',
+    mutated: 'Math.min(request.commit, log.lastIndex)',
   },
   {
-    name: 'a late message shortens the log',
+    name: 'a delayed append truncates the log',
     file: 'log.ts',
-    right: 'index > this.#base.index && this.termAt(index) !== term',
-    wrong: 'index > this.#committed',
+    original: 'index > this.#base.index && this.termAt(index) !== term',
+    mutated: 'index > this.#committed',
   },
   {
-    name: 'entries that were replaced count as durable',
+    name: 'overwritten entries count as durable',
     file: 'follower.ts',
-    right: 'if (firstNew !== undefined) persistence.replacedFrom(firstNew);',
-    wrong: '',
+    original: 'if (firstNew !== undefined) persistence.replacedFrom(firstNew);',
+    mutated: '',
   },
   {
-    name: 'a read does not wait for a majority',
+    name: 'a read does not wait for a quorum',
     file: 'reads.ts',
-    right: 'if (!hasQuorum(configuration, isConfirmed)) return undefined;',
-    wrong: '',
+    original: 'if (!hasQuorum(configuration, isConfirmed)) return undefined;',
+    mutated: '',
   },
   {
-    name: 'a new leader answers reads before it committed anything',
+    name: 'a new leader serves reads before it commits an entry',
     file: 'raft.ts',
-    right: 'if (log.committed < startIndex) return;',
-    wrong: '',
+    original: 'if (log.committed < startIndex) return;',
+    mutated: '',
   },
   {
-    name: 'an old confirmation serves a new read',
+    name: 'an old confirmation is accepted for a new read',
     file: 'reads.ts',
-    right: '(this.#confirmed.get(id) ?? 0) >= round.number',
-    wrong: '(this.#confirmed.get(id) ?? 0) >= 1',
+    original: '(this.#confirmed.get(id) ?? 0) >= round.number',
+    mutated: '(this.#confirmed.get(id) ?? 0) >= 1',
   },
   {
-    name: 'a restarted member counts its reads from 1',
+    name: 'read request IDs start at 1 after a restart',
     file: 'reads.ts',
-    right: 'random.below(2 ** 32) * 2 ** 20 + 1',
-    wrong: 'random.below(1) + 1',
+    original: 'random.below(2 ** 32) * 2 ** 20 + 1',
+    mutated: 'random.below(1) + 1',
   },
   {
-    name: 'a snapshot is taken of what the disk does not have',
+    name: 'a snapshot includes entries that are not durable',
     file: 'snapshots.ts',
-    right: 'if (index > persistence.durableIndex) return undefined;',
-    wrong: '',
+    original: 'if (index > persistence.durableIndex) return undefined;',
+    mutated: '',
   },
   {
-    name: 'members change before the leader committed anything',
+    name: 'membership changes before the leader commits an entry',
     file: 'membership.ts',
-    right: 'Math.max(leading.startIndex, log.configurationIndex)',
-    wrong: 'log.configurationIndex',
+    original: 'Math.max(leaderState.startIndex, log.configurationIndex)',
+    mutated: 'log.configurationIndex',
   },
   {
-    name: 'members change while a change is under way',
+    name: 'membership changes while another change is in progress',
     file: 'membership.ts',
-    right: 'Math.max(leading.startIndex, log.configurationIndex)',
-    wrong: 'leading.startIndex',
+    original: 'Math.max(leaderState.startIndex, log.configurationIndex)',
+    mutated: 'leaderState.startIndex',
   },
   {
-    name: 'a follower takes entries while a snapshot takes the place of its log',
+    name: 'a follower appends entries while it restores a snapshot',
     file: 'follower.ts',
-    right: 'if (member.installation?.isRestoring) return;',
-    wrong: '',
+    original: 'if (member.installation?.isRestoring) return;',
+    mutated: '',
   },
 ];
 
-const folder = join(import.meta.dirname, '../../../src/raft');
+const RAFT_DIRECTORY = join(import.meta.dirname, '../../../src/raft');
 
-/** Builds the core with a bug in it. Throws where the text that the bug replaces is not there exactly once. */
-export async function brokenCore({ file, right, wrong }: Bug): Promise<RaftMaker> {
-  const path = join(folder, file);
+/** Builds the core with the bug applied. Throws unless the original text occurs exactly once. */
+export async function buildMutant({ file, original, mutated }: Bug): Promise<RaftClass> {
+  const path = join(RAFT_DIRECTORY, file);
   const source = await readFile(path, 'utf8');
-  assert(source.split(right).length === 2, 'a bug has one place in the sources', { file, right });
+  assert(source.split(original).length === 2, 'the original text of a bug must occur exactly once', { file, original });
   const built = await build({
-    entryPoints: [join(folder, 'raft.ts')],
+    entryPoints: [join(RAFT_DIRECTORY, 'raft.ts')],
     bundle: true,
     write: false,
     format: 'esm',
@@ -178,7 +180,7 @@ export async function brokenCore({ file, right, wrong }: Bug): Promise<RaftMaker
         name: 'bug',
         setup: ({ onLoad }) => {
           onLoad({ filter: new RegExp(`/raft/${basename(file)}$`) }, () => ({
-            contents: source.replace(right, () => wrong),
+            contents: source.replace(original, () => mutated),
             loader: 'ts',
           }));
         },
@@ -186,6 +188,6 @@ export async function brokenCore({ file, right, wrong }: Bug): Promise<RaftMaker
     ],
   });
   const code = built.outputFiles[0]?.text ?? '';
-  const broken: { readonly Raft: RaftMaker } = await import(`data:text/javascript,${encodeURIComponent(code)}`);
-  return broken.Raft;
+  const mutant: { readonly Raft: RaftClass } = await import(`data:text/javascript,${encodeURIComponent(code)}`);
+  return mutant.Raft;
 }

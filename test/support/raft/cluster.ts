@@ -6,25 +6,25 @@ import { Raft } from '../../../src/raft/raft.ts';
 import type { Settings } from '../../../src/raft/settings.ts';
 import { SeededRandom } from '../base/seeded-random.ts';
 import { Observer } from './observer.ts';
-import { type RaftMaker, SimulatedMember } from './simulated-member.ts';
+import { type RaftClass, SimulatedMember } from './simulated-member.ts';
 
 export interface ClusterOptions {
   readonly voters: readonly MemberId[];
-  /** One for all, or one for each. */
+  /** One shared source, or a function that returns one per member. */
   readonly random?: Random | ((id: MemberId) => Random);
   readonly settings?: Partial<Settings>;
-  readonly maker?: RaftMaker;
-  readonly note?: (id: MemberId, what: string) => void;
+  readonly raftClass?: RaftClass;
+  readonly onEvent?: (id: MemberId, event: string) => void;
 }
 
-/** Members on simulated disks and a simulated network. Whoever drives it says when messages arrive and when ticks go by. */
+/** A Raft cluster on simulated disks and a simulated network. The test controls message delivery and ticks. */
 export class Cluster {
   readonly members = new Map<MemberId, SimulatedMember>();
   readonly observer = new Observer();
-  /** Sent, and not arrived. */
+  /** Messages in flight. */
   readonly network: Message[] = [];
-  /** Pairs `from→to` over which nothing goes. */
-  readonly cuts = new Set<string>();
+  /** Blocked directions, as `from→to`. */
+  readonly blockedLinks = new Set<string>();
   readonly slowDisks = new Set<MemberId>();
   onDeliver: (message: Message) => void = () => undefined;
   readonly #options: ClusterOptions;
@@ -40,20 +40,20 @@ export class Cluster {
     for (const id of voters) this.add(id, [first]);
   }
 
-  /** A machine that may become a member: it knows of nobody. */
+  /** Adds a host. By default its log is empty, so it knows of no other members. */
   add(id: MemberId, entries: readonly Entry[] = []): SimulatedMember {
-    const { maker = Raft, settings = {}, note = () => undefined } = this.#options;
+    const { raftClass = Raft, settings = {}, onEvent = () => undefined } = this.#options;
     const hardState = entries.length === 0 ? undefined : { term: 1, vote: '', commit: 1 };
-    const seams = {
-      maker,
+    const options = {
+      raftClass,
       observer: this.observer,
       random: this.#random(id),
       settings,
       send: (message: Message) => void this.network.push(message),
-      note,
-      isDiskFast: (of: MemberId) => !this.slowDisks.has(of),
+      onEvent,
+      isDiskFast: (memberId: MemberId) => !this.slowDisks.has(memberId),
     };
-    const member = new SimulatedMember(id, seams, entries, hardState);
+    const member = new SimulatedMember(id, options, entries, hardState);
     this.members.set(id, member);
     return member;
   }
@@ -64,11 +64,11 @@ export class Cluster {
 
   get(id: MemberId): SimulatedMember {
     const member = this.members.get(id);
-    assert(member, 'the member is known', { id });
+    assert(member, 'unknown member', { id });
     return member;
   }
 
-  /** The running leader of the highest term. */
+  /** The running leader with the highest term. */
   get leader(): SimulatedMember | undefined {
     let best: SimulatedMember | undefined;
     for (const member of this.members.values()) {
@@ -78,36 +78,36 @@ export class Cluster {
     return best;
   }
 
-  /** Delivers a message, or loses it where nothing goes. */
+  /** Delivers a message, or drops it if its direction is blocked. */
   deliver(message: Message): void {
     const member = this.members.get(message.to);
-    if (member === undefined || this.cuts.has(`${message.from}→${message.to}`)) return;
+    if (member === undefined || this.blockedLinks.has(`${message.from}→${message.to}`)) return;
     this.onDeliver(message);
-    member.turn((raft) => raft.step(message));
+    member.drive((raft) => raft.step(message));
   }
 
-  /** Delivers what is on its way, in order, with all that comes of it. */
+  /** Delivers messages in order until none are in flight. */
   settle(): void {
     for (let count = 0; this.network.length > 0; count++) {
-      assert(count < 100_000, 'a cluster comes to rest between two ticks', { next: this.network[0] });
+      assert(count < 100_000, 'the cluster must become quiescent between two ticks', { next: this.network[0] });
       const message = this.network.shift();
       if (message !== undefined) this.deliver(message);
     }
   }
 
-  /** Time goes by for everybody, and messages take less than a tick. */
+  /** Ticks every member. Messages are delivered within the same tick. */
   tick(ticks: number): void {
     for (let tick = 0; tick < ticks; tick++) {
       for (const member of this.members.values()) {
-        member.turn((raft) => raft.tick());
+        member.drive((raft) => raft.tick());
         this.settle();
       }
     }
   }
 
-  /** `finished` writes reach the disk, and nobody hears of it. */
+  /** Crashes a member. Its first `finished` in-flight writes reach the disk without being acknowledged. */
   crash(id: MemberId, finished = 0): void {
     this.get(id).crash(finished);
-    for (const other of this.members.values()) other.turn((raft) => raft.disconnected(id));
+    for (const other of this.members.values()) other.drive((raft) => raft.disconnected(id));
   }
 }

@@ -1,24 +1,24 @@
 import { assert } from '../../../src/base/index.ts';
 import type { Entry, Position } from '../../../src/raft/entry.ts';
 
-export function textOf(entry: Entry): string {
+export function entryText(entry: Entry): string {
   return entry.kind === 'command' ? new TextDecoder().decode(entry.bytes) : entry.kind;
 }
 
-/** What is known of one entry, by its name. */
-interface Named {
+/** What was observed of the entry with a given index and term. */
+interface ObservedEntry {
   readonly text: string;
   readonly previousTerm: number;
 }
 
-/** Raft's promises (Raft, figure 3), checked on everything that any member does. Throws where one is broken. */
+/** Checks Raft's safety properties (Raft paper, figure 3) on every action of every member. Throws on a violation. */
 export class Observer {
   readonly #leaders = new Map<number, string>();
-  readonly #lastOfLeader = new Map<number, number>();
-  readonly #entries = new Map<string, Named>();
-  /** By index: what the first state machine to get there applied. */
+  readonly #lastIndexByTerm = new Map<number, number>();
+  readonly #entries = new Map<string, ObservedEntry>();
+  /** The entry that was first applied at each index. */
   readonly #committed: { readonly term: number; readonly text: string }[] = [];
-  /** The highest index that a client knows of, by an acknowledged write or a finished read. */
+  /** The highest index that a client has observed through an acknowledged write or a completed read. */
   #visible = 0;
 
   get committedIndex(): number {
@@ -29,84 +29,109 @@ export class Observer {
     return this.#visible;
   }
 
-  /** Election safety, and leader completeness. `termAt` reads the new leader's log; 0 for what it dropped. */
-  sawLeader(id: string, term: number, termAt: (index: number) => number | undefined): void {
-    const known = this.#leaders.get(term);
-    assert(known === undefined || known === id, 'election safety: a term has one leader', { term, known, id });
-    if (known === id) return;
+  /**
+   * Checks election safety and leader completeness. `termAt` reads the new leader's log and returns 0 for compacted
+   * entries.
+   */
+  onLeader(id: string, term: number, termAt: (index: number) => number | undefined): void {
+    const existing = this.#leaders.get(term);
+    assert(existing === undefined || existing === id, 'election safety: a term must have at most one leader', {
+      term,
+      existing,
+      id,
+    });
+    if (existing === id) return;
     this.#leaders.set(term, id);
     for (const [index, entry] of this.#committed.entries()) {
       const found = index === 0 ? 0 : termAt(index);
-      const isThere = found === 0 || found === entry.term;
-      assert(isThere, 'leader completeness: a leader has what is committed', { id, index, found, entry });
+      const isPresent = found === 0 || found === entry.term;
+      assert(isPresent, 'leader completeness: a leader must have all committed entries', { id, index, found, entry });
     }
   }
 
-  /** Log matching, by induction: an entry's name tells its content and the name of the one before. Leader append-only. */
-  sawWrite(writer: { id: string; term: number; isLeader: boolean }, entries: readonly Entry[], before: Position): void {
+  /**
+   * Checks leader append-only, and log matching by induction: an index and term determine an entry's content and the
+   * previous term.
+   */
+  onWrite(writer: { id: string; term: number; isLeader: boolean }, entries: readonly Entry[], before: Position): void {
     let previousTerm = before.term;
     for (const entry of entries) {
-      const name = `${entry.index}/${entry.term}`;
-      const known = this.#entries.get(name);
-      const text = textOf(entry);
-      if (known === undefined) this.#entries.set(name, { text, previousTerm });
+      const key = `${entry.index}/${entry.term}`;
+      const existing = this.#entries.get(key);
+      const text = entryText(entry);
+      if (existing === undefined) this.#entries.set(key, { text, previousTerm });
       else {
-        const isSame = known.text === text && known.previousTerm === previousTerm;
-        assert(isSame, 'log matching: one name, one entry, one past', {
-          id: writer.id,
-          name,
-          known,
-          text,
-          previousTerm,
-        });
+        const isSame = existing.text === text && existing.previousTerm === previousTerm;
+        assert(
+          isSame,
+          'log matching: entries with the same index and term must have the same content and predecessor',
+          {
+            id: writer.id,
+            key,
+            existing,
+            text,
+            previousTerm,
+          },
+        );
       }
       previousTerm = entry.term;
     }
     const last = entries.at(-1)?.index;
     const first = entries[0]?.index;
     if (!writer.isLeader || last === undefined || first === undefined) return;
-    const seen = this.#lastOfLeader.get(writer.term) ?? 0;
-    assert(first > seen, 'leader append-only: a leader replaces nothing', { ...writer, first, seen });
-    this.#lastOfLeader.set(writer.term, last);
+    const previousLast = this.#lastIndexByTerm.get(writer.term) ?? 0;
+    assert(first > previousLast, 'leader append-only: a leader must not overwrite its entries', {
+      ...writer,
+      first,
+      previousLast,
+    });
+    this.#lastIndexByTerm.set(writer.term, last);
   }
 
-  /** State machine safety. */
-  sawApply(id: string, entry: Entry, previous: number): void {
-    assert(entry.index === previous + 1, 'entries are applied in order', { id, index: entry.index, previous });
-    const known = this.#committed[entry.index];
-    const text = textOf(entry);
-    if (known === undefined) {
+  /** Checks state machine safety. */
+  onApply(id: string, entry: Entry, previous: number): void {
+    assert(entry.index === previous + 1, 'entries must be applied in order', { id, index: entry.index, previous });
+    const existing = this.#committed[entry.index];
+    const text = entryText(entry);
+    if (existing === undefined) {
       this.#committed[0] ??= { term: 0, text: '' };
-      assert(entry.index === this.#committed.length, 'the first to apply an entry goes in order', { id, entry });
+      assert(entry.index === this.#committed.length, 'a newly committed entry must follow the last committed one', {
+        id,
+        entry,
+      });
       this.#committed.push({ term: entry.term, text });
       return;
     }
-    const isSame = known.term === entry.term && known.text === text;
-    assert(isSame, 'state machine safety: an index has one entry', {
+    const isSame = existing.term === entry.term && existing.text === text;
+    assert(isSame, 'state machine safety: all members must apply the same entry at an index', {
       id,
       index: entry.index,
-      known,
+      existing,
       text,
       term: entry.term,
     });
   }
 
-  /** A state that came as a snapshot is what applying would have made. */
-  sawState(id: string, index: number, commands: readonly string[]): void {
+  /** Checks that a restored snapshot equals the result of applying the committed entries. */
+  onRestore(id: string, index: number, commands: readonly string[]): void {
     const expected = this.#committed
       .slice(1, index + 1)
       .filter(({ text }) => text !== 'no-op' && text !== 'configuration');
     const isSame = commands.join() === expected.map(({ text }) => text).join();
-    assert(isSame, 'state machine safety: a snapshot holds what was committed', { id, index });
+    assert(isSame, 'state machine safety: a snapshot must contain exactly the committed commands', { id, index });
   }
 
-  sawAcknowledged(index: number): void {
+  onAcknowledged(index: number): void {
     this.#visible = Math.max(this.#visible, index);
   }
 
-  /** Linearizable reads: `floor` is what `visible` was when the read began. */
-  sawRead(id: string, applied: number, floor: number): void {
-    assert(applied >= floor, 'linearizable reads: a read sees what was known when it began', { id, applied, floor });
+  /** Checks that a read is linearizable. `minIndex` is the value of `visible` when the read started. */
+  onRead(id: string, applied: number, minIndex: number): void {
+    assert(applied >= minIndex, 'linearizability: a read must see everything that was visible when it started', {
+      id,
+      applied,
+      minIndex,
+    });
     this.#visible = Math.max(this.#visible, applied);
   }
 }

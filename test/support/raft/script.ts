@@ -6,81 +6,87 @@ import type { MemberChange } from '../../../src/raft/membership.ts';
 import type { Message } from '../../../src/raft/messages.ts';
 import { SeededRandom } from '../base/seeded-random.ts';
 import { Cluster } from './cluster.ts';
-import type { RaftMaker } from './simulated-member.ts';
+import type { RaftClass } from './simulated-member.ts';
 
 /**
- * Plays scenarios: lines of commands, each followed by lines with `>` that say what came of it. Returns the text as it should be, so that a
- * scenario is right when it stays as it is.
+ * Runs a scenario script and returns it with a fresh transcript. Each command line is followed by `>` lines that show
+ * its results. A scenario passes if its text is unchanged.
  *
- * start IDS [SETTING=N …] · spare IDS (machines that may join) · wait TICKS (for all) · tick ID TICKS (for one) · elect ID
- * propose ID COMMANDS · read IDS · members ID OTHER=voter|learner|none … · transfer ID [TO] · snapshot ID [KEPT ENTRIES]
- * crash ID [WRITES THAT WERE FINISHED] · restart IDS · slow IDS (disks that write when told to) · write ID [COUNT] (and what there is of a snapshot) · fast IDS
- * cut IDS | IDS · cut IDS → IDS (one way) · heal
- * hold (messages stay on their way) · pass A→B … (those do arrive, not what comes of them) · deliver (all arrive again)
- * lose [A→B …] · double · reverse · keep (a copy of what is on its way) · bring (the copies, late)
- * trace COMMAND (with its messages) · show IDS
+ * Commands:
+ * - `start IDS [SETTING=N ...]` creates a cluster, and `spare IDS` adds hosts that can join.
+ * - `wait TICKS` ticks all members, `tick ID TICKS` ticks one, and `elect ID` ticks one until it is the leader.
+ * - `propose ID COMMANDS`, `read IDS`, `members ID OTHER=voter|learner|none ...`, `transfer ID [TO]` and `snapshot ID
+ *   [RETAINED]` are client requests.
+ * - `crash ID [COMPLETED_WRITES]` and `restart IDS` stop and start members.
+ * - `slow IDS` suspends disk writes, `write ID [COUNT]` completes some and stores pending snapshot chunks, and `fast
+ *   IDS` resumes.
+ * - `cut IDS | IDS` partitions in both directions, `cut IDS → IDS` in one, and `heal` removes all partitions.
+ * - `hold` suspends delivery, `pass A→B ...` delivers those messages but not their responses, and `deliver` resumes.
+ * - `lose [A→B ...]`, `double` and `reverse` drop, duplicate and reorder the messages in flight.
+ * - `keep` copies the messages in flight, and `bring` injects the copies later.
+ * - `trace COMMAND` also prints the messages, and `show IDS` prints the state of members.
  */
-export function play(text: string, maker?: RaftMaker): string {
-  let stage = new Stage([], maker);
+export function runScenario(text: string, raftClass?: RaftClass): string {
+  let runner = new ScenarioRunner([], raftClass);
   const lines: string[] = [];
-  for (const line of text.split('\n').filter((one) => !one.startsWith('>'))) {
+  for (const line of text.split('\n').filter((item) => !item.startsWith('>'))) {
     lines.push(line);
     if (line === '' || line.startsWith('#')) continue;
     const [command = '', ...words] = line.split(' ');
-    if (command === 'start') stage = new Stage(words, maker);
-    else stage.do(command, words);
-    lines.push(...stage.takeNotes().map((note) => `> ${note}`));
+    if (command === 'start') runner = new ScenarioRunner(words, raftClass);
+    else runner.execute(command, words);
+    lines.push(...runner.takeEvents().map((event) => `> ${event}`));
   }
   return lines.join('\n');
 }
 
-class Stage {
+class ScenarioRunner {
   readonly #cluster: Cluster;
-  /** Who did the same, by what it was. */
-  #notes = new Map<string, MemberId[]>();
+  /** The members that reported each event, so that identical events share a line. */
+  #events = new Map<string, MemberId[]>();
   #isHeld = false;
   #isTraced = false;
-  #kept: readonly Message[] = [];
+  #savedMessages: readonly Message[] = [];
 
-  constructor(words: readonly string[], maker: RaftMaker | undefined) {
-    const note = (id: MemberId, what: string) => this.#note(id, what);
+  constructor(words: readonly string[], raftClass: RaftClass | undefined) {
+    const onEvent = (id: MemberId, event: string) => this.#recordEvent(id, event);
     const voters = words.filter((word) => !word.includes('='));
-    const changed = words.filter((word) => word.includes('=')).map((word) => word.split('='));
+    const overrides = words.filter((word) => word.includes('=')).map((word) => word.split('='));
     const settings = {
       electionTicks: 10,
       jitterTicks: 5,
       chunksInFlight: 2,
-      ...Object.fromEntries(changed.map(([name, value]) => [name, Number(value)])),
+      ...Object.fromEntries(overrides.map(([name, value]) => [name, Number(value)])),
     };
-    this.#cluster = new Cluster({ voters, random: rankedRandom, settings, note, ...(maker && { maker }) });
-    this.#cluster.onDeliver = (message) => this.#isTraced && this.#note('', messageText(message));
+    this.#cluster = new Cluster({ voters, random: rankedRandom, settings, onEvent, ...(raftClass && { raftClass }) });
+    this.#cluster.onDeliver = (message) => this.#isTraced && this.#recordEvent('', messageText(message));
     this.#cluster.start();
   }
 
-  #note(id: MemberId, what: string): void {
-    const who = this.#notes.get(what) ?? [];
-    if (id === '' || !who.includes(id)) this.#notes.set(what, [...who, id]);
+  #recordEvent(id: MemberId, event: string): void {
+    const members = this.#events.get(event) ?? [];
+    if (id === '' || !members.includes(id)) this.#events.set(event, [...members, id]);
   }
 
-  takeNotes(): string[] {
-    const notes = [...this.#notes].map(([what, who]) =>
-      who[0] === '' ? times(what, who.length) : `${who.join(' ')}: ${what}`,
+  takeEvents(): string[] {
+    const events = [...this.#events].map(([event, members]) =>
+      members[0] === '' ? withCount(event, members.length) : `${members.join(' ')}: ${event}`,
     );
-    this.#notes = new Map();
-    return notes;
+    this.#events = new Map();
+    return events;
   }
 
-  do(command: string, words: readonly string[]): void {
+  execute(command: string, words: readonly string[]): void {
     if (command === 'trace') {
       const [traced = '', ...rest] = words;
       this.#isTraced = true;
-      this.do(traced, rest);
+      this.execute(traced, rest);
       this.#isTraced = false;
       return;
     }
-    const act = this.#commands[command];
-    assert(act, 'a script uses known commands', { command });
-    act(words);
+    const action = this.#commands[command];
+    assert(action, 'unknown script command', { command });
+    action(words);
     if (!this.#isHeld) this.#cluster.settle();
   }
 
@@ -90,14 +96,14 @@ class Stage {
     },
     wait: ([ticks]) => this.#cluster.tick(Number(ticks)),
     tick: ([id = '', ticks = '1']) => {
-      for (let tick = 0; tick < Number(ticks); tick++) this.#cluster.get(id).turn((raft) => raft.tick());
+      for (let tick = 0; tick < Number(ticks); tick++) this.#cluster.get(id).drive((raft) => raft.tick());
     },
     elect: ([id = '']) => this.#elect(id),
     propose: ([id = '', ...commands]) =>
-      this.#ask(id, () => commands.forEach((one) => void this.#cluster.get(id).propose(one))),
+      this.#tryRequest(id, () => commands.forEach((item) => void this.#cluster.get(id).propose(item))),
     read: (ids) => ids.forEach((id) => void this.#cluster.get(id).read()),
-    cut: (words) => this.#cut(words),
-    heal: () => this.#cluster.cuts.clear(),
+    cut: (words) => this.#partition(words),
+    heal: () => this.#cluster.blockedLinks.clear(),
     crash: ([id = '', finished = '0']) => this.#cluster.crash(id, Number(finished)),
     restart: (ids) => ids.forEach((id) => void this.#cluster.get(id).start()),
     slow: (ids) => ids.forEach((id) => void this.#cluster.slowDisks.add(id)),
@@ -108,8 +114,11 @@ class Stage {
     fast: (ids) => ids.forEach((id) => void this.#makeFast(id)),
     snapshot: ([id = '', keep = '0']) => this.#cluster.get(id).takeSnapshot(Number(keep)),
     members: ([id = '', ...changes]) =>
-      this.#ask(id, () => this.#cluster.get(id).turn((raft) => void raft.changeMembers(changes.map(changeOf)))),
-    transfer: ([id = '', to]) => this.#ask(id, () => this.#cluster.get(id).turn((raft) => raft.transferLeadership(to))),
+      this.#tryRequest(id, () =>
+        this.#cluster.get(id).drive((raft) => void raft.changeMembers(changes.map(parseChange))),
+      ),
+    transfer: ([id = '', to]) =>
+      this.#tryRequest(id, () => this.#cluster.get(id).drive((raft) => raft.transferLeadership(to))),
     hold: () => {
       this.#isHeld = true;
     },
@@ -117,34 +126,34 @@ class Stage {
       this.#isHeld = false;
     },
     pass: (pairs) => {
-      const passing = this.#cluster.network.filter((message) => isAmong(message, pairs));
-      this.#change((message) => (passing.includes(message) ? [] : [message]));
+      const passing = this.#cluster.network.filter((message) => matchesLink(message, pairs));
+      this.#mapNetwork((message) => (passing.includes(message) ? [] : [message]));
       for (const message of passing) this.#cluster.deliver(message);
     },
     keep: () => {
-      this.#kept = [...this.#cluster.network];
+      this.#savedMessages = [...this.#cluster.network];
     },
-    bring: () => void this.#cluster.network.push(...this.#kept),
-    lose: (pairs) => this.#change((message) => (isAmong(message, pairs) ? [] : [message])),
-    double: () => this.#change((message) => [message, message]),
+    bring: () => void this.#cluster.network.push(...this.#savedMessages),
+    lose: (pairs) => this.#mapNetwork((message) => (matchesLink(message, pairs) ? [] : [message])),
+    double: () => this.#mapNetwork((message) => [message, message]),
     reverse: () => void this.#cluster.network.reverse(),
     show: (ids) => ids.forEach((id) => void this.#show(id)),
   };
 
-  #ask(id: MemberId, act: () => void): void {
+  #tryRequest(id: MemberId, action: () => void): void {
     try {
-      act();
+      action();
     } catch (error) {
       if (!(error instanceof Error && 'code' in error)) throw error;
-      this.#note(id, `refused, ${error.message}`);
+      this.#recordEvent(id, `rejected: ${error.message}`);
     }
   }
 
   #elect(id: MemberId): void {
     const member = this.#cluster.get(id);
     for (let tick = 0; member.running.role !== 'leader'; tick++) {
-      assert(tick < 50, 'the member can be elected', { id });
-      member.turn((raft) => raft.tick());
+      assert(tick < 50, 'the member was not elected within 50 ticks', { id });
+      member.drive((raft) => raft.tick());
       this.#cluster.settle();
     }
   }
@@ -156,19 +165,19 @@ class Stage {
     member.storeChunks();
   }
 
-  /** `n1 n2 | n3` cuts both ways between the groups, `n1 → n2 n3` one way. */
-  #cut(words: readonly string[]): void {
-    const { cuts } = this.#cluster;
+  /** `n1 n2 | n3` partitions the groups in both directions, and `n1 → n2 n3` in one. */
+  #partition(words: readonly string[]): void {
+    const { blockedLinks } = this.#cluster;
     const at = words.findIndex((word) => word === '|' || word === '→');
-    for (const one of words.slice(0, at)) {
+    for (const item of words.slice(0, at)) {
       for (const other of words.slice(at + 1)) {
-        cuts.add(`${one}→${other}`);
-        if (words[at] === '|') cuts.add(`${other}→${one}`);
+        blockedLinks.add(`${item}→${other}`);
+        if (words[at] === '|') blockedLinks.add(`${other}→${item}`);
       }
     }
   }
 
-  #change(change: (message: Message) => readonly Message[]): void {
+  #mapNetwork(change: (message: Message) => readonly Message[]): void {
     const { network } = this.#cluster;
     network.push(...network.splice(0).flatMap(change));
   }
@@ -179,11 +188,14 @@ class Stage {
     const outgoing = outgoingVoters.length > 0 ? ` and ${outgoingVoters.join(' ')}` : '';
     const learning = learners.length > 0 ? `, learners ${learners.join(' ')}` : '';
     const members = removedAt > 0 ? `removed at ${removedAt}` : `voters ${voters.join(' ')}${outgoing}${learning}`;
-    this.#note(id, `${role}, term ${term}, committed ${committed} of ${lastIndex}, ${members}`);
+    this.#recordEvent(id, `${role}, term ${term}, committed ${committed} of ${lastIndex}, ${members}`);
   }
 }
 
-/** `n1` always waits shortest, then `n2`, …: scenarios stay as they are when the core draws once more or less. */
+/**
+ * Gives `n1` the shortest timeout, then `n2` and so on, so that transcripts do not change when the core draws more or
+ * fewer random numbers.
+ */
 function rankedRandom(id: MemberId): Random {
   const seeded = new SeededRandom(Number(id.slice(1)));
   const rank = Number(id.slice(1)) - 1;
@@ -193,45 +205,49 @@ function rankedRandom(id: MemberId): Random {
   };
 }
 
-function times(what: string, count: number): string {
-  return count === 1 ? what : `${what} (${count} times)`;
+function withCount(event: string, count: number): string {
+  return count === 1 ? event : `${event} (${count} times)`;
 }
 
-function isAmong({ from, to }: Message, pairs: readonly string[]): boolean {
+function matchesLink({ from, to }: Message, pairs: readonly string[]): boolean {
   return pairs.length === 0 || pairs.includes(`${from}→${to}`);
 }
 
-/** `n4=voter` */
-function changeOf(word: string): MemberChange {
-  const [member = '', part] = word.split('=');
-  assert(part === 'voter' || part === 'learner' || part === 'none', 'a change names a part', { word });
-  return { member, part };
+/** Parses a change such as `n4=voter`. */
+function parseChange(word: string): MemberChange {
+  const [member = '', membership] = word.split('=');
+  assert(
+    membership === 'voter' || membership === 'learner' || membership === 'none',
+    'a membership change must specify voter, learner or none',
+    { word },
+  );
+  return { member, membership };
 }
 
-/** A message as a transcript shows it: what it is about, without terms. */
+/** Formats a message for the transcript, omitting its term. */
 function messageText(message: Message): string {
-  return `${message.from}→${message.to} ${contentOf(message)}`;
+  return `${message.from}→${message.to} ${describeMessage(message)}`;
 }
 
-function contentOf(message: Message): string {
+function describeMessage(message: Message): string {
   switch (message.kind) {
     case 'append': {
       const { previousIndex, previousTerm, entries, commit } = message;
       return `append ${entries.length} after ${previousIndex}/${previousTerm}, commit ${commit}`;
     }
     case 'append-response':
-      return `has ${message.match}`;
+      return `append accepted, match ${message.match}`;
     case 'append-rejection':
-      return `lacks ${message.previousIndex}, has ${message.hintIndex}/${message.hintTerm}`;
+      return `append rejected at ${message.previousIndex}, hint ${message.hintIndex}/${message.hintTerm}`;
     case 'chunk':
-      return `chunk ${message.number} of snapshot ${message.snapshot.index}${message.isLast ? ', the last' : ''}`;
+      return `chunk ${message.number} of snapshot ${message.snapshot.index}${message.isLast ? ' (last)' : ''}`;
     case 'chunk-response':
-      return `wants chunk ${message.next}`;
+      return `chunk response, next ${message.next}`;
     case 'pre-vote-response':
     case 'vote-response':
       return `${message.kind === 'vote-response' ? 'vote' : 'pre-vote'}: ${message.isGranted ? 'yes' : 'no'}`;
     case 'read-response':
-      return `read at ${message.index}`;
+      return `read index ${message.index}`;
     default:
       return message.kind;
   }

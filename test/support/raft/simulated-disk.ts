@@ -2,11 +2,11 @@ import type { Entry, HardState, Persisted, Snapshot } from '../../../src/raft/en
 import type { PersistBatch } from '../../../src/raft/persistence.ts';
 
 export interface StoredSnapshot {
-  readonly mark: Snapshot;
+  readonly metadata: Snapshot;
   readonly commands: readonly string[];
 }
 
-/** What survives a crash: finished writes, and snapshots. */
+/** The state that survives a crash: completed writes and snapshots. */
 export class SimulatedDisk {
   hardState: HardState | undefined;
   snapshot: StoredSnapshot | undefined;
@@ -25,7 +25,7 @@ export class SimulatedDisk {
     this.#entries.push(...entries);
   }
 
-  /** A snapshot of this member's own stands beside the log, one from a leader takes its place. */
+  /** Stores a snapshot. A local snapshot keeps the log, and one from the leader replaces it. */
   store(snapshot: StoredSnapshot, from: 'self' | 'leader'): void {
     this.snapshot = snapshot;
     if (from === 'leader') this.#entries = [];
@@ -33,7 +33,7 @@ export class SimulatedDisk {
 
   read(): Persisted {
     const { hardState, snapshot } = this;
-    const entries = this.#entries.filter(({ index }) => index > (snapshot?.mark.index ?? 0));
-    return { hardState, snapshot: snapshot?.mark, entries };
+    const entries = this.#entries.filter(({ index }) => index > (snapshot?.metadata.index ?? 0));
+    return { hardState, snapshot: snapshot?.metadata, entries };
   }
 }

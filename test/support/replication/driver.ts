@@ -1,9 +1,9 @@
 import { type Cancel, isRetryable, type Random } from '../../../src/base/index.ts';
 import type { MemberChange } from '../../../src/raft/index.ts';
 import { RaftDriver, type RaftDriverOptions, TICK_MS } from '../../../src/replication/driver/raft-driver.ts';
-import type { MemberLane, MemberListener, MemberTransport } from '../../../src/replication/driver/transport.ts';
+import type { MemberChannel, MemberListener, MemberTransport } from '../../../src/replication/driver/transport.ts';
 import { nextTurn } from '../../../src/replication/runtime.ts';
-import { StoreMachine } from '../../../src/replication/state-machine.ts';
+import { StoreStateMachine } from '../../../src/replication/state-machine.ts';
 import { Store } from '../../../src/store/index.ts';
 import { openLog } from '../../../src/wal/index.ts';
 import { ManualClock } from '../base/manual-clock.ts';
@@ -11,21 +11,22 @@ import { SeededRandom } from '../base/seeded-random.ts';
 import { SimulatedDisk } from '../wal/simulated/index.ts';
 import { MemoryLog, settle } from './fixtures.ts';
 
-/** For tests: members on simulated disks, whose messages arrive in the next turn of the event loop unless a test keeps them. */
+/** A network between test members. Messages arrive in the next event loop iteration unless the test drops them. */
 
 export class TestNetwork {
   readonly #listeners = new Map<string, MemberListener>();
-  /** Members that nothing reaches, and from which nothing comes. */
-  readonly cut = new Set<string>();
-  /** Whether a message arrives. */
-  passes: (from: string, to: string, lane: MemberLane, message: Uint8Array) => boolean = () => true;
-  readonly sent: Record<MemberLane, number> = { control: 0, bulk: 0 };
+  /** Partitioned members, which can neither send nor receive. */
+  readonly partitioned = new Set<string>();
+  /** Decides whether a message is delivered. */
+  shouldDeliver: (from: string, to: string, channel: MemberChannel, message: Uint8Array) => boolean = () => true;
+  readonly sent: Record<MemberChannel, number> = { control: 0, bulk: 0 };
 
   transport(id: string): MemberTransport {
     return {
-      send: (to, lane, message) => {
-        this.sent[lane]++;
-        if (this.cut.has(id) || this.cut.has(to) || !this.passes(id, to, lane, message)) return;
+      send: (to, channel, message) => {
+        this.sent[channel]++;
+        if (this.partitioned.has(id) || this.partitioned.has(to) || !this.shouldDeliver(id, to, channel, message))
+          return;
         setImmediate(() => this.#listeners.get(to)?.received(id, message));
       },
       listen: (listener): Cancel => {
@@ -39,7 +40,7 @@ export class TestNetwork {
   }
 }
 
-/** The log on a disk, in small segments. */
+/** Opens a WAL with small segments on a simulated disk. */
 export function openWal(disk: SimulatedDisk, random: Random, onFatal: (error: Error) => void = () => undefined) {
   const randomBytes = (length: number) => random.bytes(length);
   return openLog({ disk, dataKey: new Uint8Array(32), segmentBytes: 4096, randomBytes, onFatal });
@@ -48,12 +49,13 @@ export function openWal(disk: SimulatedDisk, random: Random, onFatal: (error: Er
 export interface TestMember {
   readonly log: RaftDriver;
   readonly store: Store;
-  readonly machine: StoreMachine;
+  readonly machine: StoreStateMachine;
   readonly disk: SimulatedDisk;
   readonly fatal: Error[];
-  readonly notes: MemoryLog;
+  readonly logger: MemoryLog;
 }
 
+/** A cluster of Raft drivers with simulated disks and a manual clock. */
 export class TestCluster {
   readonly clock = new ManualClock();
   readonly network = new TestNetwork();
@@ -68,14 +70,14 @@ export class TestCluster {
   async start(
     id: string,
     disk = new SimulatedDisk(),
-    isFounder = id === 'n1',
-    more: Partial<RaftDriverOptions> = {},
+    shouldBootstrap = id === 'n1',
+    overrides: Partial<RaftDriverOptions> = {},
   ): Promise<TestMember> {
     const random = new SeededRandom(this.#seed++);
     const store = new Store();
-    const machine = new StoreMachine(store, nextTurn);
+    const machine = new StoreStateMachine(store, nextTurn);
     const fatal: Error[] = [];
-    const notes = new MemoryLog();
+    const logger = new MemoryLog();
     const onFatal = (error: Error) => fatal.push(error);
     const wal = await openWal(disk, random, onFatal);
     const log = await RaftDriver.open({
@@ -84,60 +86,60 @@ export class TestCluster {
       recovered: wal.recovered,
       machine,
       transport: this.network.transport(id),
-      isFounder,
+      shouldBootstrap,
       snapshotInterval: () => this.#limits.interval,
       entriesForSlowFollowers: () => this.#limits.slowFollowers,
       clock: this.clock,
       random,
       nextTurn,
-      log: notes,
+      log: logger,
       onFatal,
-      ...more,
+      ...overrides,
     });
-    const member = { log, store, machine, disk, fatal, notes };
+    const member = { log, store, machine, disk, fatal, logger };
     this.members.set(id, member);
     return member;
   }
 
-  /** Lets virtual time pass, and everything happen that it brings. */
-  async pass(ms: number): Promise<void> {
-    for (let passed = 0; passed < ms; passed += TICK_MS) {
+  /** Advances virtual time tick by tick and runs the work that each tick triggers. */
+  async advance(ms: number): Promise<void> {
+    for (let elapsedMs = 0; elapsedMs < ms; elapsedMs += TICK_MS) {
       this.clock.advance(TICK_MS);
       await settle(12);
     }
   }
 
-  /** Changes the members by way of `leader`, and lets time pass until that is committed. */
-  async change(leader: string, member: string, part: MemberChange['part']): Promise<void> {
+  /** Proposes a membership change on `leader` and advances time until it is committed. */
+  async changeMember(leader: string, member: string, membership: MemberChange['membership']): Promise<void> {
     const { log } = this.get(leader);
-    for (let tries = 0; tries < 100; tries++) {
+    for (let attempt = 0; attempt < 100; attempt++) {
       try {
-        if (log.changeMembers([{ member, part }]) <= log.status().committed) return;
+        if (log.changeMembers([{ member, membership }]) <= log.status().committed) return;
       } catch (error) {
-        // Another change is under way, or it has not caught up.
+        // Another change is in progress, or the member has not caught up.
         if (!isRetryable(error)) throw error;
       }
-      await this.pass(TICK_MS);
+      await this.advance(TICK_MS);
     }
-    throw new Error(`${member} is no ${part} yet`);
+    throw new Error(`timed out changing member ${member} to ${membership}`);
   }
 
   get(id: string): TestMember {
     const member = this.members.get(id);
-    if (member === undefined) throw new Error(`no member ${id}`);
+    if (member === undefined) throw new Error(`unknown member ${id}`);
     return member;
   }
 
-  /** Lets time pass until the promise is settled. */
-  async outcome<T>(promise: Promise<T>, withinMs = 30_000): Promise<T> {
+  /** Advances time until the promise settles. */
+  async waitFor<T>(promise: Promise<T>, timeoutMs = 30_000): Promise<T> {
     let isSettled = false;
-    const note = () => {
+    const onSettled = () => {
       isSettled = true;
     };
-    promise.then(note, note);
+    promise.then(onSettled, onSettled);
     await settle(12);
-    for (let passed = 0; !isSettled && passed < withinMs; passed += TICK_MS) await this.pass(TICK_MS);
-    if (!isSettled) throw new Error(`no outcome within ${withinMs} ms`);
+    for (let elapsedMs = 0; !isSettled && elapsedMs < timeoutMs; elapsedMs += TICK_MS) await this.advance(TICK_MS);
+    if (!isSettled) throw new Error(`the promise did not settle within ${timeoutMs} ms`);
     return promise;
   }
 

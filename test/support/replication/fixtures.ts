@@ -1,14 +1,14 @@
 import type { Clock, Random } from '../../../src/base/index.ts';
 import type { NodeId } from '../../../src/model/index.ts';
 import type { MemberTransport } from '../../../src/replication/driver/transport.ts';
-import { localLine } from '../../../src/replication/ipc/channels.ts';
-import type { StoreLine, ToLog, ToStore } from '../../../src/replication/ipc/messages.ts';
-import { LogServer } from '../../../src/replication/ipc/server.ts';
+import { localChannel } from '../../../src/replication/ipc/channels.ts';
+import type { ClientChannel, ClientMessage, ServerMessage } from '../../../src/replication/ipc/messages.ts';
+import { RaftServer } from '../../../src/replication/ipc/server.ts';
 import { type ManagerLog, nextTurn } from '../../../src/replication/runtime.ts';
 import {
   type HardState,
   type LogRecord,
-  type Recovered,
+  type RecoveredState,
   type SnapshotMark,
   type WriteAheadLog,
   walError,
@@ -18,53 +18,55 @@ import {
 
 export const testNodeId = 'node' as NodeId;
 
-/** Reaches nobody. */
-const toNobody: MemberTransport = { send: () => undefined, listen: () => () => undefined };
+/** A transport that drops all messages. */
+const nullTransport: MemberTransport = { send: () => undefined, listen: () => () => undefined };
 
 export interface TestLogOptions {
   readonly id?: string;
   readonly wal: WriteAheadLog;
-  readonly recovered: Recovered;
-  /** Without it the log has one member, and never another one. */
+  readonly recovered: RecoveredState;
+  /** Without a transport, the Raft cluster can only ever have one member. */
   readonly transport?: MemberTransport;
-  readonly isFounder?: boolean;
-  readonly isSurvivor?: boolean;
+  readonly shouldBootstrap?: boolean;
+  readonly forceNewCluster?: boolean;
   readonly clock: Clock;
   readonly random: Random;
 }
 
-/** The line to a log that runs on its store's own thread. */
-export function lineToLog(options: TestLogOptions): StoreLine {
-  const [near, far] = localLine<ToLog, ToStore>(nextTurn);
-  const usual = { id: testNodeId, transport: toNobody, isFounder: true, isSurvivor: false };
-  new LogServer({ ...usual, log: new MemoryLog(), nextTurn, ...options, line: far });
-  return near;
+/** Starts a Raft driver on the caller's thread and returns the store's IPC channel to it. */
+export function startLocalRaft(options: TestLogOptions): ClientChannel {
+  const [storeEnd, raftEnd] = localChannel<ClientMessage, ServerMessage>(nextTurn);
+  const defaults = { id: testNodeId, transport: nullTransport, shouldBootstrap: true, forceNewCluster: false };
+  new RaftServer({ ...defaults, log: new MemoryLog(), nextTurn, ...options, channel: raftEnd });
+  return storeEnd;
 }
 
-/** What the next appends come to: durable at once, not before `release`, no room, or a broken disk. */
-export type DiskMood = 'good' | 'slow' | 'full' | 'broken';
+/**
+ * How appends behave: they succeed immediately, wait for `release`, fail with a full disk, or fail with an I/O error.
+ */
+export type DiskMode = 'good' | 'slow' | 'full' | 'broken';
 
 export class MemoryWal implements WriteAheadLog {
-  mood: DiskMood = 'good';
-  /** Records of each append, in order. */
+  mode: DiskMode = 'good';
+  /** The number of records in each append, in order. */
   readonly appends: number[] = [];
   snapshots = 0;
   isClosed = false;
   #records: LogRecord[] = [];
   #hardState: HardState | undefined;
   #snapshot: { index: number; term: number; chunks: Uint8Array[] } | undefined;
-  #held: (() => void)[] = [];
+  #pendingAppends: (() => void)[] = [];
 
   get lastIndex(): number {
     return this.#records.at(-1)?.index ?? this.#snapshot?.index ?? 0;
   }
 
   async append(records: readonly LogRecord[], hardState?: HardState): Promise<void> {
-    const { mood } = this;
-    if (mood === 'full') throw walError('log-disk-full');
+    const { mode } = this;
+    if (mode === 'full') throw walError('log-disk-full');
     this.appends.push(records.length);
-    if (mood === 'slow') await new Promise<void>((resolve) => this.#held.push(resolve));
-    // Read again: the disk may have broken while the append was under way.
+    if (mode === 'slow') await new Promise<void>((resolve) => this.#pendingAppends.push(resolve));
+    // Check again, because the disk may have failed during the append.
     if (this.#isBroken()) throw walError('log-failed', { operation: 'sync' });
     for (const record of records) {
       if (record.index !== this.lastIndex + 1) throw new Error(`gap at ${record.index} after ${this.lastIndex}`);
@@ -74,18 +76,18 @@ export class MemoryWal implements WriteAheadLog {
   }
 
   async reserve(): Promise<void> {
-    if (this.mood === 'full') throw walError('log-disk-full');
+    if (this.mode === 'full') throw walError('log-disk-full');
   }
 
-  /** Ends the appends that are under way, well unless the disk is broken by now. */
+  /** Completes the pending appends. They succeed unless the disk is now broken. */
   release(): void {
-    for (const resolve of this.#held.splice(0)) resolve();
+    for (const resolve of this.#pendingAppends.splice(0)) resolve();
   }
 
   async writeSnapshot(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>, keepAfter: number): Promise<void> {
     const written: Uint8Array[] = [];
     for await (const chunk of chunks) written.push(chunk);
-    if (this.mood === 'full') throw walError('log-disk-full');
+    if (this.mode === 'full') throw walError('log-disk-full');
     if (this.#isBroken()) throw walError('log-failed', { operation: 'snapshot' });
     this.#snapshot = { ...mark, chunks: written };
     this.#records = this.#records.filter(({ index }) => index > keepAfter);
@@ -97,7 +99,7 @@ export class MemoryWal implements WriteAheadLog {
   }
 
   async *readSnapshot(index: number): AsyncGenerator<Uint8Array> {
-    if (this.#snapshot?.index !== index) throw walError('snapshot-gone', { index });
+    if (this.#snapshot?.index !== index) throw walError('snapshot-replaced', { index });
     yield* this.#snapshot.chunks;
   }
 
@@ -105,50 +107,50 @@ export class MemoryWal implements WriteAheadLog {
     this.isClosed = true;
   }
 
-  /** What a daemon finds that starts on this disk. */
-  recovered(): Recovered {
+  /** Returns the state that a daemon would recover from this disk. */
+  recovered(): RecoveredState {
     const snapshot = this.#snapshot;
     return {
       hardState: this.#hardState,
-      snapshot: snapshot && { ...snapshot, chunks: () => each(snapshot.chunks) },
+      snapshot: snapshot && { ...snapshot, chunks: () => toAsyncIterable(snapshot.chunks) },
       records: this.#records.filter(({ index }) => index > (snapshot?.index ?? 0)),
-      cutBytes: 0,
+      truncatedBytes: 0,
     };
   }
 
   #isBroken(): boolean {
-    return this.mood === 'broken';
+    return this.mode === 'broken';
   }
 }
 
-async function* each(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+async function* toAsyncIterable(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* chunks;
 }
 
-/** Remembers what was noted, as `level event`. */
+/** A logger that records each event as `level event`. */
 export class MemoryLog implements ManagerLog {
   readonly events: string[] = [];
-  readonly facts: Readonly<Record<string, unknown>>[] = [];
+  readonly fields: Readonly<Record<string, unknown>>[] = [];
 
-  info(facts: Readonly<Record<string, unknown>>, event: string): void {
-    this.#note('info', facts, event);
+  info(fields: Readonly<Record<string, unknown>>, event: string): void {
+    this.#record('info', fields, event);
   }
 
-  warn(facts: Readonly<Record<string, unknown>>, event: string): void {
-    this.#note('warn', facts, event);
+  warn(fields: Readonly<Record<string, unknown>>, event: string): void {
+    this.#record('warn', fields, event);
   }
 
-  error(facts: Readonly<Record<string, unknown>>, event: string): void {
-    this.#note('error', facts, event);
+  error(fields: Readonly<Record<string, unknown>>, event: string): void {
+    this.#record('error', fields, event);
   }
 
-  #note(level: string, facts: Readonly<Record<string, unknown>>, event: string): void {
+  #record(level: string, fields: Readonly<Record<string, unknown>>, event: string): void {
     this.events.push(`${level} ${event}`);
-    this.facts.push(facts);
+    this.fields.push(fields);
   }
 }
 
-/** Lets everything that waits in this and some following turns of the event loop happen. Moves no clock. */
-export async function settle(turns = 5): Promise<void> {
-  for (let turn = 0; turn < turns; turn++) await nextTurn();
+/** Runs a few event loop iterations without advancing any clock. */
+export async function settle(ticks = 5): Promise<void> {
+  for (let tick = 0; tick < ticks; tick++) await nextTurn();
 }

@@ -2,35 +2,35 @@ import type { Clock } from '../../../src/base/index.ts';
 import type { ClusterId, NodeId, NodeRole } from '../../../src/model/index.ts';
 import { rpcError } from '../../../src/rpc/errors.ts';
 import type { Schedule } from '../../../src/rpc/transport/agent/memory-transport.ts';
-import type { Judge, ShownCertificate } from '../../../src/rpc/transport/peers/network.ts';
+import type { Authorizer, PeerCertificate } from '../../../src/rpc/transport/peers/network.ts';
 import { Peers, type PeersOptions } from '../../../src/rpc/transport/peers/peers.ts';
-import type { RefusalEvent } from '../../../src/rpc/transport/peers/rejection-log.ts';
+import type { RejectionEvent } from '../../../src/rpc/transport/peers/rejection-log.ts';
 import { ManualClock } from '../base/manual-clock.ts';
 import { SeededRandom } from '../base/seeded-random.ts';
 import { MemoryNetwork } from './memory-network.ts';
 
-/** Judges as a manager does whose store has these nodes. */
-export function judgeBy(roles: Readonly<Record<string, NodeRole>>): Judge {
+/** Creates an authorizer that behaves like a manager whose store has these nodes. */
+export function authorizerFor(roles: Readonly<Record<string, NodeRole>>): Authorizer {
   return ({ nodeId, isTrusted, problem }) => {
     if (problem === 'CERT_HAS_EXPIRED' && roles[nodeId] !== undefined) return 'expired';
     return isTrusted
       ? (roles[nodeId] ?? 'removed')
-      : rpcError('certificate-refused', { problem: problem ?? 'untrusted' });
+      : rpcError('certificate-rejected', { problem: problem ?? 'untrusted' });
   };
 }
 
-/** What a node hears besides its calls, for tests to look at. */
-export interface Heard {
-  readonly refusals: RefusalEvent[];
+/** The rejections and handler failures that nodes reported. */
+export interface RecordedEvents {
+  readonly rejections: RejectionEvent[];
   readonly failures: unknown[];
 }
 
-export function basics(clock: Clock, seed: number, { refusals, failures }: Heard) {
+export function basePeersOptions(clock: Clock, seed: number, { rejections, failures }: RecordedEvents) {
   return {
     clock,
     random: new SeededRandom(seed),
-    onRefused: (event: RefusalEvent) => {
-      refusals.push(event);
+    onRejected: (event: RejectionEvent) => {
+      rejections.push(event);
     },
     onFailed: (_method: string, error: unknown) => {
       failures.push(error);
@@ -38,16 +38,16 @@ export function basics(clock: Clock, seed: number, { refusals, failures }: Heard
   };
 }
 
-/** Nodes of a cluster in memory. Each name is its node's id and address; what is in `roles` is what the store says. */
+/** Creates an in-memory cluster. A node's name is both its ID and its address, and `roles` acts as the store. */
 export function memoryCluster(roles: Record<string, NodeRole>, schedule?: Schedule) {
   const clock = new ManualClock(Date.UTC(2026, 0, 2));
   const network = new MemoryNetwork(schedule);
-  const heard: Heard = { refusals: [], failures: [] };
+  const events: RecordedEvents = { rejections: [], failures: [] };
   const soon: Schedule = (run) => {
     Promise.resolve().then(run);
   };
   let seed = 0;
-  const certificateOf = (name: string): ShownCertificate => ({
+  const certificateOf = (name: string): PeerCertificate => ({
     nodeId: name as NodeId,
     clusterId: 'cluster' as ClusterId,
     role: roles[name] ?? 'worker',
@@ -57,28 +57,28 @@ export function memoryCluster(roles: Record<string, NodeRole>, schedule?: Schedu
     isSigned: true,
     isTrusted: true,
   });
-  const node = (name: string, more: Partial<PeersOptions> = {}): Peers => {
+  const node = (name: string, overrides: Partial<PeersOptions> = {}): Peers => {
     const certificate = certificateOf(name);
     const peers = new Peers({
-      ...basics(clock, ++seed, heard),
+      ...basePeersOptions(clock, ++seed, events),
       nodeId: certificate.nodeId,
-      network: network.of(name, certificate),
+      network: network.forHost(name, certificate),
       soon,
-      judge: judgeBy(roles),
+      authorize: authorizerFor(roles),
       // Workers do not listen.
       addressOf: (nodeId) => (roles[nodeId] === 'manager' ? nodeId : undefined),
-      ...more,
+      ...overrides,
     });
-    if (certificate.role === 'manager') network.listen(name, certificate, (arrival) => peers.arrive(arrival));
+    if (certificate.role === 'manager') network.listen(name, certificate, (peerLink) => peers.addConnection(peerLink));
     return peers;
   };
-  const stranger = (address: string): Peers =>
+  const anonymous = (address: string): Peers =>
     new Peers({
-      ...basics(clock, ++seed, heard),
-      network: network.of(address),
+      ...basePeersOptions(clock, ++seed, events),
+      network: network.forHost(address),
       soon,
-      judge: () => 'manager',
+      authorize: () => 'manager',
       addressOf: () => undefined,
     });
-  return { ...heard, clock, network, roles, node, stranger, certificateOf };
+  return { ...events, clock, network, roles, node, anonymous, certificateOf };
 }

@@ -1,41 +1,44 @@
 import { rpcError } from '../../../src/rpc/errors.ts';
 import { nextMicrotask, type Schedule } from '../../../src/rpc/transport/agent/memory-transport.ts';
 import type { Link, LinkListener } from '../../../src/rpc/transport/link.ts';
-import type { Arrival, Network, Remote, ShownCertificate } from '../../../src/rpc/transport/peers/network.ts';
+import type { Network, PeerCertificate, PeerLink, Remote } from '../../../src/rpc/transport/peers/network.ts';
 
-/** Two ends of a link in memory. What is written arrives later, in order; an end that closes lets it arrive first. */
+/**
+ * Creates both ends of an in-memory link. Writes arrive asynchronously and in order, and a close arrives after earlier
+ * writes.
+ */
 export function memoryLinks(schedule: Schedule = nextMicrotask): readonly [Link, Link] {
   const one = new MemoryLink(schedule);
   const other = new MemoryLink(schedule);
-  one.join(other);
-  other.join(one);
+  one.connectTo(other);
+  other.connectTo(one);
   return [one, other];
 }
 
-/** Machines that reach each other in one process, by addresses. The simulator decides with `schedule` when what is sent arrives. */
+/** A network of hosts within one process. The simulator controls delivery times through `schedule`. */
 export class MemoryNetwork {
   readonly #schedule: Schedule;
   readonly #listeners = new Map<
     string,
-    { readonly as: ShownCertificate; readonly arrive: (arrival: Arrival) => void }
+    { readonly certificate: PeerCertificate; readonly onConnection: (peerLink: PeerLink) => void }
   >();
 
   constructor(schedule: Schedule = nextMicrotask) {
     this.#schedule = schedule;
   }
 
-  /** Lets others reach a node; gives what ends that. */
-  listen(address: string, as: ShownCertificate, arrive: (arrival: Arrival) => void): () => void {
-    const listener = { as, arrive };
+  /** Listens at an address and returns a function that stops listening. */
+  listen(address: string, certificate: PeerCertificate, onConnection: (peerLink: PeerLink) => void): () => void {
+    const listener = { certificate, onConnection };
     this.#listeners.set(address, listener);
     return () => {
       if (this.#listeners.get(address) === listener) this.#listeners.delete(address);
     };
   }
 
-  /** The network as the machine at `address` has it; `as` is absent where that is no node yet. */
-  of(address: string, as?: ShownCertificate): Network {
-    const own: Remote = { address, ...(as && { certificate: as }) };
+  /** Returns the network as seen from the host at `address`. A host that has not joined has no certificate. */
+  forHost(address: string, certificate?: PeerCertificate): Network {
+    const self: Remote = { address, ...(certificate && { certificate }) };
     return {
       dial: (to, signal) =>
         new Promise((resolve, reject) => {
@@ -46,9 +49,9 @@ export class MemoryNetwork {
               reject(rpcError('connection-refused', { address: to, cause }));
               return;
             }
-            const [link, far] = memoryLinks(this.#schedule);
-            listener.arrive({ link: far, remote: own });
-            resolve({ link, remote: { address: to, certificate: listener.as } });
+            const [link, remoteLink] = memoryLinks(this.#schedule);
+            listener.onConnection({ link: remoteLink, remote: self });
+            resolve({ link, remote: { address: to, certificate: listener.certificate } });
           });
         }),
     };
@@ -70,7 +73,7 @@ class MemoryLink implements Link {
     this.#schedule = schedule;
   }
 
-  join(peer: MemoryLink): void {
+  connectTo(peer: MemoryLink): void {
     this.#peer = peer;
   }
 
@@ -114,7 +117,7 @@ class MemoryLink implements Link {
 
   #deliver(bytes: Uint8Array): void {
     if (this.#peer !== undefined) this.#peer.waitingBytes -= bytes.length;
-    // A copy, as from a wire: the sender may write on beside these bytes.
+    // Deliver a copy, as a real network would, because the sender may keep writing to the same buffer.
     if (!this.#isClosed) this.#listener?.data(Buffer.from(bytes));
   }
 

@@ -1,6 +1,6 @@
 import type { Link, LinkListener } from '../../../src/rpc/transport/link.ts';
 
-/** A link whose other end is the test. */
+/** A link whose other end is controlled by the test. */
 export class TestLink implements Link {
   readonly waitingBytes = 0;
   listener: LinkListener | undefined;
@@ -8,7 +8,7 @@ export class TestLink implements Link {
   isDestroyed = false;
 
   write(): void {
-    // Nobody reads.
+    // Written bytes are discarded.
   }
 
   end(): void {

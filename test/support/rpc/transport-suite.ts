@@ -5,13 +5,13 @@ import type { AgentConnection, ManagerConnection, Transport } from '../../../src
 
 export interface TransportUnderTest {
   readonly transport: Transport;
-  /** Leads where nobody serves. */
-  readonly nowhere: Transport;
+  /** A transport whose target is unreachable. */
+  readonly unreachable: Transport;
   close(): Promise<void>;
 }
 
 const { signal } = new AbortController();
-const beat = (sessionId: string): AgentMessage => ({ kind: 'heartbeat', sessionId });
+const heartbeat = (sessionId: string): AgentMessage => ({ kind: 'heartbeat', sessionId });
 const output = (stream: number, bytes = new Uint8Array(1024)): AgentMessage => ({
   kind: 'logs',
   sessionId: 's',
@@ -20,7 +20,7 @@ const output = (stream: number, bytes = new Uint8Array(1024)): AgentMessage => (
 });
 const logsEnded = (error: string): AgentMessage => ({ kind: 'logsEnded', sessionId: 's', stream: 1, error });
 
-/** What agents and managers rely on, whatever carries their messages. `serve` is called anew for each test. */
+/** Defines the conformance tests that every transport must pass. `serve` is called once for each test. */
 export function testTransport(
   name: string,
   serve: (accept: (connection: ManagerConnection) => void) => Promise<TransportUnderTest>,
@@ -38,68 +38,68 @@ export function testTransport(
     });
     afterEach(() => served.close());
 
-    test('carries messages both ways, in order, also those that came before anybody listened', async () => {
-      for (let at = 0; at < 500; at++) agent.send(beat(String(at)));
-      const got = await heard(manager, 500);
-      expect(got).toEqual(Array.from({ length: 500 }, (_, at) => beat(String(at))));
-      const answer: ManagerMessage = { kind: 'heartbeatAck', heartbeatPeriodMs: 1_000 };
-      const answered = heard(agent, 1);
-      manager.send(answer);
-      expect(await answered).toEqual([answer]);
+    test('delivers messages in order in both directions, including those sent before a listener was set', async () => {
+      for (let at = 0; at < 500; at++) agent.send(heartbeat(String(at)));
+      const received = await receiveMessages(manager, 500);
+      expect(received).toEqual(Array.from({ length: 500 }, (_, at) => heartbeat(String(at))));
+      const response: ManagerMessage = { kind: 'heartbeatAck', heartbeatPeriodMs: 1_000 };
+      const responses = receiveMessages(agent, 1);
+      manager.send(response);
+      expect(await responses).toEqual([response]);
     });
 
-    test('hands over copies, not the same objects', async () => {
-      const message = beat('1');
+    test('delivers copies of messages', async () => {
+      const message = heartbeat('1');
       agent.send(message);
-      const [got] = await heard(manager, 1);
-      expect(got).toEqual(message);
-      expect(got).not.toBe(message);
+      const [received] = await receiveMessages(manager, 1);
+      expect(received).toEqual(message);
+      expect(received).not.toBe(message);
     });
 
-    test('carries the largest message, and refuses a larger one to its sender', async () => {
-      const room = MAX_MESSAGE_BYTES - encodeAgentMessage(logsEnded('')).byteLength - 8;
-      agent.send(logsEnded('x'.repeat(room)));
-      const [message] = await heard(manager, 1);
-      expect(message?.kind === 'logsEnded' && message.error?.length).toBe(room);
+    test('delivers a maximum-size message and rejects a larger one at the sender', async () => {
+      const maxLength = MAX_MESSAGE_BYTES - encodeAgentMessage(logsEnded('')).byteLength - 8;
+      agent.send(logsEnded('x'.repeat(maxLength)));
+      const [message] = await receiveMessages(manager, 1);
+      expect(message?.kind === 'logsEnded' && message.error?.length).toBe(maxLength);
       expect(() => agent.send(logsEnded('x'.repeat(MAX_MESSAGE_BYTES)))).toThrow('split it');
     });
 
-    test('loses no output of tasks, and keeps its order', async () => {
+    test('delivers all task logs in order', async () => {
       const count = 200;
       for (let at = 0; at < count; at++) {
         agent.send(output(at));
-        agent.send(beat(String(at)));
+        agent.send(heartbeat(String(at)));
       }
       agent.send(logsEnded('done'));
-      const all = await heard(manager, 2 * count + 1);
+      const all = await receiveMessages(manager, 2 * count + 1);
       const streams = all.flatMap((message) => (message.kind === 'logs' ? [message.stream] : []));
-      const beats = all.flatMap((message) => (message.kind === 'heartbeat' ? [message.sessionId] : []));
+      const heartbeats = all.flatMap((message) => (message.kind === 'heartbeat' ? [message.sessionId] : []));
       expect(streams).toEqual(Array.from({ length: count }, (_, at) => at));
-      expect(beats).toEqual(streams.map(String));
+      expect(heartbeats).toEqual(streams.map(String));
       expect(all.filter(({ kind }) => kind !== 'heartbeat').at(-1)?.kind).toBe('logsEnded');
     });
 
-    test('lets earlier messages arrive when it is closed, tells both sides why, once, and drops what is sent later', async () => {
+    test('on close, delivers earlier messages, reports the reason to both sides once and drops later messages', async () => {
       const log: string[] = [];
-      const ends = [closed(agent, 'agent', log), closed(manager, 'manager', log)];
-      agent.send(beat('1'));
+      const ends = [waitForClose(agent, 'agent', log), waitForClose(manager, 'manager', log)];
+      agent.send(heartbeat('1'));
       agent.close('done');
       agent.close('again');
-      agent.send(beat('2'));
+      agent.send(heartbeat('2'));
       await Promise.all(ends);
       expect(log.sort()).toEqual(['agent: done', 'heartbeat', 'manager: done']);
     });
 
-    test('tells the agent why a manager closed it', async () => {
+    test("reports the manager's close reason to the agent", async () => {
       const log: string[] = [];
-      const end = closed(agent, 'agent', log);
+      const end = waitForClose(agent, 'agent', log);
       manager.onMessage(() => undefined);
-      manager.close('it does not lead');
+      manager.close('not the leader');
       await end;
-      expect(log).toEqual(['agent: it does not lead']);
+      expect(log).toEqual(['agent: not the leader']);
     });
 
-    test('cuts a receiver off that does not keep up', async () => {
+    test('disconnects a slow receiver', async () => {
       const reason = new Promise<string>((resolve) => agent.onClose(resolve));
       let isClosed = false;
       reason.then(() => {
@@ -110,11 +110,11 @@ export function testTransport(
         agent.send({ kind: 'description', sessionId: 's', description: { bytes } as object });
         if (sent % 256 === 0) await new Promise((resolve) => setImmediate(resolve));
       }
-      expect(await reason).toContain('does not keep up');
+      expect(await reason).toContain('is too slow');
     });
 
-    test('rejects where nobody serves, and when it is given up', async () => {
-      await expect(served.nowhere.connect(signal)).rejects.toMatchObject({ kind: 'unavailable' });
+    test('fails to connect if the target is unreachable or the signal is aborted', async () => {
+      await expect(served.unreachable.connect(signal)).rejects.toMatchObject({ kind: 'unavailable' });
       await expect(served.transport.connect(AbortSignal.abort('enough'))).rejects.toMatchObject({
         kind: 'unavailable',
       });
@@ -122,7 +122,10 @@ export function testTransport(
   });
 }
 
-function heard<Message>(connection: { onMessage(listener: (message: Message) => void): void }, count: number) {
+function receiveMessages<Message>(
+  connection: { onMessage(listener: (message: Message) => void): void },
+  count: number,
+) {
   return new Promise<Message[]>((resolve) => {
     const all: Message[] = [];
     connection.onMessage((message) => {
@@ -132,7 +135,7 @@ function heard<Message>(connection: { onMessage(listener: (message: Message) => 
   });
 }
 
-function closed(connection: AgentConnection | ManagerConnection, name: string, log: string[]): Promise<void> {
+function waitForClose(connection: AgentConnection | ManagerConnection, name: string, log: string[]): Promise<void> {
   connection.onMessage((message: AgentMessage | ManagerMessage) => log.push(message.kind));
   return new Promise((resolve) =>
     connection.onClose((reason) => {

@@ -23,10 +23,12 @@ import {
 import { type Change, type Commit, MAX_CHANGES } from '../../../src/store/change.ts';
 import { Store } from '../../../src/store/store.ts';
 
-/** For tests: builders give defaults, the test names only what matters. */
+/**
+ * Input for a test node. The builders in this file supply defaults, so a test specifies only the fields that matter.
+ */
 
 export interface NodeInput {
-  /** `node1`, `node2`, … unless given. */
+  /** Defaults to `node1`, `node2`, and so on. */
   readonly id?: string;
   readonly hostname?: string;
   readonly role?: 'worker' | 'manager';
@@ -40,10 +42,10 @@ export interface NodeInput {
 }
 
 export interface ServiceInput {
-  /** `service1`, `service2`, … unless given. */
+  /** Defaults to `service1`, `service2`, and so on. */
   readonly id?: string;
   readonly name?: string;
-  /** Of a replicated service; 1 unless given. */
+  /** The replica count of a replicated service. Defaults to 1. */
   readonly replicas?: number;
   readonly mode?: ServiceMode;
   readonly image?: string;
@@ -51,16 +53,16 @@ export interface ServiceInput {
 }
 
 export interface TaskInput {
-  /** `task1`, `task2`, … unless given. */
+  /** Defaults to `task1`, `task2`, and so on. */
   readonly id?: string;
-  /** The first service unless given. */
+  /** Defaults to the first service. */
   readonly service?: string;
-  /** 1, 2, … in order of the list unless given. */
+  /** Defaults to the task's position in the list, starting at 1. */
   readonly slot?: number;
   readonly node?: string;
-  /** `new` unless given. */
+  /** Defaults to `new`. */
   readonly state?: TaskState;
-  /** `running` unless given. */
+  /** Defaults to `running`. */
   readonly desired?: DesiredState;
   readonly status?: Partial<TaskStatus>;
   readonly internal?: Partial<TaskInternal>;
@@ -68,7 +70,7 @@ export interface TaskInput {
 
 export interface ClusterInput {
   readonly spec?: Partial<SwarmSpec>;
-  /** A number makes so many active, ready ones. */
+  /** A number creates that many active, ready nodes. */
   readonly nodes?: number | readonly NodeInput[];
   readonly service?: ServiceInput;
   readonly services?: readonly ServiceInput[];
@@ -76,7 +78,9 @@ export interface ClusterInput {
   readonly storeTime?: Instant;
 }
 
-/** A store with a cluster object and what is asked for. Whatever it holds is frozen, so that a write in place throws. */
+/**
+ * Creates a store with a cluster object and the specified objects. Stored objects are frozen, so mutating one throws.
+ */
 export function cluster(input: ClusterInput = {}): Store {
   const store = new Store();
   store.onCommit(freezeChanges);
@@ -99,7 +103,7 @@ export function cluster(input: ClusterInput = {}): Store {
   return store;
 }
 
-/** Applies changes as the next entry, at the store's own time unless another is given. */
+/** Applies `changes` as the next log entry. The store time does not advance unless `storeTime` is passed. */
 export function write(store: Store, changes: readonly Change[], storeTime: Instant = store.storeTime): Commit {
   const transactions = [];
   for (let from = 0; from < changes.length; from += MAX_CHANGES)
@@ -111,15 +115,15 @@ export function put<T extends 'node' | 'service' | 'task'>(
   table: T,
   object: T extends 'node' ? Node : T extends 'service' ? Service : Task,
 ): Change {
-  // The conditional type pairs each table with its object.
+  // The cast is safe because the conditional parameter type pairs each table with its object type.
   return { kind: 'put', table, object } as Change;
 }
 
-const birth = { Version: { Index: 0 }, CreatedAt: timestamp(0), UpdatedAt: timestamp(0) };
+const initialMetadata = { Version: { Index: 0 }, CreatedAt: timestamp(0), UpdatedAt: timestamp(0) };
 
 export function clusterObject(spec: Partial<SwarmSpec> = {}): Cluster {
   return {
-    ...birth,
+    ...initialMetadata,
     ID: 'cluster1' as ClusterId,
     Spec: { ...defaultSwarmSpec, ...spec },
     TLSInfo: { TrustRoot: '', CertIssuerSubject: '', CertIssuerPublicKey: '' },
@@ -142,7 +146,7 @@ export function clusterObject(spec: Partial<SwarmSpec> = {}): Cluster {
 export function nodeObject(input: NodeInput = {}, number = 1): Node {
   const id = input.id ?? `node${number}`;
   return {
-    ...birth,
+    ...initialMetadata,
     ID: id as NodeId,
     Spec: {
       Role: input.role ?? 'worker',
@@ -164,7 +168,7 @@ export function nodeObject(input: NodeInput = {}, number = 1): Node {
 export function serviceObject(input: ServiceInput = {}, number = 1): Service {
   const id = input.id ?? `service${number}`;
   return {
-    ...birth,
+    ...initialMetadata,
     ID: id as ServiceId,
     Spec: {
       Name: input.name ?? id,
@@ -176,13 +180,16 @@ export function serviceObject(input: ServiceInput = {}, number = 1): Service {
   };
 }
 
-/** A task of a service that `store` holds: of its current template unless `internal` says otherwise. */
+/**
+ * Builds a task for a service in `store`. It uses the service's current template unless `internal` overrides the spec
+ * version.
+ */
 export function taskObject(store: Store, input: TaskInput = {}, number = 1): Task {
   const [first] = store.list('service');
   const service = input.service === undefined ? first : store.get('service', input.service);
   const state = input.state ?? 'new';
   return {
-    ...birth,
+    ...initialMetadata,
     ID: (input.id ?? `task${number}`) as TaskId,
     ServiceID: (input.service ?? service?.ID ?? 'service1') as ServiceId,
     Slot: input.slot ?? number,

@@ -1,82 +1,87 @@
-// node client.ts PLAN: a steady load until SIGTERM; then what came of it, as JSON on one line.
+// Usage: node client.ts PLAN. Generates a steady load until SIGTERM, then prints the results as one line of JSON.
 import { Resolver } from 'node:dns/promises';
 import { Agent, get } from 'node:http';
 
 export interface TrafficPlan {
-  /** Addresses with port, each asked on a connection that stays and on new ones. */
+  /** Addresses with ports. Each gets requests on a keep-alive connection and on new connections. */
   readonly targets: readonly string[];
-  /** One that nothing befalls: what it takes the machine itself holds up. */
-  readonly floor?: string;
-  /** A name that is looked up again each time, and by whom it is known. */
+  /** A server outside the cluster. Its latency shows how much delay the host itself causes. */
+  readonly baseline?: string;
+  /** A name to resolve repeatedly, and the DNS server to use. */
   readonly lookups?: { readonly name: string; readonly server: string };
   readonly everyMs: number;
 }
 
 export interface Calls {
-  /** When each began, and how long it took, ms. */
-  readonly all: Array<readonly [at: number, tookMs: number]>;
-  /** When, and what went wrong. */
+  /** Start time and duration of each call, in milliseconds. */
+  readonly all: Array<readonly [at: number, durationMs: number]>;
+  /** Time and error of each failed call. */
   readonly failures: string[];
-  /** Those that took longer than a second. */
+  /** Calls that took longer than a second. */
   readonly slow: string[];
 }
 
-/** On connections that stay, on new ones, look-ups of the name, and new connections to a server beside the cluster. */
-export type TrafficCalls = Readonly<Record<'kept' | 'new' | 'lookups' | 'floor', Calls>>;
+/** Results for keep-alive connections, new connections, DNS lookups, and new connections to the baseline server. */
+export type TrafficCalls = Readonly<Record<'keepAlive' | 'new' | 'lookups' | 'baseline', Calls>>;
 
-/** A request without an answer for so long has failed. */
+/** A request fails if it gets no response within this time. */
 const TIMEOUT_MS = 10_000;
 
 const SLOW_MS = 1_000;
 
 const noCalls = (): Calls => ({ all: [], failures: [], slow: [] });
-const calls: TrafficCalls = { kept: noCalls(), new: noCalls(), lookups: noCalls(), floor: noCalls() };
-// Its type is that of whoever starts it.
-const { targets, floor, lookups, everyMs } = JSON.parse(process.argv[2] ?? '') as TrafficPlan;
-let isOver = false;
+const calls: TrafficCalls = { keepAlive: noCalls(), new: noCalls(), lookups: noCalls(), baseline: noCalls() };
+// The parent process passes a serialized `TrafficPlan`.
+const { targets, baseline, lookups, everyMs } = JSON.parse(process.argv[2] ?? '') as TrafficPlan;
+let isStopping = false;
 
-/** One after the other, each `everyMs` after the one before began, or at its end. */
-async function load(into: Calls, what: string, ask: () => Promise<unknown>): Promise<void> {
-  while (!isOver) {
-    const begunAt = performance.now();
-    const rest = new Promise((resolve) => setTimeout(resolve, everyMs));
-    const [asked] = await Promise.allSettled([ask()]);
-    const tookMs = Math.round(performance.now() - begunAt);
-    into.all.push([Date.now() - tookMs, tookMs]);
-    const text = `${new Date().toISOString()} ${what} after ${tookMs} ms`;
-    if (asked.status === 'rejected') into.failures.push(`${text}: ${asked.reason}`);
-    else if (tookMs > SLOW_MS) into.slow.push(text);
-    await rest;
+/**
+ * Makes calls sequentially. Each starts `everyMs` after the previous one started, or when that one finishes if it takes
+ * longer.
+ */
+async function runLoad(results: Calls, label: string, call: () => Promise<unknown>): Promise<void> {
+  while (!isStopping) {
+    const startedAt = performance.now();
+    const interval = new Promise((resolve) => setTimeout(resolve, everyMs));
+    const [outcome] = await Promise.allSettled([call()]);
+    const durationMs = Math.round(performance.now() - startedAt);
+    results.all.push([Date.now() - durationMs, durationMs]);
+    const text = `${new Date().toISOString()} ${label} after ${durationMs} ms`;
+    if (outcome.status === 'rejected') results.failures.push(`${text}: ${outcome.reason}`);
+    else if (durationMs > SLOW_MS) results.slow.push(text);
+    await interval;
   }
 }
 
 function request(target: string, agent: Agent): Promise<void> {
   return new Promise((resolve, reject) => {
-    const asked = get(`http://${target}/`, { agent, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
+    const clientRequest = get(`http://${target}/`, { agent, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
       response.resume().on('end', resolve).on('error', reject);
     });
-    asked.on('error', reject);
+    clientRequest.on('error', reject);
   });
 }
 
 const loads = targets.flatMap((target) => {
-  const [kept, fresh] = [new Agent({ keepAlive: true, maxSockets: 1 }), new Agent({ keepAlive: false })];
+  const [keepAlive, fresh] = [new Agent({ keepAlive: true, maxSockets: 1 }), new Agent({ keepAlive: false })];
   return [
-    load(calls.kept, `kept ${target}`, () => request(target, kept)).finally(() => kept.destroy()),
-    load(calls.new, `new ${target}`, () => request(target, fresh)),
+    runLoad(calls.keepAlive, `keep-alive ${target}`, () => request(target, keepAlive)).finally(() =>
+      keepAlive.destroy(),
+    ),
+    runLoad(calls.new, `new ${target}`, () => request(target, fresh)),
   ];
 });
-if (floor !== undefined) {
+if (baseline !== undefined) {
   const fresh = new Agent({ keepAlive: false });
-  loads.push(load(calls.floor, 'beside the cluster', () => request(floor, fresh)));
+  loads.push(runLoad(calls.baseline, 'baseline server', () => request(baseline, fresh)));
 }
 if (lookups !== undefined) {
   const resolver = new Resolver({ timeout: 1_000, tries: 2 });
   resolver.setServers([lookups.server]);
-  loads.push(load(calls.lookups, `name ${lookups.name}`, () => resolver.resolve4(lookups.name)));
+  loads.push(runLoad(calls.lookups, `name ${lookups.name}`, () => resolver.resolve4(lookups.name)));
 }
 process.once('SIGTERM', () => {
-  isOver = true;
+  isStopping = true;
 });
 await Promise.all(loads);
 process.stdout.write(`${JSON.stringify(calls)}\n`, () => process.exit());

@@ -1,4 +1,5 @@
-// node server.ts PORT: says its port, and answers who it is. On SIGTERM it takes no new connections, says so on those that it has, and ends with the last one.
+// Usage: node server.ts PORT. Prints its address and responds with its hostname. On SIGTERM, it stops accepting
+// connections, sends `Connection: close` on existing ones, and exits when the last one closes.
 import { createServer } from 'node:http';
 import { Server } from 'node:net';
 import { hostname } from 'node:os';
@@ -11,6 +12,6 @@ const server = createServer({ keepAliveTimeout: 60_000 }, (_request, response) =
 server.listen(Number(process.argv[2]), () => process.stdout.write(`${JSON.stringify(server.address())}\n`));
 process.once('SIGTERM', () => {
   isStopping = true;
-  // That of HTTP would end idle connections, on which a request may be on its way.
+  // The HTTP server's own `close` would destroy idle connections, on which a request may be in flight.
   Server.prototype.close.call(server);
 });

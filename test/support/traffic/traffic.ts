@@ -2,45 +2,63 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { addressOf } from '../../../src/lab/index.ts';
+import { labHostAddress } from '../../../src/lab/index.ts';
 import { isTerminal, type Service, type Task } from '../../../src/model/index.ts';
 import { apiCallOk } from '../api-call.ts';
 import { importImages } from '../busybox.ts';
-import { succeed, until } from '../command.ts';
+import { succeed, waitFor } from '../command.ts';
 import type { LabSwarm } from '../lab-swarm.ts';
 import type { Calls, TrafficCalls, TrafficPlan } from './client.ts';
 
 const PORT = 8080;
-const NAME_SERVER = '169.254.255.53';
-/** The machine's own Node with its libraries, and the server. */
+const DNS_SERVER = '169.254.255.53';
+/** The host's Node.js binary, its libraries, and the server script. */
 const MOUNTS = ['/usr', '/lib', '/lib64', process.execPath, import.meta.dirname];
 
-/** Where the kernel shares processors by sessions, `nice` counts within one alone. */
-const AS_SESSION = '[ ! -e /proc/self/autogroup ] || echo -15 > /proc/self/autogroup; exec "$@"';
-/** Real clients have machines of their own: one that waits for a processor behind all hosts of the lab would time that. */
-const FAVOURED = ['setsid', 'setpriv', '--pdeathsig', 'KILL', 'nice', '-n', '-15', 'sh', '-c', AS_SESSION, 'sh'];
+/** With autogroup scheduling, `nice` only applies within a session, so the session's priority is raised too. */
+const RAISE_AUTOGROUP_PRIORITY = '[ ! -e /proc/self/autogroup ] || echo -15 > /proc/self/autogroup; exec "$@"';
+/**
+ * Real clients run on separate hosts. Without a higher priority, they would measure their own wait for a CPU behind the
+ * lab's hosts.
+ */
+const HIGH_PRIORITY_PREFIX = [
+  'setsid',
+  'setpriv',
+  '--pdeathsig',
+  'KILL',
+  'nice',
+  '-n',
+  '-15',
+  'sh',
+  '-c',
+  RAISE_AUTOGROUP_PRIORITY,
+  'sh',
+];
 
 interface Client {
   readonly child: ChildProcess;
   readonly output: Promise<string>;
 }
 
-/** A service under steady load, through a published port of every host and through its own address, from outside and from a task. */
+/**
+ * A service under steady load: from outside through the published port of every host, and from a task through the
+ * service VIP.
+ */
 export class Traffic {
   readonly #swarm: LabSwarm;
   readonly #clients: readonly Client[];
-  readonly #beside: ChildProcess;
+  readonly #baselineServer: ChildProcess;
 
-  private constructor(swarm: LabSwarm, clients: readonly Client[], beside: ChildProcess) {
+  private constructor(swarm: LabSwarm, clients: readonly Client[], baselineServer: ChildProcess) {
     this.#swarm = swarm;
     this.#clients = clients;
-    this.#beside = beside;
+    this.#baselineServer = baselineServer;
   }
 
-  /** Resolves when the service runs and the load has begun. */
-  static async begin(swarm: LabSwarm, replicas: number, everyMs: number): Promise<Traffic> {
+  /** Resolves when the service is running and the load has started. */
+  static async start(swarm: LabSwarm, replicas: number, everyMs: number): Promise<Traffic> {
     await importImages({ socket: swarm.socketOf('node1') }, { 'traffic:1': [], 'traffic:2': [] });
-    const docker = (...args: string[]) => dockerOf(swarm, 'node1', args);
+    const docker = (...args: string[]) => runDocker(swarm, 'node1', args);
     await docker('network', 'create', '-d', 'overlay', 'traffic');
     const mounts = MOUNTS.flatMap((path) => ['--mount', `type=bind,readonly,source=${path},target=${path}`]);
     const create = ['service', 'create', '-q', '--detach', '--no-resolve-image', '--network', 'traffic', '--name'];
@@ -52,87 +70,92 @@ export class Traffic {
       '--health-start-period',
       '30s',
     ];
-    const served = ['--replicas', String(replicas), '-p', `${PORT}:${PORT}`, '--update-parallelism', '2'];
+    const serviceFlags = ['--replicas', String(replicas), '-p', `${PORT}:${PORT}`, '--update-parallelism', '2'];
     const command = [process.execPath, join(import.meta.dirname, 'server.ts'), String(PORT)];
-    await docker(...create, 'served', ...served, ...health, ...mounts, 'traffic:1', ...command);
-    const stays = ['--constraint', 'node.hostname==node1', '--label', 'ruche.unreachable.timeout=1h'];
-    await docker(...create, 'client', ...stays, 'traffic:1', 'sleep', '86400');
-    await untilSettled(swarm, 'served', replicas);
-    await untilSettled(swarm, 'client', 1);
+    await docker(...create, 'served', ...serviceFlags, ...health, ...mounts, 'traffic:1', ...command);
+    const pinFlags = ['--constraint', 'node.hostname==node1', '--label', 'ruche.unreachable.timeout=1h'];
+    await docker(...create, 'client', ...pinFlags, 'traffic:1', 'sleep', '86400');
+    await waitForConvergence(swarm, 'served', replicas);
+    await waitForConvergence(swarm, 'client', 1);
     const vip = await docker('service', 'inspect', 'served', '--format', '{{json .Endpoint.VirtualIPs}}');
     const network = await docker('network', 'inspect', 'traffic', '--format', '{{.ID}}');
-    // As the docker CLI prints what the API answers.
+    // The docker CLI prints the API's JSON.
     const addresses = JSON.parse(vip) as ReadonlyArray<{ readonly NetworkID: string; readonly Addr: string }>;
-    const own = addresses.find(({ NetworkID }) => NetworkID === network)?.Addr.split('/')[0] ?? '';
-    const hosts = swarm.lab.hosts.map((host) => `${addressOf(swarm.lab, host)}:${PORT}`);
-    const lookups = { name: 'served', server: NAME_SERVER };
-    const { child: beside, port } = await startServer();
+    const serviceVip = addresses.find(({ NetworkID }) => NetworkID === network)?.Addr.split('/')[0] ?? '';
+    const hosts = swarm.lab.hosts.map((host) => `${labHostAddress(swarm.lab, host)}:${PORT}`);
+    const lookups = { name: 'served', server: DNS_SERVER };
+    const { child: baselineServer, port } = await startServer();
     const clients = [
-      startClient([], { targets: hosts, floor: `127.0.0.1:${port}`, everyMs }),
+      startClient([], { targets: hosts, baseline: `127.0.0.1:${port}`, everyMs }),
       startClient(['nsenter', '-t', await pidOf(swarm, 'client'), '-n'], {
-        targets: [`${own}:${PORT}`],
+        targets: [`${serviceVip}:${PORT}`],
         lookups,
         everyMs,
       }),
     ];
-    return new Traffic(swarm, clients, beside);
+    return new Traffic(swarm, clients, baselineServer);
   }
 
-  /** `docker` on a manager that is there. */
+  /** Runs the docker CLI against the given manager. */
   docker(host: string, ...args: string[]): Promise<string> {
-    return dockerOf(this.#swarm, host, args);
+    return runDocker(this.#swarm, host, args);
   }
 
-  /** Resolves when so many tasks run, no update is under way, and nothing else of the service runs any more. */
-  untilSettled(replicas: number, host?: string): Promise<void> {
-    return untilSettled(this.#swarm, 'served', replicas, host);
+  /** Waits until exactly `replicas` tasks are running, no other task is live, and no update is in progress. */
+  waitForConvergence(replicas: number, host?: string): Promise<void> {
+    return waitForConvergence(this.#swarm, 'served', replicas, host);
   }
 
-  /** Ends the load and gives what came of it. */
-  async end(): Promise<TrafficCalls> {
+  /** Stops the load and returns the results. */
+  async stop(): Promise<TrafficCalls> {
     for (const { child } of this.#clients) child.kill('SIGTERM');
     const all = await Promise.all(this.#clients.map(async ({ output }) => JSON.parse(await output) as TrafficCalls));
     const sum = (kind: keyof TrafficCalls): Calls => ({
-      all: all.flatMap((one) => one[kind].all),
-      failures: all.flatMap((one) => one[kind].failures),
-      slow: all.flatMap((one) => one[kind].slow),
+      all: all.flatMap((result) => result[kind].all),
+      failures: all.flatMap((result) => result[kind].failures),
+      slow: all.flatMap((result) => result[kind].slow),
     });
-    this.#beside.kill('SIGTERM');
-    return { kept: sum('kept'), new: sum('new'), lookups: sum('lookups'), floor: sum('floor') };
+    this.#baselineServer.kill('SIGTERM');
+    return { keepAlive: sum('keepAlive'), new: sum('new'), lookups: sum('lookups'), baseline: sum('baseline') };
   }
 }
 
-/** The same as the tasks', in the machine's own network. */
+/** Starts the same server as the tasks run, but in the host's network namespace. */
 async function startServer(): Promise<{ readonly child: ChildProcess; readonly port: number }> {
   const command = [join(import.meta.dirname, 'server.ts'), '0'];
   const child = spawn(process.execPath, command, { stdio: ['ignore', 'pipe', 'inherit'] });
-  const [said]: unknown[] = await once(child.stdout, 'data');
-  // As the server writes it.
-  const { port } = JSON.parse(String(said)) as { readonly port: number };
+  const [output]: unknown[] = await once(child.stdout, 'data');
+  // The server prints its address as JSON.
+  const { port } = JSON.parse(String(output)) as { readonly port: number };
   return { child, port };
 }
 
 function startClient(prefix: readonly string[], plan: TrafficPlan): Client {
-  const [program = '', ...args] = [...FAVOURED, ...prefix, process.execPath, join(import.meta.dirname, 'client.ts')];
+  const [program = '', ...args] = [
+    ...HIGH_PRIORITY_PREFIX,
+    ...prefix,
+    process.execPath,
+    join(import.meta.dirname, 'client.ts'),
+  ];
   const child = spawn(program, [...args, JSON.stringify(plan)], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const ended = once(child, 'close');
-  return { child, output: Promise.all([text(child.stdout), ended]).then(([said]) => said) };
+  const closed = once(child, 'close');
+  return { child, output: Promise.all([text(child.stdout), closed]).then(([output]) => output) };
 }
 
-function dockerOf(swarm: LabSwarm, host: string, args: readonly string[]): Promise<string> {
+function runDocker(swarm: LabSwarm, host: string, args: readonly string[]): Promise<string> {
   return succeed('docker', ['-H', `unix://${swarm.socketOf(host)}`, ...args]);
 }
 
 async function pidOf(swarm: LabSwarm, service: string): Promise<string> {
   for (const host of swarm.hosts) {
     const filter = `label=com.docker.swarm.service.name=${service}`;
-    const id = await dockerOf(swarm, host, ['ps', '-q', '--filter', filter]);
-    if (id !== '') return dockerOf(swarm, host, ['inspect', id, '--format', '{{.State.Pid}}']);
+    const id = await runDocker(swarm, host, ['ps', '-q', '--filter', filter]);
+    if (id !== '') return runDocker(swarm, host, ['inspect', id, '--format', '{{.State.Pid}}']);
   }
-  throw new Error(`no host runs ${service}`);
+  throw new Error(`no host is running a task of ${service}`);
 }
 
-async function untilSettled(swarm: LabSwarm, name: string, replicas: number, host = 'node1'): Promise<void> {
+async function waitForConvergence(swarm: LabSwarm, name: string, replicas: number, host = 'node1'): Promise<void> {
   const socket = swarm.socketOf(host);
   const filters = encodeURIComponent(JSON.stringify({ service: [name] }));
   const isSettled = async () => {
@@ -142,5 +165,5 @@ async function untilSettled(swarm: LabSwarm, name: string, replicas: number, hos
     const isServed = live.length === replicas && live.every(({ Status }) => Status.State === 'running');
     return isServed && UpdateStatus?.State !== 'updating';
   };
-  await until(`${replicas} tasks of ${name} run, and no others`, isSettled, 120_000);
+  await waitFor(`exactly ${replicas} tasks of ${name} are running`, isSettled, 120_000);
 }

@@ -1,11 +1,11 @@
 import { isIP, isIPv4 } from 'node:net';
 import { apiError } from '../../errors.ts';
-import type { HostPort, Place, SwarmControl } from '../../ports.ts';
+import type { HostPort, NodeAddresses, SwarmControl } from '../../ports.ts';
 
-/** Where managers listen unless told otherwise. */
+/** Default port for cluster management traffic. */
 const DEFAULT_LISTEN_PORT = 2377;
-/** What the docker CLI sends for a user who says nothing of it. */
-const LISTEN_ANYWHERE = `0.0.0.0:${DEFAULT_LISTEN_PORT}`;
+/** The listen address that the Docker CLI sends when the user does not specify one. */
+const DEFAULT_LISTEN_ADDR = `0.0.0.0:${DEFAULT_LISTEN_PORT}`;
 
 type Interfaces = ReturnType<SwarmControl['interfaces']>;
 
@@ -17,19 +17,21 @@ export interface AddressRequest {
 
 export interface ResolvedAddresses {
   readonly listen: HostPort;
-  /** Absent when no address was given and none can be chosen; `ambiguity` then says why. */
+  /** Absent if the request has no advertise address and the managers are to detect it. */
   readonly advertise?: HostPort;
   readonly dataPathHost?: string;
 }
 
-/** Checks that ListenAddr is there at all: Docker does so before anything else. */
+/** Throws if `ListenAddr` is empty. Docker checks this before anything else. */
 export function requireListenAddress(request: AddressRequest): void {
   if ((request.ListenAddr ?? '') === '') throw apiError('listen-address-empty');
 }
 
 /**
- * The addresses of a request to init or join, with names of interfaces replaced by their addresses. With `mustAdvertise` a machine
- * whose address is not plain is refused; a joining node may leave it to the managers to see its address.
+ * Resolves the addresses of an init or join request, replacing interface names with their IP addresses.
+ *
+ * With `mustAdvertise`, throws if the host has no unambiguous address to advertise. A joining node can instead let the
+ * managers detect its address.
  */
 export function resolveAddresses(
   request: AddressRequest,
@@ -43,28 +45,32 @@ export function resolveAddresses(
 }
 
 /**
- * The request of `--force-new-cluster` to a manager that is at `place`. What it leaves open stays as it is, for the other nodes look for the
- * manager there; but an address that the machine has lost is chosen anew.
+ * Fills in the addresses that a `--force-new-cluster` request omits from the manager's `current` addresses, because the
+ * other nodes will look for the manager there. An address that the host no longer has is left to be chosen again.
  */
-export function stayingAt(request: AddressRequest, place: Place, interfaces: Interfaces): AddressRequest {
-  const { listen, advertise, dataPathHost = '' } = place;
-  const isHeld = (host: string) => isUnspecified(host) || interfaces.some(({ address }) => address === host);
-  const DataPathAddr = request.DataPathAddr || (isHeld(dataPathHost) ? dataPathHost : '');
-  if (request.ListenAddr !== LISTEN_ANYWHERE) return { ...request, DataPathAddr };
+export function withCurrentAddresses(
+  request: AddressRequest,
+  current: NodeAddresses,
+  interfaces: Interfaces,
+): AddressRequest {
+  const { listen, advertise, dataPathHost = '' } = current;
+  const isLocal = (host: string) => isUnspecified(host) || interfaces.some(({ address }) => address === host);
+  const DataPathAddr = request.DataPathAddr || (isLocal(dataPathHost) ? dataPathHost : '');
+  if (request.ListenAddr !== DEFAULT_LISTEN_ADDR) return { ...request, DataPathAddr };
   return {
-    ListenAddr: isHeld(listen.host) ? textOf(listen) : `0.0.0.0:${listen.port}`,
-    AdvertiseAddr: request.AdvertiseAddr || (isHeld(advertise.host) ? textOf(advertise) : ''),
+    ListenAddr: isLocal(listen.host) ? formatHostPort(listen) : `0.0.0.0:${listen.port}`,
+    AdvertiseAddr: request.AdvertiseAddr || (isLocal(advertise.host) ? formatHostPort(advertise) : ''),
     DataPathAddr,
   };
 }
 
-function textOf({ host, port }: HostPort): string {
+function formatHostPort({ host, port }: HostPort): string {
   return isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 function resolveListen(text: string, interfaces: Interfaces): HostPort {
   const { host, port } = splitHostPort(text);
-  const address = host === '' ? '0.0.0.0' : addressOf(host, interfaces);
+  const address = host === '' ? '0.0.0.0' : resolveHost(host, interfaces);
   if (address === undefined) throw apiError('listen-address-bad');
   if (port === undefined) return { host: address, port: DEFAULT_LISTEN_PORT };
   if (!/^[0-9]+$/.test(port)) throw apiError('listen-address-bad');
@@ -83,22 +89,22 @@ function resolveAdvertise(
     return mustAdvertise ? { host: systemAddress(interfaces), port: listen.port } : undefined;
   }
   const { host, port } = splitHostPort(text);
-  const address = addressOf(host, interfaces);
+  const address = resolveHost(host, interfaces);
   if (address === undefined || isUnspecified(address)) throw apiError('advertise-address-bad');
   if (port === undefined) return { host: address, port: listen.port };
-  // Docker stores a port that nobody can reach; refused here, since no other manager could ever connect.
+  // Docker stores an invalid port. Ruche rejects it, because no other manager could ever connect.
   if (!/^[0-9]+$/.test(port) || Number(port) < 1 || Number(port) > 65535) throw apiError('advertise-address-bad');
   return { host: address, port: Number(port) };
 }
 
 function resolveDataPath(text: string, interfaces: Interfaces): string | undefined {
   if (text === '') return undefined;
-  const address = addressOf(text, interfaces);
+  const address = resolveHost(text, interfaces);
   if (address === undefined || isUnspecified(address)) throw apiError('data-path-address-bad');
   return address;
 }
 
-/** `host`, `host:port`, `[v6]:port`, a bare v6 address, or `:port`. */
+/** Accepts `host`, `host:port`, `[v6]:port`, a bare IPv6 address, or `:port`. */
 function splitHostPort(text: string): { readonly host: string; readonly port?: string } {
   const bracketed = /^\[([^\]]*)\](?::(.*))?$/.exec(text);
   if (bracketed !== null) {
@@ -109,27 +115,32 @@ function splitHostPort(text: string): { readonly host: string; readonly port?: s
   return colon < 0 ? { host: text } : { host: text.slice(0, colon), port: text.slice(colon + 1) };
 }
 
-/** An IP address as it is; else that of the interface of this name, IPv4 before IPv6. */
-function addressOf(host: string, interfaces: Interfaces): string | undefined {
+/** Returns an IP address unchanged. For an interface name, returns the interface's address, preferring IPv4. */
+function resolveHost(host: string, interfaces: Interfaces): string | undefined {
   if (isIP(host) !== 0) return host;
-  const own = interfaces.filter((one) => one.name === host);
-  return (own.find((one) => isIPv4(one.address)) ?? own[0])?.address;
+  const matching = interfaces.filter((entry) => entry.name === host);
+  return (matching.find((entry) => isIPv4(entry.address)) ?? matching[0])?.address;
 }
 
 function isUnspecified(address: string): boolean {
   return address === '0.0.0.0' || address === '::';
 }
 
-/** What Docker and labs of ours name their interfaces to containers: nobody else reaches this machine there. */
-const TO_CONTAINERS = /^(docker0|docker_gwbridge|br-[0-9a-f]{12}|ruche.*)$/;
+/**
+ * Names of the container bridges that Docker and `ruche lab` create. Other hosts cannot reach this host through them.
+ */
+const CONTAINER_INTERFACE_PATTERN = /^(docker0|docker_gwbridge|br-[0-9a-f]{12}|ruche.*)$/;
 
-/** The one address of this machine. Several are the user's to choose from; those of container networks are none, as for Docker. */
+/**
+ * Returns the host's only address, and throws if there is none or the user must choose among several. Like Docker, it
+ * ignores container bridges.
+ */
 function systemAddress(interfaces: Interfaces): string {
-  const outer = interfaces.filter(
-    (one) => !one.isLoopback && !one.address.startsWith('fe80:') && !TO_CONTAINERS.test(one.name),
+  const external = interfaces.filter(
+    (entry) => !entry.isLoopback && !entry.address.startsWith('fe80:') && !CONTAINER_INTERFACE_PATTERN.test(entry.name),
   );
-  const v4 = outer.filter((one) => isIPv4(one.address));
-  const [first, second] = v4.length > 0 ? v4 : outer;
+  const v4 = external.filter((entry) => isIPv4(entry.address));
+  const [first, second] = v4.length > 0 ? v4 : external;
   if (first === undefined) throw apiError('advertise-address-none');
   if (second === undefined) return first.address;
   if (first.name === second.name) {

@@ -1,10 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import type { Exchange } from '../../http/exchange.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { acceptInit, availabilityOf, leaveSwarm } from './membership.ts';
+import { acceptInit, leaveSwarm, parseAvailability } from './membership.ts';
 
-/** Whether `docker swarm leave` without force is carried out on a node that manages still, and has this role by the cluster's state. */
-async function leaves(role: 'worker' | 'manager', managers = ['reachable']): Promise<boolean> {
+/**
+ * Runs `docker swarm leave` without force on a running manager whose role in the store is `role`. Returns whether the
+ * node left.
+ */
+async function tryLeave(role: 'worker' | 'manager', managers = ['reachable']): Promise<boolean> {
   const nodes = managers.map((Reachability) => ({ Spec: { Role: role }, ManagerStatus: { Reachability } }));
   const store = { get: () => nodes[0], list: () => nodes };
   let hasLeft = false;
@@ -16,14 +19,14 @@ async function leaves(role: 'worker' | 'manager', managers = ['reachable']): Pro
     },
   };
   const exchange = { query: new URLSearchParams(), signal: AbortSignal.timeout(5_000) };
-  // What leaving asks of both.
+  // Stubs only what leaveSwarm uses.
   await leaveSwarm({ swarm } as unknown as ApiPorts, exchange as unknown as Exchange);
   return hasLeft;
 }
 
-test('a manager leaves by force only, but for one that was demoted a moment ago', async () => {
-  await expect(leaves('manager')).rejects.toThrow('You are attempting to leave the swarm on a node that is');
-  expect(await leaves('worker')).toBe(true);
+test('requires force for a manager to leave, unless it was just demoted', async () => {
+  await expect(tryLeave('manager')).rejects.toThrow('You are attempting to leave the swarm on a node that is');
+  expect(await tryLeave('worker')).toBe(true);
 });
 
 test.each([
@@ -31,25 +34,25 @@ test.each([
   [['reachable', 'reachable'], 'as a manager. Removing this node leaves 1 managers out of 2.'],
   [['reachable', 'reachable', 'unreachable'], 'as a manager. Removing this node leaves 1 managers out of 3.'],
   [['reachable', 'reachable', 'reachable'], 'as a manager. The only way to restore'],
-])('a manager that would leave hears what is lost by it: of %j', async (managers, text) => {
-  await expect(leaves('manager', managers)).rejects.toMatchObject({
+])('explains the consequences of leaving when the managers are %j', async (managers, text) => {
+  await expect(tryLeave('manager', managers)).rejects.toMatchObject({
     kind: 'unavailable',
     message: expect.stringContaining(text),
   });
 });
 
-test('one that can not start may have the only state there is', async () => {
+test('requires force for a manager that failed to start, because it may have the only copy of the state', async () => {
   const swarm = {
     membership: () => ({ kind: 'error', error: 'port taken', isManager: true }),
     manager: () => undefined,
   };
-  // What the refusal asks of both.
+  // Stubs only what leaveSwarm uses.
   const leaving = leaveSwarm({ swarm } as unknown as ApiPorts, { query: new URLSearchParams() } as unknown as Exchange);
   await expect(leaving).rejects.toMatchObject({ code: 'leave-manager' });
 });
 
 describe('acceptInit', () => {
-  test('lays what is given over the defaults', () => {
+  test('merges the requested settings over the defaults', () => {
     const { Spec, Availability } = acceptInit({ Spec: { Orchestration: { TaskHistoryRetentionLimit: 2 } } }, 51);
     expect(Spec).toMatchObject({
       Name: 'default',
@@ -61,16 +64,16 @@ describe('acceptInit', () => {
 
   test.each([
     [{ DataPathPort: 80 }, 'Datapath port number is not in valid range (1024-49151) : 80'],
-  ])('%j is refused', (request, message) => {
+  ])('rejects %j', (request, message) => {
     expect(() => acceptInit(request, 51)).toThrow(message);
   });
 });
 
-test('an availability is read without case; the CLI sends an empty one', () => {
-  expect([availabilityOf(undefined), availabilityOf(''), availabilityOf('DRAIN')]).toEqual([
+test('parses availability case-insensitively and treats an empty value as active', () => {
+  expect([parseAvailability(undefined), parseAvailability(''), parseAvailability('DRAIN')]).toEqual([
     'active',
     'active',
     'drain',
   ]);
-  expect(() => availabilityOf('x')).toThrow('invalid Availability: "x"');
+  expect(() => parseAvailability('x')).toThrow('invalid Availability: "x"');
 });

@@ -11,14 +11,15 @@ import { storeError, type Transaction, type View } from '../../../store/index.ts
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { plainStrictFlag, versionOf } from '../../http/query.ts';
+import { parseVersionParam, plainStrictFlag } from '../../http/query.ts';
 import { type ApiResponse, empty, json } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
-import { commit, freshView, managerOf } from '../manager-access.ts';
-import { showSwarm } from '../representation.ts';
+import { commit, consistentView, requireManager } from '../manager-access.ts';
+import { toApiSwarm } from '../representation.ts';
 import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
 
+/** Routes for `docker swarm`, plus the backup endpoint. */
 export function swarmRoutes(ports: ApiPorts): readonly Route[] {
   return [
     route('POST /swarm/init', 'cluster', 'create', (exchange) => initSwarm(ports, exchange)),
@@ -33,35 +34,36 @@ export function swarmRoutes(ports: ApiPorts): readonly Route[] {
 }
 
 async function inspectSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  const view = await freshView(ports.swarm, exchange.signal);
-  return json(showSwarm(clusterOf(view), exchange.apiMinor));
+  const view = await consistentView(ports.swarm, exchange.signal);
+  return json(toApiSwarm(requireCluster(view), exchange.apiMinor));
 }
 
 async function updateSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  const sent: SwarmSpec = await readDocument(exchange, swarmSpecSchema, MAX_SPEC_BYTES);
-  const version = versionOf(exchange.query, 'swarm');
+  const body: SwarmSpec = await readDocument(exchange, swarmSpecSchema, MAX_SPEC_BYTES);
+  const version = parseVersionParam(exchange.query, 'swarm');
   const rotation = {
     worker: plainStrictFlag(exchange.query, 'rotateWorkerToken'),
     manager: plainStrictFlag(exchange.query, 'rotateManagerToken'),
     unlockKey: plainStrictFlag(exchange.query, 'rotateManagerUnlockKey'),
   };
-  const before = clusterOf(await freshView(ports.swarm, exchange.signal));
-  const Spec = acceptSwarmSpec(sent, exchange.apiMinor);
+  const before = requireCluster(await consistentView(ports.swarm, exchange.signal));
+  const Spec = acceptSwarmSpec(body, exchange.apiMinor);
   if (version !== before.Version.Index) throw apiError('update-out-of-sequence');
-  const rooted = await ports.swarm.changeRoot(before, sent.CAConfig);
+  const withNewRoot = await ports.swarm.changeRoot(before, body.CAConfig);
   await commit(ports.swarm, exchange.signal, 'the swarm', (view) => {
-    const cluster = clusterOf(view);
-    const isSame = cluster.Internal.Revision === before.Internal.Revision;
-    // A rotation that went on meanwhile, by the leader's own hand: a new root would be signed by one that is gone.
-    if (!isSame && rooted !== before) throw storeError('changed-meanwhile', { object: 'the swarm' });
-    const changed = { ...(isSame ? rooted : cluster), Spec };
-    const locked = ports.swarm.changeUnlockKey(changed, rotation.unlockKey);
-    return clusterUpdate(locked, version, freshTokens(ports.swarm, rotation));
+    const cluster = requireCluster(view);
+    const isUnchanged = cluster.Internal.Revision === before.Internal.Revision;
+    // The leader may have advanced a CA rotation in the meantime, so the new root could be cross-signed by a retired
+    // root.
+    if (!isUnchanged && withNewRoot !== before) throw storeError('concurrent-update', { object: 'the swarm' });
+    const changed = { ...(isUnchanged ? withNewRoot : cluster), Spec };
+    const withUnlockKey = ports.swarm.changeUnlockKey(changed, rotation.unlockKey);
+    return buildClusterUpdate(withUnlockKey, version, rotatedTokens(ports.swarm, rotation));
   });
   return empty();
 }
 
-function clusterUpdate(
+function buildClusterUpdate(
   cluster: Cluster,
   version: number,
   tokens: Partial<Pick<Cluster['Internal'], 'WorkerJoinToken' | 'ManagerJoinToken'>>,
@@ -77,30 +79,30 @@ function clusterUpdate(
   };
 }
 
-function freshTokens(control: SwarmControl, rotation: { readonly worker: boolean; readonly manager: boolean }) {
+function rotatedTokens(control: SwarmControl, rotation: { readonly worker: boolean; readonly manager: boolean }) {
   return {
     ...(rotation.worker && { WorkerJoinToken: control.newJoinToken('worker') }),
     ...(rotation.manager && { ManagerJoinToken: control.newJoinToken('manager') }),
   };
 }
 
-/** Empty while managers are not to lock. */
+/** Returns the unlock key, which is empty when autolock is disabled. */
 async function unlockKey(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  const view = await freshView(ports.swarm, exchange.signal);
-  return json({ UnlockKey: clusterOf(view).Internal.UnlockKey ?? '' });
+  const view = await consistentView(ports.swarm, exchange.signal);
+  return json({ UnlockKey: requireCluster(view).Internal.UnlockKey ?? '' });
 }
 
 async function unlock(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  const sent: SwarmUnlockRequest = await readDocument(exchange, swarmUnlockRequestSchema, MAX_SPEC_BYTES);
+  const body: SwarmUnlockRequest = await readDocument(exchange, swarmUnlockRequestSchema, MAX_SPEC_BYTES);
   if (ports.swarm.membership().kind !== 'locked') {
-    managerOf(ports.swarm);
+    requireManager(ports.swarm);
     throw apiError('swarm-not-locked');
   }
-  await ports.swarm.unlock(sent.UnlockKey ?? '', exchange.signal);
+  await ports.swarm.unlock(body.UnlockKey ?? '', exchange.signal);
   return empty();
 }
 
-function clusterOf(view: View): Cluster {
+function requireCluster(view: View): Cluster {
   const cluster = view.cluster();
   if (cluster === undefined) throw apiError('manager-not-ready');
   return cluster;
@@ -109,7 +111,7 @@ function clusterOf(view: View): Cluster {
 /** Streams an encrypted backup of the cluster state for `ruche backup`. Docker has no such endpoint. */
 async function backup(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const { Passphrase } = await readDocument(exchange, backupRequestSchema, MAX_SPEC_BYTES);
-  managerOf(ports.swarm);
+  requireManager(ports.swarm);
   const chunks = await ports.backup(Passphrase, exchange.signal);
   return { kind: 'stream', status: 200, contentType: 'application/octet-stream', chunks };
 }

@@ -8,19 +8,19 @@ import type { ApiEvent, ApiPorts } from '../../ports.ts';
 import { EventJournal, MAX_QUEUED_EVENTS } from './journal.ts';
 import { eventMatches, eventWindow } from './routes.ts';
 
-function journalWith(clock = new ManualClock(1_000_000), readBarrier = () => Promise.resolve()) {
+function createJournal(clock = new ManualClock(1_000_000), readBarrier = () => Promise.resolve()) {
   let publish: (event: ApiEvent) => void = () => undefined;
-  const none: Cancel = () => undefined;
+  const noop: Cancel = () => undefined;
   const ports = {
     clock,
-    swarm: { watchCommits: (_listener: (commit: Commit) => void) => none, manager: () => ({ readBarrier }) },
+    swarm: { watchCommits: (_listener: (commit: Commit) => void) => noop, manager: () => ({ readBarrier }) },
     engineInfo: {
       watchEvents: (listener: typeof publish) => {
         publish = listener;
-        return none;
+        return noop;
       },
     },
-  } as unknown as ApiPorts; // the ports that the journal uses
+  } as unknown as ApiPorts; // Stubs only the ports that the journal uses.
   return { journal: new EventJournal(ports), publish: (event: ApiEvent) => publish(event), clock };
 }
 
@@ -33,14 +33,14 @@ const event = (name: string, atMs: number): ApiEvent => ({
   timeNano: BigInt(atMs) * 1_000_000n,
 });
 
-const all = () => true;
+const matchAll = () => true;
 
-test('since replays what is kept, then follows', async () => {
-  const { journal, publish } = journalWith();
+test('replays past events from `since`, then streams live events', async () => {
+  const { journal, publish } = createJournal();
   publish(event('old', 1_000));
   publish(event('recent', 5_000));
   const abort = new AbortController();
-  const events = journal.follow({ matches: all, since: 2_000_000_000n, signal: abort.signal });
+  const events = journal.follow({ matches: matchAll, since: 2_000_000_000n, signal: abort.signal });
   expect((await events.next()).value).toEqual(event('recent', 5_000));
   const next = events.next();
   publish(event('new', 6_000));
@@ -49,28 +49,28 @@ test('since replays what is kept, then follows', async () => {
   expect((await events.next()).done).toBe(true);
 });
 
-test('until ends the stream when its time has come', async () => {
-  const { journal, clock } = journalWith();
+test('closes the stream when `until` is reached', async () => {
+  const { journal, clock } = createJournal();
   const signal = new AbortController().signal;
-  const events = journal.follow({ matches: all, until: 1_001_000_000_000n, signal });
+  const events = journal.follow({ matches: matchAll, until: 1_001_000_000_000n, signal });
   const next = events.next();
   clock.advance(1_000);
   expect((await next).done).toBe(true);
 });
 
-test('a manager that is behind ends no stream before it has what was committed until then', async () => {
+test('waits for a lagging manager to catch up before closing the stream', async () => {
   const barrier = Promise.withResolvers<void>();
-  const { journal, publish } = journalWith(undefined, () => barrier.promise);
+  const { journal, publish } = createJournal(undefined, () => barrier.promise);
   const { signal } = new AbortController();
-  const events = Array.fromAsync(journal.follow({ matches: all, since: 0n, until: 9_000_000_000n, signal }));
+  const events = Array.fromAsync(journal.follow({ matches: matchAll, since: 0n, until: 9_000_000_000n, signal }));
   publish(event('late', 5_000));
   barrier.resolve();
   expect(await events).toEqual([event('late', 5_000)]);
 });
 
-test('a reader that falls behind is told instead of missing events', async () => {
-  const { journal, publish } = journalWith();
-  const events = journal.follow({ matches: all, signal: new AbortController().signal });
+test('fails a slow reader instead of dropping events', async () => {
+  const { journal, publish } = createJournal();
+  const events = journal.follow({ matches: matchAll, signal: new AbortController().signal });
   const first = events.next();
   publish(event('first', 1));
   await first;
@@ -91,12 +91,12 @@ test.each([
   ['{"service":["x"]}', false],
   ['{"label":["name=web"]}', true],
   ['{"foo":["x"]}', true],
-])('filters %s', (text, expected) => {
+])('applies the filter %s', (text, expected) => {
   const filters = parseFilters(new URLSearchParams({ filters: text }));
   expect(eventMatches(filters, event('web', 1))).toBe(expected);
 });
 
-test('times are read to the nanosecond and refused as Docker words it', () => {
+test('parses times with nanosecond precision and rejects invalid ones with the Docker messages', () => {
   expect(parseUnixNanos('1.000000005')).toBe(1_000_000_005n);
   expect(parseUnixNanos('x')).toBeUndefined();
   expect(() => eventWindow(new URLSearchParams('since=x&until=1'))).toThrow(

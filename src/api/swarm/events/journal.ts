@@ -2,10 +2,13 @@ import { baseError, type Cancel } from '../../../base/index.ts';
 import type { ApiEvent, ApiPorts } from '../../ports.ts';
 import { eventsOfCommit } from './swarm-events.ts';
 
-/** Past events that `since` can still show, as many as Docker keeps. */
-const KEPT_EVENTS = 256;
+/** Number of past events that `since` can replay. Docker retains the same number. */
+const MAX_HISTORY_EVENTS = 256;
 
-/** Events that wait for one slow reader; beyond that its stream is cut off, since a gap in it would go unnoticed. */
+/**
+ * Maximum number of events queued for one slow reader. Beyond this, the stream fails instead of silently dropping
+ * events.
+ */
 export const MAX_QUEUED_EVENTS = 8192;
 
 interface Reader {
@@ -16,18 +19,18 @@ interface Reader {
 
 export interface FollowOptions {
   readonly matches: (event: ApiEvent) => boolean;
-  /** Nanoseconds since the Unix epoch; absent = no past ones. */
+  /** Start time in nanoseconds since the Unix epoch. If absent, no past events are replayed. */
   readonly since?: bigint;
-  /** The stream ends when this time has come. */
+  /** End time of the stream, in nanoseconds since the Unix epoch. */
   readonly until?: bigint;
   readonly signal: AbortSignal;
 }
 
-/** Collects the events of the cluster and of the engine and hands them to every reader. Nobody's reading holds up another. */
+/** Collects cluster and engine events and delivers them to every reader. A slow reader does not block the others. */
 export class EventJournal {
   readonly #clock: ApiPorts['clock'];
   readonly #swarm: ApiPorts['swarm'];
-  readonly #kept: ApiEvent[] = [];
+  readonly #history: ApiEvent[] = [];
   readonly #readers = new Set<Reader>();
   readonly #sources: Cancel[];
 
@@ -44,13 +47,13 @@ export class EventJournal {
     ];
   }
 
-  /** Past events from `since` on, then those to come until `until` or the signal. */
+  /** Yields past events starting at `since`, then live events until `until` is reached or the signal aborts. */
   async *follow(options: FollowOptions): AsyncGenerator<ApiEvent> {
     const { matches, since, until, signal } = options;
     const reader: Reader = { queue: [], wake: () => undefined, isOverrun: false };
-    if (since !== undefined) reader.queue.push(...this.#kept.filter((event) => BigInt(event.timeNano) >= since));
+    if (since !== undefined) reader.queue.push(...this.#history.filter((event) => BigInt(event.timeNano) >= since));
     const untilMs = until === undefined ? undefined : Number(until / 1_000_000n);
-    const stopAlarm =
+    const cancelTimer =
       untilMs === undefined ? undefined : this.#clock.after(untilMs - this.#clock.now(), () => reader.wake());
     const onAbort = () => reader.wake();
     signal.addEventListener('abort', onAbort);
@@ -65,7 +68,8 @@ export class EventJournal {
         if (reader.isOverrun) throw baseError('queue-full', { what: 'events', limit: MAX_QUEUED_EVENTS });
         if (isLast) return;
         isLast = untilMs !== undefined && this.#clock.now() >= untilMs;
-        // What another manager has acknowledged may still be on its way here. Without a leader the engine's events are all that there is.
+        // Writes acknowledged by another manager may not have been applied here yet. Without a leader the barrier
+        // fails, and only engine events are available.
         if (isLast) await Promise.allSettled([this.#swarm.manager()?.readBarrier(signal)]);
         else if (reader.queue.length === 0 && !signal.aborted) {
           await new Promise<void>((wake) => {
@@ -76,7 +80,7 @@ export class EventJournal {
     } finally {
       this.#readers.delete(reader);
       signal.removeEventListener('abort', onAbort);
-      stopAlarm?.();
+      cancelTimer?.();
     }
   }
 
@@ -85,8 +89,8 @@ export class EventJournal {
   }
 
   #publish(event: ApiEvent): void {
-    this.#kept.push(event);
-    if (this.#kept.length > KEPT_EVENTS) this.#kept.shift();
+    this.#history.push(event);
+    if (this.#history.length > MAX_HISTORY_EVENTS) this.#history.shift();
     for (const reader of this.#readers) {
       if (reader.queue.length >= MAX_QUEUED_EVENTS) reader.isOverrun = true;
       else reader.queue.push(event);

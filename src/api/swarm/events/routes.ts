@@ -5,7 +5,7 @@ import { type Route, unboundedRoute } from '../../http/route.ts';
 import type { ApiEvent } from '../../ports.ts';
 import type { EventJournal } from './journal.ts';
 
-/** `GET /events`: what happens in the cluster and on this node's engine, one JSON object a line. */
+/** `GET /events`: streams cluster events and this node's engine events as newline-delimited JSON. */
 export function eventRoutes(journal: EventJournal): readonly Route[] {
   return [
     unboundedRoute('GET /events', 'event', 'list', (exchange) => {
@@ -13,16 +13,16 @@ export function eventRoutes(journal: EventJournal): readonly Route[] {
       const filters = parseFilters(exchange.query);
       const { signal } = exchange;
       const events = journal.follow({ ...window, matches: (event) => eventMatches(filters, event), signal });
-      return { kind: 'stream', status: 200, contentType: 'application/json', chunks: lines(events) };
+      return { kind: 'stream', status: 200, contentType: 'application/json', chunks: jsonLines(events) };
     }),
   ];
 }
 
-async function* lines(events: AsyncIterable<unknown>): AsyncGenerator<string> {
+async function* jsonLines(events: AsyncIterable<unknown>): AsyncGenerator<string> {
   for await (const event of events) yield `${encodeJson(event)}\n`;
 }
 
-/** Filters that name an object of some kind by id or name, or by a prefix of either. */
+/** Filter keys that select an object by ID or name, or by a prefix of either. */
 const objectKeys = [
   'container',
   'image',
@@ -32,26 +32,28 @@ const objectKeys = [
   ...kindNames.filter((kind) => kinds[kind].events !== undefined),
 ];
 
-/** Whether an event passes `?filters=`. Keys that no event has are ignored, as in Docker. */
+/** Reports whether an event matches `?filters=`. Unknown keys are ignored, as in Docker. */
 export function eventMatches(filters: Filters, event: ApiEvent): boolean {
   return (
-    exact(filters, 'type', event.Type) &&
-    exact(filters, 'scope', event.scope) &&
+    matchesExactly(filters, 'type', event.Type) &&
+    matchesExactly(filters, 'scope', event.scope) &&
     actionMatches(filters, event.Action) &&
     objectKeys.every((key) => objectMatches(filters, key, event)) &&
     labelsMatch(filters, 'label', event.Actor.Attributes)
   );
 }
 
-function exact(filters: Filters, key: string, value: string): boolean {
+function matchesExactly(filters: Filters, key: string, value: string): boolean {
   const values = filters.get(key);
   return values === undefined || values.length === 0 || values.includes(value);
 }
 
-/** `exec_create` also means `exec_create: sh`. */
+/** An action matches by the part before its colon too, so the filter `exec_create` matches `exec_create: sh`. */
 function actionMatches(filters: Filters, action: string): boolean {
   const colon = action.indexOf(':');
-  return exact(filters, 'event', action) || (colon > 0 && exact(filters, 'event', action.slice(0, colon)));
+  return (
+    matchesExactly(filters, 'event', action) || (colon > 0 && matchesExactly(filters, 'event', action.slice(0, colon)))
+  );
 }
 
 function objectMatches(filters: Filters, key: string, event: ApiEvent): boolean {
@@ -61,17 +63,17 @@ function objectMatches(filters: Filters, key: string, event: ApiEvent): boolean 
   return values.some((value) => event.Actor.ID.startsWith(value) || name.startsWith(value));
 }
 
-/** `since` and `until` of `GET /events`; both in nanoseconds. */
+/** Parses the `since` and `until` parameters of `GET /events` into nanoseconds since the Unix epoch. */
 export function eventWindow(query: URLSearchParams): { readonly since?: bigint; readonly until?: bigint } {
-  const since = eventTime(query.get('since') ?? '');
-  const until = eventTime(query.get('until') ?? '');
+  const since = parseEventTime(query.get('since') ?? '');
+  const until = parseEventTime(query.get('until') ?? '');
   if (since !== undefined && until !== undefined && since > until) {
     throw apiError('events-since-after-until', { since: query.get('since') ?? '', until: query.get('until') ?? '' });
   }
   return { ...(since !== undefined && { since }), ...(until !== undefined && { until }) };
 }
 
-function eventTime(value: string): bigint | undefined {
+function parseEventTime(value: string): bigint | undefined {
   if (value === '') return undefined;
   const parsed = parseUnixNanos(value);
   if (parsed === undefined) throw apiError('events-bad-time', { value });

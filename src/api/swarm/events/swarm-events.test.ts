@@ -9,7 +9,7 @@ const service = (index: number, Replicas: number, Image: string, state?: string)
     Version: { Index: index },
     Spec: { Name: 'web', Mode: { Replicated: { Replicas } }, TaskTemplate: { ContainerSpec: { Image } } },
     ...(state && { UpdateStatus: { State: state } }),
-  }) as unknown as Service; // the fields that events tell of
+  }) as unknown as Service; // Includes only the fields that events use.
 
 const node = (index: number, Availability: string, State: string) =>
   ({
@@ -18,53 +18,53 @@ const node = (index: number, Availability: string, State: string) =>
     Spec: { Availability, Role: 'worker' },
     Status: { State },
     Description: { Hostname: 'hive-1' },
-  }) as unknown as Node; // the fields that events tell of
+  }) as unknown as Node; // Includes only the fields that events use.
 
-const told = (...changes: readonly Changed[]) =>
+const eventsFor = (...changes: readonly Changed[]) =>
   eventsOfCommit({ index: 9, storeTime: 1_700_000_000_123, changes }).map((event) => [
     event.Type,
     event.Action,
     event.Actor.Attributes,
   ]);
 
-test('creation and removal name the object', () => {
-  expect(told({ table: 'service', id: 's1', after: service(1, 1, 'a') })).toEqual([
+test('includes the object name in create and remove events', () => {
+  expect(eventsFor({ table: 'service', id: 's1', after: service(1, 1, 'a') })).toEqual([
     ['service', 'create', { name: 'web' }],
   ]);
-  expect(told({ table: 'service', id: 's1', before: service(1, 1, 'a') })).toEqual([
+  expect(eventsFor({ table: 'service', id: 's1', before: service(1, 1, 'a') })).toEqual([
     ['service', 'remove', { name: 'web' }],
   ]);
 });
 
-test('an update tells what changed', () => {
+test('reports the changed attributes in an update event', () => {
   const before = service(1, 1, 'a');
-  expect(told({ table: 'service', id: 's1', before, after: service(2, 2, 'b') })).toEqual([
+  expect(eventsFor({ table: 'service', id: 's1', before, after: service(2, 2, 'b') })).toEqual([
     [
       'service',
       'update',
       { name: 'web', 'image.old': 'a', 'image.new': 'b', 'replicas.old': '1', 'replicas.new': '2' },
     ],
   ]);
-  expect(told({ table: 'service', id: 's1', before, after: service(2, 1, 'a') })).toEqual([
+  expect(eventsFor({ table: 'service', id: 's1', before, after: service(2, 1, 'a') })).toEqual([
     ['service', 'update', { name: 'web' }],
   ]);
 });
 
-test('an update state that comes is told, one that is cleared is not', () => {
+test('emits an event when the update state is set, but not when it is cleared', () => {
   const idle = service(2, 1, 'a');
   const updating = service(2, 1, 'a', 'updating');
-  expect(told({ table: 'service', id: 's1', before: idle, after: updating })).toEqual([
+  expect(eventsFor({ table: 'service', id: 's1', before: idle, after: updating })).toEqual([
     ['service', 'update', { name: 'web', 'updatestate.new': 'updating' }],
   ]);
-  expect(told({ table: 'service', id: 's1', before: updating, after: service(2, 1, 'a', 'completed') })).toEqual([
+  expect(eventsFor({ table: 'service', id: 's1', before: updating, after: service(2, 1, 'a', 'completed') })).toEqual([
     ['service', 'update', { name: 'web', 'updatestate.old': 'updating', 'updatestate.new': 'completed' }],
   ]);
-  expect(told({ table: 'service', id: 's1', before: updating, after: idle })).toEqual([]);
+  expect(eventsFor({ table: 'service', id: 's1', before: updating, after: idle })).toEqual([]);
 });
 
-test('nodes tell availability and state; writes that change nothing told are silent', () => {
+test('reports node availability and state changes, and ignores writes that change neither', () => {
   expect(
-    told({ table: 'node', id: 'n1', before: node(1, 'active', 'ready'), after: node(2, 'drain', 'down') }),
+    eventsFor({ table: 'node', id: 'n1', before: node(1, 'active', 'ready'), after: node(2, 'drain', 'down') }),
   ).toEqual([
     [
       'node',
@@ -79,10 +79,10 @@ test('nodes tell availability and state; writes that change nothing told are sil
     ],
   ]);
   const same = node(1, 'active', 'ready');
-  expect(told({ table: 'node', id: 'n1', before: same, after: { ...same } })).toEqual([]);
+  expect(eventsFor({ table: 'node', id: 'n1', before: same, after: { ...same } })).toEqual([]);
 });
 
-test('times are the store time in seconds and nanoseconds', () => {
+test('uses the store time, in seconds and nanoseconds', () => {
   const [event] = eventsOfCommit({
     index: 9,
     storeTime: 1_700_000_000_123,
@@ -91,9 +91,9 @@ test('times are the store time in seconds and nanoseconds', () => {
   expect([event?.time, event?.timeNano]).toEqual([1_700_000_000, 1_700_000_000_123_000_000n]);
 });
 
-test('a network is updated when it gets its subnets, and not by what rests in it later', () => {
-  const before = { ID: 'n1', Version: { Index: 1 }, Spec: { Name: 'front' } } as Network; // the fields that events tell of
+test('emits a network update on subnet allocation, but not on later internal writes', () => {
+  const before = { ID: 'n1', Version: { Index: 1 }, Spec: { Name: 'front' } } as Network; // Includes only the fields that events use.
   const after = { ...before, Allocated: { IPAM: {} } };
-  expect(told({ table: 'network', id: 'n1', before, after })).toEqual([['network', 'update', { name: 'front' }]]);
-  expect(told({ table: 'network', id: 'n1', before: after, after: { ...after } })).toEqual([]);
+  expect(eventsFor({ table: 'network', id: 'n1', before, after })).toEqual([['network', 'update', { name: 'front' }]]);
+  expect(eventsFor({ table: 'network', id: 'n1', before: after, after: { ...after } })).toEqual([]);
 });

@@ -3,7 +3,7 @@ import { parseLogRequest } from './log-options.ts';
 
 const parse = (text: string) => parseLogRequest(new URLSearchParams(text));
 
-test('reads what a client asks for', () => {
+test('parses the log options', () => {
   expect(parse('stdout=1&follow=x&since=12.5&tail=3&timestamps=1&details=1')).toEqual({
     options: { stdout: true, stderr: false, follow: true, since: '12.5', tail: 3 },
     timestamps: true,
@@ -18,6 +18,6 @@ test.each([
   ['stdout=1&tail=x', 'tail value must be a positive integer or "all"'],
   ['stdout=1&tail=-1', 'negative tail values not supported'],
   ['stdout=1&since=x', 'could not parse since timestamp: strconv.ParseInt: parsing "x": invalid syntax'],
-])('%s is refused', (text, message) => {
+])('rejects the query %s', (text, message) => {
   expect(() => parse(text)).toThrow(message);
 });

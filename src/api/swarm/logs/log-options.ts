@@ -3,14 +3,14 @@ import { parseUnixNanos } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
 import { flag } from '../../http/query.ts';
 
-/** What a client asks of logs: which records, and what stands before each line. */
+/** A parsed log request: which records to return, and which prefixes to add to each line. */
 export interface LogRequest {
   readonly options: ContainerLogOptions;
   readonly timestamps: boolean;
   readonly details: boolean;
 }
 
-/** Reads the query of a log call. Every fault has Docker's text and status. */
+/** Parses the query of a log request. Errors use Docker's messages and status codes. */
 export function parseLogRequest(query: URLSearchParams): LogRequest {
   const stdout = flag(query, 'stdout');
   const stderr = flag(query, 'stderr');

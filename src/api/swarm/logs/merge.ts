@@ -3,17 +3,25 @@ import type { ContainerLogRecord } from '../../../engine/index.ts';
 import { compareTimestamps, type Task } from '../../../model/index.ts';
 import type { OpenTaskLog, TaskLogItem } from './task-streams.ts';
 
-/** Tasks whose output is merged at once: each holds a stream to a node open. More are read group by group. */
+/**
+ * Maximum number of tasks merged at a time, because each one keeps a stream to a node open. Further tasks are read in
+ * batches.
+ */
 const MAX_MERGED_TASKS = 128;
 
-/** Between two looks at who is silent, ms. The others wait for two of them, no more: nodes that are well answer in far less. */
-const LOOK_MS = 500;
+/**
+ * Interval between checks for stalled tasks, in milliseconds. The merge stops waiting for a task after two checks.
+ * Healthy nodes respond much faster.
+ */
+const STALL_CHECK_INTERVAL_MS = 500;
 
 /**
- * The output of several tasks, merged by time. Nothing is held but one record of each task. One that is silent for long holds up nobody: its
- * records come when they do. What can't be had is told once all else was given, for the CLI shows nothing that follows an error.
+ * Merges the logs of several tasks by timestamp, buffering one record per task.
+ *
+ * A stalled task does not block the others; its records are emitted when they arrive. Failures are reported last,
+ * because the CLI prints nothing after an error.
  */
-export async function* mergedByTime(
+export async function* mergeByTime(
   tasks: readonly Task[],
   open: OpenTaskLog,
   clock: Clock,
@@ -27,73 +35,73 @@ export async function* mergedByTime(
   if (missing.size > 0) yield { missing: [...missing] };
 }
 
-interface Head {
+interface Cursor {
   readonly task: Task;
   readonly records: AsyncIterator<ContainerLogRecord>;
-  /** Read, and not given yet. */
+  /** The record that has been read but not yet emitted. */
   record: ContainerLogRecord | undefined;
   isReading: boolean;
-  /** Since it began to read. */
-  looks: number;
-  /** The others wait for it no more. */
-  isLate: boolean;
+  /** Number of stall checks since the current read started. */
+  stallChecks: number;
+  /** Whether the merge has stopped waiting for this task. */
+  isStalled: boolean;
 }
 
 class Merge {
   readonly failures: string[] = [];
   readonly #clock: Clock;
-  readonly #heads: readonly Head[];
+  readonly #cursors: readonly Cursor[];
   #reading = 0;
-  /** Of those who read, the ones that the others wait for. */
+  /** Number of pending reads that the merge waits for, which excludes stalled tasks. */
   #awaited = 0;
   #wake: () => void = () => undefined;
-  #cancelLook: Cancel = () => undefined;
+  #cancelStallCheck: Cancel = () => undefined;
 
   constructor(tasks: readonly Task[], open: OpenTaskLog, clock: Clock) {
     this.#clock = clock;
-    this.#heads = tasks.map((task) => {
+    this.#cursors = tasks.map((task) => {
       const records = open(task)[Symbol.asyncIterator]();
-      return { task, records, record: undefined, isReading: false, looks: 0, isLate: false };
+      return { task, records, record: undefined, isReading: false, stallChecks: 0, isStalled: false };
     });
   }
 
   async *items(): AsyncGenerator<TaskLogItem> {
     try {
-      for (const head of this.#heads) void this.#read(head);
-      this.#look();
-      for (let first = await this.#first(); first !== undefined; first = await this.#first()) {
+      for (const cursor of this.#cursors) void this.#read(cursor);
+      this.#scheduleStallCheck();
+      for (let first = await this.#nextCursor(); first !== undefined; first = await this.#nextCursor()) {
         const { task, record } = first;
         first.record = undefined;
         if (record !== undefined) yield { task, record };
         void this.#read(first);
       }
     } finally {
-      this.#cancelLook();
-      // Not waited for: one that hangs ends with the request.
-      void Promise.allSettled(this.#heads.map(({ records }) => records.return?.()));
+      this.#cancelStallCheck();
+      // Do not await these. A hung stream is closed when the request ends.
+      void Promise.allSettled(this.#cursors.map(({ records }) => records.return?.()));
     }
   }
 
-  /** Never rejects. */
-  async #read(head: Head): Promise<void> {
-    head.isReading = true;
-    head.looks = 0;
+  /** Reads the next record of a task. Never rejects. */
+  async #read(cursor: Cursor): Promise<void> {
+    cursor.isReading = true;
+    cursor.stallChecks = 0;
     this.#reading++;
     this.#awaited++;
-    const [next] = await Promise.allSettled([head.records.next()]);
+    const [next] = await Promise.allSettled([cursor.records.next()]);
     if (next.status === 'rejected') this.failures.push(messageOf(next.reason));
-    else if (next.value.done !== true) head.record = next.value.value;
+    else if (next.value.done !== true) cursor.record = next.value.value;
     this.#reading--;
-    if (!head.isLate) this.#awaited--;
-    head.isReading = false;
-    head.isLate = false;
+    if (!cursor.isStalled) this.#awaited--;
+    cursor.isReading = false;
+    cursor.isStalled = false;
     this.#wake();
   }
 
-  /** The one whose record is the oldest; nothing when all have ended. */
-  async #first(): Promise<Head | undefined> {
+  /** Returns the cursor with the oldest record, or undefined when all streams have ended. */
+  async #nextCursor(): Promise<Cursor | undefined> {
     for (;;) {
-      const first = this.#awaited === 0 ? earliest(this.#heads) : undefined;
+      const first = this.#awaited === 0 ? earliest(this.#cursors) : undefined;
       if (first !== undefined || this.#reading === 0) return first;
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
@@ -101,24 +109,24 @@ class Merge {
     }
   }
 
-  #look(): void {
-    this.#cancelLook = this.#clock.after(LOOK_MS, () => {
-      for (const head of this.#heads) {
-        if (!head.isReading || head.isLate || ++head.looks < 2) continue;
-        head.isLate = true;
+  #scheduleStallCheck(): void {
+    this.#cancelStallCheck = this.#clock.after(STALL_CHECK_INTERVAL_MS, () => {
+      for (const cursor of this.#cursors) {
+        if (!cursor.isReading || cursor.isStalled || ++cursor.stallChecks < 2) continue;
+        cursor.isStalled = true;
         this.#awaited--;
       }
       this.#wake();
-      this.#look();
+      this.#scheduleStallCheck();
     });
   }
 }
 
-function earliest(heads: readonly Head[]): Head | undefined {
-  let first: Head | undefined;
-  for (const head of heads) {
-    if (head.record === undefined) continue;
-    if (first?.record === undefined || compareTimestamps(head.record.at, first.record.at) < 0) first = head;
+function earliest(cursors: readonly Cursor[]): Cursor | undefined {
+  let first: Cursor | undefined;
+  for (const cursor of cursors) {
+    if (cursor.record === undefined) continue;
+    if (first?.record === undefined || compareTimestamps(cursor.record.at, first.record.at) < 0) first = cursor;
   }
   return first;
 }

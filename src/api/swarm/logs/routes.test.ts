@@ -6,31 +6,34 @@ import type { Exchange } from '../../http/exchange.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { logRoutes } from './routes.ts';
 
-/** What a follower reads of a task that its node has not heard of when it begins; each task says its state when it is asked. */
+/**
+ * Follows the logs of a task that its node has not reported yet. The stub logs the task's state at the time its logs
+ * are opened.
+ */
 async function follow(path: string, id: string, isReadLate = false): Promise<string> {
   const store = cluster({ services: [{}], nodes: [{}], tasks: [{ node: 'node1', state: 'assigned' }] });
-  const stateOf = () => store.get('task', 'task1')?.Status.State ?? 'gone';
+  const taskState = () => store.get('task', 'task1')?.Status.State ?? 'gone';
   const logs = {
     taskLogs: async function* (_task: Task) {
-      yield { stream: 'stdout', at: '2026-01-01T00:00:00Z', bytes: Buffer.from(stateOf()) } as const;
+      yield { stream: 'stdout', at: '2026-01-01T00:00:00Z', bytes: Buffer.from(taskState()) } as const;
     },
   };
   const swarm = {
     manager: () => ({ view: () => store }),
     watchCommits: (listener: () => void) => store.onCommit(listener),
   };
-  const ports = { clock: new ManualClock(), logs, swarm } as unknown as ApiPorts; // what logs are made of
-  const route = logRoutes(ports).find((one) => one.path === path);
+  const ports = { clock: new ManualClock(), logs, swarm } as unknown as ApiPorts; // Stubs only the ports that the log routes use.
+  const route = logRoutes(ports).find((candidate) => candidate.path === path);
   const exchange = {
     param: () => id,
     query: new URLSearchParams('follow=1&stdout=1'),
     apiMinor: 50,
     signal: new AbortController().signal,
   };
-  const answer = await route?.handle(exchange as unknown as Exchange); // what logs ask of a request
-  if (answer?.kind !== 'stream') throw new Error('no stream');
+  const response = await route?.handle(exchange as unknown as Exchange); // Stubs only the fields that the log routes use.
+  if (response?.kind !== 'stream') throw new Error('expected a stream response');
   let text = '';
-  const chunks = answer.chunks;
+  const chunks = response.chunks;
   const read = async () => {
     for await (const chunk of chunks) text += Buffer.from(chunk).subarray(8).toString();
   };
@@ -47,10 +50,10 @@ async function follow(path: string, id: string, isReadLate = false): Promise<str
 test.each([
   ['/services/{id}/logs', 'service1'],
   ['/tasks/{id}/logs', 'task1'],
-])('output is asked for once the node has told of the task: %s', async (path, id) => {
+])('opens logs only after the node has reported the task: %s', async (path, id) => {
   expect(await follow(path, id)).toBe('preparing');
 });
 
-test('also where that was between the request and the first look at its answer', async () => {
+test('opens logs when the node reports the task before the response is first read', async () => {
   expect(await follow('/tasks/{id}/logs', 'task1', true)).toBe('preparing');
 });

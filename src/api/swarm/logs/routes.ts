@@ -7,13 +7,13 @@ import type { ApiResponse } from '../../http/response.ts';
 import { type Route, unboundedRoute } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
-import { managerOf } from '../manager-access.ts';
+import { requireManager } from '../manager-access.ts';
 import { logFrames } from './log-frames.ts';
 import { type LogRequest, parseLogRequest } from './log-options.ts';
-import { mergedByTime } from './merge.ts';
+import { mergeByTime } from './merge.ts';
 import { type OpenTaskLog, type TaskLogItem, TaskStreams } from './task-streams.ts';
 
-/** Logs of a service's tasks and of one task, framed as Docker frames them. */
+/** Routes for service and task logs, which use Docker's stream framing. */
 export function logRoutes(ports: ApiPorts): readonly Route[] {
   return [
     unboundedRoute('GET /services/{id}/logs', 'service', 'logs', (exchange) => serviceLogs(ports, exchange)),
@@ -23,36 +23,36 @@ export function logRoutes(ports: ApiPorts): readonly Route[] {
 
 function serviceLogs(ports: ApiPorts, exchange: Exchange): ApiResponse {
   const request = parseLogRequest(exchange.query);
-  const view = managerOf(ports.swarm).view();
+  const view = requireManager(ports.swarm).view();
   const service = findObject(view, 'service', exchange.param('id'));
   const tasks = [...view.tasksOfService(service.ID)].sort(byAge);
   const isRaw = hasTerminal(view, tasks, service.Spec.TaskTemplate?.ContainerSpec?.TTY === true);
   const items = request.options.follow
     ? followService(ports, service.ID, request, exchange.signal)
-    : mergedByTime(tasks.filter(hasOutput), opened(ports, request, exchange.signal), ports.clock);
-  return answer(ports, items, { request, isRaw }, exchange);
+    : mergeByTime(tasks.filter(hasOutput), taskLogOpener(ports, request, exchange.signal), ports.clock);
+  return logResponse(ports, items, { request, isRaw }, exchange);
 }
 
 function taskLogs(ports: ApiPorts, exchange: Exchange): ApiResponse {
   const request = parseLogRequest(exchange.query);
-  const view = managerOf(ports.swarm).view();
+  const view = requireManager(ports.swarm).view();
   const task = findObject(view, 'task', exchange.param('id'));
   const isRaw = hasTerminal(view, [task], false);
-  const items = mergedByTime([task], opened(ports, request, exchange.signal), ports.clock);
-  const isEarly = request.options.follow && !isHeardOf(task);
-  return answer(
+  const items = mergeByTime([task], taskLogOpener(ports, request, exchange.signal), ports.clock);
+  const mustWait = request.options.follow && !isReportedByNode(task);
+  return logResponse(
     ports,
-    isEarly ? onceHeardOf(ports, task, items, exchange.signal) : items,
+    mustWait ? afterReportedByNode(ports, task, items, exchange.signal) : items,
     { request, isRaw },
     exchange,
   );
 }
 
-function opened({ logs }: ApiPorts, { options }: LogRequest, signal: AbortSignal): OpenTaskLog {
+function taskLogOpener({ logs }: ApiPorts, { options }: LogRequest, signal: AbortSignal): OpenTaskLog {
   return (task) => logs.taskLogs(task, options, signal);
 }
 
-function answer(
+function logResponse(
   { clock }: ApiPorts,
   items: AsyncIterable<TaskLogItem>,
   { request, isRaw }: { readonly request: LogRequest; readonly isRaw: boolean },
@@ -66,17 +66,20 @@ function answer(
   };
 }
 
-/** The tasks that there are and those that come; ends when the service is gone and its last task has said its last word. */
+/**
+ * Follows a service's current and future tasks. Finishes when the service has been removed and all task streams have
+ * closed.
+ */
 async function* followService(
   ports: ApiPorts,
   serviceId: Task['ServiceID'],
   request: LogRequest,
   signal: AbortSignal,
 ): AsyncGenerator<TaskLogItem> {
-  const streams = new TaskStreams(opened(ports, request, signal), signal);
+  const streams = new TaskStreams(taskLogOpener(ports, request, signal), signal);
   const followed = new Set<string>();
   const follow = (task: Task) => {
-    if (!isHeardOf(task) || followed.has(task.ID)) return;
+    if (!isReportedByNode(task) || followed.has(task.ID)) return;
     followed.add(task.ID);
     streams.add(task);
   };
@@ -88,41 +91,44 @@ async function* followService(
     }
   });
   try {
-    // Listed in the turn that began to watch: no task falls between.
-    for (const task of managerOf(ports.swarm).view().tasksOfService(serviceId)) follow(task);
+    // List the tasks in the same tick that starts the watch, so that none is missed.
+    for (const task of requireManager(ports.swarm).view().tasksOfService(serviceId)) follow(task);
     yield* streams.items();
   } finally {
     cancel();
   }
 }
 
-/** Whether the node of a task has told of it. Asked for output before, it would know no such task, and that would be the end of it. */
-function isHeardOf({ NodeID, Status }: Task): boolean {
+/**
+ * Reports whether the task's node has reported a status for it. Before that, the node would reject a log request as an
+ * unknown task.
+ */
+function isReportedByNode({ NodeID, Status }: Task): boolean {
   return NodeID !== undefined && compareStates(Status.State, 'assigned') > 0;
 }
 
-async function* onceHeardOf(
+async function* afterReportedByNode(
   { swarm }: ApiPorts,
   { ID }: Task,
   items: AsyncIterable<TaskLogItem>,
   signal: AbortSignal,
 ): AsyncGenerator<TaskLogItem> {
   const { promise, resolve } = Promise.withResolvers<void>();
-  // One that is gone is awaited no more.
-  const look = (): void => {
+  // Also stop waiting if the task has been deleted.
+  const check = (): void => {
     const task = swarm.manager()?.view().get('task', ID);
-    if (signal.aborted || task === undefined || isHeardOf(task)) resolve();
+    if (signal.aborted || task === undefined || isReportedByNode(task)) resolve();
   };
-  const cancel = swarm.watchCommits(look);
-  signal.addEventListener('abort', look, { once: true });
-  // It may have come so far since the request was taken.
-  look();
+  const cancel = swarm.watchCommits(check);
+  signal.addEventListener('abort', check, { once: true });
+  // The node may have reported the task since the request arrived.
+  check();
   await promise;
   cancel();
   yield* items;
 }
 
-/** Without follow Swarm asks only for tasks that have run. */
+/** Without `follow`, Swarm requests logs only for tasks that have run. */
 function hasOutput(task: Task): boolean {
   return task.NodeID !== undefined && compareStates(task.Status.State, 'running') >= 0;
 }
@@ -131,13 +137,16 @@ function byAge(a: Task, b: Task): number {
   return compareTimestamps(a.CreatedAt, b.CreatedAt);
 }
 
-/** Whether the tasks write to a terminal, whose output has no frames. Some with and some without can't share one answer. */
+/**
+ * Reports whether the tasks use a TTY, whose output is not framed. Throws if only some do, because one response cannot
+ * mix both formats.
+ */
 function hasTerminal(view: View, tasks: readonly Task[], fallback: boolean): boolean {
-  const kinds = new Set(tasks.map((task) => terminalOf(view.template(task.ServiceID, task.Internal.SpecVersion))));
+  const kinds = new Set(tasks.map((task) => usesTerminal(view.template(task.ServiceID, task.Internal.SpecVersion))));
   if (kinds.size > 1) throw apiError('logs-mixed-terminal');
   return kinds.values().next().value ?? fallback;
 }
 
-function terminalOf(template: TaskTemplate | undefined): boolean {
+function usesTerminal(template: TaskTemplate | undefined): boolean {
   return template?.Spec.ContainerSpec?.TTY === true;
 }

@@ -4,10 +4,10 @@ import type { Task } from '../../../model/index.ts';
 import { fixedNanoseconds, logFrames } from './log-frames.ts';
 import { type TaskLogItem, TaskStreams } from './task-streams.ts';
 
-const task = (id: string) => ({ ID: id, ServiceID: 'svc', NodeID: 'node' }) as unknown as Task; // the fields that logs read
+const task = (id: string) => ({ ID: id, ServiceID: 'svc', NodeID: 'node' }) as unknown as Task; // Includes only the fields that logs use.
 const record = (at: string, text: string): ContainerLogRecord => ({ stream: 'stdout', at, bytes: Buffer.from(text) });
 
-async function* of(...records: readonly ContainerLogRecord[]) {
+async function* streamOf(...records: readonly ContainerLogRecord[]) {
   yield* records;
 }
 
@@ -27,15 +27,16 @@ async function* failing(reason: string): AsyncGenerator<ContainerLogRecord> {
   throw new Error(reason);
 }
 
-test('a task that fails says so once, the others go on', async () => {
-  const open = (one: Task) => (one.ID === 'bad' ? failing('node down') : of(record('2026-01-01T00:00:01Z', 'good')));
+test('reports a failed task once and continues with the others', async () => {
+  const open = (one: Task) =>
+    one.ID === 'bad' ? failing('node down') : streamOf(record('2026-01-01T00:00:01Z', 'good'));
   const streams = new TaskStreams(open, new AbortController().signal);
   for (const id of ['bad', 'ok']) streams.add(task(id));
   streams.complete();
   expect(texts(await collect(streams.items())).sort()).toEqual(['! node down', 'good']);
 });
 
-test('followed tasks are not read ahead of what is taken', async () => {
+test('does not read ahead of the consumer', async () => {
   let pulled = 0;
   async function* endless() {
     for (;;) {
@@ -54,16 +55,16 @@ test('followed tasks are not read ahead of what is taken', async () => {
   expect((await items.next()).done).toBe(true);
 });
 
-test('a followed stream ends when it is complete and its tasks have ended', async () => {
-  const streams = new TaskStreams(() => of(record('2026-01-01T00:00:01Z', 'x')), new AbortController().signal);
+test('finishes after complete() once all task streams have closed', async () => {
+  const streams = new TaskStreams(() => streamOf(record('2026-01-01T00:00:01Z', 'x')), new AbortController().signal);
   streams.add(task('a'));
   streams.add(task('b'));
   streams.complete();
   expect(texts(await collect(streams.items()))).toEqual(['x', 'x']);
 });
 
-/** The frames that the CLI asks for: their streams and texts. */
-async function framed(item: TaskLogItem, timestamps = true): Promise<[number | undefined, string][]> {
+/** Encodes an item with the options that the CLI uses, and returns each frame's stream number and text. */
+async function encodeFrames(item: TaskLogItem, timestamps = true): Promise<[number | undefined, string][]> {
   async function* items() {
     yield item;
   }
@@ -79,18 +80,18 @@ const details = 'com.docker.swarm.node.id=node,com.docker.swarm.service.id=svc,c
 const incomplete =
   'warning: incomplete log stream. some logs could not be retrieved for the following reasons: node node is not available';
 
-test('lines carry time and details in frames', async () => {
-  expect(await framed({ task: task('t1'), record: record('2026-01-01T00:00:01.5Z', 'hello\n') })).toEqual([
+test('prefixes framed lines with the timestamp and details', async () => {
+  expect(await encodeFrames({ task: task('t1'), record: record('2026-01-01T00:00:01.5Z', 'hello\n') })).toEqual([
     [1, `2026-01-01T00:00:01.500000000Z ${details} hello\n`],
   ]);
 });
 
-test('while others go on a failure is a line of its task; at the end it is an error, with which the CLI ends', async () => {
+test('encodes a task failure as a stderr line and a final failure as an error frame', async () => {
   const failure = 'node node is not available';
-  expect(await framed({ task: task('t1'), failure })).toEqual([
+  expect(await encodeFrames({ task: task('t1'), failure })).toEqual([
     [2, `1970-01-01T00:00:00.000000000Z ${details} rpc error: code = Unknown desc = ${incomplete}\n`],
   ]);
-  expect(await framed({ missing: [failure] })).toEqual([
+  expect(await encodeFrames({ missing: [failure] })).toEqual([
     [3, `Error grabbing logs: rpc error: code = Unknown desc = ${incomplete}\n`],
   ]);
 });
@@ -99,6 +100,6 @@ test.each([
   ['2026-01-01T00:00:01Z', '2026-01-01T00:00:01.000000000Z'],
   ['2026-01-01T00:00:01.123456789Z', '2026-01-01T00:00:01.123456789Z'],
   ['2026-01-01T00:00:01.12+02:00', '2026-01-01T00:00:01.120000000+02:00'],
-])('%s has nine digits: %s', (at, fixed) => {
+])('formats %s with nine fractional digits as %s', (at, fixed) => {
   expect(fixedNanoseconds(at)).toBe(fixed);
 });

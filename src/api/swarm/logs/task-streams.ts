@@ -2,24 +2,26 @@ import { messageOf } from '../../../base/index.ts';
 import type { ContainerLogRecord } from '../../../engine/index.ts';
 import type { Task } from '../../../model/index.ts';
 
-/** One record of one task, or why there are none. */
+/** A log record of one task, or a failure to read logs. */
 export type TaskLogItem =
   | { readonly task: Task; readonly record: ContainerLogRecord }
-  /** The output of this one can't be had; that of others goes on. */
+  /** This task's logs are unavailable. Other tasks continue. */
   | { readonly task: Task; readonly failure: string }
-  /** Nothing follows, and these are the reasons why that was not all. */
+  /** The final item, which lists the reasons why the output is incomplete. */
   | { readonly missing: readonly string[] };
 
 export type OpenTaskLog = (task: Task) => AsyncIterable<ContainerLogRecord>;
 
 /**
- * The output of tasks as it comes, with tasks added on the way. Each task is asked for its next record only when the one before was
- * taken, so that a slow reader slows the tasks' streams, not this process's memory.
+ * Interleaves task logs in arrival order. Tasks can be added while streaming.
+ *
+ * A task's next record is read only after its previous one was consumed, so a slow reader causes backpressure instead
+ * of buffering.
  */
 export class TaskStreams {
   readonly #open: OpenTaskLog;
   readonly #signal: AbortSignal;
-  readonly #ready: Array<{ readonly item: TaskLogItem; readonly taken: () => void }> = [];
+  readonly #ready: Array<{ readonly item: TaskLogItem; readonly onConsumed: () => void }> = [];
   #running = 0;
   #isComplete = false;
   #wake: () => void = () => undefined;
@@ -38,7 +40,7 @@ export class TaskStreams {
     });
   }
 
-  /** No task will be added any more: the stream ends with the last of those there are. */
+  /** Signals that no more tasks will be added. The output ends when the current tasks' streams have closed. */
   complete(): void {
     this.#isComplete = true;
     this.#wake();
@@ -48,7 +50,7 @@ export class TaskStreams {
     while (!this.#signal.aborted) {
       for (let next = this.#ready.shift(); next !== undefined; next = this.#ready.shift()) {
         yield next.item;
-        next.taken();
+        next.onConsumed();
       }
       if (this.#isComplete && this.#running === 0) return;
       if (this.#ready.length === 0 && !this.#signal.aborted) {
@@ -72,14 +74,14 @@ export class TaskStreams {
 
   #offer(item: TaskLogItem): Promise<void> {
     if (this.#signal.aborted) return Promise.resolve();
-    return new Promise((taken) => {
-      this.#ready.push({ item, taken });
+    return new Promise((onConsumed) => {
+      this.#ready.push({ item, onConsumed });
       this.#wake();
     });
   }
 
   #wakeAll(): void {
-    for (const { taken } of this.#ready.splice(0)) taken();
+    for (const { onConsumed } of this.#ready.splice(0)) onConsumed();
     this.#wake();
   }
 }

@@ -1,72 +1,84 @@
-import { macOf, type Network, type NodeEnd, type NodeId, type Task } from '../../../model/index.ts';
+import { deriveMac, type Network, type NodeId, type NodeNetworkAttachment, type Task } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { taskName } from '../lookup.ts';
-import type { Shown } from '../representation.ts';
-import { givenNetwork } from './attached-network.ts';
+import type { ApiObject } from '../representation.ts';
+import { syntheticNetwork } from './synthetic-network.ts';
 
-/** Swarm's name for a node's own end in the network of published ports. */
-const INGRESS_END = 'ingress-sbox';
+/** Swarm's name for a node's endpoint on the ingress network. */
+const INGRESS_SANDBOX = 'ingress-sbox';
 
-/** What a node has on a network, as Docker shows it: its containers by their ids, and its own end. Walks the node's tasks. */
-export function containersOn(view: View, network: Network, nodeId: NodeId): Shown {
+/**
+ * Returns the `Containers` field of a network as Docker reports it: the node's containers by ID, plus the node's load
+ * balancer endpoint. Scans the node's tasks.
+ */
+export function containersOn(view: View, network: Network, nodeId: NodeId): ApiObject {
   const { ID, Spec } = network;
-  const shown: Record<string, Shown> = {};
+  const containers: Record<string, ApiObject> = {};
   for (const task of view.tasksOfNode(nodeId)) {
-    const addresses = task.NetworksAttachments?.find((one) => one.Network === ID)?.Addresses;
-    const id = containerOf(task);
+    const addresses = task.NetworksAttachments?.find((attachment) => attachment.Network === ID)?.Addresses;
+    const id = containerIdOf(task);
     if (addresses === undefined || id === '' || task.Status.State !== 'running') continue;
-    shown[id] = endpoint(task.Internal.Attachment?.Names?.[0] ?? taskName(view, task), addresses);
+    containers[id] = endpoint(task.Internal.Attachment?.Names?.[0] ?? taskName(view, task), addresses);
   }
-  const own = view.get('node', nodeId)?.Internal.Attachments?.find((one) => one.Network === ID);
-  const hasEnd = own !== undefined && own.IdleSince === undefined && own.Addresses.length > 0;
-  return hasEnd ? { ...shown, ...ownEnd(Spec, own.Addresses) } : shown;
+  const nodeAttachment = view
+    .get('node', nodeId)
+    ?.Internal.Attachments?.find((attachment) => attachment.Network === ID);
+  const hasNodeEndpoint =
+    nodeAttachment !== undefined && nodeAttachment.IdleSince === undefined && nodeAttachment.Addresses.length > 0;
+  return hasNodeEndpoint ? { ...containers, ...nodeEndpointEntry(Spec, nodeAttachment.Addresses) } : containers;
 }
 
-/** A node's own end in a network, as it stands among the containers. */
-export function ownEnd(
+/** Returns the `Containers` entry for the node's load balancer endpoint. */
+export function nodeEndpointEntry(
   { Name, Ingress }: Pick<Network['Spec'], 'Name' | 'Ingress'>,
   addresses: readonly string[],
-): Shown {
-  return { [Ingress === true ? INGRESS_END : `lb-${Name}`]: endpoint(`${Name}-endpoint`, addresses) };
+): ApiObject {
+  return { [Ingress === true ? INGRESS_SANDBOX : `lb-${Name}`]: endpoint(`${Name}-endpoint`, addresses) };
 }
 
-function containerOf({ Internal, Status }: Task): string {
+function containerIdOf({ Internal, Status }: Task): string {
   return Internal.Attachment?.ContainerID ?? Status.ContainerStatus?.ContainerID ?? '';
 }
 
-/** An end has no id of its own: it is told apart by its addresses. */
-function endpoint(Name: string, addresses: readonly string[]): Shown {
-  const of = (isIpv6: boolean) => addresses.find((address) => address.includes(':') === isIpv6) ?? '';
+/** `EndpointID` is empty because Ruche identifies endpoints by their addresses. */
+function endpoint(Name: string, addresses: readonly string[]): ApiObject {
+  const findAddress = (isIpv6: boolean) => addresses.find((address) => address.includes(':') === isIpv6) ?? '';
   return {
     Name,
     EndpointID: '',
-    MacAddress: addresses.length > 0 ? macOf(addresses) : '',
-    IPv4Address: of(false),
-    IPv6Address: of(true),
+    MacAddress: addresses.length > 0 ? deriveMac(addresses) : '',
+    IPv4Address: findAddress(false),
+    IPv6Address: findAddress(true),
   };
 }
 
 /**
- * A network as a node shows it that is no manager: what its engine has under the name or id `text`, with the node's own end. That of published
- * ports is on every node while a port is published, also where no container is in it.
+ * Returns a network as a worker reports it: the engine's network `local`, plus the node's load balancer endpoint.
+ *
+ * The ingress network exists on every node while any port is published, so it is reported even if the engine does not
+ * have it.
  */
-export function shownOnWorker(local: Shown | undefined, text: string, ends: readonly NodeEnd[]): Shown | undefined {
-  const end = ends.find(({ network: { Network, Name, Ingress } }) =>
-    local === undefined ? Ingress && [Network, Name].includes(text) : local.Id === Network,
+export function networkOnWorker(
+  local: ApiObject | undefined,
+  idOrName: string,
+  nodeEndpoints: readonly NodeNetworkAttachment[],
+): ApiObject | undefined {
+  const nodeEndpoint = nodeEndpoints.find(({ network: { Network, Name, Ingress } }) =>
+    local === undefined ? Ingress && [Network, Name].includes(idOrName) : local.Id === Network,
   );
-  if (end === undefined) return local;
-  const { network, addresses } = end;
-  const shown = local ?? withoutContainers(network);
-  // The Engine API's own shape.
-  const Containers = { ...(shown.Containers as object), ...ownEnd(network, addresses) };
-  return { ...shown, Ingress: network.Ingress, Containers };
+  if (nodeEndpoint === undefined) return local;
+  const { network, addresses } = nodeEndpoint;
+  const base = local ?? withoutContainers(network);
+  // The cast follows the Engine API format.
+  const Containers = { ...(base.Containers as object), ...nodeEndpointEntry(network, addresses) };
+  return { ...base, Ingress: network.Ingress, Containers };
 }
 
-function withoutContainers({ Network: Id, Name, Subnets }: NodeEnd['network']): Shown {
-  const given = givenNetwork({
+function withoutContainers({ Network: Id, Name, Subnets }: NodeNetworkAttachment['network']): ApiObject {
+  const base = syntheticNetwork({
     ...{ Name, Id, Scope: 'swarm', Driver: 'overlay', ipamDriver: 'default' },
     ...{ Options: {}, Labels: {} },
   });
   const EnableIPv6 = Subnets.some((subnet) => subnet.includes(':'));
-  return { ...given, EnableIPv6, IPAM: { ...given.IPAM, Config: Subnets.map((Subnet) => ({ Subnet })) } };
+  return { ...base, EnableIPv6, IPAM: { ...base.IPAM, Config: Subnets.map((Subnet) => ({ Subnet })) } };
 }

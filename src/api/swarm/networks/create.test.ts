@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { cluster, put, write } from '../../../../test/support/store/fixtures.ts';
 import { creationWarning } from './create.ts';
 
-test('who makes a network is told what that network lacks', () => {
+test('warns when no node supports the new network', () => {
   const view = cluster({ nodes: 1 });
   expect(creationWarning(view, { Name: 'a', Driver: 'overlay' })).toBe('');
   const encrypted = { Name: 'a', Driver: 'overlay', Options: { encrypted: '' } };

@@ -1,27 +1,27 @@
 import { type Network, predefinedNetworks } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
 import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
-import type { Shown } from '../representation.ts';
-import { givenNetwork } from './attached-network.ts';
+import type { ApiObject } from '../representation.ts';
+import { syntheticNetwork } from './synthetic-network.ts';
 
-const keys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'] as const;
-const trueWords: readonly string[] = ['1', 'true'];
-const falseWords: readonly string[] = ['0', 'false'];
+const filterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'] as const;
+const trueValues: readonly string[] = ['1', 'true'];
+const falseValues: readonly string[] = ['0', 'false'];
 
-/** The filters of `GET /networks`, checked as Docker does, whoever is asked then. */
+/** Parses and validates the filters of `GET /networks` as Docker does, for both swarm and local networks. */
 export function networkFilters(query: URLSearchParams): Filters {
   const filters = parseFilters(query);
-  allowKeys(filters, ...keys);
+  allowKeys(filters, ...filterKeys);
   for (const value of filters.get('type') ?? [])
     if (value !== 'custom' && value !== 'builtin') throw apiError('network-type-filter', { value });
   const dangling = filters.get('dangling') ?? [];
-  if (dangling.some((value) => !trueWords.includes(value) && !falseWords.includes(value)))
+  if (dangling.some((value) => !trueValues.includes(value) && !falseValues.includes(value)))
     throw apiError('network-dangling-filter');
   return filters;
 }
 
-/** Whether a swarm network passes. As the managers of Swarm, by the beginning of its name or id. */
-export function passes(filters: Filters, network: Network, isUsed: () => boolean): boolean {
+/** Reports whether a swarm network matches the filters. As in SwarmKit, names and IDs match by prefix. */
+export function networkMatches(filters: Filters, network: Network, isUsed: () => boolean): boolean {
   const { ID, Spec, Allocated } = network;
   return (
     anyValue(filters, 'name', (value) => (Spec.Name ?? '').startsWith(value)) &&
@@ -29,16 +29,19 @@ export function passes(filters: Filters, network: Network, isUsed: () => boolean
     anyValue(filters, 'driver', (value) => (Allocated === undefined ? '' : Spec.Driver) === value) &&
     anyValue(filters, 'scope', (value) => value === 'swarm') &&
     anyValue(filters, 'type', (value) => value === 'custom') &&
-    anyValue(filters, 'dangling', (value) => trueWords.includes(value) !== isUsed()) &&
+    anyValue(filters, 'dangling', (value) => trueValues.includes(value) !== isUsed()) &&
     labelsMatch(filters, 'label', Spec.Labels)
   );
 }
 
-/** The networks that every node has: of scope swarm, so that services may name them, and in no list. */
-export function predefinedShown(name: string): Shown | undefined {
-  if (!predefinedNetworks.some((known) => known === name)) return undefined;
+/**
+ * Returns the predefined network with this name, if any. Predefined networks have swarm scope so that services can use
+ * them, but they are never listed.
+ */
+export function findPredefinedNetwork(name: string): ApiObject | undefined {
+  if (!predefinedNetworks.some((predefined) => predefined === name)) return undefined;
   const Labels = { 'com.docker.swarm.predefined': 'true' };
   return {
-    ...givenNetwork({ Name: name, Id: name, Scope: 'swarm', Driver: name, ipamDriver: '', Options: null, Labels }),
+    ...syntheticNetwork({ Name: name, Id: name, Scope: 'swarm', Driver: name, ipamDriver: '', Options: null, Labels }),
   };
 }

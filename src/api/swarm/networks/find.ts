@@ -2,21 +2,21 @@ import type { Network } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 
-/** The swarm network with this id, or with this name to the letter. */
-export function networkNamed(view: View, text: string): Network | undefined {
-  return view.get('network', text) ?? view.byName('network', text).find(({ Spec }) => Spec.Name === text);
+/** Returns the swarm network with this exact ID or case-sensitive name. */
+export function findNetworkExact(view: View, idOrName: string): Network | undefined {
+  return view.get('network', idOrName) ?? view.byName('network', idOrName).find(({ Spec }) => Spec.Name === idOrName);
 }
 
-/** The same, or the only one whose id begins so; refuses what fits several. */
-export function findNetwork(view: View, text: string): Network | undefined {
-  const named = networkNamed(view, text);
-  if (named !== undefined || text === '') return named;
-  const found = view.byIdPrefix('network', text);
-  if (found.length > 1) throw apiError('object-ambiguous', { object: 'network', id: text, matches: found.length });
+/** Returns the swarm network with this ID, name or ID prefix. Throws if the prefix is ambiguous. */
+export function findNetwork(view: View, idOrName: string): Network | undefined {
+  const named = findNetworkExact(view, idOrName);
+  if (named !== undefined || idOrName === '') return named;
+  const found = view.byIdPrefix('network', idOrName);
+  if (found.length > 1) throw apiError('object-ambiguous', { object: 'network', id: idOrName, matches: found.length });
   return found[0];
 }
 
-/** The network of published ports. Walks all networks. */
+/** Returns the ingress network, if there is one. Scans all networks. */
 export function ingressNetwork(view: View): Network | undefined {
   for (const network of view.list('network')) if (network.Spec.Ingress === true) return network;
   return undefined;

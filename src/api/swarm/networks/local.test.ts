@@ -1,11 +1,14 @@
 import { expect, test } from 'vitest';
 import { networkRoutes } from './routes.ts';
 
-/** Calls a route of networks where this node is no manager; with what the engine was asked. */
+/**
+ * Calls a network route on a node that is not a manager. Returns the response and the requests that the engine
+ * received.
+ */
 async function call(method: string, path: string, id: string, body = '') {
-  const asked: { method: string; path: string; body: string | undefined }[] = [];
-  const askNetworks = async ({ method, path, body }: (typeof asked)[number]) => {
-    asked.push({ method, path, body });
+  const requests: { method: string; path: string; body: string | undefined }[] = [];
+  const askNetworks = async ({ method, path, body }: (typeof requests)[number]) => {
+    requests.push({ method, path, body });
     return {};
   };
   const ports = {
@@ -19,38 +22,35 @@ async function call(method: string, path: string, id: string, body = '') {
     param: () => id,
     readBody: async () => Buffer.from(body),
   };
-  const route = networkRoutes(ports as never).find((one) => one.method === method && one.path === path);
-  const answer = await Promise.resolve(route?.handle(exchange as never)).catch((error: unknown) => error);
-  return { asked, answer };
+  const route = networkRoutes(ports as never).find((item) => item.method === method && item.path === path);
+  const response = await Promise.resolve(route?.handle(exchange as never)).catch((error: unknown) => error);
+  return { requests, response };
 }
 
-test.each([
-  '.',
-  '..',
-])('a name %j would lead the engine elsewhere: it is asked nothing, and none is found', async (id) => {
+test.each(['.', '..'])('reports the name %j as not found without calling the engine', async (id) => {
   for (const [method, path] of [
     ['GET', '/networks/{id}'],
     ['DELETE', '/networks/{id}'],
     ['POST', '/networks/{id}/connect'],
   ] as const)
-    expect(await call(method, path, id, '{}')).toMatchObject({ asked: [], answer: { code: 'object-not-found' } });
+    expect(await call(method, path, id, '{}')).toMatchObject({ requests: [], response: { code: 'object-not-found' } });
 });
 
-test('what a name contains is part of it', async () => {
-  const { asked } = await call('DELETE', '/networks/{id}', '../x?y');
+test('escapes special characters in a network name', async () => {
+  const { requests } = await call('DELETE', '/networks/{id}', '../x?y');
   const path = '/networks/..%2Fx%3Fy';
-  expect(asked.map((one) => [one.method, one.path])).toEqual([
+  expect(requests.map((item) => [item.method, item.path])).toEqual([
     ['GET', path],
     ['DELETE', path],
   ]);
 });
 
-test('who connects a container by hand must send JSON', async () => {
+test('requires a valid JSON body to connect a container', async () => {
   for (const body of ['', '{', '{}x'])
     expect(await call('POST', '/networks/{id}/connect', 'a', body)).toMatchObject({
-      asked: [],
-      answer: { kind: 'invalid' },
+      requests: [],
+      response: { kind: 'invalid' },
     });
-  const { asked } = await call('POST', '/networks/{id}/connect', 'a', '{"Container":"c"}');
-  expect(asked).toEqual([{ method: 'POST', path: '/networks/a/connect', body: '{"Container":"c"}' }]);
+  const { requests } = await call('POST', '/networks/{id}/connect', 'a', '{"Container":"c"}');
+  expect(requests).toEqual([{ method: 'POST', path: '/networks/a/connect', body: '{"Container":"c"}' }]);
 });

@@ -4,80 +4,109 @@ import { NETWORK_OPTION } from '../../../engine/docker/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { encodeJson } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
-import type { Shown } from '../representation.ts';
+import type { ApiObject } from '../representation.ts';
 
-/** What is asked of the networks of this machine's own engine. */
-interface Question {
+/** A request to the network API of the local engine. */
+interface LocalNetworkRequest {
   readonly method: 'GET' | 'POST' | 'DELETE';
-  /** Behind `/networks`; that of a creation unless given. */
+  /** Path below `/networks`. Defaults to `/create`. */
   readonly path?: string;
   readonly query?: string;
   readonly body?: unknown;
-  /** JSON of a client, instead of a body of ours. */
+  /** The client's raw JSON, which is sent instead of `body`. */
   readonly text?: string;
 }
 
-/** The path of one network. Dots alone would lead elsewhere, and no network has such a name. */
+/**
+ * Returns the path of one network. Rejects `.` and `..`, which would traverse the path and are not valid network names.
+ */
 export function localPath(id: string): string {
   if (id === '.' || id === '..') throw controlError('object-not-found', { object: 'network', id });
   return `/${encodeURIComponent(id)}`;
 }
 
-/** The engine's answer. Its refusals come out as they are; without an engine there is no such network. */
-export async function askLocal(ports: ApiPorts, exchange: Exchange, question: Question): Promise<unknown> {
-  const { method, path = '/create', query = '', body } = question;
+/**
+ * Sends a request to the local engine and returns its response. Engine errors are passed through. Throws if the engine
+ * does not support local networks.
+ */
+export async function callLocalEngine(
+  ports: ApiPorts,
+  exchange: Exchange,
+  request: LocalNetworkRequest,
+): Promise<unknown> {
+  const { method, path = '/create', query = '', body } = request;
   const { apiMinor, signal } = exchange;
-  if (ports.engine?.askNetworks === undefined)
-    throw baseError('not-built-yet', { what: 'networks of one machine (docker network)' });
-  const text = question.text ?? (body === undefined ? undefined : encodeJson(body));
-  return await ports.engine.askNetworks({ method, path: `/networks${path}`, query, body: text, apiMinor, signal });
+  if (ports.engine?.requestNetworks === undefined)
+    throw baseError('not-implemented', { what: 'managing local networks (docker network)' });
+  const text = request.text ?? (body === undefined ? undefined : encodeJson(body));
+  return await ports.engine.requestNetworks({ method, path: `/networks${path}`, query, body: text, apiMinor, signal });
 }
 
 /**
- * A network of this machine's own engine; `undefined` when it has none of this name or id. What it has of the swarm's counts on nodes that are no
- * managers alone: a manager knows them itself, and the engine may keep one a little longer.
+ * Returns the local engine's network with this name or ID, if any.
+ *
+ * On a manager, the engine's copies of swarm networks are ignored. The store is authoritative, and the engine may keep
+ * a copy briefly after removal.
  */
-export async function findLocal(ports: ApiPorts, exchange: Exchange, id: string): Promise<Shown | undefined> {
-  if (ports.engine?.askNetworks === undefined) return undefined;
+export async function findLocal(ports: ApiPorts, exchange: Exchange, id: string): Promise<ApiObject | undefined> {
+  if (ports.engine?.requestNetworks === undefined) return undefined;
   try {
-    // The Engine API's own shape.
-    const network = (await askLocal(ports, exchange, { method: 'GET', path: localPath(id) })) as Shown;
-    return isKnownHere(ports, network) ? undefined : asSwarms(network);
+    // The cast follows the Engine API format.
+    const network = (await callLocalEngine(ports, exchange, { method: 'GET', path: localPath(id) })) as ApiObject;
+    return isServedFromStore(ports, network) ? undefined : asSwarmNetwork(network);
   } catch (error) {
     if (error instanceof RucheError && error.kind === 'notFound') return undefined;
     throw error;
   }
 }
 
-/** The networks of this machine's own engine that pass the request's filters; where this node is no manager, also those of the swarm that it has. */
-export async function listLocal(ports: ApiPorts, exchange: Exchange): Promise<readonly Shown[]> {
-  if (ports.engine?.askNetworks === undefined) return [];
+/**
+ * Lists the local engine's networks that match the request's filters. Swarm networks are included only if this node is
+ * not a manager.
+ */
+export async function listLocal(ports: ApiPorts, exchange: Exchange): Promise<readonly ApiObject[]> {
+  if (ports.engine?.requestNetworks === undefined) return [];
   const filters = exchange.query.get('filters');
   const query = filters === null ? '' : `?${new URLSearchParams({ filters })}`;
-  // The Engine API's own shape.
-  const listed = ((await askLocal(ports, exchange, { method: 'GET', path: '', query })) ?? []) as readonly Shown[];
-  return listed.filter((network) => !isKnownHere(ports, network)).map(asSwarms);
+  // The cast follows the Engine API format.
+  const listed = ((await callLocalEngine(ports, exchange, { method: 'GET', path: '', query })) ??
+    []) as readonly ApiObject[];
+  return listed.filter((network) => !isServedFromStore(ports, network)).map(asSwarmNetwork);
 }
 
-/** Whether it is the engine's part in a network of the swarm whose manager this node is. */
-function isKnownHere({ swarm }: ApiPorts, network: Shown): boolean {
+/** Reports whether this node is a manager and the network is the engine's copy of a swarm network. */
+function isServedFromStore({ swarm }: ApiPorts, network: ApiObject): boolean {
   return swarm.manager() !== undefined && swarmIdOf(network) !== undefined;
 }
 
-/** The swarm's network that a Docker Engine has under the same name for the containers of this node; `undefined` of the engine's own. */
-function swarmIdOf({ Labels }: Shown): string | undefined {
-  // The Engine API's own shape.
+/**
+ * Returns the ID of the swarm network that a Docker Engine network implements on this node, or `undefined` for a purely
+ * local network.
+ */
+function swarmIdOf({ Labels }: ApiObject): string | undefined {
+  // The cast follows the Engine API format.
   return (Labels as Readonly<Record<string, string>> | null | undefined)?.[NETWORK_OPTION];
 }
 
-/** As a node shows it that holds no list of the swarm's networks. */
-function asSwarms(network: Shown): Shown {
+/**
+ * Presents the engine's copy of a swarm network as the swarm network itself, for nodes that have no store. Local
+ * networks are unchanged.
+ */
+function asSwarmNetwork(network: ApiObject): ApiObject {
   const Id = swarmIdOf(network);
   if (Id === undefined) return network;
-  return { ...network, Id, Scope: 'swarm', Driver: 'overlay', IPAM: plainIpam(network.IPAM), Options: {}, Labels: {} };
+  return {
+    ...network,
+    Id,
+    Scope: 'swarm',
+    Driver: 'overlay',
+    IPAM: defaultIpam(network.IPAM),
+    Options: {},
+    Labels: {},
+  };
 }
 
-function plainIpam(ipam: unknown): object {
-  // The Engine API's own shape.
+function defaultIpam(ipam: unknown): object {
+  // The cast follows the Engine API format.
   return { ...(ipam as object), Driver: 'default', Options: null };
 }

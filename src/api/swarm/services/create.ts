@@ -1,27 +1,41 @@
-import { newId, randomName, type Service, type ServiceId, timestamp, withNextRun } from '../../../model/index.ts';
+import {
+  newId,
+  randomName,
+  type Service,
+  type ServiceId,
+  timestamp,
+  withNextJobIteration,
+} from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import type { ApiResponse } from '../../http/response.ts';
 import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { commit, managerOf } from '../manager-access.ts';
-import { acceptSpec, credentialsOf, fitToStore, readServiceSpec, serviceWarnings, stillFits } from './spec.ts';
+import { commit, requireManager } from '../manager-access.ts';
+import {
+  acceptSpec,
+  readServiceSpec,
+  registryCredentials,
+  resolveSpec,
+  serviceWarnings,
+  specPreconditions,
+} from './spec.ts';
 
-/** Clients older than this expect no `Warnings` in the answer to a creation. */
+/** First API minor version whose create response includes `Warnings`. */
 const WARNINGS_SINCE_MINOR = 42;
 
 /** `POST /services/create`. */
 export async function createService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  const sent = await readServiceSpec(exchange);
-  const id = newId(ports.random) as ServiceId; // a new id is of the kind that it is made for
-  const credentials = credentialsOf(exchange);
-  const Name = sent.Name === undefined || sent.Name === '' ? randomName(ports.random) : sent.Name;
-  managerOf(ports.swarm);
-  const accepted = acceptSpec({ ...sent, Name }, exchange.apiMinor);
+  const requested = await readServiceSpec(exchange);
+  const id = newId(ports.random) as ServiceId; // The cast only brands the new ID.
+  const credentials = registryCredentials(exchange);
+  const Name = requested.Name === undefined || requested.Name === '' ? randomName(ports.random) : requested.Name;
+  requireManager(ports.swarm);
+  const accepted = acceptSpec({ ...requested, Name }, exchange.apiMinor);
   const warnings = serviceWarnings(accepted);
   await commit(ports.swarm, exchange.signal, 'the service', (view, storeNow) => {
     if (view.byName('service', Name).length > 0) throw apiError('service-name-taken', { name: Name });
-    const Spec = fitToStore(view, accepted);
+    const Spec = resolveSpec(view, accepted);
     const now = timestamp(storeNow);
     const service: Service = {
       ID: id,
@@ -35,9 +49,11 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
       preconditions: [
         { kind: 'absent', table: 'service', id },
         { kind: 'nameFree', table: 'service', name: Name },
-        ...stillFits(Spec),
+        ...specPreconditions(Spec),
       ],
-      changes: [{ kind: 'put', table: 'service', object: withNextRun(service, undefined, now), newVersion: true }],
+      changes: [
+        { kind: 'put', table: 'service', object: withNextJobIteration(service, undefined, now), newVersion: true },
+      ],
     };
   });
   const Warnings = warnings.length === 0 ? null : warnings;

@@ -1,4 +1,4 @@
-import { restOf } from '../../../control/index.ts';
+import { cooldownWrites } from '../../../control/index.ts';
 import type { Service } from '../../../model/index.ts';
 import { serviceModeKind, withDefaults } from '../../../model/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -8,16 +8,17 @@ import { type ApiResponse, empty, json, list } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
-import { commit, freshView, managerOf } from '../manager-access.ts';
-import { keptPorts } from '../port-conflicts.ts';
-import { showService } from '../representation.ts';
+import { commit, consistentView, requireManager } from '../manager-access.ts';
+import { findPortConflicts } from '../port-conflicts.ts';
+import { toApiService } from '../representation.ts';
 import { createService } from './create.ts';
 import { serviceStatus } from './status.ts';
 import { updateService } from './update.ts';
 
-/** Clients older than this know no `ServiceStatus`. */
+/** First API minor version that includes `ServiceStatus`. */
 const STATUS_SINCE_MINOR = 41;
 
+/** Routes for `docker service`, except logs. */
 export function serviceRoutes(ports: ApiPorts): readonly Route[] {
   return [
     route('GET /services', 'service', 'list', (exchange) => listServices(ports, exchange)),
@@ -31,41 +32,41 @@ export function serviceRoutes(ports: ApiPorts): readonly Route[] {
 async function listServices(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const filters = parseFilters(exchange.query, 'malformed-service-filters');
   const withStatus = strictFlag(exchange.query, 'status') && exchange.apiMinor >= STATUS_SINCE_MINOR;
-  const view = await freshView(ports.swarm, exchange.signal);
+  const view = await consistentView(ports.swarm, exchange.signal);
   const matches = serviceFilter(filters);
-  const manager = managerOf(ports.swarm);
+  const manager = requireManager(ports.swarm);
   return list(view.list('service'), (service) => {
     if (!matches(service)) return undefined;
-    const shown = showService(service, exchange.apiMinor);
-    // The view is taken anew: a long list may pause between two services.
-    return withStatus ? { ...shown, ServiceStatus: serviceStatus(manager.view(), service) } : shown;
+    const apiService = toApiService(service, exchange.apiMinor);
+    // Get a new view for each service, because a long list may yield to other work between items.
+    return withStatus ? { ...apiService, ServiceStatus: serviceStatus(manager.view(), service) } : apiService;
   });
 }
 
 async function inspectService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const wantsDefaults = strictFlag(exchange.query, 'insertDefaults');
-  const view = await freshView(ports.swarm, exchange.signal);
+  const view = await consistentView(ports.swarm, exchange.signal);
   const service = findObject(view, 'service', exchange.param('id'));
-  const shown = wantsDefaults ? { ...service, Spec: withDefaults(service.Spec) } : service;
-  const KeptPorts = keptPorts(view)(service);
-  const plain = showService(shown, exchange.apiMinor);
-  return json(KeptPorts.length === 0 ? plain : { ...plain, Status: { KeptPorts } });
+  const effective = wantsDefaults ? { ...service, Spec: withDefaults(service.Spec) } : service;
+  const PortConflicts = findPortConflicts(view)(service);
+  const apiService = toApiService(effective, exchange.apiMinor);
+  return json(PortConflicts.length === 0 ? apiService : { ...apiService, Status: { PortConflicts } });
 }
 
 async function deleteService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   await commit(ports.swarm, exchange.signal, 'the service', (view, now) => {
     const { ID: id, Endpoint, Internal } = findObject(view, 'service', exchange.param('id'));
     const ips = (Endpoint?.VirtualIPs ?? []).map(({ NetworkID, Addr }) => ({ Network: NetworkID, Addresses: [Addr] }));
-    const rests = restOf(view, ips, now);
+    const cooldown = cooldownWrites(view, ips, now);
     return {
-      // Whoever has addresses leaves them to rest: those that stand here.
+      // The VIPs read here enter their reuse cooldown, so the service must not change before the commit.
       preconditions: [
         Endpoint === undefined
           ? { kind: 'exists', table: 'service', id }
           : { kind: 'revision', table: 'service', id, revision: Internal.Revision },
-        ...rests.preconditions,
+        ...cooldown.preconditions,
       ],
-      changes: [{ kind: 'remove', table: 'service', id }, ...rests.changes],
+      changes: [{ kind: 'remove', table: 'service', id }, ...cooldown.changes],
     };
   });
   return empty();
@@ -81,11 +82,11 @@ function serviceFilter(filters: Filters): (service: Service) => boolean {
     anyValue(filters, 'name', (prefix) => (service.Spec.Name ?? '').startsWith(prefix)) &&
     labelsMatch(filters, 'label', service.Spec.Labels) &&
     anyValue(filters, 'mode', (mode) => serviceModeKind(service.Spec) === mode) &&
-    // Only containers are listed unless a runtime is asked for.
-    (runtimes.length === 0 ? ['container'] : runtimes).includes(runtimeWord(service));
+    // Only container services are listed unless the `runtime` filter is set.
+    (runtimes.length === 0 ? ['container'] : runtimes).includes(runtimeName(service));
 }
 
-function runtimeWord(service: Service): string {
+function runtimeName(service: Service): string {
   const runtime = service.Spec.TaskTemplate?.Runtime ?? '';
   return runtime === '' ? 'container' : runtime;
 }

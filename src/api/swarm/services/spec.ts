@@ -3,6 +3,7 @@ import {
   acceptServiceSpec,
   checkReferencesExist,
   configReferences,
+  findUnsupportedField,
   limits,
   type PullCredentials,
   reservations,
@@ -10,42 +11,43 @@ import {
   type ServiceSpec,
   secretReferences,
   serviceSpecSchema,
-  unbuiltField,
 } from '../../../model/index.ts';
 import type { Precondition, View } from '../../../store/index.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { checkPorts, networksStillFit, withNetworkIds } from './networks.ts';
+import { checkPorts, networkPreconditions, withNetworkIds } from './networks.ts';
 
 export function readServiceSpec(exchange: Exchange): Promise<ServiceSpec> {
   return readDocument(exchange, serviceSpecSchema, MAX_SPEC_BYTES);
 }
 
-/** A spec in the form in which it is stored; refuses what is wrong by itself. */
-export function acceptSpec(sent: ServiceSpec, apiMinor: number): ServiceSpec {
-  return acceptServiceSpec(sent, apiMinor);
+/** Validates a spec on its own and returns its canonical form. */
+export function acceptSpec(requested: ServiceSpec, apiMinor: number): ServiceSpec {
+  return acceptServiceSpec(requested, apiMinor);
 }
 
 /**
- * The spec as it is stored, its networks named by id. Refuses one that does not fit what is stored: networks, secrets and configs that
- * are not there, ports that are taken. What is not built yet comes last, so that a wrong wish is told as wrong.
+ * Validates a spec against the store and returns it with network names resolved to IDs.
+ *
+ * Throws if a network, secret or config is missing, or if a port is in use. Unsupported fields are checked last, so
+ * that an invalid spec is reported as invalid.
  */
-export function fitToStore(view: View, sent: ServiceSpec, own?: ServiceId): ServiceSpec {
-  const spec = withNetworkIds(view, sent);
+export function resolveSpec(view: View, requested: ServiceSpec, serviceId?: ServiceId): ServiceSpec {
+  const spec = withNetworkIds(view, requested);
   for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
-  checkPorts(view, spec, own);
-  const field = unbuiltField(spec);
-  if (field !== undefined) throw baseError('not-built-yet', { what: field });
+  checkPorts(view, spec, serviceId);
+  const field = findUnsupportedField(spec);
+  if (field !== undefined) throw baseError('not-implemented', { what: field });
   return spec;
 }
 
-/** What `fitToStore` found must still be so when the spec is written. */
-export function stillFits(spec: ServiceSpec, own?: ServiceId): readonly Precondition[] {
+/** Returns preconditions that keep the checks of `resolveSpec` valid until the commit. */
+export function specPreconditions(spec: ServiceSpec, serviceId?: ServiceId): readonly Precondition[] {
   const exist = referencesOf(spec).flatMap(([table, references]) =>
     references.map(({ id }): Precondition => ({ kind: 'exists', table, id })),
   );
-  return [...networksStillFit(spec, own), ...exist];
+  return [...networkPreconditions(spec, serviceId), ...exist];
 }
 
 function referencesOf({ TaskTemplate }: ServiceSpec) {
@@ -56,24 +58,24 @@ function referencesOf({ TaskTemplate }: ServiceSpec) {
   ] as const;
 }
 
-/** The credentials that a client sent along, kept as they came: they are the agent's to read. */
-export function credentialsOf(exchange: Exchange): PullCredentials | undefined {
-  const sent = exchange.header('x-registry-auth');
-  return sent === undefined || sent === '' ? undefined : { RegistryAuth: sent };
+/** Returns the registry credentials from the request. They are stored unparsed, because only the agent decodes them. */
+export function registryCredentials(exchange: Exchange): PullCredentials | undefined {
+  const header = exchange.header('x-registry-auth');
+  return header === undefined || header === '' ? undefined : { RegistryAuth: header };
 }
 
-/** What a person should know of an accepted spec, in the answer to its creation or update. */
+/** Returns the warnings to include in the response to a service create or update. */
 export function serviceWarnings({ TaskTemplate = {} }: ServiceSpec): readonly string[] {
   const limit = limits(TaskTemplate);
   const reserved = reservations(TaskTemplate);
   const warnings: string[] = [];
   if (limit.nanoCpus > 0 && reserved.nanoCpus > limit.nanoCpus)
     warnings.push(
-      `--reserve-cpu (${reserved.nanoCpus / 1e9}) is above --limit-cpu (${limit.nanoCpus / 1e9}): nodes keep free what a task can never use`,
+      `--reserve-cpu (${reserved.nanoCpus / 1e9}) is above --limit-cpu (${limit.nanoCpus / 1e9}): nodes will reserve CPU that the task cannot use`,
     );
   if (limit.memoryBytes > 0 && reserved.memoryBytes > limit.memoryBytes)
     warnings.push(
-      `--reserve-memory (${reserved.memoryBytes} bytes) is above --limit-memory (${limit.memoryBytes} bytes): nodes keep free what a task can never use`,
+      `--reserve-memory (${reserved.memoryBytes} bytes) is above --limit-memory (${limit.memoryBytes} bytes): nodes will reserve memory that the task cannot use`,
     );
   return warnings;
 }

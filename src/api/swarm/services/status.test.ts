@@ -5,21 +5,21 @@ import { serviceStatus } from './status.ts';
 
 const at = '2026-01-01T00:00:00Z';
 
-const serviceOf = (Mode: ServiceMode, run?: number): Service => ({
+const createService = (Mode: ServiceMode, iteration?: number): Service => ({
   ID: 's' as ServiceId,
   Version: { Index: 1 },
   CreatedAt: at,
   UpdatedAt: at,
   Spec: { Name: 's', Mode },
-  ...(run === undefined ? {} : { JobStatus: { JobIteration: { Index: run } } }),
+  ...(iteration === undefined ? {} : { JobStatus: { JobIteration: { Index: iteration } } }),
   Internal: { Revision: 1, SpecVersion: 1 },
 });
 
 let count = 0;
-const taskOf = (
+const createTask = (
   State: Task['Status']['State'],
   DesiredState: Task['DesiredState'],
-  more: Partial<Task> = {},
+  overrides: Partial<Task> = {},
 ): Task => ({
   ID: `t${++count}` as TaskId,
   Version: { Index: 1 },
@@ -29,47 +29,47 @@ const taskOf = (
   Slot: 0,
   Status: { Timestamp: at, State, Message: 'm' },
   DesiredState,
-  Internal: { Revision: 1, SpecVersion: 1, AppliedAt: 0, ...(more.NodeID === undefined ? { HasSlot: true } : {}) },
-  ...more,
+  Internal: { Revision: 1, SpecVersion: 1, AppliedAt: 0, ...(overrides.NodeID === undefined ? { HasSlot: true } : {}) },
+  ...overrides,
 });
 
-/** Nothing else of a view is asked for. */
+/** serviceStatus uses only `tasksOfService` from the view. */
 const statusOf = (service: Service, ...tasks: readonly Task[]) =>
   serviceStatus({ tasksOfService: () => tasks } as unknown as View, service);
 
-test('a replicated job counts the tasks of its present run, a slot once', () => {
-  const service = serviceOf({ ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 5 } }, 1);
+test('counts the current iteration of a replicated job, once per slot', () => {
+  const service = createService({ ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 5 } }, 1);
   const [before, now] = [{ JobIteration: { Index: 0 } }, { JobIteration: { Index: 1 } }];
   const tasks = [
-    taskOf('complete', 'complete', before),
-    taskOf('running', 'remove', { ...before, Slot: 1 }),
-    taskOf('complete', 'shutdown', now),
-    taskOf('complete', 'complete', now),
-    taskOf('complete', 'complete', { ...now, Slot: 1 }),
-    taskOf('running', 'complete', { ...now, Slot: 2 }),
-    taskOf('failed', 'shutdown', { ...now, Slot: 3 }),
+    createTask('complete', 'complete', before),
+    createTask('running', 'remove', { ...before, Slot: 1 }),
+    createTask('complete', 'shutdown', now),
+    createTask('complete', 'complete', now),
+    createTask('complete', 'complete', { ...now, Slot: 1 }),
+    createTask('running', 'complete', { ...now, Slot: 2 }),
+    createTask('failed', 'shutdown', { ...now, Slot: 3 }),
   ];
   expect(statusOf(service, ...tasks)).toEqual({ RunningTasks: 1, DesiredTasks: 2, CompletedTasks: 2 });
 });
 
-test('a global job wants what is not complete yet', () => {
+test('counts the incomplete tasks of a global job as desired', () => {
   const on = (node: string) => ({ JobIteration: { Index: 0 }, NodeID: node as NodeId });
   const tasks = [
-    taskOf('complete', 'complete', on('a')),
-    taskOf('running', 'complete', on('b')),
-    taskOf('preparing', 'complete', on('c')),
-    taskOf('failed', 'shutdown', on('d')),
+    createTask('complete', 'complete', on('a')),
+    createTask('running', 'complete', on('b')),
+    createTask('preparing', 'complete', on('c')),
+    createTask('failed', 'shutdown', on('d')),
   ];
-  expect(statusOf(serviceOf({ GlobalJob: {} }, 0), ...tasks)).toEqual({
+  expect(statusOf(createService({ GlobalJob: {} }, 0), ...tasks)).toEqual({
     RunningTasks: 1,
     DesiredTasks: 2,
     CompletedTasks: 1,
   });
 });
 
-test('other services count every task', () => {
-  const tasks = [taskOf('running', 'running', { Slot: 1 }), taskOf('complete', 'shutdown', { Slot: 1 })];
-  expect(statusOf(serviceOf({ Replicated: { Replicas: 3 } }), ...tasks)).toEqual({
+test('counts every task of a service that is not a job', () => {
+  const tasks = [createTask('running', 'running', { Slot: 1 }), createTask('complete', 'shutdown', { Slot: 1 })];
+  expect(statusOf(createService({ Replicated: { Replicas: 3 } }), ...tasks)).toEqual({
     RunningTasks: 1,
     DesiredTasks: 3,
     CompletedTasks: 1,

@@ -6,23 +6,30 @@ import {
   serviceModeKind,
   type Timestamp,
   timestamp,
-  withNextRun,
+  withNextJobIteration,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { versionOf } from '../../http/query.ts';
+import { parseVersionParam } from '../../http/query.ts';
 import type { ApiResponse } from '../../http/response.ts';
 import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
-import { commit, managerOf } from '../manager-access.ts';
-import { acceptSpec, credentialsOf, fitToStore, readServiceSpec, serviceWarnings, stillFits } from './spec.ts';
+import { commit, requireManager } from '../manager-access.ts';
+import {
+  acceptSpec,
+  readServiceSpec,
+  registryCredentials,
+  resolveSpec,
+  serviceWarnings,
+  specPreconditions,
+} from './spec.ts';
 
 const PLACEHOLDER_NAME = 'unnamed';
 
 interface UpdateRequest {
-  /** As sent; `spec` always has one. */
+  /** The name that the client sent, which may be empty. `spec` always has a name. */
   readonly name: string;
   readonly spec: ServiceSpec;
   readonly version: number;
@@ -31,13 +38,16 @@ interface UpdateRequest {
   readonly credentials: PullCredentials | undefined;
 }
 
-/** `POST /services/{id}/update`: a whole new spec, or the previous one back. The body is checked even for a rollback. */
+/**
+ * `POST /services/{id}/update`: replaces the spec, or rolls back to the previous one. The body is validated even for a
+ * rollback.
+ */
 export async function updateService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
-  const sent = await readServiceSpec(exchange);
-  const version = versionOf(exchange.query, 'service');
-  managerOf(ports.swarm);
-  // Checked in whole also where its name is missing, which is refused as a change of name later, as in Swarm.
-  const spec = acceptSpec({ ...sent, Name: sent.Name || PLACEHOLDER_NAME }, exchange.apiMinor);
+  const requested = await readServiceSpec(exchange);
+  const version = parseVersionParam(exchange.query, 'service');
+  requireManager(ports.swarm);
+  // As in Swarm, a spec without a name is validated in full first, and is rejected later as a rename.
+  const spec = acceptSpec({ ...requested, Name: requested.Name || PLACEHOLDER_NAME }, exchange.apiMinor);
   let warnings: readonly string[] = [];
   await commit(ports.swarm, exchange.signal, 'the service', (view, now) => {
     const service = findObject(view, 'service', exchange.param('id'));
@@ -46,20 +56,20 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
     warnings = newWarnings(service.Spec, spec);
     return decideUpdate(view, service, timestamp(now), {
       spec,
-      name: sent.Name ?? '',
+      name: requested.Name ?? '',
       version,
       rollback,
       registryAuthFrom,
-      credentials: credentialsOf(exchange),
+      credentials: registryCredentials(exchange),
     });
   });
   return json({ Warnings: warnings.length === 0 ? null : warnings });
 }
 
-/** What the change brings along that has no effect yet; what was told before is not told again. */
+/** Returns only the warnings that the previous spec did not already have. */
 function newWarnings(before: ServiceSpec, after: ServiceSpec): readonly string[] {
-  const told = new Set(serviceWarnings(before));
-  return serviceWarnings(after).filter((warning) => !told.has(warning));
+  const existing = new Set(serviceWarnings(before));
+  return serviceWarnings(after).filter((warning) => !existing.has(warning));
 }
 
 function decideUpdate(view: View, service: Service, now: Timestamp, request: UpdateRequest): Transaction {
@@ -69,19 +79,24 @@ function decideUpdate(view: View, service: Service, now: Timestamp, request: Upd
   }
   if (request.version !== service.Version.Index) throw apiError('update-out-of-sequence');
   const changed =
-    request.rollback === 'previous' ? rolledBack(view, service, now) : replaced(view, service, request, credentials);
-  const object = withNextRun(changed, service, now);
+    request.rollback === 'previous'
+      ? applyRollback(view, service, now)
+      : applyUpdate(view, service, request, credentials);
+  const object = withNextJobIteration(changed, service, now);
   return {
     preconditions: [
       { kind: 'version', table: 'service', id: service.ID, index: request.version },
       { kind: 'revision', table: 'service', id: service.ID, revision: service.Internal.Revision },
-      ...stillFits(object.Spec, service.ID),
+      ...specPreconditions(object.Spec, service.ID),
     ],
     changes: [{ kind: 'put', table: 'service', object, newVersion: true }],
   };
 }
 
-/** The credentials that the new spec pulls with: the client's, else those of the spec that it names. */
+/**
+ * Returns the registry credentials for the new spec: the client's if it sent any, otherwise those selected by
+ * `registryAuthFrom`.
+ */
 function nextCredentials(service: Service, request: UpdateRequest): PullCredentials | undefined {
   if (request.credentials !== undefined) return request.credentials;
   switch (request.registryAuthFrom) {
@@ -95,7 +110,7 @@ function nextCredentials(service: Service, request: UpdateRequest): PullCredenti
   }
 }
 
-function replaced(
+function applyUpdate(
   view: View,
   service: Service,
   { name, spec }: UpdateRequest,
@@ -103,20 +118,22 @@ function replaced(
 ): Service {
   if (name !== service.Spec.Name) throw apiError('service-rename');
   if (serviceModeKind(spec) !== serviceModeKind(service.Spec)) throw apiError('service-mode-change');
-  return withSpec(service, fitToStore(view, spec, service.ID), credentials);
+  return withSpec(service, resolveSpec(view, spec, service.ID), credentials);
 }
 
 /**
- * The previous spec and the present one change places, so that a second rollback undoes the first. A job begins a run of it at once:
- * nothing is rolled out there, so that no state of a roll-out would ever be followed by another.
+ * Swaps the current and previous specs, so that a second rollback undoes the first.
+ *
+ * A job gets no update status. It starts a new iteration immediately and has no rolling update that would advance the
+ * status.
  */
-function rolledBack(view: View, service: Service, now: Timestamp): Service {
+function applyRollback(view: View, service: Service, now: Timestamp): Service {
   if (service.PreviousSpec === undefined) throw apiError('service-no-previous-spec', { id: service.ID });
-  const previous = fitToStore(view, service.PreviousSpec, service.ID);
-  const back = withSpec(service, previous, service.Internal.PreviousCredentials);
-  if (isJob(back.Spec)) return back;
+  const previous = resolveSpec(view, service.PreviousSpec, service.ID);
+  const reverted = withSpec(service, previous, service.Internal.PreviousCredentials);
+  if (isJob(reverted.Spec)) return reverted;
   return {
-    ...back,
+    ...reverted,
     UpdateStatus: {
       State: 'rollback_started',
       StartedAt: now,
@@ -125,12 +142,12 @@ function rolledBack(view: View, service: Service, now: Timestamp): Service {
   };
 }
 
-/** A new spec clears the state of the roll-out before it, pauses included. */
+/** Sets a new spec and clears the previous update's status, including a pause. */
 function withSpec(service: Service, spec: ServiceSpec, credentials: PullCredentials | undefined): Service {
-  const { UpdateStatus: _status, ...kept } = service;
+  const { UpdateStatus: _status, ...unchanged } = service;
   const { Credentials: before, PreviousCredentials: _before, Rollout: _rollout, ...internal } = service.Internal;
   return {
-    ...kept,
+    ...unchanged,
     Spec: spec,
     PreviousSpec: service.Spec,
     Internal: {

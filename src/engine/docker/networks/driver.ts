@@ -1,37 +1,43 @@
-/** An end of a container on one network. */
+/** A container's endpoint on one network. */
 export interface EngineEndpoint {
   readonly id: string;
-  /** With the prefix length of their subnets. */
+  /** IP addresses in CIDR notation. */
   readonly addresses: readonly string[];
 }
 
-/** What an engine needs to put a link into a container. */
+/** The interface and routes that the Docker Engine configures in a container. */
 export interface EngineLink {
-  /** A device beside the engine, which takes it for its own. */
+  /** The name of an interface in the engine's network namespace. The engine moves it into the container. */
   readonly device: string;
-  /** Where the container's default route leads; absent: it has none through this network. */
+  /** The container's default gateway. Absent if this network provides no default route. */
   readonly gateway?: string;
   readonly routes: ReadonlyArray<{ readonly to: string; readonly via?: string }>;
 }
 
-/** Gives the containers of a Docker Engine their addresses and links, for networks that were made with it. */
+/** Provides IP addresses and interfaces to Docker Engine containers on networks that were created with this driver. */
 export interface NetworkDriver {
-  /** An address in a subnet of a network, with its prefix length: the wanted one where there is one. */
-  takeAddress(subnet: EngineSubnet, wanted: string | undefined): Promise<string>;
-  /** Nothing has the address any more; also one that was never taken. */
+  /** Allocates an address in the subnet and returns it in CIDR notation. Uses the requested address if there is one. */
+  allocateAddress(subnet: EngineSubnet, requested: string | undefined): Promise<string>;
+  /** Releases an address. Succeeds even if the address was never allocated. */
   releaseAddress(subnet: EngineSubnet, address: string): Promise<void>;
   macAddress(addresses: readonly string[]): string;
-  /** `namespace`: path at which that of the container is, or will be before it starts. */
+  /**
+   * Creates the endpoint's interface. `namespace` is the path of the container's network namespace, which may not exist
+   * until just before the container starts.
+   */
   connect(endpoint: EngineEndpoint, namespace: string): Promise<EngineLink>;
-  /** The device came back, or never went; also of an endpoint that was never connected. */
+  /**
+   * Removes the endpoint's interface, which is no longer in the container. Succeeds even if the endpoint was never
+   * connected.
+   */
   disconnect(endpointId: string): Promise<void>;
 }
 
 export interface EngineSubnet {
-  /** As the network was made with `NETWORK_OPTION`. */
+  /** The value of `NETWORK_OPTION` that the network was created with. */
   readonly network: string;
   readonly subnet: string;
 }
 
-/** Names the network to its driver among the options of its addresses. */
+/** The IPAM option that identifies the cluster network to the driver. */
 export const NETWORK_OPTION = 'ruche.network';

@@ -7,11 +7,11 @@ import { DriverPlugin } from './plugin.ts';
 
 let directory = '';
 let plugin: DriverPlugin;
-let done: unknown[];
+let calls: unknown[];
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ruche-plugin-'));
-  done = [];
-  plugin = open();
+  calls = [];
+  plugin = createPlugin();
   await plugin.listen();
 });
 afterEach(async () => {
@@ -19,56 +19,58 @@ afterEach(async () => {
   await rm(directory, { recursive: true });
 });
 
-function open(isServing = true): DriverPlugin {
+function createPlugin(isServing = true): DriverPlugin {
   const driver = {
-    takeAddress: async ({ network, subnet }: EngineSubnet, wanted = '10.0.1.77') => {
-      done.push(['take', network]);
-      return `${wanted}/${subnet.split('/')[1]}`;
+    allocateAddress: async ({ network, subnet }: EngineSubnet, requested = '10.0.1.77') => {
+      calls.push(['take', network]);
+      return `${requested}/${subnet.split('/')[1]}`;
     },
-    releaseAddress: async (_subnet: EngineSubnet, address: string) => void done.push(['release', address]),
+    releaseAddress: async (_subnet: EngineSubnet, address: string) => void calls.push(['release', address]),
     macAddress: () => '02:42:0a:00:01:05',
     connect: async ({ addresses }: EngineEndpoint, namespace: string) => {
-      done.push(['connect', addresses, namespace]);
+      calls.push(['connect', addresses, namespace]);
       return {
         device: 'rd1',
         gateway: '10.0.1.2',
         routes: [{ to: '10.9.0.0/16' }, { to: '10.8.0.1/32', via: '10.0.1.2' }],
       };
     },
-    disconnect: async (id: string) => void done.push(['disconnect', id]),
+    disconnect: async (id: string) => void calls.push(['disconnect', id]),
   };
-  const opened = new DriverPlugin({ name: 'ruche', socket: join(directory, 'own.sock'), directory });
-  if (isServing) opened.serve(driver);
-  return opened;
+  const created = new DriverPlugin({ name: 'ruche', socket: join(directory, 'own.sock'), directory });
+  if (isServing) created.serve(driver);
+  return created;
 }
 
-/** As an engine asks. */
-async function ask(path: string, question: object = {}): Promise<unknown> {
+/** Sends a request to the plugin, as a Docker Engine does. */
+async function callPlugin(path: string, payload: object = {}): Promise<unknown> {
   const { Client } = await import('undici');
   const client = new Client('http://plugin', { socketPath: join(directory, 'ruche.sock') });
-  const { body } = await client.request({ method: 'POST', path: `/${path}`, body: JSON.stringify(question) });
-  const answer = await body.json();
+  const { body } = await client.request({ method: 'POST', path: `/${path}`, body: JSON.stringify(payload) });
+  const response = await body.json();
   await client.close();
-  return answer;
+  return response;
 }
 
 const Options = { 'ruche.network': 'net1' };
 
-test('an engine gets the addresses and links of a container, and gives them back', async () => {
-  expect(await ask('Plugin.Activate')).toEqual({ Implements: ['NetworkDriver', 'IpamDriver'] });
+test('allocates and releases the addresses and interfaces of a container', async () => {
+  expect(await callPlugin('Plugin.Activate')).toEqual({ Implements: ['NetworkDriver', 'IpamDriver'] });
   const pool = { PoolID: 'net1 10.0.1.0/24', Pool: '10.0.1.0/24' };
-  expect(await ask('IpamDriver.RequestPool', { Pool: '10.0.1.0/24', Options })).toEqual(pool);
+  expect(await callPlugin('IpamDriver.RequestPool', { Pool: '10.0.1.0/24', Options })).toEqual(pool);
   const forGateway = { RequestAddressType: 'com.docker.network.gateway' };
-  expect(await ask('IpamDriver.RequestAddress', { ...pool, Address: '10.0.1.1', Options: forGateway })).toEqual({
+  expect(await callPlugin('IpamDriver.RequestAddress', { ...pool, Address: '10.0.1.1', Options: forGateway })).toEqual({
     Address: '10.0.1.1/24',
   });
-  expect(await ask('IpamDriver.RequestAddress', { ...pool, Address: '10.0.1.5' })).toEqual({ Address: '10.0.1.5/24' });
-  expect(await ask('IpamDriver.RequestAddress', pool)).toEqual({ Address: '10.0.1.77/24' });
+  expect(await callPlugin('IpamDriver.RequestAddress', { ...pool, Address: '10.0.1.5' })).toEqual({
+    Address: '10.0.1.5/24',
+  });
+  expect(await callPlugin('IpamDriver.RequestAddress', pool)).toEqual({ Address: '10.0.1.77/24' });
   const Interface = { Address: '10.0.1.5/24', AddressIPv6: '', MacAddress: '' };
-  expect(await ask('NetworkDriver.CreateEndpoint', { EndpointID: 'e1', Interface })).toEqual({
+  expect(await callPlugin('NetworkDriver.CreateEndpoint', { EndpointID: 'e1', Interface })).toEqual({
     Interface: { MacAddress: '02:42:0a:00:01:05' },
   });
-  expect(await ask('NetworkDriver.Join', { EndpointID: 'e1', SandboxKey: '/run/x' })).toEqual({
+  expect(await callPlugin('NetworkDriver.Join', { EndpointID: 'e1', SandboxKey: '/run/x' })).toEqual({
     InterfaceName: { SrcName: 'rd1', DstPrefix: 'eth' },
     Gateway: '10.0.1.2',
     StaticRoutes: [
@@ -78,9 +80,9 @@ test('an engine gets the addresses and links of a container, and gives them back
     DisableGatewayService: true,
   });
   for (const path of ['Leave', 'DeleteEndpoint', 'DeleteNetwork'])
-    expect(await ask(`NetworkDriver.${path}`, { EndpointID: 'e1' })).toEqual({});
-  expect(await ask('IpamDriver.ReleaseAddress', { ...pool, Address: '10.0.1.5' })).toEqual({});
-  expect(done).toEqual([
+    expect(await callPlugin(`NetworkDriver.${path}`, { EndpointID: 'e1' })).toEqual({});
+  expect(await callPlugin('IpamDriver.ReleaseAddress', { ...pool, Address: '10.0.1.5' })).toEqual({});
+  expect(calls).toEqual([
     ['take', 'net1'],
     ['take', 'net1'],
     ['connect', ['10.0.1.5/24'], '/run/x'],
@@ -89,32 +91,35 @@ test('an engine gets the addresses and links of a container, and gives them back
   ]);
 });
 
-test('who asks for what can not be hears why, in the engine’s answer', async () => {
-  const said = async (path: string, question: object) => ((await ask(path, question)) as { Err: string }).Err;
-  expect(await said('IpamDriver.RequestPool', { Pool: '10.0.1.0/24' })).toContain('--driver overlay');
+test('returns the reason for a rejected request to the engine', async () => {
+  const errorMessage = async (path: string, payload: object) =>
+    ((await callPlugin(path, payload)) as { Err: string }).Err;
+  expect(await errorMessage('IpamDriver.RequestPool', { Pool: '10.0.1.0/24' })).toContain('--driver overlay');
   const Interface = { Address: '10.0.1.5/24', MacAddress: '02:00:00:00:00:01' };
-  expect(await said('NetworkDriver.CreateEndpoint', { EndpointID: 'e', Interface })).toContain(
-    'leave out --mac-address',
+  expect(await errorMessage('NetworkDriver.CreateEndpoint', { EndpointID: 'e', Interface })).toContain(
+    'remove --mac-address',
   );
-  expect(await said('NetworkDriver.Join', { EndpointID: 'gone' })).toContain('start the container again');
+  expect(await errorMessage('NetworkDriver.Join', { EndpointID: 'gone' })).toContain('start the container again');
 });
 
-test('an engine that starts first is not kept waiting', async () => {
+test('responds immediately to an engine that starts before the driver is ready', async () => {
   await plugin.close();
-  plugin = open(false);
+  plugin = createPlugin(false);
   await plugin.listen();
   const pool = { PoolID: 'net1 10.0.1.0/24', Pool: '10.0.1.0/24' };
-  expect(await ask('IpamDriver.RequestPool', { Pool: '10.0.1.0/24', Options })).toEqual(pool);
-  expect(await ask('NetworkDriver.CreateNetwork')).toEqual({});
-  expect(await ask('IpamDriver.RequestAddress', pool)).toMatchObject({ Err: expect.stringContaining('not ready') });
+  expect(await callPlugin('IpamDriver.RequestPool', { Pool: '10.0.1.0/24', Options })).toEqual(pool);
+  expect(await callPlugin('NetworkDriver.CreateNetwork')).toEqual({});
+  expect(await callPlugin('IpamDriver.RequestAddress', pool)).toMatchObject({
+    Err: expect.stringContaining('not ready'),
+  });
 });
 
-test('the next process is found under the same name; without networks nothing is left', async () => {
+test('keeps the plugin name across restarts and leaves no files after removal', async () => {
   await plugin.close();
   expect(await readdir(directory)).toEqual(['own.sock', 'ruche.sock']);
-  plugin = open();
+  plugin = createPlugin();
   await plugin.listen();
-  expect(await ask('Plugin.Activate')).toMatchObject({ Implements: expect.anything() });
+  expect(await callPlugin('Plugin.Activate')).toMatchObject({ Implements: expect.anything() });
   await plugin.close();
   await plugin.remove();
   expect(await readdir(directory)).toEqual([]);

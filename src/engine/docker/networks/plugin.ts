@@ -3,26 +3,29 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { createServer } from 'node:http';
 import { dirname } from 'node:path';
 import { messageOf } from '../../../base/index.ts';
-import { readWhole } from '../connection.ts';
+import { readText } from '../connection.ts';
 import type { NetworkDriver } from './driver.ts';
 import { DriverProtocol } from './protocol.ts';
 
-/** Where engines look for drivers that are no programs of theirs; the name there is the driver's. */
-const DIRECTORY = '/run/docker/plugins';
+/** The directory in which Docker Engines discover external plugins. The socket's file name is the driver name. */
+const PLUGIN_DIRECTORY = '/run/docker/plugins';
 
-const MAX_QUESTION_BYTES = 1024 * 1024;
+const MAX_REQUEST_BYTES = 1024 * 1024;
 
 export interface DriverPluginOptions {
-  /** By which engines know it. */
+  /** The driver name that engines use. */
   readonly name: string;
-  /** Where it listens: not where engines look. */
+  /** The path to listen on. It must be outside the plugin discovery directory. */
   readonly socket: string;
   readonly directory?: string;
 }
 
 /**
- * Serves a driver to the Docker Engines of this machine, under a name. What they look for is a link to the socket: they follow it when they need the
- * driver, and pass it over when they ask all there are, for volumes say, which would take them 15 seconds while nobody serves.
+ * Serves a network driver to the Docker Engines on this host.
+ *
+ * The discovery directory contains only a symlink to the socket. Engines follow the symlink when they need this driver,
+ * but skip it when they enumerate all plugins, for example to list volumes. With a real socket there, each enumeration
+ * would take 15 seconds while the daemon is down.
  */
 export class DriverPlugin {
   readonly #server: Server;
@@ -30,56 +33,66 @@ export class DriverPlugin {
   readonly #socket: string;
   readonly #link: string;
 
-  constructor({ name, socket, directory = DIRECTORY }: DriverPluginOptions) {
+  constructor({ name, socket, directory = PLUGIN_DIRECTORY }: DriverPluginOptions) {
     this.#socket = socket;
     this.#link = `${directory}/${name}.sock`;
-    this.#server = createServer((request, response) => void answer(this.#protocol, request, response));
+    this.#server = createServer((request, response) => void handleRequest(this.#protocol, request, response));
   }
 
-  /** Containers get their addresses and links from now on. */
+  /** Sets the driver that handles address and endpoint requests from now on. */
   serve(driver: NetworkDriver): void {
     this.#protocol.serve(driver);
   }
 
-  /** An engine that asks finds a socket that serves or none: what an earlier process left is replaced in one step. */
+  /**
+   * Starts listening. Atomically replaces the socket and symlink of a previous process, so an engine never finds a
+   * half-initialized socket.
+   */
   async listen(): Promise<void> {
-    const fresh = `${this.#socket}.new`;
-    await rm(fresh, { force: true });
+    const tempSocket = `${this.#socket}.new`;
+    await rm(tempSocket, { force: true });
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', reject);
-      this.#server.listen(fresh, resolve);
+      this.#server.listen(tempSocket, resolve);
     });
-    await rename(fresh, this.#socket);
+    await rename(tempSocket, this.#socket);
     await mkdir(dirname(this.#link), { recursive: true });
-    const freshLink = `${this.#link}.new`;
-    await rm(freshLink, { force: true });
-    await symlink(this.#socket, freshLink);
-    await rename(freshLink, this.#link);
+    const tempLink = `${this.#link}.new`;
+    await rm(tempLink, { force: true });
+    await symlink(this.#socket, tempLink);
+    await rename(tempLink, this.#link);
   }
 
-  /** Both names stay: an engine that finds nobody there tries again for some seconds, one without it gives up later. */
+  /**
+   * Stops listening but leaves the socket and the symlink in place. An engine retries a dead socket for a few seconds,
+   * but takes longer to give up on a missing one.
+   */
   async close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
     this.#server.closeAllConnections();
     await closed;
   }
 
-  /** The engine has no networks of this driver any more. */
+  /** Removes the socket and the symlink. Call this once the engine has no networks that use this driver. */
   async remove(): Promise<void> {
     await rm(this.#link, { force: true });
     await rm(this.#socket, { force: true });
   }
 }
 
-async function answer(protocol: DriverProtocol, request: IncomingMessage, response: ServerResponse): Promise<void> {
-  let answered: unknown;
+async function handleRequest(
+  protocol: DriverProtocol,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  let result: unknown;
   try {
-    const text = await readWhole(request, MAX_QUESTION_BYTES);
-    answered = await protocol.answer(request.url ?? '', text.trim() === '' ? {} : JSON.parse(text));
+    const text = await readText(request, MAX_REQUEST_BYTES);
+    result = await protocol.handle(request.url ?? '', text.trim() === '' ? {} : JSON.parse(text));
   } catch (error) {
-    // The engine shows it to who asked. Drivers of networks and of addresses call it differently.
-    answered = { Err: messageOf(error), Error: messageOf(error) };
+    // The engine passes the message on to its client. Network drivers report it as `Err` and IPAM drivers as `Error`.
+    result = { Err: messageOf(error), Error: messageOf(error) };
   }
   response.setHeader('content-type', 'application/vnd.docker.plugins.v1.1+json');
-  response.end(JSON.stringify(answered));
+  response.end(JSON.stringify(result));
 }

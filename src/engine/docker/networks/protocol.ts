@@ -2,8 +2,8 @@ import { engineError } from '../../errors.ts';
 import type { EngineEndpoint, EngineSubnet, NetworkDriver } from './driver.ts';
 import { NETWORK_OPTION } from './driver.ts';
 
-/** What an engine asks of a driver of networks and their addresses: the bodies of libnetwork's remote protocol, as far as they are read. */
-interface Question {
+/** The fields of libnetwork's remote network driver and IPAM requests that Ruche reads. */
+interface DriverRequest {
   readonly Pool?: string;
   readonly PoolID?: string;
   readonly Address?: string;
@@ -13,33 +13,39 @@ interface Question {
   readonly Interface?: { readonly Address?: string; readonly AddressIPv6?: string; readonly MacAddress?: string };
 }
 
-type Answer = Readonly<Record<string, unknown>>;
+type DriverResponse = Readonly<Record<string, unknown>>;
 
 const GATEWAY = 'com.docker.network.gateway';
 
-/** Kinds of routes: by way of somebody, or on the link itself. */
+/** libnetwork's route types: through a next hop, or directly connected. */
 const ROUTE_VIA = 0;
 const ROUTE_ON_LINK = 1;
 
-/** Answers the engine's questions by a driver. Knows nothing that an engine could not tell it again. */
+/**
+ * Implements libnetwork's remote driver protocol on top of a `NetworkDriver`. It has no state that an engine cannot
+ * send again.
+ */
 export class DriverProtocol {
-  #served: NetworkDriver | undefined;
-  /** The engine names addresses when it makes an endpoint, and no more when it connects it. */
-  readonly #made = new Map<string, EngineEndpoint>();
+  #activeDriver: NetworkDriver | undefined;
+  /** Endpoints by ID. The engine sends the addresses with `CreateEndpoint` but not with `Join`. */
+  readonly #endpoints = new Map<string, EngineEndpoint>();
 
-  /** Until then it says what it is, which is all that an engine asks of each network when it starts. */
+  /**
+   * Sets the driver. Until then, only requests that need no driver succeed, and those are all that an engine sends at
+   * startup.
+   */
   serve(driver: NetworkDriver): void {
-    this.#served = driver;
+    this.#activeDriver = driver;
   }
 
   get #driver(): NetworkDriver {
-    if (this.#served === undefined) throw engineError('network-driver-starting');
-    return this.#served;
+    if (this.#activeDriver === undefined) throw engineError('network-driver-starting');
+    return this.#activeDriver;
   }
 
-  /** The answer to a question at `path`; rejects with what the engine shows to who asked it. */
-  async answer(path: string, question: Question): Promise<Answer> {
-    const { Address = '', EndpointID = '' } = question;
+  /** Handles the request for `path`. The engine passes the message of a rejection on to its client. */
+  async handle(path: string, request: DriverRequest): Promise<DriverResponse> {
+    const { Address = '', EndpointID = '' } = request;
     switch (path) {
       case '/Plugin.Activate':
         return { Implements: ['NetworkDriver', 'IpamDriver'] };
@@ -48,45 +54,47 @@ export class DriverProtocol {
       case '/IpamDriver.GetDefaultAddressSpaces':
         return { LocalDefaultAddressSpace: 'ruche', GlobalDefaultAddressSpace: 'ruche' };
       case '/IpamDriver.RequestPool':
-        return requestPool(question);
+        return requestPool(request);
       case '/IpamDriver.RequestAddress':
-        return { Address: await this.#takeAddress(question) };
+        return { Address: await this.#allocateAddress(request) };
       case '/IpamDriver.ReleaseAddress':
-        await this.#driver.releaseAddress(subnetOf(question), Address);
+        await this.#driver.releaseAddress(parsePoolId(request), Address);
         return {};
       case '/NetworkDriver.CreateEndpoint':
-        return this.#createEndpoint(question);
+        return this.#createEndpoint(request);
       case '/NetworkDriver.DeleteEndpoint':
-        this.#made.delete(EndpointID);
+        this.#endpoints.delete(EndpointID);
         await this.#driver.disconnect(EndpointID);
         return {};
       case '/NetworkDriver.Join':
-        return this.#join(question);
+        return this.#join(request);
       default:
-        // What else there is needs nothing done: the networks themselves are the cluster's.
+        // The remaining requests are no-ops, because the cluster manages the networks themselves.
         return {};
     }
   }
 
-  async #takeAddress(question: Question): Promise<string> {
-    const { Address = '', Options } = question;
-    const subnet = subnetOf(question);
-    // Only shown: the nodes themselves have the cluster's networks' gateways.
+  async #allocateAddress(request: DriverRequest): Promise<string> {
+    const { Address = '', Options } = request;
+    const subnet = parsePoolId(request);
+    // The gateway address is informational and needs no allocation, because the nodes provide the gateways of cluster
+    // networks.
     if (Options?.RequestAddressType === GATEWAY) return `${Address}/${subnet.subnet.split('/')[1]}`;
-    return this.#driver.takeAddress(subnet, Address === '' ? undefined : Address);
+    return this.#driver.allocateAddress(subnet, Address === '' ? undefined : Address);
   }
 
-  #createEndpoint({ EndpointID: id = '', Interface = {} }: Question): Answer {
+  #createEndpoint({ EndpointID: id = '', Interface = {} }: DriverRequest): DriverResponse {
     const { Address = '', AddressIPv6 = '', MacAddress = '' } = Interface;
     const addresses = [Address, AddressIPv6].filter((address) => address !== '');
-    const own = this.#driver.macAddress(addresses);
-    if (MacAddress !== '' && MacAddress.toLowerCase() !== own) throw engineError('endpoint-mac-address', { own });
-    this.#made.set(id, { id, addresses });
-    return MacAddress === '' ? { Interface: { MacAddress: own } } : {};
+    const derivedMac = this.#driver.macAddress(addresses);
+    if (MacAddress !== '' && MacAddress.toLowerCase() !== derivedMac)
+      throw engineError('endpoint-mac-address', { expected: derivedMac });
+    this.#endpoints.set(id, { id, addresses });
+    return MacAddress === '' ? { Interface: { MacAddress: derivedMac } } : {};
   }
 
-  async #join({ EndpointID = '', SandboxKey = '' }: Question): Promise<Answer> {
-    const endpoint = this.#made.get(EndpointID);
+  async #join({ EndpointID = '', SandboxKey = '' }: DriverRequest): Promise<DriverResponse> {
+    const endpoint = this.#endpoints.get(EndpointID);
     if (endpoint === undefined) throw engineError('endpoint-unknown', { id: EndpointID });
     const { device, gateway, routes } = await this.#driver.connect(endpoint, SandboxKey);
     return {
@@ -97,20 +105,20 @@ export class DriverProtocol {
           ? { Destination: to, RouteType: ROUTE_ON_LINK }
           : { Destination: to, RouteType: ROUTE_VIA, NextHop: via },
       ),
-      // Else the engine would add a bridge of its own as the way out.
+      // Otherwise the engine would attach its own gateway bridge for outbound traffic.
       DisableGatewayService: true,
     };
   }
 }
 
-// PoolID: | network | space | subnet |   the engine keeps it, and names the pool by it from then on
-function requestPool({ Pool = '', Options }: Question): Answer {
+// The pool ID has the form `<network> <subnet>`. The engine stores it and uses it in later requests.
+function requestPool({ Pool = '', Options }: DriverRequest): DriverResponse {
   const network = Options?.[NETWORK_OPTION];
   if (typeof network !== 'string' || Pool === '') throw engineError('engine-network-foreign');
   return { PoolID: `${network} ${Pool}`, Pool };
 }
 
-function subnetOf({ PoolID = '' }: Question): EngineSubnet {
+function parsePoolId({ PoolID = '' }: DriverRequest): EngineSubnet {
   const [network = '', subnet = ''] = PoolID.split(' ');
   return { network, subnet };
 }

@@ -7,22 +7,22 @@ import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { decompress } from '../images/layers/decompress.ts';
-import { type Found, follow, inside } from './directory-handle.ts';
+import { pathAt, type ResolvedPath, resolveInRoot } from './directory-handle.ts';
 import { pack, packAll } from './pack.ts';
-import { type ContainerRoot, OWN_FILES, openRoot } from './root.ts';
+import { type ContainerRoot, MANAGED_FILES, openRoot } from './root.ts';
 import { unpack } from './unpack.ts';
 
-/** A path as a client asks for it. */
-interface Asked {
-  /** Absolute, without dots and slashes that mean nothing; latin1, one character per byte. */
+/** A parsed path from a client request. */
+interface RequestedPath {
+  /** The normalized absolute path, encoded as latin1 (one character per byte). */
   readonly path: string;
-  /** What it is called in an archive. */
+  /** The entry name to use in an archive. */
   readonly name: string;
-  /** It ends in a slash or a dot: of a link the directory is meant that it leads to. */
+  /** True if the path ends in a slash or a dot. A symlink then refers to the directory that it points to. */
   readonly isDirectory: boolean;
 }
 
-export function parsePath(text: string): Asked {
+export function parsePath(text: string): RequestedPath {
   if (text === '') throw embeddedError('container-path-empty');
   const path = Buffer.from(normalize(`/${text}`)).toString('latin1');
   const isDot = /(^|\/)\.$/.test(text);
@@ -34,39 +34,45 @@ export function parsePath(text: string): Asked {
   };
 }
 
-/** What is at a path of a container. */
+/** Returns the metadata of a path in a container. */
 export async function statPath(context: EngineContext, container: Container, path: string): Promise<PathStat> {
   const root = await openRoot(context, container);
   try {
-    const asked = parsePath(path);
-    const found = await find(root, container, asked);
-    return await describe(root, asked, found).finally(() => found.directory.close());
+    const requested = parsePath(path);
+    const found = await resolveExisting(root, container, requested);
+    return await toPathStat(root, requested, found).finally(() => found.directory.close());
   } finally {
     await root.release();
   }
 }
 
-/** What is at a path, and the tar archive of it. The container's files are held until that was read, or its reader ends. */
+/**
+ * Returns the metadata and a tar archive of a path in a container. The container's root stays open until the archive is
+ * fully read or the reader stops.
+ */
 export async function readPath(
   context: EngineContext,
   container: Container,
   path: string,
   signal: AbortSignal,
 ): Promise<{ readonly stat: PathStat; readonly archive: AsyncIterable<Uint8Array> }> {
-  const asked = parsePath(path);
+  const requested = parsePath(path);
   const root = await openRoot(context, container);
   try {
-    const found = await find(root, container, asked);
-    const stat = await describe(root, asked, found);
+    const found = await resolveExisting(root, container, requested);
+    const stat = await toPathStat(root, requested, found);
     context.events.emit(container.record, 'archive-path');
-    return { stat, archive: releasing(pack(found, asked.name, signal), [() => found.directory.close(), root.release]) };
+    return {
+      stat,
+      archive: withCleanup(pack(found, requested.name, signal), [() => found.directory.close(), root.release]),
+    };
   } catch (cause) {
     await root.release();
     throw cause;
   }
 }
 
-/** The files of a container without what is mounted over them. */
+/** Streams a container's file system as a tar archive, without its mounts. */
 export async function* exportFiles(
   context: EngineContext,
   container: Container,
@@ -81,38 +87,38 @@ export async function* exportFiles(
   }
 }
 
-async function* releasing(
+async function* withCleanup(
   archive: AsyncIterable<Uint8Array>,
-  releases: ReadonlyArray<() => Promise<void>>,
+  cleanups: ReadonlyArray<() => Promise<void>>,
 ): AsyncGenerator<Uint8Array> {
   try {
     yield* archive;
   } finally {
-    for (const release of releases) await release();
+    for (const release of cleanups) await release();
   }
 }
 
-/** Unpacks an archive, plain or compressed, into a directory of a container. */
+/** Unpacks a plain or compressed archive into a directory of a container. */
 export async function writePath(
   context: EngineContext,
   container: Container,
   path: string,
   source: AsyncIterable<Buffer>,
-  { keepsKinds, givesToUser }: UnpackOptions,
+  { noOverwriteDirNonDir, chownToContainerUser }: UnpackOptions,
 ): Promise<void> {
-  const asked = parsePath(path);
+  const requested = parsePath(path);
   const root = await openRoot(context, container);
   try {
-    const found = await find(root, container, { ...asked, isDirectory: true });
+    const found = await resolveExisting(root, container, { ...requested, isDirectory: true });
     await found.directory.close();
-    refuseReadOnly(container, found.path);
+    requireWritable(container, found.path);
     const { create, user } = container.record;
-    const owner = givesToUser && (create.User ?? '') !== '' ? { owner: user } : {};
+    const owner = chownToContainerUser && (create.User ?? '') !== '' ? { owner: user } : {};
     await unpack(
       root.directory,
       found.path,
       decompress(source, () => undefined),
-      { keepsKinds, ...owner, check: await sparingMounts(root, container) },
+      { noOverwriteDirNonDir, ...owner, check: await createMountGuard(root, container) },
       context.files,
     );
     context.events.emit(container.record, 'extract-to-dir');
@@ -121,66 +127,79 @@ export async function writePath(
   }
 }
 
-async function find(root: ContainerRoot, { record }: Container, { path, isDirectory }: Asked): Promise<Found> {
-  const found = await follow(root.directory, path, isDirectory);
+async function resolveExisting(
+  root: ContainerRoot,
+  { record }: Container,
+  { path, isDirectory }: RequestedPath,
+): Promise<ResolvedPath> {
+  const found = await resolveInRoot(root.directory, path, isDirectory);
   if (found?.stats !== undefined && (!isDirectory || found.stats.isDirectory())) return found;
   await found?.directory.close();
-  const shown = Buffer.from(path, 'latin1').toString();
-  if (found?.stats !== undefined) throw embeddedError('container-path-no-directory', { path: shown });
-  throw embeddedError('container-path-missing', { path: shown, name: record.name });
+  const displayPath = Buffer.from(path, 'latin1').toString();
+  if (found?.stats !== undefined) throw embeddedError('container-path-not-directory', { path: displayPath });
+  throw embeddedError('container-path-missing', { path: displayPath, name: record.name });
 }
 
-/** The kernel lets whoever is outside a container's namespaces unlink its mount points, and takes the mounts away with them. */
-async function sparingMounts(
+/**
+ * Returns a check that rejects entries that would replace a mount point or write to a read-only mount. The kernel
+ * allows a process outside the container's namespaces to unlink its mount points, which detaches the mounts.
+ */
+async function createMountGuard(
   root: ContainerRoot,
   container: Container,
 ): Promise<(path: string, isDirectory: boolean) => void> {
-  const points: Found[] = [];
+  const mountPoints: ResolvedPath[] = [];
   for (const target of [
     ...container.record.mounts.map((mount) => mount.target),
-    ...OWN_FILES.map((name) => `/etc/${name}`),
+    ...MANAGED_FILES.map((name) => `/etc/${name}`),
   ]) {
-    const found = await follow(root.directory, Buffer.from(target).toString('latin1'), true);
+    const found = await resolveInRoot(root.directory, Buffer.from(target).toString('latin1'), true);
     await found?.directory.close();
-    if (found?.stats !== undefined) points.push(found);
+    if (found?.stats !== undefined) mountPoints.push(found);
   }
   return (path, isDirectory) => {
-    const replaced = points.find((point) =>
+    const replaced = mountPoints.find((point) =>
       isDirectory ? point.path === path && !point.stats?.isDirectory() : `${point.path}/`.startsWith(`${path}/`),
     );
     if (replaced !== undefined)
       throw embeddedError('container-path-mounted', { path: Buffer.from(replaced.path, 'latin1').toString() });
-    refuseReadOnly(container, path);
+    requireWritable(container, path);
   };
 }
 
-/** A container that does not run has its files mounted for writing, whatever it is itself allowed. */
-function refuseReadOnly({ record }: Container, path: string): void {
-  const above = record.mounts
+/**
+ * Throws if the path is read-only in the container. The root of a stopped container is always mounted writable, so the
+ * kernel does not enforce this.
+ */
+function requireWritable({ record }: Container, path: string): void {
+  const enclosingMount = record.mounts
     .filter(({ target }) => `${path}/`.startsWith(`${Buffer.from(target).toString('latin1').replace(/\/$/, '')}/`))
     .toSorted((a, b) => b.target.length - a.target.length)[0];
-  if (above === undefined && record.create.HostConfig?.ReadonlyRootfs === true)
+  if (enclosingMount === undefined && record.create.HostConfig?.ReadonlyRootfs === true)
     throw embeddedError('container-path-read-only', { what: 'container rootfs' });
-  if (above !== undefined && above.kind !== 'tmpfs' && above.readOnly)
+  if (enclosingMount !== undefined && enclosingMount.kind !== 'tmpfs' && enclosingMount.readOnly)
     throw embeddedError('container-path-read-only', { what: 'mounted volume' });
 }
 
-async function describe(root: ContainerRoot, { name }: Asked, found: Found): Promise<PathStat> {
+async function toPathStat(root: ContainerRoot, { name }: RequestedPath, found: ResolvedPath): Promise<PathStat> {
   const { stats } = found;
   if (stats === undefined) throw embeddedError('container-path-missing', { path: found.path, name: '' });
-  const linkTarget = stats.isSymbolicLink() ? await targetOf(root, found) : '';
+  const linkTarget = stats.isSymbolicLink() ? await resolveLinkTarget(root, found) : '';
   return { name, size: stats.size, mode: goMode(stats), mtime: timestamp(stats.mtimeMs), linkTarget };
 }
 
-/** Where a link leads in the end, also where nothing is there. */
-async function targetOf(root: ContainerRoot, { directory, name, path }: Found): Promise<string> {
-  const end = await follow(root.directory, path, true);
-  await end?.directory.close();
-  const target = end?.path ?? join('/', dirname(path), await readlink(inside(directory, name), 'latin1'));
+/** Returns the final target of a symlink, even if the target does not exist. */
+async function resolveLinkTarget(root: ContainerRoot, { directory, name, path }: ResolvedPath): Promise<string> {
+  const resolved = await resolveInRoot(root.directory, path, true);
+  await resolved?.directory.close();
+  const target = resolved?.path ?? join('/', dirname(path), await readlink(pathAt(directory, name), 'latin1'));
   return Buffer.from(target, 'latin1').toString();
 }
 
-/** Go's `fs.FileMode`: permission bits as Unix has them, kinds and the three special bits as it numbers them. */
+/**
+ * Converts a mode to Go's `fs.FileMode`, which has Unix permission bits but its own bits for file types, setuid, setgid
+ * and sticky.
+ */
 export function goMode(stats: Stats): number {
   const bits: ReadonlyArray<readonly [isSet: boolean, bit: number]> = [
     [stats.isDirectory(), 31],

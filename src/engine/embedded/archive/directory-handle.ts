@@ -2,107 +2,119 @@ import { constants, type Stats } from 'node:fs';
 import { type FileHandle, lstat, open, readlink } from 'node:fs/promises';
 import { embeddedError } from '../errors.ts';
 
-/** A directory that is open just to look up names in it. Node has no name for the flag; it is the same on all of Linux. */
+/** Opens a file only for path lookups. Node.js does not export this flag, but its value is fixed on Linux. */
 const O_PATH = 0o10000000;
-/** As the kernel's limit of symbolic links in one path. */
+/** The same limit that the kernel applies to symlinks in one path. */
 const MAX_LINKS = 40;
 
 /**
- * The path of one name in a directory that is held open: what `openat` and its kin do. Nothing that happens to the directory's own path
- * meanwhile leads elsewhere. Names are latin1, one character per byte, as in `TarHeader`.
+ * Returns a path for `name` relative to an open directory, like `openat`. The path stays correct even if the directory
+ * is moved or replaced. Names are latin1 (one character per byte), as in `TarHeader`.
  */
-export function inside(directory: FileHandle, name: string): Buffer {
+export function pathAt(directory: FileHandle, name: string): Buffer {
   return Buffer.from(`/proc/self/fd/${directory.fd}/${name}`, 'latin1');
 }
 
-/** The same for other programs, as long as the directory is held. Their arguments are text, which a name on a disk need not be. */
-export function insideForOthers(directory: FileHandle, name: string): string {
+/**
+ * Like `pathAt`, but for use by other processes while the directory is open.
+ *
+ * @throws `container-path-not-utf8` if the name is not valid UTF-8 and so cannot be passed as an argument.
+ */
+export function externalPathAt(directory: FileHandle, name: string): string {
   const text = Buffer.from(name, 'latin1').toString('utf8');
-  if (Buffer.from(text).toString('latin1') !== name) throw embeddedError('container-path-no-text', { path: text });
+  if (Buffer.from(text).toString('latin1') !== name) throw embeddedError('container-path-not-utf8', { path: text });
   return `/proc/${process.pid}/fd/${directory.fd}/${text}`;
 }
 
-/** Holds a directory by its path on this machine; `/proc/PID/root` is one. */
-export function holdRoot(path: string): Promise<FileHandle> {
+/** Opens a directory by its host path, such as `/proc/PID/root`. */
+export function openRootDirectory(path: string): Promise<FileHandle> {
   return open(path, O_PATH | constants.O_DIRECTORY);
 }
 
-/** Holds what is a directory under this name, and no link to one. */
-export function hold(directory: FileHandle, name: string): Promise<FileHandle> {
-  return open(inside(directory, name), O_PATH | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+/** Opens a subdirectory. Fails if `name` is a symlink. */
+export function openDirectoryAt(directory: FileHandle, name: string): Promise<FileHandle> {
+  return open(pathAt(directory, name), O_PATH | constants.O_DIRECTORY | constants.O_NOFOLLOW);
 }
 
-/** Holds whatever is under this name, be it a link, to look at it or to change its mode. */
-export function holdAny(directory: FileHandle, name: string): Promise<FileHandle> {
-  return open(inside(directory, name), O_PATH | constants.O_NOFOLLOW);
+/** Opens an entry of any type without following symlinks, in order to inspect it or change its mode. */
+export function openEntryAt(directory: FileHandle, name: string): Promise<FileHandle> {
+  return open(pathAt(directory, name), O_PATH | constants.O_NOFOLLOW);
 }
 
-/** What is there, links not followed; `undefined` when nothing is. */
-export async function statIn(directory: FileHandle, name: string): Promise<Stats | undefined> {
+/** Stats an entry without following symlinks. Returns `undefined` if it does not exist. */
+export async function statAt(directory: FileHandle, name: string): Promise<Stats | undefined> {
   try {
-    return await lstat(inside(directory, name));
+    return await lstat(pathAt(directory, name));
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw cause;
   }
 }
 
-/** Where a path leads to. Its directory is held until the caller closes it. */
-export interface Found {
+/** The result of resolving a path. The caller must close `directory`. */
+export interface ResolvedPath {
   readonly directory: FileHandle;
-  /** In that directory; `.` for the root itself. */
+  /** The entry name in `directory`, or `.` for the root itself. */
   readonly name: string;
-  /** Absolute within the root, free of links. */
+  /** The absolute path within the root, with symlinks resolved. */
   readonly path: string;
-  /** `undefined`: nothing is there yet. */
+  /** `undefined` if the entry does not exist. */
   readonly stats: Stats | undefined;
 }
 
-const namesOf = (path: string): string[] => path.split('/').filter((name) => name !== '' && name !== '.');
+const splitPath = (path: string): string[] => path.split('/').filter((name) => name !== '' && name !== '.');
 
 /**
- * Follows a path within `root`, as a process whose root that is would: links lead nowhere else, also while somebody moves them about.
- * The last name may be missing, and a link under it is followed only if asked for. Resolves with `undefined` when there is no way there.
+ * Resolves a path as if `root` were the file system root. Symlinks cannot escape the root, even if they are changed
+ * concurrently.
+ *
+ * The last component may be missing. If it is a symlink, it is followed only when `followLast` is set.
+ *
+ * @returns `undefined` if a parent is missing or is not a directory.
  */
-export async function follow(root: FileHandle, path: string, followsLast: boolean): Promise<Found | undefined> {
-  let rest = namesOf(path);
-  let at: string[] = [];
+export async function resolveInRoot(
+  root: FileHandle,
+  path: string,
+  followLast: boolean,
+): Promise<ResolvedPath | undefined> {
+  let remaining = splitPath(path);
+  let components: string[] = [];
   let links = 0;
-  let directory = await hold(root, '.');
-  const restart = async (before: readonly string[]): Promise<void> => {
-    const former = directory;
-    directory = await hold(root, '.');
-    await former.close();
-    rest = [...before, ...rest];
-    at = [];
+  let directory = await openDirectoryAt(root, '.');
+  const restart = async (prefix: readonly string[]): Promise<void> => {
+    const previous = directory;
+    directory = await openDirectoryAt(root, '.');
+    await previous.close();
+    remaining = [...prefix, ...remaining];
+    components = [];
   };
   let isFound = false;
   try {
-    for (let name = rest.shift(); name !== undefined; name = rest.shift()) {
+    for (let name = remaining.shift(); name !== undefined; name = remaining.shift()) {
       if (name === '..') {
-        await restart(at.slice(0, -1));
+        await restart(components.slice(0, -1));
         continue;
       }
-      const stats = await statIn(directory, name);
-      const isLast = rest.length === 0;
-      if (stats?.isSymbolicLink() === true && (!isLast || followsLast)) {
+      const stats = await statAt(directory, name);
+      const isLast = remaining.length === 0;
+      if (stats?.isSymbolicLink() === true && (!isLast || followLast)) {
         if (++links > MAX_LINKS) throw embeddedError('container-path-loops', { path });
-        const target = await readlink(inside(directory, name), 'latin1');
-        await restart(target.startsWith('/') ? namesOf(target) : [...at, ...namesOf(target)]);
+        const target = await readlink(pathAt(directory, name), 'latin1');
+        await restart(target.startsWith('/') ? splitPath(target) : [...components, ...splitPath(target)]);
         continue;
       }
       if (isLast) {
         isFound = true;
-        return { directory, name, path: `/${[...at, name].join('/')}`, stats };
+        return { directory, name, path: `/${[...components, name].join('/')}`, stats };
       }
       if (stats?.isDirectory() !== true) return undefined;
-      const next = await hold(directory, name);
+      const next = await openDirectoryAt(directory, name);
       await directory.close();
       directory = next;
-      at.push(name);
+      components.push(name);
     }
     isFound = true;
-    return { directory, name: '.', path: '/', stats: await statIn(directory, '.') };
+    return { directory, name: '.', path: '/', stats: await statAt(directory, '.') };
   } finally {
     if (!isFound) await directory.close();
   }

@@ -2,76 +2,79 @@ import { type FileHandle, readdir } from 'node:fs/promises';
 import { describeExit, spawn, waitForExit } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
-import { type Found, hold, inside, insideForOthers } from './directory-handle.ts';
+import { externalPathAt, openDirectoryAt, pathAt, type ResolvedPath } from './directory-handle.ts';
 
-/** tar's code for files that changed, went or could not be archived, as sockets can't, while it did all else. */
-const SOME_DIFFER = 1;
-/** What tar says when it fails is shown up to this length. */
+/** tar's exit code when it finished but some files changed, disappeared or could not be archived, such as sockets. */
+const EXIT_FILES_DIFFER = 1;
+/** The maximum length of tar's error output to include in an error message. */
 const MAX_MESSAGE_CHARACTERS = 500;
 
-/** The archive of a file, or of a directory with all in it, whose entries begin with `name`. */
+/** Streams a tar archive of a file or a directory tree. Entry names start with `name`. */
 export async function* pack(
-  { directory, name: found, path, stats }: Found,
+  { directory, name: entryName, path, stats }: ResolvedPath,
   name: string,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   const isDirectory = stats?.isDirectory() === true;
-  const held = await hold(directory, isDirectory ? found : '.');
+  const handle = await openDirectoryAt(directory, isDirectory ? entryName : '.');
   try {
-    const left = path === '/' ? NOT_FILES : [];
-    const what = isDirectory ? [...left, `--transform=${renamed(name)}`, '.'] : ['--', name];
-    yield* outputOf(['-C', insideForOthers(held, '.'), ...FORMAT, ...what], signal);
+    const excludes = path === '/' ? EXCLUDE_VIRTUAL_FILE_SYSTEMS : [];
+    const sourceArgs = isDirectory ? [...excludes, `--transform=${renameTransform(name)}`, '.'] : ['--', name];
+    yield* runTar(['-C', externalPathAt(handle, '.'), ...TAR_FLAGS, ...sourceArgs], signal);
   } finally {
-    await held.close();
+    await handle.close();
   }
 }
 
-const FORMAT = [
+const TAR_FLAGS = [
   ...['--numeric-owner', '--format=posix', '--pax-option=delete=atime,delete=ctime'],
-  // Without it a program that may do more than others, such as ping, would lose that.
+  // Preserve file capabilities, which programs such as ping depend on.
   ...['--xattrs', '--xattrs-include=security.capability', '--absolute-names', '-cf', '-'],
 ];
 
-/** The archive of all that is in a directory, without the directory itself. */
+/** Streams a tar archive of a directory's contents, without an entry for the directory itself. */
 export async function* packAll(directory: FileHandle, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-  // Names are handed over apart by zeros: there is no limit to them, and they need not be text.
-  const names = await readdir(inside(directory, '.'), 'latin1');
+  // Pass NUL-separated names on stdin, which has no length limit and does not require valid UTF-8.
+  const names = await readdir(pathAt(directory, '.'), 'latin1');
   const list = Buffer.from(names.map((name) => `${name}\0`).join(''), 'latin1');
-  yield* outputOf(
-    ['-C', insideForOthers(directory, '.'), ...FORMAT, '--null', '--verbatim-files-from', '-T', '-'],
+  yield* runTar(
+    ['-C', externalPathAt(directory, '.'), ...TAR_FLAGS, '--null', '--verbatim-files-from', '-T', '-'],
     signal,
     list,
   );
 }
 
-/** What the kernel shows to a container that runs; as with Docker its directories alone are in the archive of the whole. */
-const NOT_FILES = ['--anchored', ...['proc', 'sys', 'dev'].map((name) => `--exclude=./${name}/*`)];
+/**
+ * Excludes the contents of the kernel's virtual file systems. As in Docker, an archive of the root contains only their
+ * directories.
+ */
+const EXCLUDE_VIRTUAL_FILE_SYSTEMS = ['--anchored', ...['proc', 'sys', 'dev'].map((name) => `--exclude=./${name}/*`)];
 
-/** tar's expression that puts `name` in the place of the dot, but in the targets of symbolic links. */
-function renamed(name: string): string {
-  // Of the root itself the names begin with a slash, as Docker's do.
-  const place = name === '/' ? '' : name.replaceAll(/[\\&,]/g, '\\$&');
-  return `s,^\\.,${place},S`;
+/** Returns a tar transform that replaces the leading dot with `name`, except in symlink targets. */
+function renameTransform(name: string): string {
+  // As in Docker, entry names start with a slash when the root itself is archived.
+  const replacement = name === '/' ? '' : name.replaceAll(/[\\&,]/g, '\\$&');
+  return `s,^\\.,${replacement},S`;
 }
 
-async function* outputOf(
+async function* runTar(
   args: readonly string[],
   signal: AbortSignal,
   input = Buffer.alloc(0),
 ): AsyncGenerator<Uint8Array> {
   const tar = spawn('tar', args, { stdio: ['pipe', 'pipe', 'pipe'], env: TOOL_ENVIRONMENT });
   tar.stdin.end(input);
-  const ended = waitForExit(tar, MAX_MESSAGE_CHARACTERS);
-  // Who reads hears of it after what was read.
-  ended.catch(() => undefined);
+  const exited = waitForExit(tar, MAX_MESSAGE_CHARACTERS);
+  // The failure is reported to the reader after the output.
+  exited.catch(() => undefined);
   const stop = () => void tar.kill('SIGKILL');
   signal.addEventListener('abort', stop, { once: true });
   try {
     signal.throwIfAborted();
     yield* tar.stdout;
-    const status = await ended;
-    if (status.code !== 0 && status.code !== SOME_DIFFER)
-      throw embeddedError('engine-tool-failed', { tool: 'tar', why: describeExit(status) });
+    const status = await exited;
+    if (status.code !== 0 && status.code !== EXIT_FILES_DIFFER)
+      throw embeddedError('engine-tool-failed', { tool: 'tar', reason: describeExit(status) });
   } finally {
     signal.removeEventListener('abort', stop);
     stop();

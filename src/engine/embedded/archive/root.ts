@@ -7,149 +7,167 @@ import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
-import { isThere } from '../host/path-exists.ts';
-import { holdRoot, inside, insideForOthers, statIn } from './directory-handle.ts';
-import { holdPath } from './unpack.ts';
+import { pathExists } from '../host/path-exists.ts';
+import { externalPathAt, openRootDirectory, pathAt, statAt } from './directory-handle.ts';
+import { ensureDirectory } from './unpack.ts';
 
-/** Mounts the root as a monitor does, where nobody else sees it, says so, and stays until its input ends: also with a daemon that is killed. */
-const MOUNT_AND_STAY =
+/**
+ * Mounts the root in a private namespace as a monitor does, prints a line, and waits for stdin to close. It therefore
+ * also exits if the daemon is killed.
+ */
+const MOUNT_AND_WAIT_SCRIPT =
   'mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" merged && echo mounted && exec cat >/dev/null';
 
-/** A container's files as its processes see them. */
+/** A container's file system as its processes see it. */
 export interface ContainerRoot {
   readonly directory: FileHandle;
   release(): Promise<void>;
 }
 
-/** All that a container's processes see, or just its own files, without volumes and what else is mounted over them. */
-type View = 'whole' | 'bare';
+/**
+ * `full` is everything that the container's processes see. `bare` is its own files, without volumes and other mounts.
+ */
+type View = 'full' | 'bare';
 
-/** An end is noticed at once, or by the next sweep. */
-const END_TIMEOUT_MS = 10_000;
+/** An exit is detected immediately or, at the latest, by the next sweep. */
+const EXIT_TIMEOUT_MS = 10_000;
 
-/** Opens the files of a container. One that does not run is kept from starting and from being removed until they are released. */
+/** Opens a container's file system. A stopped container cannot be started or removed until the root is released. */
 export async function openRoot(
   context: EngineContext,
   container: Container,
-  view: View = 'whole',
+  view: View = 'full',
 ): Promise<ContainerRoot> {
   const running = await openRunning(container, view);
   if (running !== undefined) return running;
-  // Its first process is gone, and its monitor is about to be.
-  await container.until(() => !container.isRunning, AbortSignal.timeout(END_TIMEOUT_MS));
-  const endTurn = await beginTurn(container);
+  // If the container is still recorded as running, its init process has exited and its monitor is about to exit.
+  await container.waitUntil(() => !container.isRunning, AbortSignal.timeout(EXIT_TIMEOUT_MS));
+  const unlock = await acquireLock(container);
   try {
-    // It was started before this turn came.
+    // The container may have started while this call waited for the lock.
     const started = await openRunning(container, view);
     if (started !== undefined) {
-      endTurn();
+      unlock();
       return started;
     }
-    if (container.isGone) throw engineError('api-no-such-container', { id: container.record.id });
+    if (container.isRemoved) throw engineError('api-no-such-container', { id: container.record.id });
     const { directory, release } = await mountStopped(context, container, view);
-    return { directory, release: () => release().finally(endTurn) };
+    return { directory, release: () => release().finally(unlock) };
   } catch (cause) {
-    endTurn();
+    unlock();
     throw cause;
   }
 }
 
-/** Resolves when it is this caller's turn, with what ends it. */
-function beginTurn({ turns }: Container): Promise<() => void> {
-  return new Promise((begin) => {
-    turns.run(() => new Promise<void>((end) => begin(end)));
+/** Acquires the container's lock and resolves with a function that releases it. */
+function acquireLock({ lock }: Container): Promise<() => void> {
+  return new Promise((onAcquired) => {
+    lock.run(() => new Promise<void>((unlock) => onAcquired(unlock)));
   });
 }
 
 async function openRunning({ record, bundle }: Container, view: View): Promise<ContainerRoot | undefined> {
   const { state } = record;
   if (state.kind !== 'running' || state.startTicks === undefined || state.monitor === undefined) return undefined;
-  // The monitor has the root mounted where it was made; the container's own processes have all else over it.
-  const seer = view === 'bare' ? state.monitor : { pid: state.pid, startTicks: state.startTicks };
+  // The monitor sees only the overlay mount in the bundle. The container's processes also see the mounts on top of it.
+  const viewer = view === 'bare' ? state.monitor : { pid: state.pid, startTicks: state.startTicks };
   const path = view === 'bare' ? join(bundle, 'merged') : '/';
-  const directory = await holdRoot(join(`/proc/${seer.pid}/root`, path)).catch(() => undefined);
+  const directory = await openRootDirectory(join(`/proc/${viewer.pid}/root`, path)).catch(() => undefined);
   if (directory === undefined) return undefined;
-  // Else it may be that of a later process with this number.
-  if (await isAlive(seer)) return { directory, release: () => directory.close() };
+  // Verify that the PID was not reused by another process.
+  if (await isAlive(viewer)) return { directory, release: () => directory.close() };
   await directory.close();
   return undefined;
 }
 
 async function mountStopped(context: EngineContext, { record, bundle }: Container, view: View): Promise<ContainerRoot> {
   const layers = record.image.layers.map((_, index) => `l/${index}`).join(':');
-  const script = ['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_STAY, 'sh', layers];
-  const holder = spawn('unshare', script, { cwd: bundle, stdio: ['pipe', 'pipe', 'pipe'], env: TOOL_ENVIRONMENT });
-  const ended = waitForExit(holder);
-  const letGo = async (): Promise<void> => {
-    holder.kill('SIGKILL');
-    await ended;
-    await context.volumes.end(record);
+  const script = ['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_WAIT_SCRIPT, 'sh', layers];
+  const helper = spawn('unshare', script, { cwd: bundle, stdio: ['pipe', 'pipe', 'pipe'], env: TOOL_ENVIRONMENT });
+  const exited = waitForExit(helper);
+  const cleanUp = async (): Promise<void> => {
+    helper.kill('SIGKILL');
+    await exited;
+    await context.volumes.unmount(record);
   };
   try {
-    const failure = await Promise.race([ended, once(holder.stdout, 'data').then(() => undefined)]);
-    if (failure !== undefined) throw embeddedError('engine-tool-failed', { tool: 'mount', why: describeExit(failure) });
-    if (view === 'whole') await context.volumes.begin(record);
-    const directory = await holdRoot(join(`/proc/${holder.pid}/root`, bundle, 'merged'));
+    const failure = await Promise.race([exited, once(helper.stdout, 'data').then(() => undefined)]);
+    if (failure !== undefined)
+      throw embeddedError('engine-tool-failed', { tool: 'mount', reason: describeExit(failure) });
+    if (view === 'full') await context.volumes.mount(record);
+    const directory = await openRootDirectory(join(`/proc/${helper.pid}/root`, bundle, 'merged'));
     try {
-      if (view === 'whole') await mountInto(directory, [...record.mounts, ...(await ownFiles(bundle))], holder.pid);
+      if (view === 'full')
+        await mountInto(directory, [...record.mounts, ...(await managedFileMounts(bundle))], helper.pid);
     } catch (cause) {
       await directory.close();
       throw cause;
     }
-    return { directory, release: () => directory.close().finally(letGo) };
+    return { directory, release: () => directory.close().finally(cleanUp) };
   } catch (cause) {
-    await letGo();
+    await cleanUp();
     throw cause;
   }
 }
 
-type Mounted = Container['record']['mounts'][number] | (Target & { readonly kind: 'bind' });
+type MountEntry = Container['record']['mounts'][number] | (MountPaths & { readonly kind: 'bind' });
 
-interface Target {
+interface MountPaths {
   readonly source: string;
   readonly target: string;
 }
 
-/** In a container's `/etc`. */
-export const OWN_FILES = ['hosts', 'hostname', 'resolv.conf'];
+/** The files in a container's `/etc` that the engine manages. */
+export const MANAGED_FILES = ['hosts', 'hostname', 'resolv.conf'];
 
-/** What the engine writes for each container, once it has run. */
-async function ownFiles(bundle: string): Promise<readonly Mounted[]> {
-  const made: Mounted[] = [];
-  for (const name of OWN_FILES) {
+/** Returns bind mounts for the managed `/etc` files that exist in the bundle. */
+async function managedFileMounts(bundle: string): Promise<readonly MountEntry[]> {
+  const mounts: MountEntry[] = [];
+  for (const name of MANAGED_FILES) {
     const source = join(bundle, 'files', name);
-    if (await isThere(source)) made.push({ kind: 'bind', source, target: `/etc/${name}` });
+    if (await pathExists(source)) mounts.push({ kind: 'bind', source, target: `/etc/${name}` });
   }
-  return made;
+  return mounts;
 }
 
-/** The outer ones before those within them. */
-async function mountInto(root: FileHandle, mounts: readonly Mounted[], holderPid: number | undefined): Promise<void> {
-  const depthOf = (target: string): number => target.split('/').length;
-  for (const mount of mounts.toSorted((a, b) => depthOf(a.target) - depthOf(b.target))) {
-    // Whoever wants files of a container back may have lost what it mounted.
-    if (mount.kind === 'tmpfs' || !(await isThere(mount.source))) continue;
-    const target = await holdTarget(root, mount);
+/** Bind-mounts the sources into the root, parents before nested mounts. */
+async function mountInto(
+  root: FileHandle,
+  mounts: readonly MountEntry[],
+  helperPid: number | undefined,
+): Promise<void> {
+  const pathDepth = (target: string): number => target.split('/').length;
+  for (const mount of mounts.toSorted((a, b) => pathDepth(a.target) - pathDepth(b.target))) {
+    // Skip missing sources, so that files can still be copied out after a mount source was deleted.
+    if (mount.kind === 'tmpfs' || !(await pathExists(mount.source))) continue;
+    const target = await openMountPoint(root, mount);
     try {
-      const place = insideForOthers(target.directory, target.name);
-      const args = [`--mount=/proc/${holderPid}/ns/mnt`, 'mount', '--no-canonicalize', '--rbind', mount.source, place];
+      const mountPoint = externalPathAt(target.directory, target.name);
+      const args = [
+        `--mount=/proc/${helperPid}/ns/mnt`,
+        'mount',
+        '--no-canonicalize',
+        '--rbind',
+        mount.source,
+        mountPoint,
+      ];
       const { code, stderr } = await runCommand('nsenter', args);
-      if (code !== 0) throw embeddedError('engine-tool-failed', { tool: 'mount', why: stderr.trim() });
+      if (code !== 0) throw embeddedError('engine-tool-failed', { tool: 'mount', reason: stderr.trim() });
     } finally {
       await target.directory.close();
     }
   }
 }
 
-/** Where a mount goes; made where it is missing, as runc makes it at the start. */
-async function holdTarget(
+/** Opens a mount point. Creates it if it is missing, as runc does at startup. */
+async function openMountPoint(
   root: FileHandle,
-  { source, target }: Target,
+  { source, target }: MountPaths,
 ): Promise<{ readonly directory: FileHandle; readonly name: string }> {
   const path = Buffer.from(target).toString('latin1');
-  if ((await stat(source)).isDirectory()) return { directory: await holdPath(root, path), name: '.' };
-  const directory = await holdPath(root, dirname(path));
+  if ((await stat(source)).isDirectory()) return { directory: await ensureDirectory(root, path), name: '.' };
+  const directory = await ensureDirectory(root, dirname(path));
   const name = basename(path);
-  if ((await statIn(directory, name)) === undefined) await writeFile(inside(directory, name), '', { flag: 'wx' });
+  if ((await statAt(directory, name)) === undefined) await writeFile(pathAt(directory, name), '', { flag: 'wx' });
   return { directory, name };
 }

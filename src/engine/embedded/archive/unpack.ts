@@ -7,149 +7,164 @@ import { runCommand } from '../host/command.ts';
 import type { FileWorker } from '../host/file-worker.ts';
 import type { TarHeader } from '../images/tar/header.ts';
 import { readTar, type TarEntry } from '../images/tar/reader.ts';
-import { follow, hold, holdAny, inside, insideForOthers, statIn } from './directory-handle.ts';
+import { externalPathAt, openDirectoryAt, openEntryAt, pathAt, resolveInRoot, statAt } from './directory-handle.ts';
 
-export interface UnpackChoice {
-  /** Refuse to put a file in the place of a directory, or a directory in that of a file. */
-  readonly keepsKinds: boolean;
-  /** Whom all belongs to; absent: to whom the archive says. */
+export interface ExtractOptions {
+  /** Rejects entries that would replace a directory with a file, or a file with a directory. */
+  readonly noOverwriteDirNonDir: boolean;
+  /** The owner of all extracted files. Defaults to the owners in the archive. */
   readonly owner?: { readonly uid: number; readonly gid: number };
-  /** Throws for an entry that must not be put at this path, which is free of links. */
+  /** Throws if an entry must not be written to `path`, in which symlinks are already resolved. */
   readonly check?: (path: string, isDirectory: boolean) => void;
 }
 
-/** Files up to this size are put in place by the file worker, a piece of work each: others would hold its other orders up. */
-const MAX_WHOLE_BYTES = 256 * 1024;
-/** Files on their way to the worker at once: enough that it never waits for the next one. */
-const MAX_UNDER_WAY = 32;
-/** Of directories that the archive does not mention. */
+/** The file worker writes files up to this size in a single step. Larger files would delay its other requests. */
+const MAX_BUFFERED_FILE_BYTES = 256 * 1024;
+/** The number of concurrent writes sent to the file worker. It is high enough that the worker is never idle. */
+const MAX_IN_FLIGHT = 32;
+/** The mode of parent directories that have no entry in the archive. */
 const DIRECTORY_MODE = 0o755;
 
 /**
- * Unpacks a tar archive into a directory of a container as `docker cp` means it: what is there is replaced, directories are merged. All
- * happens within `root`, whatever links the container has, or makes meanwhile. Extended attributes are left out.
+ * Unpacks a tar archive into a container directory like `docker cp`: existing files are replaced and directories are
+ * merged.
+ *
+ * Writes stay within `root`, even if the container has or concurrently creates symlinks. Extended attributes are
+ * ignored.
  */
 export async function unpack(
   root: FileHandle,
-  into: string,
+  destination: string,
   source: AsyncIterable<Buffer>,
-  choice: UnpackChoice,
+  options: ExtractOptions,
   files: FileWorker,
 ): Promise<void> {
-  const unpacking = new Unpacking(root, into, choice, files);
+  const extractor = new Extractor(root, destination, options, files);
   try {
-    for await (const entry of readTar(source)) await unpacking.put(entry);
-    await unpacking.finish();
+    for await (const entry of readTar(source)) await extractor.extract(entry);
+    await extractor.finish();
   } catch (cause) {
-    throw asRefusal(cause);
+    throw toEngineError(cause);
   } finally {
-    await unpacking.close();
+    await extractor.close();
   }
 }
 
-class Unpacking {
+class Extractor {
   readonly #root: FileHandle;
-  readonly #into: string;
-  readonly #choice: UnpackChoice;
+  readonly #destination: string;
+  readonly #options: ExtractOptions;
   readonly #files: FileWorker;
-  #underWay: Promise<void>[] = [];
+  #inFlight: Promise<void>[] = [];
   #failure: unknown;
-  /** The directory of the entry before, which most have too. */
-  #parent: { readonly path: string; readonly leadsTo?: string; readonly directory: FileHandle } | undefined;
-  /** Their times change with every file that is put into them. */
+  /** The parent directory of the previous entry. It is cached because most entries share it. */
+  #parent: { readonly path: string; readonly resolvedPath?: string; readonly directory: FileHandle } | undefined;
+  /** Directories whose modification times are set last, because each new file changes them. */
   readonly #directories: TarHeader[] = [];
 
-  constructor(root: FileHandle, into: string, choice: UnpackChoice, files: FileWorker) {
+  constructor(root: FileHandle, destination: string, options: ExtractOptions, files: FileWorker) {
     this.#root = root;
-    this.#into = into;
-    this.#choice = choice;
+    this.#destination = destination;
+    this.#options = options;
     this.#files = files;
   }
 
-  async put({ header, body }: TarEntry): Promise<void> {
-    const { parent, name } = this.#place(header.name);
-    // The directory into which all goes: it stays as it is.
+  async extract({ header, body }: TarEntry): Promise<void> {
+    const { parent, name } = this.#locateEntry(header.name);
+    // The destination directory itself is left unchanged.
     if (name === '') return;
-    const directory = await this.#hold(parent);
-    this.#choice.check?.(join(this.#parent?.leadsTo ?? parent, name), header.kind === 'directory');
-    if (header.kind === 'file' && header.sizeBytes <= MAX_WHOLE_BYTES && this.#choice.keepsKinds) {
-      await this.#putWhole(directory, name, header, await Array.fromAsync(body()));
+    const directory = await this.#openParent(parent);
+    this.#options.check?.(join(this.#parent?.resolvedPath ?? parent, name), header.kind === 'directory');
+    if (header.kind === 'file' && header.sizeBytes <= MAX_BUFFERED_FILE_BYTES && this.#options.noOverwriteDirNonDir) {
+      await this.#writeSmallFile(directory, name, header, await Array.fromAsync(body()));
       return;
     }
-    await this.#settle();
-    const isThere = await this.#makeRoom(directory, name, header);
-    if (!isThere) await this.#make(directory, name, header, body);
-    await this.#dress(directory, name, header);
+    await this.#flush();
+    const exists = await this.#removeConflicting(directory, name, header);
+    if (!exists) await this.#createEntry(directory, name, header, body);
+    await this.#applyMetadata(directory, name, header);
     if (header.kind === 'directory') this.#directories.push(header);
   }
 
-  /** Most of an archive are small files: with a turn of the daemon's thread for each call they took nine times as long. */
-  async #putWhole(directory: FileHandle, name: string, header: TarHeader, body: readonly Buffer[]): Promise<void> {
-    const { uid, gid } = this.#choice.owner ?? header;
+  /**
+   * Writes a small file through the file worker. Most entries are small, and one event loop iteration per system call
+   * was nine times slower.
+   */
+  async #writeSmallFile(
+    directory: FileHandle,
+    name: string,
+    header: TarHeader,
+    body: readonly Buffer[],
+  ): Promise<void> {
+    const { uid, gid } = this.#options.owner ?? header;
     const { mode, modifiedAt } = header;
-    const path = inside(directory, name).toString('latin1');
+    const path = pathAt(directory, name).toString('latin1');
     const content = Buffer.concat(body);
     const step = { kind: 'put', path, content, mode, uid, gid, modifiedAt: Number(modifiedAt) } as const;
     const done = this.#files.perform([step]).catch((cause: unknown) => {
-      this.#failure ??= systemCodeOf(cause) === 'EISDIR' ? otherKind(name, true) : cause;
+      this.#failure ??= getSystemCode(cause) === 'EISDIR' ? typeMismatchError(name, true) : cause;
     });
-    if (this.#underWay.push(done) >= MAX_UNDER_WAY) await this.#settle();
+    if (this.#inFlight.push(done) >= MAX_IN_FLIGHT) await this.#flush();
   }
 
-  /** Until all that was handed over is in place. */
-  async #settle(): Promise<void> {
-    await Promise.all(this.#underWay.splice(0));
+  /** Waits for all in-flight writes and throws the first failure. */
+  async #flush(): Promise<void> {
+    await Promise.all(this.#inFlight.splice(0));
     if (this.#failure !== undefined) throw this.#failure;
   }
 
   async finish(): Promise<void> {
-    await this.#settle();
+    await this.#flush();
     for (const header of this.#directories) {
-      const { parent, name } = this.#place(header.name);
-      await setTime(await this.#hold(parent), name, header);
+      const { parent, name } = this.#locateEntry(header.name);
+      await setTime(await this.#openParent(parent), name, header);
     }
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#underWay);
+    await Promise.all(this.#inFlight);
     await this.#parent?.directory.close();
   }
 
-  /** Where an entry goes, within the root. */
-  #place(entry: string): { readonly parent: string; readonly name: string } {
+  /** Returns the destination of an entry within the root. */
+  #locateEntry(entry: string): { readonly parent: string; readonly name: string } {
     const names = entry.split('/').filter((name) => name !== '' && name !== '.');
-    if (names.includes('..')) throw embeddedError('container-archive-outside', { name: entry, directory: this.#into });
+    if (names.includes('..'))
+      throw embeddedError('container-archive-outside', { name: entry, directory: this.#destination });
     const name = names.pop() ?? '';
-    return { parent: [this.#into, ...names].join('/'), name };
+    return { parent: [this.#destination, ...names].join('/'), name };
   }
 
-  /** The directory at a path, made where it is missing. */
-  async #hold(path: string): Promise<FileHandle> {
+  /** Opens the directory at `path`, creating it if necessary. */
+  async #openParent(path: string): Promise<FileHandle> {
     if (this.#parent?.path === path) return this.#parent.directory;
-    await this.#settle();
-    const directory = await holdPath(this.#root, path);
+    await this.#flush();
+    const directory = await ensureDirectory(this.#root, path);
     await this.#parent?.directory.close();
     this.#parent = { path, directory };
-    const found = await follow(this.#root, path, true);
+    const found = await resolveInRoot(this.#root, path, true);
     await found?.directory.close();
-    if (found !== undefined) this.#parent = { path, directory, leadsTo: found.path };
+    if (found !== undefined) this.#parent = { path, directory, resolvedPath: found.path };
     return directory;
   }
 
-  /** Removes what is in the way. True when the entry is a directory that is there already. */
-  async #makeRoom(directory: FileHandle, name: string, { kind }: TarHeader): Promise<boolean> {
-    const stats = await statIn(directory, name);
+  /**
+   * Removes an existing file that conflicts with the entry. Returns true if the entry is a directory that already
+   * exists.
+   */
+  async #removeConflicting(directory: FileHandle, name: string, { kind }: TarHeader): Promise<boolean> {
+    const stats = await statAt(directory, name);
     if (stats === undefined) return false;
     if (stats.isDirectory() && kind === 'directory') return true;
-    if (this.#choice.keepsKinds && stats.isDirectory() !== (kind === 'directory'))
-      throw otherKind(name, stats.isDirectory());
+    if (this.#options.noOverwriteDirNonDir && stats.isDirectory() !== (kind === 'directory'))
+      throw typeMismatchError(name, stats.isDirectory());
     if (stats.isDirectory()) await removeTree(directory, name);
-    else await unlink(inside(directory, name));
+    else await unlink(pathAt(directory, name));
     return false;
   }
 
-  async #make(directory: FileHandle, name: string, header: TarHeader, body: TarEntry['body']): Promise<void> {
-    const path = inside(directory, name);
+  async #createEntry(directory: FileHandle, name: string, header: TarHeader, body: TarEntry['body']): Promise<void> {
+    const path = pathAt(directory, name);
     switch (header.kind) {
       case 'directory':
         return await mkdir(path, { mode: DIRECTORY_MODE }).then(() => undefined);
@@ -160,105 +175,108 @@ class Unpacking {
       case 'hardLink':
         return await this.#link(header.linkName, path);
       case 'fifo':
-        return await makeNode(directory, name, ['p']);
+        return await mknod(directory, name, ['p']);
       case 'characterDevice':
       case 'blockDevice': {
         const kind = header.kind === 'blockDevice' ? 'b' : 'c';
-        return await makeNode(directory, name, [kind, String(header.deviceMajor), String(header.deviceMinor)]);
+        return await mknod(directory, name, [kind, String(header.deviceMajor), String(header.deviceMinor)]);
       }
     }
   }
 
-  /** Its target is an entry of the archive too. */
+  /** Creates a hard link. `target` is the name of another entry in the archive. */
   async #link(target: string, path: Buffer): Promise<void> {
-    const { parent, name } = this.#place(target);
-    const found = await follow(this.#root, `${parent}/${name}`, false);
+    const { parent, name } = this.#locateEntry(target);
+    const found = await resolveInRoot(this.#root, `${parent}/${name}`, false);
     try {
-      if (found?.stats === undefined) throw embeddedError('image-archive-invalid', { why: `nothing is at ${target}` });
-      await link(inside(found.directory, found.name), path);
+      if (found?.stats === undefined)
+        throw embeddedError('image-archive-invalid', { reason: `hard link target ${target} does not exist` });
+      await link(pathAt(found.directory, found.name), path);
     } finally {
       await found?.directory.close();
     }
   }
 
-  /** Owner, mode and time; a second name of a file has those of the first. */
-  async #dress(directory: FileHandle, name: string, header: TarHeader): Promise<void> {
+  /** Sets the owner, mode and modification time. A hard link shares these with its target. */
+  async #applyMetadata(directory: FileHandle, name: string, header: TarHeader): Promise<void> {
     if (header.kind === 'hardLink') return;
-    const path = inside(directory, name);
-    const { uid, gid } = this.#choice.owner ?? header;
+    const path = pathAt(directory, name);
+    const { uid, gid } = this.#options.owner ?? header;
     await lchown(path, uid, gid);
     if (header.kind === 'symlink') return await setTime(directory, name, header);
-    // What stands there now may be a link again, which a change of the mode would follow.
-    const held = await holdAny(directory, name);
+    // The entry may have been replaced with a symlink in the meantime, and chmod would follow it.
+    const handle = await openEntryAt(directory, name);
     try {
-      if ((await held.stat()).isSymbolicLink()) return;
-      await chmod(`/proc/self/fd/${held.fd}`, header.mode);
+      if ((await handle.stat()).isSymbolicLink()) return;
+      await chmod(`/proc/self/fd/${handle.fd}`, header.mode);
     } finally {
-      await held.close();
+      await handle.close();
     }
     if (header.kind !== 'directory') await setTime(directory, name, header);
   }
 }
 
-function otherKind(name: string, isDirectory: boolean): RucheError {
-  return embeddedError('container-archive-other-kind', { name, isDirectory });
+function typeMismatchError(name: string, isDirectory: boolean): RucheError {
+  return embeddedError('container-archive-type-mismatch', { name, isDirectory });
 }
 
 async function writeBody(path: Buffer, body: AsyncIterable<Buffer>): Promise<void> {
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
   const file = await open(path, flags, 0o600);
   try {
-    for await (const piece of body) await file.writeFile(piece);
+    for await (const chunk of body) await file.writeFile(chunk);
   } finally {
     await file.close();
   }
 }
 
 async function setTime(directory: FileHandle, name: string, { modifiedAt }: TarHeader): Promise<void> {
-  await lutimes(inside(directory, name), Number(modifiedAt), Number(modifiedAt));
+  await lutimes(pathAt(directory, name), Number(modifiedAt), Number(modifiedAt));
 }
 
-/** Holds the directory at a path; what is missing of it is made. */
-export async function holdPath(root: FileHandle, path: string, hasParent = false): Promise<FileHandle> {
-  const found = await follow(root, path, true);
+/** Opens the directory at `path`, creating it and its parents if necessary. */
+export async function ensureDirectory(root: FileHandle, path: string, hasParent = false): Promise<FileHandle> {
+  const found = await resolveInRoot(root, path, true);
   if (found === undefined) {
-    // With its parent there, the last name is a link that leads nowhere.
-    if (hasParent) throw embeddedError('container-path-no-directory', { path: Buffer.from(path, 'latin1').toString() });
-    await (await holdPath(root, dirname(path))).close();
-    return await holdPath(root, path, true);
+    // The parent exists, so the last component is a dangling symlink.
+    if (hasParent)
+      throw embeddedError('container-path-not-directory', { path: Buffer.from(path, 'latin1').toString() });
+    await (await ensureDirectory(root, dirname(path))).close();
+    return await ensureDirectory(root, path, true);
   }
   try {
-    if (found.stats === undefined) await mkdir(inside(found.directory, found.name), { mode: DIRECTORY_MODE });
-    else if (!found.stats.isDirectory()) throw embeddedError('container-path-no-directory', { path: found.path });
-    return await hold(found.directory, found.name);
+    if (found.stats === undefined) await mkdir(pathAt(found.directory, found.name), { mode: DIRECTORY_MODE });
+    else if (!found.stats.isDirectory()) throw embeddedError('container-path-not-directory', { path: found.path });
+    return await openDirectoryAt(found.directory, found.name);
   } finally {
     await found.directory.close();
   }
 }
 
 async function removeTree(directory: FileHandle, name: string): Promise<void> {
-  // rm goes down by open directories, as Node's own does not: a link that somebody puts there meanwhile leads it nowhere.
-  await runTool('rm', ['-rf', '--', insideForOthers(directory, name)]);
+  // Unlike Node's `rm`, the rm command descends through directory descriptors, so a concurrently created symlink cannot
+  // redirect it.
+  await runTool('rm', ['-rf', '--', externalPathAt(directory, name)]);
 }
 
 async function runTool(file: string, args: readonly string[]): Promise<void> {
   const { code, stderr } = await runCommand(file, args);
-  if (code !== 0) throw embeddedError('engine-tool-failed', { tool: file, why: stderr.trim() });
+  if (code !== 0) throw embeddedError('engine-tool-failed', { tool: file, reason: stderr.trim() });
 }
 
-/** Node makes no devices and pipes. */
-function makeNode(directory: FileHandle, name: string, kind: readonly string[]): Promise<void> {
-  return runTool('mknod', [insideForOthers(directory, name), ...kind]);
+/** Runs mknod, because Node.js cannot create devices or FIFOs. */
+function mknod(directory: FileHandle, name: string, kind: readonly string[]): Promise<void> {
+  return runTool('mknod', [externalPathAt(directory, name), ...kind]);
 }
 
-/** Of Node's own errors and of the file worker's. */
-function systemCodeOf(cause: unknown): unknown {
+/** Returns the errno code of a Node.js error or a file worker error. */
+function getSystemCode(cause: unknown): unknown {
   if (cause instanceof RucheError) return cause.params.systemCode;
   return cause instanceof Error && 'code' in cause ? cause.code : undefined;
 }
 
-function asRefusal(cause: unknown): unknown {
-  const code = systemCodeOf(cause);
+function toEngineError(cause: unknown): unknown {
+  const code = getSystemCode(cause);
   if (code === 'EROFS') return embeddedError('container-path-read-only', { what: 'the file system', cause });
   if (code === 'ENOSPC' || code === 'EDQUOT') return embeddedError('container-disk-full', { cause });
   return cause;

@@ -2,66 +2,68 @@ import type { Cancel } from '../../../base/index.ts';
 import { engineError } from '../../errors.ts';
 import type { EngineContext } from '../context.ts';
 import type { Container } from './container.ts';
-import { removesItself } from './record.ts';
+import { isAutoRemove } from './record.ts';
 import { removeContainer } from './stop.ts';
 
-/** A client that takes nothing of an ended container's last words for this long no longer holds its removal up. */
+/** Removal stops waiting for a client that reads none of the remaining output for this long. */
 const STALLED_CLIENT_MS = 60_000;
 
-/** Ended, or not to be started at the first try; and not about to be started again by a restart. */
-function isOver(container: Container): boolean {
+/** Reports whether the container has exited or failed to start, and is not being restarted or removed. */
+function isRemovable(container: Container): boolean {
   const { state } = container.record;
   const hasFailed = state.kind === 'created' && container.hasFailedToStart;
-  return (state.kind === 'exited' || hasFailed) && container.restarts === 0 && !container.isBeingRemoved;
+  return (state.kind === 'exited' || hasFailed) && container.restartsInFlight === 0 && !container.isBeingRemoved;
 }
 
 /**
- * Removals of containers that are to go once they have ended. What fails is noted and tried again by the engine's sweep; what the
- * daemon does not live to see is done by its next start.
+ * Removes containers that have `AutoRemove` set once they exit.
+ *
+ * A failed removal is logged, and the engine's sweep retries it. If the daemon stops first, recovery removes the
+ * container.
  */
-export class SelfRemovals {
-  readonly #underWay = new Map<Container, Promise<void>>();
+export class AutoRemover {
+  readonly #inFlight = new Map<Container, Promise<void>>();
   readonly #closing = new AbortController();
 
-  /** Begins the removal if it is due; no effect for one that is under way. */
-  consider(context: EngineContext, container: Container): void {
-    if (!removesItself(container.record) || !isOver(container)) return;
-    if (this.#closing.signal.aborted || this.#underWay.has(container)) return;
+  /** Starts removing the container if it is due for removal and no removal is in flight. */
+  removeIfDue(context: EngineContext, container: Container): void {
+    if (!isAutoRemove(container.record) || !isRemovable(container)) return;
+    if (this.#closing.signal.aborted || this.#inFlight.has(container)) return;
     const removal = this.#remove(context, container)
       .catch((cause: unknown) => {
         if (!this.#closing.signal.aborted)
-          context.log.warn({ container: container.record.id, cause }, 'ended container not removed');
+          context.log.warn({ container: container.record.id, cause }, 'failed to remove exited container');
       })
-      .finally(() => this.#underWay.delete(container));
-    this.#underWay.set(container, removal);
+      .finally(() => this.#inFlight.delete(container));
+    this.#inFlight.set(container, removal);
   }
 
-  /** Begins none any more; resolves when those under way have ended. */
+  /** Stops starting new removals and waits for those in flight. */
   async close(): Promise<void> {
     this.#closing.abort(engineError('engine-closed'));
-    await Promise.all(this.#underWay.values());
+    await Promise.all(this.#inFlight.values());
   }
 
   async #remove(context: EngineContext, container: Container): Promise<void> {
     const { signal } = this.#closing;
-    await lastWordsTaken(context, container, signal);
-    // Who reads slowly has left time for another to start it again; the end of that run comes here anew.
-    if (isOver(container)) await removeContainer(context, container, signal);
+    await waitForReaders(context, container, signal);
+    // The container may have been restarted while a slow client was reading. Its next exit triggers a new removal.
+    if (isRemovable(container)) await removeContainer(context, container, signal);
   }
 }
 
-/** Resolves when attached clients have read what there is, since the output goes with the container, or have stalled. */
-async function lastWordsTaken(context: EngineContext, container: Container, signal: AbortSignal): Promise<void> {
+/** Waits until attached clients have read all output or have stalled, because removal deletes the output. */
+async function waitForReaders(context: EngineContext, container: Container, signal: AbortSignal): Promise<void> {
   const { readers } = container;
   for (let isStalled = false; !readers.isEmpty && !isStalled; ) {
-    const taken = readers.taken;
-    const late = new AbortController();
-    const cancel: Cancel = context.clock.after(STALLED_CLIENT_MS, () => late.abort());
+    const readBefore = readers.chunksRead;
+    const timeout = new AbortController();
+    const cancel: Cancel = context.clock.after(STALLED_CLIENT_MS, () => timeout.abort());
     try {
-      await readers.emptied(AbortSignal.any([signal, late.signal]));
+      await readers.waitUntilEmpty(AbortSignal.any([signal, timeout.signal]));
     } catch (cause) {
-      if (signal.aborted || !late.signal.aborted) throw cause;
-      isStalled = readers.taken === taken;
+      if (signal.aborted || !timeout.signal.aborted) throw cause;
+      isStalled = readers.chunksRead === readBefore;
     } finally {
       cancel();
     }

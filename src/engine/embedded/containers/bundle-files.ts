@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { readIfThere } from '../../../os/index.ts';
+import { readIfExists } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../port/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
@@ -14,15 +14,16 @@ import { resolveResources, resolveSysctls } from '../spec/resources.ts';
 import type { ContainerRecord } from './record.ts';
 
 /**
- * The steps that write what runc and the container read in a bundle: `config.json`, `hosts`, `hostname` and `resolv.conf`. All of it
- * follows from the record and the machine, so that it needs no sync: it is written anew after a restart of the machine. Refuses what
- * the machine can't do.
+ * Returns the steps that write a bundle's `config.json`, `hosts`, `hostname` and `resolv.conf`.
+ *
+ * These files derive from the record and the host and are rewritten after a reboot, so they need no fsync. Throws if
+ * the host does not support the container's configuration.
  */
 export async function bundleFileSteps(context: EngineContext, record: ContainerRecord): Promise<readonly FileStep[]> {
   const { create, image } = record;
   const { host } = context;
   const bundle = context.journal.bundle(record.id);
-  const network = networkOf(record);
+  const network = networkPlan(record);
   const files = await networkFileSteps(bundle, record);
   const plan: ContainerPlan = {
     id: record.id,
@@ -44,7 +45,7 @@ export async function bundleFileSteps(context: EngineContext, record: ContainerR
     sysctls: resolveSysctls(create.HostConfig?.Sysctls ?? {}, network.kind !== 'host'),
     mounts: record.mounts,
     files: files.paths,
-    ...initOf(context, create),
+    ...initOptions(context, create),
   };
   const config = join(bundle, 'config.json');
   return [...files.steps, { kind: 'file', path: config, text: encodeOci(buildConfig(plan)), mode: 0o600 }];
@@ -56,7 +57,7 @@ export function workingDirectory(create: ContainerCreate, image: ImageRunConfig)
   return path;
 }
 
-function networkOf({ create, networkNamespace }: ContainerRecord): ContainerPlan['network'] {
+function networkPlan({ create, networkNamespace }: ContainerRecord): ContainerPlan['network'] {
   if (networkNamespace !== undefined) return { kind: 'joined', path: networkNamespace };
   return { kind: create.HostConfig?.NetworkMode === 'host' ? 'host' : 'own' };
 }
@@ -66,7 +67,7 @@ async function networkFileSteps(
   { create, hostname, addresses = [] }: ContainerRecord,
 ): Promise<{ readonly paths: ContainerPlan['files']; readonly steps: readonly FileStep[] }> {
   const config = create.HostConfig ?? {};
-  const texts = networkFiles({
+  const contents = networkFiles({
     hostname,
     addresses,
     domainname: create.Domainname ?? '',
@@ -74,7 +75,7 @@ async function networkFileSteps(
     dns: config.Dns ?? [],
     dnsSearch: config.DnsSearch ?? [],
     dnsOptions: config.DnsOptions ?? [],
-    hostResolvConf: (await readIfThere('/etc/resolv.conf')) ?? '',
+    hostResolvConf: (await readIfExists('/etc/resolv.conf')) ?? '',
   });
   const paths = {
     hosts: join(bundle, 'files/hosts'),
@@ -85,14 +86,14 @@ async function networkFileSteps(
   return {
     paths,
     steps: [
-      file(paths.hosts, texts.hosts),
-      file(paths.hostname, texts.hostname),
-      file(paths.resolvConf, texts.resolvConf),
+      file(paths.hosts, contents.hosts),
+      file(paths.hostname, contents.hostname),
+      file(paths.resolvConf, contents.resolvConf),
     ],
   };
 }
 
-function initOf(context: EngineContext, create: ContainerCreate): { readonly initPath?: string } {
+function initOptions(context: EngineContext, create: ContainerCreate): { readonly initPath?: string } {
   if (create.HostConfig?.Init !== true) return {};
   if (context.host.initPath === undefined)
     throw embeddedError('engine-tool-missing', { tool: 'catatonit', package: 'catatonit' });

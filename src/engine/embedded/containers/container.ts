@@ -1,44 +1,45 @@
 import { Semaphore } from '../../../base/index.ts';
 import type { Health } from '../health/health.ts';
-import type { LogKeeper } from '../logs/rotator.ts';
+import type { LogRotator } from '../logs/rotator.ts';
 import type { Journal } from './journal.ts';
 import { Readers } from './readers.ts';
 import type { ContainerPhase, ContainerRecord, ExitedPhase } from './record.ts';
 
 /**
- * A container while the daemon runs: its record and who waits for it. The record in memory is never ahead of the one on disk, but for
- * an end that the disk refused.
- * Changes of phase are made within `turns`, one at a time.
+ * The in-memory state of a container: its record and its watchers.
+ *
+ * The record in memory is never ahead of the record on disk, unless an exit could not be written. Phase changes are
+ * serialized by `lock`.
  */
 export class Container {
-  readonly turns = new Semaphore(1);
+  readonly lock = new Semaphore(1);
   readonly bundle: string;
-  /** While it runs and its log is kept. */
-  logKeeper: LogKeeper | undefined;
-  /** While it runs and has a check; the last verdict after it has ended. */
+  /** Set while the container runs with logging enabled. */
+  logRotator: LogRotator | undefined;
+  /** The current health of a container that has a health check. After an exit, it keeps the last result. */
   health: Health | undefined;
-  /** What its last run left could not be cleaned away: done again before it starts or goes. */
-  isUntidy = false;
-  /** Restarts under way: the end between stop and start is none to those who clean up. */
-  restarts = 0;
-  /** Its last start did not come to a run. */
+  /** True if cleanup after the last run failed. It is retried before the next start or removal. */
+  needsCleanup = false;
+  /** The number of restarts in flight. Auto-removal ignores the exit between the stop and the start. */
+  restartsInFlight = 0;
+  /** True if the last start attempt failed. */
   hasFailedToStart = false;
   /** Attached clients. */
   readonly readers = new Readers();
-  /** Clients of the next run, who are to be there before its first process is let go. */
-  readonly #expecting = new Set<() => Promise<void>>();
-  /** Clients that are told when the phase changes. */
+  /** Callbacks that attach clients to the next run before its init process starts. */
+  readonly #beforeStartHooks = new Set<() => Promise<void>>();
+  /** Callbacks to invoke when the phase changes. */
   readonly #watchers = new Set<() => void>();
   readonly #journal: Journal;
   #record: ContainerRecord;
   #isBeingRemoved = false;
-  #isGone = false;
+  #isRemoved = false;
   #isSaved = true;
   #lastExitCode = 0;
 
   constructor(record: ContainerRecord, journal: Journal) {
     this.#record = record;
-    this.#noteExitCode(record.state);
+    this.#recordExitCode(record.state);
     this.#journal = journal;
     this.bundle = journal.bundle(record.id);
   }
@@ -47,7 +48,7 @@ export class Container {
     return this.#record;
   }
 
-  /** Of the last run that ended or could not begin; 0 when there was none. Outlives the removal. */
+  /** The exit code of the last run or failed start, or 0 if there was none. It remains available after removal. */
   get lastExitCode(): number {
     return this.#lastExitCode;
   }
@@ -56,53 +57,59 @@ export class Container {
     return this.#record.state.kind === 'running';
   }
 
-  /** It runs, and its processes stand still. */
+  /** True if the container is running but its processes are frozen. */
   get isPaused(): boolean {
     const { state } = this.#record;
     return state.kind === 'running' && state.isPaused === true;
   }
 
-  /** Somebody removes it: nothing starts it any more. */
+  /** True once removal has started. The container can then no longer be started. */
   get isBeingRemoved(): boolean {
     return this.#isBeingRemoved;
   }
 
-  /** Removed, also from disk. */
-  get isGone(): boolean {
-    return this.#isGone;
+  /** True once the container has been removed from disk. */
+  get isRemoved(): boolean {
+    return this.#isRemoved;
   }
 
   get logDirectory(): string {
     return `${this.bundle}/logs`;
   }
 
-  /** False after an end that the disk refused: what the run has left must stay, for from that the next daemon learns it. */
+  /**
+   * False if an exit could not be written to the journal. The run's files must then be kept, because the next daemon
+   * recovers the exit from them.
+   */
   get isSaved(): boolean {
     return this.#isSaved;
   }
 
-  /** Makes the phase durable, then true; `announce` comes before anybody who waits for it goes on. */
-  async become(state: ContainerPhase, announce?: () => void): Promise<void> {
+  /** Persists the phase and then applies it in memory. `announce` runs before any watcher is notified. */
+  async transition(state: ContainerPhase, announce?: () => void): Promise<void> {
     const next = { ...this.#record, state };
     await this.#journal.write(next);
     this.#isSaved = true;
-    this.#take(next, announce);
+    this.#apply(next, announce);
   }
 
-  /** As `become`, for an end: that is true also where it can't be written. `refused` is told why. */
-  async end(state: ExitedPhase, refused: (cause: unknown) => void, announce?: () => void): Promise<void> {
+  /**
+   * Like `transition`, but for an exit, which is applied even if it cannot be persisted. `onWriteError` receives the
+   * write error.
+   */
+  async markExited(state: ExitedPhase, onWriteError: (cause: unknown) => void, announce?: () => void): Promise<void> {
     const next = { ...this.#record, state };
     try {
       await this.#journal.write(next);
       this.#isSaved = true;
     } catch (cause) {
       this.#isSaved = false;
-      refused(cause);
+      onWriteError(cause);
     }
-    this.#take(next, announce);
+    this.#apply(next, announce);
   }
 
-  /** Writes down an end that was refused. */
+  /** Retries writing a record whose exit could not be persisted. */
   async save(): Promise<void> {
     await this.#journal.write(this.#record);
     this.#isSaved = true;
@@ -116,77 +123,80 @@ export class Container {
     this.#record = next;
   }
 
-  #take(record: ContainerRecord, announce?: () => void): void {
+  #apply(record: ContainerRecord, announce?: () => void): void {
     this.#record = record;
-    this.#noteExitCode(record.state);
+    this.#recordExitCode(record.state);
     announce?.();
-    this.#tell();
+    this.#notify();
   }
 
-  beginRemoval(): void {
+  startRemoval(): void {
     this.#isBeingRemoved = true;
   }
 
-  /** Whoever waited for this removal may try. */
-  giveUpRemoval(): void {
+  /** Clears the removal flag, so that a waiting caller can retry the removal. */
+  abortRemoval(): void {
     this.#isBeingRemoved = false;
-    this.#tell();
+    this.#notify();
   }
 
-  /** Not journalled: the directory's new name is what says so. */
+  /** This phase is not written to the journal. Renaming the directory records it. */
   markRemoving(): void {
     this.#record = { ...this.#record, state: { kind: 'removing' } };
-    this.#tell();
+    this.#notify();
   }
 
-  markGone(): void {
-    this.#isGone = true;
-    this.#tell();
+  markRemoved(): void {
+    this.#isRemoved = true;
+    this.#notify();
   }
 
-  /** Calls back at every change of phase; returns how to take it back. */
+  /** Calls `onChange` on every phase change. Returns a function that unsubscribes. */
   watch(onChange: () => void): () => void {
     this.#watchers.add(onChange);
     return () => this.#watchers.delete(onChange);
   }
 
-  /** Has the next run wait for `join` when its monitor is there; returns how to take it back. */
-  whenMade(join: () => Promise<void>): () => void {
-    this.#expecting.add(join);
-    return () => this.#expecting.delete(join);
+  /** Registers a callback that the next run awaits once its monitor is up. Returns a function that unregisters it. */
+  beforeStart(hook: () => Promise<void>): () => void {
+    this.#beforeStartHooks.add(hook);
+    return () => this.#beforeStartHooks.delete(hook);
   }
 
-  /** To be called between the making of a run and its release. A client that fails to join is told so by its own means. */
-  async joined(onFailure: (cause: unknown) => void): Promise<void> {
-    const expected = [...this.#expecting];
-    this.#expecting.clear();
-    await Promise.all(expected.map((join) => join().catch(onFailure)));
+  /**
+   * Runs the callbacks from `beforeStart`, between `runc create` and `runc start`. A failure goes to `onFailure` and
+   * does not prevent the start.
+   */
+  async runBeforeStartHooks(onFailure: (cause: unknown) => void): Promise<void> {
+    const hooks = [...this.#beforeStartHooks];
+    this.#beforeStartHooks.clear();
+    await Promise.all(hooks.map((hook) => hook().catch(onFailure)));
   }
 
-  /** Resolves when `holds` is true, now or after a change; rejects when `signal` aborts. */
-  until(holds: () => boolean, signal?: AbortSignal): Promise<void> {
+  /** Resolves when `predicate` is true, either now or after a phase change. Rejects when `signal` aborts. */
+  waitUntil(predicate: () => boolean, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
-      if (holds()) return resolve();
+      if (predicate()) return resolve();
       if (signal?.aborted) return reject(signal.reason);
-      const finish = (end: () => void): void => {
+      const finish = (markExited: () => void): void => {
         release();
         signal?.removeEventListener('abort', onAbort);
-        end();
+        markExited();
       };
       const onAbort = (): void => finish(() => reject(signal?.reason));
       const release = this.watch(() => {
-        if (holds()) finish(resolve);
+        if (predicate()) finish(resolve);
       });
       signal?.addEventListener('abort', onAbort);
     });
   }
 
-  #noteExitCode(state: ContainerPhase): void {
+  #recordExitCode(state: ContainerPhase): void {
     if (state.kind === 'exited') this.#lastExitCode = state.exitCode;
     else if (state.kind === 'created') this.#lastExitCode = state.exitCode ?? 0;
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const watcher of [...this.#watchers]) watcher();
   }
 }

@@ -1,115 +1,120 @@
 import { join } from 'node:path';
 import { timestamp } from '../../../model/index.ts';
-import { isAlive, readIfThere } from '../../../os/index.ts';
+import { isAlive, readIfExists } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import type { ExitRecord } from '../runtime/exit-directory.ts';
 import type { Container } from './container.ts';
 import type { ExitedPhase } from './record.ts';
 import { exitedPhase, LOST_EXIT_CODE, MONITOR_LOST } from './recovery.ts';
-import { cleanRun, forgetRun } from './start.ts';
+import { cleanUpRun, removeRunFiles } from './start.ts';
 
-/** The monitor leaves a file when the kernel ended something of the container for memory. */
+/** The monitor creates this file when the kernel's OOM killer kills a process in the container. */
 export async function wasOomKilled(container: Container): Promise<boolean> {
-  return (await readIfThere(join(container.bundle, 'oom'))) !== undefined;
+  return (await readIfExists(join(container.bundle, 'oom'))) !== undefined;
 }
 
-function announce(context: EngineContext, container: Container, phase: ExitedPhase, atNs?: bigint): void {
+function emitExitEvents(context: EngineContext, container: Container, phase: ExitedPhase, atNs?: bigint): void {
   if (phase.oomKilled) context.events.emit(container.record, 'oom', {}, atNs);
   context.events.emit(container.record, 'die', { exitCode: String(phase.exitCode) }, atNs);
 }
 
-function stopKeeping(container: Container): void {
-  container.logKeeper?.keep();
-  container.logKeeper?.stop();
-  container.logKeeper = undefined;
+function stopLogRotation(container: Container): void {
+  container.logRotator?.retainCurrent();
+  container.logRotator?.stop();
+  container.logRotator = undefined;
 }
 
-async function end(context: EngineContext, container: Container, exit: ExitRecord): Promise<void> {
+async function finishRun(context: EngineContext, container: Container, exit: ExitRecord): Promise<void> {
   const { state, id } = container.record;
   if (state.kind !== 'running') return;
   const phase = exitedPhase(state.startedAt, exit, await wasOomKilled(container));
-  stopKeeping(container);
-  await endAs(context, container, phase, () => announce(context, container, phase));
-  // Who waits for the end knows it by now; a start or removal that follows waits for its turn behind this.
-  container.isUntidy = true;
+  stopLogRotation(container);
+  await recordExit(context, container, phase, () => emitExitEvents(context, container, phase));
+  // Waiters have already been notified. A following start or removal waits for the lock until this cleanup is done.
+  container.needsCleanup = true;
   await context.cgroups.removeContainer(id);
   if (container.isSaved) {
-    await context.runc.forget(id);
-    await forgetRun(context, container);
-    container.isUntidy = false;
+    await context.runc.removeState(id);
+    await removeRunFiles(context, container);
+    container.needsCleanup = false;
   }
-  context.selfRemovals.consider(context, container);
+  context.autoRemover.removeIfDue(context, container);
 }
 
-/** Brings a container to its end, for all who wait for it and, where the disk takes it, for later daemons. */
-export function endAs(
+/**
+ * Marks a container as exited and notifies its watchers. A failure to persist the exit is logged, and the sweep retries
+ * it.
+ */
+export function recordExit(
   context: EngineContext,
   container: Container,
   phase: ExitedPhase,
-  tell?: () => void,
+  announce?: () => void,
 ): Promise<void> {
-  const refused = (cause: unknown) =>
-    context.log.warn({ container: container.record.id, cause }, 'end of container not written yet');
-  return container.end(phase, refused, tell);
+  const onWriteError = (cause: unknown) =>
+    context.log.warn({ container: container.record.id, cause }, 'failed to persist container exit; will retry');
+  return container.markExited(phase, onWriteError, announce);
 }
 
-/** Tries again to write an end that the disk refused; that it was, was told then. */
-async function saveLate(context: EngineContext, container: Container): Promise<void> {
-  if (container.isSaved || container.isGone) return;
+/** Retries persisting an exit. The original failure was already logged. */
+async function retrySave(context: EngineContext, container: Container): Promise<void> {
+  if (container.isSaved || container.isRemoved) return;
   const isWritten = await container.save().then(
     () => true,
     () => false,
   );
-  if (isWritten && container.isUntidy) await cleanRun(context, container, false);
+  if (isWritten && container.needsCleanup) await cleanUpRun(context, container, false);
 }
 
-/** Called when a container's exit file may have come. */
-export async function noticeExit(context: EngineContext, id: string): Promise<void> {
+/** Handles a notification that a container's exit file may have appeared. */
+export async function handleExit(context: EngineContext, id: string): Promise<void> {
   const container = context.containers.get(id);
   if (container === undefined) return;
-  await container.turns.run(async () => {
+  await container.lock.run(async () => {
     const exit = container.isRunning ? await context.exits.read(id) : undefined;
-    if (exit !== undefined) await end(context, container, exit);
+    if (exit !== undefined) await finishRun(context, container, exit);
   });
 }
 
 /**
- * Looks for exits whose notice was lost and for monitors that were killed: such a container can't be watched any more, so it is
- * ended and reported with exit code 255 and the reason. One that resists is noted and holds up no other; the next sweep tries again.
+ * Checks for missed exit notifications and killed monitors.
+ *
+ * A container without a monitor cannot be supervised, so it is killed and reported with exit code 255 and the reason. A
+ * failure for one container is logged and does not block the others. The next sweep retries it.
  */
 export async function sweep(context: EngineContext): Promise<void> {
-  for (const id of await context.exits.list()) await noted(context, id, noticeExit(context, id));
+  for (const id of await context.exits.list()) await logFailure(context, id, handleExit(context, id));
   for (const container of context.containers.all()) {
     const { state } = container.record;
-    context.selfRemovals.consider(context, container);
+    context.autoRemover.removeIfDue(context, container);
     if (!container.isSaved) {
-      const saving = container.turns.run(() => saveLate(context, container));
-      await noted(context, container.record.id, saving);
+      const saving = container.lock.run(() => retrySave(context, container));
+      await logFailure(context, container.record.id, saving);
     }
     if (state.kind !== 'running' || (state.monitor !== undefined && (await isAlive(state.monitor)))) continue;
-    const ending = container.turns.run(() => endLost(context, container));
-    await noted(context, container.record.id, ending);
+    const operation = container.lock.run(() => handleLostMonitor(context, container));
+    await logFailure(context, container.record.id, operation);
   }
 }
 
-async function noted(context: EngineContext, id: string, ending: Promise<void>): Promise<void> {
+async function logFailure(context: EngineContext, id: string, operation: Promise<void>): Promise<void> {
   try {
-    await ending;
+    await operation;
   } catch (cause) {
-    context.log.error({ container: id, cause }, 'container exit');
+    context.log.error({ container: id, cause }, 'failed to handle container exit');
   }
 }
 
-async function endLost(context: EngineContext, container: Container): Promise<void> {
+async function handleLostMonitor(context: EngineContext, container: Container): Promise<void> {
   const { state, id } = container.record;
   if (state.kind !== 'running') return;
-  // Asked in this order: a monitor that ends in between has written its file before.
+  // Check the monitor before the exit file, because a monitor writes that file before it exits.
   if (state.monitor !== undefined && (await isAlive(state.monitor))) return;
-  const exit = await context.exits.readLeft(id);
-  if (exit !== undefined) return await end(context, container, exit);
+  const exit = await context.exits.readWithFallback(id);
+  if (exit !== undefined) return await finishRun(context, container, exit);
   context.log.warn({ container: id, monitor: state.monitor?.pid }, 'container monitor lost');
-  stopKeeping(container);
-  await cleanRun(context, container, false);
+  stopLogRotation(container);
+  await cleanUpRun(context, container, false);
   const phase: ExitedPhase = {
     kind: 'exited',
     startedAt: state.startedAt,
@@ -118,6 +123,6 @@ async function endLost(context: EngineContext, container: Container): Promise<vo
     oomKilled: false,
     error: MONITOR_LOST,
   };
-  await endAs(context, container, phase, () => announce(context, container, phase));
-  context.selfRemovals.consider(context, container);
+  await recordExit(context, container, phase, () => emitExitEvents(context, container, phase));
+  context.autoRemover.removeIfDue(context, container);
 }

@@ -10,7 +10,7 @@ import { FileWorker } from '../host/file-worker.ts';
 import { ExitDirectory } from '../runtime/exit-directory.ts';
 import { Container } from './container.ts';
 import { createContainer } from './create.ts';
-import { noticeExit, sweep } from './exit.ts';
+import { handleExit, sweep } from './exit.ts';
 import { Journal } from './journal.ts';
 import { pruneContainers } from './prune.ts';
 import type { ContainerPhase } from './record.ts';
@@ -19,7 +19,7 @@ import { removeContainer } from './stop.ts';
 import { ContainerTable } from './table.ts';
 
 const soon = () => AbortSignal.timeout(20_000);
-const idOf = (digit: string) => digit.repeat(64) as ContainerId;
+const containerId = (digit: string) => digit.repeat(64) as ContainerId;
 
 const running: ContainerPhase = {
   kind: 'running',
@@ -29,8 +29,8 @@ const running: ContainerPhase = {
   monitor: { pid: 2 ** 22 + 2, startTicks: '1' },
 };
 
-/** An engine's parts on a machine that fails once to clean away each container that `stuck` names. */
-describe('a machine that resists', () => {
+/** Uses fake engine components whose cleanup fails once for each container in `stuck`. */
+describe('cleanup failures', () => {
   let directory: string;
   let files: FileWorker;
   let journal: Journal;
@@ -48,38 +48,38 @@ describe('a machine that resists', () => {
     await writeFile(join(directory, 'run/boot-id'), 'this boot\n');
     files = new FileWorker();
     journal = new Journal(join(directory, 'containers'), files);
-    const cleanAway = async (id: string) => {
-      if (stuck.delete(id)) throw embeddedError('engine-tool-failed', { tool: 'runc delete', why: 'busy' });
+    const cleanUp = async (id: string) => {
+      if (stuck.delete(id)) throw embeddedError('engine-tool-failed', { tool: 'runc delete', reason: 'busy' });
     };
     const runc = {
       root: join(directory, 'run/runc'),
-      endPrograms: async () => undefined,
+      killHelperProcesses: async () => undefined,
       status: async () => undefined,
       delete: async (id: string) => {
-        await cleanAway(id);
-        await runc.forget(id);
+        await cleanUp(id);
+        await runc.removeState(id);
         deleted.push(id);
       },
-      forget: (id: string) => rm(join(directory, 'run/runc', id), { recursive: true, force: true }),
+      removeState: (id: string) => rm(join(directory, 'run/runc', id), { recursive: true, force: true }),
     };
-    const nothing = () => undefined;
-    const later = async () => undefined;
-    // The parts that ending, removal and recovery ask.
+    const noop = () => undefined;
+    const asyncNoop = async () => undefined;
+    // Only the components that exit handling, removal and recovery use.
     context = {
-      clock: { now: () => Date.parse('2026-01-02T00:00:00Z'), after: () => nothing },
-      log: { info: nothing, warn: nothing, error: (facts: unknown) => errors.push(facts) },
+      clock: { now: () => Date.parse('2026-01-02T00:00:00Z'), after: () => noop },
+      log: { info: noop, warn: noop, error: (fields: unknown) => errors.push(fields) },
       host: { bootId: 'this boot', bootedAtMs: 0 },
       runDirectory: join(directory, 'run'),
       files,
       journal,
       containers: new ContainerTable(),
-      volumes: { end: later, letGo: later, keep: later, recover: later },
-      images: { hold: () => true, release: nothing },
+      volumes: { unmount: asyncNoop, release: asyncNoop, disown: asyncNoop, recover: asyncNoop },
+      images: { retain: () => true, release: noop },
       runc,
-      cgroups: { removeContainer: cleanAway },
+      cgroups: { removeContainer: cleanUp },
       exits: new ExitDirectory(join(directory, 'exit'), runc.root),
-      events: { emit: nothing },
-      selfRemovals: { consider: nothing },
+      events: { emit: noop },
+      autoRemover: { removeIfDue: noop },
     } as unknown as EngineContext;
   });
   afterEach(async () => {
@@ -87,81 +87,90 @@ describe('a machine that resists', () => {
     await rm(directory, { recursive: true });
   });
 
-  async function known(digit: string, state: ContainerPhase): Promise<Container> {
-    const container = new Container(recordForTest({ id: idOf(digit), state }), journal);
+  async function writeContainer(digit: string, state: ContainerPhase): Promise<Container> {
+    const container = new Container(recordForTest({ id: containerId(digit), state }), journal);
     await mkdir(container.bundle);
     await journal.write(container.record);
     return container;
   }
 
-  test('one container that can’t be cleaned after a crash keeps no other from being recovered', async () => {
-    await known('a', running);
-    await known('b', running);
-    stuck.add(idOf('a'));
+  test('recovers the other containers when one cannot be cleaned up after a crash', async () => {
+    await writeContainer('a', running);
+    await writeContainer('b', running);
+    stuck.add(containerId('a'));
     await recover(context);
-    expect(context.containers.get(idOf('a'))?.record.state.kind).toBe('running');
-    expect(context.containers.get(idOf('b'))?.record.state).toMatchObject({ kind: 'exited', exitCode: 255 });
-    expect(errors).toMatchObject([{ container: idOf('a') }]);
+    expect(context.containers.get(containerId('a'))?.record.state.kind).toBe('running');
+    expect(context.containers.get(containerId('b'))?.record.state).toMatchObject({ kind: 'exited', exitCode: 255 });
+    expect(errors).toMatchObject([{ container: containerId('a') }]);
   });
 
-  test('a directory that can’t be taken away keeps no daemon from starting', async () => {
-    const [stays, goes] = ['e', 'f'].map((digit) => join(directory, 'containers', `${idOf(digit)}.removing`));
-    for (const path of [stays, goes]) await mkdir(path ?? '');
+  test('completes recovery when a directory cannot be removed', async () => {
+    const [undeletable, removable] = ['e', 'f'].map((digit) =>
+      join(directory, 'containers', `${containerId(digit)}.removing`),
+    );
+    for (const path of [undeletable, removable]) await mkdir(path ?? '');
     const perform = files.perform.bind(files);
     files.perform = async (steps) => {
-      if (steps.some(({ path }) => path === stays))
-        throw embeddedError('engine-files-failed', { path: '/', why: 'EBUSY' });
+      if (steps.some(({ path }) => path === undeletable))
+        throw embeddedError('engine-files-failed', { path: '/', reason: 'EBUSY' });
       await perform(steps);
     };
-    await known('b', running);
+    await writeContainer('b', running);
     await recover(context);
-    expect(context.containers.get(idOf('b'))?.record.state.kind).toBe('exited');
-    expect((await readdir(join(directory, 'containers'))).sort()).toEqual([idOf('b'), `${idOf('e')}.removing`]);
-    expect(errors).toMatchObject([{ container: idOf('e') }]);
+    expect(context.containers.get(containerId('b'))?.record.state.kind).toBe('exited');
+    expect((await readdir(join(directory, 'containers'))).sort()).toEqual([
+      containerId('b'),
+      `${containerId('e')}.removing`,
+    ]);
+    expect(errors).toMatchObject([{ container: containerId('e') }]);
   });
 
-  test('one container that can’t be ended after its monitor was killed keeps no other from being seen to', async () => {
-    const [resists, lost, ended] = [await known('a', running), await known('b', running), await known('d', running)];
-    for (const container of [resists, lost, ended]) context.containers.add(container);
-    await writeFile(context.exits.fileOf(idOf('d')), '3');
-    stuck.add(idOf('a')).add(idOf('d'));
+  test('sweeps the other containers when one with a killed monitor cannot be stopped', async () => {
+    const [failing, lost, exited] = [
+      await writeContainer('a', running),
+      await writeContainer('b', running),
+      await writeContainer('d', running),
+    ];
+    for (const container of [failing, lost, exited]) context.containers.add(container);
+    await writeFile(context.exits.pathFor(containerId('d')), '3');
+    stuck.add(containerId('a')).add(containerId('d'));
     await sweep(context);
-    expect(resists.isRunning).toBe(true);
+    expect(failing.isRunning).toBe(true);
     expect(lost.record.state).toMatchObject({ kind: 'exited', exitCode: 255 });
-    expect(ended.record.state).toMatchObject({ kind: 'exited', exitCode: 3 });
-    expect(errors).toMatchObject([{ container: idOf('d') }, { container: idOf('a') }]);
+    expect(exited.record.state).toMatchObject({ kind: 'exited', exitCode: 3 });
+    expect(errors).toMatchObject([{ container: containerId('d') }, { container: containerId('a') }]);
   });
 
-  test('what could not be cleaned away when a container ended is cleaned before it goes', async () => {
-    const container = await known('a', running);
+  test('retries a failed exit cleanup before removing the container', async () => {
+    const container = await writeContainer('a', running);
     context.containers.add(container);
-    await writeFile(context.exits.fileOf(idOf('a')), '3');
-    stuck.add(idOf('a'));
-    await expect(noticeExit(context, idOf('a'))).rejects.toThrow('busy');
+    await writeFile(context.exits.pathFor(containerId('a')), '3');
+    stuck.add(containerId('a'));
+    await expect(handleExit(context, containerId('a'))).rejects.toThrow('busy');
     expect(container.record.state).toMatchObject({ kind: 'exited', exitCode: 3 });
     await removeContainer(context, container, soon());
-    expect(deleted).toEqual([idOf('a')]);
-    expect(container.isGone).toBe(true);
+    expect(deleted).toEqual([containerId('a')]);
+    expect(container.isRemoved).toBe(true);
   });
 
-  test('a pruning takes away what it can', async () => {
-    const over = {
+  test('prunes the other containers when one cannot be removed', async () => {
+    const exitedPhase = {
       ...running,
       kind: 'exited',
       finishedAt: '2026-01-01T00:00:01Z',
       exitCode: 0,
       oomKilled: false,
     } as const;
-    const [resists, goes] = [await known('a', over), await known('b', over)];
-    for (const container of [resists, goes]) context.containers.add(container);
-    resists.isUntidy = true;
-    stuck.add(idOf('a'));
-    expect(await pruneContainers(context, new Map(), soon())).toMatchObject({ ContainersDeleted: [idOf('b')] });
-    expect(errors).toMatchObject([{ container: idOf('a') }]);
-    expect([resists.isGone, goes.isGone]).toEqual([false, true]);
+    const [failing, removable] = [await writeContainer('a', exitedPhase), await writeContainer('b', exitedPhase)];
+    for (const container of [failing, removable]) context.containers.add(container);
+    failing.needsCleanup = true;
+    stuck.add(containerId('a'));
+    expect(await pruneContainers(context, new Map(), soon())).toMatchObject({ ContainersDeleted: [containerId('b')] });
+    expect(errors).toMatchObject([{ container: containerId('a') }]);
+    expect([failing.isRemoved, removable.isRemoved]).toEqual([false, true]);
   });
 
-  describe('an end on a full disk', () => {
+  describe('an exit while the disk is full', () => {
     let isFull: boolean;
     let container: Container;
     beforeEach(async () => {
@@ -174,61 +183,61 @@ describe('a machine that resists', () => {
       };
       journal = new Journal(join(directory, 'containers'), disk as FileWorker);
       context = { ...context, journal };
-      container = await known('a', running);
+      container = await writeContainer('a', running);
       context.containers.add(container);
       isFull = true;
-      // The monitor could not write the other file, and has ended.
-      await mkdir(join(directory, 'run/runc', idOf('a')));
-      await writeFile(join(directory, 'run/runc', idOf('a'), 'exit'), '3');
+      // The monitor could not write the primary exit file and has exited.
+      await mkdir(join(directory, 'run/runc', containerId('a')));
+      await writeFile(join(directory, 'run/runc', containerId('a'), 'exit'), '3');
       await sweep(context);
       expect(container.record.state).toMatchObject({ kind: 'exited', exitCode: 3 });
     });
 
-    test('is written once there is room, and only then cleaned up after', async () => {
+    test('is persisted once space is available, and cleaned up only afterward', async () => {
       await sweep(context);
-      expect(await readdir(join(directory, 'run/runc'))).toEqual([idOf('a')]);
+      expect(await readdir(join(directory, 'run/runc'))).toEqual([containerId('a')]);
       isFull = false;
       await sweep(context);
       expect(await readdir(join(directory, 'run/runc'))).toEqual([]);
       expect(await journal.readAll()).toMatchObject([{ record: { state: { kind: 'exited', exitCode: 3 } } }]);
     });
 
-    test('holds up no other when it can’t be cleaned up after', async () => {
+    test('does not block other containers when its cleanup fails', async () => {
       isFull = false;
-      const lost = await known('b', running);
+      const lost = await writeContainer('b', running);
       context.containers.add(lost);
-      stuck.add(idOf('a'));
+      stuck.add(containerId('a'));
       await sweep(context);
-      expect(errors).toMatchObject([{ container: idOf('a') }]);
+      expect(errors).toMatchObject([{ container: containerId('a') }]);
       expect(lost.record.state).toMatchObject({ kind: 'exited', exitCode: 255 });
     });
 
-    test('is found again by every daemon that follows', async () => {
-      for (const isFullStill of [true, true, false, false]) {
-        isFull = isFullStill;
+    test('is recovered by every subsequent daemon', async () => {
+      for (const isStillFull of [true, true, false, false]) {
+        isFull = isStillFull;
         const next = { ...context, containers: new ContainerTable() };
         await recover(next);
-        expect(next.containers.get(idOf('a'))?.record.state).toMatchObject({ kind: 'exited', exitCode: 3 });
+        expect(next.containers.get(containerId('a'))?.record.state).toMatchObject({ kind: 'exited', exitCode: 3 });
       }
       expect(await readdir(join(directory, 'run/runc'))).toEqual([]);
     });
   });
 
-  test('who waits for a removal that fails takes it over', async () => {
-    const container = await known('a', { kind: 'starting', bootId: 'this boot', at: '2026-01-01T00:00:00Z' });
+  test('retries a failed removal for a caller that was waiting on it', async () => {
+    const container = await writeContainer('a', { kind: 'starting', bootId: 'this boot', at: '2026-01-01T00:00:00Z' });
     context.containers.add(container);
-    stuck.add(idOf('a'));
+    stuck.add(containerId('a'));
     const first = removeContainer(context, container, soon());
     const second = removeContainer(context, container, soon());
     await expect(first).rejects.toThrow('busy');
     await second;
-    expect(container.isGone).toBe(true);
+    expect(container.isRemoved).toBe(true);
   });
 
-  test('a making that fails tells why, lets its volumes go and its name be used again, whatever can’t be taken away', async () => {
-    const letGo: string[] = [];
+  test('reports the original error and releases the volumes and name when a create and its rollback both fail', async () => {
+    const released: string[] = [];
     const fullDisk = {
-      perform: () => Promise.reject(embeddedError('engine-files-failed', { path: '/', why: 'ENOSPC' })),
+      perform: () => Promise.reject(embeddedError('engine-files-failed', { path: '/', reason: 'ENOSPC' })),
     };
     const image = { id: 'sha256:i', repoDigests: [], config: { Cmd: ['true'] }, layers: [] };
     const full = {
@@ -237,14 +246,14 @@ describe('a machine that resists', () => {
       host: { ...context.host, kernel: [6, 1] },
       files: fullDisk,
       journal: new Journal(join(directory, 'containers'), fullDisk as unknown as FileWorker),
-      images: { hold: () => true, release: () => undefined, resolve: async () => image },
+      images: { retain: () => true, release: () => undefined, resolve: async () => image },
       accounts: new Map([['sha256:i', { passwd: '', group: '' }]]),
-      volumes: { letGo: async (id: string) => void letGo.push(id) },
+      volumes: { release: async (id: string) => void released.push(id) },
     } as unknown as EngineContext;
-    const made = createContainer(full, 'web', { Image: 'i', Volumes: { '/data': {} } }, { signal: soon() });
-    await expect(made).rejects.toThrow('ENOSPC');
-    expect(letGo).toEqual([idOf('c')]);
-    expect(errors).toMatchObject([{ container: idOf('c') }]);
-    expect(() => full.containers.reserveName('web', idOf('d'))).not.toThrow();
+    const creating = createContainer(full, 'web', { Image: 'i', Volumes: { '/data': {} } }, { signal: soon() });
+    await expect(creating).rejects.toThrow('ENOSPC');
+    expect(released).toEqual([containerId('c')]);
+    expect(errors).toMatchObject([{ container: containerId('c') }]);
+    expect(() => full.containers.reserveName('web', containerId('d'))).not.toThrow();
   });
 });

@@ -3,14 +3,14 @@ import { parseTimestamp, zeroTimestamp } from '../../../model/index.ts';
 import type { ContainerInspect, ContainerState } from '../../port/container.ts';
 import { effectiveHealthcheck } from '../health/health.ts';
 import { maskedPaths, readonlyPaths } from '../security/paths.ts';
-import { shownEnvironment } from '../spec/environment.ts';
+import { inspectEnvironment } from '../spec/environment.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
 import type { Container } from './container.ts';
-import { inspectedPorts, networkModeOf, shownNetworks } from './networks.ts';
+import { effectiveNetworkMode, inspectedPorts, toApiNetworks } from './networks.ts';
 import type { ContainerRecord } from './record.ts';
 
-/** `State` of a container as the Engine API has it. */
-export function stateOf(record: ContainerRecord): ContainerState {
+/** Returns the container's `State` in the Engine API format. */
+export function toContainerState(record: ContainerRecord): ContainerState {
   const { state } = record;
   const base = {
     Status: 'created',
@@ -55,7 +55,7 @@ export function stateOf(record: ContainerRecord): ContainerState {
   }
 }
 
-/** One entry of `Mounts`. */
+/** Returns one entry of `Mounts` in the Engine API format. */
 export function mountPoint(mount: ResolvedMount): Readonly<Record<string, unknown>> {
   if (mount.kind === 'tmpfs')
     return {
@@ -77,7 +77,7 @@ export function mountPoint(mount: ResolvedMount): Readonly<Record<string, unknow
   };
 }
 
-function configOf(record: ContainerRecord): Readonly<Record<string, unknown>> & ContainerInspect['Config'] {
+function toContainerConfig(record: ContainerRecord): Readonly<Record<string, unknown>> & ContainerInspect['Config'] {
   const { create, image } = record;
   const isOn = (value: boolean | undefined): boolean => value === true;
   const volumes = { ...image.config.Volumes, ...create.Volumes };
@@ -93,7 +93,7 @@ function configOf(record: ContainerRecord): Readonly<Record<string, unknown>> & 
     Tty: isOn(create.Tty),
     OpenStdin: isOn(create.OpenStdin),
     StdinOnce: isOn(create.StdinOnce),
-    Env: shownEnvironment(image.config.Env ?? [], create.Env ?? []),
+    Env: inspectEnvironment(image.config.Env ?? [], create.Env ?? []),
     Cmd: create.Cmd?.length ? create.Cmd : create.Entrypoint?.length ? null : (image.config.Cmd ?? null),
     ...(check === undefined ? {} : { Healthcheck: check }),
     Image: create.Image,
@@ -107,18 +107,18 @@ function configOf(record: ContainerRecord): Readonly<Record<string, unknown>> & 
   };
 }
 
-/** A field of a client that asks for nothing: no value, its own zero, or nothing in a list. */
-function isUnasked(name: string, value: unknown): boolean {
-  // Of this one 0 is a wish, and -1 is none.
+/** Reports whether a request field is unset: missing, a zero value, or an empty list. */
+function isUnset(name: string, value: unknown): boolean {
+  // For this field, 0 is a real value and -1 means unset.
   if (name === 'MemorySwappiness') return value === undefined || value === null || Number(value) === -1;
   const isEmpty = Array.isArray(value) && value.length === 0;
   return value === undefined || value === null || value === '' || value === 0 || isEmpty;
 }
 
-/** What was asked for, and elsewhere what is in force. */
-function hostConfigOf(record: ContainerRecord, cgroupVersion: 1 | 2): Readonly<Record<string, unknown>> {
+/** Returns the requested `HostConfig`, with effective defaults for unset fields. */
+function toHostConfig(record: ContainerRecord, cgroupVersion: 1 | 2): Readonly<Record<string, unknown>> {
   const config = record.create.HostConfig ?? {};
-  const asked = Object.fromEntries(Object.entries(config).filter(([name, value]) => !isUnasked(name, value)));
+  const requested = Object.fromEntries(Object.entries(config).filter(([name, value]) => !isUnset(name, value)));
   return {
     Binds: null,
     ContainerIDFile: '',
@@ -176,15 +176,15 @@ function hostConfigOf(record: ContainerRecord, cgroupVersion: 1 | 2): Readonly<R
     Ulimits: [],
     MaskedPaths: maskedPaths,
     ReadonlyPaths: readonlyPaths,
-    ...asked,
-    NetworkMode: networkModeOf(record),
+    ...requested,
+    NetworkMode: effectiveNetworkMode(record),
     RestartPolicy: { Name: 'no', MaximumRetryCount: 0 },
     LogConfig: { Type: record.log.driver, Config: config.LogConfig?.Config ?? {} },
   };
 }
 
-/** The document of `GET /containers/{id}/json`. */
-export function inspectDocument(
+/** Returns the response body of `GET /containers/{id}/json`. */
+export function toContainerInspect(
   container: Container,
   runningExecs: readonly string[],
   cgroupVersion: 1 | 2,
@@ -196,7 +196,7 @@ export function inspectDocument(
     Created: record.createdAt,
     Path: record.args[0] ?? '',
     Args: record.args.slice(1),
-    State: { ...stateOf(record), ...(container.health === undefined ? {} : { Health: container.health }) },
+    State: { ...toContainerState(record), ...(container.health === undefined ? {} : { Health: container.health }) },
     Image: record.image.id,
     ResolvConfPath: join(files, 'resolv.conf'),
     HostnamePath: join(files, 'hostname'),
@@ -210,7 +210,7 @@ export function inspectDocument(
     ProcessLabel: '',
     AppArmorProfile: '',
     ExecIDs: runningExecs.length > 0 ? runningExecs : null,
-    HostConfig: hostConfigOf(record, cgroupVersion),
+    HostConfig: toHostConfig(record, cgroupVersion),
     GraphDriver: {
       Data: {
         LowerDir: layers.join(':'),
@@ -223,7 +223,7 @@ export function inspectDocument(
     Mounts: record.mounts
       .filter((mount) => mount.kind !== 'tmpfs' || !(mount.target in (record.create.HostConfig?.Tmpfs ?? {})))
       .map(mountPoint),
-    Config: configOf(record),
+    Config: toContainerConfig(record),
     NetworkSettings: {
       Bridge: '',
       SandboxID: '',
@@ -242,12 +242,12 @@ export function inspectDocument(
       IPPrefixLen: 0,
       IPv6Gateway: '',
       MacAddress: '',
-      Networks: shownNetworks(record),
+      Networks: toApiNetworks(record),
     },
   };
 }
 
-/** Seconds since the epoch of an RFC 3339 time. */
-export function secondsOf(timestamp: string): number {
+/** Converts an RFC 3339 timestamp to Unix seconds. */
+export function toUnixSeconds(timestamp: string): number {
   return Number((parseTimestamp(timestamp) ?? 0n) / 1_000_000_000n);
 }

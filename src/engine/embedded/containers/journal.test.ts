@@ -6,7 +6,7 @@ import type { ContainerId } from '../../../model/index.ts';
 import { FileWorker } from '../host/file-worker.ts';
 import { Journal } from './journal.ts';
 
-test('a container that was put back and can’t be read again is set aside beside what was set aside before', async () => {
+test('quarantines the same container repeatedly without overwriting earlier copies', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'ruche-journal-'));
   const files = new FileWorker();
   const journal = new Journal(directory, files);
@@ -14,7 +14,7 @@ test('a container that was put back and can’t be read again is set aside besid
   for (const word of ['first', 'second', 'third']) {
     mkdirSync(journal.bundle(id));
     writeFileSync(join(journal.bundle(id), word), '');
-    expect(readdirSync(await journal.setAside(id))).toEqual([word]);
+    expect(readdirSync(await journal.quarantine(id))).toEqual([word]);
   }
   expect(await journal.readAll()).toEqual([]);
   await files.close();

@@ -2,25 +2,26 @@ import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RucheError } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import { readIfThere, syncDirectory } from '../../../os/index.ts';
+import { readIfExists, syncDirectory } from '../../../os/index.ts';
 import type { FileStep, FileWorker } from '../host/file-worker.ts';
 import { type ContainerRecord, decodeRecord, encodeRecord } from './record.ts';
 
-/** Ending of the name of a directory that is being removed. */
-const DOOMED = '.removing';
-/** Ending of the name of a directory whose record could not be read: kept for people to look at. */
-const DAMAGED = '.damaged';
+/** The suffix of a directory that is being removed. */
+const REMOVING_SUFFIX = '.removing';
+/** The suffix of a directory whose record is unreadable. Such directories are kept for manual inspection. */
+const DAMAGED_SUFFIX = '.damaged';
 
-/** What a start finds of a container: its record, or why it can't be read; neither for a directory without one. */
+/** A container directory found at startup. It has a record, a read error, or neither if the record file is missing. */
 export interface JournalEntry {
   readonly id: ContainerId;
   readonly record?: ContainerRecord;
-  readonly damage?: Error;
+  readonly readError?: Error;
 }
 
 /**
- * One directory a container: `container.json` is its journal, the rest its OCI bundle. A directory without a record is one whose
- * making or removal a crash cut short.
+ * Stores one directory per container. `container.json` is the record, and the other files are the OCI bundle.
+ *
+ * A directory without a record means that a crash interrupted the container's creation or removal.
  */
 export class Journal {
   readonly #directory: string;
@@ -35,21 +36,23 @@ export class Journal {
     return join(this.#directory, id);
   }
 
-  /** Rejects when the disk refuses it; the record before stays. */
+  /** Writes a record atomically. If the write fails, the previous record remains. */
   write(record: ContainerRecord): Promise<void> {
-    return this.#files.perform([this.writing(record)]);
+    return this.#files.perform([this.writeStep(record)]);
   }
 
   /**
-   * The step that writes a record. A start that is under way means nothing after an end of the machine, whose next start finds no
-   * monitor: its name is not synced, so that the phase before may come back then.
+   * Returns the step that writes a record.
+   *
+   * The directory is not synced for the `starting` phase. A start in progress does not survive a host crash, so it is
+   * harmless if the previous phase reappears.
    */
-  writing(record: ContainerRecord): FileStep {
+  writeStep(record: ContainerRecord): FileStep {
     const path = join(this.bundle(record.id), 'container.json');
-    return { kind: 'replace', path, text: encodeRecord(record), syncsName: record.state.kind !== 'starting' };
+    return { kind: 'replace', path, text: encodeRecord(record), syncDirectory: record.state.kind !== 'starting' };
   }
 
-  /** Everything there is. Rejects when a record was written by another version. */
+  /** Reads all container directories. Rejects if a record has a different format version. */
   async readAll(): Promise<readonly JournalEntry[]> {
     const names = (await readdir(this.#directory)).filter((name) => /^[0-9a-f]{64}$/.test(name));
     return await Promise.all(names.map((name) => this.#read(name as ContainerId)));
@@ -58,46 +61,48 @@ export class Journal {
   async #read(id: ContainerId): Promise<JournalEntry> {
     const path = join(this.bundle(id), 'container.json');
     try {
-      const text = await readIfThere(path);
+      const text = await readIfExists(path);
       return text === undefined ? { id } : { id, record: decodeRecord(text, id, path) };
     } catch (cause) {
-      if (!(cause instanceof Error) || (cause instanceof RucheError && cause.code !== 'engine-record-damaged'))
+      if (!(cause instanceof Error) || (cause instanceof RucheError && cause.code !== 'engine-record-corrupt'))
         throw cause;
-      return { id, damage: cause };
+      return { id, readError: cause };
     }
   }
 
-  /** Gives a container's directory another name, under which no start looks at it; resolves with its new path. */
-  async setAside(id: ContainerId): Promise<string> {
-    // One of that name may be there: somebody has put the container back, and it was no better.
+  /** Renames a container's directory so that recovery ignores it. Returns the new path. */
+  async quarantine(id: ContainerId): Promise<string> {
+    // The name may be taken if an operator restored the directory and it is still corrupt.
     const names = new Set(await readdir(this.#directory));
-    let name = id + DAMAGED;
-    for (let number = 2; names.has(name); number++) name = `${id}${DAMAGED}-${number}`;
+    let name = id + DAMAGED_SUFFIX;
+    for (let number = 2; names.has(name); number++) name = `${id}${DAMAGED_SUFFIX}-${number}`;
     await rename(this.bundle(id), join(this.#directory, name));
     await syncDirectory(this.#directory);
     return join(this.#directory, name);
   }
 
   /**
-   * Takes a container's directory away. Its name goes first, in one step: a crash leaves either the whole container or a directory
-   * that the next start removes. No sync: until the caller is told, the container may come back.
+   * Removes a container's directory. It is first renamed atomically, so a crash leaves either the complete container or
+   * a directory that recovery removes. The removal is not durable until the promise resolves.
    */
   remove(id: ContainerId): Promise<void> {
-    const doomed = this.bundle(id) + DOOMED;
+    const removingPath = this.bundle(id) + REMOVING_SUFFIX;
     return this.#files.perform([
-      { kind: 'rename', path: this.bundle(id), to: doomed },
-      { kind: 'remove-directory', path: doomed },
+      { kind: 'rename', path: this.bundle(id), to: removingPath },
+      { kind: 'remove-directory', path: removingPath },
       { kind: 'sync', path: this.#directory },
     ]);
   }
 
-  /** Containers whose removal a crash or a failure cut short. */
-  async halfRemoved(): Promise<readonly ContainerId[]> {
+  /** Returns the containers whose removal was interrupted by a crash or an error. */
+  async listInterruptedRemovals(): Promise<readonly ContainerId[]> {
     const names = await readdir(this.#directory);
-    return names.filter((name) => name.endsWith(DOOMED)).map((name) => name.slice(0, -DOOMED.length) as ContainerId);
+    return names
+      .filter((name) => name.endsWith(REMOVING_SUFFIX))
+      .map((name) => name.slice(0, -REMOVING_SUFFIX.length) as ContainerId);
   }
 
   finishRemoval(id: ContainerId): Promise<void> {
-    return this.#files.perform([{ kind: 'remove-directory', path: this.bundle(id) + DOOMED }]);
+    return this.#files.perform([{ kind: 'remove-directory', path: this.bundle(id) + REMOVING_SUFFIX }]);
   }
 }

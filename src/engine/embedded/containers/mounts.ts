@@ -2,12 +2,12 @@ import { mkdir, stat } from 'node:fs/promises';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { isThere } from '../host/path-exists.ts';
-import { lookUp } from '../rootfs/union.ts';
+import { pathExists } from '../host/path-exists.ts';
+import { resolveInLayers } from '../rootfs/union.ts';
 import type { MountRequest } from '../spec/mounts.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
 
-export interface MountPlace {
+export interface MountOwner {
   readonly container: ContainerId;
   readonly bundle: string;
   readonly layers: readonly string[];
@@ -16,14 +16,14 @@ export interface MountPlace {
 async function resolveVolume(
   context: EngineContext,
   request: MountRequest & { readonly kind: 'volume' },
-  place: MountPlace,
+  owner: MountOwner,
 ): Promise<ResolvedMount> {
-  const { container, bundle, layers } = place;
+  const { container, bundle, layers } = owner;
   const { volumes } = context;
   const { name: volumeName, path: source } = await volumes.claim(request, container);
-  const content = request.copy ? await lookUp(layers, request.target) : undefined;
+  const content = request.copy ? await resolveInLayers(layers, request.target) : undefined;
   if (content?.kind === 'directory')
-    await volumes.fill(volumeName, container, { bundle, layerCount: layers.length, path: content.path });
+    await volumes.populate(volumeName, container, { bundle, layerCount: layers.length, path: content.path });
   return {
     kind: 'volume',
     source,
@@ -36,46 +36,54 @@ async function resolveVolume(
   };
 }
 
-/** Finds or makes what a container mounts, adding each to `resolved` at once so that a failure can be undone. Volumes are filled one after the other: they share the bundle's mount point. */
+/**
+ * Resolves a container's mounts, creating sources where needed.
+ *
+ * Each mount is appended to `resolved` immediately, so that a failure can be rolled back. Volumes are populated
+ * sequentially because they share the bundle's mount point.
+ */
 export async function resolveMounts(
   context: EngineContext,
   requests: readonly MountRequest[],
-  place: MountPlace,
+  owner: MountOwner,
   resolved: ResolvedMount[],
 ): Promise<void> {
   for (const request of requests) {
-    if (request.kind === 'volume') resolved.push(await resolveVolume(context, request, place));
+    if (request.kind === 'volume') resolved.push(await resolveVolume(context, request, owner));
     else if (request.kind === 'tmpfs') resolved.push(request);
     else {
-      const source = await socketFor(request.source, context.apiSocket);
-      if (!(await isThere(source))) {
+      const source = await resolveBindSource(request.source, context.apiSocket);
+      if (!(await pathExists(source))) {
         if (!request.createSource)
           throw embeddedError('container-mount-invalid', {
             type: 'bind',
-            why: `bind source path does not exist: ${source}`,
+            reason: `bind source path does not exist: ${source}`,
           });
         await mkdir(source, { recursive: true });
       }
-      const { createSource: _made, ...mount } = request;
+      const { createSource: _createSource, ...mount } = request;
       resolved.push({ ...mount, source });
     }
   }
 }
 
-/** Where visualizers, proxies and the like are told to mount the API from. */
+/** The paths from which tools such as visualizers and proxies usually mount the Docker API. */
 const DOCKER_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
 
-/** What a bind of `source` mounts: ours in the place of Docker's socket, unless a Docker Engine of the machine has that. */
-export async function socketFor(
+/**
+ * Returns the source for a bind mount. Substitutes Ruche's API socket for the Docker socket, unless a Docker Engine on
+ * this host provides that socket.
+ */
+export async function resolveBindSource(
   source: string,
   apiSocket: string | undefined,
-  places: readonly string[] = DOCKER_SOCKETS,
+  dockerSockets: readonly string[] = DOCKER_SOCKETS,
 ): Promise<string> {
-  if (apiSocket === undefined || !places.includes(source) || (await isSocket(source))) return source;
+  if (apiSocket === undefined || !dockerSockets.includes(source) || (await isSocket(source))) return source;
   return apiSocket;
 }
 
-/** A directory there is what a mount of a missing socket has left. */
+/** Checks the file type, because mounting a missing socket leaves a directory at its path. */
 async function isSocket(path: string): Promise<boolean> {
   try {
     return (await stat(path)).isSocket();

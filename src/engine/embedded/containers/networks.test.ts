@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { inspectedPorts, isInNetwork, listedPorts, shownNetworks } from './networks.ts';
+import { inspectedPorts, isInNetwork, listedPorts, toApiNetworks } from './networks.ts';
 import type { ContainerRecord } from './record.ts';
 
 const running = { kind: 'running', startedAt: '', bootId: '', pid: 1 } as const;
@@ -13,23 +13,23 @@ const record: ContainerRecord = {
   networks: [{ id: 'abcdefghijkl', network: 'disco', addresses: ['fd00::3/64', '10.0.1.3/24'] }],
 };
 
-test('a container shows its addresses in each of its networks while it runs', () => {
+test("reports a container's addresses on each network only while it runs", () => {
   const address = { IPAddress: '10.0.1.3', IPPrefixLen: 24, GlobalIPv6Address: 'fd00::3', GlobalIPv6PrefixLen: 64 };
   const endpoint = { NetworkID: 'abcdefghijkl', MacAddress: '02:42:0a:00:01:03', Aliases: ['a1b2c3d4e5f6'] };
-  expect(shownNetworks(record)).toMatchObject({ disco: { ...address, ...endpoint } });
-  const ended = shownNetworks({ ...record, state: { kind: 'created' } });
-  expect(ended).toMatchObject({ disco: { IPAddress: '', IPPrefixLen: 0, GlobalIPv6Address: '', MacAddress: '' } });
+  expect(toApiNetworks(record)).toMatchObject({ disco: { ...address, ...endpoint } });
+  const stopped = toApiNetworks({ ...record, state: { kind: 'created' } });
+  expect(stopped).toMatchObject({ disco: { IPAddress: '', IPPrefixLen: 0, GlobalIPv6Address: '', MacAddress: '' } });
 });
 
-test('a container is found by the names and ids of its networks, or by its mode', () => {
+test('matches a container by network name, network ID or network mode', () => {
   expect(['disco', 'abcdefghijkl', 'abcd', 'abc', 'none'].map((value) => isInNetwork(record, value))).toEqual([
     ...[true, true, true, false, false],
   ]);
-  const { networks: _, ...alone } = record;
-  expect(['disco', 'none'].map((value) => isInNetwork(alone, value))).toEqual([false, true]);
+  const { networks: _, ...withoutNetworks } = record;
+  expect(['disco', 'none'].map((value) => isInNetwork(withoutNetworks, value))).toEqual([false, true]);
 });
 
-test('ports show where they are published, those that are only exposed as well; none of whoever has the machine’s own', () => {
+test('reports published and exposed ports, but none in host network mode', () => {
   expect(inspectedPorts(record)).toEqual({
     '8080/tcp': [{ HostIp: '0.0.0.0', HostPort: '30001' }],
     '53/udp': null,
@@ -38,6 +38,6 @@ test('ports show where they are published, those that are only exposed as well; 
     { IP: '0.0.0.0', PrivatePort: 8080, PublicPort: 30001, Type: 'tcp' },
     { PrivatePort: 53, Type: 'udp' },
   ]);
-  const onMachine = { ...record, create: { Image: '', HostConfig: { NetworkMode: 'host' } } };
-  expect([inspectedPorts(onMachine), listedPorts(onMachine)]).toEqual([{}, []]);
+  const hostNetworked = { ...record, create: { Image: '', HostConfig: { NetworkMode: 'host' } } };
+  expect([inspectedPorts(hostNetworked), listedPorts(hostNetworked)]).toEqual([{}, []]);
 });

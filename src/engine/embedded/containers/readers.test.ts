@@ -1,24 +1,24 @@
 import { expect, test } from 'vitest';
 import { Readers } from './readers.ts';
 
-test('who waits goes on when the last reader has ended, at once when there is none, and not after giving up', async () => {
+test('resolves waiters when no readers remain and rejects an aborted waiter', async () => {
   const readers = new Readers();
-  await readers.emptied(new AbortController().signal);
-  const [one, other] = [readers.begin(), readers.begin()];
-  const impatient = new AbortController();
-  const given = readers.emptied(impatient.signal);
+  await readers.waitUntilEmpty(new AbortController().signal);
+  const [one, other] = [readers.register(), readers.register()];
+  const controller = new AbortController();
+  const aborted = readers.waitUntilEmpty(controller.signal);
   let isEmpty = false;
-  const waiting = readers.emptied(new AbortController().signal).then(() => {
+  const waiting = readers.waitUntilEmpty(new AbortController().signal).then(() => {
     isEmpty = true;
   });
-  one.took();
-  one.end();
-  one.end();
+  one.recordRead();
+  one.close();
+  one.close();
   await Promise.resolve();
-  expect([isEmpty, readers.isEmpty, readers.taken]).toEqual([false, false, 1]);
-  impatient.abort(new Error('enough'));
-  await expect(given).rejects.toThrow('enough');
-  other.end();
+  expect([isEmpty, readers.isEmpty, readers.chunksRead]).toEqual([false, false, 1]);
+  controller.abort(new Error('enough'));
+  await expect(aborted).rejects.toThrow('enough');
+  other.close();
   await waiting;
   expect([isEmpty, readers.isEmpty]).toEqual([true, true]);
 });

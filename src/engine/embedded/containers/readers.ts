@@ -1,46 +1,46 @@
-/** Clients that read a container's output to its end, and how much they have taken: what holds its removal up. */
+/** Tracks the clients that are reading a container's output, and their progress. Auto-removal waits for them. */
 export class Readers {
-  readonly #reading = new Set<object>();
-  readonly #waiting = new Set<() => void>();
-  #taken = 0;
+  readonly #readers = new Set<object>();
+  readonly #waiters = new Set<() => void>();
+  #chunksRead = 0;
 
   get isEmpty(): boolean {
-    return this.#reading.size === 0;
+    return this.#readers.size === 0;
   }
 
-  /** Pieces that were taken so far, by all together. */
-  get taken(): number {
-    return this.#taken;
+  /** The total number of chunks that all clients have read. */
+  get chunksRead(): number {
+    return this.#chunksRead;
   }
 
-  /** A client begins to read. */
-  begin(): { readonly took: () => void; readonly end: () => void } {
+  /** Registers a reader. */
+  register(): { readonly recordRead: () => void; readonly close: () => void } {
     const reader = {};
-    this.#reading.add(reader);
+    this.#readers.add(reader);
     return {
-      took: () => {
-        this.#taken++;
+      recordRead: () => {
+        this.#chunksRead++;
       },
-      end: () => {
-        this.#reading.delete(reader);
-        if (this.isEmpty) for (const wake of [...this.#waiting]) wake();
+      close: () => {
+        this.#readers.delete(reader);
+        if (this.isEmpty) for (const wake of [...this.#waiters]) wake();
       },
     };
   }
 
-  /** Resolves when nobody reads; rejects when `signal` aborts. */
-  emptied(signal: AbortSignal): Promise<void> {
+  /** Resolves when no readers remain. Rejects when `signal` aborts. */
+  waitUntilEmpty(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.isEmpty) return resolve();
       if (signal.aborted) return reject(signal.reason);
-      const settle = (end: () => void): void => {
-        this.#waiting.delete(onEmpty);
+      const settle = (finish: () => void): void => {
+        this.#waiters.delete(onEmpty);
         signal.removeEventListener('abort', onAbort);
-        end();
+        finish();
       };
       const onEmpty = (): void => settle(resolve);
       const onAbort = (): void => settle(() => reject(signal.reason));
-      this.#waiting.add(onEmpty);
+      this.#waiters.add(onEmpty);
       signal.addEventListener('abort', onAbort);
     });
   }

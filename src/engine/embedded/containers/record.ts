@@ -2,20 +2,23 @@ import { type ContainerId, TASK_ID_LABEL } from '../../../model/index.ts';
 import type { ProcessIdentity } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../port/container.ts';
 import type { JoinedNetwork } from '../../port/engine.ts';
-import { damagedRecord, isObject, parseRecord } from '../host/parse-record.ts';
+import { corruptRecordError, isObject, parseRecord } from '../host/parse-record.ts';
 import type { ImageRunConfig } from '../image-source.ts';
 import type { ResolvedUser } from '../spec/user.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
 
-/** Format of `container.json`. Readers take this version; the first release has no other. */
+/** The format version of `container.json`. Readers accept only this version. */
 export const RECORD_VERSION = 1;
 
-/** A container as the journal has it; what the daemon needs to know after any crash. Replaced as a whole. */
+/**
+ * The persisted state of a container, with everything that the daemon needs after a crash. It is always replaced as a
+ * whole.
+ */
 export interface ContainerRecord {
   readonly version: typeof RECORD_VERSION;
   readonly id: ContainerId;
   readonly name: string;
-  /** RFC 3339. */
+  /** An RFC 3339 timestamp. */
   readonly createdAt: string;
   readonly image: {
     readonly id: string;
@@ -31,21 +34,24 @@ export interface ContainerRecord {
   readonly stopSignal: string;
   readonly mounts: readonly ResolvedMount[];
   readonly networkNamespace?: string;
-  /** Where its hostname leads. */
+  /** The addresses that the container's hostname resolves to. */
   readonly addresses?: readonly string[];
-  /** Those that its namespace is in. */
+  /** The networks that the container's network namespace is attached to. */
   readonly networks?: readonly JoinedNetwork[];
   readonly log: LogSettings;
   readonly state: ContainerPhase;
 }
 
-export function isOfTask(record: ContainerRecord): boolean {
+export function isTaskContainer(record: ContainerRecord): boolean {
   return record.create.Labels?.[TASK_ID_LABEL] !== undefined;
 }
 
-/** Whether the engine takes the container away once it does not run (`docker run --rm`). Containers of tasks are their agent's. */
-export function removesItself(record: ContainerRecord): boolean {
-  return record.create.HostConfig?.AutoRemove === true && !isOfTask(record);
+/**
+ * Reports whether the engine removes the container when it exits (`docker run --rm`). Task containers are removed by
+ * the agent instead.
+ */
+export function isAutoRemove(record: ContainerRecord): boolean {
+  return record.create.HostConfig?.AutoRemove === true && !isTaskContainer(record);
 }
 
 export interface LogSettings {
@@ -55,10 +61,10 @@ export interface LogSettings {
 }
 
 export type ContainerPhase =
-  /** Its directory is being filled. */
+  /** The container's directory is being populated. */
   | { readonly kind: 'creating' }
   | { readonly kind: 'created'; readonly lastError?: string; readonly exitCode?: number }
-  /** A monitor may be on its way. */
+  /** A monitor may be starting. */
   | { readonly kind: 'starting'; readonly bootId: string; readonly at: string }
   | RunningPhase
   | ExitedPhase
@@ -68,13 +74,16 @@ export interface RunningPhase {
   readonly kind: 'running';
   readonly startedAt: string;
   readonly bootId: string;
-  /** Of its first process. */
+  /** The PID of the container's init process. */
   readonly pid: number;
-  /** With which that number is its own, as `ProcessIdentity` has it. Absent when it had ended before it could be looked at. */
+  /**
+   * The start time that guards `pid` against reuse. See `ProcessIdentity`. Absent if the process exited before it could
+   * be inspected.
+   */
   readonly startTicks?: string;
-  /** Absent when it had ended before it could be looked at. */
+  /** Absent if the monitor exited before it could be inspected. */
   readonly monitor?: ProcessIdentity;
-  /** Somebody paused it: its processes stand still. */
+  /** Set while the container's processes are frozen. */
   readonly isPaused?: true;
 }
 
@@ -84,7 +93,7 @@ export interface ExitedPhase {
   readonly finishedAt: string;
   readonly exitCode: number;
   readonly oomKilled: boolean;
-  /** Why there is no true exit code, when there is none. */
+  /** The reason that the real exit code is unavailable, if it is. */
   readonly error?: string;
 }
 
@@ -92,20 +101,23 @@ export function encodeRecord(record: ContainerRecord): string {
   return JSON.stringify(record, (_key, value: unknown) => (typeof value === 'bigint' ? Number(value) : value));
 }
 
-/** Reads back the record of container `id`; throws as `parseRecord`, also for the record of another container. */
+/**
+ * Decodes the record of container `id`. Throws the same errors as `parseRecord`, and also if the record belongs to
+ * another container.
+ */
 export function decodeRecord(text: string, id: string, path: string): ContainerRecord {
   const parsed = parseRecord(text, path, RECORD_VERSION);
-  const wrong = Object.entries(fields).find(([name, isRight]) => !isRight(parsed[name]));
-  if (wrong !== undefined) throw damagedRecord(path, `its field ${wrong[0]} is missing or wrong`);
-  const record = parsed as unknown as ContainerRecord; // Every field that is not optional was looked at.
-  if (record.id !== id) throw damagedRecord(path, `it is the record of ${record.id}`);
+  const invalid = Object.entries(fieldValidators).find(([name, isValid]) => !isValid(parsed[name]));
+  if (invalid !== undefined) throw corruptRecordError(path, `field ${invalid[0]} is missing or invalid`);
+  const record = parsed as unknown as ContainerRecord; // All required fields were validated above.
+  if (record.id !== id) throw corruptRecordError(path, `the record belongs to container ${record.id}`);
   return record;
 }
 
-const isText = (value: unknown): boolean => typeof value === 'string';
-const areTexts = (value: unknown): boolean => Array.isArray(value) && value.every(isText);
+const isString = (value: unknown): boolean => typeof value === 'string';
+const isStringArray = (value: unknown): boolean => Array.isArray(value) && value.every(isString);
 
-const phaseKinds: Readonly<Record<ContainerPhase['kind'], readonly string[]>> = {
+const phaseStringFields: Readonly<Record<ContainerPhase['kind'], readonly string[]>> = {
   creating: [],
   created: [],
   starting: ['bootId', 'at'],
@@ -116,24 +128,28 @@ const phaseKinds: Readonly<Record<ContainerPhase['kind'], readonly string[]>> = 
 
 function isPhase(value: unknown): boolean {
   if (!isObject(value)) return false;
-  const texts = Object.entries(phaseKinds).find(([kind]) => kind === value.kind)?.[1];
-  return texts?.every((name) => isText(value[name])) === true;
+  const stringFields = Object.entries(phaseStringFields).find(([kind]) => kind === value.kind)?.[1];
+  return stringFields?.every((name) => isString(value[name])) === true;
 }
 
-/** What must be there for the daemon to work with a record. */
-const fields: Readonly<Record<string, (value: unknown) => boolean>> = {
+/** Validators for the required fields of a record. */
+const fieldValidators: Readonly<Record<string, (value: unknown) => boolean>> = {
   version: (value) => value === RECORD_VERSION,
-  id: isText,
-  name: isText,
-  createdAt: isText,
+  id: isString,
+  name: isString,
+  createdAt: isString,
   image: (value) =>
-    isObject(value) && isText(value.id) && isText(value.reference) && areTexts(value.layers) && isObject(value.config),
+    isObject(value) &&
+    isString(value.id) &&
+    isString(value.reference) &&
+    isStringArray(value.layers) &&
+    isObject(value.config),
   create: isObject,
-  args: areTexts,
-  env: areTexts,
-  hostname: isText,
+  args: isStringArray,
+  env: isStringArray,
+  hostname: isString,
   user: isObject,
-  stopSignal: isText,
+  stopSignal: isString,
   mounts: (value) => Array.isArray(value) && value.every(isObject),
   log: isObject,
   state: isPhase,

@@ -1,34 +1,34 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ContainerId } from '../../../model/index.ts';
-import { identify, isAlive, readIfThere, replaceFile } from '../../../os/index.ts';
+import { identify, isAlive, readIfExists, replaceFile } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import { readHealth } from '../health/saved-health.ts';
 import { bundleFileSteps } from './bundle-files.ts';
 import { Container } from './container.ts';
-import { endAs, wasOomKilled } from './exit.ts';
+import { recordExit, wasOomKilled } from './exit.ts';
 import type { ContainerRecord } from './record.ts';
-import { decideRecovery, type Findings } from './recovery.ts';
-import { cleanRun, keepLog, monitorPid } from './start.ts';
+import { decideRecovery, type ObservedState } from './recovery.ts';
+import { cleanUpRun, monitorPid, startLogRotation } from './start.ts';
 import { discard } from './stop.ts';
 
-/** The monitor of a container that was starting, if it lives. */
-async function livingMonitor(context: EngineContext, container: Container): Promise<Findings['monitor']> {
+/** Returns the monitor of a container that was starting, if it is still alive. */
+async function findLiveMonitor(context: EngineContext, container: Container): Promise<ObservedState['monitor']> {
   const pid = await monitorPid(context, container);
   return pid === undefined ? undefined : await identify(pid);
 }
 
-async function look(context: EngineContext, container: Container): Promise<Findings> {
+async function observe(context: EngineContext, container: Container): Promise<ObservedState> {
   const { state, id } = container.record;
   const ran = state.kind === 'running' || state.kind === 'starting';
   const isSameBoot = ran && state.bootId === context.host.bootId;
-  // Asked in this order: a monitor that ends in between has written its file before.
+  // Check the monitor before the exit file, because a monitor writes that file before it exits.
   const isMonitorAlive =
     isSameBoot && state.kind === 'running' && state.monitor !== undefined && (await isAlive(state.monitor));
-  const monitor = isSameBoot && state.kind === 'starting' ? await livingMonitor(context, container) : undefined;
+  const monitor = isSameBoot && state.kind === 'starting' ? await findLiveMonitor(context, container) : undefined;
   const runc = monitor === undefined ? undefined : await context.runc.status(id);
   const isWatched = isMonitorAlive || monitor !== undefined;
-  const exit = ran ? await (isWatched ? context.exits.read(id) : context.exits.readLeft(id)) : undefined;
+  const exit = ran ? await (isWatched ? context.exits.read(id) : context.exits.readWithFallback(id)) : undefined;
   return {
     isSameBoot,
     isMonitorAlive,
@@ -41,109 +41,113 @@ async function look(context: EngineContext, container: Container): Promise<Findi
   };
 }
 
-async function recoverOne(context: EngineContext, record: ContainerRecord, isNewBoot: boolean): Promise<void> {
+async function recoverContainer(context: EngineContext, record: ContainerRecord, isNewBoot: boolean): Promise<void> {
   const container = new Container(record, context.journal);
-  // First of all, so that whatever fails below it has its name, its image and its volumes.
+  // Register the container first, so that it keeps its name, image and volumes even if a later step fails.
   context.containers.add(container);
-  const hasImage = context.images.hold(record.image.id, record.id);
-  const findings = await look(context, container);
-  const decision = decideRecovery(record, findings, context.host.bootId);
+  const hasImage = context.images.retain(record.image.id, record.id);
+  const observed = await observe(context, container);
+  const decision = decideRecovery(record, observed, context.host.bootId);
   if (decision.kind === 'discard') return await discard(context, container);
-  if (!hasImage) context.log.warn({ container: record.id, image: record.image.id }, 'image of container is gone');
-  if (decision.kind === 'become') {
+  if (!hasImage) context.log.warn({ container: record.id, image: record.image.id }, 'container image no longer exists');
+  if (decision.kind === 'transition') {
     const { phase, clean } = decision;
-    const isTold = phase.kind === 'exited' && findings.exit !== undefined;
-    // What tells of the end goes only once that is written.
-    if (isTold) await endAs(context, container, phase);
-    container.isUntidy = clean;
-    if (clean && container.isSaved) await cleanRun(context, container, record.state.kind === 'starting');
-    if (!isTold) await (phase.kind === 'exited' ? endAs(context, container, phase) : container.become(phase));
+    const hasExitFile = phase.kind === 'exited' && observed.exit !== undefined;
+    // Delete the exit file only after the exit has been persisted.
+    if (hasExitFile) await recordExit(context, container, phase);
+    container.needsCleanup = clean;
+    if (clean && container.isSaved) await cleanUpRun(context, container, record.state.kind === 'starting');
+    if (!hasExitFile)
+      await (phase.kind === 'exited' ? recordExit(context, container, phase) : container.transition(phase));
     context.log.info({ container: record.id, from: record.state.kind, to: decision.phase.kind }, 'container recovered');
   }
   container.health = await readHealth(container);
-  if (container.isRunning) await keepLog(context, container);
-  else if (container.isSaved) await context.exits.forget(record.id);
-  // They were not synced, and the machine may be another now: more memory, another kernel, other addresses of name servers.
+  if (container.isRunning) await startLogRotation(context, container);
+  else if (container.isSaved) await context.exits.remove(record.id);
+  // The bundle files were not synced. The host's memory, kernel or DNS servers may also have changed.
   if (isNewBoot) await context.files.perform(await bundleFileSteps(context, container.record));
 }
 
 /**
- * Brings the engine's picture and the machine into agreement when the daemon starts: containers that run are adopted, those that
- * ended meanwhile get their true exit code and time, half-made ones go. Nobody listens yet, so nothing is announced: whoever
- * starts to watch lists first. One that resists keeps its phase and holds up no other: the next sweep ends it if it seemed to run,
- * whoever starts or removes it cleans first.
+ * Reconciles the journal with the host at daemon startup.
+ *
+ * Running containers are adopted, containers that exited in the meantime get their real exit code and time, and partly
+ * created containers are removed. No events are emitted, because watchers list the containers first.
+ *
+ * A container that fails to recover keeps its phase and does not block the others. If it is recorded as running, the
+ * next sweep stops it. A later start or removal cleans it up first.
  */
 export async function recover(context: EngineContext): Promise<void> {
   const isNewBoot = await isFirstSinceBoot(context);
-  if (isNewBoot) await forgetOldBoot(context);
-  const doomed = await context.journal.halfRemoved();
-  await Promise.all(doomed.map((id) => noted(context, id, () => context.journal.finishRemoval(id))));
-  const found = await context.journal.readAll();
+  if (isNewBoot) await clearRuncState(context);
+  const interrupted = await context.journal.listInterruptedRemovals();
+  await Promise.all(interrupted.map((id) => logFailure(context, id, () => context.journal.finishRemoval(id))));
+  const entries = await context.journal.readAll();
   await Promise.all(
-    found.map(async ({ id, record, damage }) => {
-      // With the volumes that were made for it: what it wrote may be all that is left of its work.
-      if (damage !== undefined) await context.volumes.keep(id);
-      await noted(context, id, async () => {
-        if (damage !== undefined) await setAside(context, id, damage);
-        else if (record === undefined) await removeUnknown(context, id);
-        else await recoverOne(context, record, isNewBoot);
+    entries.map(async ({ id, record, readError }) => {
+      // Keep the container's anonymous volumes, because they may hold the only copy of its data.
+      if (readError !== undefined) await context.volumes.disown(id);
+      await logFailure(context, id, async () => {
+        if (readError !== undefined) await quarantine(context, id, readError);
+        else if (record === undefined) await removeWithoutRecord(context, id);
+        else await recoverContainer(context, record, isNewBoot);
       });
     }),
   );
-  const known = new Set<string>(context.containers.all().map(({ record }) => record.id));
-  for (const id of await context.exits.list()) if (!known.has(id)) await context.exits.forget(id);
-  // Also of containers whose end was recorded, but which the daemon did not live to clean up after.
+  const containerIds = new Set<string>(context.containers.all().map(({ record }) => record.id));
+  for (const id of await context.exits.list()) if (!containerIds.has(id)) await context.exits.remove(id);
+  // This includes containers whose exit was recorded but not cleaned up before the daemon stopped.
   for (const id of await readdir(context.runc.root)) {
     const container = context.containers.get(id);
     if (container?.isRunning || container?.isSaved === false) continue;
-    if (container !== undefined) container.isUntidy = true;
-    await noted(context, id, async () => {
+    if (container !== undefined) container.needsCleanup = true;
+    await logFailure(context, id, async () => {
       await context.runc.delete(id);
       await context.cgroups.removeContainer(id);
-      if (container !== undefined) container.isUntidy = false;
+      if (container !== undefined) container.needsCleanup = false;
     });
   }
   await context.volumes.recover(
     context.containers.all().map(({ record, isRunning }) => ({ id: record.id, mounts: record.mounts, isRunning })),
   );
-  // Last: a start that was cut short is done again as a whole.
+  // Write the boot ID last, so that an interrupted recovery is repeated in full.
   if (isNewBoot) await replaceFile(bootFile(context), `${context.host.bootId}\n`);
 }
 
-/** Does what must be done for one container; that it fails is for operators to read. */
-async function noted(context: EngineContext, id: string, work: () => Promise<void>): Promise<void> {
+/** Runs a recovery step for one container and logs any failure. */
+async function logFailure(context: EngineContext, id: string, work: () => Promise<void>): Promise<void> {
   try {
     await work();
   } catch (cause) {
-    context.log.error({ container: id, cause }, 'container not recovered');
+    context.log.error({ container: id, cause }, 'failed to recover container');
   }
 }
 
-async function removeUnknown(context: EngineContext, id: ContainerId): Promise<void> {
+async function removeWithoutRecord(context: EngineContext, id: ContainerId): Promise<void> {
   await context.runc.delete(id);
   await context.journal.remove(id);
 }
 
 /**
- * Ends a container whose record can't be read, since nobody knows any more what it is, and keeps its directory for people to look
- * at. To its task it is lost.
+ * Kills a container whose record is unreadable, and keeps its directory for manual inspection. Its task sees the
+ * container as lost.
  */
-async function setAside(context: EngineContext, id: ContainerId, damage: Error): Promise<void> {
-  await context.runc.endPrograms(id);
+async function quarantine(context: EngineContext, id: ContainerId, readError: Error): Promise<void> {
+  await context.runc.killHelperProcesses(id);
   await context.runc.delete(id);
   await context.cgroups.removeContainer(id);
-  const path = await context.journal.setAside(id);
-  context.log.error({ container: id, path, cause: damage }, 'container record unreadable, set aside');
+  const path = await context.journal.quarantine(id);
+  context.log.error({ container: id, path, cause: readError }, 'quarantined container with unreadable record');
 }
 
 const bootFile = (context: EngineContext): string => join(context.runDirectory, 'boot-id');
 
 async function isFirstSinceBoot(context: EngineContext): Promise<boolean> {
-  return (await readIfThere(bootFile(context)))?.trim() !== context.host.bootId;
+  return (await readIfExists(bootFile(context)))?.trim() !== context.host.bootId;
 }
 
-/** runc's state and our pid files mean nothing after a restart of the machine; /run need not be a tmpfs that forgets them. */
-async function forgetOldBoot(context: EngineContext): Promise<void> {
+/** Clears runc's state, which is invalid after a reboot. This is necessary because /run is not always a tmpfs. */
+async function clearRuncState(context: EngineContext): Promise<void> {
   await rm(context.runc.root, { recursive: true, force: true });
   await mkdir(context.runc.root, { recursive: true, mode: 0o700 });
 }

@@ -1,90 +1,95 @@
 import { type Instant, unreachable } from '../../../base/index.ts';
-import { compareTimestamps, timestamp, timestampOfNanoseconds } from '../../../model/index.ts';
+import { compareTimestamps, timestamp, timestampFromNanos } from '../../../model/index.ts';
 import type { ExitRecord } from '../runtime/exit-directory.ts';
 import {
   type ContainerPhase,
   type ContainerRecord,
   type ExitedPhase,
+  isAutoRemove,
   type RunningPhase,
-  removesItself,
 } from './record.ts';
 
-/** Exit code when the true one is lost, as Docker reports it. */
+/** The exit code to report when the real one is lost. Docker uses the same value. */
 export const LOST_EXIT_CODE = 255;
 
-/** What a daemon that starts finds of a container that its journal knows. */
-export interface Findings {
+/** The observed state of a journaled container at daemon startup. */
+export interface ObservedState {
   readonly isSameBoot: boolean;
   readonly isMonitorAlive: boolean;
   readonly exit: ExitRecord | undefined;
   readonly oomKilled: boolean;
-  /** What runc says, asked only for containers that were starting. */
+  /** The status from runc. It is queried only for containers that were starting. */
   readonly runc: { readonly status: string; readonly pid: number } | undefined;
-  /** The monitor's identity as its file has it, if it lives. */
+  /** The monitor named in the PID file, if it is alive. */
   readonly monitor: RunningPhase['monitor'];
   readonly now: Instant;
   readonly bootedAtMs: Instant;
 }
 
-/** `clean`: end monitor, processes and cgroup of it that may be left, before the phase is written. */
-export type Recovery =
+/**
+ * A recovery decision. If `clean` is set, any leftover monitor, processes and cgroup must be removed before the phase
+ * is written.
+ */
+export type RecoveryDecision =
   | { readonly kind: 'discard' }
   | { readonly kind: 'keep'; readonly phase: ContainerPhase }
-  | { readonly kind: 'become'; readonly phase: ContainerPhase; readonly clean: boolean };
+  | { readonly kind: 'transition'; readonly phase: ContainerPhase; readonly clean: boolean };
 
-/** After the end of which the monitor told. Files have the kernel's time of its last tick: nothing seems to end before it began. */
+/**
+ * Builds the phase for an exit that the monitor reported. File timestamps have the granularity of a kernel tick, so the
+ * finish time is clamped to the start time.
+ */
 export function exitedPhase(startedAt: string, { atNs, code }: ExitRecord, oomKilled: boolean): ExitedPhase {
-  const at = timestampOfNanoseconds(atNs);
+  const at = timestampFromNanos(atNs);
   const finishedAt = compareTimestamps(at, startedAt) < 0 ? startedAt : at;
   return { kind: 'exited', startedAt, finishedAt, exitCode: code, oomKilled };
 }
 
 function recoverStarting(
   phase: ContainerPhase & { readonly kind: 'starting' },
-  findings: Findings,
+  observed: ObservedState,
   bootId: string,
-): Recovery {
+): RecoveryDecision {
   const startedAt = phase.at;
-  if (findings.exit !== undefined)
-    return { kind: 'become', clean: true, phase: exitedPhase(startedAt, findings.exit, findings.oomKilled) };
-  const { isSameBoot, monitor, runc } = findings;
-  // One that has stopped had run: its monitor is about to write the exit code, and is waited for as with any that runs.
+  if (observed.exit !== undefined)
+    return { kind: 'transition', clean: true, phase: exitedPhase(startedAt, observed.exit, observed.oomKilled) };
+  const { isSameBoot, monitor, runc } = observed;
+  // A stopped container did run, and its monitor is about to write the exit code. Treat it as running until then.
   if (isSameBoot && monitor !== undefined && (runc?.status === 'running' || runc?.status === 'stopped'))
-    return { kind: 'become', clean: false, phase: { kind: 'running', startedAt, bootId, pid: runc.pid, monitor } };
-  // Nobody was told that it runs: it is as if it had not been started.
-  return { kind: 'become', clean: true, phase: { kind: 'created' } };
+    return { kind: 'transition', clean: false, phase: { kind: 'running', startedAt, bootId, pid: runc.pid, monitor } };
+  // The start was never acknowledged, so treat the container as never started.
+  return { kind: 'transition', clean: true, phase: { kind: 'created' } };
 }
 
-function recoverRunning(phase: RunningPhase, findings: Findings): Recovery {
-  if (findings.exit !== undefined)
-    return { kind: 'become', clean: true, phase: exitedPhase(phase.startedAt, findings.exit, findings.oomKilled) };
-  if (findings.isSameBoot && findings.isMonitorAlive) return { kind: 'keep', phase };
+function recoverRunning(phase: RunningPhase, observed: ObservedState): RecoveryDecision {
+  if (observed.exit !== undefined)
+    return { kind: 'transition', clean: true, phase: exitedPhase(phase.startedAt, observed.exit, observed.oomKilled) };
+  if (observed.isSameBoot && observed.isMonitorAlive) return { kind: 'keep', phase };
   const lost: ExitedPhase = {
     kind: 'exited',
     startedAt: phase.startedAt,
-    finishedAt: timestamp(findings.isSameBoot ? findings.now : Math.min(findings.now, findings.bootedAtMs)),
+    finishedAt: timestamp(observed.isSameBoot ? observed.now : Math.min(observed.now, observed.bootedAtMs)),
     exitCode: LOST_EXIT_CODE,
     oomKilled: false,
-    error: findings.isSameBoot ? MONITOR_LOST : 'the machine was restarted while the container ran',
+    error: observed.isSameBoot ? MONITOR_LOST : 'the host was restarted while the container was running',
   };
-  return { kind: 'become', clean: true, phase: lost };
+  return { kind: 'transition', clean: true, phase: lost };
 }
 
-export const MONITOR_LOST =
-  "its exit code is not known: the container's monitor was killed, or found the run directory full";
+export const MONITOR_LOST = "exit code unknown: the container's monitor was killed or the run directory was full";
 
 /**
- * What becomes of a container when the daemon starts, from what the journal says and what is there. Total: every state that a
- * crash at any moment can leave has an answer, and deciding twice gives the same.
+ * Decides what to do with a container at daemon startup, based on its record and its observed state. The decision is
+ * idempotent and covers every state that a crash can leave.
  */
-export function decideRecovery(record: ContainerRecord, findings: Findings, bootId: string): Recovery {
-  const decision = decidePhase(record, findings, bootId);
-  const runs = decision.kind !== 'discard' && decision.phase.kind === 'running';
-  // Whoever made it has lost the daemon meanwhile, and would neither start nor remove it.
-  return removesItself(record) && !runs ? { kind: 'discard' } : decision;
+export function decideRecovery(record: ContainerRecord, observed: ObservedState, bootId: string): RecoveryDecision {
+  const decision = decidePhase(record, observed, bootId);
+  const isRunning = decision.kind !== 'discard' && decision.phase.kind === 'running';
+  // The client that created an auto-remove container has lost its connection and will neither start nor remove it.
+  return isAutoRemove(record) && !isRunning ? { kind: 'discard' } : decision;
 }
 
-function decidePhase(record: ContainerRecord, findings: Findings, bootId: string): Recovery {
+function decidePhase(record: ContainerRecord, observed: ObservedState, bootId: string): RecoveryDecision {
   const phase = record.state;
   switch (phase.kind) {
     case 'creating':
@@ -94,9 +99,9 @@ function decidePhase(record: ContainerRecord, findings: Findings, bootId: string
     case 'exited':
       return { kind: 'keep', phase };
     case 'starting':
-      return recoverStarting(phase, findings, bootId);
+      return recoverStarting(phase, observed, bootId);
     case 'running':
-      return recoverRunning(phase, findings);
+      return recoverRunning(phase, observed);
     default:
       return unreachable(phase);
   }

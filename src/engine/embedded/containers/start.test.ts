@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { startFailure } from './start.ts';
 
-const create = 'runc create failed: unable to start container process: ';
+const prefix = 'runc create failed: unable to start container process: ';
 
 test.each([
   ['nosuch', 'exec: "nosuch": executable file not found in $PATH', 127, 'container-command-not-runnable'],
@@ -14,10 +14,10 @@ test.each([
     128,
     'container-start-failed',
   ],
-])('%s: %s: code %i', (command, why, exitCode, code) => {
-  const failure = startFailure(`${create}${why}`, command);
-  expect(failure).toMatchObject({ exitCode, refusal: { code } });
-  expect(failure.refusal.message).toBe(
-    `failed to create shim task: OCI runtime create failed: ${create}${why}: unknown`,
+])('maps a failed start of %s (%s) to exit code %i', (command, reason, exitCode, code) => {
+  const failure = startFailure(`${prefix}${reason}`, command);
+  expect(failure).toMatchObject({ exitCode, error: { code } });
+  expect(failure.error.message).toBe(
+    `failed to create shim task: OCI runtime create failed: ${prefix}${reason}: unknown`,
   );
 });

@@ -1,76 +1,79 @@
 import { join } from 'node:path';
 import type { RucheError } from '../../../base/index.ts';
 import { timestamp } from '../../../model/index.ts';
-import { argumentsOf, identify, killNow, readIfThere } from '../../../os/index.ts';
+import { identify, killNow, processArguments, readIfExists } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { isThere } from '../host/path-exists.ts';
-import { LogKeeper } from '../logs/rotator.ts';
+import { pathExists } from '../host/path-exists.ts';
+import { LogRotator } from '../logs/rotator.ts';
 import { type MonitorOutcome, startMonitor } from '../runtime/monitor.ts';
-import { isProgramOf } from '../runtime/runc.ts';
+import { isHelperProcess } from '../runtime/runc.ts';
 import type { Container } from './container.ts';
 import type { ContainerPhase, RunningPhase } from './record.ts';
 
-/** Files that a run leaves in the bundle and the next must not find; a runc that was killed leaves its draft `.pidfile`. */
+/**
+ * Files that a run leaves in the bundle and that must be removed before the next run. A killed runc leaves its
+ * temporary `.pidfile`.
+ */
 const runFiles = ['oom', 'pidfile', '.pidfile', 'conmon.pid', 'attach', 'ctl', 'winsz'];
 
-/** Ends everything of a run that may be left: monitor, processes, cgroup, runc's state, files. Safe to repeat. */
-export async function cleanRun(context: EngineContext, container: Container, mayBeStarting: boolean): Promise<void> {
+/** Removes everything left over from a run: the monitor, processes, cgroup, runc state and files. It is idempotent. */
+export async function cleanUpRun(context: EngineContext, container: Container, mayBeStarting: boolean): Promise<void> {
   const { id } = container.record;
-  if (mayBeStarting) await context.runc.endPrograms(id);
+  if (mayBeStarting) await context.runc.killHelperProcesses(id);
   else {
     const pid = await monitorPid(context, container);
     if (pid !== undefined) killNow(pid);
   }
   await context.runc.delete(id);
   await context.cgroups.removeContainer(id);
-  await forgetRun(context, container);
-  container.isUntidy = false;
+  await removeRunFiles(context, container);
+  container.needsCleanup = false;
 }
 
-/** The monitor that the bundle's file names, if the number is still its own. */
+/** Returns the PID from the bundle's `conmon.pid`, if that process is still this container's monitor. */
 export async function monitorPid(context: EngineContext, container: Container): Promise<number | undefined> {
-  const pid = Number(await readIfThere(join(container.bundle, 'conmon.pid')));
-  const args = pid > 0 ? await argumentsOf(pid) : undefined;
-  return args !== undefined && isProgramOf(args, container.record.id, context.runc.root) ? pid : undefined;
+  const pid = Number(await readIfExists(join(container.bundle, 'conmon.pid')));
+  const args = pid > 0 ? await processArguments(pid) : undefined;
+  return args !== undefined && isHelperProcess(args, container.record.id, context.runc.root) ? pid : undefined;
 }
 
-/** Takes away what a run has left in files. */
-export async function forgetRun(context: EngineContext, container: Container): Promise<void> {
-  const paths = [context.exits.fileOf(container.record.id), ...runFiles.map((name) => join(container.bundle, name))];
+/** Removes the files that a run left behind and unmounts the container's volumes. */
+export async function removeRunFiles(context: EngineContext, container: Container): Promise<void> {
+  const paths = [context.exits.pathFor(container.record.id), ...runFiles.map((name) => join(container.bundle, name))];
   await context.files.perform(paths.map((path) => ({ kind: 'remove-file', path })));
-  await context.volumes.end(container.record);
+  await context.volumes.unmount(container.record);
 }
 
-export async function keepLog(context: EngineContext, container: Container): Promise<void> {
+export async function startLogRotation(context: EngineContext, container: Container): Promise<void> {
   const { log, id } = container.record;
-  container.logKeeper?.stop();
-  container.logKeeper = undefined;
+  container.logRotator?.stop();
+  container.logRotator = undefined;
   if (log.driver === 'none') return;
-  container.logKeeper = new LogKeeper(container.logDirectory, log.maxFiles, (cause) =>
-    context.log.warn({ container: id, cause }, 'container log rotation'),
+  container.logRotator = new LogRotator(container.logDirectory, log.maxFiles, (cause) =>
+    context.log.warn({ container: id, cause }, 'failed to rotate container log'),
   );
-  await container.logKeeper.start();
+  await container.logRotator.start();
 }
 
-/** Exit code and error of a container that could not be started, by the text of runc, as dockerd tells them apart. */
+/** Derives the exit code and the error of a failed start from runc's message, as dockerd does. */
 export function startFailure(
   message: string,
   command: string,
-): { readonly exitCode: number; readonly refusal: RucheError } {
-  const isOfCommand = message.includes(`exec: "${command}":`);
+): { readonly exitCode: number; readonly error: RucheError } {
+  const isCommandError = message.includes(`exec: "${command}":`);
   const exitCode =
-    isOfCommand && /executable file not found|no such file or directory/i.test(message)
+    isCommandError && /executable file not found|no such file or directory/i.test(message)
       ? 127
-      : isOfCommand && /permission denied|is a directory/i.test(message)
+      : isCommandError && /permission denied|is a directory/i.test(message)
         ? 126
         : 128;
   const code = exitCode === 128 ? 'container-start-failed' : 'container-command-not-runnable';
-  return { exitCode, refusal: embeddedError(code, { why: message }) };
+  return { exitCode, error: embeddedError(code, { reason: message }) };
 }
 
-/** What a container is after a start that failed: how an earlier run of it ended stays known. */
-function notStarted(
+/** Returns the phase after a failed start. A container that ran before stays in the `exited` phase. */
+function phaseAfterFailedStart(
   before: ContainerPhase,
   failure?: { readonly exitCode: number; readonly error: string },
 ): ContainerPhase {
@@ -78,10 +81,10 @@ function notStarted(
   return { kind: 'created', ...(failure && { exitCode: failure.exitCode, lastError: failure.error }) };
 }
 
-/** runc could not make the container or let it go; the text is runc's. */
-class StartRefused extends Error {}
+/** runc failed to create or start the container. The message comes from runc. */
+class RuncStartError extends Error {}
 
-function monitor(context: EngineContext, container: Container): Promise<MonitorOutcome> {
+function launchMonitor(context: EngineContext, container: Container): Promise<MonitorOutcome> {
   const { record, bundle } = container;
   const { host, runc } = context;
   return startMonitor(
@@ -95,7 +98,7 @@ function monitor(context: EngineContext, container: Container): Promise<MonitorO
       conmonPath: host.conmonPath,
       tty: record.create.Tty === true,
       stdin: record.create.OpenStdin === true,
-      // A terminal is not closed with a client: the next one may type.
+      // A terminal stays open when a client detaches, so that the next client can type.
       keepsStdinOpen: record.create.StdinOnce !== true || record.create.Tty === true,
       log:
         record.log.driver === 'none'
@@ -106,91 +109,94 @@ function monitor(context: EngineContext, container: Container): Promise<MonitorO
   );
 }
 
-/** The record of a container whose monitor runs and which was let go. */
+/** Starts the monitor and the container's process, and returns the running phase. */
 async function run(
   context: EngineContext,
   container: Container,
   bootId: string,
   linked: Promise<void>,
 ): Promise<RunningPhase> {
-  // A kernel setting may be that of a link.
+  // A sysctl may refer to a network interface, so the interfaces must exist first.
   if (Object.keys(container.record.create.HostConfig?.Sysctls ?? {}).length > 0) await linked;
-  await context.volumes.begin(container.record);
-  const outcome = await monitor(context, container);
-  if (outcome.kind === 'failed') throw new StartRefused(outcome.message);
-  // The monitor has made the log file by now.
-  await keepLog(context, container);
-  await container.joined((cause) =>
-    context.log.warn({ container: container.record.id, cause }, 'client not attached before the start'),
+  await context.volumes.mount(container.record);
+  const outcome = await launchMonitor(context, container);
+  if (outcome.kind === 'failed') throw new RuncStartError(outcome.message);
+  // The monitor has created the log file by now.
+  await startLogRotation(context, container);
+  await container.runBeforeStartHooks((cause) =>
+    context.log.warn({ container: container.record.id, cause }, 'failed to attach client before container start'),
   );
-  const [monitorIdentity, first] = await Promise.all([identify(outcome.monitorPid), identify(outcome.pid)]);
+  const [monitorIdentity, initProcess] = await Promise.all([identify(outcome.monitorPid), identify(outcome.pid)]);
   await linked;
   const startedAt = timestamp(context.clock.now());
   const { error } = await context.runc.start(container.record.id, outcome.pid);
-  if (error !== undefined) throw new StartRefused(error);
+  if (error !== undefined) throw new RuncStartError(error);
   return {
     kind: 'running',
     startedAt,
     bootId,
     pid: outcome.pid,
-    ...(first && { startTicks: first.startTicks }),
+    ...(initProcess && { startTicks: initProcess.startTicks }),
     ...(monitorIdentity === undefined ? {} : { monitor: monitorIdentity }),
   };
 }
 
-/** After a start that failed at any point: nothing of it stays, and the record says why. Gives the error to tell. */
-async function giveUp(
+/** Cleans up after a failed start and records the reason. Returns the error to report. */
+async function rollBackStart(
   context: EngineContext,
   container: Container,
   before: ContainerPhase,
   cause: unknown,
 ): Promise<unknown> {
   const { record } = container;
-  const failure = cause instanceof StartRefused ? startFailure(cause.message, record.args[0] ?? '') : undefined;
-  const error = failure?.refusal ?? cause;
-  container.logKeeper?.stop();
-  container.logKeeper = undefined;
+  const failure = cause instanceof RuncStartError ? startFailure(cause.message, record.args[0] ?? '') : undefined;
+  const error = failure?.error ?? cause;
+  container.logRotator?.stop();
+  container.logRotator = undefined;
   container.hasFailedToStart = true;
   try {
-    await cleanRun(context, container, true);
-    const told = failure && { exitCode: failure.exitCode, error: failure.refusal.message };
-    await container.become(notStarted(before, told));
-    context.selfRemovals.consider(context, container);
-  } catch (second) {
-    // It stays in phase `starting`: whoever starts or removes it next cleans first, and so does the next daemon.
-    context.log.error({ container: record.id, cause: second }, 'container start not undone');
+    await cleanUpRun(context, container, true);
+    const details = failure && { exitCode: failure.exitCode, error: failure.error.message };
+    await container.transition(phaseAfterFailedStart(before, details));
+    context.autoRemover.removeIfDue(context, container);
+  } catch (cleanupError) {
+    // The container stays in the `starting` phase. The next start, removal or recovery cleans it up first.
+    context.log.error({ container: record.id, cause: cleanupError }, 'failed to clean up after failed container start');
   }
   return error;
 }
 
-async function startNow(context: EngineContext, container: Container, linked: Promise<void>): Promise<void> {
+async function startLocked(context: EngineContext, container: Container, linked: Promise<void>): Promise<void> {
   const { record } = container;
   if (container.isBeingRemoved) throw embeddedError('container-being-removed', { id: record.id });
   const before = record.state;
   if (before.kind === 'running') return;
-  if (record.networkNamespace !== undefined && !(await isThere(record.networkNamespace)))
-    throw embeddedError('container-network-gone', { name: record.name, path: record.networkNamespace });
-  // First of all: cleaning takes away what else tells of the last end.
+  if (record.networkNamespace !== undefined && !(await pathExists(record.networkNamespace)))
+    throw embeddedError('container-network-removed', { name: record.name, path: record.networkNamespace });
+  // Persist the last exit first, because cleanup deletes the only other record of it.
   if (!container.isSaved) await container.save();
-  if (before.kind === 'starting' || container.isUntidy) await cleanRun(context, container, before.kind === 'starting');
-  else if (before.kind === 'exited') await forgetRun(context, container);
+  if (before.kind === 'starting' || container.needsCleanup)
+    await cleanUpRun(context, container, before.kind === 'starting');
+  else if (before.kind === 'exited') await removeRunFiles(context, container);
   const { bootId } = context.host;
-  await container.become({ kind: 'starting', bootId, at: timestamp(context.clock.now()) });
+  await container.transition({ kind: 'starting', bootId, at: timestamp(context.clock.now()) });
   try {
     const phase = await run(context, container, bootId, linked);
     container.hasFailedToStart = false;
-    await container.become(phase, () => context.events.emit(container.record, 'start'));
+    await container.transition(phase, () => context.events.emit(container.record, 'start'));
   } catch (cause) {
-    throw await giveUp(context, container, before, cause);
+    throw await rollBackStart(context, container, before, cause);
   }
 }
 
 /**
- * Starts a container; one that runs is left alone. Resolves when its process has been let go, which waits for `linked`.
+ * Starts a container, unless it is already running. Waits for `linked` before starting the process, and resolves once
+ * the process has started.
  *
- * Measured on 2 cores, kernel 6.18, cgroup v1, against the same steps by hand (mkdir, overlay, conmon, runc create and start) in the
- * same run, medians per container: idle 43 ms; on a busy machine one by one 62 ms (by hand 71), 4 at once 36 (38), 8 at once
- * 47 (54). Removal of 50 at once 17 ms each (17). What the journal adds is below what the runs differ.
+ * Median times per container on 2 cores, kernel 6.18 and cgroup v1 follow. The figures in parentheses are for the same
+ * steps run manually (mkdir, overlay mount, conmon, runc create and start). A start takes 43 ms on an idle host. On a
+ * busy host it takes 62 ms (71) sequentially, 36 ms (38) with 4 in parallel, and 47 ms (54) with 8 in parallel.
+ * Removing 50 in parallel takes 17 ms (17) each. The journal's overhead is below the variance between runs.
  */
 export function startContainer(
   context: EngineContext,
@@ -198,11 +204,11 @@ export function startContainer(
   signal: AbortSignal,
   linked: Promise<void> = Promise.resolve(),
 ): Promise<void> {
-  return container.turns.run(async () => {
+  return container.lock.run(async () => {
     signal.throwIfAborted();
-    await context.starts.run(async () => {
+    await context.startLimiter.run(async () => {
       signal.throwIfAborted();
-      await startNow(context, container, linked);
+      await startLocked(context, container, linked);
     });
   });
 }

@@ -1,14 +1,14 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { timestamp, zeroTimestamp } from '../../../model/index.ts';
-import { readIfThere } from '../../../os/index.ts';
+import { readIfExists } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import { readCounters } from '../runtime/cgroups.ts';
 import type { Container } from './container.ts';
 
 type Counters = Readonly<Record<string, unknown>>;
 
-async function number(path: string): Promise<number> {
+async function readNumber(path: string): Promise<number> {
   const text = (await readFile(path, 'utf8')).trim();
   return text === 'max' ? 0 : Number(text);
 }
@@ -20,15 +20,15 @@ async function memoryStats(context: EngineContext, id: string): Promise<Counters
       ? { usage: 'memory.usage_in_bytes', limit: 'memory.limit_in_bytes' }
       : { usage: 'memory.current', limit: 'memory.max' };
   const [usage, limit, stats] = await Promise.all([
-    number(join(directory, names.usage)),
-    number(join(directory, names.limit)),
+    readNumber(join(directory, names.usage)),
+    readNumber(join(directory, names.limit)),
     readCounters(join(directory, 'memory.stat')),
   ]);
   const isUnlimited = limit === 0 || limit > context.host.memoryBytes;
   return { usage, limit: isUnlimited ? context.host.memoryBytes : limit, stats: Object.fromEntries(stats) };
 }
 
-/** Nanoseconds that the container's processes have had. */
+/** Returns the CPU time of the container's processes, in nanoseconds. */
 async function cpuUsage(context: EngineContext, id: string): Promise<Counters> {
   if (context.host.cgroupVersion === 2) {
     const stat = await readCounters(join(context.cgroups.directory(id, 'cpu') ?? '', 'cpu.stat'));
@@ -41,10 +41,10 @@ async function cpuUsage(context: EngineContext, id: string): Promise<Counters> {
   }
   const directory = context.cgroups.directory(id, 'cpuacct') ?? '';
   const [total, perCpu, user, kernel] = await Promise.all([
-    number(join(directory, 'cpuacct.usage')),
+    readNumber(join(directory, 'cpuacct.usage')),
     readFile(join(directory, 'cpuacct.usage_percpu'), 'utf8'),
-    number(join(directory, 'cpuacct.usage_user')),
-    number(join(directory, 'cpuacct.usage_sys')),
+    readNumber(join(directory, 'cpuacct.usage_user')),
+    readNumber(join(directory, 'cpuacct.usage_sys')),
   ]);
   return {
     total_usage: total,
@@ -54,7 +54,7 @@ async function cpuUsage(context: EngineContext, id: string): Promise<Counters> {
   };
 }
 
-/** Nanoseconds that all of the machine's processors have had, busy or idle, from `/proc/stat` in ticks of 10 ms. */
+/** Returns the host's total CPU time, busy and idle, in nanoseconds. `/proc/stat` reports it in ticks of 10 ms. */
 async function systemUsage(): Promise<number> {
   const TICK_NS = 10_000_000;
   const [line = ''] = (await readFile('/proc/stat', 'utf8')).split('\n');
@@ -66,28 +66,30 @@ async function pidsStats(context: EngineContext, id: string): Promise<Counters> 
   const directory = context.cgroups.directory(id, 'pids');
   if (directory === undefined) return {};
   const [current, limit] = await Promise.all([
-    number(join(directory, 'pids.current')),
-    number(join(directory, 'pids.max')),
+    readNumber(join(directory, 'pids.current')),
+    readNumber(join(directory, 'pids.max')),
   ]);
   return { current, limit };
 }
 
-/** Bytes from and to the machine's disks; none on a machine without that controller. */
+/**
+ * Returns the bytes read from and written to each block device. The list is empty if the host has no I/O controller.
+ */
 async function blockIo(context: EngineContext, id: string): Promise<readonly BlockIoEntry[]> {
   const directory = context.cgroups.directory(id, 'blkio');
   if (directory === undefined) return [];
   const isUnified = context.host.cgroupVersion === 2;
-  const text = await readIfThere(join(directory, isUnified ? 'io.stat' : 'blkio.throttle.io_service_bytes_recursive'));
+  const text = await readIfExists(join(directory, isUnified ? 'io.stat' : 'blkio.throttle.io_service_bytes_recursive'));
   return isUnified ? parseIoStat(text ?? '') : parseThrottledBytes(text ?? '');
 }
 
-/** Interfaces of the container's network namespace but for loopback. */
+/** Returns counters for each interface in the container's network namespace, except loopback. */
 async function networkStats(pid: number): Promise<Readonly<Record<string, Counters>>> {
-  const text = (await readIfThere(`/proc/${pid}/net/dev`)) ?? '';
+  const text = (await readIfExists(`/proc/${pid}/net/dev`)) ?? '';
   const interfaces: Record<string, Counters> = {};
   for (const line of text.split('\n').slice(2)) {
-    const [name = '', rest = ''] = line.trim().split(/:\s*/);
-    const values = rest.split(/\s+/).map(Number);
+    const [name = '', columns = ''] = line.trim().split(/:\s*/);
+    const values = columns.split(/\s+/).map(Number);
     if (name === '' || name === 'lo' || values.length < 12) continue;
     interfaces[name] = {
       rx_bytes: values[0],
@@ -103,7 +105,7 @@ async function networkStats(pid: number): Promise<Readonly<Record<string, Counte
   return interfaces;
 }
 
-/** What Docker shows of a container that does not run. */
+/** Returns the stats that Docker reports for a container that is not running. */
 function idleStats(id: string, name: string): Counters {
   const cpu = { cpu_usage: { total_usage: 0, usage_in_kernelmode: 0, usage_in_usermode: 0 }, throttling_data: {} };
   return {
@@ -121,7 +123,10 @@ function idleStats(id: string, name: string): Counters {
   };
 }
 
-/** One sample, as `GET /containers/{id}/stats?stream=0&one-shot=1` has it; all zero of a container that does not run. */
+/**
+ * Returns one sample in the format of `GET /containers/{id}/stats?stream=0&one-shot=1`. All values are zero if the
+ * container is not running.
+ */
 export async function containerStats(context: EngineContext, container: Container): Promise<Counters> {
   const { id, name, state } = container.record;
   if (state.kind !== 'running') return idleStats(id, name);
@@ -149,7 +154,7 @@ export async function containerStats(context: EngineContext, container: Containe
   };
 }
 
-/** Bytes that a container moved between itself and one device, as `blkio_stats` of the Engine API has it. */
+/** The bytes transferred between a container and one device, as in the Engine API's `blkio_stats`. */
 export interface BlockIoEntry {
   readonly major: number;
   readonly minor: number;
@@ -157,26 +162,29 @@ export interface BlockIoEntry {
   readonly value: number;
 }
 
-/** Of version 2: `io.stat`, a line a device: `254:0 rbytes=4096 wbytes=0 rios=1 …`. Pure. */
+/** Parses the cgroup v2 file `io.stat`, which has one line per device: `254:0 rbytes=4096 wbytes=0 rios=1 …`. */
 export function parseIoStat(text: string): BlockIoEntry[] {
   return text.split('\n').flatMap((line) => {
     const [device = '', ...pairs] = line.split(' ');
     const entry = (op: BlockIoEntry['op'], name: string): BlockIoEntry[] =>
-      entryOf(device, op, pairs.find((pair) => pair.startsWith(name))?.slice(name.length));
+      toBlockIoEntries(device, op, pairs.find((pair) => pair.startsWith(name))?.slice(name.length));
     return [...entry('read', 'rbytes='), ...entry('write', 'wbytes=')];
   });
 }
 
-/** Of version 1: `blkio.throttle.io_service_bytes_recursive`, a line a device and kind: `254:0 Read 4096`, and totals. Pure. */
+/**
+ * Parses the cgroup v1 file `blkio.throttle.io_service_bytes_recursive`, which has totals and one line per device and
+ * operation: `254:0 Read 4096`.
+ */
 export function parseThrottledBytes(text: string): BlockIoEntry[] {
   return text.split('\n').flatMap((line) => {
     const [device = '', kind, value] = line.split(' ');
-    if (kind === 'Read') return entryOf(device, 'read', value);
-    return kind === 'Write' ? entryOf(device, 'write', value) : [];
+    if (kind === 'Read') return toBlockIoEntries(device, 'read', value);
+    return kind === 'Write' ? toBlockIoEntries(device, 'write', value) : [];
   });
 }
 
-function entryOf(device: string, op: BlockIoEntry['op'], value: string | undefined): BlockIoEntry[] {
+function toBlockIoEntries(device: string, op: BlockIoEntry['op'], value: string | undefined): BlockIoEntry[] {
   const [major, minor] = device.split(':').map(Number);
   if (major === undefined || minor === undefined || value === undefined) return [];
   return [{ major, minor, op, value: Number(value) }];

@@ -1,86 +1,95 @@
-import { signalTo } from '../../../os/index.ts';
+import { sendSignal } from '../../../os/index.ts';
 import type { WaitCondition } from '../../port/local.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { parseSignal } from '../spec/signals.ts';
 import type { Container } from './container.ts';
-import { cleanRun, startContainer } from './start.ts';
+import { cleanUpRun, startContainer } from './start.ts';
 
 const SIGKILL = 9;
 
-/** Sends a signal by name or number; refuses when the container does not run. */
+/** Sends a signal, specified by name or number. Throws if the container is not running. */
 export async function killContainer(context: EngineContext, container: Container, signal: string): Promise<void> {
   const { id } = container.record;
-  const number = parseSignal(signal === '' ? 'SIGKILL' : signal);
-  if (!(await send(context, container, number))) throw embeddedError('container-not-running', { id });
+  const signalNumber = parseSignal(signal === '' ? 'SIGKILL' : signal);
+  if (!(await signalContainer(context, container, signalNumber))) throw embeddedError('container-not-running', { id });
 }
 
-/** False when it does not run. In a turn, so that its end, which has one of its own, is told after the signal that brought it. */
-function send(context: EngineContext, container: Container, number: number): Promise<boolean> {
-  return container.turns.run(async () => {
-    if (!(await signalFirst(context, container, number))) return false;
-    // What is to end has to go on for that.
-    const isEnd = number === SIGKILL || number === parseSignal(container.record.stopSignal);
-    if (isEnd && container.isPaused) await unfreeze(context, container);
-    context.events.emit(container.record, 'kill', { signal: String(number) });
+/**
+ * Sends a signal and returns false if the container is not running. It takes the lock so that the `kill` event precedes
+ * the resulting `die` event.
+ */
+function signalContainer(context: EngineContext, container: Container, signalNumber: number): Promise<boolean> {
+  return container.lock.run(async () => {
+    if (!(await signalInit(context, container, signalNumber))) return false;
+    // A paused container must be thawed before it can exit.
+    const isTerminating = signalNumber === SIGKILL || signalNumber === parseSignal(container.record.stopSignal);
+    if (isTerminating && container.isPaused) await unfreeze(context, container);
+    context.events.emit(container.record, 'kill', { signal: String(signalNumber) });
     return true;
   });
 }
 
-/** Signals the first process, as `runc kill` does in ten times the time; false when it is gone. */
-async function signalFirst(context: EngineContext, { record }: Container, number: number): Promise<boolean> {
+/**
+ * Signals the init process directly, which is ten times faster than `runc kill`. Returns false if the process has
+ * exited.
+ */
+async function signalInit(context: EngineContext, { record }: Container, signalNumber: number): Promise<boolean> {
   const { id, state } = record;
   if (state.kind !== 'running') return false;
   const { pid, startTicks } = state;
-  if (startTicks === undefined) return await context.runc.kill(id, number);
-  const isThere = await signalTo({ pid, startTicks }, number);
-  if (isThere && number === SIGKILL) await context.cgroups.thaw(id);
-  return isThere;
+  if (startTicks === undefined) return await context.runc.kill(id, signalNumber);
+  const wasDelivered = await sendSignal({ pid, startTicks }, signalNumber);
+  if (wasDelivered && signalNumber === SIGKILL) await context.cgroups.thaw(id);
+  return wasDelivered;
 }
 
-/** Waits for the end of a run, at most `graceMs` (negative: for ever). `true` when it has ended. */
-async function endsWithin(
+/** Waits up to `graceMs` for the container to exit, or forever if `graceMs` is negative. Returns true if it exited. */
+async function exitsWithin(
   context: EngineContext,
   container: Container,
   graceMs: number,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const late = new AbortController();
-  const cancel = graceMs < 0 ? undefined : context.clock.after(graceMs, () => late.abort());
+  const timeout = new AbortController();
+  const cancel = graceMs < 0 ? undefined : context.clock.after(graceMs, () => timeout.abort());
   try {
-    await container.until(() => !container.isRunning, AbortSignal.any([signal, late.signal]));
+    await container.waitUntil(() => !container.isRunning, AbortSignal.any([signal, timeout.signal]));
     return true;
   } catch (cause) {
-    if (late.signal.aborted && !signal.aborted) return false;
+    if (timeout.signal.aborted && !signal.aborted) return false;
     throw cause;
   } finally {
     cancel?.();
   }
 }
 
-/** Stop signal, then after the grace SIGKILL; resolves when the container has ended. One that does not run is left alone. */
+/**
+ * Sends the stop signal, then SIGKILL after the grace period, and resolves when the container has exited. Does nothing
+ * if it is not running.
+ */
 export async function stopContainer(
   context: EngineContext,
   container: Container,
   graceMs: number,
   signal: AbortSignal,
 ): Promise<void> {
-  // A start that is under way comes to its end first.
-  await container.turns.run(async () => undefined);
+  // Wait for any start in flight.
+  await container.lock.run(async () => undefined);
   if (!container.isRunning) return;
   const { record } = container;
-  const number = parseSignal(record.stopSignal);
-  await send(context, container, number);
-  if (!(await endsWithin(context, container, graceMs, signal))) {
-    await send(context, container, SIGKILL);
-    await container.until(() => !container.isRunning, signal);
+  const signalNumber = parseSignal(record.stopSignal);
+  await signalContainer(context, container, signalNumber);
+  if (!(await exitsWithin(context, container, graceMs, signal))) {
+    await signalContainer(context, container, SIGKILL);
+    await container.waitUntil(() => !container.isRunning, signal);
   }
   context.events.emit(container.record, 'stop');
 }
 
 /**
- * Stops a container if it runs and starts it again. One that would remove itself once it has ended is kept for the start, and goes
- * when that fails.
+ * Stops a container if it is running, and starts it again. An auto-remove container survives the stop, but is removed
+ * if the start fails.
  */
 export async function restartContainer(
   context: EngineContext,
@@ -88,80 +97,80 @@ export async function restartContainer(
   graceMs: number,
   signal: AbortSignal,
 ): Promise<void> {
-  container.restarts++;
+  container.restartsInFlight++;
   try {
     await stopContainer(context, container, graceMs, signal);
     await startContainer(context, container, signal);
     context.events.emit(container.record, 'restart');
   } finally {
-    container.restarts--;
-    context.selfRemovals.consider(context, container);
+    container.restartsInFlight--;
+    context.autoRemover.removeIfDue(context, container);
   }
 }
 
 /**
- * Removes a container with its anonymous volumes, killing it first. Resolves also when somebody else has removed it meanwhile; takes
- * over from one who gave up or failed.
+ * Kills and removes a container and its anonymous volumes. If another removal is in flight, this waits for it and takes
+ * over if it fails or is aborted.
  */
 export async function removeContainer(
   context: EngineContext,
   container: Container,
   signal: AbortSignal,
 ): Promise<void> {
-  while (container.isBeingRemoved && !container.isGone)
-    await container.until(() => container.isGone || !container.isBeingRemoved, signal);
-  if (container.isGone) return;
-  container.beginRemoval();
+  while (container.isBeingRemoved && !container.isRemoved)
+    await container.waitUntil(() => container.isRemoved || !container.isBeingRemoved, signal);
+  if (container.isRemoved) return;
+  container.startRemoval();
   try {
-    await container.turns.run(async () => undefined);
+    await container.lock.run(async () => undefined);
     if (container.isRunning) {
-      await signalFirst(context, container, SIGKILL);
-      await container.until(() => !container.isRunning, signal);
+      await signalInit(context, container, SIGKILL);
+      await container.waitUntil(() => !container.isRunning, signal);
     }
-    await container.turns.run(() => discard(context, container));
+    await container.lock.run(() => discard(context, container));
   } catch (cause) {
-    container.giveUpRemoval();
+    container.abortRemoval();
     throw cause;
   }
 }
 
-/** Takes a container away that does not run. Every step may be repeated after a crash. */
+/** Removes a container that is not running. Every step is safe to repeat after a crash. */
 export async function discard(context: EngineContext, container: Container): Promise<void> {
   const { id, name, state } = container.record;
   const hadRun = state.kind !== 'created' && state.kind !== 'exited';
-  if (hadRun || container.isUntidy) await cleanRun(context, container, state.kind === 'starting');
+  if (hadRun || container.needsCleanup) await cleanUpRun(context, container, state.kind === 'starting');
   container.markRemoving();
   await context.journal.remove(id);
-  await context.volumes.letGo(id);
+  await context.volumes.release(id);
   context.images.release(id);
   context.containers.remove(id, name);
-  container.markGone();
+  container.markRemoved();
   context.events.emit(container.record, 'destroy');
 }
 
-/** Resolves with the exit code once the condition holds. */
+/** Resolves with the exit code once the condition is met. */
 export async function waitContainer(
   container: Container,
   condition: WaitCondition,
   signal: AbortSignal,
 ): Promise<number> {
-  if (condition === 'removed') await container.until(() => container.isGone, signal);
-  else if (condition === 'not-running') await container.until(() => !container.isRunning, signal);
+  if (condition === 'removed') await container.waitUntil(() => container.isRemoved, signal);
+  else if (condition === 'not-running') await container.waitUntil(() => !container.isRunning, signal);
   else {
-    if (!container.isRunning) await container.until(() => container.isRunning || container.isGone, signal);
-    await container.until(() => !container.isRunning, signal);
+    if (!container.isRunning) await container.waitUntil(() => container.isRunning || container.isRemoved, signal);
+    await container.waitUntil(() => !container.isRunning, signal);
   }
   return container.lastExitCode;
 }
 
-/** Halts all processes of a container where they stand. */
+/** Freezes all processes of a container. */
 export function pauseContainer(context: EngineContext, container: Container): Promise<void> {
-  return container.turns.run(async () => {
+  return container.lock.run(async () => {
     const { id, name, state } = container.record;
     if (state.kind !== 'running') throw embeddedError('container-not-running', { id });
-    if (container.isPaused) throw embeddedError('container-paused-already', { name });
-    // Noted first: a daemon that is killed in between leaves one that can be unpaused.
-    await container.become({ ...state, isPaused: true });
+    if (container.isPaused) throw embeddedError('container-already-paused', { name });
+    // Persist the phase first, so that the container can be unpaused if the daemon is killed in between.
+    await container.transition({ ...state, isPaused: true });
     try {
       await context.cgroups.freeze(id);
     } catch (cause) {
@@ -172,20 +181,20 @@ export function pauseContainer(context: EngineContext, container: Container): Pr
   });
 }
 
-/** Lets them go on. */
+/** Resumes a paused container. */
 export function unpauseContainer(context: EngineContext, container: Container): Promise<void> {
-  return container.turns.run(async () => {
+  return container.lock.run(async () => {
     if (!container.isPaused) throw embeddedError('container-not-paused', { name: container.record.name });
     await unfreeze(context, container);
     context.events.emit(container.record, 'unpause');
   });
 }
 
-/** To be called in a turn of the container. */
+/** The caller must hold the container's lock. */
 async function unfreeze(context: EngineContext, container: Container): Promise<void> {
   const { id, state } = container.record;
   await context.cgroups.thaw(id);
   if (state.kind !== 'running') return;
-  const { isPaused: _before, ...others } = state;
-  await container.become(others);
+  const { isPaused: _before, ...unpaused } = state;
+  await container.transition(unpaused);
 }

@@ -3,16 +3,16 @@ import { compareTimestamps } from '../../../model/index.ts';
 import type { ContainerFilters, ContainerListOptions } from '../../port/local.ts';
 import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
-import { mountPoint, secondsOf, stateOf } from './inspect.ts';
-import { isInNetwork, listedPorts, networkModeOf, shownNetworks } from './networks.ts';
-import { isOfTask } from './record.ts';
+import { mountPoint, toContainerState, toUnixSeconds } from './inspect.ts';
+import { effectiveNetworkMode, isInNetwork, listedPorts, toApiNetworks } from './networks.ts';
+import { isTaskContainer } from './record.ts';
 import type { ContainerTable } from './table.ts';
 
 const MINUTE = 60;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 
-/** A span as Docker's clients word it, e.g. `About a minute`. Seconds. */
+/** Formats a duration in seconds as Docker does, for example `About a minute`. */
 export function humanDuration(seconds: number): string {
   if (seconds < 1) return 'Less than a second';
   if (seconds < 2) return '1 second';
@@ -33,59 +33,62 @@ function healthText({ health }: Container): string {
   return health.Status === 'starting' ? ' (health: starting)' : ` (${health.Status})`;
 }
 
-/** `Up 5 minutes`, `Exited (1) 2 seconds ago`, `Created`. */
+/** Returns the status string, such as `Up 5 minutes`, `Exited (1) 2 seconds ago` or `Created`. */
 export function statusText(container: Container, now: Instant): string {
   const { state } = container.record;
-  const since = (timestamp: string): string => humanDuration(now / 1000 - secondsOf(timestamp));
+  const since = (timestamp: string): string => humanDuration(now / 1000 - toUnixSeconds(timestamp));
   if (state.kind === 'running')
     return `Up ${since(state.startedAt)}${state.isPaused ? ' (Paused)' : healthText(container)}`;
   if (state.kind === 'exited') return `Exited (${state.exitCode}) ${since(state.finishedAt)} ago`;
   return state.kind === 'removing' ? 'Removal In Progress' : 'Created';
 }
 
-function command(args: readonly string[]): string {
+function formatCommand(args: readonly string[]): string {
   return args.map((arg) => (/[\s'"\\]/.test(arg) ? `'${arg.replaceAll("'", `'\\''`)}'` : arg)).join(' ');
 }
 
-/** One item of `GET /containers/json`. */
-export function summaryOf(container: Container, now: Instant): Readonly<Record<string, unknown>> {
+/** Returns one item of the `GET /containers/json` response. */
+export function toContainerSummary(container: Container, now: Instant): Readonly<Record<string, unknown>> {
   const { record } = container;
   return {
     Id: record.id,
     Names: [`/${record.name}`],
     Image: record.create.Image,
     ImageID: record.image.id,
-    Command: command(record.args),
-    Created: secondsOf(record.createdAt),
+    Command: formatCommand(record.args),
+    Created: toUnixSeconds(record.createdAt),
     Ports: listedPorts(record),
     Labels: { ...record.image.config.Labels, ...record.create.Labels },
-    State: stateOf(record).Status,
+    State: toContainerState(record).Status,
     Status: statusText(container, now),
-    HostConfig: { NetworkMode: networkModeOf(record) },
-    NetworkSettings: { Networks: shownNetworks(record) },
+    HostConfig: { NetworkMode: effectiveNetworkMode(record) },
+    NetworkSettings: { Networks: toApiNetworks(record) },
     Mounts: record.mounts.map(mountPoint),
   };
 }
 
-type Test = (container: Container, value: string, table: ContainerTable) => boolean;
+type FilterPredicate = (container: Container, value: string, table: ContainerTable) => boolean;
 
-const created = (container: Container): number => secondsOf(container.record.createdAt);
+const created = (container: Container): number => toUnixSeconds(container.record.createdAt);
 const matches = (text: string, pattern: string): boolean => {
   try {
     return new RegExp(pattern).test(text);
   } catch {
-    // Not a regular expression: compared as it stands, as Docker does.
+    // As in Docker, a pattern that is not a valid regular expression is compared literally.
     return text === pattern;
   }
 };
 
 const statuses = ['created', 'restarting', 'running', 'removing', 'paused', 'exited', 'dead'];
 
-/** Filters of the Engine API; a container passes when, for each name, one of the values holds (of labels: all). */
-const tests: Readonly<Record<string, Test>> = {
+/**
+ * The Engine API's container filters. A container must match at least one value of each filter, and all values of
+ * `label`.
+ */
+const filterPredicates: Readonly<Record<string, FilterPredicate>> = {
   id: ({ record }, value) => record.id.startsWith(value) || matches(record.id, value),
   name: ({ record }, value) => matches(record.name, value) || matches(`/${record.name}`, value),
-  status: ({ record }, value) => stateOf(record).Status === value,
+  status: ({ record }, value) => toContainerState(record).Status === value,
   exited: ({ record }, value) => record.state.kind === 'exited' && String(record.state.exitCode) === value,
   ancestor: ({ record }, value) =>
     [
@@ -98,8 +101,8 @@ const tests: Readonly<Record<string, Test>> = {
     (/^[0-9a-f]{12,}$/.test(value) && record.image.id.startsWith(`sha256:${value}`)),
   label: ({ record }, value) => {
     const labels: Readonly<Record<string, string>> = { ...record.image.config.Labels, ...record.create.Labels };
-    const at = value.indexOf('=');
-    return at < 0 ? value in labels : labels[value.slice(0, at)] === value.slice(at + 1);
+    const separator = value.indexOf('=');
+    return separator < 0 ? value in labels : labels[value.slice(0, separator)] === value.slice(separator + 1);
   },
   volume: ({ record }, value) =>
     record.mounts.some(
@@ -109,7 +112,7 @@ const tests: Readonly<Record<string, Test>> = {
   network: ({ record }, value) => isInNetwork(record, value),
   before: (container, value, table) => created(container) < created(table.require(value)),
   since: (container, value, table) => created(container) > created(table.require(value)),
-  'is-task': ({ record }, value) => isOfTask(record) === (value === 'true' || value === '1'),
+  'is-task': ({ record }, value) => isTaskContainer(record) === (value === 'true' || value === '1'),
   health: ({ health }, value) => (health?.Status ?? 'none') === value,
   expose: ({ record }, value) =>
     Object.keys(record.image.config.ExposedPorts ?? {}).some((port) => port === value || port === `${value}/tcp`),
@@ -119,7 +122,8 @@ const tests: Readonly<Record<string, Test>> = {
 
 function checkFilters(filters: ContainerFilters): void {
   for (const [name, values] of Object.entries(filters)) {
-    if (tests[name] === undefined) throw embeddedError('container-filter-invalid', { name, value: values.join(',') });
+    if (filterPredicates[name] === undefined)
+      throw embeddedError('container-filter-invalid', { name, value: values.join(',') });
     for (const value of values) {
       if (name === 'status' && !statuses.includes(value))
         throw embeddedError('container-filter-invalid', { name, value });
@@ -128,7 +132,10 @@ function checkFilters(filters: ContainerFilters): void {
   }
 }
 
-/** The containers that a listing shows, youngest first. Scans all; 10 000 take some tens of milliseconds. */
+/**
+ * Returns the containers that match the list options, newest first. It scans all containers, which takes tens of
+ * milliseconds for 10,000.
+ */
 export function listSummaries(
   table: ContainerTable,
   options: ContainerListOptions,
@@ -136,19 +143,21 @@ export function listSummaries(
 ): Readonly<Record<string, unknown>>[] {
   checkFilters(options.filters);
   const { filters } = options;
-  const showsAll =
+  const includesStopped =
     options.all ||
     (options.limit ?? 0) > 0 ||
     ['status', 'exited', 'before', 'since'].some((name) => filters[name]?.length);
-  const passes = (container: Container): boolean =>
-    (showsAll || container.isRunning) &&
+  const matchesFilters = (container: Container): boolean =>
+    (includesStopped || container.isRunning) &&
     Object.entries(filters).every(([name, values]) => {
-      const holds = (value: string): boolean => tests[name]?.(container, value, table) === true;
-      return values.length === 0 || (name === 'label' ? values.every(holds) : values.some(holds));
+      const matchesValue = (value: string): boolean => filterPredicates[name]?.(container, value, table) === true;
+      return values.length === 0 || (name === 'label' ? values.every(matchesValue) : values.some(matchesValue));
     });
-  const chosen = table
+  const selected = table
     .all()
-    .filter(passes)
+    .filter(matchesFilters)
     .sort((a, b) => compareTimestamps(b.record.createdAt, a.record.createdAt));
-  return (options.limit ? chosen.slice(0, options.limit) : chosen).map((container) => summaryOf(container, now));
+  return (options.limit ? selected.slice(0, options.limit) : selected).map((container) =>
+    toContainerSummary(container, now),
+  );
 }

@@ -3,7 +3,7 @@ import { engineError } from '../../errors.ts';
 import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
 
-/** All containers, by id and by name. A name is taken from its reservation on. */
+/** Indexes all containers by ID and by name. A name is in use from the moment it is reserved. */
 export class ContainerTable {
   readonly #byId = new Map<ContainerId, Container>();
   readonly #names = new Map<string, ContainerId>();
@@ -36,7 +36,10 @@ export class ContainerTable {
     return this.#byId.get(id as ContainerId);
   }
 
-  /** By full id, name (with or without slash), or unique beginning of an id, in this order as Docker has it. */
+  /**
+   * Looks up a container in Docker's order: by full ID, by name (with or without a leading slash), then by unique ID
+   * prefix.
+   */
   find(idOrName: string): Container | undefined {
     const named = this.#names.get(idOrName.replace(/^\//, ''));
     const exact = this.get(idOrName) ?? (named === undefined ? undefined : this.#byId.get(named));

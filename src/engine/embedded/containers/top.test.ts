@@ -7,7 +7,7 @@ root         110       1 other
 root          11      10 sleep 5
 `;
 
-test('the lines of the given processes alone, the last column with its spaces', () => {
+test('keeps only the given processes and preserves spaces in the last column', () => {
   expect(parseProcesses(output, new Set([10, 11]))).toEqual({
     Titles: ['UID', 'PID', 'PPID', 'CMD'],
     Processes: [
@@ -17,7 +17,7 @@ test('the lines of the given processes alone, the last column with its spaces', 
   });
 });
 
-test('threads follow their process', () => {
+test('keeps threads with their process', () => {
   const threads = 'PID LWP CMD\n10 - first\n- 10 -\n- 12 -\n11 - second\n- 11 -\n';
   expect(parseProcesses(threads, new Set([10])).Processes).toEqual([
     ['10', '-', 'first'],
@@ -26,6 +26,6 @@ test('threads follow their process', () => {
   ]);
 });
 
-test('without a column of process ids nothing can be chosen', () => {
+test('rejects output without a PID column', () => {
   expect(() => parseProcesses('CMD\nsh\n', new Set([1]))).toThrow("Couldn't find PID field in ps output");
 });

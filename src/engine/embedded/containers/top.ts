@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readIfThere } from '../../../os/index.ts';
+import { readIfExists } from '../../../os/index.ts';
 import type { ContainerTop } from '../../port/local.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
@@ -9,8 +9,8 @@ import type { Container } from './container.ts';
 const DEFAULT_ARGUMENTS = '-ef';
 
 /**
- * The processes of a running container as the machine's ps shows them with these arguments; process ids are the machine's. Refuses
- * with ps's own words what ps does not take.
+ * Lists a running container's processes by running the host's ps with the given arguments. The PIDs are host PIDs. If
+ * ps rejects the arguments, the error contains its message.
  */
 export async function containerTop(
   context: EngineContext,
@@ -22,74 +22,74 @@ export async function containerTop(
   checkArguments(psArguments);
   const pids = await containerPids(context, id);
   const args = (psArguments || DEFAULT_ARGUMENTS).split(' ').filter((arg) => arg !== '');
-  const chosen = await context.launcher.run('ps', [...args, `-q${pids.join(',')}`]);
-  // Not all arguments go with a choice of processes: then all are listed, and chosen here.
-  const { code, stdout, stderr } = chosen.code === 0 ? chosen : await context.launcher.run('ps', args);
-  const [why = ''] = stderr.split('\n');
-  if (code !== 0) throw embeddedError('container-top-failed', { why: `ps: ${why || `status ${code}`}` });
+  const filtered = await context.launcher.run('ps', [...args, `-q${pids.join(',')}`]);
+  // Some arguments cannot be combined with `-q`. In that case, list all processes and filter them here.
+  const { code, stdout, stderr } = filtered.code === 0 ? filtered : await context.launcher.run('ps', args);
+  const [reason = ''] = stderr.split('\n');
+  if (code !== 0) throw embeddedError('container-top-failed', { reason: `ps: ${reason || `status ${code}`}` });
   const top = parseProcesses(stdout, new Set(pids));
   context.events.emit(container.record, 'top');
   return top;
 }
 
-/** A column named PID must be the process id: processes are told apart by it. */
+/** A column titled PID must contain the process ID, because rows are filtered by it. */
 function checkArguments(psArguments: string): void {
   for (const [, key = '', title = ''] of psArguments.matchAll(/\s+(\S*)=\s*(PID\S*)/g))
     if (key !== 'pid')
-      throw embeddedError('container-top-failed', { why: `specifying "${key}=${title}" is not allowed` });
+      throw embeddedError('container-top-failed', { reason: `specifying "${key}=${title}" is not allowed` });
 }
 
-/** Reads the table that ps prints; of its lines those of the given processes, with the threads that may follow each. */
+/** Parses the output of ps and keeps the rows of the given processes and their threads. */
 export function parseProcesses(output: string, pids: ReadonlySet<number>): ContainerTop {
-  const [head = '', ...lines] = output.split('\n');
-  const Titles = fieldsOf(head);
+  const [header = '', ...lines] = output.split('\n');
+  const Titles = splitFields(header);
   const column = Titles.indexOf('PID');
-  if (column < 0) throw embeddedError('container-top-failed', { why: "Couldn't find PID field in ps output" });
+  if (column < 0) throw embeddedError('container-top-failed', { reason: "Couldn't find PID field in ps output" });
   const Processes: string[][] = [];
-  let isOurs = false;
+  let isInContainer = false;
   for (const line of lines) {
-    const fields = fieldsOf(line);
+    const fields = splitFields(line);
     const pid = fields[column];
     if (pid === undefined) continue;
-    // A thread in some formats has no process id of its own and follows its process.
-    if (pid !== '-') isOurs = pids.has(Number(pid));
-    // The last column may hold spaces.
+    // In some formats, a thread has no PID of its own and follows its process.
+    if (pid !== '-') isInContainer = pids.has(Number(pid));
+    // The last column may contain spaces.
     const last = Titles.length - 1;
-    if (isOurs) Processes.push([...fields.slice(0, last), fields.slice(last).join(' ')]);
+    if (isInContainer) Processes.push([...fields.slice(0, last), fields.slice(last).join(' ')]);
   }
   return { Titles, Processes };
 }
 
-/** Columns stand apart by blanks; other white space may be part of a command. */
-function fieldsOf(line: string): string[] {
+/** Columns are separated by spaces and tabs. Other whitespace may be part of a command. */
+function splitFields(line: string): string[] {
   return line.split(/[ \t]+/).filter((field) => field !== '');
 }
 
-/** One of these hierarchies holds all of a container's processes; with version 2 there is one for everything. */
+/** Any of these cgroup v1 hierarchies lists all of a container's processes. cgroup v2 has a single hierarchy. */
 const controllers = ['pids', 'memory', 'cpu'];
 
-/** The machine's process ids of a container's processes, also of those in groups that it has made within its own. */
+/** Returns the host PIDs of a container's processes, including those in nested cgroups. */
 async function containerPids(context: EngineContext, id: string): Promise<number[]> {
   const [directory] = controllers.flatMap((controller) => context.cgroups.directory(id, controller) ?? []);
-  return directory === undefined ? [] : await pidsBelow(directory);
+  return directory === undefined ? [] : await listPidsRecursively(directory);
 }
 
-async function pidsBelow(directory: string): Promise<number[]> {
-  const text = (await readIfThere(join(directory, 'cgroup.procs'))) ?? '';
-  const own = text
+async function listPidsRecursively(directory: string): Promise<number[]> {
+  const text = (await readIfExists(join(directory, 'cgroup.procs'))) ?? '';
+  const direct = text
     .split('\n')
     .filter((line) => line !== '')
     .map(Number);
-  const below = await Promise.all((await groupsIn(directory)).map(pidsBelow));
-  return [...own, ...below.flat()];
+  const nested = await Promise.all((await childCgroups(directory)).map(listPidsRecursively));
+  return [...direct, ...nested.flat()];
 }
 
-async function groupsIn(directory: string): Promise<string[]> {
+async function childCgroups(directory: string): Promise<string[]> {
   try {
     const entries = await readdir(directory, { withFileTypes: true });
     return entries.filter((entry) => entry.isDirectory()).map(({ name }) => join(directory, name));
   } catch (cause) {
-    // The group has gone with its last process.
+    // The cgroup was removed when its last process exited.
     if (cause instanceof Error && 'code' in cause && (cause.code === 'ENOENT' || cause.code === 'ENODEV')) return [];
     throw cause;
   }

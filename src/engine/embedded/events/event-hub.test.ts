@@ -4,21 +4,21 @@ import { EventHub } from './event-hub.ts';
 
 const record = recordForTest({ name: 'web' });
 
-test('a listener that throws is logged, and stops neither the others nor who tells', async () => {
+test('logs a listener that throws without affecting other listeners or the emitter', async () => {
   const logged: unknown[] = [];
-  const hub = new EventHub({ now: () => 5, after: () => () => undefined }, { error: (facts) => logged.push(facts) });
-  const heard: string[] = [];
-  const failure = new Error('a client that is gone');
+  const hub = new EventHub({ now: () => 5, after: () => () => undefined }, { error: (fields) => logged.push(fields) });
+  const received: string[] = [];
+  const failure = new Error('client disconnected');
   hub.subscribe(() => {
     throw failure;
   });
-  hub.subscribe(({ Action }) => heard.push(Action));
-  const ending = new AbortController();
-  const events = hub.watch(ending.signal);
+  hub.subscribe(({ Action }) => received.push(Action));
+  const controller = new AbortController();
+  const events = hub.watch(controller.signal);
   expect(await events.next()).toEqual({ done: false, value: 'listening' });
   hub.emit(record, 'start');
-  expect(heard).toEqual(['start']);
+  expect(received).toEqual(['start']);
   expect(await events.next()).toMatchObject({ value: { kind: 'started', id: record.id } });
   expect(logged).toEqual([{ container: record.id, action: 'start', cause: failure }]);
-  ending.abort();
+  controller.abort();
 });

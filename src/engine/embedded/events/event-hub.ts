@@ -1,15 +1,15 @@
 import type { Clock } from '../../../base/index.ts';
-import { timestampOfNanoseconds } from '../../../model/index.ts';
+import { timestampFromNanos } from '../../../model/index.ts';
 import type { ContainerEvent } from '../../port/container.ts';
 import type { EngineMessage } from '../../port/local.ts';
 import type { ContainerRecord } from '../containers/record.ts';
-import type { EngineLog } from '../context.ts';
+import type { EngineLogger } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 
-/** Events that one reader may be behind; a thousand containers that start and end at once make some thousands. */
-const MAX_BEHIND = 20_000;
+/** The maximum backlog per watcher. Starting and stopping a thousand containers produces a few thousand events. */
+const MAX_BACKLOG = 20_000;
 
-/** Actions of the Engine API that the agent hears of, by its own names. */
+/** Maps Engine API actions to the event kinds that the agent receives. */
 const kinds: Readonly<Record<string, ContainerEvent['kind']>> = {
   create: 'created',
   start: 'started',
@@ -18,25 +18,30 @@ const kinds: Readonly<Record<string, ContainerEvent['kind']>> = {
   destroy: 'removed',
 };
 
-function kindOf(action: string): ContainerEvent['kind'] | undefined {
+function toEventKind(action: string): ContainerEvent['kind'] | undefined {
   return action.startsWith('health_status') ? 'healthChanged' : kinds[action];
 }
 
-/** Tells what happens to containers, to the agent and to `docker events`. */
+/** Publishes container events to the agent and to `docker events`. */
 export class EventHub {
   readonly #clock: Clock;
   readonly #listeners: Listeners<[EngineMessage, ContainerRecord]>;
   #lastNs = 0n;
 
-  constructor(clock: Clock, log: Pick<EngineLog, 'error'>) {
+  constructor(clock: Clock, log: Pick<EngineLogger, 'error'>) {
     this.#clock = clock;
     this.#listeners = new Listeners(log);
   }
 
-  /** `atNs`: when it happened, if that is known better than now. */
-  emit(record: ContainerRecord, action: string, more: Readonly<Record<string, string>> = {}, atNs?: bigint): void {
+  /** Publishes an event. `atNs` is the time of the event in nanoseconds and defaults to now. */
+  emit(
+    record: ContainerRecord,
+    action: string,
+    attributes: Readonly<Record<string, string>> = {},
+    atNs?: bigint,
+  ): void {
     const nowNs = atNs ?? BigInt(Math.round(this.#clock.now() * 1000)) * 1000n;
-    // Times of two events differ, so that `--since` an event's time loses none.
+    // Timestamps increase strictly, so that resuming with `--since` loses no events.
     this.#lastNs = nowNs > this.#lastNs ? nowNs : this.#lastNs + 1n;
     const image = record.image.reference;
     const message: EngineMessage = {
@@ -45,33 +50,33 @@ export class EventHub {
       from: image,
       Type: 'container',
       Action: action,
-      Actor: { ID: record.id, Attributes: { ...record.create.Labels, ...more, image, name: record.name } },
+      Actor: { ID: record.id, Attributes: { ...record.create.Labels, ...attributes, image, name: record.name } },
       scope: 'local',
       time: Number(this.#lastNs / 1_000_000_000n),
       timeNano: this.#lastNs,
     };
-    this.#listeners.tell({ container: record.id, action }, message, record);
+    this.#listeners.notify({ container: record.id, action }, message, record);
   }
 
   subscribe(listener: (message: EngineMessage, record: ContainerRecord) => void): () => void {
     return this.#listeners.add(listener);
   }
 
-  /** `listening` first; from then on nothing is missed. Throws when the reader falls too far behind. */
+  /** Yields `listening` first, and every event from then on. Throws if the consumer falls too far behind. */
   async *watch(signal: AbortSignal): AsyncGenerator<'listening' | ContainerEvent> {
     const queue: ContainerEvent[] = [];
     let isOverrun = false;
     let wake: (() => void) | undefined;
-    const release = this.subscribe((message, record) => {
-      const kind = kindOf(message.Action);
+    const unsubscribe = this.subscribe((message, record) => {
+      const kind = toEventKind(message.Action);
       if (kind === undefined) return;
-      if (queue.length >= MAX_BEHIND) isOverrun = true;
+      if (queue.length >= MAX_BACKLOG) isOverrun = true;
       else
         queue.push({
           kind,
           id: record.id,
           labels: record.create.Labels ?? {},
-          at: timestampOfNanoseconds(message.timeNano),
+          at: timestampFromNanos(message.timeNano),
         });
       wake?.();
     });
@@ -90,36 +95,36 @@ export class EventHub {
       }
     } finally {
       signal.removeEventListener('abort', onAbort);
-      release();
+      unsubscribe();
     }
   }
 }
 
 /**
- * Those who want to hear of what the engine does. What one of them throws is logged: neither the others nor what is being done are held
- * up by it.
+ * A set of engine event listeners. An exception from a listener is logged and affects neither the other listeners nor
+ * the emitter.
  */
 export class Listeners<T extends readonly unknown[]> {
-  readonly #log: Pick<EngineLog, 'error'>;
-  readonly #all = new Set<(...message: T) => void>();
+  readonly #log: Pick<EngineLogger, 'error'>;
+  readonly #listeners = new Set<(...message: T) => void>();
 
-  constructor(log: Pick<EngineLog, 'error'>) {
+  constructor(log: Pick<EngineLogger, 'error'>) {
     this.#log = log;
   }
 
-  /** Returns how to take it back. */
+  /** Adds a listener and returns a function that removes it. */
   add(listener: (...message: T) => void): () => void {
-    this.#all.add(listener);
-    return () => this.#all.delete(listener);
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
-  /** `facts` name the message in the log. */
-  tell(facts: Readonly<Record<string, unknown>>, ...message: T): void {
-    for (const listener of [...this.#all]) {
+  /** Calls every listener. `logFields` identify the message in the log if a listener throws. */
+  notify(logFields: Readonly<Record<string, unknown>>, ...message: T): void {
+    for (const listener of [...this.#listeners]) {
       try {
         listener(...message);
       } catch (cause) {
-        this.#log.error({ ...facts, cause }, 'listener to engine events');
+        this.#log.error({ ...logFields, cause }, 'engine event listener failed');
       }
     }
   }

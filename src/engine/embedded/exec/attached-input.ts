@@ -5,14 +5,16 @@ import { embeddedError } from '../errors.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import type { AttachedRun } from './attached-run.ts';
 
-/** Blocks that monitors read whole. */
+/** The largest block that a monitor reads in one call. */
 const BLOCK_BYTES = 8192;
 /**
- * With the monitor's socket as standard input and output, and the client's bytes on descriptor 3. A monitor sends the container's
- * output to each of its clients and waits for one that does not read, and with it the container and its end: so all of it is read
- * and dropped, by a process of its own, since the monitor may take no input meanwhile. The last one to close is the end of input.
+ * A script that runs with the monitor's socket as stdin and stdout, and the client's input on descriptor 3.
+ *
+ * A monitor sends the container's output to every client. A client that does not read blocks the monitor, and with it
+ * the container and its exit. The script therefore discards all output. It uses a separate process for that, because
+ * the monitor may not be accepting input at the time. Input ends when the last descriptor for the socket is closed.
  */
-const RELAY = `exec 4<&0; cat <&4 >/dev/null 3<&- 4<&- & exec 4<&-; dd bs=${BLOCK_BYTES} <&3; kill $!`;
+const RELAY_SCRIPT = `exec 4<&0; cat <&4 >/dev/null 3<&- 4<&- & exec 4<&-; dd bs=${BLOCK_BYTES} <&3; kill $!`;
 
 interface Relay {
   readonly process: ChildProcess;
@@ -20,8 +22,10 @@ interface Relay {
 }
 
 /**
- * What a client sends to a container's first process. It may send before the container runs: its bytes, and the end of its input, then
- * wait for the start. Monitors take input on a socket of a kind that Node does not speak; socat does.
+ * Forwards a client's input to a container's init process. Data and EOF that arrive before the container runs wait for
+ * the start.
+ *
+ * Monitors use a SOCK_SEQPACKET socket, which Node.js does not support, so socat relays the data.
  */
 export class AttachedInput {
   readonly #container: Container;
@@ -36,7 +40,10 @@ export class AttachedInput {
     this.#signal = signal;
   }
 
-  /** Resolves when the monitor's side has taken it; rejects with `exec-input-closed` when nobody reads it any more. */
+  /**
+   * Resolves when the relay has accepted the bytes. Rejects with `exec-input-closed` if the input is no longer being
+   * read.
+   */
   async write(bytes: Uint8Array): Promise<void> {
     const relay = await this.#ready();
     if (this.#failure !== undefined || relay.process.exitCode !== null)
@@ -46,7 +53,7 @@ export class AttachedInput {
     });
   }
 
-  /** The process reads the end of its input, unless the container keeps it open for the next client. */
+  /** Sends EOF to the process, unless the container keeps stdin open for the next client. */
   end(): void {
     this.#ready().then(
       ({ stdin }) => stdin.end(),
@@ -61,15 +68,15 @@ export class AttachedInput {
 
   async #connect(): Promise<Relay> {
     const container = this.#container;
-    await container.until(() => container.isRunning || this.#run.hasEnded, this.#signal);
+    await container.waitUntil(() => container.isRunning || this.#run.hasEnded, this.#signal);
     if (!container.isRunning) throw embeddedError('exec-input-closed');
-    // In the bundle, since its path may be too long for the address of a socket.
-    const relay = spawn('socat', ['UNIX-CONNECT:attach,type=5', `SYSTEM:"${RELAY}",nofork`], {
+    // Run in the bundle directory, because the absolute path may be too long for a socket address.
+    const relay = spawn('socat', ['UNIX-CONNECT:attach,type=5', `SYSTEM:"${RELAY_SCRIPT}",nofork`], {
       cwd: container.bundle,
       stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
       env: TOOL_ENVIRONMENT,
     });
-    const stdin = relay.stdio[3] as Writable; // As `stdio` above says.
+    const stdin = relay.stdio[3] as Writable; // The `stdio` option above makes this a pipe.
     relay.on('error', this.#onError);
     stdin.on('error', this.#onError);
     return { process: relay, stdin };

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { PacketDump } from './attached-output.ts';
+import { PacketDumpParser } from './attached-output.ts';
 
 const text = [
   '2026/11/21 14:04:28 socat[2] N starting data transfer loop with FDs [5,5] and [6,6]',
@@ -12,13 +12,13 @@ const text = [
   '',
 ].join('\n');
 
-test('packets come whole and one by one, however the text is cut', () => {
+test('parses complete packets regardless of chunk boundaries', () => {
   for (const size of [1, 7, text.length]) {
     const notices: string[] = [];
-    const dump = new PacketDump((line) => notices.push(line));
+    const parser = new PacketDumpParser((line) => notices.push(line));
     const packets: string[] = [];
-    for (let at = 0; at < text.length; at += size)
-      packets.push(...dump.push(text.slice(at, at + size)).map((packet) => packet.toString('latin1')));
+    for (let offset = 0; offset < text.length; offset += size)
+      packets.push(...parser.push(text.slice(offset, offset + size)).map((packet) => packet.toString('latin1')));
     expect(packets).toEqual(['\x02h\ni', '\x03e']);
     expect(notices).toHaveLength(2);
   }

@@ -6,22 +6,22 @@ import { embeddedError } from '../errors.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import type { AttachedRun } from './attached-run.ts';
 
-/** Above the monitor's packets, which are 8 KiB and the byte that names the stream. */
+/** Larger than the monitor's packets, which contain up to 8 KiB and one byte that identifies the stream. */
 const PACKET_BYTES = 65_536;
 const STDOUT = 2;
 const CONNECTED = 'starting data transfer loop';
 
 /**
- * The output of a container that keeps no log, from its monitor's socket, which is of a kind that Node does not speak; socat does.
- * Pulled: what the client does not take holds the container up, as a pipe would.
+ * Reads the output of a container without a log from its monitor's socket. Node.js does not support SOCK_SEQPACKET, so
+ * socat relays the data. A slow client applies backpressure to the container, as a pipe would.
  *
- * An attachment before the start is there once the monitor is, before the first process is let go.
+ * A client that attaches before the start connects once the monitor is up and before the init process starts.
  */
 export class AttachedOutput {
   readonly #container: Container;
   readonly #run: AttachedRun;
   readonly #packets: Buffer[] = [];
-  readonly #dump = new PacketDump((line) => {
+  readonly #parser = new PacketDumpParser((line) => {
     this.#isConnected ||= line.includes(CONNECTED);
   });
   readonly #release: () => void;
@@ -32,10 +32,10 @@ export class AttachedOutput {
   constructor(container: Container, run: AttachedRun) {
     this.#container = container;
     this.#run = run;
-    this.#release = container.whenMade(() => this.connect());
+    this.#release = container.beforeStart(() => this.connect());
   }
 
-  /** Resolves when nothing that is written from now on is missed; rejects when the monitor takes no client. */
+  /** Resolves once no later output can be missed. Rejects if the monitor does not accept the connection. */
   async connect(): Promise<void> {
     if (this.#relay !== undefined) return;
     const args = [
@@ -50,8 +50,8 @@ export class AttachedOutput {
       'UNIX-CONNECT:attach,type=5',
       '/dev/null',
     ];
-    // By lines, since it would write byte by byte: 5 MB in 0.4 s instead of 6. In the bundle, since its path may be too long for the
-    // address of a socket.
+    // Use line buffering, because socat otherwise writes one byte at a time: 5 MB takes 0.4 s instead of 6 s. Run in
+    // the bundle directory, because the absolute path may be too long for a socket address.
     const relay = spawn('stdbuf', args, {
       cwd: this.#container.bundle,
       stdio: ['ignore', 'ignore', 'pipe'],
@@ -63,16 +63,20 @@ export class AttachedOutput {
       failure = cause;
     });
     relay.stderr.setEncoding('utf8');
-    this.#text = relay.stderr[Symbol.asyncIterator]() as AsyncIterator<string>; // Text, by its encoding.
+    this.#text = relay.stderr[Symbol.asyncIterator]() as AsyncIterator<string>; // The encoding set above makes the chunks strings.
     while (!this.#isConnected) {
       if (await this.#read()) continue;
-      throw embeddedError('engine-tool-failed', { tool: 'socat', why: 'the monitor took no client', cause: failure });
+      throw embeddedError('engine-tool-failed', {
+        tool: 'socat',
+        reason: 'the monitor did not accept the connection',
+        cause: failure,
+      });
     }
   }
 
-  /** Ends with the run. */
+  /** Yields output until the run ends. */
   async *frames(signal: AbortSignal): AsyncGenerator<OutputFrame> {
-    await this.#container.until(() => this.#relay !== undefined || this.#run.hasEnded, signal);
+    await this.#container.waitUntil(() => this.#relay !== undefined || this.#run.hasEnded, signal);
     if (this.#relay === undefined) return;
     do {
       for (let packet = this.#packets.shift(); packet !== undefined; packet = this.#packets.shift())
@@ -86,11 +90,11 @@ export class AttachedOutput {
     this.#relay?.stderr.destroy();
   }
 
-  /** Takes the next piece of text; false at its end. */
+  /** Reads the next chunk of socat's output. Returns false at EOF. */
   async #read(): Promise<boolean> {
     const next = await this.#text?.next();
     if (next === undefined || next.done) return false;
-    this.#packets.push(...this.#dump.push(next.value));
+    this.#packets.push(...this.#parser.push(next.value));
     return true;
   }
 }
@@ -98,35 +102,36 @@ export class AttachedOutput {
 const HEADER = /^[<>] \S+ \S+ +length=(\d+) /;
 
 /**
- * Reads the packets out of what `socat -x` says that it passes on: the only way in which the limits between packets are told.
+ * Parses packets from the hex dump of `socat -x`, which is the only output that preserves packet boundaries. Each
+ * packet has a header and lines of hex bytes:
  *
- *     > DATE TIME  length=N from=A to=B
- *      02 68 69 0a
+ * `> DATE TIME length=N from=A to=B`
+ * ` 02 68 69 0a`
  *
- * Its notices, which begin with a date, are told by `onNotice`.
+ * Log lines from socat, which start with a date, go to `onNotice`.
  */
-export class PacketDump {
+export class PacketDumpParser {
   readonly #onNotice: (line: string) => void;
-  #rest = '';
-  #missing = 0;
-  #pieces: Buffer[] = [];
+  #partialLine = '';
+  #remainingBytes = 0;
+  #chunks: Buffer[] = [];
 
   constructor(onNotice: (line: string) => void = () => undefined) {
     this.#onNotice = onNotice;
   }
 
-  /** Takes the next piece of the text; gives the packets that are whole with it. */
+  /** Consumes the next chunk of text and returns the packets that it completes. */
   push(text: string): Buffer[] {
-    const lines = (this.#rest + text).split('\n');
-    this.#rest = lines.pop() ?? '';
-    return lines.flatMap((line) => this.#line(line) ?? []);
+    const lines = (this.#partialLine + text).split('\n');
+    this.#partialLine = lines.pop() ?? '';
+    return lines.flatMap((line) => this.#parseLine(line) ?? []);
   }
 
-  #line(line: string): Buffer | undefined {
+  #parseLine(line: string): Buffer | undefined {
     const length = HEADER.exec(line)?.[1];
     if (length !== undefined) {
-      this.#missing = Number(length);
-      this.#pieces = [];
+      this.#remainingBytes = Number(length);
+      this.#chunks = [];
       return undefined;
     }
     if (!line.startsWith(' ')) {
@@ -134,8 +139,8 @@ export class PacketDump {
       return undefined;
     }
     const bytes = Buffer.from(line.replaceAll(' ', ''), 'hex');
-    this.#pieces.push(bytes);
-    this.#missing -= bytes.length;
-    return this.#missing === 0 ? Buffer.concat(this.#pieces) : undefined;
+    this.#chunks.push(bytes);
+    this.#remainingBytes -= bytes.length;
+    return this.#remainingBytes === 0 ? Buffer.concat(this.#chunks) : undefined;
   }
 }

@@ -1,29 +1,29 @@
 import type { Container } from '../containers/container.ts';
 
-/** The run of a container that a client is attached to: the one that is under way, or else the next one. */
+/** The run of a container that a client is attached to: the current run, or the next one if there is none. */
 export class AttachedRun {
   readonly #container: Container;
   readonly #release: () => void;
-  #hasBegun: boolean;
+  #hasStarted: boolean;
 
   constructor(container: Container) {
     this.#container = container;
-    this.#hasBegun = this.#isUnderWay;
+    this.#hasStarted = this.#isActive;
     this.#release = container.watch(() => {
-      this.#hasBegun ||= this.#isUnderWay;
+      this.#hasStarted ||= this.#isActive;
     });
   }
 
-  /** Also when it could not begin, and when the container is removed before it began. */
+  /** Also true if the run failed to start, or if the container was removed before it started. */
   get hasEnded(): boolean {
-    return this.#container.isGone || (this.#hasBegun && !this.#isUnderWay);
+    return this.#container.isRemoved || (this.#hasStarted && !this.#isActive);
   }
 
   release(): void {
     this.#release();
   }
 
-  get #isUnderWay(): boolean {
+  get #isActive(): boolean {
     const { kind } = this.#container.record.state;
     return kind === 'starting' || kind === 'running';
   }

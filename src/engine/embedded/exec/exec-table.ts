@@ -2,7 +2,7 @@ import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RucheError } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import { killNow, readIfThere } from '../../../os/index.ts';
+import { killNow, readIfExists } from '../../../os/index.ts';
 import { engineError } from '../../errors.ts';
 import type { ExecCreate, ExecId, ExecInspect, ExecStream } from '../../port/exec.ts';
 import { readAccounts } from '../containers/accounts.ts';
@@ -10,15 +10,15 @@ import { workingDirectory } from '../containers/bundle-files.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { processRights } from '../security/plan.ts';
+import { resolveProcessPrivileges } from '../security/plan.ts';
 import { buildProcess } from '../spec/build.ts';
 import { mergeEnvironment } from '../spec/environment.ts';
 import { encodeOci } from '../spec/oci.ts';
 import { resolveUser } from '../spec/user.ts';
-import { ExecSession, failedStream, NOT_RUN_EXIT_CODE } from './session.ts';
+import { ExecSession, failedStream, START_FAILED_EXIT_CODE } from './session.ts';
 
-/** Execs that are remembered; of ended ones the oldest go first. Health checks make many. */
-const MAX_REMEMBERED = 1000;
+/** The maximum number of execs to retain. The oldest finished execs are evicted first. Health checks create many. */
+const MAX_RETAINED_EXECS = 1000;
 
 interface Exec {
   readonly id: ExecId;
@@ -30,7 +30,10 @@ interface Exec {
   exitCode: number | null;
 }
 
-/** Processes that run in containers beside their first. They live with the daemon: what a crash left is ended at the next start. */
+/**
+ * Tracks exec processes in containers. Execs do not outlive the daemon: any that a crash leaves behind are killed at
+ * the next startup.
+ */
 export class ExecTable {
   readonly #context: EngineContext;
   readonly #directory: string;
@@ -41,34 +44,37 @@ export class ExecTable {
     this.#directory = join(context.runDirectory, 'exec');
   }
 
-  /** Ends what an earlier daemon left: nobody holds its pipes any more. */
+  /** Kills the execs of a previous daemon, whose pipes no longer have a reader. */
   async recover(): Promise<void> {
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     for (const name of await readdir(this.#directory)) {
-      const pid = Number(await readIfThere(join(this.#directory, name, 'pid')));
+      const pid = Number(await readIfExists(join(this.#directory, name, 'pid')));
       const container = name.slice(0, 64);
-      // The number may belong to somebody else by now: only a process in the container's group is meant.
-      if (pid > 0 && (await readIfThere(`/proc/${pid}/cgroup`))?.includes(container)) killNow(pid);
+      // The PID may have been reused, so kill the process only if it is in the container's cgroup.
+      if (pid > 0 && (await readIfExists(`/proc/${pid}/cgroup`))?.includes(container)) killNow(pid);
       await rm(join(this.#directory, name), { recursive: true, force: true });
     }
   }
 
   create(container: Container, create: ExecCreate): ExecId {
     if (create.Cmd.length === 0) throw embeddedError('exec-no-command');
-    if (create.Privileged) throw embeddedError('container-field-not-built', { field: 'docker exec --privileged' });
+    if (create.Privileged) throw embeddedError('container-field-unsupported', { field: 'docker exec --privileged' });
     if (!container.isRunning) throw embeddedError('container-not-running', { id: container.record.id });
     if (container.isPaused) throw engineError('container-paused', { name: container.record.name });
-    this.#forgetOld();
+    this.#evictOldest();
     const id = Buffer.from(this.#context.random.bytes(32)).toString('hex') as ExecId;
     this.#execs.set(id, { id, container, create, isStarted: false, pid: 0, exitCode: null });
     this.#context.events.emit(container.record, `exec_create: ${create.Cmd.join(' ')}`, { execID: id });
     return id;
   }
 
-  /** Runs it with a client on its streams. Why it can't be run comes as the client's output, with exit code 126. */
+  /**
+   * Starts an exec with a client attached. If it cannot start, the client receives the reason as output, with exit code
+   * 126.
+   */
   async start(id: ExecId, signal: AbortSignal): Promise<ExecStream> {
     signal.throwIfAborted();
-    const exec = this.#startable(id);
+    const exec = this.#requireStartable(id);
     try {
       return (await this.#run(exec, false)).stream();
     } catch (cause) {
@@ -77,11 +83,13 @@ export class ExecTable {
     }
   }
 
-  /** Runs it without a client; rejects with runc's text when it can't be run. */
+  /** Starts an exec without a client. Rejects with runc's message if it cannot start. */
   async startDetached(id: ExecId, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
-    const session = await this.#run(this.#startable(id), true);
-    session.discardOutput().catch((cause: unknown) => this.#context.log.warn({ exec: id, cause }, 'exec output'));
+    const session = await this.#run(this.#requireStartable(id), true);
+    session
+      .discardOutput()
+      .catch((cause: unknown) => this.#context.log.warn({ exec: id, cause }, 'failed to drain exec output'));
     await session.started;
   }
 
@@ -117,7 +125,7 @@ export class ExecTable {
     await exec.session.resize(rows, columns);
   }
 
-  /** Ids of the container's execs that run. */
+  /** Returns the IDs of the container's running execs. */
   runningIn(container: ContainerId): ExecId[] {
     return [...this.#execs.values()]
       .filter((exec) => exec.container.record.id === container && exec.isStarted && exec.exitCode === null)
@@ -134,10 +142,10 @@ export class ExecTable {
     return exec;
   }
 
-  #startable(id: ExecId): Exec {
+  #requireStartable(id: ExecId): Exec {
     const exec = this.#require(id);
     const { container } = exec;
-    if (exec.isStarted) throw embeddedError('exec-started-already', { id });
+    if (exec.isStarted) throw embeddedError('exec-already-started', { id });
     if (!container.isRunning) throw embeddedError('container-not-running', { id: container.record.id });
     return exec;
   }
@@ -148,9 +156,9 @@ export class ExecTable {
     const directory = join(this.#directory, `${container.record.id}-${id.slice(0, 16)}`);
     try {
       await mkdir(directory, { mode: 0o700 });
-      await writeFile(join(directory, 'process.json'), await this.#processDocument(exec));
+      await writeFile(join(directory, 'process.json'), await this.#encodeProcessSpec(exec));
     } catch (cause) {
-      exec.exitCode = NOT_RUN_EXIT_CODE;
+      exec.exitCode = START_FAILED_EXIT_CODE;
       await rm(directory, { recursive: true, force: true });
       throw cause;
     }
@@ -167,42 +175,42 @@ export class ExecTable {
       ...(create.ConsoleSize === undefined ? {} : { size: create.ConsoleSize }),
     });
     exec.session = session;
-    this.#follow(exec, session, directory);
+    this.#track(exec, session, directory);
     return session;
   }
 
-  #follow(exec: Exec, session: ExecSession, directory: string): void {
+  #track(exec: Exec, session: ExecSession, directory: string): void {
     const { record } = exec.container;
-    const told = { execID: exec.id };
+    const attributes = { execID: exec.id };
     const onStart = (process: { readonly pid: number }): void => {
       exec.pid = process.pid;
-      this.#context.events.emit(record, `exec_start: ${exec.create.Cmd.join(' ')}`, told);
+      this.#context.events.emit(record, `exec_start: ${exec.create.Cmd.join(' ')}`, attributes);
     };
-    // A failure to start is told by `exitCode`, which is never rejected.
+    // A start failure is reported through `exitCode`, which never rejects.
     session.started.then(onStart, () => undefined);
     session.exitCode
       .then(async (code) => {
         exec.exitCode = code;
         exec.pid = 0;
         delete exec.session;
-        this.#context.events.emit(record, 'exec_die', { ...told, exitCode: String(code) });
+        this.#context.events.emit(record, 'exec_die', { ...attributes, exitCode: String(code) });
         await rm(directory, { recursive: true, force: true });
       })
-      .catch((cause: unknown) => this.#context.log.warn({ exec: exec.id, cause }, 'exec end'));
+      .catch((cause: unknown) => this.#context.log.warn({ exec: exec.id, cause }, 'failed to handle exec exit'));
   }
 
-  async #processDocument({ container, create }: Exec): Promise<string> {
+  async #encodeProcessSpec({ container, create }: Exec): Promise<string> {
     const { record, bundle } = container;
     const groups = record.create.HostConfig?.GroupAdd ?? [];
     const user = create.User
       ? resolveUser(create.User, groups, await readAccounts([join(bundle, 'upper'), ...record.image.layers]))
       : record.user;
     const tty = create.Tty === true;
-    const own = { hostname: record.hostname, tty, home: user.home };
+    const defaults = { hostname: record.hostname, tty, home: user.home };
     const process = buildProcess({
-      ...processRights(this.#context.host, record.create),
+      ...resolveProcessPrivileges(this.#context.host, record.create),
       args: create.Cmd,
-      env: mergeEnvironment(own, record.image.config.Env ?? [], record.create.Env ?? [], create.Env ?? []),
+      env: mergeEnvironment(defaults, record.image.config.Env ?? [], record.create.Env ?? [], create.Env ?? []),
       cwd: create.WorkingDir || workingDirectory(record.create, record.image.config),
       tty,
       ...(create.ConsoleSize && { consoleSize: create.ConsoleSize }),
@@ -211,9 +219,9 @@ export class ExecTable {
     return encodeOci(process);
   }
 
-  #forgetOld(): void {
+  #evictOldest(): void {
     for (const [id, exec] of this.#execs) {
-      if (this.#execs.size < MAX_REMEMBERED) return;
+      if (this.#execs.size < MAX_RETAINED_EXECS) return;
       if (exec.exitCode !== null || !exec.isStarted) this.#execs.delete(id);
     }
   }

@@ -7,24 +7,25 @@ export interface OutputSource {
 }
 
 /**
- * Yields what comes from several pipes, as it comes. Pull-based: what nobody takes stays in the pipes, and the process waits. Begins
- * to listen at once, since Node throws the output of a process away that ends before anybody listens.
+ * Yields output from several pipes as it arrives. Unread output stays in the pipes and blocks the process.
+ *
+ * Listeners are attached immediately, because Node.js discards the output of a process that exits before it has any.
  */
 export function mergeOutput(sources: readonly OutputSource[]): AsyncGenerator<OutputFrame> {
-  const bell: Bell = {};
-  const ring = (): void => bell.wake?.();
+  const waker: Waker = {};
+  const wake = (): void => waker.wake?.();
   for (const { readable } of sources) {
-    for (const event of ['readable', 'end', 'close', 'error']) readable.on(event, ring);
+    for (const event of ['readable', 'end', 'close', 'error']) readable.on(event, wake);
   }
-  return merged(sources, bell);
+  return readSources(sources, waker);
 }
 
-/** Calls whoever waits. */
-interface Bell {
+/** Holds the callback that wakes the waiting consumer. */
+interface Waker {
   wake?: () => void;
 }
 
-async function* merged(sources: readonly OutputSource[], bell: Bell): AsyncGenerator<OutputFrame> {
+async function* readSources(sources: readonly OutputSource[], waker: Waker): AsyncGenerator<OutputFrame> {
   for (;;) {
     let isIdle = true;
     for (const { stream, readable } of sources) {
@@ -36,14 +37,14 @@ async function* merged(sources: readonly OutputSource[], bell: Bell): AsyncGener
     if (!isIdle) continue;
     if (sources.every(({ readable }) => readable.readableEnded || readable.destroyed)) return;
     await new Promise<void>((resolve) => {
-      bell.wake = resolve;
+      waker.wake = resolve;
     });
   }
 }
 
 /**
- * Splits the first line off a terminal's output. It is read at once, whether the rest is asked for or not, since input waits for
- * it; `line` is `undefined` when the output ends before.
+ * Splits the first line off a terminal's output. That line is read eagerly, because input cannot be sent until it
+ * arrives. `line` is `undefined` if the output ends first.
  */
 export function splitFirstLine(frames: AsyncIterable<OutputFrame>): {
   readonly line: Promise<string | undefined>;
@@ -52,8 +53,8 @@ export function splitFirstLine(frames: AsyncIterable<OutputFrame>): {
   const iterator = frames[Symbol.asyncIterator]();
   const head = readHead(iterator);
   async function* rest(): AsyncGenerator<OutputFrame> {
-    const { more } = await head;
-    if (more.length > 0) yield { stream: 'stdout', bytes: more };
+    const { remainder } = await head;
+    if (remainder.length > 0) yield { stream: 'stdout', bytes: remainder };
     for (let next = await iterator.next(); !next.done; next = await iterator.next()) yield next.value;
   }
   return { line: head.then(({ line }) => line), rest: rest() };
@@ -61,28 +62,31 @@ export function splitFirstLine(frames: AsyncIterable<OutputFrame>): {
 
 async function readHead(
   iterator: AsyncIterator<OutputFrame>,
-): Promise<{ readonly line: string | undefined; readonly more: Uint8Array }> {
+): Promise<{ readonly line: string | undefined; readonly remainder: Uint8Array }> {
   let text = Buffer.alloc(0);
   for (let next = await iterator.next(); !next.done; next = await iterator.next()) {
     text = Buffer.concat([text, next.value.bytes]);
     const end = text.indexOf(0x0a);
-    if (end >= 0) return { line: text.subarray(0, end).toString().trim(), more: text.subarray(end + 1) };
+    if (end >= 0) return { line: text.subarray(0, end).toString().trim(), remainder: text.subarray(end + 1) };
   }
-  return { line: undefined, more: text };
+  return { line: undefined, remainder: text };
 }
 
 const CARRIAGE_RETURN = 0x0d;
 
 /**
- * Puts a carriage return before each line feed that has none. runc turns that off in a container's terminal while the process runs already,
- * and a shell may put back what it found there before: lines come with one or without, and a terminal of ours would add a second.
+ * Inserts a carriage return before each line feed that has none.
+ *
+ * runc disables this translation in the container's terminal after the process has started, and a shell may restore the
+ * earlier setting. Lines therefore arrive in both forms, and translating in the outer terminal would add a second
+ * carriage return.
  */
 export async function* withCarriageReturns(frames: AsyncIterable<OutputFrame>): AsyncGenerator<OutputFrame> {
-  let hasReturned = false;
+  let endsWithCarriageReturn = false;
   for await (const { stream, bytes } of frames) {
     const text = Buffer.from(bytes).toString('latin1');
-    const ended = text.replace(hasReturned ? /(?<!^|\r)\n/g : /(?<!\r)\n/g, '\r\n');
-    if (bytes.length > 0) hasReturned = bytes.at(-1) === CARRIAGE_RETURN;
-    yield { stream, bytes: Buffer.from(ended, 'latin1') };
+    const translated = text.replace(endsWithCarriageReturn ? /(?<!^|\r)\n/g : /(?<!\r)\n/g, '\r\n');
+    if (bytes.length > 0) endsWithCarriageReturn = bytes.at(-1) === CARRIAGE_RETURN;
+    yield { stream, bytes: Buffer.from(translated, 'latin1') };
   }
 }

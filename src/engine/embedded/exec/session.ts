@@ -1,7 +1,7 @@
 import { type FSWatcher, watch } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../../base/index.ts';
-import { type ChildProcess, identify, killNow, type ProcessIdentity, readIfThere, spawn } from '../../../os/index.ts';
+import { type ChildProcess, identify, killNow, type ProcessIdentity, readIfExists, spawn } from '../../../os/index.ts';
 import type { ExecStream, OutputFrame } from '../../port/exec.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
@@ -12,7 +12,7 @@ const SIGNAL_BASE = 128;
 const SIGKILL = 9;
 
 export interface SessionOptions {
-  /** Own directory of this exec: `process.json` is there. */
+  /** The private directory of this exec, which contains `process.json`. */
   readonly directory: string;
   readonly runcPath: string;
   readonly runcRoot: string;
@@ -21,29 +21,32 @@ export interface SessionOptions {
   readonly stdin: boolean;
   readonly stdout: boolean;
   readonly stderr: boolean;
-  /** Height and width. */
+  /** The terminal's height and width. */
   readonly size?: readonly [number, number];
-  /** After which a runc that has started nothing is ended; 30 s when absent. */
+  /** How long runc may take to start the process before it is killed. Defaults to 30 seconds. */
   readonly startTimeoutMs?: number;
 }
 
 const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
 
-/** A process runs some tens of milliseconds after it was asked for; a runc that has not come so far by now hangs. */
+/** A process normally starts within tens of milliseconds. After this long, runc is assumed to be hung. */
 const START_TIMEOUT_MS = 30_000;
 
-/** Exit code of what could not be run, whatever the reason, as Docker Engine 20.10 gives it. */
-export const NOT_RUN_EXIT_CODE = 126;
+/** The exit code of a process that failed to start for any reason, as in Docker Engine 20.10. */
+export const START_FAILED_EXIT_CODE = 126;
 
 /**
- * One process in a running container: `runc exec` with pipes or, for a terminal, below script(1), which owns a pseudo-terminal that
- * Node can't make. 16 ms CPU to start, with the container's filter, capabilities and groups.
+ * One exec process in a running container, with the container's seccomp filter, capabilities and groups. Starting it
+ * costs 16 ms of CPU.
  *
- * It ends when its output does: a child that the process leaves in the background with its pipes holds the end back. Of a process that
- * can't be run the output is the reason alone.
+ * It runs `runc exec` with pipes. For a terminal it runs runc under script(1), because Node.js cannot create a
+ * pseudo-terminal.
+ *
+ * The session ends when its output does, so a background child that inherits the pipes delays the end. If the process
+ * cannot start, the output contains only the reason.
  */
 export class ExecSession {
-  /** Resolves with the process once it runs; rejects with runc's text when it can't. */
+  /** Resolves with the process once it is running. Rejects with runc's message if it cannot start. */
   readonly started: Promise<ProcessIdentity>;
   readonly exitCode: Promise<number>;
   readonly #options: SessionOptions;
@@ -51,20 +54,20 @@ export class ExecSession {
   readonly #terminal: Promise<string | undefined>;
   readonly #output: AsyncIterable<OutputFrame>;
   #watcher: FSWatcher | undefined;
-  #hasEnded = false;
+  #hasExited = false;
 
   constructor(options: SessionOptions) {
     this.#options = options;
     this.#child = options.tty ? this.#spawnWithTerminal() : this.#spawnWithPipes();
-    const ended = Promise.withResolvers<number>();
+    const exited = Promise.withResolvers<number>();
     this.#child.once('exit', (code, signal) => {
-      this.#hasEnded = true;
-      ended.resolve(code ?? SIGNAL_BASE + (signal === 'SIGKILL' ? SIGKILL : 0));
+      this.#hasExited = true;
+      exited.resolve(code ?? SIGNAL_BASE + (signal === 'SIGKILL' ? SIGKILL : 0));
     });
-    this.#child.once('error', () => ended.resolve(SIGNAL_BASE));
-    this.started = this.#awaitStart(ended.promise);
-    this.started.catch(() => undefined); // Both are asked for by who needs them.
-    this.exitCode = this.#judge(ended.promise);
+    this.#child.once('error', () => exited.resolve(SIGNAL_BASE));
+    this.started = this.#waitForStart(exited.promise);
+    this.started.catch(() => undefined); // Callers that need the result await it themselves.
+    this.exitCode = this.#resolveExitCode(exited.promise);
     const frames = mergeOutput(
       [
         { stream: 'stdout' as const, readable: this.#child.stdout },
@@ -74,14 +77,14 @@ export class ExecSession {
     if (options.tty) {
       const split = splitFirstLine(frames);
       this.#terminal = split.line;
-      this.#output = this.#told(withCarriageReturns(split.rest));
+      this.#output = this.#outputOrFailure(withCarriageReturns(split.rest));
     } else {
       this.#terminal = Promise.resolve(undefined);
-      this.#output = this.#told(frames);
+      this.#output = this.#outputOrFailure(frames);
     }
   }
 
-  /** The client's side. */
+  /** Returns the stream for the attached client. */
   stream(): ExecStream {
     return {
       output: this.#output,
@@ -93,37 +96,41 @@ export class ExecSession {
     };
   }
 
-  /** Reads the output away, for a process that nobody listens to. */
+  /** Drains the output of a process that has no client. */
   discardOutput(): Promise<void> {
     return drain(this.#output);
   }
 
   async resize(rows: number, columns: number): Promise<void> {
     const path = await this.#terminal;
-    if (path === undefined || this.#hasEnded) return;
+    if (path === undefined || this.#hasExited) return;
     const { code, stderr } = await runCommand('stty', ['-F', path, 'rows', String(rows), 'cols', String(columns)]);
-    if (code !== 0 && !this.#hasEnded) throw embeddedError('engine-tool-failed', { tool: 'stty', why: stderr.trim() });
+    if (code !== 0 && !this.#hasExited)
+      throw embeddedError('engine-tool-failed', { tool: 'stty', reason: stderr.trim() });
   }
 
-  /** Ends the process: of `runc exec` alone the process inside would run on. What nobody has read yet is thrown away. */
+  /**
+   * Kills the process and discards unread output. Killing only `runc exec` would leave the process in the container
+   * running.
+   */
   async kill(): Promise<void> {
     this.#child.stdin?.end();
-    if (!this.#hasEnded) await this.#killProcess();
+    if (!this.#hasExited) await this.#killProcess();
     this.#child.stdout?.destroy();
     this.#child.stderr?.destroy();
   }
 
   async #killProcess(): Promise<void> {
-    // Asked after runc has told who it is: a process whose runc was killed before would stay.
+    // Wait for runc to report the PID, because the process would survive if runc were killed first.
     const identity = await this.started.catch(() => undefined);
     if (identity !== undefined && (await identify(identity.pid))?.startTicks === identity.startTicks)
       killNow(identity.pid);
-    // Children that the process left with its pipes would hold runc for ever.
+    // Children that inherited the pipes would otherwise block runc forever.
     this.#child.kill('SIGKILL');
   }
 
-  /** What the process writes, or why there is none: what runc writes then is said in Docker's words instead. */
-  async *#told(frames: AsyncIterable<OutputFrame>): AsyncGenerator<OutputFrame> {
+  /** Yields the process output. If the start failed, it replaces runc's output with an error in Docker's wording. */
+  async *#outputOrFailure(frames: AsyncIterable<OutputFrame>): AsyncGenerator<OutputFrame> {
     const failure = await this.started.then(() => undefined, messageOf);
     if (failure === undefined) return yield* frames;
     await drain(frames);
@@ -140,14 +147,14 @@ export class ExecSession {
 
   #spawnWithPipes(): ChildProcess {
     const { stdin, stdout, stderr, runcPath } = this.#options;
-    const pipe = (wanted: boolean): 'pipe' | 'ignore' => (wanted ? 'pipe' : 'ignore');
+    const pipe = (enabled: boolean): 'pipe' | 'ignore' => (enabled ? 'pipe' : 'ignore');
     const stdio = [pipe(stdin), pipe(stdout), pipe(stderr)];
     return spawn(runcPath, this.#runcArguments(), { stdio, env: TOOL_ENVIRONMENT });
   }
 
   /**
-   * The outer terminal is raw and silent before anything is typed, since runc passes everything on to the inner one. Its name comes
-   * as the first line of the output.
+   * Puts the outer terminal in raw mode without echo before any input arrives, because runc forwards everything to the
+   * inner terminal. The first line of output is the outer terminal's path.
    */
   #spawnWithTerminal(): ChildProcess {
     const { size, runcPath } = this.#options;
@@ -155,28 +162,31 @@ export class ExecSession {
     const sizing = rows > 0 && columns > 0 ? ` rows ${rows} cols ${columns}` : '';
     const line = `stty raw -echo -onlcr${sizing}; tty; exec ${[runcPath, ...this.#runcArguments()].map(quote).join(' ')}`;
     return spawn('script', ['--quiet', '--return', '--flush', '--command', line, '/dev/null'], {
-      // Open also where nothing comes: at its end script(1) types an end of file, which the process would see.
+      // Keep stdin open even without input. At EOF, script(1) types an end-of-file character that the process would
+      // see.
       stdio: ['pipe', 'pipe', 'ignore'],
       env: { ...TOOL_ENVIRONMENT, SHELL: '/bin/sh', TERM: 'xterm' },
     });
   }
 
-  /** A terminal has no end of file of its own, and script(1) would take one as its own end, losing output and exit code. */
+  /**
+   * Does nothing for a terminal, which has no EOF. script(1) would exit on EOF and lose the output and the exit code.
+   */
   #endInput(): void {
     if (!this.#options.tty) this.#child.stdin?.end();
   }
 
   async #write(bytes: Uint8Array): Promise<void> {
-    await this.#terminal; // Typed before the terminal is raw, it would be echoed twice.
+    await this.#terminal; // Input sent before the terminal is in raw mode would be echoed twice.
     const { stdin } = this.#child;
-    if (!this.#options.stdin || stdin === null || stdin.destroyed || this.#hasEnded)
+    if (!this.#options.stdin || stdin === null || stdin.destroyed || this.#hasExited)
       throw embeddedError('exec-input-closed');
     await new Promise<void>((resolve, reject) => {
       stdin.write(bytes, (cause) => (cause ? reject(embeddedError('exec-input-closed', { cause })) : resolve()));
     });
   }
 
-  async #awaitStart(ended: Promise<number>): Promise<ProcessIdentity> {
+  async #waitForStart(exited: Promise<number>): Promise<ProcessIdentity> {
     const { directory } = this.#options;
     const changed = Promise.withResolvers<void>();
     this.#watcher = watch(directory, (_event, name) => {
@@ -184,37 +194,42 @@ export class ExecSession {
     });
     this.#watcher.on('error', () => changed.resolve());
     const timeoutMs = this.#options.startTimeoutMs ?? START_TIMEOUT_MS;
-    let isLate = false;
+    let timedOut = false;
     const timer = setTimeout(() => {
-      isLate = true;
+      timedOut = true;
       changed.resolve();
     }, timeoutMs);
     try {
-      await Promise.race([changed.promise, ended]);
-      const pid = Number(await readIfThere(join(directory, 'pid')));
+      await Promise.race([changed.promise, exited]);
+      const pid = Number(await readIfExists(join(directory, 'pid')));
       if (pid > 0) return (await identify(pid)) ?? { pid, startTicks: '' };
-      if (isLate) this.#child.kill('SIGKILL');
-      await ended;
-      const late = Number(await readIfThere(join(directory, 'pid')));
-      if (late > 0) return { pid: late, startTicks: '' };
-      const why = isLate ? `runc had not started it after ${timeoutMs / 1000} s` : await this.#failure();
-      throw embeddedError('exec-failed', { why });
+      if (timedOut) this.#child.kill('SIGKILL');
+      await exited;
+      const finalPid = Number(await readIfExists(join(directory, 'pid')));
+      if (finalPid > 0) return { pid: finalPid, startTicks: '' };
+      const reason = timedOut
+        ? `runc did not start the process within ${timeoutMs / 1000} s`
+        : await this.#readRuncError();
+      throw embeddedError('exec-failed', { reason });
     } finally {
       clearTimeout(timer);
       this.#watcher.close();
     }
   }
 
-  async #failure(): Promise<string> {
-    return runcMessage((await readIfThere(join(this.#options.directory, 'log'))) ?? '').replace(/^exec failed: /, '');
+  async #readRuncError(): Promise<string> {
+    return runcMessage((await readIfExists(join(this.#options.directory, 'log'))) ?? '').replace(/^exec failed: /, '');
   }
 
-  /** runc's own failures are 255 whatever they were. */
-  async #judge(ended: Promise<number>): Promise<number> {
-    const code = await ended;
+  /**
+   * Returns the exit code. runc exits with 255 for all of its own failures, so a failed start is mapped to Docker's
+   * code.
+   */
+  async #resolveExitCode(exited: Promise<number>): Promise<number> {
+    const code = await exited;
     return await this.started.then(
       () => code,
-      () => NOT_RUN_EXIT_CODE,
+      () => START_FAILED_EXIT_CODE,
     );
   }
 }
@@ -223,19 +238,19 @@ async function drain(frames: AsyncIterable<OutputFrame>): Promise<void> {
   for await (const { bytes } of frames) if (bytes.length === 0) continue;
 }
 
-/** A reason as the client of a process that could not be run reads it: on its output, as Docker writes it. */
+/** Formats a start failure as an output frame, as Docker does. */
 function failureFrame(failure: string): OutputFrame {
   return { stream: 'stdout', bytes: Buffer.from(`${failure}\r\n`) };
 }
 
-/** The client's side of a process that was never begun. */
+/** Returns the client stream for a process that was never started. */
 export function failedStream(failure: string): ExecStream {
   async function* output(): AsyncGenerator<OutputFrame> {
     yield failureFrame(failure);
   }
   return {
     output: output(),
-    exitCode: Promise.resolve(NOT_RUN_EXIT_CODE),
+    exitCode: Promise.resolve(START_FAILED_EXIT_CODE),
     write: () => Promise.reject(embeddedError('exec-input-closed')),
     endInput: () => undefined,
     resize: () => Promise.resolve(),

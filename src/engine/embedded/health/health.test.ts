@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import {
-  afterProbe,
+  applyProbeResult,
   effectiveHealthcheck,
-  firstHealth,
   type HealthPlan,
   healthPlan,
+  initialHealth,
   nextDelay,
   type ProbeResult,
 } from './health.ts';
@@ -20,12 +20,12 @@ const plan: HealthPlan = {
 };
 const result = (ExitCode: number): ProbeResult => ({ Start: '', End: '', ExitCode, Output: '' });
 
-test('a check of a kind that nobody knows, or without a command, is none, as in Docker', () => {
+test('ignores a check with an unknown type or no command, as Docker does', () => {
   for (const Test of [['FOO', 'x'], ['CMD'], ['CMD-SHELL'], [], ['']])
     expect(healthPlan({ Image: 'i', Healthcheck: { Test } }, {})).toBeUndefined();
 });
 
-test("a container shows the check in force: what its own leaves open is the image's", () => {
+test('fills unset health check fields from the image', () => {
   const image = { Healthcheck: { Test: ['CMD', 'a'], Interval: SECOND_NS, Retries: 2 } };
   expect(effectiveHealthcheck({ Image: 'i' }, {})).toBeUndefined();
   expect(effectiveHealthcheck({ Image: 'i' }, image)).toEqual(image.Healthcheck);
@@ -37,7 +37,7 @@ test("a container shows the check in force: what its own leaves open is the imag
   expect(effectiveHealthcheck({ Image: 'i', Healthcheck: { Test: ['NONE'] } }, image)?.Test).toEqual(['NONE']);
 });
 
-test("the plan: own fields before the image's before Docker's; NONE switches it off", () => {
+test("prefers container settings, then image settings, then Docker's defaults, and disables the check for NONE", () => {
   const image = { Healthcheck: { Test: ['CMD-SHELL', 'true'], Interval: 7 * SECOND_NS, Retries: 9 } };
   expect(healthPlan({ Image: 'i' }, {})).toBeUndefined();
   expect(healthPlan({ Image: 'i', Healthcheck: { Test: ['NONE'] } }, image)).toBeUndefined();
@@ -58,33 +58,33 @@ test("the plan: own fields before the image's before Docker's; NONE switches it 
   expect(healthPlan({ Image: 'i', Healthcheck: { Test: ['CMD', 'a', 'b'] } }, image)?.command).toEqual(['a', 'b']);
 });
 
-describe('after a check', () => {
-  test('so many failures in a row make it unhealthy, one success healthy again', () => {
-    const first = afterProbe(firstHealth, result(1), plan, false);
+describe('applying a probe result', () => {
+  test('becomes unhealthy after the configured consecutive failures and healthy after one success', () => {
+    const first = applyProbeResult(initialHealth, result(1), plan, false);
     expect(first).toMatchObject({ Status: 'starting', FailingStreak: 1 });
-    const second = afterProbe(first, result(1), plan, false);
+    const second = applyProbeResult(first, result(1), plan, false);
     expect(second).toMatchObject({ Status: 'unhealthy', FailingStreak: 2 });
-    expect(afterProbe(second, result(0), plan, false)).toMatchObject({ Status: 'healthy', FailingStreak: 0 });
+    expect(applyProbeResult(second, result(0), plan, false)).toMatchObject({ Status: 'healthy', FailingStreak: 0 });
   });
 
-  test('in the start period failures do not count until it was healthy once', () => {
-    const still = afterProbe(firstHealth, result(1), plan, true);
-    expect(still).toMatchObject({ Status: 'starting', FailingStreak: 0 });
-    expect(afterProbe(afterProbe(still, result(0), plan, true), result(1), plan, true)).toMatchObject({
+  test('ignores failures in the start period until the container has been healthy once', () => {
+    const starting = applyProbeResult(initialHealth, result(1), plan, true);
+    expect(starting).toMatchObject({ Status: 'starting', FailingStreak: 0 });
+    expect(applyProbeResult(applyProbeResult(starting, result(0), plan, true), result(1), plan, true)).toMatchObject({
       Status: 'healthy',
       FailingStreak: 1,
     });
   });
 
-  test('the last five results are kept', () => {
+  test('keeps the last five results', () => {
     const codes = [1, 2, 3, 4, 5, 6, 7];
-    const health = codes.reduce((before, code) => afterProbe(before, result(code), plan, false), firstHealth);
+    const health = codes.reduce((before, code) => applyProbeResult(before, result(code), plan, false), initialHealth);
     expect(health.Log.map(({ ExitCode }) => ExitCode)).toEqual([3, 4, 5, 6, 7]);
   });
 });
 
-test('checks are closer together while it starts', () => {
-  expect(nextDelay(firstHealth, plan, true)).toBe(2_000);
-  expect(nextDelay(firstHealth, plan, false)).toBe(10_000);
-  expect(nextDelay({ ...firstHealth, Status: 'healthy' }, plan, true)).toBe(10_000);
+test('uses the start interval while the container is starting', () => {
+  expect(nextDelay(initialHealth, plan, true)).toBe(2_000);
+  expect(nextDelay(initialHealth, plan, false)).toBe(10_000);
+  expect(nextDelay({ ...initialHealth, Status: 'healthy' }, plan, true)).toBe(10_000);
 });

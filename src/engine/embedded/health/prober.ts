@@ -1,23 +1,23 @@
 import type { Cancel } from '../../../base/index.ts';
-import { formatDuration, instantOf, nanosecondsOf, timestamp } from '../../../model/index.ts';
+import { formatDuration, msToNanos, parseInstant, timestamp } from '../../../model/index.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import type { ExecTable } from '../exec/exec-table.ts';
 import {
-  afterProbe,
-  firstHealth,
+  applyProbeResult,
   type Health,
   type HealthPlan,
   healthPlan,
+  initialHealth,
   nextDelay,
   type ProbeResult,
 } from './health.ts';
 import { saveHealth } from './saved-health.ts';
 
-/** Output of a check that is kept, as in Docker. */
+/** The amount of check output to keep, as in Docker. */
 const MAX_OUTPUT_BYTES = 4096;
 
-/** Checks the health of one container while it runs: a process in it every so often, one at a time. 16 ms CPU a check. */
+/** Runs the health check of one running container periodically, one probe at a time. Each probe costs 16 ms of CPU. */
 export class HealthProber {
   readonly #context: EngineContext;
   readonly #execs: ExecTable;
@@ -32,8 +32,8 @@ export class HealthProber {
     this.#execs = execs;
     this.#container = container;
     this.#plan = plan;
-    this.#startedAtMs = instantOf(startedAt) ?? 0;
-    this.#later();
+    this.#startedAtMs = parseInstant(startedAt) ?? 0;
+    this.#scheduleNext();
   }
 
   stop(): void {
@@ -45,85 +45,85 @@ export class HealthProber {
     return this.#context.clock.now() < this.#startedAtMs + this.#plan.startPeriodMs;
   }
 
-  #later(): void {
-    const delay = nextDelay(this.#container.health ?? firstHealth, this.#plan, this.#isStartPeriod());
+  #scheduleNext(): void {
+    const delay = nextDelay(this.#container.health ?? initialHealth, this.#plan, this.#isStartPeriod());
     this.#cancel = this.#context.clock.after(delay, () => {
       this.#check().catch((cause: unknown) =>
-        this.#context.log.warn({ container: this.#container.record.id, cause }, 'health check'),
+        this.#context.log.warn({ container: this.#container.record.id, cause }, 'failed to run health check'),
       );
     });
   }
 
   async #check(): Promise<void> {
-    // It could not answer, and nothing is wrong with it.
-    if (this.#container.isPaused) return this.#later();
+    // A paused container cannot respond, but that does not make it unhealthy.
+    if (this.#container.isPaused) return this.#scheduleNext();
     const isStartPeriod = this.#isStartPeriod();
     const result = await this.#probe();
     if (this.#hasStopped || !this.#container.isRunning) return;
-    const before = this.#container.health ?? firstHealth;
-    const after = afterProbe(before, result, this.#plan, isStartPeriod);
+    const before = this.#container.health ?? initialHealth;
+    const after = applyProbeResult(before, result, this.#plan, isStartPeriod);
     await this.#save(after);
     if (this.#hasStopped) return;
     this.#container.health = after;
     if (after.Status !== before.Status)
       this.#context.events.emit(this.#container.record, `health_status: ${after.Status}`);
-    this.#later();
+    this.#scheduleNext();
   }
 
   async #save(health: Health): Promise<void> {
     try {
       await saveHealth(this.#container, health);
     } catch (cause) {
-      // Of a container that has been removed meanwhile nothing is kept.
+      // The failure is expected if the container was removed in the meantime.
       if (!this.#hasStopped)
-        this.#context.log.warn({ container: this.#container.record.id, cause }, 'health not saved');
+        this.#context.log.warn({ container: this.#container.record.id, cause }, 'failed to save container health');
     }
   }
 
   async #probe(): Promise<ProbeResult> {
     const { clock } = this.#context;
     const Start = timestamp(clock.now());
-    const done = (ExitCode: number, Output: string): ProbeResult => ({
+    const toResult = (ExitCode: number, Output: string): ProbeResult => ({
       Start,
       End: timestamp(clock.now()),
       ExitCode,
       Output,
     });
-    const late = new AbortController();
-    const cancel = clock.after(this.#plan.timeoutMs, () => late.abort());
+    const timeout = new AbortController();
+    const cancel = clock.after(this.#plan.timeoutMs, () => timeout.abort());
     try {
       const create = { Cmd: this.#plan.command, AttachStdout: true, AttachStderr: true };
-      const stream = await this.#execs.start(this.#execs.create(this.#container, create), late.signal);
-      late.signal.addEventListener('abort', () => stream.close());
-      const output = await head(stream.output);
+      const stream = await this.#execs.start(this.#execs.create(this.#container, create), timeout.signal);
+      timeout.signal.addEventListener('abort', () => stream.close());
+      const output = await readTruncated(stream.output);
       const code = await stream.exitCode;
-      return late.signal.aborted ? done(-1, tooLate(this.#plan, output)) : done(code, output);
+      return timeout.signal.aborted ? toResult(-1, timeoutMessage(this.#plan, output)) : toResult(code, output);
     } catch (cause) {
-      return done(-1, cause instanceof Error ? cause.message : String(cause));
+      return toResult(-1, cause instanceof Error ? cause.message : String(cause));
     } finally {
       cancel();
     }
   }
 }
 
-/** Docker's words, and what the check had written by then. */
-function tooLate({ timeoutMs }: HealthPlan, output: string): string {
-  const text = `Health check exceeded timeout (${formatDuration(nanosecondsOf(timeoutMs))})`;
+/** Returns Docker's timeout message, followed by the check's output so far. */
+function timeoutMessage({ timeoutMs }: HealthPlan, output: string): string {
+  const text = `Health check exceeded timeout (${formatDuration(msToNanos(timeoutMs))})`;
   return output === '' ? text : `${text}: ${output}`;
 }
 
-/** The beginning of an output, with dots where it goes on; all of it is read. */
-async function head(output: AsyncIterable<{ readonly bytes: Uint8Array }>): Promise<string> {
-  let kept = Buffer.alloc(0);
-  let isCut = false;
+/** Reads all output and returns its beginning, followed by an ellipsis if it was truncated. */
+async function readTruncated(output: AsyncIterable<{ readonly bytes: Uint8Array }>): Promise<string> {
+  let buffer = Buffer.alloc(0);
+  let isTruncated = false;
   for await (const { bytes } of output) {
-    isCut ||= kept.length + bytes.length > MAX_OUTPUT_BYTES;
-    if (kept.length < MAX_OUTPUT_BYTES) kept = Buffer.concat([kept, bytes]).subarray(0, MAX_OUTPUT_BYTES);
+    isTruncated ||= buffer.length + bytes.length > MAX_OUTPUT_BYTES;
+    if (buffer.length < MAX_OUTPUT_BYTES) buffer = Buffer.concat([buffer, bytes]).subarray(0, MAX_OUTPUT_BYTES);
   }
-  return isCut ? `${kept}...` : kept.toString();
+  return isTruncated ? `${buffer}...` : buffer.toString();
 }
 
-/** The probers of all containers that run and have a check. */
+/** Manages the probers of all running containers that have a health check. */
 export class HealthMonitor {
   readonly #context: EngineContext;
   readonly #execs: ExecTable;
@@ -134,30 +134,31 @@ export class HealthMonitor {
     this.#execs = execs;
   }
 
-  /** Begins with those that run already, from what is known of them, and follows the events from then on. */
+  /** Resumes probing running containers from their saved health, and then follows container events. */
   open(): void {
-    for (const container of this.#context.containers.all()) this.#begin(container, container.health ?? firstHealth);
+    for (const container of this.#context.containers.all())
+      this.#startProber(container, container.health ?? initialHealth);
     this.#context.events.subscribe(({ Action, id }) => {
       const container = this.#context.containers.get(id);
-      if (Action === 'start' && container !== undefined) this.#begin(container, firstHealth);
-      if (Action === 'die' || Action === 'destroy') this.#end(id);
+      if (Action === 'start' && container !== undefined) this.#startProber(container, initialHealth);
+      if (Action === 'die' || Action === 'destroy') this.#stopProber(id);
     });
   }
 
   close(): void {
-    for (const id of [...this.#probers.keys()]) this.#end(id);
+    for (const id of [...this.#probers.keys()]) this.#stopProber(id);
   }
 
-  #begin(container: Container, health: Health): void {
+  #startProber(container: Container, health: Health): void {
     const { record } = container;
     const plan = healthPlan(record.create, record.image.config);
     if (plan === undefined || record.state.kind !== 'running') return;
-    this.#end(record.id);
+    this.#stopProber(record.id);
     container.health = health;
     this.#probers.set(record.id, new HealthProber(this.#context, this.#execs, container, plan, record.state.startedAt));
   }
 
-  #end(id: string): void {
+  #stopProber(id: string): void {
     this.#probers.get(id)?.stop();
     this.#probers.delete(id);
   }

@@ -4,11 +4,11 @@ import { decodeHealth } from './saved-health.ts';
 const health = { Status: 'unhealthy', FailingStreak: 4, Log: [] };
 const text = JSON.stringify({ version: 1, startedAt: '2026-01-01T00:00:00Z', health });
 
-test('the health of this run is believed, that of another run or a damaged one is not', () => {
+test('accepts saved health from this run and ignores corrupt data or another run', () => {
   expect(decodeHealth(text, '2026-01-01T00:00:00Z')).toEqual(health);
   expect(decodeHealth(text, '2026-01-01T00:00:01Z')).toBeUndefined();
   expect(decodeHealth(text, undefined)).toBeUndefined();
-  for (const wrong of [
+  for (const corrupt of [
     '',
     text.slice(0, -3),
     'null',
@@ -17,5 +17,5 @@ test('the health of this run is believed, that of another run or a damaged one i
     text.replace('"version":1', '"version":2'),
     text.replace('"FailingStreak":4', '"FailingStreak":"4"'),
   ])
-    expect(decodeHealth(wrong, '2026-01-01T00:00:00Z')).toBeUndefined();
+    expect(decodeHealth(corrupt, '2026-01-01T00:00:00Z')).toBeUndefined();
 });

@@ -1,16 +1,18 @@
 import type { NodeDescription } from '../../../model/index.ts';
-import type { HostFacts } from './host-info.ts';
+import type { HostInfo } from './host-info.ts';
 
-/** What clients are told of how this machine holds its containers. */
-export interface ShownHost {
+/** The host's cgroup and security features, as reported to API clients. */
+export interface HostFeatures {
   readonly cgroupVersion: 1 | 2;
   readonly canLimitSwap: boolean;
-  /** In the form of `SecurityOptions` of `GET /info`. */
+  /** In the format of `SecurityOptions` in `GET /info`. */
   readonly securityOptions: readonly string[];
 }
 
-/** Pure. A container has a cgroup namespace of its own on version 2 only, as Docker's. */
-export function shownHost(host: Pick<HostFacts, 'cgroupVersion' | 'canLimitSwap' | 'appArmorProfile'>): ShownHost {
+/** Returns the host features for the API. As in Docker, containers get their own cgroup namespace only on cgroup v2. */
+export function toHostFeatures(
+  host: Pick<HostInfo, 'cgroupVersion' | 'canLimitSwap' | 'appArmorProfile'>,
+): HostFeatures {
   return {
     cgroupVersion: host.cgroupVersion,
     canLimitSwap: host.canLimitSwap,
@@ -24,8 +26,8 @@ export function shownHost(host: Pick<HostFacts, 'cgroupVersion' | 'canLimitSwap'
 
 const NANO = 1_000_000_000;
 
-/** The machine as a node of a swarm shows it; labels as `name=value`. */
-export function describeNode(host: HostFacts, version: string, labels: readonly string[]): NodeDescription {
+/** Returns the swarm node description of this host. Each label has the form `name=value`. */
+export function describeNode(host: HostInfo, version: string, labels: readonly string[]): NodeDescription {
   return {
     Hostname: host.hostname,
     Platform: { Architecture: host.architecture === 'amd64' ? 'x86_64' : 'aarch64', OS: 'linux' },

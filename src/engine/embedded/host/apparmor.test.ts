@@ -3,11 +3,11 @@ import { chooseProfile } from './apparmor.ts';
 
 const LIST = 'lsb_release (enforce)\nruche-default (enforce)\n';
 
-test('the profile of Docker is used where it is loaded', () => {
+test("uses Docker's profile when it is loaded", () => {
   expect(chooseProfile(`${LIST}docker-default (enforce)\n`, undefined)).toEqual({ name: 'docker-default' });
 });
 
-test('ours is loaded once, and again when an upgrade has changed it', () => {
+test('loads the Ruche profile once, and again after an upgrade changes it', () => {
   const first = chooseProfile('lsb_release (enforce)\n', undefined);
   expect(first.name).toBe('ruche-default');
   expect(first.textToLoad).toContain('profile ruche-default');
@@ -16,7 +16,7 @@ test('ours is loaded once, and again when an upgrade has changed it', () => {
   expect(chooseProfile(LIST, undefined).textToLoad).toBe(first.textToLoad);
 });
 
-test('after a restart of the machine the file is left but the kernel has forgotten', () => {
+test('reloads the profile after a reboot even though its file still exists', () => {
   const { textToLoad } = chooseProfile('', undefined);
   expect(chooseProfile('', textToLoad)).toEqual({ name: 'ruche-default', textToLoad });
 });

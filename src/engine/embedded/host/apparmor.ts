@@ -1,18 +1,21 @@
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readIfThere } from '../../../os/index.ts';
+import { readIfExists } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand } from './command.ts';
 
 const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
-/** dockerd's; used where it is loaded, so that containers of both are held alike. */
+/** dockerd's profile. Ruche uses it if it is loaded, so that containers of both engines are confined alike. */
 const DOCKER_PROFILE = 'docker-default';
-const OWN_PROFILE = 'ruche-default';
+const RUCHE_PROFILE = 'ruche-default';
 
-/** As strict as Docker's default: files and network are free, the kernel's own files and mounting are not. */
+/**
+ * As strict as Docker's default profile: it allows file and network access, and denies mounts and access to sensitive
+ * kernel files.
+ */
 const profileText = `#include <tunables/global>
 
-profile ${OWN_PROFILE} flags=(attach_disconnected,mediate_deleted) {
+profile ${RUCHE_PROFILE} flags=(attach_disconnected,mediate_deleted) {
   #include <abstractions/base>
 
   network,
@@ -22,8 +25,8 @@ profile ${OWN_PROFILE} flags=(attach_disconnected,mediate_deleted) {
 
   signal (receive) peer=unconfined,
   signal (receive) peer=runc,
-  signal (send,receive) peer=${OWN_PROFILE},
-  ptrace (trace,read,tracedby,readby) peer=${OWN_PROFILE},
+  signal (send,receive) peer=${RUCHE_PROFILE},
+  ptrace (trace,read,tracedby,readby) peer=${RUCHE_PROFILE},
 
   deny mount,
   deny @{PROC}/* w,
@@ -44,8 +47,9 @@ profile ${OWN_PROFILE} flags=(attach_disconnected,mediate_deleted) {
 `;
 
 /**
- * The profile that containers get, from the kernel's list and the text that was loaded last here. Ours is loaded anew when an
- * upgrade has changed it: the kernel would keep the old one until the machine is restarted. Pure.
+ * Chooses the profile for containers, given the kernel's list of profiles and the text that Ruche last loaded.
+ *
+ * Ruche's profile is reloaded if an upgrade changed it, because the kernel would keep the old one until a reboot.
  */
 export function chooseProfile(
   kernelList: string,
@@ -53,35 +57,37 @@ export function chooseProfile(
 ): { readonly name: string; readonly textToLoad?: string } {
   const loaded = kernelList.split('\n').map((line) => line.split(' ')[0]);
   if (loaded.includes(DOCKER_PROFILE)) return { name: DOCKER_PROFILE };
-  if (loaded.includes(OWN_PROFILE) && lastLoaded === profileText) return { name: OWN_PROFILE };
-  return { name: OWN_PROFILE, textToLoad: profileText };
+  if (loaded.includes(RUCHE_PROFILE) && lastLoaded === profileText) return { name: RUCHE_PROFILE };
+  return { name: RUCHE_PROFILE, textToLoad: profileText };
 }
 
-/** Whether the kernel has AppArmor switched on. */
+/** Reports whether AppArmor is enabled in the kernel. */
 async function isEnabled(): Promise<boolean> {
-  return (await readIfThere('/sys/module/apparmor/parameters/enabled'))?.trim() === 'Y';
+  return (await readIfExists('/sys/module/apparmor/parameters/enabled'))?.trim() === 'Y';
 }
 
 /**
- * Name of the profile that containers get by default, loaded; `undefined` on a host without AppArmor. Refuses where the host has it
- * but the profile can't be loaded: running without it would be a silent loss of security.
+ * Loads the default container profile if necessary and returns its name, or `undefined` on a host without AppArmor.
+ *
+ * Throws if AppArmor is enabled but the profile cannot be loaded, because running without it would silently weaken
+ * security.
  */
 export async function defaultAppArmorProfile(
   runDirectory: string,
   parserPath: string | undefined,
 ): Promise<string | undefined> {
   if (!(await isEnabled())) return undefined;
-  const path = join(runDirectory, OWN_PROFILE);
-  const kernelList = (await readIfThere(LOADED_PROFILES)) ?? '';
-  const { name, textToLoad } = chooseProfile(kernelList, await readIfThere(path));
+  const path = join(runDirectory, RUCHE_PROFILE);
+  const kernelList = (await readIfExists(LOADED_PROFILES)) ?? '';
+  const { name, textToLoad } = chooseProfile(kernelList, await readIfExists(path));
   if (textToLoad === undefined) return name;
   if (parserPath === undefined)
     throw embeddedError('engine-tool-missing', { tool: 'apparmor_parser', package: 'apparmor' });
-  const offered = `${path}.new`;
-  await writeFile(offered, textToLoad, { mode: 0o600 });
-  const { code, stderr } = await runCommand(parserPath, ['--skip-cache', '--replace', offered]);
-  if (code !== 0) throw embeddedError('engine-tool-failed', { tool: 'apparmor_parser', why: stderr.trim() });
-  // Under its last name it says that it is loaded.
-  await rename(offered, path);
+  const tempPath = `${path}.new`;
+  await writeFile(tempPath, textToLoad, { mode: 0o600 });
+  const { code, stderr } = await runCommand(parserPath, ['--skip-cache', '--replace', tempPath]);
+  if (code !== 0) throw embeddedError('engine-tool-failed', { tool: 'apparmor_parser', reason: stderr.trim() });
+  // The file gets its final name only after loading, so it records which text is loaded.
+  await rename(tempPath, path);
   return name;
 }

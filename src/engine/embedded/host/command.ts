@@ -1,14 +1,14 @@
 import { ExecError, type ExecOptions, type ExecResult, exec } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 
-/** runc and ip answer within milliseconds; a machine under heavy load still does within this. */
+/** runc and ip normally finish within milliseconds. This leaves enough time on a heavily loaded host. */
 export const DEFAULT_TIMEOUT_MS = 30_000;
 
-/** The only environment that our tools see: nothing of the daemon's reaches a container. */
+/** The complete environment of system tools, so that the daemon's environment never reaches a container. */
 export const TOOL_ENVIRONMENT = {
   PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
   LC_ALL: 'C',
-  // The monitors write the times of log lines in the zone that they see.
+  // Monitors write log timestamps in their local time zone.
   TZ: 'UTC',
 } as const;
 
@@ -26,6 +26,6 @@ export async function runCommand(
     return await exec(file, args, { env: TOOL_ENVIRONMENT, timeoutMs: DEFAULT_TIMEOUT_MS, ...options });
   } catch (cause) {
     if (!(cause instanceof ExecError)) throw cause;
-    throw embeddedError('engine-tool-failed', { tool: file, why: cause.reason, cause });
+    throw embeddedError('engine-tool-failed', { tool: file, reason: cause.reason, cause });
   }
 }

@@ -8,11 +8,11 @@ import { messageOf } from '../../../base/index.ts';
 import { serveRequests } from '../../../os/index.ts';
 import type { FileFailure, FileStep } from './file-worker.ts';
 
-/** Syncs that have not begun, by directory: who asks now is served by them. */
-const awaited = new Map<string, Promise<void>>();
+/** Syncs that are queued but not started, by directory. A new request for the same directory shares the queued sync. */
+const queuedSyncs = new Map<string, Promise<void>>();
 let lastSync: Promise<void> = Promise.resolve();
 
-const codeOf = (cause: unknown) => (cause instanceof Error && 'code' in cause ? String(cause.code) : undefined);
+const errorCode = (cause: unknown) => (cause instanceof Error && 'code' in cause ? String(cause.code) : undefined);
 
 async function syncAndClose(descriptor: number): Promise<void> {
   try {
@@ -24,22 +24,22 @@ async function syncAndClose(descriptor: number): Promise<void> {
   }
 }
 
-function syncTogether(path: string): Promise<void> {
-  const waiting = awaited.get(path);
-  if (waiting !== undefined) return waiting;
-  const begin = async () => {
-    awaited.delete(path);
+function batchedSync(path: string): Promise<void> {
+  const queued = queuedSyncs.get(path);
+  if (queued !== undefined) return queued;
+  const start = async () => {
+    queuedSyncs.delete(path);
     await syncAndClose(fs.openSync(path, 'r'));
   };
-  const sync = lastSync.then(begin, begin);
+  const sync = lastSync.then(start, start);
   lastSync = sync;
-  awaited.set(path, sync);
+  queuedSyncs.set(path, sync);
   return sync;
 }
 
-async function replace({ path, text, syncsName }: FileStep & { readonly kind: 'replace' }): Promise<void> {
-  const draft = join(dirname(path), `.${basename(path)}.new`);
-  const file = fs.openSync(draft, 'w', 0o600);
+async function replace({ path, text, syncDirectory }: FileStep & { readonly kind: 'replace' }): Promise<void> {
+  const tempPath = join(dirname(path), `.${basename(path)}.new`);
+  const file = fs.openSync(tempPath, 'w', 0o600);
   try {
     fs.writeFileSync(file, text);
   } catch (cause) {
@@ -47,19 +47,19 @@ async function replace({ path, text, syncsName }: FileStep & { readonly kind: 'r
     throw cause;
   }
   await syncAndClose(file);
-  fs.renameSync(draft, path);
-  if (syncsName) await syncAndClose(fs.openSync(dirname(path), 'r'));
+  fs.renameSync(tempPath, path);
+  if (syncDirectory) await syncAndClose(fs.openSync(dirname(path), 'r'));
 }
 
 function put({ path, content, mode, uid, gid, modifiedAt }: FileStep & { readonly kind: 'put' }): void {
-  const place = Buffer.from(path, 'latin1');
-  if (fs.lstatSync(place, { throwIfNoEntry: false }) !== undefined) fs.unlinkSync(place);
+  const rawPath = Buffer.from(path, 'latin1');
+  if (fs.lstatSync(rawPath, { throwIfNoEntry: false }) !== undefined) fs.unlinkSync(rawPath);
   const { O_WRONLY, O_CREAT, O_EXCL, O_NOFOLLOW } = fs.constants;
-  const file = fs.openSync(place, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
+  const file = fs.openSync(rawPath, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
   try {
     fs.writeFileSync(file, content);
     fs.fchownSync(file, uid, gid);
-    // After the owner, whose change takes the right to act as them away.
+    // Set the mode after the owner, because chown clears the setuid and setgid bits.
     fs.fchmodSync(file, mode);
     fs.futimesSync(file, modifiedAt, modifiedAt);
   } finally {
@@ -67,22 +67,25 @@ function put({ path, content, mode, uid, gid, modifiedAt }: FileStep & { readonl
   }
 }
 
-function renameIfThere(path: string, to: string): void {
+function renameIfExists(path: string, to: string): void {
   try {
     fs.renameSync(path, to);
   } catch (cause) {
-    if (codeOf(cause) !== 'ENOENT') throw cause;
+    if (errorCode(cause) !== 'ENOENT') throw cause;
   }
 }
 
-/** What a container wrote may be large; around it are two dozen small files, faster at once. */
+/**
+ * Removes the writable layer asynchronously, because it may be large. The other two dozen small files are faster to
+ * remove synchronously.
+ */
 async function removeDirectory(path: string): Promise<void> {
   const options = { recursive: true, force: true, maxRetries: 3 };
   const upper = join(path, 'upper');
   try {
     if (fs.readdirSync(upper).length > 0) await fs.promises.rm(upper, options);
   } catch (cause) {
-    if (codeOf(cause) !== 'ENOENT') throw cause;
+    if (errorCode(cause) !== 'ENOENT') throw cause;
   }
   fs.rmSync(path, options);
 }
@@ -100,13 +103,13 @@ async function perform(step: FileStep): Promise<void> {
     case 'put':
       return put(step);
     case 'rename':
-      return renameIfThere(step.path, step.to);
+      return renameIfExists(step.path, step.to);
     case 'remove-file':
       return fs.rmSync(step.path, { force: true });
     case 'remove-directory':
       return removeDirectory(step.path);
     case 'sync':
-      return syncTogether(step.path);
+      return batchedSync(step.path);
   }
 }
 
@@ -117,7 +120,7 @@ serveRequests(async (steps: readonly FileStep[]): Promise<FileFailure | undefine
     } catch (cause) {
       // Errors from writes to a descriptor carry no path.
       const path = cause instanceof Error && 'path' in cause ? String(cause.path) : step.path;
-      return { message: messageOf(cause), code: codeOf(cause), path };
+      return { message: messageOf(cause), code: errorCode(cause), path };
     }
   }
   return undefined;

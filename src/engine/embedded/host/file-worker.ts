@@ -2,18 +2,21 @@ import { messageOf } from '../../../base/index.ts';
 import { HelperSupervisor, startHelperThread } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 
-/** One change of the file system. Steps of one order are carried out in turn; the first that fails ends the order. */
+/** One file system operation. The steps of a request run in order, and the first failure ends the request. */
 export type FileStep =
   | { readonly kind: 'directory'; readonly path: string; readonly mode: number }
   | { readonly kind: 'link'; readonly path: string; readonly target: string }
-  /** A new file, not synced. */
+  /** Writes a file without syncing it. */
   | { readonly kind: 'file'; readonly path: string; readonly text: string; readonly mode: number }
   /**
-   * As `replaceFile`: after any crash there is the old content or the new. With `syncsName` the new one is durable when the step is
-   * done; without, it stands after any end of the daemon, and an end of the machine may bring the old one back.
+   * Replaces a file atomically, like `replaceFile`. With `syncDirectory`, the new content is durable when the step
+   * completes. Without it, the content survives a daemon crash, but a host crash may restore the old content.
    */
-  | { readonly kind: 'replace'; readonly path: string; readonly text: string; readonly syncsName: boolean }
-  /** A file of an archive in the place of any other, or of a link; fails where a directory is. Its path is latin1, one character per byte. */
+  | { readonly kind: 'replace'; readonly path: string; readonly text: string; readonly syncDirectory: boolean }
+  /**
+   * Writes a file from an archive, replacing any file or link. Fails if the path is a directory. The path is latin1
+   * (one character per byte).
+   */
   | {
       readonly kind: 'put';
       readonly path: string;
@@ -21,16 +24,16 @@ export type FileStep =
       readonly mode: number;
       readonly uid: number;
       readonly gid: number;
-      /** Seconds since 1970. */
+      /** In Unix seconds. */
       readonly modifiedAt: number;
     }
-  /** What is not there is renamed already. */
+  /** Renames a path. Succeeds if the source does not exist. */
   | { readonly kind: 'rename'; readonly path: string; readonly to: string }
-  /** What is not there is removed already. */
+  /** Removes a file. Succeeds if it does not exist. */
   | { readonly kind: 'remove-file'; readonly path: string }
-  /** With all that is in it, if it is there. */
+  /** Removes a directory recursively. Succeeds if it does not exist. */
   | { readonly kind: 'remove-directory'; readonly path: string }
-  /** Makes the names in a directory durable, for all orders together that ask meanwhile. */
+  /** Syncs a directory. Concurrent requests share one fsync. */
   | { readonly kind: 'sync'; readonly path: string };
 
 /** Describes the step that failed. */
@@ -42,9 +45,10 @@ export interface FileFailure {
 }
 
 /**
- * Carries out changes of the file system on a thread of its own. A container takes about sixty from its making to its start; each
- * through a promise of its own cost the daemon's thread more than everything else that it does for a container, and made at once
- * they would hold it up for as long as a busy disk takes. A thread that ended is replaced by the next order.
+ * Performs file system operations on a separate thread. If the thread exits, the next request starts a new one.
+ *
+ * Creating and starting a container takes about sixty operations. With one promise each, they cost the main thread more
+ * than all other work for the container. Synchronous calls would block it while the disk is busy.
  */
 export class FileWorker {
   readonly #helper = new HelperSupervisor<readonly FileStep[], FileFailure | undefined>('file-worker', () =>
@@ -56,12 +60,12 @@ export class FileWorker {
     // A daemon that has nothing to recover at startup does not need the thread yet.
     if (steps.length === 0) return;
     const failure = await this.#helper.call(steps).catch((cause: unknown) => {
-      throw embeddedError('engine-tool-failed', { tool: 'the file worker', why: messageOf(cause) });
+      throw embeddedError('engine-tool-failed', { tool: 'the file worker', reason: messageOf(cause) });
     });
     if (failure !== undefined)
       throw embeddedError('engine-files-failed', {
         path: failure.path,
-        why: failure.message,
+        reason: failure.message,
         systemCode: failure.code,
       });
   }

@@ -1,6 +1,6 @@
 import { access, readFile } from 'node:fs/promises';
 import { arch, cpus, hostname, release, totalmem } from 'node:os';
-import { readBoot, readIfThere } from '../../../os/index.ts';
+import { readBoot, readIfExists } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import { type Capability, parseCapabilityMask } from '../security/capabilities.ts';
 import { limitCeilings, parseLimits } from '../security/rlimits.ts';
@@ -8,30 +8,30 @@ import { parseSeccompProfile, type SeccompProfile } from '../security/seccomp.ts
 import { defaultAppArmorProfile } from './apparmor.ts';
 import { runCommand } from './command.ts';
 
-/** What this machine is and can do, read once when the engine starts. */
-export interface HostFacts {
+/** The host's properties and capabilities. They are read once when the engine starts. */
+export interface HostInfo {
   readonly hostname: string;
   readonly cpus: number;
   readonly memoryBytes: number;
   readonly architecture: 'amd64' | 'arm64';
   readonly kernelRelease: string;
-  /** Major and minor. */
+  /** The major and minor version. */
   readonly kernel: readonly [number, number];
-  /** Changes with every start of the machine; stored because /run need not be a tmpfs. */
+  /** Changes on every boot. It is stored because /run is not always a tmpfs. */
   readonly bootId: string;
   readonly bootedAtMs: number;
   readonly cgroupVersion: 1 | 2;
-  /** Mount points of all hierarchies. */
+  /** The mount points of all cgroup hierarchies. */
   readonly cgroupMounts: readonly string[];
   readonly canLimitSwap: boolean;
   readonly capabilities: ReadonlySet<Capability>;
-  /** How high the limits of a container may go, by Docker's names; without an entry there is no ceiling. */
+  /** The maximum value of each container ulimit, by Docker's name for it. A ulimit without an entry has no maximum. */
   readonly limitCeilings: ReadonlyMap<string, bigint>;
   readonly ownOomScoreAdj: number;
-  /** The profile of containers that ask for none; absent where the kernel has no AppArmor. */
+  /** The default profile for containers. Absent if the kernel has no AppArmor. */
   readonly appArmorProfile?: string;
   readonly seccomp: SeccompProfile;
-  /** Static init for `Init: true`; absent when catatonit is not installed. */
+  /** The static init binary for `Init: true`. Absent if catatonit is not installed. */
   readonly initPath?: string;
   readonly runcPath: string;
   readonly conmonPath: string;
@@ -44,11 +44,11 @@ const toolDirectories = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr
 async function findTool(name: string): Promise<string | undefined> {
   for (const directory of toolDirectories) {
     const path = `${directory}/${name}`;
-    const there = await access(path).then(
+    const exists = await access(path).then(
       () => true,
       () => false,
     );
-    if (there) return path;
+    if (exists) return path;
   }
   return undefined;
 }
@@ -61,31 +61,31 @@ async function requireTool(name: string, packageName: string): Promise<string> {
 
 async function readSeccomp(): Promise<SeccompProfile> {
   for (const path of SECCOMP_PATHS) {
-    const text = await readIfThere(path);
+    const text = await readIfExists(path);
     if (text !== undefined) return parseSeccompProfile(text, path);
   }
-  // Containers without a filter would be a silent loss of security.
+  // Running containers without a seccomp filter would silently weaken security.
   throw embeddedError('engine-tool-missing', { tool: SECCOMP_PATHS[0], package: 'golang-github-containers-common' });
 }
 
 function cgroupMounts(mountInfo: string): { readonly version: 1 | 2; readonly mounts: string[] } {
   const rows = mountInfo.split('\n').map((line) => line.split(' '));
-  const ofType = (type: string): string[] =>
+  const mountsOfType = (type: string): string[] =>
     rows.filter((row) => row[row.indexOf('-') + 1] === type).flatMap((row) => row[4] ?? []);
-  const [first, unified] = [[...new Set(ofType('cgroup'))], ofType('cgroup2').slice(0, 1)];
-  // On a hybrid machine runc keeps a group in the unified hierarchy too, without controllers.
-  return first.length > 0 ? { version: 1, mounts: [...first, ...unified] } : { version: 2, mounts: unified };
+  const [legacy, unified] = [[...new Set(mountsOfType('cgroup'))], mountsOfType('cgroup2').slice(0, 1)];
+  // On a hybrid host, runc also creates a cgroup without controllers in the unified hierarchy.
+  return legacy.length > 0 ? { version: 1, mounts: [...legacy, ...unified] } : { version: 2, mounts: unified };
 }
 
-function machineArchitecture(): 'amd64' | 'arm64' {
+function hostArchitecture(): 'amd64' | 'arm64' {
   const name = arch();
   if (name === 'x64') return 'amd64';
   if (name === 'arm64') return 'arm64';
   throw embeddedError('engine-architecture-unsupported', { architecture: name });
 }
 
-/** Reads the machine; refuses with the way out when something that containers need is missing. */
-export async function readHostFacts(runDirectory: string, bootIdFile?: string): Promise<HostFacts> {
+/** Inspects the host. If a prerequisite for containers is missing, the error explains how to fix it. */
+export async function readHostInfo(runDirectory: string, bootIdFile?: string): Promise<HostInfo> {
   if (process.getuid?.() !== 0) throw embeddedError('engine-needs-root');
   const [runcPath, conmonPath, initPath] = await Promise.all([
     requireTool('runc', 'runc'),
@@ -112,13 +112,13 @@ export async function readHostFacts(runDirectory: string, bootIdFile?: string): 
   const memoryMount = cgroups.mounts.find((path) => /\/memory(,|$)|,memory(,|$)/.test(path));
   const canLimitSwap =
     cgroups.version === 2 ||
-    (memoryMount !== undefined && (await readIfThere(`${memoryMount}/memory.memsw.limit_in_bytes`)) !== undefined);
+    (memoryMount !== undefined && (await readIfExists(`${memoryMount}/memory.memsw.limit_in_bytes`)) !== undefined);
   const [major = 0, minor = 0] = release().split('.').map(Number);
   return {
     hostname: hostname(),
     cpus: cpus().length,
     memoryBytes: totalmem(),
-    architecture: machineArchitecture(),
+    architecture: hostArchitecture(),
     kernelRelease: release(),
     kernel: [major, minor],
     bootId: boot.id,

@@ -10,10 +10,10 @@ import {
   serveRequests,
   spawn,
 } from '../../../os/index.ts';
-import type { LaunchRequest, Supervised } from './launcher.ts';
+import type { LaunchRequest, SupervisedProgram } from './launcher.ts';
 
 /**
- * Moves this process into its control groups. Children are then born there at no cost, whereas moving each child would wait 12 ms for
+ * Moves this process into its cgroups, so that its children inherit them. Moving each child instead would cost 12 ms in
  * the kernel.
  */
 function initialize(): void {
@@ -34,7 +34,7 @@ async function handle(request: LaunchRequest): Promise<ExecResult> {
 }
 
 /** Starts a long-running program and returns the status line that it writes to descriptor 3. */
-async function supervise({ file, args, cwd, env, errorPath }: Supervised, timeoutMs: number): Promise<string> {
+async function supervise({ file, args, cwd, env, errorPath }: SupervisedProgram, timeoutMs: number): Promise<string> {
   const errors = openSync(errorPath, 'w', 0o600);
   // The program inherits only these descriptors, because Node.js opens its own with close-on-exec.
   const child = spawn(file, args, {
@@ -50,7 +50,7 @@ async function supervise({ file, args, cwd, env, errorPath }: Supervised, timeou
   if (pid === undefined) return await promise;
   const timer = setTimeout(() => {
     killNow(-pid);
-    reject(new Error('it did not answer in time'));
+    reject(new Error('it timed out'));
   }, timeoutMs);
   const status = child.stdio[3];
   let line = '';

@@ -12,18 +12,18 @@ import { embeddedError } from '../errors.ts';
 import { DEFAULT_TIMEOUT_MS, TOOL_ENVIRONMENT } from './command.ts';
 
 /**
- * What a launcher may take to answer beyond a program's own time. It ends programs that hang by itself, so that one which is silent
- * for longer hangs itself.
+ * Extra time for the launcher to respond after a program's timeout. The launcher kills hung programs itself, so a
+ * longer silence means that the launcher is hung.
  */
-const SLACK_MS = 10_000;
+const RESPONSE_GRACE_MS = 10_000;
 
-/** A program that goes on by itself and says on its descriptor 3, in one line, how its beginning went. */
-export interface Supervised {
+/** A long-running program that reports its startup status as one line on descriptor 3. */
+export interface SupervisedProgram {
   readonly file: string;
   readonly args: readonly string[];
   readonly cwd: string;
   readonly env: Readonly<Record<string, string>>;
-  /** Takes its standard error. */
+  /** The file that receives the program's standard error. */
   readonly errorPath: string;
 }
 
@@ -34,33 +34,34 @@ interface RunOptions extends Pick<ExecOptions, 'timeoutMs' | 'maxOutputBytes'> {
 
 export type LaunchRequest =
   | { readonly kind: 'run'; readonly file: string; readonly args: readonly string[]; readonly options: RunOptions }
-  | { readonly kind: 'supervise'; readonly program: Supervised; readonly timeoutMs: number };
+  | { readonly kind: 'supervise'; readonly program: SupervisedProgram; readonly timeoutMs: number };
 
-/** Where the launcher stands, and with it all that it starts. */
-export interface LauncherPlace {
-  /** `cgroup.procs` files of the groups, asked for when a launcher starts. */
+/** The cgroups and OOM score of the launcher, which every program that it starts inherits. */
+export interface LauncherPlacement {
+  /** Returns the `cgroup.procs` files to join. It is called whenever a launcher starts. */
   readonly groups: () => Promise<readonly string[]>;
-  /** Its standing when memory runs out; the daemon's when absent. */
+  /** The value for `oom_score_adj`. Defaults to the daemon's. */
   readonly oomScore?: string;
 }
 
-const BESIDE_THE_DAEMON: LauncherPlace = { groups: () => Promise.resolve([]) };
+const INHERITED_PLACEMENT: LauncherPlacement = { groups: () => Promise.resolve([]) };
 
 /**
- * Starts short programs through a small process of its own. Starting one from the daemon copies its page tables and marks its
- * memory for copying while nothing else runs there: 2.5 ms at 100 MB, 7.7 ms at 250 MB, against 0.1 ms for an order to the launcher,
- * which costs 13 MB (bench `lifecycle`). A launcher that ended is replaced by the next order.
+ * Starts programs through a small helper process. If the helper exits, the next request starts a new one.
+ *
+ * Forking the daemon copies its page tables and blocks it for 2.5 ms at 100 MB and 7.7 ms at 250 MB. A request to the
+ * launcher takes 0.1 ms, and the launcher uses 13 MB (see the `lifecycle` benchmark).
  */
 export class Launcher {
   readonly #owner: string;
   readonly #helper: HelperSupervisor<LaunchRequest, ExecResult>;
 
-  /** `owner` stands among the arguments of the launcher and names those who follow each other, as `endFormer` says. */
-  constructor(owner: string, place = BESIDE_THE_DAEMON) {
+  /** `owner` is passed as a process argument, so that `killStale` can find the launchers of a previous daemon. */
+  constructor(owner: string, placement = INHERITED_PLACEMENT) {
     this.#owner = owner;
     this.#helper = new HelperSupervisor('launcher', async () =>
       startHelperProcess(helperProgram('launcher'), {
-        args: [owner, place.oomScore ?? '', ...(await place.groups())],
+        args: [owner, placement.oomScore ?? '', ...(await placement.groups())],
         env: TOOL_ENVIRONMENT,
         execArgv: ['--max-semi-space-size=1'],
         stderr: 'inherit',
@@ -68,26 +69,34 @@ export class Launcher {
     );
   }
 
-  /** Ends launchers of a daemon of the same owner that was killed: orders may still wait there. Before anything is recovered. */
-  async endFormer(): Promise<void> {
+  /**
+   * Kills launchers that a crashed daemon with the same owner left behind. Call this before recovery, because they may
+   * still have queued requests.
+   */
+  async killStale(): Promise<void> {
     for (const pid of await findHelperProcesses('launcher', this.#owner)) killNow(pid);
   }
 
   /**
-   * As `runCommand`, each program in a process group of its own. Rejects with a retryable `RucheError` when the program can't be started, does
-   * not end in time (its group is killed then; other programs go on), or nobody can say.
+   * Like `runCommand`, but runs each program in its own process group.
+   *
+   * Rejects with a retryable `RucheError` if the program cannot start, if it times out, or if the launcher fails. A
+   * timeout kills only that program's process group.
    */
   run(
     file: string,
     args: readonly string[],
     timeoutMs = DEFAULT_TIMEOUT_MS,
-    more: Omit<RunOptions, 'timeoutMs'> = {},
+    options: Omit<RunOptions, 'timeoutMs'> = {},
   ): Promise<ExecResult> {
-    return this.#call(file, timeoutMs, { kind: 'run', file, args, options: { timeoutMs, ...more } });
+    return this.#call(file, timeoutMs, { kind: 'run', file, args, options: { timeoutMs, ...options } });
   }
 
-  /** The line of a program that goes on by itself; empty when it ended without one. Rejects like `run`. */
-  async supervise(program: Supervised, timeoutMs: number): Promise<string> {
+  /**
+   * Starts a long-running program and returns its status line, or an empty string if it exits without one. Rejects like
+   * `run`.
+   */
+  async supervise(program: SupervisedProgram, timeoutMs: number): Promise<string> {
     return (await this.#call(program.file, timeoutMs, { kind: 'supervise', program, timeoutMs })).stdout;
   }
 
@@ -98,9 +107,9 @@ export class Launcher {
 
   async #call(tool: string, timeoutMs: number, request: LaunchRequest): Promise<ExecResult> {
     try {
-      return await this.#helper.call(request, timeoutMs + SLACK_MS);
+      return await this.#helper.call(request, timeoutMs + RESPONSE_GRACE_MS);
     } catch (cause) {
-      throw embeddedError('engine-tool-failed', { tool, why: messageOf(cause) });
+      throw embeddedError('engine-tool-failed', { tool, reason: messageOf(cause) });
     }
   }
 }

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
 
-/** Whether something has this path; links are followed. */
-export async function isThere(path: string): Promise<boolean> {
+/** Reports whether a path exists. Follows symlinks. */
+export async function pathExists(path: string): Promise<boolean> {
   try {
     await stat(path);
     return true;

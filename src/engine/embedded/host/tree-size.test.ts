@@ -7,14 +7,14 @@ import { treeSizes, UNKNOWN_SIZE } from './tree-size.ts';
 
 let directory: string;
 const launcher = { run: (file: string, args: readonly string[]) => runCommand(file, args) };
-const never = new AbortController().signal;
+const neverAborted = new AbortController().signal;
 
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), 'ruche-sizes-'));
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-test('files count once, directories and links’ targets not; a tree that is not there is empty', async () => {
+test('counts each file once, ignores directories and symlink targets, and reports 0 for a missing tree', async () => {
   mkdirSync(join(directory, 'a b/deep'), { recursive: true });
   writeFileSync(join(directory, 'a b/deep/one'), 'x'.repeat(1000));
   linkSync(join(directory, 'a b/deep/one'), join(directory, 'a b/two'));
@@ -22,19 +22,19 @@ test('files count once, directories and links’ targets not; a tree that is not
   writeFileSync(join(directory, 'elsewhere'), 'z'.repeat(500));
   symlinkSync('../elsewhere', join(directory, 'a b/link'));
   const trees = [join(directory, 'a b'), join(directory, 'nothing'), join(directory, 'a b/deep')];
-  expect(await treeSizes(launcher, trees, never)).toEqual([1000 + 2 + '../elsewhere'.length, 0, 1000]);
+  expect(await treeSizes(launcher, trees, neverAborted)).toEqual([1000 + 2 + '../elsewhere'.length, 0, 1000]);
 });
 
-test('more trees than one program reads come in their order', async () => {
-  const trees = Array.from({ length: 40 }, (_, at) => join(directory, String(at)));
-  for (const [at, tree] of trees.entries()) {
+test('preserves the order of trees across batches', async () => {
+  const trees = Array.from({ length: 40 }, (_, index) => join(directory, String(index)));
+  for (const [index, tree] of trees.entries()) {
     mkdirSync(tree);
-    writeFileSync(join(tree, 'file'), 'x'.repeat(at));
+    writeFileSync(join(tree, 'file'), 'x'.repeat(index));
   }
-  expect(await treeSizes(launcher, trees, never)).toEqual(trees.map((_, at) => at));
+  expect(await treeSizes(launcher, trees, neverAborted)).toEqual(trees.map((_, index) => index));
 });
 
-test('what can’t be read is not known', async () => {
-  const failing = { run: () => Promise.reject(new Error('it did not end in time')) };
-  expect(await treeSizes(failing, ['/a', '/b'], never)).toEqual([UNKNOWN_SIZE, UNKNOWN_SIZE]);
+test('reports an unknown size when measuring fails', async () => {
+  const failing = { run: () => Promise.reject(new Error('timed out')) };
+  expect(await treeSizes(failing, ['/a', '/b'], neverAborted)).toEqual([UNKNOWN_SIZE, UNKNOWN_SIZE]);
 });

@@ -1,21 +1,23 @@
 import type { Launcher } from './launcher.ts';
 
-/** Trees that one program reads, one after the other: few programs, and none that takes for ever. */
-const TREES_PER_PROGRAM = 16;
-/** Millions of files on a slow disk. What takes longer is not known, as Docker says it. */
+/** The number of trees that one process measures. It balances the number of processes against the run time of each. */
+const TREES_PER_BATCH = 16;
+/** Enough for millions of files on a slow disk. After this, the size is reported as unknown, as in Docker. */
 const TIMEOUT_S = 120;
-/** The time for the shell to end once its group was killed. */
-const SLACK_MS = 5_000;
-/** The size of a tree that could not be read. */
+/** Extra time for the shell to exit after its process group is killed. */
+const KILL_GRACE_MS = 5_000;
+/** The size reported for a tree that could not be read. */
 export const UNKNOWN_SIZE = -1;
 
-/** Each file once, whatever its names; directories count nothing, as in Docker. */
-const SUM =
+/** Sums the file sizes in each tree. As in Docker, hard-linked files count once and directories do not count. */
+const SUM_SCRIPT =
   'for tree; do find "$tree" -xdev ! -type d -printf "%n %i %s\\n" 2>/dev/null | awk \'$1==1 || !seen[$2]++ { sum += $3 } END { printf "%.0f\\n", sum }\'; done';
 
 /**
- * Bytes of the files in each tree, links not followed, other file systems left out; a tree that is not there has none. Reads off the
- * daemon's loop, at the cost of one look at every file: 1 s for 200 000 in the kernel's cache. Rejects only with the signal's reason.
+ * Returns the total file size of each tree in bytes, without following symlinks or crossing file systems. A missing
+ * tree has size 0.
+ *
+ * A separate process stats every file, which takes 1 s for 200,000 cached files. Rejects only if `signal` aborts.
  */
 export async function treeSizes(
   launcher: Pick<Launcher, 'run'>,
@@ -23,28 +25,28 @@ export async function treeSizes(
   signal: AbortSignal,
 ): Promise<number[]> {
   const sizes: number[] = [];
-  for (let at = 0; at < trees.length; at += TREES_PER_PROGRAM) {
+  for (let offset = 0; offset < trees.length; offset += TREES_PER_BATCH) {
     signal.throwIfAborted();
-    const some = trees.slice(at, at + TREES_PER_PROGRAM);
-    sizes.push(...(await sizesOf(launcher, some)));
+    const batch = trees.slice(offset, offset + TREES_PER_BATCH);
+    sizes.push(...(await measureBatch(launcher, batch)));
   }
   return sizes;
 }
 
-async function sizesOf(launcher: Pick<Launcher, 'run'>, trees: readonly string[]): Promise<number[]> {
+async function measureBatch(launcher: Pick<Launcher, 'run'>, trees: readonly string[]): Promise<number[]> {
   const unknown = trees.map(() => UNKNOWN_SIZE);
   try {
     const { code, stdout } = await launcher.run(
-      // Ends the shell's children as well, which a signal to the shell alone would not.
+      // timeout also kills the shell's children, which a signal to the shell would not.
       'timeout',
-      ['--signal=KILL', String(TIMEOUT_S), '/bin/sh', '-c', SUM, 'sh', ...trees],
-      TIMEOUT_S * 1000 + SLACK_MS,
+      ['--signal=KILL', String(TIMEOUT_S), '/bin/sh', '-c', SUM_SCRIPT, 'sh', ...trees],
+      TIMEOUT_S * 1000 + KILL_GRACE_MS,
     );
     const lines = stdout.trim().split('\n');
     if (code !== 0 || lines.length !== trees.length) return unknown;
     return lines.map((line) => (/^\d+$/.test(line) ? Number(line) : UNKNOWN_SIZE));
   } catch {
-    // The answer to a question about sizes says so in its own way.
+    // The caller reports the failure as an unknown size.
     return unknown;
   }
 }

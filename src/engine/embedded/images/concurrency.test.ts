@@ -2,11 +2,11 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { archiveOf } from '../../../../test/support/engine/embedded/images/archive.ts';
-import { never, once, testStore } from '../../../../test/support/engine/embedded/images/store.ts';
+import { buildArchive } from '../../../../test/support/engine/embedded/images/archive.ts';
+import { neverAborted, singleChunk, testStore } from '../../../../test/support/engine/embedded/images/store.ts';
 import { RucheError } from '../../../base/index.ts';
 
-// Few bodies and names, so that operations meet on the same layers and tags.
+// Use few bodies and names, so that operations collide on the same layers and tags.
 const operation = fc.record({
   kind: fc.constantFrom('import', 'import', 'tag', 'remove', 'force', 'prune'),
   body: fc.constantFrom('one', 'two'),
@@ -14,7 +14,7 @@ const operation = fc.record({
   other: fc.constantFrom('a:1', 'b:1', 'c:1'),
 });
 
-test('whatever runs at the same time, each listed image is whole and nothing else is left', async () => {
+test('keeps every listed image complete and leaves no garbage after concurrent operations', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(operation, { minLength: 4, maxLength: 14 }), async (operations) => {
       const store = await testStore();
@@ -25,7 +25,10 @@ test('whatever runs at the same time, each listed image is whole and nothing els
             if (kind === 'tag') return await images.tag(name, other);
             if (kind === 'remove' || kind === 'force') return await images.remove(name, { force: kind === 'force' });
             if (kind === 'prune') return await images.prune(new Map([['dangling', ['false']]]));
-            return await images.import(once(archiveOf([{ name: 'file', body }])), { reference: name, signal: never });
+            return await images.import(singleChunk(buildArchive([{ name: 'file', body }])), {
+              reference: name,
+              signal: neverAborted,
+            });
           }),
         );
         for (const outcome of outcomes) {
@@ -41,8 +44,8 @@ test('whatever runs at the same time, each listed image is whole and nothing els
         expect(await readdir(join(store.directory, 'l'))).toHaveLength(layers.size);
         expect(await readdir(join(store.directory, 'blobs/sha256'))).toHaveLength(layers.size + listed.length);
         expect(await readdir(join(store.directory, 'tmp'))).toEqual([]);
-        const again = await store.open();
-        expect(again.list()).toEqual(listed);
+        const reopened = await store.open();
+        expect(reopened.list()).toEqual(listed);
         expect(store.warnings).toEqual([]);
       } finally {
         await store.remove();
@@ -52,19 +55,19 @@ test('whatever runs at the same time, each listed image is whole and nothing els
   );
 });
 
-test('errors are refusals that say what to do, never plain ones', async () => {
+test('rejects invalid requests with a RucheError instead of a plain error', async () => {
   const store = await testStore();
   try {
     const images = await store.open();
     const outcomes = await Promise.allSettled([
       images.remove('nothere'),
       images.tag('nothere', 'x'),
-      images.pull('Bad Name', { signal: never }),
-      images.load(once(Buffer.alloc(0)), { signal: never }),
-      images.import(once(Buffer.alloc(0)), { changes: ['RUN x'], signal: never }),
-      images.import(once(Buffer.alloc(0)), { platform: 'a/b/c/d', signal: never }),
+      images.pull('Bad Name', { signal: neverAborted }),
+      images.load(singleChunk(Buffer.alloc(0)), { signal: neverAborted }),
+      images.import(singleChunk(Buffer.alloc(0)), { changes: ['RUN x'], signal: neverAborted }),
+      images.import(singleChunk(Buffer.alloc(0)), { platform: 'a/b/c/d', signal: neverAborted }),
     ]);
-    expect(() => images.save(['nothere'], never)).toThrow('No such image: nothere:latest');
+    expect(() => images.save(['nothere'], neverAborted)).toThrow('No such image: nothere:latest');
     for (const outcome of outcomes)
       expect(outcome).toMatchObject({ status: 'rejected', reason: expect.any(RucheError) });
   } finally {

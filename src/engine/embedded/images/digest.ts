@@ -1,46 +1,49 @@
 import { createHash } from 'node:crypto';
 import { imageError } from './errors.ts';
 
-/** `sha256:` and 64 lower-case hex digits; the only algorithm that registries use in practice and that Ruche takes. */
+/**
+ * `sha256:` followed by 64 lowercase hex digits. Ruche accepts only SHA-256, the only algorithm that registries use in
+ * practice.
+ */
 export type Digest = string & { readonly brand: 'Digest' };
 
 const DIGEST_PATTERN = /^sha256:[0-9a-f]{64}$/;
 
-/** Whether `text` is a digest in full. */
+/** Reports whether `text` is a complete digest. */
 export function isDigest(text: string): text is Digest {
   return DIGEST_PATTERN.test(text);
 }
 
-/** Reads a digest from a document; `where` names the document in the error. */
+/** Validates a digest from a document. `where` names the document in the error. */
 export function parseDigest(text: string, where: string): Digest {
-  if (!isDigest(text)) throw imageError('image-document-invalid', { where, why: `${text} is not a sha256 digest` });
+  if (!isDigest(text)) throw imageError('image-document-invalid', { where, reason: `${text} is not a sha256 digest` });
   return text;
 }
 
-/** The digest of bytes held in memory. */
-export function digestOf(bytes: Uint8Array | string): Digest {
+/** Computes the digest of in-memory data. */
+export function computeDigest(bytes: Uint8Array | string): Digest {
   return `sha256:${createHash('sha256').update(bytes).digest('hex')}` as Digest;
 }
 
-/** The 64 hex digits: names of files. */
-export function hexOf(digest: Digest): string {
+/** Returns the 64 hex digits, which are used as file names. */
+export function digestHex(digest: Digest): string {
   return digest.slice('sha256:'.length);
 }
 
-/** The 12 digits that people see in tables and messages. */
+/** Returns the 12-digit short ID used in tables and messages. */
 export function shortId(digest: string): string {
   return digest.replace(/^sha256:/, '').slice(0, 12);
 }
 
 /**
- * Chain ids of layers, bottom first: each names a layer together with all below it.
- * Source: OCI image specification, config.md, "Layer ChainID".
+ * Returns the chain IDs of layers, bottom first. A chain ID identifies a layer together with all layers below it. See
+ * "Layer ChainID" in config.md of the OCI image specification.
  */
 export function chainIds(diffIds: readonly Digest[]): Digest[] {
   const chain: Digest[] = [];
   for (const diffId of diffIds) {
-    const below = chain.at(-1);
-    chain.push(below === undefined ? diffId : digestOf(`${below} ${diffId}`));
+    const parent = chain.at(-1);
+    chain.push(parent === undefined ? diffId : computeDigest(`${parent} ${diffId}`));
   }
   return chain;
 }

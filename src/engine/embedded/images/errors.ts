@@ -9,17 +9,17 @@ export const imageError = defineErrors({
   'image-platform-invalid': {
     kind: 'invalid',
     message: ({ platform }: { platform: string }) =>
-      `"${platform}" is an invalid platform: say os[/arch[/variant]], such as linux/amd64`,
+      `"${platform}" is an invalid platform: use os[/arch[/variant]], such as linux/amd64`,
   },
   'image-platform-mismatch': {
     kind: 'notFound',
-    message: ({ name, wanted, actual }: { name: string; wanted: string; actual: string }) =>
-      `image with reference ${name} was found but does not match the specified platform: wanted ${wanted}, actual: ${actual}`,
+    message: ({ name, requested, actual }: { name: string; requested: string; actual: string }) =>
+      `image with reference ${name} was found but does not match the specified platform: wanted ${requested}, actual: ${actual}`,
   },
   'image-delete-conflict': {
     kind: 'conflict',
-    message: ({ image, force, why }: { image: string; force: string; why: string }) =>
-      `conflict: unable to delete ${image} (${force}) - ${why}`,
+    message: ({ image, force, reason }: { image: string; force: string; reason: string }) =>
+      `conflict: unable to delete ${image} (${force}) - ${reason}`,
   },
   'image-name-in-use': {
     kind: 'conflict',
@@ -28,28 +28,28 @@ export const imageError = defineErrors({
   },
   'image-document-invalid': {
     kind: 'invalid',
-    message: ({ where, why }: { where: string; why: string }) => `${where} can't be used: ${why}`,
+    message: ({ where, reason }: { where: string; reason: string }) => `${where} is invalid: ${reason}`,
   },
   'image-layer-unsafe': {
     kind: 'invalid',
-    message: ({ path, why }: { path: string; why: string }) =>
-      `the layer's entry ${JSON.stringify(path)} is refused: ${why}`,
+    message: ({ path, reason }: { path: string; reason: string }) =>
+      `layer entry ${JSON.stringify(path)} was rejected: ${reason}`,
   },
   'image-layer-too-large': {
     kind: 'invalid',
     message: ({ what, limit }: { what: string; limit: number }) =>
-      `the layer is refused: it has more than ${limit} ${what}`,
+      `the layer was rejected: it has more than ${limit} ${what}`,
   },
   'image-layer-unpack-failed': {
     kind: 'internal',
-    message: ({ why }: { why: string }) => `a layer can't be unpacked: ${why}`,
+    message: ({ reason }: { reason: string }) => `failed to unpack layer: ${reason}`,
   },
   'image-compression-unknown': {
     kind: 'invalid',
     message: ({ compression }: { compression: string }) =>
       `layers compressed with ${compression} are not supported: use gzip, zstd or none`,
   },
-  'image-digest-wrong': {
+  'image-digest-mismatch': {
     kind: 'internal',
     message: ({ what, expected, actual }: { what: string; expected: string; actual: string }) =>
       `${what} verification failed for digest ${expected}: it has ${actual}`,
@@ -58,57 +58,62 @@ export const imageError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ directory }: { directory: string }) =>
-      `no space left on device: free some below ${directory}, for example with docker image prune`,
+      `no space left on device: free up space in ${directory}, for example with docker image prune`,
   },
   'image-store-unreadable': {
     kind: 'internal',
-    message: ({ path, why }: { path: string; why: string }) => `the image store's list ${path} can't be read: ${why}`,
+    message: ({ path, reason }: { path: string; reason: string }) =>
+      `failed to read the image store metadata ${path}: ${reason}`,
   },
   'pack-folder-unusable': {
     kind: 'notFound',
-    message: ({ folder, why }: { folder: string; why: string }) =>
-      `${folder} can't be packed: ${why}; name the folder that the image is made of`,
+    message: ({ folder, reason }: { folder: string; reason: string }) =>
+      `cannot pack ${folder}: ${reason}; specify the directory to build the image from`,
   },
-  'pack-file-unfit': {
+  'pack-file-unsupported': {
     kind: 'invalid',
     message: ({ path }: { path: string }) =>
-      `${path} can't be in an image: it is neither a file nor a directory nor a link`,
+      `cannot add ${path} to an image: it is not a regular file, directory or link`,
   },
   'pack-file-changed': {
     kind: 'unavailable',
-    message: ({ path }: { path: string }) => `${path} was changed while it was packed: try again`,
+    message: ({ path }: { path: string }) => `${path} changed while it was being packed: try again`,
   },
   'pack-program-unknown': {
     kind: 'notFound',
     message: ({ program }: { program: string }) =>
-      `there is no program ${program} on this machine: install it, or give its path`,
+      `program ${program} was not found on this host: install it, or specify its path`,
   },
   'pack-program-script': {
     kind: 'invalid',
     message: ({ program, path }: { program: string; path: string }) =>
-      `${program} is a script (${path}), or made for other machines: put it into the folder, and name the program that runs it`,
+      `${program} is a script (${path}) or was built for another platform: put it in the directory and specify the program that runs it`,
   },
   'pack-library-missing': {
     kind: 'unavailable',
     message: ({ program, libraries }: { program: string; libraries: string }) =>
-      `${program} does not run on this machine either: it lacks ${libraries}`,
+      `${program} cannot run on this host: missing libraries: ${libraries}`,
   },
   'registry-unreachable': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ method, url, why }: { method: string; url: string; why: string }) => `${method} "${url}": ${why}`,
+    message: ({ method, url, reason }: { method: string; url: string; reason: string }) =>
+      `${method} "${url}": ${reason}`,
   },
   'registry-denied': {
     kind: 'notFound',
-    message: ({ repository, why }: { repository: string; why: string; status: 403 | 404 }) =>
-      `pull access denied for ${repository}, repository does not exist or may require 'docker login': ${why}`,
+    message: ({ repository, reason }: { repository: string; reason: string; status: 403 | 404 }) =>
+      `pull access denied for ${repository}, repository does not exist or may require 'docker login': ${reason}`,
   },
-  /** As `registry-denied`, to who asks what a registry has: Docker answers 403 here, and 404 to a pull. */
-  'distribution-denied': { kind: 'forbidden', message: ({ why }: { why: string }) => why },
-  'registry-unauthorized': { kind: 'unauthorized', message: ({ why }: { why: string }) => `unauthorized: ${why}` },
+  /** Like `registry-denied`, but for distribution inspect requests. Docker returns 403 for those and 404 for a pull. */
+  'distribution-denied': { kind: 'forbidden', message: ({ reason }: { reason: string }) => reason },
+  'registry-unauthorized': {
+    kind: 'unauthorized',
+    message: ({ reason }: { reason: string }) => `unauthorized: ${reason}`,
+  },
   'registry-manifest-unknown': {
     kind: 'notFound',
-    message: ({ name, why }: { name: string; why: string }) => `manifest for ${name} not found: ${why}`,
+    message: ({ name, reason }: { name: string; reason: string }) => `manifest for ${name} not found: ${reason}`,
   },
   'registry-no-platform': {
     kind: 'notFound',
@@ -118,33 +123,33 @@ export const imageError = defineErrors({
   'registry-rate-limited': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ why }: { why: string }) => `toomanyrequests: ${why}`,
+    message: ({ reason }: { reason: string }) => `toomanyrequests: ${reason}`,
   },
-  'registry-answer-invalid': {
+  'registry-response-invalid': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ url, why }: { url: string; why: string; isFinal?: boolean | undefined }) =>
-      `${url} gave an answer that can't be used: ${why}`,
+    message: ({ url, reason }: { url: string; reason: string; isFinal?: boolean | undefined }) =>
+      `invalid response from ${url}: ${reason}`,
   },
   'registry-failed': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ url, status, why }: { url: string; status: number; why: string }) =>
-      `received unexpected HTTP status ${status} from ${url}: ${why}`,
+    message: ({ url, status, reason }: { url: string; status: number; reason: string }) =>
+      `received unexpected HTTP status ${status} from ${url}: ${reason}`,
   },
   'registry-address-invalid': {
     kind: 'invalid',
     message: ({ address }: { address: string }) =>
-      `unable to parse server address: "${address}": name a registry as host or host:port`,
+      `unable to parse server address: "${address}": specify the registry as host or host:port`,
   },
-  'registry-login-failed': { kind: 'internal', message: ({ why }: { why: string }) => why },
+  'registry-login-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
   'registry-login-unauthorized': {
     kind: 'unauthorized',
-    message: ({ url, why }: { url: string; why: string }) => `Get "${url}": unauthorized: ${why}`,
+    message: ({ url, reason }: { url: string; reason: string }) => `Get "${url}": unauthorized: ${reason}`,
   },
   'registry-credentials-invalid': {
     kind: 'invalid',
-    message: ({ why }: { why: string }) => `the registry credentials can't be read: ${why}`,
+    message: ({ reason }: { reason: string }) => `invalid registry credentials: ${reason}`,
   },
 });
 

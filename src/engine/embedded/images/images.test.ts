@@ -3,15 +3,20 @@ import { join } from 'node:path';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
-  archiveOf,
-  inPieces,
+  buildArchive,
+  dockerSaveArchive,
+  inChunks,
   type Member,
   member,
-  membersOf,
-  savedByDocker,
+  readMembers,
 } from '../../../../test/support/engine/embedded/images/archive.ts';
-import { never, once, type TestStore, testStore } from '../../../../test/support/engine/embedded/images/store.ts';
-import { digestOf } from './digest.ts';
+import {
+  neverAborted,
+  singleChunk,
+  type TestStore,
+  testStore,
+} from '../../../../test/support/engine/embedded/images/store.ts';
+import { computeDigest } from './digest.ts';
 import type { Images } from './images.ts';
 
 let store: TestStore;
@@ -26,7 +31,7 @@ afterEach(async () => {
   await store.remove();
 });
 
-const rootfs = archiveOf([
+const rootfs = buildArchive([
   { name: 'etc/', kind: 'directory', mode: 0o755 },
   { name: 'etc/hostname', body: 'hive\n' },
   { name: 'bin', kind: 'symlink', linkName: 'usr/bin' },
@@ -34,7 +39,11 @@ const rootfs = archiveOf([
 ]);
 
 async function importNamed(reference: string, body = reference, changes: readonly string[] = []): Promise<string> {
-  return await images.import(once(archiveOf([{ name: 'file', body }])), { reference, changes, signal: never });
+  return await images.import(singleChunk(buildArchive([{ name: 'file', body }])), {
+    reference,
+    changes,
+    signal: neverAborted,
+  });
 }
 
 describe('import', () => {
@@ -43,22 +52,22 @@ describe('import', () => {
     ['gzip', (bytes: Buffer) => gzipSync(bytes)],
     ['zstd', (bytes: Buffer) => zstdCompressSync(bytes)],
   ])('unpacks a %s archive as a layer', async (_name, compress) => {
-    const id = await images.import(inPieces(compress(rootfs), 1000), { reference: 'busybox', signal: never });
+    const id = await images.import(inChunks(compress(rootfs), 1000), { reference: 'busybox', signal: neverAborted });
     const image = await images.resolve('busybox');
     expect(image).toMatchObject({ id, repoDigests: [], config: {} });
     const [layer = ''] = image?.layers ?? [];
     expect(await readFile(join(layer, 'etc/hostname'), 'utf8')).toBe('hive\n');
     expect((await stat(join(layer, 'usr/bin/sh'))).mode & 0o7777).toBe(0o4755);
     expect((await stat(layer)).mode & 0o777).toBe(0o755);
-    expect(images.inspect('busybox').RootFS).toEqual({ Type: 'layers', Layers: [digestOf(rootfs)] });
+    expect(images.inspect('busybox').RootFS).toEqual({ Type: 'layers', Layers: [computeDigest(rootfs)] });
   });
 
   test('applies Dockerfile instructions and the message', async () => {
-    await images.import(once(rootfs), {
+    await images.import(singleChunk(rootfs), {
       reference: 'app:v1',
       changes: ['ENV PATH=/bin A="b c"', 'CMD ["sh", "-c", "x"]', 'LABEL tier=web', 'EXPOSE 80 53/udp'],
       message: 'made here',
-      signal: never,
+      signal: neverAborted,
     });
     expect(images.inspect('app:v1')).toMatchObject({
       RepoTags: ['app:v1'],
@@ -76,17 +85,21 @@ describe('import', () => {
     expect(images.history('app:v1')).toMatchObject([{ Comment: 'made here', Size: 8, Tags: ['app:v1'] }]);
   });
 
-  test('leaves nothing behind when the archive is bad', async () => {
+  test('leaves no files behind when the archive is invalid', async () => {
     await expect(
-      images.import(once(Buffer.from('no archive at all, and long enough for one block'.repeat(20))), {
-        signal: never,
+      images.import(singleChunk(Buffer.from('no archive at all, and long enough for one block'.repeat(20))), {
+        signal: neverAborted,
       }),
     ).rejects.toThrow('invalid archive');
-    await expect(images.import(once(archiveOf([member('../x')])), { signal: never })).rejects.toMatchObject({
+    await expect(
+      images.import(singleChunk(buildArchive([member('../x')])), { signal: neverAborted }),
+    ).rejects.toMatchObject({
       code: 'image-layer-unsafe',
     });
-    await expect(images.import(once(Buffer.from('BZh91AY')), { signal: never })).rejects.toThrow('bzip2');
-    await expect(images.import(once(gzipSync(rootfs).subarray(0, 90)), { signal: never })).rejects.toMatchObject({
+    await expect(images.import(singleChunk(Buffer.from('BZh91AY')), { signal: neverAborted })).rejects.toThrow('bzip2');
+    await expect(
+      images.import(singleChunk(gzipSync(rootfs).subarray(0, 90)), { signal: neverAborted }),
+    ).rejects.toMatchObject({
       code: 'image-archive-invalid',
     });
     await images.collectGarbage();
@@ -96,7 +109,7 @@ describe('import', () => {
     expect(await readdir(join(store.directory, 'tmp'))).toEqual([]);
   });
 
-  test('ends when aborted', async () => {
+  test('stops when aborted', async () => {
     const stop = new AbortController();
     async function* endless() {
       yield rootfs.subarray(0, 512);
@@ -108,13 +121,13 @@ describe('import', () => {
 });
 
 describe('load', () => {
-  test("takes docker save's archive with links between layers, names the image and tells it", async () => {
-    const layer = archiveOf([member('a')]);
+  test('loads a docker save archive with symlinked layers, tags the image and reports progress', async () => {
+    const layer = buildArchive([member('a')]);
     const document = JSON.stringify({
       os: 'linux',
-      rootfs: { type: 'layers', diff_ids: [digestOf(layer), digestOf(layer)] },
+      rootfs: { type: 'layers', diff_ids: [computeDigest(layer), computeDigest(layer)] },
     });
-    const archive = archiveOf([
+    const archive = buildArchive([
       { name: '1/layer.tar', body: layer },
       { name: '2/layer.tar', kind: 'symlink', linkName: '../1/layer.tar' },
       { name: 'c.json', body: document },
@@ -125,60 +138,64 @@ describe('load', () => {
         ]),
       },
     ]);
-    const told: string[] = [];
-    const [id] = await images.load(inPieces(gzipSync(archive)), {
-      onProgress: ({ stream }) => stream && told.push(stream),
-      signal: never,
+    const progress: string[] = [];
+    const [id] = await images.load(inChunks(gzipSync(archive)), {
+      onProgress: ({ stream }) => stream && progress.push(stream),
+      signal: neverAborted,
     });
-    expect(id).toBe(digestOf(document));
-    expect(told).toEqual(['Loaded image: busybox:1\n', 'Loaded image: busybox:2\n']);
-    // overlayfs takes no directory twice.
+    expect(id).toBe(computeDigest(document));
+    expect(progress).toEqual(['Loaded image: busybox:1\n', 'Loaded image: busybox:2\n']);
+    // overlayfs does not accept the same directory twice.
     expect((await images.resolve('busybox:2'))?.layers).toHaveLength(1);
     expect(images.inspect('busybox:1').RootFS.Layers).toHaveLength(2);
   });
 
-  test('what save writes is the same image elsewhere', async () => {
-    await images.import(once(gzipSync(rootfs)), { reference: 'app:v1', changes: ['CMD ["sh"]'], signal: never });
+  test('saves an archive that loads as the same image in another store', async () => {
+    await images.import(singleChunk(gzipSync(rootfs)), {
+      reference: 'app:v1',
+      changes: ['CMD ["sh"]'],
+      signal: neverAborted,
+    });
     await images.tag('app:v1', 'other/app:v2');
-    const pieces: Buffer[] = [];
-    for await (const piece of images.save(['app:v1', 'other/app:v2'], never)) pieces.push(piece);
-    const archive = Buffer.concat(pieces);
+    const chunks: Buffer[] = [];
+    for await (const chunk of images.save(['app:v1', 'other/app:v2'], neverAborted)) chunks.push(chunk);
+    const archive = Buffer.concat(chunks);
     const second = await testStore();
     try {
-      const there = await second.open();
-      await there.load(inPieces(archive, 5000), { signal: never });
-      const moved = there.inspect('app:v1');
+      const destination = await second.open();
+      await destination.load(inChunks(archive, 5000), { signal: neverAborted });
+      const moved = destination.inspect('app:v1');
       expect(moved).toEqual({ ...images.inspect('app:v1'), GraphDriver: moved.GraphDriver, Metadata: moved.Metadata });
       expect(moved.RepoTags).toEqual(['app:v1', 'other/app:v2']);
     } finally {
       await second.remove();
     }
-    const names = (await membersOf(inPieces(archive))).map(({ header }) => header.name);
+    const names = (await readMembers(inChunks(archive))).map(({ header }) => header.name);
     expect(names).toContain('oci-layout');
-    // Without Docker's own file it is a plain OCI layout.
-    const oci = archiveOf(
-      (await membersOf(inPieces(archive)))
+    // Without Docker's manifest.json, the archive is a plain OCI layout.
+    const oci = buildArchive(
+      (await readMembers(inChunks(archive)))
         .filter(({ header }) => header.name !== 'manifest.json')
         .map(({ header, body }) => ({ ...header, body: Buffer.from(body, 'latin1') })),
     );
     const third = await testStore();
     try {
-      const there = await third.open();
-      await there.load(once(oci), { signal: never });
-      expect(there.inspect('other/app:v2').Id).toBe(images.inspect('app:v1').Id);
+      const destination = await third.open();
+      await destination.load(singleChunk(oci), { signal: neverAborted });
+      expect(destination.inspect('other/app:v2').Id).toBe(images.inspect('app:v1').Id);
     } finally {
       await third.remove();
     }
   });
 
-  /** The files of an archive of these images, by name. */
+  /** Saves the images and returns the files in the archive by name. */
   async function savedFiles(...names: string[]): Promise<Map<string, Buffer>> {
-    const pieces = await Array.fromAsync(images.save(names, never));
-    const members = await membersOf(inPieces(Buffer.concat(pieces)));
+    const chunks = await Array.fromAsync(images.save(names, neverAborted));
+    const members = await readMembers(inChunks(Buffer.concat(chunks)));
     return new Map(members.map(({ header, body }) => [header.name, Buffer.from(body, 'latin1')]));
   }
 
-  test('a repository without a tag is saved with all of its tags, each once', async () => {
+  test('saves each tag of a repository once when no tag is specified', async () => {
     await importNamed('app:v1');
     await images.tag('app:v1', 'app:v2');
     await images.tag('app:v1', 'application:v3');
@@ -191,43 +208,45 @@ describe('load', () => {
     await expect(read('nothing')).rejects.toThrow('No such image: nothing:latest');
   });
 
-  test('layers in zstd are saved plain, for a Docker that does not read them', async () => {
-    const { archive, id } = savedByDocker(['app:v1'], [rootfs]);
-    const packed = (await membersOf(inPieces(archive))).map(({ header, body }) => {
+  test('saves zstd layers uncompressed for Docker versions without zstd support', async () => {
+    const { archive, id } = dockerSaveArchive(['app:v1'], [rootfs]);
+    const packed = (await readMembers(inChunks(archive))).map(({ header, body }) => {
       const bytes = Buffer.from(body, 'latin1');
       return { ...header, body: bytes.equals(rootfs) ? zstdCompressSync(bytes) : bytes };
     });
-    await images.load(once(archiveOf(packed)), { signal: never });
+    await images.load(singleChunk(buildArchive(packed)), { signal: neverAborted });
     const files = await savedFiles('app:v1');
     const [{ Layers }] = JSON.parse(String(files.get('manifest.json')));
     expect(files.get(Layers[0])?.equals(rootfs)).toBe(true);
     const second = await testStore();
     try {
-      const there = await second.open();
-      await there.load(once(Buffer.concat(await Array.fromAsync(images.save(['app'], never)))), { signal: never });
-      expect(there.inspect('app:v1').Id).toBe(id);
+      const destination = await second.open();
+      await destination.load(singleChunk(Buffer.concat(await Array.fromAsync(images.save(['app'], neverAborted)))), {
+        signal: neverAborted,
+      });
+      expect(destination.inspect('app:v1').Id).toBe(id);
     } finally {
       await second.remove();
     }
   });
 
-  test('what is being saved stays, even when the image is removed meanwhile', async () => {
+  test('completes a save even if the image is removed concurrently', async () => {
     await importNamed('app:v1');
-    const saving = images.save(['app:v1'], never);
-    const pieces = [(await saving.next()).value ?? Buffer.alloc(0)];
+    const saving = images.save(['app:v1'], neverAborted);
+    const chunks = [(await saving.next()).value ?? Buffer.alloc(0)];
     await images.remove('app:v1');
-    for await (const piece of saving) pieces.push(piece);
+    for await (const chunk of saving) chunks.push(chunk);
     expect(images.list()).toEqual([]);
-    await images.load(once(Buffer.concat(pieces)), { signal: never });
+    await images.load(singleChunk(Buffer.concat(chunks)), { signal: neverAborted });
     expect(images.list().flatMap(({ RepoTags }) => RepoTags)).toEqual(['app:v1']);
   });
 
-  test('an image that takes a name leaves the old one dangling', async () => {
+  test('leaves the old image dangling when a loaded image takes its tag', async () => {
     const old = await importNamed('busybox');
-    const { archive, id } = savedByDocker(['busybox:latest'], [archiveOf([member('b')])]);
-    const told: unknown[] = [];
-    await images.load(once(archive), { onProgress: (line) => told.push(line), signal: never });
-    expect(told).toContainEqual({
+    const { archive, id } = dockerSaveArchive(['busybox:latest'], [buildArchive([member('b')])]);
+    const progress: unknown[] = [];
+    await images.load(singleChunk(archive), { onProgress: (line) => progress.push(line), signal: neverAborted });
+    expect(progress).toContainEqual({
       stream: `The image busybox:latest already exists, renaming the old one with ID ${old} to empty string\n`,
     });
     expect(images.list(new Map([['dangling', ['true']]])).map(({ Id }) => Id)).toEqual([old]);
@@ -235,40 +254,42 @@ describe('load', () => {
   });
 
   test.each<[string, Member[], string]>([
-    ['without a list', [member('a')], 'neither manifest.json nor index.json'],
+    ['without a manifest', [member('a')], 'neither manifest.json nor index.json'],
     [
-      'that lacks a layer',
+      'with a missing layer',
       [
         { name: 'manifest.json', body: '[{"Config":"c","Layers":["x"]}]' },
         { name: 'c', body: '{}' },
       ],
-      '"x" is not in it',
+      'it does not contain "x"',
     ],
-    ['whose list is broken', [{ name: 'manifest.json', body: '[{' }], "manifest.json can't be used"],
+    ['with a malformed manifest', [{ name: 'manifest.json', body: '[{' }], 'manifest.json is invalid'],
     [
-      'with fewer layers than it says',
+      'with fewer layers than its configuration lists',
       [
         { name: 'manifest.json', body: '[{"Config":"c","Layers":[]}]' },
         { name: 'c', body: `{"rootfs":{"diff_ids":["sha256:${'a'.repeat(64)}"]}}` },
       ],
       '1 layers in its configuration, 0 in the archive',
     ],
-  ])('refuses an archive %s', async (_case, members, message) => {
-    await expect(images.load(once(archiveOf(members)), { signal: never })).rejects.toThrow(message);
+  ])('rejects an archive %s', async (_case, members, message) => {
+    await expect(images.load(singleChunk(buildArchive(members)), { signal: neverAborted })).rejects.toThrow(message);
     expect(await readdir(join(store.directory, 'tmp'))).toEqual([]);
   });
 
-  test('refuses a layer that is not the one the configuration names', async () => {
-    const { archive } = savedByDocker(['a:1'], [archiveOf([member('a')])]);
-    const at = archive.indexOf('sha256:', archive.indexOf('diff_ids')) + 'sha256:'.length;
-    archive.write(archive[at] === 0x30 ? '1' : '0', at);
-    await expect(images.load(once(archive), { signal: never })).rejects.toMatchObject({ code: 'image-digest-wrong' });
+  test('rejects a layer whose digest does not match the configuration', async () => {
+    const { archive } = dockerSaveArchive(['a:1'], [buildArchive([member('a')])]);
+    const offset = archive.indexOf('sha256:', archive.indexOf('diff_ids')) + 'sha256:'.length;
+    archive.write(archive[offset] === 0x30 ? '1' : '0', offset);
+    await expect(images.load(singleChunk(archive), { signal: neverAborted })).rejects.toMatchObject({
+      code: 'image-digest-mismatch',
+    });
     expect(images.list()).toEqual([]);
   });
 });
 
 describe('names', () => {
-  test('an image is found by name, id, and the beginning of its id', async () => {
+  test('finds an image by name, ID or ID prefix', async () => {
     const id = await importNamed('busybox');
     for (const text of [
       'busybox',
@@ -287,7 +308,7 @@ describe('names', () => {
     expect(() => images.inspect('a'.repeat(64))).toThrow(`No such image: ${'a'.repeat(64)}`);
   });
 
-  test('tag adds a name, and moves one that is taken', async () => {
+  test('adds a tag and moves a tag that is already in use', async () => {
     const first = await importNamed('a:1');
     const second = await importNamed('b:1');
     await images.tag('a:1', 'c');
@@ -316,7 +337,7 @@ describe('list', () => {
     expect(names({ reference: ['*'] })).toEqual(['one:1']);
     expect(names({ reference: ['[a-o]ne:[0-9]'] })).toEqual(['one:1']);
     expect(names({ dangling: ['true'] })).toEqual([]);
-    expect(names({ until: ['2s'] })).toEqual(['one:1']);
+    expect(names({ waitUntil: ['2s'] })).toEqual(['one:1']);
     expect(() => names({ colour: ['red'] })).toThrow("invalid filter 'colour'");
     expect(() => names({ dangling: ['maybe'] })).toThrow("invalid filter 'dangling=[maybe]'");
     expect(() => names({ reference: ['[a'] })).toThrow('syntax error in pattern');
@@ -324,12 +345,12 @@ describe('list', () => {
 });
 
 describe('after a crash', () => {
-  test('images are as they were, leavings are swept', async () => {
+  test('keeps the images and removes leftover files', async () => {
     await importNamed('a:1');
     const before = images.list();
     await writeFile(join(store.directory, 'tmp', '7'), 'half a download');
     await mkdir(join(store.directory, 'l', 'zz'));
-    await writeFile(join(store.directory, 'blobs/sha256', 'f'.repeat(64)), 'nobody refers to it');
+    await writeFile(join(store.directory, 'blobs/sha256', 'f'.repeat(64)), 'unreferenced blob');
     await writeFile(join(store.directory, '.images.json.new'), '{"version":1,');
     images = await store.open();
     expect(images.list()).toEqual(before);
@@ -338,7 +359,7 @@ describe('after a crash', () => {
     expect(await readdir(join(store.directory, 'blobs/sha256'))).toHaveLength(2);
   });
 
-  test('an image whose files are gone is dropped with a warning, the others stay', async () => {
+  test('drops an image with missing files, logs a warning and keeps the others', async () => {
     await importNamed('a:1');
     await importNamed('b:1');
     await rm((await images.resolve('a:1'))?.layers[0] ?? '', { recursive: true });
@@ -347,7 +368,7 @@ describe('after a crash', () => {
     expect(store.warnings).toHaveLength(1);
   });
 
-  test('a list that cannot be read is refused, not overwritten', async () => {
+  test('rejects unreadable metadata without overwriting it', async () => {
     for (const text of ['{"version":2}', '{"version":1', '[]']) {
       await writeFile(join(store.directory, 'images.json'), text);
       await expect(store.open()).rejects.toMatchObject({ code: 'image-store-unreadable' });

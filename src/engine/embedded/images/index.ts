@@ -1,12 +1,14 @@
 /**
- * The embedded engine's images: pulled, loaded, imported, named, listed, removed.
- * - What the list names is on disk and whole, also after a crash at any point; everything else is swept at start.
- * - Content is by digest, and every digest is verified before use. A layer is unpacked once, into a directory of its own, for all
- *   images that have it, and never changed.
- * - No entry of a layer lands outside of its directory (layers/rewrite.ts). Directories of layers keep devices, setuid bits and
- *   owners as Docker does: the store's directory is closed to all but root.
- * - Holds of containers live in memory; the engine takes them again at start, then calls `collectGarbage`.
- * - Knows nothing of containers beyond their ids, nor of the Engine API's routes.
+ * The embedded engine's image store: pull, load, import, tag, list and remove.
+ *
+ * - Every image in the metadata is complete on disk, even after a crash. All other files are removed at startup.
+ * - Content is addressed by digest, and every digest is verified before use. Each layer is unpacked once into its own
+ *   immutable directory, which all images with that layer share.
+ * - No layer entry can escape its directory (`layers/rewrite.ts`). As in Docker, layers keep devices, setuid bits and
+ *   owners, so only root can access the store's directory.
+ * - Container references to images exist only in memory. The engine restores them at startup and then calls
+ *   `collectGarbage`.
+ * - The store depends on neither the Engine API's routes nor containers, apart from their IDs.
  */
 
 export { type Images, openImages } from './images.ts';
@@ -17,7 +19,7 @@ export type { Filters } from './operations/filters.ts';
 export type { LoadProgress } from './operations/load.ts';
 export type { HistoryItem, ImageInspect, ImageSummary } from './operations/present.ts';
 export type { Removal } from './operations/remove.ts';
-export { onlyImage } from './operations/verify-archive.ts';
+export { extractVerifiedImage } from './operations/verify-archive.ts';
 export type { ImageEvent, ImagesOptions, ImportOptions, LoadOptions } from './options.ts';
 export { packImages } from './pack/pack.ts';
 export {
@@ -28,6 +30,6 @@ export {
   type Reference,
   withDefaultTag,
 } from './reference.ts';
-export type { LoginAnswer } from './registry/login.ts';
+export type { LoginResponse } from './registry/login.ts';
 export { type ProxySettings, proxyFromEnvironment, type RegistrySettings } from './registry/settings.ts';
-export type { ImageLog } from './store/content.ts';
+export type { ImageLogger } from './store/content.ts';

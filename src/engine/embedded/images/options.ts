@@ -4,19 +4,21 @@ import type { LayerLimits } from './layers/limits.ts';
 import type { LoadProgress } from './operations/load.ts';
 import type { RegistrySettings } from './registry/settings.ts';
 import type { Timeouts } from './registry/transport.ts';
-import type { ImageLog } from './store/content.ts';
+import type { ImageLogger } from './store/content.ts';
 
 export interface ImagesOptions {
-  /** The store's own directory, made when absent; closed to all but its owner. */
+  /** The store's directory. It is created if missing, and only its owner can access it. */
   readonly directory: string;
-  /** A name of this daemon's own among those of the machine that share the directory; absent where it has it for itself. */
+  /**
+   * A unique name for this daemon among the daemons that share the directory. Absent if the directory is not shared.
+   */
   readonly sharedAs?: string;
   readonly registries: RegistrySettings;
   readonly clock: Clock;
-  readonly log: ImageLog;
-  /** Whether a container that holds an image runs: its image can't be removed, not even by force. */
+  readonly log: ImageLogger;
+  /** Reports whether a container is running. The image of a running container cannot be removed, even with force. */
   readonly isRunning: (container: ContainerId) => boolean;
-  /** Told of what `docker events` shows. */
+  /** Receives image events for `docker events`. */
   readonly onEvent?: (event: ImageEvent) => void;
   readonly limits?: LayerLimits;
   readonly timeouts?: Timeouts;
@@ -24,7 +26,7 @@ export interface ImagesOptions {
 
 export interface ImageEvent {
   readonly action: 'pull' | 'load' | 'save' | 'import' | 'tag' | 'untag' | 'delete';
-  /** Id or name, as Docker's event has it. */
+  /** The image ID or name, as in Docker's event. */
   readonly actor: string;
   readonly name: string;
 }
@@ -36,9 +38,9 @@ export interface LoadOptions {
 }
 
 export interface ImportOptions {
-  /** `name[:tag]`; without it the image is dangling. */
+  /** `name[:tag]`. If it is absent, the image is dangling. */
   readonly reference?: string;
-  /** Dockerfile instructions, as `docker import -c`. */
+  /** Dockerfile instructions, as in `docker import -c`. */
   readonly changes?: readonly string[];
   readonly message?: string;
   readonly platform?: string;

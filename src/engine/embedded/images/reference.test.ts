@@ -4,7 +4,7 @@ import { canonicalName, familiarName, parseReference, withDefaultTag } from './r
 
 const hex = 'a'.repeat(64);
 
-describe('names as people write them', () => {
+describe('parsing image references', () => {
   test.each([
     ['busybox', 'docker.io/library/busybox', 'busybox'],
     ['busybox:1.36', 'docker.io/library/busybox:1.36', 'busybox:1.36'],
@@ -38,18 +38,18 @@ describe('names as people write them', () => {
     [`a:${'t'.repeat(129)}`, 'invalid reference format'],
     [hex, `invalid repository name (${hex}), cannot specify 64-byte hexadecimal strings`],
     ['a/'.repeat(130).concat('b'), 'repository name must not be more than 255 characters'],
-  ])('refuses %j', (text, message) => {
+  ])('rejects %j', (text, message) => {
     expect(() => parseReference(text)).toThrowError(expect.objectContaining({ message, kind: 'invalid' }));
   });
 
-  test('the default tag is added only where nothing else says which image is meant', () => {
+  test('adds the default tag only when there is no tag or digest', () => {
     expect(familiarName(withDefaultTag(parseReference('app')))).toBe('app:latest');
     expect(familiarName(withDefaultTag(parseReference('app:v1')))).toBe('app:v1');
     expect(familiarName(withDefaultTag(parseReference(`app@sha256:${hex}`)))).toBe(`app@sha256:${hex}`);
   });
 });
 
-test('the canonical and the familiar spelling mean the same image', () => {
+test('parses the canonical and familiar names to the same reference', () => {
   const component = fc.stringMatching(/^[a-z0-9]{1,6}([._-][a-z0-9]{1,4})?$/);
   const domain = fc.constantFrom('', 'docker.io/', 'localhost/', 'localhost:5000/', 'r.example.com/', '[::1]:80/');
   const tag = fc.option(fc.stringMatching(/^[A-Za-z0-9_][A-Za-z0-9_.-]{0,8}$/), { nil: undefined });
@@ -62,7 +62,7 @@ test('the canonical and the familiar spelling mean the same image', () => {
   );
 });
 
-test('any text is either read or refused as invalid', () => {
+test('either parses arbitrary text or rejects it as an invalid reference', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'binary' }), (text) => {
       try {

@@ -2,14 +2,14 @@ import type { RucheError } from '../../../base/index.ts';
 import { type Digest, isDigest } from './digest.ts';
 import { imageError } from './errors.ts';
 
-/** Names without a registry belong to it, as with Docker. */
+/** The registry for names that do not specify one, as in Docker. */
 export const DEFAULT_DOMAIN = 'docker.io';
 const OFFICIAL_PREFIX = 'library/';
 export const DEFAULT_TAG = 'latest';
-/** Docker's limit on domain and path together, in characters. */
+/** Docker's limit on the combined length of the domain and the path. */
 const MAX_NAME_CHARACTERS = 255;
 
-/** The name of an image: registry, repository, and at most one tag and one digest. */
+/** An image reference: a registry, a repository, and an optional tag and digest. */
 export interface Reference {
   readonly domain: string;
   readonly path: string;
@@ -25,14 +25,14 @@ const TAG = /^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$/;
 const HEX_64 = /^[0-9a-f]{64}$/;
 
 /**
- * Reads a name as people write it: `busybox` is docker.io/library/busybox. Neither tag nor digest is added (see `withDefaultTag`).
- * Errors carry Docker's texts.
+ * Parses an image reference and expands short forms: `busybox` becomes docker.io/library/busybox. It does not add a
+ * default tag (see `withDefaultTag`). Errors use Docker's wording.
  */
 export function parseReference(text: string): Reference {
   if (HEX_64.test(text)) {
     throw invalid(`invalid repository name (${text}), cannot specify 64-byte hexadecimal strings`);
   }
-  const { name, tag, digest } = cut(text);
+  const { name, tag, digest } = splitReference(text);
   const { domain, path } = splitDomain(name);
   if (path !== path.toLowerCase() && PATH.test(path.toLowerCase())) {
     throw invalid(`invalid reference format: repository name (${path}) must be lowercase`);
@@ -46,41 +46,41 @@ export function parseReference(text: string): Reference {
   return { domain, path, ...(tag === undefined ? {} : { tag }), ...(digest === undefined ? {} : { digest }) };
 }
 
-/** The same name with `latest` where it has neither tag nor digest. */
+/** Adds the tag `latest` if the reference has neither a tag nor a digest. */
 export function withDefaultTag(reference: Reference): Reference {
   return reference.tag === undefined && reference.digest === undefined ? { ...reference, tag: DEFAULT_TAG } : reference;
 }
 
-/** Domain and path: the key of a repository, `docker.io/library/busybox`. */
-export function repositoryOf(reference: Reference): string {
+/** Returns the domain and path that identify a repository, such as `docker.io/library/busybox`. */
+export function repositoryName(reference: Reference): string {
   return `${reference.domain}/${reference.path}`;
 }
 
-/** The full spelling with tag and digest as far as they are there. */
+/** Returns the fully qualified name, including any tag and digest. */
 export function canonicalName(reference: Reference): string {
-  return repositoryOf(reference) + suffix(reference);
+  return repositoryName(reference) + suffix(reference);
 }
 
-/** The short spelling that people see: `busybox:latest`, `user/app`, `registry.local:5000/app@sha256:…`. */
+/** Returns the short name for display: `busybox:latest`, `user/app`, `registry.local:5000/app@sha256:…`. */
 export function familiarName(reference: Reference): string {
   return familiarRepository(reference) + suffix(reference);
 }
 
-/** The repository's short spelling, without tag and digest. */
+/** Returns the short repository name, without tag or digest. */
 export function familiarRepository(reference: Reference): string {
-  if (reference.domain !== DEFAULT_DOMAIN) return repositoryOf(reference);
+  if (reference.domain !== DEFAULT_DOMAIN) return repositoryName(reference);
   const { path } = reference;
   const short = path.startsWith(OFFICIAL_PREFIX) ? path.slice(OFFICIAL_PREFIX.length) : path;
-  // What would read back as another repository keeps its prefix or its domain: library/a/b, docker.io/a.b/c.
+  // Keep the prefix or domain if the short form would parse as another repository: library/a/b, docker.io/a.b/c.
   const plain = path.startsWith(OFFICIAL_PREFIX) && !short.includes('/') ? short : path;
-  return splitDomain(plain).domain === DEFAULT_DOMAIN ? plain : repositoryOf(reference);
+  return splitDomain(plain).domain === DEFAULT_DOMAIN ? plain : repositoryName(reference);
 }
 
 function suffix(reference: Reference): string {
   return `${reference.tag === undefined ? '' : `:${reference.tag}`}${reference.digest === undefined ? '' : `@${reference.digest}`}`;
 }
 
-function cut(text: string): { name: string; tag: string | undefined; digest: string | undefined } {
+function splitReference(text: string): { name: string; tag: string | undefined; digest: string | undefined } {
   const at = text.indexOf('@');
   const digest = at === -1 ? undefined : text.slice(at + 1);
   const beforeDigest = at === -1 ? text : text.slice(0, at);
@@ -91,7 +91,10 @@ function cut(text: string): { name: string; tag: string | undefined; digest: str
     : { name: beforeDigest.slice(0, colon), tag: beforeDigest.slice(colon + 1), digest };
 }
 
-/** The first part is a registry if it has a dot, a port or capitals, or is `localhost`; Docker's rule. */
+/**
+ * Applies Docker's rule: the first component is a registry if it has a dot, a port or uppercase letters, or is
+ * `localhost`.
+ */
 function splitDomain(name: string): { domain: string; path: string } {
   const slash = name.indexOf('/');
   const first = slash === -1 ? '' : name.slice(0, slash);

@@ -1,13 +1,13 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { archiveOf } from '../../../../test/support/engine/embedded/images/archive.ts';
+import { buildArchive } from '../../../../test/support/engine/embedded/images/archive.ts';
 import { TestRegistry } from '../../../../test/support/engine/embedded/images/registry.ts';
 import {
-  layerOf,
+  buildLayer,
   NO_REGISTRIES,
-  never,
-  once,
+  neverAborted,
+  singleChunk,
   type TestStore,
   testStore,
 } from '../../../../test/support/engine/embedded/images/store.ts';
@@ -23,23 +23,23 @@ beforeEach(async () => {
 afterEach(() => store.remove());
 
 const importAs = (images: Images, reference: string, body: string) =>
-  images.import(once(archiveOf([{ name: 'file', body }])), { reference, signal: never });
-const contentOf = async (images: Images, name: string) => {
+  images.import(singleChunk(buildArchive([{ name: 'file', body }])), { reference, signal: neverAborted });
+const readContent = async (images: Images, name: string) => {
   const [layer = ''] = (await images.resolve(name))?.layers ?? [];
   return await readFile(join(layer, 'file'), 'utf8');
 };
 
 describe('daemons that share a store', () => {
-  test('have at once what one of them has brought, with its names', async () => {
+  test("immediately see each other's images and tags", async () => {
     const [first, second] = daemons;
     const id = await importAs(first, 'web:1', 'one');
     expect(second.inspect('web:1').Id).toBe(id);
-    expect(await contentOf(second, 'web:1')).toBe('one');
+    expect(await readContent(second, 'web:1')).toBe('one');
     await second.tag('web:1', 'web:2');
     expect(first.list()[0]?.RepoTags).toEqual(['web:1', 'web:2']);
   });
 
-  test('prune no image that has a name: another one may use it', async () => {
+  test('do not prune tagged images, which another daemon may be using', async () => {
     const [first, second] = daemons;
     await importAs(first, 'web:1', 'old');
     const id = await importAs(first, 'web:1', 'new');
@@ -47,9 +47,11 @@ describe('daemons that share a store', () => {
     expect(first.list().map(({ Id }) => Id)).toEqual([id]);
   });
 
-  test('lose nothing when all change the list at the same time', async () => {
-    const names = Array.from({ length: 8 }, (_, at) => `image:${at}`);
-    await Promise.all(names.map((name, at) => importAs(daemons[at % 2 === 0 ? 0 : 1], name, `body ${at % 3}`)));
+  test('lose no updates when they change the metadata concurrently', async () => {
+    const names = Array.from({ length: 8 }, (_, index) => `image:${index}`);
+    await Promise.all(
+      names.map((name, index) => importAs(daemons[index % 2 === 0 ? 0 : 1], name, `body ${index % 3}`)),
+    );
     for (const images of daemons) {
       expect(
         images
@@ -57,8 +59,8 @@ describe('daemons that share a store', () => {
           .flatMap(({ RepoTags }) => RepoTags ?? [])
           .sort(),
       ).toEqual(names);
-      expect(await Promise.all(names.map((name) => contentOf(images, name)))).toEqual(
-        names.map((_, at) => `body ${at % 3}`),
+      expect(await Promise.all(names.map((name) => readContent(images, name)))).toEqual(
+        names.map((_, index) => `body ${index % 3}`),
       );
     }
     expect(await readdir(join(store.directory, 'l'))).toHaveLength(3);
@@ -67,34 +69,34 @@ describe('daemons that share a store', () => {
   test('download and unpack an image once when all pull it', async () => {
     const registry = await TestRegistry.start();
     try {
-      const { manifest } = registry.addImage('1', [layerOf([{ name: 'file', body: 'pulled' }])]);
+      const { manifest } = registry.addImage('1', [buildLayer([{ name: 'file', body: 'pulled' }])]);
       const registries = { ...NO_REGISTRIES, insecureRegistries: [registry.host] };
       const pulling = await Promise.all(['a', 'b', 'c'].map((sharedAs) => store.open({ sharedAs, registries })));
-      await Promise.all(pulling.map((images) => images.pull(`${registry.host}/app:1`, { signal: never })));
+      await Promise.all(pulling.map((images) => images.pull(`${registry.host}/app:1`, { signal: neverAborted })));
       const layer = manifest.layers[0]?.digest ?? '';
       expect(registry.requests.filter(({ path }) => path.endsWith(layer))).toHaveLength(1);
       expect(await readdir(join(store.directory, 'l'))).toHaveLength(1);
-      expect(await contentOf(daemons[0], `${registry.host}/app:1`)).toBe('pulled');
+      expect(await readContent(daemons[0], `${registry.host}/app:1`)).toBe('pulled');
       await Promise.all(pulling.map((images) => images.close()));
     } finally {
       await registry.stop();
     }
   });
 
-  test('keep what others may stand on when one removes an image, and are without it all the same', async () => {
+  test('unlist a removed image but keep its layers for containers of other daemons', async () => {
     const [first, second] = daemons;
     const id = await importAs(first, 'web:1', 'one');
     const [layer = ''] = (await second.resolve('web:1'))?.layers ?? [];
     const container = 'c' as ContainerId;
-    expect(second.hold(id, container)).toBe(true);
+    expect(second.retain(id, container)).toBe(true);
     await first.remove('web:1', { force: true });
     await first.collectGarbage();
     expect([...first.list(), ...second.list()]).toEqual([]);
     expect(await readFile(join(layer, 'file'), 'utf8')).toBe('one');
-    // As after a start of the second daemon, which then takes its holds again.
-    const again = await store.open({ sharedAs: 'b' });
-    expect(again.hold(id, container)).toBe(true);
-    expect((await importAs(again, 'web:1', 'one')).length).toBe(id.length);
-    expect(await contentOf(first, 'web:1')).toBe('one');
+    // Simulate a restart of the second daemon, which then retains its images again.
+    const restarted = await store.open({ sharedAs: 'b' });
+    expect(restarted.retain(id, container)).toBe(true);
+    expect((await importAs(restarted, 'web:1', 'one')).length).toBe(id.length);
+    expect(await readContent(first, 'web:1')).toBe('one');
   });
 });

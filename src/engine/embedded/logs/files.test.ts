@@ -2,7 +2,7 @@ import { appendFileSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { logEnd } from './files.ts';
+import { findLogEnd } from './files.ts';
 import { readLog } from './reader.ts';
 
 let directory: string;
@@ -11,8 +11,8 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-test('the end is behind the last whole record of the newest file, however long what follows is', async () => {
-  expect(await logEnd(directory)).toBeUndefined();
+test('finds the end of the last complete record in the newest file, however long the partial record after it is', async () => {
+  expect(await findLogEnd(directory)).toBeUndefined();
   const path = join(directory, 'log');
   const inode = () => statSync(path, { bigint: true }).ino;
   for (const [content, offset] of [
@@ -23,26 +23,26 @@ test('the end is behind the last whole record of the newest file, however long w
     [`one\n${'x'.repeat(100_000)}`, 4],
   ] as const) {
     writeFileSync(path, content);
-    expect(await logEnd(directory)).toEqual({ inode: inode(), sequence: 1, offset });
+    expect(await findLogEnd(directory)).toEqual({ inode: inode(), sequence: 1, offset });
   }
   writeFileSync(join(directory, 'log.1'), 'older\n');
-  expect(await logEnd(directory)).toEqual({ inode: inode(), sequence: 2, offset: 4 });
+  expect(await findLogEnd(directory)).toEqual({ inode: inode(), sequence: 2, offset: 4 });
 });
 
-test('the last lines: one without an end is one of them, each stream for itself', async () => {
+test('counts an unterminated line toward the tail, separately for each stream', async () => {
   const at = (second: number) => `2026-01-02T03:04:0${second}+00:00`;
   const lines = ['stdout F one', 'stderr F two', 'stdout P thr', 'stderr P err', 'stdout P ee'];
   writeFileSync(join(directory, 'log'), lines.map((line, index) => `${at(index)} ${line}\n`).join(''));
   const source = { directory, hasEnded: () => true, onEnd: () => () => undefined };
   const tail = async (count: number, streams: { stdout: boolean; stderr: boolean }): Promise<string[]> => {
-    const shown: string[] = [];
+    const output: string[] = [];
     for await (const { bytes } of readLog(
       source,
       { ...streams, follow: false, tail: count },
       new AbortController().signal,
     ))
-      shown.push(Buffer.from(bytes).toString());
-    return shown.sort();
+      output.push(Buffer.from(bytes).toString());
+    return output.sort();
   };
   expect(await tail(1, { stdout: true, stderr: false })).toEqual(['three']);
   expect(await tail(2, { stdout: true, stderr: false })).toEqual(['one\n', 'three']);
@@ -51,18 +51,18 @@ test('the last lines: one without an end is one of them, each stream for itself'
 
 test.each([
   ['the last line', { tail: 1 }, ['two\n']],
-  ['all of it', {}, ['one\n', 'two\n']],
-])('%s is what was there when it was asked for, also when the container writes on while it is read', async (_what, which, expected) => {
+  ['the full log', {}, ['one\n', 'two\n']],
+])('reading %s returns only what existed at the start, even if the container keeps writing', async (_what, tailOption, expected) => {
   const path = join(directory, 'log');
   const line = (text: string) => `2026-01-02T03:04:05+00:00 stdout F ${text}\n`;
   writeFileSync(path, line('one') + line('two'));
   const source = { directory, hasEnded: () => false, onEnd: () => () => undefined };
-  const options = { stdout: true, stderr: true, follow: false, ...which };
-  const shown: string[] = [];
+  const options = { stdout: true, stderr: true, follow: false, ...tailOption };
+  const output: string[] = [];
   for await (const { bytes } of readLog(source, options, new AbortController().signal)) {
-    shown.push(Buffer.from(bytes).toString());
+    output.push(Buffer.from(bytes).toString());
     appendFileSync(path, line('three'));
-    if (shown.length > 9) break;
+    if (output.length > 9) break;
   }
-  expect(shown).toEqual(expected);
+  expect(output).toEqual(expected);
 });

@@ -1,14 +1,17 @@
 import { type FileHandle, open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** Which file of a log it is, under whatever name. The inode alone does not say: that of a file that is gone is given to the next. */
+/** Identifies a log file across renames. The inode is not enough, because the inode of a deleted file can be reused. */
 export interface LogFileId {
   readonly inode: bigint;
-  /** Of the current one that has no second name yet, the number that it will get; if it is replaced before, its successor gets that. */
+  /**
+   * The N in `log.N`. For a current file that has not been linked yet, this is the number that it will get. If that
+   * file is replaced first, its successor gets the number.
+   */
   readonly sequence: number;
 }
 
-/** A file of a container's log. */
+/** One file of a container's log. */
 export interface LogFile extends LogFileId {
   readonly path: string;
 }
@@ -20,7 +23,7 @@ function isMissing(cause: unknown): boolean {
   return cause instanceof Error && 'code' in cause && cause.code === 'ENOENT';
 }
 
-/** `undefined` when there is no such file. */
+/** Returns `undefined` if the file does not exist. */
 async function inodeOf(path: string): Promise<bigint | undefined> {
   try {
     return (await stat(path, { bigint: true })).ino;
@@ -30,8 +33,8 @@ async function inodeOf(path: string): Promise<bigint | undefined> {
   }
 }
 
-/** Those with a number, oldest first. */
-export async function numberedFiles(directory: string): Promise<LogFile[]> {
+/** Lists the `log.N` files, oldest first. */
+export async function listNumberedFiles(directory: string): Promise<LogFile[]> {
   let names: string[];
   try {
     names = await readdir(directory);
@@ -49,18 +52,19 @@ export async function numberedFiles(directory: string): Promise<LogFile[]> {
   return files.sort((a, b) => a.sequence - b.sequence);
 }
 
-/** The files of a log, oldest first; the last is the one that is written. */
+/** Lists the files of a log, oldest first. The last one is the file that is being written. */
 export async function listLogFiles(directory: string): Promise<LogFile[]> {
   const path = join(directory, 'log');
-  // First: all before it have their numbers by then. After them, a rotation in between would leave one out.
+  // Stat the current file first, because all older files are numbered by then. In the opposite order, a rotation
+  // between the two steps would omit a file.
   const inode = await inodeOf(path);
-  const files = await numberedFiles(directory);
+  const files = await listNumberedFiles(directory);
   if (inode === undefined || files.some((file) => file.inode === inode)) return files;
   return [...files, { path, inode, sequence: (files.at(-1)?.sequence ?? 0) + 1 }];
 }
 
-/** `undefined` when the file is not there, or not under this name any more. */
-export async function openIfThere({ path, inode }: LogFile): Promise<FileHandle | undefined> {
+/** Opens a log file. Returns `undefined` if it was deleted or its path now refers to a different file. */
+export async function openIfExists({ path, inode }: LogFile): Promise<FileHandle | undefined> {
   let file: FileHandle | undefined;
   let isSame = false;
   try {
@@ -75,31 +79,33 @@ export async function openIfThere({ path, inode }: LogFile): Promise<FileHandle 
   }
 }
 
-/** A place in a container's log: behind a whole record of one of its files. */
+/** A position in a container's log, directly after a complete record in one of its files. */
 export interface LogPosition extends LogFileId {
   readonly offset: number;
 }
 
-/** First look back for the end of the last record; four times as far each time that it was not enough. */
+/**
+ * Initial size of the backward search for the end of the last record. The window quadruples until a record is found.
+ */
 const WINDOW_BYTES = 16_384;
 
-/** Where the log ends now, behind its last whole record; `undefined` when there is none yet. */
-export async function logEnd(directory: string): Promise<LogPosition | undefined> {
+/** Returns the position after the last complete record, or `undefined` if there is no log file yet. */
+export async function findLogEnd(directory: string): Promise<LogPosition | undefined> {
   for (;;) {
     const newest = (await listLogFiles(directory)).at(-1);
     if (newest === undefined) return undefined;
-    const file = await openIfThere(newest);
-    // Rotated away since the look: its successor is the newest.
+    const file = await openIfExists(newest);
+    // The file was rotated after the listing, so list again to find its successor.
     if (file === undefined) continue;
     try {
-      return { inode: newest.inode, sequence: newest.sequence, offset: await endOf(file) };
+      return { inode: newest.inode, sequence: newest.sequence, offset: await findLastRecordEnd(file) };
     } finally {
       await file.close();
     }
   }
 }
 
-async function endOf(file: FileHandle): Promise<number> {
+async function findLastRecordEnd(file: FileHandle): Promise<number> {
   const { size } = await file.stat();
   for (let window = WINDOW_BYTES; ; window *= 4) {
     const from = Math.max(0, size - window);

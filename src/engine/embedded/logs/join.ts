@@ -1,9 +1,9 @@
-import { timestampOfNanoseconds } from '../../../model/index.ts';
+import { timestampFromNanos } from '../../../model/index.ts';
 import type { ContainerLogRecord } from '../../port/container.ts';
 import type { OutputFrame } from '../../port/exec.ts';
 import type { LogLine } from './line.ts';
 
-/** A record; a line that is longer comes in several, as Docker cuts it too (at 16 KiB there). */
+/** Maximum record size. Longer lines are split into several records, as Docker does at 16 KiB. */
 const MAX_RECORD_BYTES = 1_048_576;
 const NEWLINE = Uint8Array.of(0x0a);
 
@@ -13,47 +13,53 @@ export interface JoinedLine {
 }
 
 /**
- * Joins the pieces of a long line to one record, each stream for itself; its time is that of the first piece. A whole line ends
- * in the newline that the container wrote.
+ * Joins the partial lines of each stream into one record, which has the timestamp of the first fragment. A complete
+ * line ends with the newline that the container wrote.
  */
 export class LineJoiner {
-  readonly #open = new Map<LogLine['stream'], { readonly atNs: bigint; readonly pieces: Uint8Array[]; size: number }>();
+  readonly #pending = new Map<
+    LogLine['stream'],
+    { readonly atNs: bigint; readonly chunks: Uint8Array[]; size: number }
+  >();
 
   push(line: LogLine): JoinedLine | undefined {
-    const open = this.#open.get(line.stream) ?? { atNs: line.atNs, pieces: [], size: 0 };
-    open.pieces.push(line.bytes);
-    open.size += line.bytes.length;
-    if (line.isPartial && open.size < MAX_RECORD_BYTES) {
-      this.#open.set(line.stream, open);
+    const pending = this.#pending.get(line.stream) ?? { atNs: line.atNs, chunks: [], size: 0 };
+    pending.chunks.push(line.bytes);
+    pending.size += line.bytes.length;
+    if (line.isPartial && pending.size < MAX_RECORD_BYTES) {
+      this.#pending.set(line.stream, pending);
       return undefined;
     }
-    this.#open.delete(line.stream);
-    return joined(line.stream, open.atNs, line.isPartial ? open.pieces : [...open.pieces, NEWLINE]);
+    this.#pending.delete(line.stream);
+    return toJoinedLine(line.stream, pending.atNs, line.isPartial ? pending.chunks : [...pending.chunks, NEWLINE]);
   }
 
-  /** What has no end yet: the container ended without writing a newline. */
+  /** Returns the unterminated lines, for a container that exited without writing a final newline. */
   flush(): JoinedLine[] {
-    const rest = [...this.#open].map(([stream, open]) => joined(stream, open.atNs, open.pieces));
-    this.#open.clear();
-    return rest;
+    const remaining = [...this.#pending].map(([stream, pending]) => toJoinedLine(stream, pending.atNs, pending.chunks));
+    this.#pending.clear();
+    return remaining;
   }
 }
 
-function joined(stream: LogLine['stream'], atNs: bigint, pieces: readonly Uint8Array[]): JoinedLine {
-  return { atNs, record: { stream, at: timestampOfNanoseconds(atNs), bytes: Buffer.concat(pieces) } };
+function toJoinedLine(stream: LogLine['stream'], atNs: bigint, chunks: readonly Uint8Array[]): JoinedLine {
+  return { atNs, record: { stream, at: timestampFromNanos(atNs), bytes: Buffer.concat(chunks) } };
 }
 
-/** Lines and pieces of lines as they were written, those of one stream that follow each other as one: for clients that are attached. */
-export function asWritten(lines: readonly LogLine[]): OutputFrame[] {
-  const runs: { readonly stream: LogLine['stream']; readonly pieces: Uint8Array[] }[] = [];
+/**
+ * Converts log lines back to raw output for attached clients. Consecutive lines of the same stream are merged into one
+ * frame.
+ */
+export function toOutputFrames(lines: readonly LogLine[]): OutputFrame[] {
+  const runs: { readonly stream: LogLine['stream']; readonly chunks: Uint8Array[] }[] = [];
   for (const { stream, bytes, isPartial } of lines) {
     let run = runs.at(-1);
     if (run?.stream !== stream) {
-      run = { stream, pieces: [] };
+      run = { stream, chunks: [] };
       runs.push(run);
     }
-    run.pieces.push(bytes);
-    if (!isPartial) run.pieces.push(NEWLINE);
+    run.chunks.push(bytes);
+    if (!isPartial) run.chunks.push(NEWLINE);
   }
-  return runs.map(({ stream, pieces }) => ({ stream, bytes: Buffer.concat(pieces) }));
+  return runs.map(({ stream, chunks }) => ({ stream, bytes: Buffer.concat(chunks) }));
 }

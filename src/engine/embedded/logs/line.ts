@@ -1,10 +1,10 @@
 import { parseTimestamp } from '../../../model/index.ts';
 
-/** One line of a log file: what the container wrote at once, up to a line's end or the monitor's buffer. */
+/** One line of a log file. It holds container output up to a newline or up to the end of the monitor's buffer. */
 export interface LogLine {
   readonly stream: 'stdout' | 'stderr';
   readonly atNs: bigint;
-  /** Without the newline that the file adds; `isPartial` says whether the container wrote one. */
+  /** The content without the trailing newline. If `isPartial` is true, the container did not write a newline. */
   readonly bytes: Uint8Array;
   readonly isPartial: boolean;
 }
@@ -12,8 +12,12 @@ export interface LogLine {
 const SPACE = 0x20;
 const decoder = new TextDecoder();
 
-// TIME SP stdout|stderr SP F|P SP bytes LF      F: the line is whole, P: it goes on in the stream's next line
-/** Reads one line (without its newline) in the format of Kubernetes log files; `undefined` for what is none. */
+// Line format: TIME SP stdout|stderr SP F|P SP bytes LF. F marks a full line, and P one that continues in the stream's
+// next line.
+/**
+ * Parses one line, without its newline, in the Kubernetes log file format. Returns `undefined` if the line is
+ * malformed.
+ */
 export function parseLogLine(line: Uint8Array): LogLine | undefined {
   const first = line.indexOf(SPACE);
   const second = line.indexOf(SPACE, first + 1);
@@ -29,14 +33,14 @@ export function parseLogLine(line: Uint8Array): LogLine | undefined {
 
 const NEWLINE = 0x0a;
 
-/** Cuts a growing file into lines; what has no newline yet is kept for the next piece. */
+/** Splits the chunks of a growing file into lines. An unterminated line is buffered until the next chunk. */
 export class LineSplitter {
-  #rest: Uint8Array = new Uint8Array(0);
-  /** The last line that was parsed, and what stood before its bytes. */
-  #last: { readonly line: LogLine; readonly head: Uint8Array } | undefined;
+  #remainder: Uint8Array = new Uint8Array(0);
+  /** The last parsed line and its prefix (time, stream and tag). */
+  #last: { readonly line: LogLine; readonly prefix: Uint8Array } | undefined;
 
   push(bytes: Uint8Array): LogLine[] {
-    const joined = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes]);
+    const joined = this.#remainder.length === 0 ? bytes : Buffer.concat([this.#remainder, bytes]);
     const lines: LogLine[] = [];
     let start = 0;
     for (let end = joined.indexOf(NEWLINE); end >= 0; end = joined.indexOf(NEWLINE, start)) {
@@ -44,23 +48,26 @@ export class LineSplitter {
       if (line !== undefined) lines.push(line);
       start = end + 1;
     }
-    this.#rest = joined.slice(start);
+    this.#remainder = joined.slice(start);
     return lines;
   }
 
-  /** All lines that a monitor read at once have the same head, which is most of the work. */
+  /**
+   * All lines from one read by the monitor share a prefix. Parsing the prefix is the main cost, so the last result is
+   * reused.
+   */
   #parse(bytes: Uint8Array, start: number, end: number): LogLine | undefined {
-    if (this.#last !== undefined && hasAt(bytes, start, this.#last.head)) {
+    if (this.#last !== undefined && startsWithAt(bytes, start, this.#last.prefix)) {
       const { stream, atNs, isPartial } = this.#last.line;
-      return { stream, atNs, bytes: bytes.subarray(start + this.#last.head.length, end), isPartial };
+      return { stream, atNs, bytes: bytes.subarray(start + this.#last.prefix.length, end), isPartial };
     }
     const line = parseLogLine(bytes.subarray(start, end));
-    if (line !== undefined) this.#last = { line, head: bytes.subarray(start, end - line.bytes.length) };
+    if (line !== undefined) this.#last = { line, prefix: bytes.subarray(start, end - line.bytes.length) };
     return line;
   }
 }
 
-function hasAt(bytes: Uint8Array, start: number, head: Uint8Array): boolean {
-  for (let at = 0; at < head.length; at++) if (bytes[start + at] !== head[at]) return false;
+function startsWithAt(bytes: Uint8Array, start: number, prefix: Uint8Array): boolean {
+  for (let at = 0; at < prefix.length; at++) if (bytes[start + at] !== prefix[at]) return false;
   return true;
 }

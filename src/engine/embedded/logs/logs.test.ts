@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { asWritten, LineJoiner } from './join.ts';
+import { LineJoiner, toOutputFrames } from './join.ts';
 import { LineSplitter, parseLogLine } from './line.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (data: Uint8Array | undefined): string => new TextDecoder().decode(data);
 const AT = '2026-01-02T03:04:05.678901234+00:00';
 
-test('a line of the file: stream, time to the nanosecond, content with its spaces', () => {
+test('parses the stream, the nanosecond timestamp and the content with its spaces', () => {
   const line = parseLogLine(bytes(`${AT} stderr F  a  b `));
   expect(line).toMatchObject({ stream: 'stderr', isPartial: false, atNs: 1_767_323_045_678_901_234n });
   expect(text(line?.bytes)).toBe(' a  b ');
@@ -21,11 +21,11 @@ test.each([
   `${AT} stdin F x`,
   `${AT} stdout Q x`,
   'never stdout F x',
-])('%j is no line', (line) => {
+])('rejects the malformed line %j', (line) => {
   expect(parseLogLine(bytes(line))).toBeUndefined();
 });
 
-test('pieces of a long line are one record at the time of the first; streams do not mix', () => {
+test('joins partial lines per stream into one record with the first timestamp', () => {
   const joiner = new LineJoiner();
   const lines = new LineSplitter().push(
     bytes(
@@ -38,16 +38,16 @@ test('pieces of a long line are one record at the time of the first; streams do 
     ['stdout', '2026-01-02T03:04:05.678901234Z', 'one two three\n'],
     ['stdout', '2026-01-02T03:04:05.678901234Z', 'rest'],
   ]);
-  expect(asWritten(lines).map((frame) => text(frame.bytes))).toEqual(['one ', 'err\n', 'two three\nrest']);
+  expect(toOutputFrames(lines).map((frame) => text(frame.bytes))).toEqual(['one ', 'err\n', 'two three\nrest']);
 });
 
-test('wherever the file is cut into reads, the same lines come out', () => {
-  const whole = bytes(Array.from({ length: 20 }, (_, i) => `${AT} stdout F line ${i}\n`).join(''));
+test('yields the same lines regardless of chunk boundaries', () => {
+  const content = bytes(Array.from({ length: 20 }, (_, i) => `${AT} stdout F line ${i}\n`).join(''));
   fc.assert(
-    fc.property(fc.array(fc.integer({ min: 0, max: whole.length }), { maxLength: 10 }), (cuts) => {
+    fc.property(fc.array(fc.integer({ min: 0, max: content.length }), { maxLength: 10 }), (cuts) => {
       const splitter = new LineSplitter();
-      const at = [0, ...cuts.toSorted((a, b) => a - b), whole.length];
-      const lines = at.slice(1).flatMap((end, i) => splitter.push(whole.subarray(at[i] ?? 0, end)));
+      const at = [0, ...cuts.toSorted((a, b) => a - b), content.length];
+      const lines = at.slice(1).flatMap((end, i) => splitter.push(content.subarray(at[i] ?? 0, end)));
       expect(lines.map((line) => text(line.bytes))).toEqual(Array.from({ length: 20 }, (_, i) => `line ${i}`));
     }),
   );

@@ -5,38 +5,38 @@ import type { ContainerLogOptions, ContainerLogRecord } from '../../port/contain
 import type { OutputFrame } from '../../port/exec.ts';
 import { embeddedError } from '../errors.ts';
 import {
+  findLogEnd,
   isSameFile,
   type LogFile,
   type LogFileId,
   type LogPosition,
   listLogFiles,
-  logEnd,
-  openIfThere,
+  openIfExists,
 } from './files.ts';
-import { asWritten, LineJoiner } from './join.ts';
+import { LineJoiner, toOutputFrames } from './join.ts';
 import { LineSplitter, type LogLine } from './line.ts';
 
-/** What is read of a file at once. */
+/** Size of each file read. */
 const CHUNK_BYTES = 65_536;
-/** First look back for the last lines; four times as far each time that it was not enough. */
+/** Initial size of the backward search for the tail. The window quadruples until enough lines are found. */
 const TAIL_WINDOW_BYTES = 262_144;
 
 export interface LogSource {
   readonly directory: string;
-  /** Whether nothing more will be written; asked before the last look at the files. */
+  /** Reports whether the log is complete. Readers call this before their final read of the files. */
   hasEnded(): boolean;
-  /** Calls back once when `hasEnded` may have changed; returns how to take that back. */
+  /** Calls `wake` once when `hasEnded` may have changed. Returns a function that unsubscribes. */
   onEnd(wake: () => void): () => void;
 }
 
-function timeOption(name: string, text: string | undefined): bigint | undefined {
+function parseTimeOption(name: string, text: string | undefined): bigint | undefined {
   if (text === undefined || text === '' || text === '0') return undefined;
   const ns = parseTimeNs(text);
   if (ns === undefined) throw embeddedError('container-log-option-invalid', { name, value: text });
   return ns;
 }
 
-/** Reads one file from an offset to its present end, or to `limit` before it. */
+/** Reads a file from `offset` to its current end or to `limit`, whichever comes first. */
 async function* readFrom(file: FileHandle, offset: { at: number }, limit: number): AsyncGenerator<Uint8Array> {
   for (;;) {
     const buffer = Buffer.allocUnsafe(CHUNK_BYTES);
@@ -47,74 +47,81 @@ async function* readFrom(file: FileHandle, offset: { at: number }, limit: number
   }
 }
 
-/** All lines of a log in order up to `end`, read by read; without one it goes on with what comes until the source has ended. */
-async function* lines(
+/**
+ * Yields the log's lines in order up to `end`, in one batch per read. Without `end`, follows the log until the source
+ * ends.
+ */
+async function* readLines(
   source: LogSource,
   start: LogPosition | undefined,
   end: LogPosition | undefined,
   signal: AbortSignal,
 ): AsyncGenerator<readonly LogLine[]> {
-  const alarm = end === undefined ? new Alarm(source, signal) : undefined;
-  let reading: Reading | undefined;
+  const notifier = end === undefined ? new ChangeNotifier(source, signal) : undefined;
+  let cursor: FileCursor | undefined;
   try {
     while (!signal.aborted) {
-      // Asked before looking, so that what was written before the end is seen.
+      // Check before reading, so that everything written before the source ended is included.
       const isLast = end !== undefined || source.hasEnded();
-      alarm?.arm();
+      notifier?.reset();
       const files = await listLogFiles(source.directory);
-      if (reading !== undefined) {
-        // Nothing is written to a file once its successor is there: where the list shows one, this reads to the very end.
-        const isEnd = end !== undefined && isSameFile(reading, end);
+      if (cursor !== undefined) {
+        // A file is complete once its successor exists. If the listing shows a successor, this loop reads all of the
+        // file.
+        const isEnd = end !== undefined && isSameFile(cursor, end);
         const limit = isEnd ? end.offset : Number.POSITIVE_INFINITY;
-        for await (const bytes of readFrom(reading.file, reading.offset, limit)) yield reading.splitter.push(bytes);
+        for await (const bytes of readFrom(cursor.file, cursor.offset, limit)) yield cursor.splitter.push(bytes);
         if (isEnd) return;
       }
-      const next = reading === undefined ? firstFile(files, start) : nextFile(files, reading);
+      const next = cursor === undefined ? firstFile(files, start) : nextFile(files, cursor);
       if (next === undefined) {
         if (isLast) return;
-        await alarm?.wait();
+        await notifier?.wait();
         continue;
       }
-      // The last that was asked for is gone: all that is left is newer.
+      // The file that contains `end` was deleted, and all remaining files are newer.
       if (end !== undefined && next.sequence >= end.sequence && !isSameFile(next, end)) return;
-      const opened = await beginReading(next, start);
-      // Rotated away since the list was made: the next one says what comes now.
+      const opened = await openCursor(next, start);
+      // The file was rotated after the listing, so list again.
       if (opened === undefined) continue;
-      const before = reading;
-      reading = opened;
-      await before?.file.close();
+      const previous = cursor;
+      cursor = opened;
+      await previous?.file.close();
     }
   } finally {
-    alarm?.close();
-    await reading?.file.close();
+    notifier?.close();
+    await cursor?.file.close();
   }
 }
 
-/** A file that is being read. */
-interface Reading extends LogFileId {
+/** The read state of an open log file. */
+interface FileCursor extends LogFileId {
   readonly file: FileHandle;
   readonly offset: { at: number };
   readonly splitter: LineSplitter;
 }
 
-async function beginReading(known: LogFile, start: LogPosition | undefined): Promise<Reading | undefined> {
-  const file = await openIfThere(known);
+async function openCursor(logFile: LogFile, start: LogPosition | undefined): Promise<FileCursor | undefined> {
+  const file = await openIfExists(logFile);
   if (file === undefined) return undefined;
-  const offset = { at: start !== undefined && isSameFile(known, start) ? start.offset : 0 };
-  return { ...known, file, offset, splitter: new LineSplitter() };
+  const offset = { at: start !== undefined && isSameFile(logFile, start) ? start.offset : 0 };
+  return { ...logFile, file, offset, splitter: new LineSplitter() };
 }
 
-/** Where that of `start` is gone, the oldest that is newer. */
+/** Returns the file that contains `start`, or the oldest newer file if that one was deleted. */
 function firstFile(files: readonly LogFile[], start: LogPosition | undefined): LogFile | undefined {
   return files.find(({ sequence }) => sequence >= (start?.sequence ?? 0));
 }
 
-/** The oldest that is newer, also where ours is gone. Its inode is no other's while it is open. */
-function nextFile(files: readonly LogFile[], reading: Reading): LogFile | undefined {
-  return files.find(({ inode, sequence }) => sequence >= reading.sequence && inode !== reading.inode);
+/**
+ * Returns the oldest file that is newer than the open one, even if that was deleted. The inode of an open file cannot
+ * be reused.
+ */
+function nextFile(files: readonly LogFile[], cursor: FileCursor): LogFile | undefined {
+  return files.find(({ inode, sequence }) => sequence >= cursor.sequence && inode !== cursor.inode);
 }
 
-function watchIfThere(directory: string, onChange: () => void): FSWatcher | undefined {
+function watchIfExists(directory: string, onChange: () => void): FSWatcher | undefined {
   try {
     return watch(directory, onChange);
   } catch (cause) {
@@ -123,36 +130,36 @@ function watchIfThere(directory: string, onChange: () => void): FSWatcher | unde
   }
 }
 
-/** Wakes a follower when the log's directory changes or the container ends. */
-class Alarm {
+/** Wakes a follower when the log directory changes or the container exits. */
+class ChangeNotifier {
   readonly #signal: AbortSignal;
-  readonly #release: Array<() => void> = [];
-  #isRung = false;
+  readonly #cleanups: Array<() => void> = [];
+  #hasChanged = false;
   #wake: (() => void) | undefined;
 
   constructor(source: LogSource, signal: AbortSignal) {
     this.#signal = signal;
-    const ring = (): void => {
-      this.#isRung = true;
+    const notify = (): void => {
+      this.#hasChanged = true;
       this.#wake?.();
     };
-    const watcher = watchIfThere(source.directory, ring);
-    // The directory goes with the container; the follower then finds that the source has ended.
-    watcher?.on('error', ring);
-    signal.addEventListener('abort', ring);
-    this.#release.push(
+    const watcher = watchIfExists(source.directory, notify);
+    // The directory is deleted with the container. The follower then sees that the source has ended.
+    watcher?.on('error', notify);
+    signal.addEventListener('abort', notify);
+    this.#cleanups.push(
       () => watcher?.close(),
-      source.onEnd(ring),
-      () => signal.removeEventListener('abort', ring),
+      source.onEnd(notify),
+      () => signal.removeEventListener('abort', notify),
     );
   }
 
-  arm(): void {
-    this.#isRung = false;
+  reset(): void {
+    this.#hasChanged = false;
   }
 
   async wait(): Promise<void> {
-    if (!this.#isRung && !this.#signal.aborted)
+    if (!this.#hasChanged && !this.#signal.aborted)
       await new Promise<void>((wake) => {
         this.#wake = wake;
       });
@@ -160,29 +167,29 @@ class Alarm {
   }
 
   close(): void {
-    for (const release of this.#release) release();
+    for (const cleanup of this.#cleanups) cleanup();
   }
 }
 
-type Wanted = (line: { readonly stream: LogLine['stream']; readonly atNs: bigint }) => boolean;
+type LineFilter = (line: { readonly stream: LogLine['stream']; readonly atNs: bigint }) => boolean;
 
-/** Where the last `count` wanted records begin; `undefined` when that is the log's beginning. */
-async function findTail(directory: string, count: number, isWanted: Wanted): Promise<LogPosition | undefined> {
+/** Returns the position of the last `count` matching records, or `undefined` to start at the beginning of the log. */
+async function findTail(directory: string, count: number, matches: LineFilter): Promise<LogPosition | undefined> {
   const files = await listLogFiles(directory);
   const newest = files.at(-1);
   if (newest === undefined) return undefined;
   let missing = count;
-  for (const known of files.toReversed()) {
-    const file = await openIfThere(known);
-    // Rotated away since the look: the last lines are elsewhere.
-    if (file === undefined && known === newest) return findTail(directory, count, isWanted);
+  for (const logFile of files.toReversed()) {
+    const file = await openIfExists(logFile);
+    // The newest file was rotated after the listing, so start over.
+    if (file === undefined && logFile === newest) return findTail(directory, count, matches);
     if (file === undefined) continue;
     try {
       const { size } = await file.stat();
       for (let window = TAIL_WINDOW_BYTES; ; window *= 4) {
         const from = Math.max(0, size - window);
-        const ends = await recordEnds(file, { from, to: size, isLast: known === newest }, isWanted);
-        if (ends.length > missing) return { ...known, offset: ends[ends.length - missing - 1] ?? from };
+        const ends = await recordEnds(file, { from, to: size, isLast: logFile === newest }, matches);
+        if (ends.length > missing) return { ...logFile, offset: ends[ends.length - missing - 1] ?? from };
         if (from > 0) continue;
         missing -= ends.length;
         break;
@@ -190,7 +197,7 @@ async function findTail(directory: string, count: number, isWanted: Wanted): Pro
     } finally {
       await file.close();
     }
-    if (missing === 0) return { ...known, offset: 0 };
+    if (missing === 0) return { ...logFile, offset: 0 };
   }
   return undefined;
 }
@@ -198,12 +205,14 @@ async function findTail(directory: string, count: number, isWanted: Wanted): Pro
 interface Span {
   readonly from: number;
   readonly to: number;
-  /** Nothing follows: a line that is open at the end is one, as the last words of a prompt or a crash are. */
+  /**
+   * True for the newest file. An unterminated line at its end, such as a prompt or a crash message, counts as a record.
+   */
   readonly isLast: boolean;
 }
 
-/** Offsets behind each wanted record of a span. */
-async function recordEnds(file: FileHandle, { from, to, isLast }: Span, isWanted: Wanted): Promise<number[]> {
+/** Returns the end offset of each matching record in a span. */
+async function recordEnds(file: FileHandle, { from, to, isLast }: Span, matches: LineFilter): Promise<number[]> {
   const buffer = Buffer.allocUnsafe(to - from);
   const { bytesRead } = await file.read(buffer, 0, to - from, from);
   const bytes = buffer.subarray(0, bytesRead);
@@ -213,7 +222,7 @@ async function recordEnds(file: FileHandle, { from, to, isLast }: Span, isWanted
   for (let end = bytes.indexOf(0x0a, start); end >= 0; end = bytes.indexOf(0x0a, start)) {
     const [line] = new LineSplitter().push(bytes.subarray(start, end + 1));
     start = end + 1;
-    if (line === undefined || !isWanted(line)) continue;
+    if (line === undefined || !matches(line)) continue;
     if (line.isPartial) open.set(line.stream, from + start);
     else {
       ends.push(from + start);
@@ -224,53 +233,61 @@ async function recordEnds(file: FileHandle, { from, to, isLast }: Span, isWanted
 }
 
 /**
- * The output of a container, oldest first, chosen as `docker logs` chooses. Pull-based: nothing is read ahead. With `follow` it ends
- * when the container has ended, without at what is there; in both cases when `signal` aborts.
+ * Yields a container's log records, oldest first, filtered as by `docker logs`.
+ *
+ * The log is read on demand, without read-ahead. With `follow`, the stream ends when the container exits. Otherwise it
+ * ends at the current end of the log. It also ends when `signal` aborts.
  */
 export async function* readLog(
   source: LogSource,
   options: ContainerLogOptions,
   signal: AbortSignal,
 ): AsyncGenerator<ContainerLogRecord> {
-  const since = timeOption('since', options.since);
-  const until = timeOption('until', options.until);
-  const isWanted: Wanted = ({ stream, atNs }) =>
+  const since = parseTimeOption('since', options.since);
+  const until = parseTimeOption('until', options.until);
+  const matches: LineFilter = ({ stream, atNs }) =>
     options[stream] && (since === undefined || atNs >= since) && (until === undefined || atNs <= until);
   if (options.tail === 0 && !options.follow) return;
   const start =
     options.tail === undefined || options.tail < 0
       ? undefined
-      : await findTail(source.directory, options.tail, isWanted);
-  // What is written while this reads comes after the last lines that were asked for.
-  let left = options.follow || (options.tail ?? -1) < 0 ? undefined : options.tail;
-  // One who writes faster than this reads would never let it end.
-  const end = options.follow ? undefined : await logEnd(source.directory);
+      : await findTail(source.directory, options.tail, matches);
+  // Count the records, so that lines written during the read do not extend the requested tail.
+  let remaining = options.follow || (options.tail ?? -1) < 0 ? undefined : options.tail;
+  // Fix the end position now, or a container that writes faster than this reads would keep the stream open forever.
+  const end = options.follow ? undefined : await findLogEnd(source.directory);
   if (end === undefined && !options.follow) return;
   const joiner = new LineJoiner();
-  reading: for await (const read of lines(source, start, end, signal)) {
-    for (const line of read) {
+  reading: for await (const batch of readLines(source, start, end, signal)) {
+    for (const line of batch) {
       if (until !== undefined && line.atNs > until && options.follow) break reading;
       const record = joiner.push(line);
-      if (record === undefined || !isWanted({ stream: line.stream, atNs: record.atNs })) continue;
+      if (record === undefined || !matches({ stream: line.stream, atNs: record.atNs })) continue;
       yield record.record;
-      if (left !== undefined && !line.isPartial && --left === 0) return;
+      if (remaining !== undefined && !line.isPartial && --remaining === 0) return;
     }
   }
-  for (const { record, atNs } of joiner.flush()) if (isWanted({ stream: record.stream, atNs })) yield record;
+  for (const { record, atNs } of joiner.flush()) if (matches({ stream: record.stream, atNs })) yield record;
 }
 
-/** The output from `after` on, or all of it, as it was written: a prompt does not wait for its newline. Ends as `readLog` does. */
+/**
+ * Yields the raw output after `after`, or from the beginning. Partial lines such as prompts are yielded immediately.
+ * The stream ends under the same conditions as `readLog`.
+ */
 export async function* readOutput(
   source: LogSource,
   { after, follow }: { readonly after: LogPosition | undefined; readonly follow: boolean },
   signal: AbortSignal,
 ): AsyncGenerator<OutputFrame> {
-  const end = follow ? undefined : await logEnd(source.directory);
+  const end = follow ? undefined : await findLogEnd(source.directory);
   if (end === undefined && !follow) return;
-  for await (const read of lines(source, after, end, signal)) yield* asWritten(read);
+  for await (const batch of readLines(source, after, end, signal)) yield* toOutputFrames(batch);
 }
 
-/** Nanoseconds since the epoch of an RFC 3339 time, or of Unix seconds with an optional fraction; `undefined` for anything else. */
+/**
+ * Parses an RFC 3339 time, or Unix seconds with an optional fraction, as nanoseconds since the epoch. Returns
+ * `undefined` for invalid input.
+ */
 export function parseTimeNs(text: string): bigint | undefined {
   return parseUnixNanos(text) ?? parseTimestamp(text);
 }

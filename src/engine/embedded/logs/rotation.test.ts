@@ -1,11 +1,11 @@
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { logEnd } from './files.ts';
+import { findLogEnd } from './files.ts';
 import { readLog, readOutput } from './reader.ts';
-import { LogKeeper } from './rotator.ts';
+import { LogRotator } from './rotator.ts';
 
 let directory: string;
 beforeEach(() => {
@@ -13,12 +13,12 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-const numberOf = (bytes: Uint8Array | undefined) => Number(new TextDecoder().decode(bytes));
+const parseNumber = (bytes: Uint8Array | undefined) => Number(new TextDecoder().decode(bytes));
 
-/** A log of one line a file, and who follows it. Its keeper looks only when it is told to. */
-function followed(maxFiles: number) {
-  const keeper = new LogKeeper(directory, maxFiles, (cause) => expect.unreachable(String(cause)));
-  /** As the monitor does it. */
+/** Creates a log with one line per file, and a follower. The rotator runs only when the test calls it. */
+function createFollowedLog(maxFiles: number) {
+  const rotator = new LogRotator(directory, maxFiles, (cause) => expect.unreachable(String(cause)));
+  /** Rotates the log the way the monitor does. */
   const rotate = (line: number): void => {
     writeFileSync(join(directory, 'log.tmp'), `2026-01-02T03:04:05Z stdout F ${line}\n`);
     renameSync(join(directory, 'log.tmp'), join(directory, 'log'));
@@ -31,73 +31,73 @@ function followed(maxFiles: number) {
   const source = { directory, hasEnded: () => ended.signal.aborted, onEnd };
   const records = readLog(source, { stdout: true, stderr: true, follow: true }, new AbortController().signal);
   return {
-    keeper,
+    rotator,
     source,
     rotate,
     write: (line: number) => {
       rotate(line);
-      keeper.keep();
+      rotator.retainCurrent();
     },
     end: () => ended.abort(),
-    next: async () => numberOf((await records.next()).value?.bytes),
-    rest: () => Array.fromAsync(records, ({ bytes }) => numberOf(bytes)),
+    next: async () => parseNumber((await records.next()).value?.bytes),
+    readRemaining: () => Array.fromAsync(records, ({ bytes }) => parseNumber(bytes)),
   };
 }
 
-test('a follower gets every file once, whichever of its steps a rotation falls between', async () => {
+test('a follower reads every file exactly once, whenever a rotation happens', async () => {
   const lines = Array.from({ length: 60 }, (_, line) => line);
-  const { keeper, rotate, end, rest } = followed(lines.length);
-  const read = rest();
+  const { rotator, rotate, end, readRemaining } = createFollowedLog(lines.length);
+  const read = readRemaining();
   for (const line of lines) {
-    // The keeper comes as late as it may.
-    keeper.keep();
+    // Run the rotator at the last possible moment.
+    rotator.retainCurrent();
     rotate(line);
-    await turn();
+    await nextTick();
   }
   end();
   expect(await read).toEqual(lines);
 });
 
-test('one that has read a file which was not kept goes on with the next, not with the first', async () => {
-  const { keeper, rotate, end, next, rest } = followed(5);
+test('a follower that read a file which was never linked continues with the next file, not the first', async () => {
+  const { rotator, rotate, end, next, readRemaining } = createFollowedLog(5);
   rotate(0);
-  keeper.keep();
+  rotator.retainCurrent();
   rotate(1);
   expect([await next(), await next()]).toEqual([0, 1]);
   rotate(2);
-  keeper.keep();
+  rotator.retainCurrent();
   end();
-  expect(await rest()).toEqual([2]);
+  expect(await readRemaining()).toEqual([2]);
 });
 
-test('one that is slower than files are removed goes on with the oldest that is left', async () => {
-  const { write, end, next, rest } = followed(2);
+test('a follower that falls behind file deletion continues with the oldest remaining file', async () => {
+  const { write, end, next, readRemaining } = createFollowedLog(2);
   write(0);
   write(1);
   expect(await next()).toBe(0);
   for (const line of [2, 3, 4]) write(line);
   end();
-  expect(await rest()).toEqual([3, 4]);
+  expect(await readRemaining()).toEqual([3, 4]);
 });
 
-test('who begins in a file that is removed meanwhile gets all that are left', async () => {
-  const { source, write } = followed(3);
+test('a reader whose start file was deleted gets all remaining files', async () => {
+  const { source, write } = createFollowedLog(3);
   write(0);
-  const after = await logEnd(directory);
+  const after = await findLogEnd(directory);
   for (const line of [1, 2, 3, 4]) write(line);
   const frames = readOutput(source, { after, follow: false }, new AbortController().signal);
-  expect(await Array.fromAsync(frames, ({ bytes }) => numberOf(bytes))).toEqual([2, 3, 4]);
+  expect(await Array.fromAsync(frames, ({ bytes }) => parseNumber(bytes))).toEqual([2, 3, 4]);
 });
 
-// File systems give the inode of a file that is gone to the next.
-test.each([2, 3, 4, 5, 6, 7])('who does not follow gets nothing of %i files that came later', async (later) => {
-  const { source, write } = followed(2);
+// File systems reuse the inode of a deleted file.
+test.each([2, 3, 4, 5, 6, 7])('a reader without follow ignores %i files that were created later', async (later) => {
+  const { source, write } = createFollowedLog(2);
   write(0);
   write(1);
   const read: number[] = [];
   const frames = readOutput(source, { after: undefined, follow: false }, new AbortController().signal);
   for await (const { bytes } of frames) {
-    if (read.push(numberOf(bytes)) === 1) for (let line = 2; line < 2 + later; line++) write(line);
+    if (read.push(parseNumber(bytes)) === 1) for (let line = 2; line < 2 + later; line++) write(line);
   }
   expect(read).toEqual([0]);
 });

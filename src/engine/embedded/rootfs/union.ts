@@ -3,16 +3,16 @@ import { lstat, open, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runCommand } from '../host/command.ts';
 
-/** Files such as /etc/passwd; larger ones are not read. */
+/** Size limit for reading files such as /etc/passwd. */
 const MAX_FILE_BYTES = 1_048_576;
-/** As the kernel's limit of symbolic links in one path. */
+/** The kernel's limit on symlinks in one path. */
 const MAX_LINKS = 40;
 
 type Entry =
   | { readonly kind: 'directory' | 'file' | 'other'; readonly hostPath: string }
   | { readonly kind: 'link'; readonly target: string };
 
-async function entryIn(layer: string, path: string): Promise<Entry | 'whiteout' | undefined> {
+async function statInLayer(layer: string, path: string): Promise<Entry | 'whiteout' | undefined> {
   const hostPath = join(layer, path);
   let stats: Awaited<ReturnType<typeof lstat>>;
   try {
@@ -27,7 +27,7 @@ async function entryIn(layer: string, path: string): Promise<Entry | 'whiteout' 
   return { kind: stats.isDirectory() ? 'directory' : stats.isFile() ? 'file' : 'other', hostPath };
 }
 
-/** tar is on every machine that unpacks images; Node reads no extended attributes. */
+/** Uses tar, because Node.js cannot read extended attributes and every host that unpacks images has tar. */
 async function isOpaque(directory: string): Promise<boolean> {
   const args = [
     '-C',
@@ -43,13 +43,16 @@ async function isOpaque(directory: string): Promise<boolean> {
   return stdout.includes('trusted.overlay.opaque=y');
 }
 
-/** One name below a path without links: its topmost entry, unless a layer above it hides what is below. */
-async function topmost(
+/**
+ * Finds the topmost entry for a path whose parents contain no symlinks. Returns `undefined` if it is missing or hidden
+ * by a whiteout.
+ */
+async function findTopmost(
   layers: readonly string[],
   path: string,
 ): Promise<{ entry: Entry; layers: readonly string[] } | undefined> {
   for (const [index, layer] of layers.entries()) {
-    const entry = await entryIn(layer, path);
+    const entry = await statInLayer(layer, path);
     if (entry === 'whiteout') return undefined;
     if (entry !== undefined) return { entry, layers: layers.slice(index) };
   }
@@ -57,58 +60,61 @@ async function topmost(
 }
 
 export interface UnionEntry {
-  /** Absolute within the container, free of links. */
+  /** The absolute path in the container, with symlinks resolved. */
   readonly path: string;
   readonly kind: 'directory' | 'file' | 'other';
   readonly hostPath: string;
 }
 
 /**
- * Looks a path up in stacked layers (topmost first) as a container would see it: links are followed within the container's root
- * and never lead out of it. `undefined` when there is nothing.
+ * Resolves a path in a stack of layers (topmost first) as a container would see it. Symlinks are followed but cannot
+ * escape the container's root. Returns `undefined` if the path does not exist.
  */
-export async function lookUp(layers: readonly string[], path: string): Promise<UnionEntry | undefined> {
-  let rest = path.split('/');
-  let at: string[] = [];
+export async function resolveInLayers(layers: readonly string[], path: string): Promise<UnionEntry | undefined> {
+  let remaining = path.split('/');
+  let resolved: string[] = [];
   let links = 0;
   let visible = layers;
   let found: UnionEntry = { path: '/', kind: 'directory', hostPath: layers[0] ?? '/' };
   const restart = (): void => {
-    at = [];
+    resolved = [];
     visible = layers;
     found = { path: '/', kind: 'directory', hostPath: layers[0] ?? '/' };
   };
-  for (let name = rest.shift(); name !== undefined; name = rest.shift()) {
+  for (let name = remaining.shift(); name !== undefined; name = remaining.shift()) {
     if (name === '' || name === '.') continue;
     if (name === '..') {
-      rest = [...at.slice(0, -1), ...rest];
+      remaining = [...resolved.slice(0, -1), ...remaining];
       restart();
       continue;
     }
     if (found.kind !== 'directory') return undefined;
-    const next = await topmost(visible, [...at, name].join('/'));
+    const next = await findTopmost(visible, [...resolved, name].join('/'));
     if (next === undefined) return undefined;
     if (next.entry.kind === 'link') {
       if (++links > MAX_LINKS) return undefined;
       const target = next.entry.target.split('/');
-      rest = next.entry.target.startsWith('/') ? [...target, ...rest] : [...at, ...target, ...rest];
+      remaining = next.entry.target.startsWith('/')
+        ? [...target, ...remaining]
+        : [...resolved, ...target, ...remaining];
       restart();
       continue;
     }
-    at.push(name);
+    resolved.push(name);
     visible = next.layers;
     if (next.entry.kind === 'directory' && visible.length > 1 && (await isOpaque(next.entry.hostPath)))
       visible = visible.slice(0, 1);
-    found = { path: `/${at.join('/')}`, kind: next.entry.kind, hostPath: next.entry.hostPath };
+    found = { path: `/${resolved.join('/')}`, kind: next.entry.kind, hostPath: next.entry.hostPath };
   }
   return found;
 }
 
-/** The text of a small regular file; `undefined` when there is none or it is no such file. */
+/** Reads a small regular file as text. Returns `undefined` if it is missing, too large or not a regular file. */
 export async function readTextFile(layers: readonly string[], path: string): Promise<string | undefined> {
-  const entry = await lookUp(layers, path);
+  const entry = await resolveInLayers(layers, path);
   if (entry?.kind !== 'file') return undefined;
-  // O_NOFOLLOW and O_NONBLOCK: a running container may have put a link or a pipe there since.
+  // Use O_NOFOLLOW and O_NONBLOCK, because a running container may have replaced the file with a symlink or FIFO since
+  // the lookup.
   const file = await open(entry.hostPath, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   try {
     const stats = await file.stat();

@@ -1,38 +1,43 @@
 import { mkdir, readdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { killNow, readIfThere } from '../../../os/index.ts';
+import { killNow, readIfExists } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
-import { isThere } from '../host/path-exists.ts';
+import { pathExists } from '../host/path-exists.ts';
 
 export interface CgroupOptions {
   readonly version: 1 | 2;
   readonly mounts: readonly string[];
-  /** Name of the group that holds all containers of this engine. */
+  /** Name of the parent cgroup for all containers of this engine. */
   readonly parent: string;
 }
 
-/** The kernel tells nobody when a killed process has left its group: it is asked, for a second at most. After crashes only. */
+/**
+ * The kernel does not signal when a killed process has left its cgroup, so poll for up to 1 s. This is needed only
+ * after a crash.
+ */
 const KILL_POLL_MS = 5;
-const KILL_TRIES = 200;
+const MAX_KILL_ATTEMPTS = 200;
 
-/** What each version of control groups takes and says; `seen` is where a group tells that all in it stands still. */
+/** The freezer interface of each cgroup version. `statusFile` reports when all processes are frozen. */
 const FREEZERS = {
-  1: { file: 'freezer.state', frozen: 'FROZEN', thawed: 'THAWED', seen: 'freezer.state', isFrozen: /^FROZEN$/m },
-  2: { file: 'cgroup.freeze', frozen: '1', thawed: '0', seen: 'cgroup.events', isFrozen: /^frozen 1$/m },
+  1: { file: 'freezer.state', frozen: 'FROZEN', thawed: 'THAWED', statusFile: 'freezer.state', isFrozen: /^FROZEN$/m },
+  2: { file: 'cgroup.freeze', frozen: '1', thawed: '0', statusFile: 'cgroup.events', isFrozen: /^frozen 1$/m },
 } as const;
 
-/** A process stands still within microseconds, unless it waits for a disk. For 5 s at most. */
+/** A process freezes within microseconds unless it is blocked on disk I/O. Poll for up to 5 s. */
 const FREEZE_POLL_MS = 5;
-const FREEZE_TRIES = 1000;
+const MAX_FREEZE_ATTEMPTS = 1000;
 
-function codeOf(cause: unknown): unknown {
+function errorCode(cause: unknown): unknown {
   return cause instanceof Error && 'code' in cause ? cause.code : undefined;
 }
 
 /**
- * Control groups beside those that runc makes: one that holds the monitors, so that they neither count against the daemon's limits
- * nor end with its service, and the removal of what a crash left.
+ * Manages the cgroup operations that runc does not handle.
+ *
+ * Monitors run in a separate cgroup, so that they do not count against the daemon's limits and are not killed when its
+ * service stops. This class also freezes containers and cleans up cgroups after a crash.
  */
 export class Cgroups {
   readonly #options: CgroupOptions;
@@ -42,34 +47,42 @@ export class Cgroups {
     this.#options = options;
   }
 
-  /** As `linux.cgroupsPath` has it. */
+  /** Returns the value for `linux.cgroupsPath`. */
   containerPath(id: string): string {
     return `/${this.#options.parent}/${id}`;
   }
 
-  /** The container's directory in one controller's hierarchy; `undefined` where there is none. */
+  /** Returns the container's directory in a controller's hierarchy, or `undefined` if the controller is not mounted. */
   directory(id: string, controller: string): string | undefined {
     const { version, mounts, parent } = this.#options;
     const mount = version === 2 ? mounts[0] : mounts.find((path) => basename(path).split(',').includes(controller));
     return mount === undefined ? undefined : join(mount, parent, id);
   }
 
-  /** Halts all processes of a container; resolves when they stand still. */
+  /** Freezes all processes of a container. Resolves when they are frozen. */
   async freeze(id: string): Promise<void> {
     const directory = this.directory(id, 'freezer');
     if (directory === undefined)
-      throw embeddedError('engine-tool-failed', { tool: 'the freezer', why: 'its control groups are not mounted' });
-    const { file, frozen, seen, isFrozen } = FREEZERS[this.#options.version];
-    for (let tries = 0; tries < FREEZE_TRIES; tries++) {
-      // Once more each time: with version 1 a process that was just made may have been missed.
+      throw embeddedError('engine-tool-failed', {
+        tool: 'cgroup freezer',
+        reason: 'the freezer controller is not mounted',
+      });
+    const { file, frozen, statusFile, isFrozen } = FREEZERS[this.#options.version];
+    for (let attempts = 0; attempts < MAX_FREEZE_ATTEMPTS; attempts++) {
+      // Write on every attempt, because cgroup v1 may miss a process that was just forked.
       await writeFile(join(directory, file), frozen, { flag: 'r+' });
-      if (isFrozen.test((await readIfThere(join(directory, seen))) ?? '')) return;
+      if (isFrozen.test((await readIfExists(join(directory, statusFile))) ?? '')) return;
       await delay(FREEZE_POLL_MS);
     }
-    throw embeddedError('engine-tool-failed', { tool: 'the freezer', why: 'a process does not stand still' });
+    throw embeddedError('engine-tool-failed', {
+      tool: 'cgroup freezer',
+      reason: 'timed out waiting for the processes to freeze',
+    });
   }
 
-  /** Lets them go on. With version 1 those of a frozen container do not end, killed or not, before that. */
+  /**
+   * Thaws a container. With cgroup v1, frozen processes do not exit until they are thawed, even if they were killed.
+   */
   async thaw(id: string): Promise<void> {
     const directory = this.directory(id, 'freezer');
     if (directory === undefined) return;
@@ -77,47 +90,51 @@ export class Cgroups {
     try {
       await writeFile(join(directory, file), thawed, { flag: 'r+' });
     } catch (cause) {
-      // It has ended meanwhile.
-      if (!['ENOENT', 'ENODEV'].includes(String(codeOf(cause)))) throw cause;
+      // The container has already exited.
+      if (!['ENOENT', 'ENODEV'].includes(String(errorCode(cause)))) throw cause;
     }
   }
 
-  /** Files that take a process out of the daemon's groups, once its id is written to them: the launcher's, before it starts monitors. */
+  /**
+   * Returns the `cgroup.procs` files of the monitor cgroups. Writing the launcher's PID to them moves it out of the
+   * daemon's cgroups before it starts monitors.
+   */
   async monitorGroups(): Promise<readonly string[]> {
     this.#monitorsReady ??= this.#prepareMonitors();
     return (await this.#monitorsReady).map((directory) => join(directory, 'cgroup.procs'));
   }
 
   /**
-   * Ends what is left of a container's processes and takes its groups away, if runc could not. Rejects while there are processes that
-   * the kernel does not end: the container is not over.
+   * Kills a container's remaining processes and removes its cgroups, in case runc could not. Rejects if some processes
+   * cannot be killed, because the container is then still running.
    */
   async removeContainer(id: string): Promise<void> {
     const directories = this.#options.mounts.map((mount) => join(mount, this.#options.parent, id));
     let pids: readonly number[] = [];
-    for (let tries = 0; tries < KILL_TRIES; tries++) {
-      pids = (await Promise.all(directories.map(processesIn))).flat();
+    for (let attempts = 0; attempts < MAX_KILL_ATTEMPTS; attempts++) {
+      pids = (await Promise.all(directories.map(listProcesses))).flat();
       for (const pid of new Set(pids)) killNow(pid);
       await Promise.all(directories.map(removeGroup));
-      if (!(await Promise.all(directories.map(isThere))).includes(true)) return;
+      if (!(await Promise.all(directories.map(pathExists))).includes(true)) return;
       await delay(KILL_POLL_MS);
     }
-    // A group that stays without processes harms nobody; it goes with the next removal.
-    const left = [...new Set(pids)].join(', ');
-    if (left !== '') throw embeddedError('engine-tool-failed', { tool: 'kill', why: `processes do not end: ${left}` });
+    // A leftover empty cgroup is harmless. The next removal cleans it up.
+    const remainingPids = [...new Set(pids)].join(', ');
+    if (remainingPids !== '')
+      throw embeddedError('engine-tool-failed', { tool: 'kill', reason: `processes did not exit: ${remainingPids}` });
   }
 
   /**
-   * Takes away our own groups unless something is still in them. Where no container runs any more (`isIdle`) that can only be
-   * monitors about to end: they are waited for, as long as a kill is.
+   * Removes the engine's parent cgroups if they are empty. If no containers are running (`isIdle`), any remaining
+   * processes are monitors that are about to exit, so this waits for them up to the kill timeout.
    */
   async removeEmptyParents(isIdle: boolean): Promise<void> {
     const { mounts, parent } = this.#options;
     const directories = mounts.flatMap((mount) => [join(mount, parent), join(mount, `${parent}-monitors`)]);
-    for (let tries = isIdle ? KILL_TRIES : 1; tries > 0; tries--) {
+    for (let attempts = isIdle ? MAX_KILL_ATTEMPTS : 1; attempts > 0; attempts--) {
       await Promise.all(directories.map(removeGroup));
-      if (!(await Promise.all(directories.map(isThere))).includes(true)) break;
-      if (tries > 1) await delay(KILL_POLL_MS);
+      if (!(await Promise.all(directories.map(pathExists))).includes(true)) break;
+      if (attempts > 1) await delay(KILL_POLL_MS);
     }
     this.#monitorsReady = undefined;
   }
@@ -128,9 +145,9 @@ export class Cgroups {
       mounts.map(async (mount) => {
         const directory = join(mount, `${parent}-monitors`);
         await mkdir(directory, { recursive: true });
-        // A version 1 cpuset takes no process before it has CPUs and memory nodes.
+        // A cgroup v1 cpuset accepts no processes until it has CPUs and memory nodes.
         for (const file of ['cpuset.cpus', 'cpuset.mems']) {
-          const inherited = await readIfThere(join(mount, file));
+          const inherited = await readIfExists(join(mount, file));
           if (inherited !== undefined && this.#options.version === 1) await writeFile(join(directory, file), inherited);
         }
         return directory;
@@ -139,15 +156,15 @@ export class Cgroups {
   }
 }
 
-async function processesIn(directory: string): Promise<number[]> {
-  const text = (await readIfThere(join(directory, 'cgroup.procs'))) ?? '';
+async function listProcesses(directory: string): Promise<number[]> {
+  const text = (await readIfExists(join(directory, 'cgroup.procs'))) ?? '';
   return text
     .split('\n')
     .filter((line) => line !== '' && line !== '0')
     .map(Number);
 }
 
-/** Removes a group with the groups below it; one that is gone or still in use is left. */
+/** Removes a cgroup and its children. Ignores cgroups that are missing or still in use. */
 async function removeGroup(directory: string): Promise<void> {
   try {
     for (const entry of await readdir(directory, { withFileTypes: true })) {
@@ -155,11 +172,11 @@ async function removeGroup(directory: string): Promise<void> {
     }
     await rmdir(directory);
   } catch (cause) {
-    if (!['ENOENT', 'EBUSY', 'ENOTEMPTY', 'EACCES'].includes(String(codeOf(cause)))) throw cause;
+    if (!['ENOENT', 'EBUSY', 'ENOTEMPTY', 'EACCES'].includes(String(errorCode(cause)))) throw cause;
   }
 }
 
-/** The numbers of a `key value` file. */
+/** Parses a file of `key value` lines with numeric values. */
 export async function readCounters(path: string): Promise<Map<string, number>> {
   const text = await readFile(path, 'utf8');
   return new Map(

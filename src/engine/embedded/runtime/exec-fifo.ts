@@ -1,45 +1,53 @@
 import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
-import { setTimeout as rest } from 'node:timers/promises';
-import { nameOf } from '../../../os/index.ts';
+import { setTimeout as delay } from 'node:timers/promises';
+import { processName } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import { DEFAULT_TIMEOUT_MS } from '../host/command.ts';
 
-/** The process that we wait for needs some tens of microseconds. */
-const REST_MS = 1;
+/** The init process needs only tens of microseconds, so poll at the shortest interval. */
+const POLL_INTERVAL_MS = 1;
 
 /**
- * Lets the first process of a created container go, as `runc start` does by starting a runc of its own, which takes 15 to 20 ms: the process
- * has opened this FIFO for writing and becomes the container's program once somebody reads from it. Resolves when it has: a signal before that
- * would hit runc, which ends by some that the program handles or ignores. Gives false where nobody is there to be let go; runc has the words
- * for that. Rejects with a retryable `RucheError` when a process that lives does not come to it in time.
+ * Starts the init process of a created container without running `runc start`, which takes 15 to 20 ms.
+ *
+ * The init process blocks on writing to the exec FIFO and executes the container's command once the FIFO is read. This
+ * function resolves only after that exec. An earlier signal would reach runc init, which dies from some signals that
+ * the command would handle or ignore.
+ *
+ * @returns False if no process is waiting. The caller can then run `runc start` to get runc's error message.
+ * @throws {RucheError} A retryable error if the process is alive but does not reach the FIFO in time.
  */
-export async function letGo(fifo: string, pid: number, timeoutMs = DEFAULT_TIMEOUT_MS): Promise<boolean> {
-  // Before the FIFO is opened, which is all that a process needs that waits already.
-  const before = await nameOf(pid);
-  const file = await openIfThere(fifo);
+export async function releaseInitProcess(fifo: string, pid: number, timeoutMs = DEFAULT_TIMEOUT_MS): Promise<boolean> {
+  // Read the name first, because opening the FIFO is enough to unblock a process that is already waiting.
+  const initName = await processName(pid);
+  const file = await openIfExists(fifo);
   if (file === undefined) return false;
   const deadline = performance.now() + timeoutMs;
   try {
-    for (; ; await rest(REST_MS)) {
-      // Before the look: what has ended since has written already.
-      const isAlive = (await nameOf(pid)) !== undefined;
+    for (; ; await delay(POLL_INTERVAL_MS)) {
+      // Check liveness before reading, so that a process that wrote and then exited is not missed.
+      const isAlive = (await processName(pid)) !== undefined;
       if (await hasWritten(file)) break;
       if (!isAlive) return false;
       if (performance.now() > deadline)
-        throw embeddedError('engine-tool-failed', { tool: 'runc', why: `process ${pid} does not begin its program` });
+        throw embeddedError('engine-tool-failed', {
+          tool: 'runc',
+          reason: `process ${pid} did not start the container's command in time`,
+        });
     }
   } finally {
     await file.close();
   }
-  // A container with it counts as created, one without as running.
+  // runc reports a container as created while the FIFO exists, and as running afterward.
   await unlink(fifo);
-  // The kernel names a process by its program, from the moment on when that program's signal handling holds.
-  while (before !== undefined && (await nameOf(pid)) === before && performance.now() < deadline) await rest(REST_MS);
+  // The process name changes on exec, which is also when the command's own signal handling takes effect.
+  while (initName !== undefined && (await processName(pid)) === initName && performance.now() < deadline)
+    await delay(POLL_INTERVAL_MS);
   return true;
 }
 
-async function openIfThere(path: string): Promise<FileHandle | undefined> {
+async function openIfExists(path: string): Promise<FileHandle | undefined> {
   try {
     return await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
   } catch (cause) {
@@ -48,7 +56,7 @@ async function openIfThere(path: string): Promise<FileHandle | undefined> {
   }
 }
 
-/** Nothing to read means nobody there yet, or somebody who has not written. */
+/** An empty read means that the writer has not opened the FIFO or has not written yet. */
 async function hasWritten(file: FileHandle): Promise<boolean> {
   try {
     return (await file.read(Buffer.alloc(1), 0, 1, null)).bytesRead > 0;

@@ -2,17 +2,21 @@ import { type FSWatcher, watch } from 'node:fs';
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** How a container ended, as its monitor wrote it down. */
+/** A container's exit status, as recorded by its monitor. */
 export interface ExitRecord {
   readonly code: number;
-  /** Nanoseconds since the epoch: when the file was written, a millisecond after the end. */
+  /** When the exit file was written, in nanoseconds since the epoch. This is about 1 ms after the exit. */
   readonly atNs: bigint;
 }
 
 /**
- * The directory into which monitors write exit codes, one file a container. It outlives the daemon: what ended meanwhile is read
- * from it at the next start. Measured: the file is there 1.1 ms after the process's end; of 50 killed at once all are noticed
- * within 33 ms. Just before, a monitor writes the same beside runc's state, which is in memory: all that there is when the disk is full.
+ * The directory where monitors write exit codes, one file per container.
+ *
+ * The files outlive the daemon, so exits during downtime are read at the next start. In measurements, the file appears
+ * 1.1 ms after the process exits, and 50 containers killed together are all detected within 33 ms.
+ *
+ * A monitor first writes the exit code to runc's state directory, which is in memory. That copy is the only one if the
+ * disk is full.
  */
 export class ExitDirectory {
   readonly path: string;
@@ -24,7 +28,9 @@ export class ExitDirectory {
     this.#runcRoot = runcRoot;
   }
 
-  /** Calls back with the id of every container whose file may have come; the same may be told more than once. */
+  /**
+   * Calls `onExit` for each container whose exit file may have appeared. It may be called more than once per container.
+   */
   watch(onExit: (id: string) => void, onError: (cause: Error) => void): void {
     this.#watcher = watch(this.path, (_event, name) => {
       if (name !== null && /^[0-9a-f]{64}$/.test(name)) onExit(name);
@@ -32,13 +38,16 @@ export class ExitDirectory {
     this.#watcher.on('error', onError);
   }
 
-  /** `undefined` while there is no file, or only an empty one that is about to be replaced. */
+  /** Returns `undefined` if the exit file does not exist or is still empty. */
   read(id: string): Promise<ExitRecord | undefined> {
     return readRecord(join(this.path, id));
   }
 
-  /** All that a monitor has left which is gone; one that lives may be about to write the other file. */
-  async readLeft(id: string): Promise<ExitRecord | undefined> {
+  /**
+   * Reads the exit status, falling back to the copy in runc's state directory. Use this only after the monitor has
+   * exited, because a live monitor may be about to write the regular file.
+   */
+  async readWithFallback(id: string): Promise<ExitRecord | undefined> {
     return (await this.read(id)) ?? (await readRecord(join(this.#runcRoot, id, 'exit')));
   }
 
@@ -46,12 +55,12 @@ export class ExitDirectory {
     return (await readdir(this.path)).filter((name) => /^[0-9a-f]{64}$/.test(name));
   }
 
-  /** Where the monitor writes how the container ended. */
-  fileOf(id: string): string {
+  /** Returns the path of a container's exit file. */
+  pathFor(id: string): string {
     return join(this.path, id);
   }
 
-  async forget(id: string): Promise<void> {
+  async remove(id: string): Promise<void> {
     await rm(join(this.path, id), { force: true });
   }
 

@@ -5,19 +5,22 @@ import type { Launcher } from '../host/launcher.ts';
 import { runcMessage } from './runc.ts';
 
 /**
- * Mounts the root in a mount namespace of the monitor's own, so that it vanishes with the monitor and never shows on the host,
- * then becomes the monitor. Paths are relative to the bundle: the kernel takes one page of mount options, which long layer paths
- * would fill after a few dozen layers.
+ * Mounts the root file system and then executes the monitor. The mount is in the monitor's own mount namespace, so it
+ * is never visible on the host and disappears with the monitor. Paths are relative to the bundle, because mount options
+ * must fit in one page and absolute paths would fill it after a few dozen layers.
  */
 const MOUNT_AND_MONITOR =
   'mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" merged && shift && exec "$@"';
 
-/** Making a container takes 30 ms alone; with a hundred in the queue of two busy cores some seconds. */
+/** Creating one container takes 30 ms, but it can take several seconds with 100 queued on two busy cores. */
 const CREATE_TIMEOUT_MS = 60_000;
-/** Nearly the last process that the kernel ends for memory: without it the exit code is lost. Of the launcher, from which monitors have it. */
+/**
+ * Makes monitors nearly the last OOM kill victims, because a container's exit code is lost without its monitor. The
+ * score is set on the launcher, and monitors inherit it.
+ */
 export const MONITOR_OOM_SCORE = '-999';
 
-export interface MonitorStart {
+export interface MonitorOptions {
   readonly id: string;
   readonly bundle: string;
   readonly layerCount: number;
@@ -27,66 +30,73 @@ export interface MonitorStart {
   readonly conmonPath: string;
   readonly tty: boolean;
   readonly stdin: boolean;
-  /** The container's stdin outlives the client that is attached to it. */
+  /** Whether the container's stdin stays open after an attached client disconnects. */
   readonly keepsStdinOpen: boolean;
   readonly log: { readonly path: string; readonly maxSizeBytes: number } | undefined;
 }
 
 export type MonitorOutcome =
   | { readonly kind: 'created'; readonly pid: number; readonly monitorPid: number }
-  /** runc could not make it; the text is runc's. */
+  /** runc failed to create the container. `message` is runc's error. */
   | { readonly kind: 'failed'; readonly message: string };
 
-function monitorArguments(start: MonitorStart): string[] {
-  const { id, bundle, log } = start;
+function monitorArguments(options: MonitorOptions): string[] {
+  const { id, bundle, log } = options;
   return [
     '--api-version=1',
     ...['-c', id, '-u', id, '-n', id],
-    ...['-r', start.runcPath, `--runtime-arg=--root=${start.runcRoot}`],
+    ...['-r', options.runcPath, `--runtime-arg=--root=${options.runcRoot}`],
     ...['-b', bundle, '-p', join(bundle, 'pidfile'), '-P', join(bundle, 'conmon.pid')],
-    ...['--exit-dir', start.exitDirectory, '--persist-dir', join(start.runcRoot, id), '--full-attach'],
+    ...['--exit-dir', options.exitDirectory, '--persist-dir', join(options.runcRoot, id), '--full-attach'],
     ...(log === undefined ? ['-l', 'none'] : ['-l', `k8s-file:${log.path}`, `--log-size-max=${log.maxSizeBytes}`]),
     ...['--log-level', 'error', '--no-new-keyring'],
-    ...(start.tty ? ['-t'] : []),
-    ...(start.stdin ? ['-i'] : []),
-    ...(start.stdin && start.keepsStdinOpen ? ['--leave-stdin-open'] : []),
+    ...(options.tty ? ['-t'] : []),
+    ...(options.stdin ? ['-i'] : []),
+    ...(options.stdin && options.keepsStdinOpen ? ['--leave-stdin-open'] : []),
   ];
 }
 
-/** conmon's answer: `{"data":PID}` or `{"data":-1,"message":…}`, one line. */
+/** Parses conmon's one-line sync message: `{"data":PID}` or `{"data":-1,"message":…}`. */
 function parseSync(line: string): MonitorOutcome | { readonly kind: 'pid'; readonly pid: number } {
-  const answer = JSON.parse(line) as { data?: number; message?: string }; // conmon's own document.
-  if (typeof answer.data === 'number' && answer.data > 0) return { kind: 'pid', pid: answer.data };
-  return { kind: 'failed', message: runcMessage(answer.message ?? '') };
+  const sync = JSON.parse(line) as { data?: number; message?: string }; // Trusted output from conmon.
+  if (typeof sync.data === 'number' && sync.data > 0) return { kind: 'pid', pid: sync.data };
+  return { kind: 'failed', message: runcMessage(sync.message ?? '') };
 }
 
 /**
- * Starts a container's monitor (conmon) in the launcher's control groups, which has runc make the container and then waits for its end: it writes the exit code to
- * a file that outlives the daemon, and the output to the log. Resolves when the container is made but not yet let go.
+ * Starts a container's monitor (conmon) in the launcher's cgroups. Resolves when the container is created but not yet
+ * started.
  *
- * Measured on 2 cores, kernel 6.18, cgroup v1: 24 ms of runc create, of which a third compiles the seccomp filter, 2.5 ms overlay.
+ * The monitor calls runc to create the container, writes its output to the log, and waits for it to exit. It then
+ * writes the exit code to a file that outlives the daemon.
+ *
+ * Measured on 2 cores with kernel 6.18 and cgroup v1: `runc create` takes 24 ms, a third of which is compiling the
+ * seccomp filter, and the overlay mount takes 2.5 ms.
  */
-export async function startMonitor(start: MonitorStart, launcher: Launcher): Promise<MonitorOutcome> {
-  const errorPath = join(start.bundle, 'monitor.err');
-  const lowerDirectories = Array.from({ length: start.layerCount }, (_, index) => `l/${index}`).join(':');
+export async function startMonitor(options: MonitorOptions, launcher: Launcher): Promise<MonitorOutcome> {
+  const errorPath = join(options.bundle, 'monitor.err');
+  const lowerDirectories = Array.from({ length: options.layerCount }, (_, index) => `l/${index}`).join(':');
   const monitor = {
     file: 'unshare',
     args: [
       ...['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_MONITOR, 'sh', lowerDirectories],
-      ...[start.conmonPath, ...monitorArguments(start)],
+      ...[options.conmonPath, ...monitorArguments(options)],
     ],
-    cwd: start.bundle,
+    cwd: options.bundle,
     env: { _OCI_SYNCPIPE: '3' },
     errorPath,
   };
   const line = await launcher.supervise(monitor, CREATE_TIMEOUT_MS);
   const outcome = line === '' ? undefined : parseSync(line);
   if (outcome?.kind === 'pid') {
-    const monitorPid = Number(await readFile(join(start.bundle, 'conmon.pid'), 'utf8'));
-    assert(monitorPid > 0, 'the monitor wrote no process id', { id: start.id });
+    const monitorPid = Number(await readFile(join(options.bundle, 'conmon.pid'), 'utf8'));
+    assert(monitorPid > 0, 'the monitor did not write its PID', { id: options.id });
     return { kind: 'created', pid: outcome.pid, monitorPid };
   }
   if (outcome?.kind === 'failed' && outcome.message !== '') return outcome;
-  const complaint = runcMessage(await readFile(errorPath, 'utf8'));
-  return { kind: 'failed', message: complaint === '' ? 'the monitor ended without an answer' : complaint };
+  const errorMessage = runcMessage(await readFile(errorPath, 'utf8'));
+  return {
+    kind: 'failed',
+    message: errorMessage === '' ? 'the monitor exited without reporting a result' : errorMessage,
+  };
 }

@@ -1,6 +1,6 @@
 import { embeddedError } from '../errors.ts';
 
-/** All capabilities of Linux, by their bit in `/proc/PID/status`. */
+/** All Linux capabilities, in the order of their bits in `/proc/PID/status`. */
 export const allCapabilities = [
   'CAP_CHOWN',
   'CAP_DAC_OVERRIDE',
@@ -46,7 +46,7 @@ export const allCapabilities = [
 ] as const;
 export type Capability = (typeof allCapabilities)[number];
 
-/** What Docker gives a container that asks for nothing. */
+/** Docker's default capability set. */
 export const defaultCapabilities: readonly Capability[] = [
   'CAP_CHOWN',
   'CAP_DAC_OVERRIDE',
@@ -64,41 +64,43 @@ export const defaultCapabilities: readonly Capability[] = [
   'CAP_AUDIT_WRITE',
 ];
 
-/** Names in a mask as `/proc/PID/status` prints it, e.g. `000001ffffffffff`. */
+/** Parses a capability mask from `/proc/PID/status`, such as `000001ffffffffff`. */
 export function parseCapabilityMask(hexadecimal: string): Set<Capability> {
   const mask = BigInt(`0x${hexadecimal.trim()}`);
   return new Set(allCapabilities.filter((_name, bit) => ((mask >> BigInt(bit)) & 1n) === 1n));
 }
 
-function canonical(name: string, side: string): Capability | 'ALL' {
+function normalizeCapability(name: string, side: string): Capability | 'ALL' {
   const upper = name.toUpperCase();
   if (upper === 'ALL') return 'ALL';
   const full = upper.startsWith('CAP_') ? upper : `CAP_${upper}`;
-  const known = allCapabilities.find((capability) => capability === full);
-  if (known === undefined) throw embeddedError('container-capability-unknown', { side, name });
-  return known;
+  const matched = allCapabilities.find((capability) => capability === full);
+  if (matched === undefined) throw embeddedError('container-capability-unknown', { side, name });
+  return matched;
 }
 
 /**
- * The capabilities of a container, as Docker combines them: `add: ALL` starts from everything, `drop: ALL` from nothing, single
- * names then win over the default. What the host itself lacks (`available`) can't be given and is left out of `ALL`, but refused
- * when asked for by name.
+ * Computes a container's capabilities as Docker does.
+ *
+ * `add: ALL` starts from every capability, `drop: ALL` starts from none, and individual names override that starting
+ * set. A capability that is not `available` on the host is omitted from `ALL`, and is rejected if it is requested by
+ * name.
  */
 export function resolveCapabilities(
   add: readonly string[],
   drop: readonly string[],
   available: ReadonlySet<Capability>,
 ): Capability[] {
-  const adds = add.map((name) => canonical(name, 'CapAdd'));
-  const drops = drop.map((name) => canonical(name, 'CapDrop'));
+  const adds = add.map((name) => normalizeCapability(name, 'CapAdd'));
+  const drops = drop.map((name) => normalizeCapability(name, 'CapDrop'));
   for (const name of adds) {
     if (name !== 'ALL' && !available.has(name)) throw embeddedError('container-capability-not-permitted', { name });
   }
-  const isWanted = (capability: Capability): boolean => {
+  const isGranted = (capability: Capability): boolean => {
     if (adds.includes('ALL')) return !drops.includes(capability);
     if (adds.includes(capability)) return true;
     if (drops.includes('ALL')) return false;
     return defaultCapabilities.includes(capability) && !drops.includes(capability);
   };
-  return allCapabilities.filter((capability) => available.has(capability) && isWanted(capability));
+  return allCapabilities.filter((capability) => available.has(capability) && isGranted(capability));
 }

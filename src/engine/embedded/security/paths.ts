@@ -1,4 +1,4 @@
-/** Kernel files that Docker hides from containers: they tell of the host or act on it. */
+/** Kernel paths that Docker masks in containers because they expose or affect the host. */
 export const maskedPaths: readonly string[] = [
   '/proc/acpi',
   '/proc/asound',
@@ -31,7 +31,7 @@ interface DeviceRule {
   readonly access: string;
 }
 
-const character = (major: number, minor?: number): DeviceRule => ({
+const allowCharacterDevice = (major: number, minor?: number): DeviceRule => ({
   allow: true,
   type: 'c',
   major,
@@ -39,18 +39,21 @@ const character = (major: number, minor?: number): DeviceRule => ({
   access: 'rwm',
 });
 
-/** Device access of the cgroup: nothing but Docker's list. Making any node with mknod is allowed, opening it is not. */
+/**
+ * Docker's default device cgroup allowlist. A container may create any device node with mknod, but can open only the
+ * listed devices.
+ */
 export const deviceRules: readonly DeviceRule[] = [
   { allow: false, access: 'rwm' },
-  character(1, 3), // null
-  character(1, 5), // zero
-  character(1, 7), // full
-  character(1, 8), // random
-  character(1, 9), // urandom
-  character(5, 0), // tty
-  character(5, 1), // console
-  character(5, 2), // ptmx
-  character(136), // pts
+  allowCharacterDevice(1, 3), // null
+  allowCharacterDevice(1, 5), // zero
+  allowCharacterDevice(1, 7), // full
+  allowCharacterDevice(1, 8), // random
+  allowCharacterDevice(1, 9), // urandom
+  allowCharacterDevice(5, 0), // tty
+  allowCharacterDevice(5, 1), // console
+  allowCharacterDevice(5, 2), // ptmx
+  allowCharacterDevice(136), // pts
   { allow: true, type: 'c', access: 'm' },
   { allow: true, type: 'b', access: 'm' },
 ];

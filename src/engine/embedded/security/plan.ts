@@ -1,15 +1,15 @@
 import type { ContainerCreate } from '../../port/container.ts';
 import { embeddedError } from '../errors.ts';
-import type { HostFacts } from '../host/host-info.ts';
+import type { HostInfo } from '../host/host-info.ts';
 import type { ContainerPlan } from '../spec/build.ts';
 import { resolveCapabilities } from './capabilities.ts';
 import { resolveUlimits } from './rlimits.ts';
 import { parseSeccompProfile, resolveDefaultSeccomp, resolveSeccomp } from './seccomp.ts';
 
-export type ProcessRights = Pick<ContainerPlan, 'capabilities' | 'noNewPrivileges' | 'appArmorProfile' | 'rlimits'>;
+export type ProcessPrivileges = Pick<ContainerPlan, 'capabilities' | 'noNewPrivileges' | 'appArmorProfile' | 'rlimits'>;
 
-/** What a container's processes may do, its first and those of `exec` alike. */
-export function processRights(host: HostFacts, create: ContainerCreate): ProcessRights {
+/** Resolves the privileges of a container's processes. They apply to both the init process and `exec` processes. */
+export function resolveProcessPrivileges(host: HostInfo, create: ContainerCreate): ProcessPrivileges {
   const config = create.HostConfig ?? {};
   const options = parseSecurityOptions(config.SecurityOpt ?? []);
   const appArmorProfile =
@@ -22,44 +22,47 @@ export function processRights(host: HostFacts, create: ContainerCreate): Process
   };
 }
 
-/** Rights, system call filter and standing when memory runs out. */
+/** Resolves a container's privileges, seccomp filter and OOM score adjustment. */
 export function securityPlan(
-  host: HostFacts,
+  host: HostInfo,
   create: ContainerCreate,
-): ProcessRights & Pick<ContainerPlan, 'seccomp' | 'oomScoreAdj'> {
+): ProcessPrivileges & Pick<ContainerPlan, 'seccomp' | 'oomScoreAdj'> {
   const config = create.HostConfig ?? {};
-  const rights = processRights(host, create);
-  const asked = parseSecurityOptions(config.SecurityOpt ?? []).seccomp;
-  const target = { capabilities: rights.capabilities, architecture: host.architecture, kernel: host.kernel };
+  const privileges = resolveProcessPrivileges(host, create);
+  const requested = parseSecurityOptions(config.SecurityOpt ?? []).seccomp;
+  const target = { capabilities: privileges.capabilities, architecture: host.architecture, kernel: host.kernel };
   const seccomp =
-    asked.kind === 'default'
+    requested.kind === 'default'
       ? resolveDefaultSeccomp(host.seccomp, target)
-      : asked.kind === 'profile'
-        ? resolveSeccomp(parseSeccompProfile(asked.text, 'this container'), target)
+      : requested.kind === 'profile'
+        ? resolveSeccomp(parseSeccompProfile(requested.text, 'this container'), target)
         : undefined;
   const oomScoreAdj = Number(config.OomScoreAdj ?? 0);
   if (oomScoreAdj < -1000 || oomScoreAdj > 1000)
     throw embeddedError('container-resources-invalid', {
-      why: `Invalid value ${oomScoreAdj}, range for oom score adj is [-1000, 1000]`,
+      reason: `Invalid value ${oomScoreAdj}, range for oom score adj is [-1000, 1000]`,
     });
   return {
-    ...rights,
+    ...privileges,
     ...(seccomp === undefined ? {} : { seccomp }),
-    // Nobody lowers the score below their own without CAP_SYS_RESOURCE; runc would fail.
+    // Lowering the score below the daemon's own requires CAP_SYS_RESOURCE, so runc would fail without it.
     oomScoreAdj: host.capabilities.has('CAP_SYS_RESOURCE') ? oomScoreAdj : Math.max(oomScoreAdj, host.ownOomScoreAdj),
   };
 }
 
-/** What `HostConfig.SecurityOpt` asks for. */
+/** The parsed form of `HostConfig.SecurityOpt`. */
 export interface SecurityOptions {
   readonly noNewPrivileges: boolean;
   /** `default`, `unconfined`, or the text of a profile in Docker's format. */
   readonly seccomp: { readonly kind: 'default' | 'unconfined' } | { readonly kind: 'profile'; readonly text: string };
-  /** Absent: the default profile where the host has AppArmor. */
+  /** If absent, the default profile applies on hosts with AppArmor. */
   readonly appArmorProfile?: string;
 }
 
-/** Reads `--security-opt` values; `=` and the older `:` both separate. SELinux labels can't be set here and are refused. */
+/**
+ * Parses `--security-opt` values, with either `=` or the legacy `:` as the separator. SELinux labels are unsupported
+ * and rejected.
+ */
 export function parseSecurityOptions(options: readonly string[]): SecurityOptions {
   let parsed: SecurityOptions = { noNewPrivileges: false, seccomp: { kind: 'default' } };
   for (const option of options) {

@@ -1,7 +1,7 @@
 import { embeddedError } from '../errors.ts';
 import type { OciRlimit } from '../spec/oci.ts';
 
-/** Names as Docker takes them, with the line of `/proc/self/limits` that shows each. */
+/** Maps Docker's ulimit names to their rows in `/proc/self/limits`. */
 const resources: Readonly<Record<string, { readonly line: string }>> = {
   as: { line: 'Max address space' },
   core: { line: 'Max core file size' },
@@ -21,10 +21,10 @@ const resources: Readonly<Record<string, { readonly line: string }>> = {
   stack: { line: 'Max stack size' },
 };
 
-/** Unlimited, as the OCI specification writes it: the largest unsigned 64-bit number. */
+/** The OCI representation of an unlimited value: the largest unsigned 64-bit integer. */
 export const UNLIMITED = 2n ** 64n - 1n;
 
-/** Hard limits by Docker's names, from the text of `/proc/self/limits`. */
+/** Parses the hard limits in `/proc/self/limits`, keyed by Docker's ulimit names. */
 export function parseLimits(text: string): Map<string, bigint> {
   const limits = new Map<string, bigint>();
   for (const [name, { line }] of Object.entries(resources)) {
@@ -36,19 +36,21 @@ export function parseLimits(text: string): Map<string, bigint> {
 }
 
 /**
- * How high a container's limits may go: no higher than the daemon's own without CAP_SYS_RESOURCE, and open files never above the
- * kernel's `fs.nr_open`, whoever asks. Names without an entry have no ceiling.
+ * Returns the maximum value of each container limit. Without CAP_SYS_RESOURCE, a limit cannot exceed the daemon's own.
+ * `nofile` can never exceed the kernel's `fs.nr_open`. Limits without an entry have no maximum.
  */
 export function limitCeilings(
-  own: ReadonlyMap<string, bigint>,
+  daemonLimits: ReadonlyMap<string, bigint>,
   mayRaise: boolean,
-  openFilesOfKernel: bigint,
+  kernelMaxOpenFiles: bigint,
 ): ReadonlyMap<string, bigint> {
-  if (mayRaise) return new Map([['nofile', openFilesOfKernel]]);
-  return new Map([...own].map(([name, hard]) => [name, lesser(hard, name === 'nofile' ? openFilesOfKernel : hard)]));
+  if (mayRaise) return new Map([['nofile', kernelMaxOpenFiles]]);
+  return new Map(
+    [...daemonLimits].map(([name, hard]) => [name, minBigInt(hard, name === 'nofile' ? kernelMaxOpenFiles : hard)]),
+  );
 }
 
-const lesser = (a: bigint, b: bigint): bigint => (a < b ? a : b);
+const minBigInt = (a: bigint, b: bigint): bigint => (a < b ? a : b);
 
 interface Ulimit {
   readonly Name?: string;
@@ -56,18 +58,21 @@ interface Ulimit {
   readonly Hard?: number | bigint;
 }
 
-/** A container's limits for runc, lowered to `ceilings`: where the kernel refuses a limit, runc would fail. -1 means unlimited. */
+/**
+ * Converts ulimits to OCI rlimits, capped at `ceilings` because runc fails if the kernel rejects a limit. -1 means
+ * unlimited.
+ */
 export function resolveUlimits(ulimits: readonly Ulimit[], ceilings: ReadonlyMap<string, bigint>): OciRlimit[] {
   return ulimits.map(({ Name = '', Soft = 0, Hard = 0 }) => {
     if (resources[Name] === undefined)
-      throw embeddedError('container-ulimit-invalid', { name: Name, why: 'there is no such limit' });
+      throw embeddedError('container-ulimit-invalid', { name: Name, reason: 'unknown limit name' });
     const unsigned = (value: number | bigint): bigint => (BigInt(value) < 0n ? UNLIMITED : BigInt(value));
-    const lower = (value: bigint): bigint => lesser(value, ceilings.get(Name) ?? UNLIMITED);
+    const clamp = (value: bigint): bigint => minBigInt(value, ceilings.get(Name) ?? UNLIMITED);
     if (unsigned(Soft) > unsigned(Hard))
       throw embeddedError('container-ulimit-invalid', {
         name: Name,
-        why: `ulimit soft limit must be less than or equal to hard limit: ${Soft} > ${Hard}`,
+        reason: `ulimit soft limit must be less than or equal to hard limit: ${Soft} > ${Hard}`,
       });
-    return { type: `RLIMIT_${Name.toUpperCase()}`, soft: lower(unsigned(Soft)), hard: lower(unsigned(Hard)) };
+    return { type: `RLIMIT_${Name.toUpperCase()}`, soft: clamp(unsigned(Soft)), hard: clamp(unsigned(Hard)) };
   });
 }

@@ -3,7 +3,7 @@ import { embeddedError } from '../errors.ts';
 import type { OciSeccomp, OciSeccompRule } from '../spec/oci.ts';
 import type { Capability } from './capabilities.ts';
 
-/** A profile in Docker's format: OCI rules with conditions on capabilities, architecture and kernel. */
+/** A seccomp profile in Docker's format: OCI rules with conditions on capabilities, architecture and kernel version. */
 export interface SeccompProfile {
   readonly defaultAction: string;
   readonly defaultErrnoRet?: number;
@@ -32,17 +32,18 @@ export interface SeccompTarget {
 }
 
 /**
- * Only the machine's own architecture. The 32-bit twins would be compiled as well, which is a third of a container's start
- * (12 of 33 ms), and no image that we run needs them; their system calls are refused.
+ * The filter covers only the native architecture, so 32-bit system calls are denied. Compiling it for the 32-bit
+ * architectures too would take a third of container startup time (12 of 33 ms), and the images that we run do not need
+ * them.
  */
 const architectureNames = { amd64: 'SCMP_ARCH_X86_64', arm64: 'SCMP_ARCH_AARCH64' } as const;
 
 /**
- * What the packaged profile (Debian's golang-github-containers-common) leaves open and Docker's does not: system calls that need a
- * capability of the container. Without it they give EPERM; `clone3` gives ENOSYS, so that the C library falls back to `clone`,
- * whose flags a filter can see.
+ * System calls that Docker allows only with a capability, but that the packaged profile (Debian's
+ * golang-github-containers-common) always allows. Without the capability they fail with EPERM. `clone3` fails with
+ * ENOSYS instead, so that libc falls back to `clone`, whose flags the filter can inspect.
  */
-const gates: ReadonlyArray<{ readonly caps: readonly Capability[]; readonly names: readonly string[] }> = [
+const capabilityRules: ReadonlyArray<{ readonly caps: readonly Capability[]; readonly names: readonly string[] }> = [
   {
     caps: ['CAP_SYS_ADMIN'],
     names: [
@@ -66,7 +67,7 @@ const gates: ReadonlyArray<{ readonly caps: readonly Capability[]; readonly name
   { caps: ['CAP_SYS_NICE'], names: ['get_mempolicy', 'mbind', 'set_mempolicy', 'set_mempolicy_home_node'] },
   { caps: ['CAP_SYS_PTRACE'], names: ['pidfd_getfd'] },
 ];
-/** Never in Docker's profile, whatever the capabilities. */
+/** System calls that Docker's profile denies regardless of capabilities. */
 const neverAllowed: readonly string[] = [
   'add_key',
   'io_uring_enter',
@@ -81,10 +82,10 @@ const neverAllowed: readonly string[] = [
 ];
 const EPERM = 1;
 const ENOSYS = 38;
-/** All CLONE_NEW* flags that `clone` can carry. */
+/** All CLONE_NEW* flags that `clone` accepts. */
 const NAMESPACE_FLAGS = 0x7e020000;
 
-function holds(condition: Condition, target: SeccompTarget): boolean {
+function matchesIncludes(condition: Condition, target: SeccompTarget): boolean {
   const { caps, arches, minKernel } = condition;
   if (caps?.length && !caps.every((name) => target.capabilities.some((has) => has === name))) return false;
   if (arches?.length && !arches.includes(target.architecture)) return false;
@@ -95,7 +96,7 @@ function holds(condition: Condition, target: SeccompTarget): boolean {
   return true;
 }
 
-function excluded(condition: Condition, target: SeccompTarget): boolean {
+function matchesExcludes(condition: Condition, target: SeccompTarget): boolean {
   const { caps, arches } = condition;
   return (
     (caps ?? []).some((name) => target.capabilities.some((has) => has === name)) ||
@@ -103,10 +104,10 @@ function excluded(condition: Condition, target: SeccompTarget): boolean {
   );
 }
 
-/** The rules of a profile that apply to a container, in the form that runc takes. */
+/** Selects the rules of a profile that apply to a container and converts them to the OCI format. */
 export function resolveSeccomp(profile: SeccompProfile, target: SeccompTarget): OciSeccomp {
   const syscalls = profile.syscalls
-    .filter((rule) => holds(rule.includes ?? {}, target) && !excluded(rule.excludes ?? {}, target))
+    .filter((rule) => matchesIncludes(rule.includes ?? {}, target) && !matchesExcludes(rule.excludes ?? {}, target))
     .map(({ name, names, action, errnoRet, args }) => ({
       names: names ?? (name === undefined ? [] : [name]),
       action,
@@ -121,16 +122,16 @@ export function resolveSeccomp(profile: SeccompProfile, target: SeccompTarget): 
   };
 }
 
-/** The packaged profile as a default: resolved, and closed where Docker's default is closed. */
+/** Resolves the packaged profile and adds the restrictions of Docker's default profile. */
 export function resolveDefaultSeccomp(profile: SeccompProfile, target: SeccompTarget): OciSeccomp {
   const resolved = resolveSeccomp(profile, target);
   const has = (names: readonly Capability[]): boolean => names.some((name) => target.capabilities.includes(name));
-  const open = gates.filter((gate) => has(gate.caps)).flatMap((gate) => gate.names);
-  const closed = gates.flatMap((gate) => gate.names).filter((name) => !open.includes(name));
+  const allowed = capabilityRules.filter((rule) => has(rule.caps)).flatMap((rule) => rule.names);
+  const denied = capabilityRules.flatMap((rule) => rule.names).filter((name) => !allowed.includes(name));
   const mayUnshare = has(['CAP_SYS_ADMIN']);
-  const ours = new Set([...open, ...closed, ...neverAllowed, 'clone', 'clone3']);
-  const kept = resolved.syscalls
-    .map((rule) => ({ ...rule, names: rule.names.filter((name) => !ours.has(name)) }))
+  const overridden = new Set([...allowed, ...denied, ...neverAllowed, 'clone', 'clone3']);
+  const inherited = resolved.syscalls
+    .map((rule) => ({ ...rule, names: rule.names.filter((name) => !overridden.has(name)) }))
     .filter((rule) => rule.names.length > 0);
   const cloneRules: OciSeccompRule[] = mayUnshare
     ? [{ names: ['clone', 'clone3'], action: 'SCMP_ACT_ALLOW' }]
@@ -145,30 +146,31 @@ export function resolveDefaultSeccomp(profile: SeccompProfile, target: SeccompTa
   return {
     ...resolved,
     syscalls: [
-      ...kept,
-      ...(open.length > 0 ? [{ names: open, action: 'SCMP_ACT_ALLOW' }] : []),
-      { names: [...closed, ...neverAllowed], action: 'SCMP_ACT_ERRNO', errnoRet: EPERM },
+      ...inherited,
+      ...(allowed.length > 0 ? [{ names: allowed, action: 'SCMP_ACT_ALLOW' }] : []),
+      { names: [...denied, ...neverAllowed], action: 'SCMP_ACT_ERRNO', errnoRet: EPERM },
       ...cloneRules,
     ],
   };
 }
 
-/** Reads a profile in Docker's format, as `docker --security-opt seccomp=FILE` sends its content. */
+/** Parses a profile in Docker's format, as sent by `docker run --security-opt seccomp=FILE`. */
 export function parseSeccompProfile(text: string, where: string): SeccompProfile {
-  const refuse = (why: string): RucheError => embeddedError('container-seccomp-invalid', { where, why });
+  const invalidProfile = (reason: string): RucheError => embeddedError('container-seccomp-invalid', { where, reason });
   let profile: unknown;
   try {
     profile = JSON.parse(text);
   } catch (cause) {
-    throw refuse(cause instanceof Error ? cause.message : String(cause));
+    throw invalidProfile(cause instanceof Error ? cause.message : String(cause));
   }
   if (typeof profile !== 'object' || profile === null || !('defaultAction' in profile))
-    throw refuse('no defaultAction');
-  const { syscalls } = profile as { syscalls?: unknown }; // Checked below; runc checks the rules' inner form.
-  if (syscalls !== undefined && syscalls !== null && !Array.isArray(syscalls)) throw refuse('syscalls is not a list');
+    throw invalidProfile('defaultAction is missing');
+  const { syscalls } = profile as { syscalls?: unknown }; // Validated below. runc validates the contents of each rule.
+  if (syscalls !== undefined && syscalls !== null && !Array.isArray(syscalls))
+    throw invalidProfile('syscalls is not a list');
   for (const rule of syscalls ?? []) {
     if (typeof rule !== 'object' || rule === null || !('action' in rule))
-      throw refuse('a rule of syscalls has no action');
+      throw invalidProfile('a syscalls rule has no action');
   }
   return { ...(profile as SeccompProfile), syscalls: (syscalls ?? []) as readonly ProfileRule[] };
 }

@@ -7,26 +7,26 @@ import { parseSeccompProfile, resolveDefaultSeccomp, resolveSeccomp, type Seccom
 const all = new Set(allCapabilities);
 
 describe('capabilities', () => {
-  test("the default is Docker's fourteen", () => {
+  test("defaults to Docker's 14 capabilities", () => {
     expect(resolveCapabilities([], [], all)).toHaveLength(14);
     expect(parseCapabilityMask('00000000a80425fb')).toEqual(new Set(defaultCapabilities));
   });
 
   test.each([
-    { add: ['NET_ADMIN'], drop: [], has: ['CAP_NET_ADMIN', 'CAP_CHOWN'], lacks: ['CAP_SYS_ADMIN'] },
-    { add: ['cap_sys_time'], drop: ['ALL'], has: ['CAP_SYS_TIME'], lacks: ['CAP_CHOWN'] },
-    { add: ['ALL'], drop: ['net_raw'], has: ['CAP_SYS_ADMIN'], lacks: ['CAP_NET_RAW'] },
-    { add: [], drop: ['CHOWN'], has: ['CAP_KILL'], lacks: ['CAP_CHOWN'] },
-  ])('add $add drop $drop', ({ add, drop, has, lacks }) => {
+    { add: ['NET_ADMIN'], drop: [], has: ['CAP_NET_ADMIN', 'CAP_CHOWN'], excludes: ['CAP_SYS_ADMIN'] },
+    { add: ['cap_sys_time'], drop: ['ALL'], has: ['CAP_SYS_TIME'], excludes: ['CAP_CHOWN'] },
+    { add: ['ALL'], drop: ['net_raw'], has: ['CAP_SYS_ADMIN'], excludes: ['CAP_NET_RAW'] },
+    { add: [], drop: ['CHOWN'], has: ['CAP_KILL'], excludes: ['CAP_CHOWN'] },
+  ])('add $add drop $drop', ({ add, drop, has, excludes }) => {
     const resolved: readonly string[] = resolveCapabilities(add, drop, all);
     expect(resolved).toEqual(expect.arrayContaining(has));
-    for (const name of lacks) expect(resolved).not.toContain(name);
+    for (const name of excludes) expect(resolved).not.toContain(name);
   });
 
-  test('what the host lacks: left out of ALL, refused by name', () => {
-    const poor = new Set(allCapabilities.filter((name) => name !== 'CAP_SYS_RESOURCE'));
-    expect(resolveCapabilities(['ALL'], [], poor)).not.toContain('CAP_SYS_RESOURCE');
-    expect(() => resolveCapabilities(['SYS_RESOURCE'], [], poor)).toThrow('CAP_SYS_RESOURCE');
+  test('omits capabilities that the host does not have from ALL, and rejects them by name', () => {
+    const limited = new Set(allCapabilities.filter((name) => name !== 'CAP_SYS_RESOURCE'));
+    expect(resolveCapabilities(['ALL'], [], limited)).not.toContain('CAP_SYS_RESOURCE');
+    expect(() => resolveCapabilities(['SYS_RESOURCE'], [], limited)).toThrow('CAP_SYS_RESOURCE');
     expect(() => resolveCapabilities(['FLY'], [], all)).toThrow('invalid CapAdd: unknown capability: "FLY"');
   });
 });
@@ -46,15 +46,15 @@ const profile: SeccompProfile = {
   ],
 };
 
-/** What the filter does with a call, arguments left aside. */
-function actionsOf(resolved: ReturnType<typeof resolveSeccomp>, name: string): Array<[string, number | undefined]> {
+/** Returns the filter's actions for a system call, ignoring argument conditions. */
+function actionsFor(resolved: ReturnType<typeof resolveSeccomp>, name: string): Array<[string, number | undefined]> {
   return resolved.syscalls
     .filter(({ names }) => names.includes(name))
     .map(({ action, errnoRet }) => [action, errnoRet]);
 }
 
 describe('seccomp', () => {
-  test('conditions decide which rules apply, and are dropped', () => {
+  test('selects rules by their conditions and strips the conditions', () => {
     const resolved = resolveSeccomp(profile, target);
     expect(resolved.syscalls.map(({ names }) => names.join())).toEqual([
       'read,mount,clone,clone3,keyctl,unshare',
@@ -66,25 +66,25 @@ describe('seccomp', () => {
     expect(JSON.stringify(resolved)).not.toMatch(/includes|excludes|null/);
   });
 
-  test('the default closes what Docker closes: namespaces, mounts, keys', () => {
+  test('denies namespace, mount and keyring calls by default, as Docker does', () => {
     const resolved = resolveDefaultSeccomp(profile, target);
     for (const name of ['mount', 'unshare', 'setns', 'keyctl', 'io_uring_setup'])
-      expect(actionsOf(resolved, name), name).toEqual([['SCMP_ACT_ERRNO', 1]]);
-    expect(actionsOf(resolved, 'clone3')).toEqual([['SCMP_ACT_ERRNO', 38]]);
+      expect(actionsFor(resolved, name), name).toEqual([['SCMP_ACT_ERRNO', 1]]);
+    expect(actionsFor(resolved, 'clone3')).toEqual([['SCMP_ACT_ERRNO', 38]]);
     expect(resolved.syscalls.find(({ names }) => names.includes('clone'))?.args).toEqual([
       { index: 0, value: 2_114_060_288, valueTwo: 0, op: 'SCMP_CMP_MASKED_EQ' },
     ]);
-    expect(actionsOf(resolved, 'read')).toEqual([['SCMP_ACT_ALLOW', undefined]]);
+    expect(actionsFor(resolved, 'read')).toEqual([['SCMP_ACT_ALLOW', undefined]]);
   });
 
-  test('CAP_SYS_ADMIN opens them, keys stay closed', () => {
+  test('allows namespace and mount calls with CAP_SYS_ADMIN, but still denies keyring calls', () => {
     const resolved = resolveDefaultSeccomp(profile, {
       ...target,
       capabilities: [...defaultCapabilities, 'CAP_SYS_ADMIN'],
     });
     for (const name of ['mount', 'unshare', 'clone', 'clone3'])
-      expect(actionsOf(resolved, name), name).toEqual([['SCMP_ACT_ALLOW', undefined]]);
-    expect(actionsOf(resolved, 'keyctl')).toEqual([['SCMP_ACT_ERRNO', 1]]);
+      expect(actionsFor(resolved, name), name).toEqual([['SCMP_ACT_ALLOW', undefined]]);
+    expect(actionsFor(resolved, 'keyctl')).toEqual([['SCMP_ACT_ERRNO', 1]]);
   });
 
   test.each([
@@ -92,14 +92,14 @@ describe('seccomp', () => {
     '[]',
     '{"defaultAction":"x","syscalls":5}',
     '{"defaultAction":"x","syscalls":[{}]}',
-  ])('a profile %s is refused', (text) => {
+  ])('rejects the profile %s', (text) => {
     expect(() => parseSeccompProfile(text, 'this container')).toThrow(
       /decoding seccomp profile of this container failed/,
     );
   });
 });
 
-test('security options in both spellings; what can not be done is refused', () => {
+test('parses security options with either separator and rejects unsupported ones', () => {
   expect(parseSecurityOptions([])).toEqual({ noNewPrivileges: false, seccomp: { kind: 'default' } });
   expect(parseSecurityOptions(['no-new-privileges', 'seccomp=unconfined', 'apparmor:mine'])).toEqual({
     noNewPrivileges: true,
@@ -122,7 +122,7 @@ describe('ulimits', () => {
     ].join('\n'),
   );
 
-  test('are read and lowered to what the daemon has', () => {
+  test("are parsed and capped at the daemon's limits", () => {
     expect(ceilings.get('nofile')).toBe(20_000n);
     expect(ceilings.get('cpu')).toBe(UNLIMITED);
     expect(resolveUlimits([{ Name: 'nofile', Soft: 1024, Hard: 99_999 }], ceilings)).toEqual([
@@ -133,20 +133,20 @@ describe('ulimits', () => {
     ]);
   });
 
-  test('open files stay within what the kernel gives to anybody', () => {
-    const asked = [{ Name: 'nofile', Soft: 1024, Hard: -1 }];
+  test("never exceed the kernel's maximum for open files", () => {
+    const requested = [{ Name: 'nofile', Soft: 1024, Hard: -1 }];
     for (const [mayRaise, hard] of [
       [true, 1_048_576n],
       [false, 20_000n],
     ] as const)
-      expect(resolveUlimits(asked, limitCeilings(ceilings, mayRaise, 1_048_576n))).toEqual([
+      expect(resolveUlimits(requested, limitCeilings(ceilings, mayRaise, 1_048_576n))).toEqual([
         { type: 'RLIMIT_NOFILE', soft: 1024n, hard },
       ]);
     expect(limitCeilings(ceilings, true, 1_048_576n).has('cpu')).toBe(false);
     expect(limitCeilings(new Map([['nofile', UNLIMITED]]), false, 4096n).get('nofile')).toBe(4096n);
   });
 
-  test('of no known name, or soft above hard, are refused', () => {
+  test('are rejected if the name is unknown or the soft limit exceeds the hard limit', () => {
     expect(() => resolveUlimits([{ Name: 'wings', Soft: 1, Hard: 1 }], ceilings)).toThrow('invalid ulimit wings');
     expect(() => resolveUlimits([{ Name: 'nofile', Soft: 5, Hard: 2 }], ceilings)).toThrow(
       'soft limit must be less than or equal',

@@ -4,7 +4,9 @@ import type { ResolvedMount } from '../volumes/volume-record.ts';
 import type { OciConfig, OciMount, OciProcess, OciResources, OciRlimit, OciSeccomp } from './oci.ts';
 import type { ResolvedUser } from './user.ts';
 
-/** Everything that decides a container's `config.json`, resolved; see `containers/bundle-files.ts` for where each comes from. */
+/**
+ * The resolved inputs for a container's `config.json`. See `containers/bundle-files.ts` for the source of each field.
+ */
 export interface ContainerPlan {
   readonly id: string;
   readonly rootPath: string;
@@ -13,7 +15,7 @@ export interface ContainerPlan {
   readonly env: readonly string[];
   readonly cwd: string;
   readonly tty: boolean;
-  /** Height and width of the client's terminal, where it said so. */
+  /** Height and width of the client's terminal, if the client sent them. */
   readonly consoleSize?: readonly number[];
   readonly user: ResolvedUser;
   readonly hostname: string;
@@ -25,20 +27,20 @@ export interface ContainerPlan {
   readonly oomScoreAdj: number;
   readonly resources: OciResources;
   readonly cgroupVersion: 1 | 2;
-  /** The kernel makes what is mounted below a mount read-only with it. */
+  /** Whether the kernel supports recursive read-only mounts. */
   readonly hasRecursiveReadOnly: boolean;
   readonly cgroupsPath: string;
   readonly network: { readonly kind: 'own' | 'host' } | { readonly kind: 'joined'; readonly path: string };
   readonly sysctls: Readonly<Record<string, string>>;
   readonly mounts: readonly ResolvedMount[];
-  /** Host paths of the files that the engine wrote. */
+  /** Host paths of the files that the engine generated. */
   readonly files: { readonly hosts: string; readonly hostname: string; readonly resolvConf: string };
-  /** Host path of a static init that is put in front of the command. */
+  /** Host path of a static init binary that wraps the command. */
   readonly initPath?: string;
 }
 
 const INIT_TARGET = '/sbin/docker-init';
-/** Docker's size of /dev/shm. */
+/** Docker's default size for /dev/shm. */
 const SHM_BYTES = 67_108_864;
 
 const systemMounts: readonly OciMount[] = [
@@ -66,7 +68,7 @@ const systemMounts: readonly OciMount[] = [
   },
 ];
 
-/** Files that the engine lays over those of the image. */
+/** Returns the bind mounts that cover image files with files from the engine. */
 const fileMounts = (plan: ContainerPlan): OciMount[] => [
   ...(
     [
@@ -93,7 +95,7 @@ function userMount(mount: ResolvedMount, hasRecursiveReadOnly: boolean): OciMoun
   };
 }
 
-/** The process of a container; `runc exec` takes the same document. */
+/** Builds the OCI process document for a container. `runc exec` accepts the same format. */
 export function buildProcess(
   plan: Pick<
     ContainerPlan,
@@ -109,8 +111,9 @@ export function buildProcess(
     | 'rlimits'
   > & { readonly oomScoreAdj?: number },
 ): OciProcess {
-  // A user other than root starts with no capability in force; programs with file capabilities get theirs up to the bounding set.
-  const inForce = plan.user.uid === 0 ? plan.capabilities : [];
+  // A non-root user starts without effective capabilities. Executables with file capabilities can still gain those in
+  // the bounding set.
+  const effective = plan.user.uid === 0 ? plan.capabilities : [];
   const { home: _home, ...user } = plan.user;
   const [height = 0, width = 0] = plan.consoleSize ?? [];
   return {
@@ -120,7 +123,7 @@ export function buildProcess(
     args: plan.args,
     env: plan.env,
     cwd: plan.cwd,
-    capabilities: { bounding: plan.capabilities, effective: inForce, permitted: inForce, inheritable: [], ambient: [] },
+    capabilities: { bounding: plan.capabilities, effective, permitted: effective, inheritable: [], ambient: [] },
     rlimits: plan.rlimits,
     noNewPrivileges: plan.noNewPrivileges,
     ...(plan.appArmorProfile === undefined ? {} : { apparmorProfile: plan.appArmorProfile }),
@@ -128,29 +131,30 @@ export function buildProcess(
   };
 }
 
-/** The OCI document of a container with Docker's security defaults. Pure: the same plan gives the same text. */
+/** Builds a container's OCI config with Docker's security defaults. The result depends only on the plan. */
 export function buildConfig(plan: ContainerPlan): OciConfig {
   const network =
     plan.network.kind === 'host'
       ? []
       : [{ type: 'network', ...(plan.network.kind === 'joined' ? { path: plan.network.path } : {}) }];
-  const kinds = ['pid', 'ipc', 'uts', 'mount', ...(plan.cgroupVersion === 2 ? ['cgroup'] : [])];
+  const namespaceTypes = ['pid', 'ipc', 'uts', 'mount', ...(plan.cgroupVersion === 2 ? ['cgroup'] : [])];
   const args = plan.initPath === undefined ? plan.args : [INIT_TARGET, '--', ...plan.args];
   const overridden = new Set(plan.mounts.map((mount) => mount.target));
-  const own = (mounts: readonly OciMount[]) => mounts.filter(({ destination }) => !overridden.has(destination));
-  // Parents before children, so that a mount never hides one made before it.
-  const asked = plan.mounts.map((mount) => userMount(mount, plan.hasRecursiveReadOnly));
-  const mounts = [...own(fileMounts(plan)), ...asked].sort((a, b) => depth(a) - depth(b));
+  const withoutOverridden = (mounts: readonly OciMount[]) =>
+    mounts.filter(({ destination }) => !overridden.has(destination));
+  // Mounts are sorted with parents first, so that a mount never hides an earlier one.
+  const userMounts = plan.mounts.map((mount) => userMount(mount, plan.hasRecursiveReadOnly));
+  const mounts = [...withoutOverridden(fileMounts(plan)), ...userMounts].sort((a, b) => depth(a) - depth(b));
   return {
     ociVersion: '1.0.2',
     process: buildProcess({ ...plan, args }),
     root: { path: plan.rootPath, readonly: plan.readOnlyRoot },
     hostname: plan.hostname,
-    mounts: [...own(systemMounts), ...mounts],
+    mounts: [...withoutOverridden(systemMounts), ...mounts],
     linux: {
       resources: plan.resources,
       cgroupsPath: plan.cgroupsPath,
-      namespaces: [...kinds.map((type) => ({ type })), ...network],
+      namespaces: [...namespaceTypes.map((type) => ({ type })), ...network],
       ...(plan.seccomp === undefined ? {} : { seccomp: plan.seccomp }),
       sysctl: plan.sysctls,
       maskedPaths,

@@ -1,32 +1,34 @@
-/** What Docker gives an image that sets no PATH. */
+/** Docker's default PATH for images that do not set one. */
 const DEFAULT_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 /**
- * The environment of a container, later lists winning: Docker's own, the image's, the container's. An entry without `=` takes the
- * variable away. Order is that of first mention.
+ * Merges Docker's defaults with the image's and the container's environment. Later lists take precedence, and an entry
+ * without `=` unsets the variable. Variables are ordered by first occurrence.
  */
 export function mergeEnvironment(
-  own: { readonly hostname: string; readonly tty: boolean; readonly home: string },
+  defaults: { readonly hostname: string; readonly tty: boolean; readonly home: string },
   ...lists: ReadonlyArray<readonly string[]>
 ): string[] {
   const merged = new Map<string, string>([
     ['PATH', DEFAULT_PATH],
-    ['HOSTNAME', own.hostname],
+    ['HOSTNAME', defaults.hostname],
   ]);
-  if (own.tty) merged.set('TERM', 'xterm');
+  if (defaults.tty) merged.set('TERM', 'xterm');
   for (const entry of lists.flat()) {
     const separator = entry.indexOf('=');
     if (separator < 0) merged.delete(entry);
     else merged.set(entry.slice(0, separator), entry.slice(separator + 1));
   }
-  if (!merged.has('HOME')) merged.set('HOME', own.home);
+  if (!merged.has('HOME')) merged.set('HOME', defaults.home);
   return [...merged].map(([name, value]) => `${name}=${value}`);
 }
 
-/** `Config.Env` as `docker inspect` shows it: the image's, overridden by the container's, with a PATH. */
-export function shownEnvironment(image: readonly string[], own: readonly string[]): string[] {
+/**
+ * Returns `Config.Env` for `docker inspect`: the image's variables overridden by the container's, plus a default PATH.
+ */
+export function inspectEnvironment(image: readonly string[], container: readonly string[]): string[] {
   const merged = new Map<string, string>();
-  for (const entry of [...image, ...own]) {
+  for (const entry of [...image, ...container]) {
     const separator = entry.indexOf('=');
     merged.set(separator < 0 ? entry : entry.slice(0, separator), entry);
   }

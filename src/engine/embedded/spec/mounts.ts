@@ -4,7 +4,7 @@ import { embeddedError } from '../errors.ts';
 import { checkDriverOptions } from '../volumes/driver-options.ts';
 import { checkVolumeName } from '../volumes/volume-record.ts';
 
-/** One mount that a container asks for, whatever way it was spelled. */
+/** A requested mount, normalized from any of the API's mount syntaxes. */
 export type MountRequest =
   | {
       readonly kind: 'bind';
@@ -14,53 +14,53 @@ export type MountRequest =
       readonly propagation: string;
       readonly recursive: boolean;
       readonly createSource: boolean;
-      /** Only the mount itself read-only, not what is mounted below it. */
+      /** If true, only the mount itself is read-only, not its submounts. */
       readonly shallowReadOnly: boolean;
     }
   | {
       readonly kind: 'volume';
-      /** Absent: an anonymous one, removed with the container. */
+      /** Absent for an anonymous volume, which is removed with the container. */
       readonly name?: string;
       readonly target: string;
       readonly readOnly: boolean;
       readonly copy: boolean;
       readonly labels: Readonly<Record<string, string>>;
-      /** Of the local driver, if the volume must be made. */
+      /** Options for the local driver, used if the volume has to be created. */
       readonly options: Readonly<Record<string, string>>;
     }
   | { readonly kind: 'tmpfs'; readonly target: string; readonly options: readonly string[] };
 
 const propagations = ['', 'private', 'rprivate', 'slave', 'rslave'];
-/** Of tmpfs options that users give; anything else would let them reach other mount options. */
+/** Allowlist of tmpfs options. It prevents users from passing arbitrary mount options. */
 const tmpfsOption =
   /^(ro|rw|exec|noexec|suid|nosuid|dev|nodev|sync|async|atime|noatime|diratime|nodiratime|relatime|norelatime|strictatime|nostrictatime|size=\d+[kKmMgG%]?|mode=[0-7]{1,5}|uid=\d+|gid=\d+|nr_inodes=\d+[kKmMgG]?|nr_blocks=\d+[kKmMgG]?)$/;
 const TMPFS_DEFAULTS = ['noexec', 'nosuid', 'nodev'];
 
-function refuseMount(type: string, why: string): never {
-  throw embeddedError('container-mount-invalid', { type, why });
+function rejectMount(type: string, reason: string): never {
+  throw embeddedError('container-mount-invalid', { type, reason });
 }
 
 function cleanTarget(type: string, target: string): string {
-  if (!target.startsWith('/')) refuseMount(type, `invalid mount path: '${target}' mount path must be absolute`);
+  if (!target.startsWith('/')) rejectMount(type, `invalid mount path: '${target}' mount path must be absolute`);
   const parts: string[] = [];
   for (const part of target.split('/')) {
     if (part === '..') parts.pop();
     else if (part !== '' && part !== '.') parts.push(part);
   }
-  if (parts.length === 0) refuseMount(type, "invalid specification: destination can't be '/'");
+  if (parts.length === 0) rejectMount(type, "invalid specification: destination can't be '/'");
   return `/${parts.join('/')}`;
 }
 
 function checkPropagation(type: string, propagation: string): string {
   if (!propagations.includes(propagation))
-    refuseMount(type, `propagation ${propagation} is not supported: use rprivate, private, rslave or slave`);
+    rejectMount(type, `propagation ${propagation} is not supported: use rprivate, private, rslave or slave`);
   return propagation === '' ? 'rprivate' : propagation;
 }
 
-function tmpfsOptions(given: readonly string[]): string[] {
-  for (const option of given) if (!tmpfsOption.test(option)) refuseMount('tmpfs', `invalid option ${option}`);
+function tmpfsOptions(requested: readonly string[]): string[] {
+  for (const option of requested) if (!tmpfsOption.test(option)) rejectMount('tmpfs', `invalid option ${option}`);
   const opposite = (option: string): string => option.slice(2);
-  return [...TMPFS_DEFAULTS.filter((option) => !given.includes(opposite(option))), ...given];
+  return [...TMPFS_DEFAULTS.filter((option) => !requested.includes(opposite(option))), ...requested];
 }
 
 function fromMount(mount: Mount): MountRequest {
@@ -69,8 +69,8 @@ function fromMount(mount: Mount): MountRequest {
   switch (type) {
     case 'bind': {
       const options = mount.BindOptions ?? {};
-      if (!source.startsWith('/')) refuseMount(type, `invalid mount path: '${source}' mount path must be absolute`);
-      if (options.ReadOnlyForceRecursive && !readOnly) refuseMount(type, 'ReadOnlyForceRecursive needs ReadOnly');
+      if (!source.startsWith('/')) rejectMount(type, `invalid mount path: '${source}' mount path must be absolute`);
+      if (options.ReadOnlyForceRecursive && !readOnly) rejectMount(type, 'ReadOnlyForceRecursive requires ReadOnly');
       return {
         kind: 'bind',
         source,
@@ -85,12 +85,12 @@ function fromMount(mount: Mount): MountRequest {
     case 'volume': {
       const options = mount.VolumeOptions ?? {};
       const driver = options.DriverConfig?.Name ?? '';
-      if (driver !== '' && driver !== 'local') refuseMount(type, `volume driver ${driver} is not supported: use local`);
+      if (driver !== '' && driver !== 'local') rejectMount(type, `volume driver ${driver} is not supported: use local`);
       if (source !== '') checkVolumeName(source);
       const driverOptions = options.DriverConfig?.Options ?? {};
       checkDriverOptions(source, driverOptions);
       if ((options.Subpath ?? '') !== '')
-        throw embeddedError('container-field-not-built', { field: '--mount volume-subpath' });
+        throw embeddedError('container-field-unsupported', { field: '--mount volume-subpath' });
       return {
         kind: 'volume',
         ...(source === '' ? {} : { name: source }),
@@ -115,11 +115,14 @@ function fromMount(mount: Mount): MountRequest {
       };
     }
     default:
-      throw embeddedError('container-field-not-built', { field: `--mount type=${type}` });
+      throw embeddedError('container-field-unsupported', { field: `--mount type=${type}` });
   }
 }
 
-/** `source:target[:options]`; a source that is no path names a volume. As in Docker, a missing directory of the host is made. */
+/**
+ * Parses `source:target[:options]`. A source that is not a path is a volume name. As in Docker, a missing host
+ * directory is created.
+ */
 function fromBind(bind: string): MountRequest {
   const [first = '', second, third = '', ...rest] = bind.split(':');
   if (rest.length > 0 || first === '') throw embeddedError('container-bind-invalid', { bind });
@@ -152,8 +155,8 @@ function fromBind(bind: string): MountRequest {
 }
 
 /**
- * All mounts of a container: its own, then a volume for every path that it or the image names without saying which.
- * Two on one target are refused.
+ * Returns all mounts of a container: the explicit ones, then an anonymous volume for each remaining volume path that
+ * the container or its image declares. Rejects two mounts with the same target.
  */
 export function mountRequests(create: ContainerCreate, imageVolumes: readonly string[]): MountRequest[] {
   const host = create.HostConfig ?? {};
@@ -182,14 +185,20 @@ export function mountRequests(create: ContainerCreate, imageVolumes: readonly st
   return requests;
 }
 
-/** Whether the kernel (major and minor) makes read-only what is mounted below a mount too: mount_setattr came with Linux 5.12. */
+/**
+ * Reports whether a kernel version (major, minor) supports recursive read-only mounts. They need mount_setattr, added
+ * in Linux 5.12.
+ */
 export function hasRecursiveReadOnly([major, minor]: readonly [number, number]): boolean {
   return major > 5 || (major === 5 && minor >= 12);
 }
 
-/** Where the kernel can't, a mount is read-only by itself, as in Docker, unless it must be more. */
-export function refuseForcedReadOnly(create: ContainerCreate, kernel: readonly [number, number]): void {
+/**
+ * Rejects ReadOnlyForceRecursive on kernels that do not support it. As in Docker, other read-only mounts fall back to
+ * non-recursive.
+ */
+export function validateRecursiveReadOnly(create: ContainerCreate, kernel: readonly [number, number]): void {
   const mounts = create.HostConfig?.Mounts ?? [];
   if (hasRecursiveReadOnly(kernel) || !mounts.some((mount) => mount.BindOptions?.ReadOnlyForceRecursive)) return;
-  refuseMount('bind', 'ReadOnlyForceRecursive needs Linux 5.12 or newer');
+  rejectMount('bind', 'ReadOnlyForceRecursive requires Linux 5.12 or later');
 }

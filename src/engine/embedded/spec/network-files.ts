@@ -1,7 +1,7 @@
 import { isLoopbackAddress } from '../../../model/index.ts';
 import { embeddedError } from '../errors.ts';
 
-/** The three files that the engine writes for each container and mounts over the image's own. */
+/** The contents of the files that the engine generates for each container and mounts over the image's versions. */
 export interface NetworkFiles {
   readonly hosts: string;
   readonly hostname: string;
@@ -11,14 +11,20 @@ export interface NetworkFiles {
 export interface NetworkFilesInput {
   readonly hostname: string;
   readonly domainname: string;
-  /** Of the container in its networks. */
+  /** The container's IP addresses on its networks. */
   readonly addresses: readonly string[];
-  /** `name:address`, as Docker's `--add-host`; several names may be separated by spaces, as swarm services have them. */
+  /**
+   * Entries in `name:address` form, as for Docker's `--add-host`. Swarm services may list several names separated by
+   * spaces.
+   */
   readonly extraHosts: readonly string[];
   readonly dns: readonly string[];
   readonly dnsSearch: readonly string[];
   readonly dnsOptions: readonly string[];
-  /** Text of the host's own resolv.conf; loopback servers in it can't be reached from a container and are left out. */
+  /**
+   * The contents of the host's resolv.conf. Its loopback name servers are omitted because a container cannot reach
+   * them.
+   */
   readonly hostResolvConf: string;
 }
 
@@ -32,7 +38,7 @@ const localLines = [
 ];
 
 function hostLine(entry: string): string {
-  // The first colon or equals sign separates: names hold neither, IPv6 addresses hold colons.
+  // Split at the first colon or equals sign. Names contain neither, but IPv6 addresses contain colons.
   const [, names, address] = /^([^:=]+)[:=](.+)$/.exec(entry) ?? [];
   if (address === 'host-gateway') throw embeddedError('container-host-gateway', { entry });
   if (names === undefined || address === undefined || !/^[0-9a-fA-F.:%]+$/.test(address.replace(/^\[(.*)\]$/, '$1')))
@@ -40,30 +46,36 @@ function hostLine(entry: string): string {
   return `${address.replace(/^\[(.*)\]$/, '$1')}\t${names}`;
 }
 
-/** A host that has a domain is known without it as well, wherever the two were given. */
+/**
+ * Returns the fully qualified name plus the short name, whether the domain came from `domainname` or was part of
+ * `hostname`.
+ */
 function hostNames({ hostname, domainname }: NetworkFilesInput): string {
   const full = domainname === '' ? hostname : `${hostname}.${domainname}`;
   const [first = ''] = full.split('.', 1);
   return first === full ? full : `${full} ${first}`;
 }
 
-const rowsOf = (text: string, keyword: string): string[] =>
+const directiveValues = (text: string, keyword: string): string[] =>
   text
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line.split(/\s+/)[0] === keyword)
     .map((line) => line.slice(keyword.length).trim());
 
+/** Generates the contents of a container's /etc/hosts, /etc/hostname and /etc/resolv.conf. */
 export function networkFiles(input: NetworkFilesInput): NetworkFiles {
   const names = hostNames(input);
   const addresses = input.addresses.length > 0 ? input.addresses : ['127.0.0.1'];
-  const hostServers = rowsOf(input.hostResolvConf, 'nameserver').filter((server) => !isLoopbackAddress(server));
+  const hostServers = directiveValues(input.hostResolvConf, 'nameserver').filter(
+    (server) => !isLoopbackAddress(server),
+  );
   const servers = input.dns.length > 0 ? input.dns : hostServers;
   const search =
     input.dnsSearch.length > 0
       ? input.dnsSearch.filter((name) => name !== '.')
-      : rowsOf(input.hostResolvConf, 'search');
-  const options = input.dnsOptions.length > 0 ? input.dnsOptions : rowsOf(input.hostResolvConf, 'options');
+      : directiveValues(input.hostResolvConf, 'search');
+  const options = input.dnsOptions.length > 0 ? input.dnsOptions : directiveValues(input.hostResolvConf, 'options');
   const resolvLines = [
     ...servers.map((server) => `nameserver ${server}`),
     ...(search.length > 0 ? [`search ${search.join(' ')}`] : []),

@@ -1,4 +1,7 @@
-/** The parts of the OCI runtime specification 1.0 that we write. 64-bit numbers may be bigints; `encodeOci` prints them. */
+/**
+ * The subset of the OCI runtime specification 1.0 that the engine writes. 64-bit numbers may be bigints, which
+ * `encodeOci` serializes.
+ */
 export interface OciConfig {
   readonly ociVersion: string;
   readonly process: OciProcess;
@@ -77,7 +80,7 @@ export interface OciSeccomp {
 
 const BIGINT_MARK = '\u0000integer:';
 
-/** JSON with bigints as plain numbers to the digit. */
+/** Serializes a value as JSON, writing bigints as numbers without losing precision. */
 export function encodeOci(value: unknown): string {
   const text = JSON.stringify(value, (_key, member: unknown) =>
     typeof member === 'bigint' ? BIGINT_MARK + member.toString() : member,

@@ -3,12 +3,12 @@ import { embeddedError } from '../errors.ts';
 import { deviceRules } from '../security/paths.ts';
 import type { OciResources } from './oci.ts';
 
-/** Docker's smallest memory limit: below it no process gets going. */
+/** Docker's minimum memory limit. A process cannot start with less. */
 const MIN_MEMORY_BYTES = 6 * 1_048_576;
-/** Length of a scheduling period, in microseconds; the kernel's own default and Docker's. */
+/** The CPU scheduling period in microseconds, which is the default of both the kernel and Docker. */
 const CPU_PERIOD_US = 100_000;
 const NANO = 1_000_000_000;
-/** The kernel refuses a smaller share of a period than this. */
+/** The smallest CPU quota that the kernel accepts. */
 const MIN_CPU_QUOTA_US = 1_000;
 
 export interface ResourceHost {
@@ -17,27 +17,30 @@ export interface ResourceHost {
   readonly canLimitSwap: boolean;
 }
 
-/** A container's limits for runc. Without a swap limit of its own a container may swap as much again as its memory, as in Docker. */
+/**
+ * Converts a container's resource limits to the OCI format. As in Docker, the default swap allowance equals the memory
+ * limit.
+ */
 export function resolveResources(config: HostConfig, host: ResourceHost): OciResources {
   const limit = Number(config.Memory ?? 0);
   const swap = Number(config.MemorySwap ?? 0);
   const swappiness = config.MemorySwappiness === undefined ? -1 : Number(config.MemorySwappiness);
   const nanoCpus = Number(config.NanoCpus ?? 0);
   const pids = Number(config.PidsLimit ?? 0);
-  const refuse = (why: string): never => {
-    throw embeddedError('container-resources-invalid', { why });
+  const reject = (reason: string): never => {
+    throw embeddedError('container-resources-invalid', { reason });
   };
-  if (limit !== 0 && limit < MIN_MEMORY_BYTES) refuse('Minimum memory limit allowed is 6MB');
-  if (swap > 0 && limit === 0) refuse('You should always set the Memory limit when using Memoryswap limit, see usage');
-  if (swap > 0 && swap < limit) refuse('Minimum memoryswap limit should be larger than memory limit, see usage');
+  if (limit !== 0 && limit < MIN_MEMORY_BYTES) reject('Minimum memory limit allowed is 6MB');
+  if (swap > 0 && limit === 0) reject('You should always set the Memory limit when using Memoryswap limit, see usage');
+  if (swap > 0 && swap < limit) reject('Minimum memoryswap limit should be larger than memory limit, see usage');
   if (swappiness < -1 || swappiness > 100)
-    refuse(`Invalid value: ${swappiness}, valid memory swappiness range is 0-100`);
+    reject(`Invalid value: ${swappiness}, valid memory swappiness range is 0-100`);
   if (nanoCpus < 0 || nanoCpus > host.cpus * NANO)
-    refuse(`range of CPUs is from 0.01 to ${host.cpus}.00, as there are only ${host.cpus} CPUs available`);
+    reject(`range of CPUs is from 0.01 to ${host.cpus}.00, as there are only ${host.cpus} CPUs available`);
   const memory = {
     ...(limit > 0 ? { limit } : {}),
     ...(limit > 0 && host.canLimitSwap ? { swap: swap === 0 ? limit * 2 : swap } : {}),
-    // cgroup v2 has no swappiness of its own; the kernel's setting holds there.
+    // cgroup v2 has no per-cgroup swappiness, so the host's setting applies.
     ...(swappiness >= 0 && host.cgroupVersion === 1 ? { swappiness } : {}),
   };
   return {
@@ -55,8 +58,8 @@ export function resolveResources(config: HostConfig, host: ResourceHost): OciRes
   };
 }
 
-/** Kernel settings that belong to the container's own IPC namespace. */
-const ipc = new Set([
+/** Sysctls that are scoped to the container's IPC namespace. */
+const ipcSysctls = new Set([
   'kernel.msgmax',
   'kernel.msgmnb',
   'kernel.msgmni',
@@ -67,21 +70,22 @@ const ipc = new Set([
   'kernel.shm_rmid_forced',
 ]);
 
-/** Docker's: everybody may bind low ports and ping in a network namespace of their own. */
+/** Docker's defaults for a private network namespace, which let any user bind low ports and use ping. */
 const networkDefaults = {
   'net.ipv4.ip_unprivileged_port_start': '0',
   'net.ipv4.ping_group_range': '0 2147483647',
 } as const;
 
-/** Settings of a container; one that would change the host is refused. */
+/** Returns a container's sysctls including the defaults. Rejects any sysctl that would affect the host. */
 export function resolveSysctls(
-  asked: Readonly<Record<string, string>>,
+  requested: Readonly<Record<string, string>>,
   hasOwnNetwork: boolean,
 ): Readonly<Record<string, string>> {
-  for (const name of Object.keys(asked)) {
-    const isOwn = ipc.has(name) || name.startsWith('fs.mqueue.') || (name.startsWith('net.') && hasOwnNetwork);
-    if (!isOwn || !/^[a-zA-Z0-9_./-]+$/.test(name) || name.includes('..'))
+  for (const name of Object.keys(requested)) {
+    const isNamespaced =
+      ipcSysctls.has(name) || name.startsWith('fs.mqueue.') || (name.startsWith('net.') && hasOwnNetwork);
+    if (!isNamespaced || !/^[a-zA-Z0-9_./-]+$/.test(name) || name.includes('..'))
       throw embeddedError('container-sysctl-invalid', { name });
   }
-  return { ...(hasOwnNetwork ? networkDefaults : {}), ...asked };
+  return { ...(hasOwnNetwork ? networkDefaults : {}), ...requested };
 }

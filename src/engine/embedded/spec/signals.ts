@@ -1,7 +1,7 @@
 import { embeddedError } from '../errors.ts';
 
 /** Linux signal numbers (x86 and ARM). */
-const numbers: Readonly<Record<string, number>> = {
+const signalNumbers: Readonly<Record<string, number>> = {
   HUP: 1,
   INT: 2,
   QUIT: 3,
@@ -41,7 +41,10 @@ const numbers: Readonly<Record<string, number>> = {
 };
 const MAX_SIGNAL = 64;
 
-/** A signal by name (with or without `SIG`, also `RTMIN+3`) or number; `''` is `SIGTERM`. */
+/**
+ * Parses a signal number or name, with or without `SIG`, including forms such as `RTMIN+3`. An empty string means
+ * `SIGTERM`.
+ */
 export function parseSignal(text: string): number {
   const name = text.toUpperCase().replace(/^SIG/, '');
   if (name === '') return 15;
@@ -52,7 +55,7 @@ export function parseSignal(text: string): number {
       ? realTime[1] === 'MIN+'
         ? 34 + Number(realTime[2])
         : 64 - Number(realTime[2])
-      : numbers[name];
+      : signalNumbers[name];
   if (number === undefined || number < 1 || number > MAX_SIGNAL)
     throw embeddedError('container-signal-invalid', { signal: text });
   return number;

@@ -4,13 +4,13 @@ import { commandLine, logSettings } from '../containers/create.ts';
 import { parseTimeNs } from '../logs/reader.ts';
 import { defaultCapabilities } from '../security/capabilities.ts';
 import { buildConfig, type ContainerPlan } from './build.ts';
-import { mergeEnvironment, shownEnvironment } from './environment.ts';
-import { hasRecursiveReadOnly, mountRequests, refuseForcedReadOnly } from './mounts.ts';
+import { inspectEnvironment, mergeEnvironment } from './environment.ts';
+import { hasRecursiveReadOnly, mountRequests, validateRecursiveReadOnly } from './mounts.ts';
 import { networkFiles } from './network-files.ts';
 import { encodeOci } from './oci.ts';
 import { resolveResources, resolveSysctls } from './resources.ts';
 import { parseSignal } from './signals.ts';
-import { refuseUnbuilt } from './unsupported.ts';
+import { rejectUnsupported } from './unsupported.ts';
 import { resolveUser } from './user.ts';
 
 const plan: ContainerPlan = {
@@ -38,15 +38,15 @@ const plan: ContainerPlan = {
 };
 
 describe('config.json', () => {
-  test('the whole document of a plain container', () => {
+  test('matches the snapshot for a default container', () => {
     expect(JSON.parse(encodeOci(buildConfig(plan)))).toMatchSnapshot();
   });
 
-  test('64-bit numbers are written to the digit', () => {
+  test('writes 64-bit numbers without losing precision', () => {
     expect(encodeOci(buildConfig(plan))).toContain('"hard":18446744073709551615');
   });
 
-  test('a user other than root has no capability in force', () => {
+  test('gives a non-root user no effective capabilities', () => {
     const { capabilities } = buildConfig({ ...plan, user: { uid: 5, gid: 5, additionalGids: [], home: '/' } }).process;
     expect(capabilities).toEqual({
       bounding: defaultCapabilities,
@@ -57,7 +57,7 @@ describe('config.json', () => {
     });
   });
 
-  test("namespaces: own, joined, the host's; cgroup version 2 gets one more", () => {
+  test('uses a private, joined or host network namespace, and adds a cgroup namespace with cgroup v2', () => {
     const types = (changes: Partial<ContainerPlan>): string[] =>
       buildConfig({ ...plan, ...changes }).linux.namespaces.map(({ type, path }) =>
         path === undefined ? type : `${type}=${path}`,
@@ -74,7 +74,7 @@ describe('config.json', () => {
     ]);
   });
 
-  test('mounts of the user: parents first, replacing ours of the same place; init in front of the command', () => {
+  test('sorts user mounts with parents first, lets them replace default mounts, and prepends init to the command', () => {
     const bind = {
       kind: 'bind',
       source: '/s',
@@ -93,31 +93,35 @@ describe('config.json', () => {
       ],
     });
     expect(config.process.args).toEqual(['/sbin/docker-init', '--', 'sleep', '1']);
-    const places = config.mounts.map(({ destination }) => destination);
-    expect(places.filter((place) => /^\/(a|dev\/shm)/.test(place))).toEqual(['/a', '/dev/shm', '/a/b/c']);
+    const destinations = config.mounts.map(({ destination }) => destination);
+    expect(destinations.filter((destination) => /^\/(a|dev\/shm)/.test(destination))).toEqual([
+      '/a',
+      '/dev/shm',
+      '/a/b/c',
+    ]);
     expect(config.mounts.filter(({ destination }) => destination === '/dev/shm')).toHaveLength(1);
     expect(config.mounts.at(-1)?.options).toEqual(['rbind', 'ro', 'rro', 'rprivate']);
   });
 
-  test('an older kernel, which can’t make what is mounted below read-only too, is not asked to', () => {
+  test('does not request recursive read-only mounts on kernels that do not support them', () => {
     const bind = { kind: 'bind', source: '/s', target: '/t', readOnly: true, shallowReadOnly: false } as const;
     const mounts = [{ ...bind, recursive: true, propagation: 'rprivate' }];
-    const { mounts: made } = buildConfig({ ...plan, hasRecursiveReadOnly: false, mounts });
-    expect(made.find(({ destination }) => destination === '/t')?.options).toEqual(['rbind', 'ro', 'rprivate']);
+    const { mounts: configMounts } = buildConfig({ ...plan, hasRecursiveReadOnly: false, mounts });
+    expect(configMounts.find(({ destination }) => destination === '/t')?.options).toEqual(['rbind', 'ro', 'rprivate']);
     expect(hasRecursiveReadOnly([5, 10])).toBe(false);
     expect(hasRecursiveReadOnly([5, 12])).toBe(true);
     expect(hasRecursiveReadOnly([6, 1])).toBe(true);
     const HostConfig = { Mounts: [{ Type: 'bind', BindOptions: { ReadOnlyForceRecursive: true } }] } as const;
-    expect(() => refuseForcedReadOnly({ Image: 'i', HostConfig }, [5, 10])).toThrow('Linux 5.12');
-    expect(() => refuseForcedReadOnly({ Image: 'i', HostConfig }, [5, 12])).not.toThrow();
+    expect(() => validateRecursiveReadOnly({ Image: 'i', HostConfig }, [5, 10])).toThrow('Linux 5.12');
+    expect(() => validateRecursiveReadOnly({ Image: 'i', HostConfig }, [5, 12])).not.toThrow();
   });
 
-  test('a mount of the user over a directory does not hide the files that are mounted within it', () => {
+  test('mounts generated files after a user mount of their parent directory', () => {
     const volume = { kind: 'tmpfs', options: [] } as const;
     const mounts = ['/etc', '/etc/hosts', '/sbin'].map((target) => ({ ...volume, target }));
     const config = buildConfig({ ...plan, initPath: '/usr/bin/catatonit', mounts });
-    const places = config.mounts.map(({ destination, type }) => `${type} ${destination}`).slice(7);
-    expect(places).toEqual([
+    const destinations = config.mounts.map(({ destination, type }) => `${type} ${destination}`).slice(7);
+    expect(destinations).toEqual([
       'tmpfs /etc',
       'tmpfs /sbin',
       'bind /etc/resolv.conf',
@@ -133,25 +137,25 @@ test.each([
   { create: { Cmd: ['x'] }, image: { Entrypoint: ['e'], Cmd: ['c'] }, line: ['e', 'x'] },
   { create: { Entrypoint: ['n'] }, image: { Entrypoint: ['e'], Cmd: ['c'] }, line: ['n'] },
   { create: { Entrypoint: [''], Cmd: ['x'] }, image: { Entrypoint: ['e'] }, line: ['x'] },
-])('command line of $create on $image', ({ create, image, line }) => {
+])('builds the command line for $create with image $image', ({ create, image, line }) => {
   expect(commandLine({ Image: 'i', ...create }, image)).toEqual(line);
 });
 
 describe('environment', () => {
-  test('later wins, a bare name removes, HOME only if nobody sets it', () => {
-    const own = { hostname: 'h', tty: true, home: '/root' };
-    expect(mergeEnvironment(own, ['PATH=/i', 'A=1', 'B=2'], ['A=3', 'B'])).toEqual([
+  test('lets later entries win, unsets bare names, and adds HOME only if it is unset', () => {
+    const defaults = { hostname: 'h', tty: true, home: '/root' };
+    expect(mergeEnvironment(defaults, ['PATH=/i', 'A=1', 'B=2'], ['A=3', 'B'])).toEqual([
       'PATH=/i',
       'HOSTNAME=h',
       'TERM=xterm',
       'A=3',
       'HOME=/root',
     ]);
-    expect(mergeEnvironment({ ...own, tty: false }, ['HOME=/x'])).toContain('HOME=/x');
+    expect(mergeEnvironment({ ...defaults, tty: false }, ['HOME=/x'])).toContain('HOME=/x');
   });
 
-  test('as shown: a PATH is always there', () => {
-    expect(shownEnvironment(['A=1'], ['A=2'])).toEqual(['A=2', expect.stringMatching(/^PATH=/)]);
+  test('always includes PATH in the inspect output', () => {
+    expect(inspectEnvironment(['A=1'], ['A=2'])).toEqual(['A=2', expect.stringMatching(/^PATH=/)]);
   });
 });
 
@@ -172,7 +176,7 @@ describe('users', () => {
     expect(resolveUser(user, [], accounts)).toEqual(is);
   });
 
-  test('added groups by name and number; what is unknown is named', () => {
+  test('resolves additional groups by name or ID, and reports unknown users and groups', () => {
     expect(resolveUser('app', ['root', '500'], accounts).additionalGids).toEqual([1001, 10, 0, 500]);
     expect(() => resolveUser('ghost', [], accounts)).toThrow(
       'unable to find user ghost: no matching entries in passwd file',
@@ -183,10 +187,11 @@ describe('users', () => {
 });
 
 describe('mount requests', () => {
-  const of = (HostConfig: object, volumes: string[] = []) => mountRequests({ Image: 'i', HostConfig }, volumes);
-  test('all spellings', () => {
+  const parseMounts = (HostConfig: object, volumes: string[] = []) =>
+    mountRequests({ Image: 'i', HostConfig }, volumes);
+  test('parses every mount syntax', () => {
     expect(
-      of({ Binds: ['/a:/b:ro', 'vol:/c', '/only'], Tmpfs: { '/t': 'size=5m,exec' } }, ['/c', '/d/../e']),
+      parseMounts({ Binds: ['/a:/b:ro', 'vol:/c', '/only'], Tmpfs: { '/t': 'size=5m,exec' } }, ['/c', '/d/../e']),
     ).toMatchObject([
       { kind: 'bind', source: '/a', target: '/b', readOnly: true, createSource: true },
       { kind: 'volume', name: 'vol', target: '/c', readOnly: false },
@@ -212,17 +217,17 @@ describe('mount requests', () => {
     [{ Binds: ['/a:/x', '/b:/x'] }, 'Duplicate mount point: /x'],
     [{ Binds: ['a:b:c:d'] }, 'invalid volume specification'],
     [{ Binds: ['new/x:/t'] }, 'create new/x: "new/x" includes invalid characters for a local volume name'],
-  ])('%j is refused', (config, text) => {
-    expect(() => of(config)).toThrow(text);
+  ])('rejects %j', (config, text) => {
+    expect(() => parseMounts(config)).toThrow(text);
   });
 });
 
-test('a path without a source gets a volume, from the command line as from the image', () => {
+test('creates anonymous volumes for paths declared by the container or the image', () => {
   const requests = mountRequests({ Image: 'i', Volumes: { '/own': {}, '/both': {} } }, ['/both', '/image']);
   expect(requests.map(({ target }) => target)).toEqual(['/own', '/both', '/image']);
 });
 
-describe('what is not built is refused by the name that people know', () => {
+describe('unsupported fields are rejected with their CLI flag name', () => {
   test.each([
     [
       { HostConfig: { PortBindings: { '80/tcp': [{ HostPort: '80' }] } } },
@@ -231,34 +236,34 @@ describe('what is not built is refused by the name that people know', () => {
     [{ HostConfig: { RestartPolicy: { Name: 'always' } } }, '--restart always (HostConfig.RestartPolicy) is not'],
     [{ HostConfig: { NetworkMode: 'bridge' } }, '--network bridge (HostConfig.NetworkMode) is not'],
     [{ HostConfig: { LogConfig: { Type: 'syslog' } } }, '--log-driver syslog (HostConfig.LogConfig.Type) is not'],
-    [{ HostConfig: { NobodyKnows: [1] } }, 'HostConfig.NobodyKnows is not'],
+    [{ HostConfig: { UnknownField: [1] } }, 'HostConfig.UnknownField is not'],
     [{ MacAddress: '02:00:00:00:00:01' }, '--mac-address 02:00:00:00:00:01 (MacAddress) is not'],
     [{ NetworkingConfig: { EndpointsConfig: { default: { IPAMConfig: { IPv4Address: '10.0.0.1' } } } } }, '--ip ('],
   ])('%j', (create, text) => {
-    // Clients send more than the port's shape knows.
-    expect(() => refuseUnbuilt({ Image: 'i', ...create } as ContainerCreate, false)).toThrow(text);
+    // Clients send fields that the engine's request type does not declare.
+    expect(() => rejectUnsupported({ Image: 'i', ...create } as ContainerCreate, false)).toThrow(text);
   });
-  test('what asks for nothing passes', () => {
+  test('accepts fields with default values', () => {
     const HostConfig = { AutoRemove: false, RestartPolicy: { Name: 'no' }, VolumeDriver: 'local', Devices: [] };
     const NetworkingConfig = { EndpointsConfig: { default: { IPAMConfig: null, Aliases: [] }, none: null } };
-    expect(() => refuseUnbuilt({ Image: 'i', HostConfig, NetworkingConfig }, false)).not.toThrow();
+    expect(() => rejectUnsupported({ Image: 'i', HostConfig, NetworkingConfig }, false)).not.toThrow();
   });
 });
 
-test('a hostname leads to the container’s addresses, with its domain and without', () => {
+test("maps the hostname to the container's addresses, with and without its domain", () => {
   const none = { extraHosts: [], dns: [], dnsSearch: [], dnsOptions: [], hostResolvConf: '' };
   const addresses = ['10.0.1.3', 'fd00::3'];
-  const lastOf = (hostname: string, domainname: string) =>
+  const lastHostLines = (hostname: string, domainname: string) =>
     networkFiles({ ...none, hostname, domainname, addresses })
       .hosts.split('\n')
       .slice(-3);
-  expect(lastOf('bee', '')).toEqual(['10.0.1.3\tbee', 'fd00::3\tbee', '']);
-  const whole = ['10.0.1.3\tbee.hive.example bee', 'fd00::3\tbee.hive.example bee', ''];
-  expect(lastOf('bee', 'hive.example')).toEqual(whole);
-  expect(lastOf('bee.hive.example', '')).toEqual(whole);
+  expect(lastHostLines('bee', '')).toEqual(['10.0.1.3\tbee', 'fd00::3\tbee', '']);
+  const expectedLines = ['10.0.1.3\tbee.hive.example bee', 'fd00::3\tbee.hive.example bee', ''];
+  expect(lastHostLines('bee', 'hive.example')).toEqual(expectedLines);
+  expect(lastHostLines('bee.hive.example', '')).toEqual(expectedLines);
 });
 
-test('hosts and resolv.conf: own entries, loopback servers of the host left out', () => {
+test("adds extra hosts to /etc/hosts and omits the host's loopback name servers from resolv.conf", () => {
   const input = {
     hostname: 'bee',
     domainname: 'hive',
@@ -283,7 +288,7 @@ test('hosts and resolv.conf: own entries, loopback servers of the host left out'
 
 describe('resources', () => {
   const host = { cpus: 2, cgroupVersion: 1, canLimitSwap: true } as const;
-  test('swap defaults to as much again; processors become a quota', () => {
+  test('defaults swap to the size of the memory limit and converts CPUs to a quota', () => {
     expect(resolveResources({ Memory: 10_000_000, NanoCpus: 1_500_000_000, PidsLimit: 9 }, host)).toMatchObject({
       memory: { limit: 10_000_000, swap: 20_000_000 },
       cpu: { period: 100_000, quota: 150_000 },
@@ -305,7 +310,7 @@ describe('resources', () => {
     [{ Memory: 10_000_000, MemorySwap: 7_000_000 }, 'should be larger than memory limit'],
     [{ NanoCpus: 3_000_000_000 }, 'there are only 2 CPUs available'],
     [{ MemorySwappiness: 101 }, 'swappiness range is 0-100'],
-  ])('%j is refused', (config, text) => {
+  ])('rejects %j', (config, text) => {
     expect(() => resolveResources(config, host)).toThrow(text);
   });
 });
@@ -317,14 +322,14 @@ test.each([
   ['3', 3],
   ['RTMIN+3', 37],
   ['SIGRTMAX-1', 63],
-])('signal %s is %i', (text, number) => {
+])('parses signal %s as %i', (text, number) => {
   expect(parseSignal(text)).toBe(number);
 });
-test.each(['SIGNOPE', '0', '65', '-1'])('signal %s is refused', (text) => {
+test.each(['SIGNOPE', '0', '65', '-1'])('rejects signal %s', (text) => {
   expect(() => parseSignal(text)).toThrow(`invalid signal: ${text}`);
 });
 
-test('sysctls: only those of namespaces of its own', () => {
+test("allows only sysctls in the container's own namespaces", () => {
   expect(resolveSysctls({ 'net.core.somaxconn': '5' }, true)).toMatchObject({
     'net.core.somaxconn': '5',
     'net.ipv4.ip_unprivileged_port_start': '0',
@@ -334,7 +339,7 @@ test('sysctls: only those of namespaces of its own', () => {
   expect(() => resolveSysctls({ 'net.core.somaxconn': '5' }, false)).toThrow('net.core.somaxconn');
 });
 
-test("log settings: bounded by default, sizes in Docker's units", () => {
+test("bounds logs by default and parses sizes in Docker's units", () => {
   expect(logSettings(undefined)).toEqual({ driver: 'json-file', maxFiles: 3, maxSizeBytes: 10_485_760 });
   expect(logSettings({ Type: 'json-file', Config: { 'max-size': '1.5m', 'max-file': '5' } })).toEqual({
     driver: 'json-file',
@@ -345,7 +350,7 @@ test("log settings: bounded by default, sizes in Docker's units", () => {
     expect(() => logSettings({ Config })).toThrow(Object.values(Config)[0]);
 });
 
-test('fields that are not built are refused by name, those that ask for nothing are not', () => {
+test('rejects unsupported fields by name unless they have zero values', () => {
   const zero = {
     Privileged: false,
     CpuShares: 0,
@@ -356,23 +361,23 @@ test('fields that are not built are refused by name, those that ask for nothing 
     MaskedPaths: null,
     ReadonlyPaths: null,
   };
-  expect(() => refuseUnbuilt({ Image: 'i', HostConfig: zero }, false)).not.toThrow();
+  expect(() => rejectUnsupported({ Image: 'i', HostConfig: zero }, false)).not.toThrow();
   for (const [field, value] of Object.entries({
     Privileged: true,
     CpuShares: 5,
     RestartPolicy: { Name: 'always' },
     PortBindings: { '80/tcp': [{ HostPort: '80' }] },
     NetworkMode: 'container:x',
-    // Of `--security-opt systempaths=unconfined`.
+    // The CLI sends these for `--security-opt systempaths=unconfined`.
     MaskedPaths: [],
     ReadonlyPaths: [],
   }))
-    expect(() => refuseUnbuilt({ Image: 'i', HostConfig: { [field]: value } }, false), field).toThrow(
+    expect(() => rejectUnsupported({ Image: 'i', HostConfig: { [field]: value } }, false), field).toThrow(
       `(HostConfig.${field})`,
     );
 });
 
-test('times of a request: RFC 3339 or seconds, to the nanosecond', () => {
+test('parses RFC 3339 times and Unix seconds with nanosecond precision', () => {
   expect(parseTimeNs('2023-11-14T22:13:20.120000001Z')).toBe(1_700_000_000_120_000_001n);
   expect(parseTimeNs('2023-11-14T23:13:20+01:00')).toBe(1_700_000_000_000_000_000n);
   expect(parseTimeNs('1700000000.5')).toBe(1_700_000_000_500_000_000n);

@@ -1,8 +1,8 @@
 import type { ContainerCreate, HostConfig } from '../../port/container.ts';
 import { embeddedError } from '../errors.ts';
 
-/** Fields of `HostConfig` that are built. */
-const built = new Set([
+/** The `HostConfig` fields that the engine supports. */
+const supportedFields = new Set([
   'NetworkMode',
   'Memory',
   'MemorySwap',
@@ -27,13 +27,13 @@ const built = new Set([
   'OomScoreAdj',
   'LogConfig',
   'AutoRemove',
-  // The client's own: the size of its first terminal, the file that it writes the id to.
+  // These concern only the client: its initial terminal size and the file to which it writes the container ID.
   'ConsoleSize',
   'ContainerIDFile',
 ]);
 
-/** Values that ask for what is so anyway. */
-const idleValues: Readonly<Record<string, readonly unknown[]>> = {
+/** Values of unsupported fields that are accepted because they match what the engine does anyway. */
+const noopValues: Readonly<Record<string, readonly unknown[]>> = {
   IpcMode: ['private', 'shareable'],
   CgroupnsMode: ['host', 'private'],
   Runtime: ['runc'],
@@ -42,8 +42,8 @@ const idleValues: Readonly<Record<string, readonly unknown[]>> = {
   VolumeDriver: ['local'],
 };
 
-/** What users of the CLI call a field; of others the name says it all. */
-const options: Readonly<Record<string, string>> = {
+/** The CLI flag for each field, for error messages. Fields without an entry are reported by their API name. */
+const cliFlags: Readonly<Record<string, string>> = {
   'HostConfig.Annotations': '--annotation',
   'HostConfig.BlkioDeviceReadBps': '--device-read-bps',
   'HostConfig.BlkioDeviceReadIOps': '--device-read-iops',
@@ -92,48 +92,56 @@ const options: Readonly<Record<string, string>> = {
   MacAddress: '--mac-address',
 };
 
-/** An empty list of these takes Docker's own away, as `--security-opt systempaths=unconfined` asks. */
-const lists: readonly string[] = ['MaskedPaths', 'ReadonlyPaths'];
+/**
+ * For these fields an empty list is meaningful: it removes Docker's defaults, as with `--security-opt
+ * systempaths=unconfined`.
+ */
+const pathListFields: readonly string[] = ['MaskedPaths', 'ReadonlyPaths'];
 
-function isNothing(value: unknown): boolean {
+function isZeroValue(value: unknown): boolean {
   if (value === undefined || value === null || value === '' || value === 0 || value === false) return true;
   if (Array.isArray(value)) return value.length === 0;
-  return typeof value === 'object' && Object.values(value).every(isNothing);
+  return typeof value === 'object' && Object.values(value).every(isZeroValue);
 }
 
-/** A field as people know it: its option, with the value where that is one word, and where it stands in the API. */
-export function refuseField(field: string, value: unknown): never {
-  const word = typeof value === 'string' || typeof value === 'number' ? ` ${value}` : '';
-  const option = options[field];
-  throw embeddedError('container-field-not-built', {
-    field: option === undefined ? `${field}${word}` : `${option}${word} (${field})`,
+/**
+ * Throws the error for an unsupported field. The message includes the CLI flag, the value if it is a scalar, and the
+ * API field name.
+ */
+export function rejectField(field: string, value: unknown): never {
+  const valueSuffix = typeof value === 'string' || typeof value === 'number' ? ` ${value}` : '';
+  const flag = cliFlags[field];
+  throw embeddedError('container-field-unsupported', {
+    field: flag === undefined ? `${field}${valueSuffix}` : `${flag}${valueSuffix} (${field})`,
   });
 }
 
-/** Refuses by name every wish that the engine would otherwise ignore. */
-export function refuseUnbuilt(create: ContainerCreate, hasNamespace: boolean): void {
-  if (!isNothing(create.MacAddress)) refuseField('MacAddress', create.MacAddress);
-  refuseHostConfig(create.HostConfig ?? {}, hasNamespace);
+/** Rejects every setting that the engine would otherwise silently ignore, and names it in the error. */
+export function rejectUnsupported(create: ContainerCreate, hasNamespace: boolean): void {
+  if (!isZeroValue(create.MacAddress)) rejectField('MacAddress', create.MacAddress);
+  rejectUnsupportedHostConfig(create.HostConfig ?? {}, hasNamespace);
   for (const endpoint of Object.values(create.NetworkingConfig?.EndpointsConfig ?? {})) {
     for (const [field, value] of Object.entries(endpoint ?? {}))
-      if (!isNothing(value)) refuseField(`NetworkingConfig.${field}`, value);
+      if (!isZeroValue(value)) rejectField(`NetworkingConfig.${field}`, value);
   }
 }
 
-function refuseHostConfig(config: HostConfig, hasNamespace: boolean): void {
+function rejectUnsupportedHostConfig(config: HostConfig, hasNamespace: boolean): void {
   const restart = config.RestartPolicy?.Name ?? '';
   if (config.AutoRemove === true && !['', 'no'].includes(restart))
     throw embeddedError('container-auto-remove-restarts');
   for (const [field, value] of Object.entries(config)) {
-    // Who made the namespace leads the ports there.
+    // The creator of the network namespace is responsible for publishing its ports.
     if (hasNamespace && field === 'PortBindings') continue;
-    const asked: unknown = field === 'RestartPolicy' ? config.RestartPolicy?.Name : value;
-    const asksForNothing = lists.includes(field) ? asked === null || asked === undefined : isNothing(asked);
-    if (built.has(field) || asksForNothing || idleValues[field]?.includes(asked)) continue;
-    refuseField(`HostConfig.${field}`, asked);
+    const requested: unknown = field === 'RestartPolicy' ? config.RestartPolicy?.Name : value;
+    const isUnset = pathListFields.includes(field)
+      ? requested === null || requested === undefined
+      : isZeroValue(requested);
+    if (supportedFields.has(field) || isUnset || noopValues[field]?.includes(requested)) continue;
+    rejectField(`HostConfig.${field}`, requested);
   }
   const mode = config.NetworkMode ?? '';
-  if (!hasNamespace && !['', 'default', 'none', 'host'].includes(mode)) refuseField('HostConfig.NetworkMode', mode);
+  if (!hasNamespace && !['', 'default', 'none', 'host'].includes(mode)) rejectField('HostConfig.NetworkMode', mode);
   const driver = config.LogConfig?.Type ?? '';
-  if (!['', 'json-file', 'none'].includes(driver)) refuseField('HostConfig.LogConfig.Type', driver);
+  if (!['', 'json-file', 'none'].includes(driver)) rejectField('HostConfig.LogConfig.Type', driver);
 }

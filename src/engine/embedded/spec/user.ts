@@ -1,65 +1,69 @@
 import { embeddedError } from '../errors.ts';
 
-/** Whom a container's process runs as. */
+/** The user and groups that a container's process runs as. */
 export interface ResolvedUser {
   readonly uid: number;
   readonly gid: number;
   readonly additionalGids: readonly number[];
-  /** From passwd; Docker sets HOME from it. */
+  /** The home directory from passwd, which Docker uses for HOME. */
   readonly home: string;
 }
 
-/** What of the image decides it: the text of its files, empty where it has none. */
-export interface Accounts {
+/** The contents of the image's /etc/passwd and /etc/group. A missing file is an empty string. */
+export interface AccountFiles {
   readonly passwd: string;
   readonly group: string;
 }
 
-/** Linux takes ids below 2^31 through all of its interfaces; Docker refuses others. */
+/** Docker rejects IDs of 2^31 and above, because not all Linux interfaces support them. */
 const MAX_ID = 2 ** 31 - 1;
 
-const rows = (text: string): string[][] => text.split('\n').map((line) => line.trim().split(':'));
+const parseRows = (text: string): string[][] => text.split('\n').map((line) => line.trim().split(':'));
 
-function numeric(text: string): number | undefined {
+function parseId(text: string): number | undefined {
   return /^\d+$/.test(text) && Number(text) <= MAX_ID ? Number(text) : undefined;
 }
 
 /**
- * `user`, `user:group`, each a name or a number, `''` for root; `groups` are Docker's `--group-add`. A name wins over a number of
- * the same spelling; a number needs no entry. Without a group of its own a known user gets its passwd group and the supplementary
- * groups that list it, an unknown number gets group 0.
+ * Resolves `user` or `user:group` against the image's account files.
+ *
+ * Each part is a name or a numeric ID, and an empty user means root. A name takes precedence over an identical ID, and
+ * an ID needs no entry. Without an explicit group, a user in passwd gets its primary and supplementary groups, and any
+ * other ID gets group 0.
+ *
+ * @param groups Additional groups, as for Docker's `--group-add`.
  */
-export function resolveUser(user: string, groups: readonly string[], accounts: Accounts): ResolvedUser {
+export function resolveUser(user: string, groups: readonly string[], accounts: AccountFiles): ResolvedUser {
   const separator = user.indexOf(':');
   const userPart = separator < 0 ? user : user.slice(0, separator);
   const groupPart = separator < 0 ? '' : user.slice(separator + 1);
-  const passwd = rows(accounts.passwd).filter((row) => row.length >= 4);
-  const wanted = userPart === '' ? '0' : userPart;
-  const entry = passwd.find((row) => row[0] === wanted) ?? passwd.find((row) => row[2] === wanted);
-  const uid = numeric(entry?.[2] ?? wanted);
+  const passwd = parseRows(accounts.passwd).filter((row) => row.length >= 4);
+  const userKey = userPart === '' ? '0' : userPart;
+  const entry = passwd.find((row) => row[0] === userKey) ?? passwd.find((row) => row[2] === userKey);
+  const uid = parseId(entry?.[2] ?? userKey);
   if (uid === undefined)
     throw embeddedError('container-user-unknown', {
-      why: /^\d+$/.test(wanted)
+      reason: /^\d+$/.test(userKey)
         ? `uids and gids must be in range 0-${MAX_ID}`
-        : `unable to find user ${wanted}: no matching entries in passwd file`,
+        : `unable to find user ${userKey}: no matching entries in passwd file`,
     });
-  const groupRows = rows(accounts.group).filter((row) => row.length >= 3);
-  const gidOf = (group: string): number => {
-    const gid = numeric(groupRows.find((row) => row[0] === group)?.[2] ?? group);
+  const groupRows = parseRows(accounts.group).filter((row) => row.length >= 3);
+  const resolveGid = (group: string): number => {
+    const gid = parseId(groupRows.find((row) => row[0] === group)?.[2] ?? group);
     if (gid === undefined)
       throw embeddedError('container-user-unknown', {
-        why: `unable to find group ${group}: no matching entries in group file`,
+        reason: `unable to find group ${group}: no matching entries in group file`,
       });
     return gid;
   };
-  const gid = groupPart === '' ? (numeric(entry?.[3] ?? '0') ?? 0) : gidOf(groupPart);
-  const listed =
+  const gid = groupPart === '' ? (parseId(entry?.[3] ?? '0') ?? 0) : resolveGid(groupPart);
+  const supplementary =
     groupPart === '' && entry !== undefined
       ? groupRows
           .filter((row) => (row[3] ?? '').split(',').includes(entry[0] ?? ''))
-          .flatMap((row) => numeric(row[2] ?? '') ?? [])
+          .flatMap((row) => parseId(row[2] ?? '') ?? [])
       : [];
-  // The primary group among them, or a process could drop it to get around a "group may not" (CVE-2022-36109).
-  const additional = new Set([gid, ...listed, ...groups.map(gidOf)]);
+  // Include the primary group. Otherwise a process could drop it to bypass negative group permissions (CVE-2022-36109).
+  const additional = new Set([gid, ...supplementary, ...groups.map(resolveGid)]);
   return { uid, gid, additionalGids: [...additional], home: entry?.[5] || '/' };
 }

@@ -1,16 +1,22 @@
 import { isIP } from 'node:net';
 import { volumeError } from './errors.ts';
 
-/** What else must be given with an option of the local driver. */
+/** The local driver's options, each with the other options that it requires. */
 const required: Readonly<Record<string, readonly string[]>> = {
   type: ['device'],
   device: ['type'],
   o: ['device', 'type'],
 };
-/** File systems whose kernel code can't look up names: the address is looked up before they are mounted. */
-const remote = new Set(['nfs', 'nfs4', 'cifs', 'smb3']);
+/**
+ * Network file systems. The kernel cannot resolve host names, so the engine resolves the server's address before
+ * mounting.
+ */
+const networkFileSystems = new Set(['nfs', 'nfs4', 'cifs', 'smb3']);
 
-/** Refuses options that the local driver does not have, in Docker's words. A limit in bytes needs quotas of the disk, which are not built. */
+/**
+ * Validates options for the local driver, with Docker's error messages. `size` is rejected because disk quotas are not
+ * implemented.
+ */
 export function checkDriverOptions(name: string, options: Readonly<Record<string, string>>): void {
   for (const option of Object.keys(options)) {
     if (option === 'size') throw volumeError('volume-size-option', { name });
@@ -22,21 +28,24 @@ export function checkDriverOptions(name: string, options: Readonly<Record<string
   }
 }
 
-/** A host name in the option `addr` of a network file system, which must be replaced by its address. */
-export function nameToResolve(options: Readonly<Record<string, string>>): string | undefined {
-  if (!remote.has(options.type ?? '')) return undefined;
+/** Returns the `addr` option of a network file system if it is a host name that must be resolved. */
+export function hostnameToResolve(options: Readonly<Record<string, string>>): string | undefined {
+  if (!networkFileSystems.has(options.type ?? '')) return undefined;
   const address = /(?:^|,)addr=([^,]*)/.exec(options.o ?? '')?.[1] ?? '';
   return address === '' || isIP(address) !== 0 ? undefined : address;
 }
 
-/** Arguments of mount(8) that mount the volume's device on `target` by the kernel alone, without programs of file systems. */
+/**
+ * Returns the mount(8) arguments that mount the volume's device on `target`, without calling file system helper
+ * programs.
+ */
 export function mountArguments(
   options: Readonly<Record<string, string>>,
   target: string,
   address: string | undefined,
 ): string[] {
-  const given = options.o ?? '';
-  const words = address === undefined ? given : given.replace(/(^|,)addr=[^,]*/, `$1addr=${address}`);
+  const requested = options.o ?? '';
+  const mountOptions = address === undefined ? requested : requested.replace(/(^|,)addr=[^,]*/, `$1addr=${address}`);
   const type = options.type === '' ? 'none' : (options.type ?? 'none');
-  return ['-i', '-t', type, ...(words === '' ? [] : ['-o', words]), '--', options.device ?? '', target];
+  return ['-i', '-t', type, ...(mountOptions === '' ? [] : ['-o', mountOptions]), '--', options.device ?? '', target];
 }

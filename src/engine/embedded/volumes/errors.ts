@@ -9,8 +9,7 @@ export const volumeError = defineErrors({
   },
   'volume-name-long': {
     kind: 'invalid',
-    message: ({ name }: { name: string }) =>
-      `create ${name}: volume name is too long, names have at most 255 characters`,
+    message: ({ name }: { name: string }) => `create ${name}: volume name is too long, the maximum is 255 characters`,
   },
   'volume-name-invalid': {
     kind: 'invalid',
@@ -44,7 +43,7 @@ export const volumeError = defineErrors({
   'volume-still-mounted': {
     kind: 'conflict',
     message: ({ name, path }: { name: string; path: string }) =>
-      `remove ${name}: ${path} is not an empty directory, its device may still be mounted: look at it, unmount it and try again`,
+      `remove ${name}: ${path} is not an empty directory and its device may still be mounted; unmount it and try again`,
   },
   'volume-filter-unknown': { kind: 'invalid', message: ({ key }: { key: string }) => `Invalid filter '${key}'` },
   'volume-filter-invalid': {
@@ -53,19 +52,19 @@ export const volumeError = defineErrors({
   },
   'volume-mount-failed': {
     kind: 'internal',
-    message: ({ target, why }: { target: string; why: string }) =>
-      `error while mounting volume '${target}': failed to mount local volume: ${why}`,
+    message: ({ target, reason }: { target: string; reason: string }) =>
+      `error while mounting volume '${target}': failed to mount local volume: ${reason}`,
   },
   'volume-disk-full': {
     kind: 'unavailable',
     retryable: true,
     message: ({ name, directory }: { name: string; directory: string }) =>
-      `no space left on device for the image's content in volume ${name}: free some below ${directory}, for example with docker volume prune`,
+      `failed to copy the image's content into volume ${name}: no space left on device; free up space in ${directory}, for example with docker volume prune`,
   },
   'volume-copy-failed': {
     kind: 'internal',
-    message: ({ name, why }: { name: string; why: string }) =>
-      `failed to copy the image's content into volume ${name}: ${why}`,
+    message: ({ name, reason }: { name: string; reason: string }) =>
+      `failed to copy the image's content into volume ${name}: ${reason}`,
   },
 });
 

@@ -1,17 +1,17 @@
 import type { EngineFilters } from '../../port/volumes.ts';
-import { flagOf, hasLabel } from '../filters.ts';
+import { hasLabel, parseFlagValues } from '../filters.ts';
 import { volumeError } from './errors.ts';
-import { ANONYMOUS_LABEL, isMounted, type VolumeRecord } from './volume-record.ts';
+import { ANONYMOUS_LABEL, needsMount, type VolumeRecord } from './volume-record.ts';
 
 const LIST_FILTERS = ['dangling', 'driver', 'label', 'name'];
 const PRUNE_FILTERS = ['all', 'label', 'label!'];
 
-export type VolumeTest = (record: VolumeRecord) => boolean;
+export type VolumePredicate = (record: VolumeRecord) => boolean;
 
-/** Which volumes a list shows. `isUsed`: by a container, running or not. */
-export function listFilter(filters: EngineFilters, isUsed: VolumeTest): VolumeTest {
-  checkNames(filters, LIST_FILTERS);
-  const dangling = flagIn(filters, 'dangling');
+/** Builds the predicate for listing volumes. `isUsed` reports whether any container, running or not, uses a volume. */
+export function listFilter(filters: EngineFilters, isUsed: VolumePredicate): VolumePredicate {
+  validateFilterNames(filters, LIST_FILTERS);
+  const dangling = parseBooleanFilter(filters, 'dangling');
   const names = filters.get('name') ?? [];
   const drivers = filters.get('driver') ?? [];
   return (record) =>
@@ -21,34 +21,37 @@ export function listFilter(filters: EngineFilters, isUsed: VolumeTest): VolumeTe
     (filters.get('label') ?? []).every((label) => hasLabel(record.labels, label));
 }
 
-/** Which unused volumes a prune takes: those that nobody has named, with `all` every plain directory. Devices are never pruned. */
-export function pruneFilter(filters: EngineFilters): VolumeTest {
-  checkNames(filters, PRUNE_FILTERS);
-  const takesNamed = flagIn(filters, 'all') ?? false;
+/**
+ * Builds the predicate for pruning unused volumes. It matches anonymous volumes, and named ones too with `all`. Volumes
+ * backed by a device are never pruned.
+ */
+export function pruneFilter(filters: EngineFilters): VolumePredicate {
+  validateFilterNames(filters, PRUNE_FILTERS);
+  const includesNamed = parseBooleanFilter(filters, 'all') ?? false;
   return (record) =>
-    !isMounted(record) &&
-    (takesNamed || ANONYMOUS_LABEL in record.labels) &&
+    !needsMount(record) &&
+    (includesNamed || ANONYMOUS_LABEL in record.labels) &&
     (filters.get('label') ?? []).every((label) => hasLabel(record.labels, label)) &&
     !(filters.get('label!') ?? []).some((label) => hasLabel(record.labels, label));
 }
 
-/** As Docker looks for names: a part of one, or a regular expression. */
+/** Matches a name by substring or regular expression, as Docker does. */
 function matches(text: string, pattern: string): boolean {
   if (text.includes(pattern)) return true;
   try {
     return new RegExp(pattern, 'u').test(text);
   } catch {
-    // No regular expression, and no part of the text.
+    // The pattern is neither a substring nor a valid regular expression.
     return false;
   }
 }
 
-function flagIn(filters: EngineFilters, key: string): boolean | undefined {
-  const flag = flagOf(filters.get(key));
+function parseBooleanFilter(filters: EngineFilters, key: string): boolean | undefined {
+  const flag = parseFlagValues(filters.get(key));
   if (flag !== 'invalid') return flag;
   throw volumeError('volume-filter-invalid', { key, value: filters.get(key)?.join(' ') ?? '' });
 }
 
-function checkNames(filters: EngineFilters, known: readonly string[]): void {
-  for (const key of filters.keys()) if (!known.includes(key)) throw volumeError('volume-filter-unknown', { key });
+function validateFilterNames(filters: EngineFilters, allowed: readonly string[]): void {
+  for (const key of filters.keys()) if (!allowed.includes(key)) throw volumeError('volume-filter-unknown', { key });
 }

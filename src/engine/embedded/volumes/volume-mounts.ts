@@ -3,21 +3,22 @@ import { mkdir, readFile } from 'node:fs/promises';
 import type { ContainerId } from '../../../model/index.ts';
 import { embeddedError } from '../errors.ts';
 import type { Launcher } from '../host/launcher.ts';
-import { mountArguments, nameToResolve } from './driver-options.ts';
+import { hostnameToResolve, mountArguments } from './driver-options.ts';
 import { volumeError } from './errors.ts';
-import { isMounted } from './volume-record.ts';
+import { needsMount } from './volume-record.ts';
 import type { VolumeStore } from './volume-store.ts';
 
-/** A server of files that is away lets the kernel wait; Docker waits as long. */
+/** A mount blocks in the kernel if the file server is unreachable. Docker waits equally long. */
 const MOUNT_TIMEOUT_MS = 60_000;
 
-/** Characters that mountinfo writes as octal numbers. */
-const escaped = (path: string): string =>
+/** Escapes the characters that mountinfo writes in octal. */
+const escapeMountPath = (path: string): string =>
   path.replaceAll(/[ \t\n\\]/g, (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`);
 
 /**
- * Mounts volumes that have options on their directories, as long as a container that uses one runs. The mounts are the machine's:
- * containers share what is in them, and they stay while the daemon is away.
+ * Keeps volumes with driver options mounted while a running container uses them.
+ *
+ * The mounts are in the host's mount namespace, so containers share their contents and they survive a daemon restart.
  */
 export class VolumeMounts {
   readonly #store: VolumeStore;
@@ -29,96 +30,100 @@ export class VolumeMounts {
     this.#launcher = launcher;
   }
 
-  /** Before a container starts. Rejects when a device can't be mounted; what was mounted for it is unmounted then. */
+  /** Mounts a container's volumes before it starts. If one fails, releases the earlier ones and rejects. */
   async mount(names: readonly string[], container: ContainerId): Promise<void> {
     try {
-      for (const name of names) await this.#use(name, container);
+      for (const name of names) await this.#acquire(name, container);
     } catch (cause) {
       await this.unmount(container);
       throw cause;
     }
   }
 
-  /** After a container has ended or could not start. */
+  /** Releases a container's mounts after it has exited or failed to start. */
   async unmount(container: ContainerId): Promise<void> {
     for (const [name, users] of this.#users) {
-      if (users.has(container)) await this.#store.alone(name, () => this.#leave(name, container));
+      if (users.has(container)) await this.#store.withLock(name, () => this.#release(name, container));
     }
   }
 
-  /** After a start of the daemon: `running` use their volumes; what others have left mounted is unmounted. */
+  /**
+   * Restores the mount references of `running` containers after a daemon start, and unmounts volumes that no running
+   * container uses.
+   */
   async recover(running: ReadonlyMap<string, readonly ContainerId[]>): Promise<void> {
     for (const [name, containers] of running) {
       const record = this.#store.find(name);
-      if (record !== undefined && isMounted(record)) this.#users.set(name, new Set(containers));
+      if (record !== undefined && needsMount(record)) this.#users.set(name, new Set(containers));
     }
     for (const record of this.#store.list()) {
       const { name } = record;
-      if (!isMounted(record) || this.#users.has(name)) continue;
-      await this.#store.noted(name, () => this.#store.alone(name, () => this.#unmountNow(name)));
+      if (!needsMount(record) || this.#users.has(name)) continue;
+      await this.#store.tryCleanup(name, () => this.#store.withLock(name, () => this.#unmountDevice(name)));
     }
   }
 
-  /** Whether the volume's device is mounted. */
-  async isThere(name: string): Promise<boolean> {
-    const path = escaped(this.#store.path(name));
+  /** Reports whether the volume's device is currently mounted. */
+  async isDeviceMounted(name: string): Promise<boolean> {
+    const path = escapeMountPath(this.#store.path(name));
     return (await readFile('/proc/self/mountinfo', 'utf8')).split('\n').some((line) => line.split(' ')[4] === path);
   }
 
-  async #use(name: string, container: ContainerId): Promise<void> {
+  async #acquire(name: string, container: ContainerId): Promise<void> {
     const record = this.#store.find(name);
-    if (record === undefined || !isMounted(record)) return;
-    await this.#store.alone(name, async () => {
+    if (record === undefined || !needsMount(record)) return;
+    await this.#store.withLock(name, async () => {
       const users = this.#users.get(name) ?? new Set();
-      if (!(await this.isThere(name))) await this.#mountNow(name, record.options);
+      if (!(await this.isDeviceMounted(name))) await this.#mountDevice(name, record.options);
       this.#users.set(name, users.add(container));
     });
   }
 
-  async #mountNow(name: string, options: Readonly<Record<string, string>>): Promise<void> {
+  async #mountDevice(name: string, options: Readonly<Record<string, string>>): Promise<void> {
     const target = this.#store.path(name);
-    const failed = (why: string, cause?: unknown) => volumeError('volume-mount-failed', { target, why, cause });
-    const hostName = nameToResolve(options);
+    const mountError = (reason: string, cause?: unknown) =>
+      volumeError('volume-mount-failed', { target, reason, cause });
+    const hostName = hostnameToResolve(options);
     let address: string | undefined;
     try {
       address = hostName === undefined ? undefined : (await lookup(hostName)).address;
     } catch (cause) {
-      throw failed(`the address of ${hostName} can't be looked up`, cause);
+      throw mountError(`failed to resolve host ${hostName}`, cause);
     }
-    // A removal that a crash cut short has taken it.
+    // A removal that was interrupted by a crash may have deleted the mount point.
     await mkdir(target, { recursive: true });
     const { code, stderr } = await this.#launcher.run(
       'mount',
       mountArguments(options, target, address),
       MOUNT_TIMEOUT_MS,
     );
-    if (code !== 0) throw failed(reasonIn(stderr));
+    if (code !== 0) throw mountError(formatMountError(stderr));
   }
 
-  async #leave(name: string, container: ContainerId): Promise<void> {
+  async #release(name: string, container: ContainerId): Promise<void> {
     const users = this.#users.get(name);
     if (users?.delete(container) !== true || users.size > 0) return;
     this.#users.delete(name);
-    await this.#unmountNow(name);
+    await this.#unmountDevice(name);
   }
 
-  async #unmountNow(name: string): Promise<void> {
-    if (!(await this.isThere(name))) return;
+  async #unmountDevice(name: string): Promise<void> {
+    if (!(await this.isDeviceMounted(name))) return;
     const path = this.#store.path(name);
-    // First on its own: of a tree of shared mounts that was bound, the originals would be unmounted as well.
-    await this.#tool('mount', ['--make-rprivate', '--', path]);
-    // Lazily: somebody on this machine may look into it right now.
-    await this.#tool('umount', ['-i', '-l', '--', path]);
+    // Make the mount private first. Otherwise, unmounting a bind of shared mounts would also unmount the originals.
+    await this.#runTool('mount', ['--make-rprivate', '--', path]);
+    // Unmount lazily, because a host process may be using the directory.
+    await this.#runTool('umount', ['-i', '-l', '--', path]);
   }
 
-  async #tool(tool: string, args: readonly string[]): Promise<void> {
+  async #runTool(tool: string, args: readonly string[]): Promise<void> {
     const { code, stderr } = await this.#launcher.run(tool, args, MOUNT_TIMEOUT_MS);
-    if (code !== 0) throw embeddedError('engine-tool-failed', { tool, why: stderr.trim() });
+    if (code !== 0) throw embeddedError('engine-tool-failed', { tool, reason: stderr.trim() });
   }
 }
 
-/** What `mount` says, on one line and without its hint at the kernel's messages. */
-function reasonIn(stderr: string): string {
+/** Formats the error output of `mount` as one line, without its dmesg hint. */
+function formatMountError(stderr: string): string {
   const lines = stderr.split('\n').map((line) => line.trim());
   return lines
     .filter((line) => line !== '' && !line.startsWith('dmesg(1)'))

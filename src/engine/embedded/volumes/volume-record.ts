@@ -1,56 +1,59 @@
 import type { ContainerId } from '../../../model/index.ts';
-import { damagedRecord, isObject, parseRecord } from '../host/parse-record.ts';
+import { corruptRecordError, isObject, parseRecord } from '../host/parse-record.ts';
 import { volumeError } from './errors.ts';
 
-/** Format of `volume.json`. Readers take this version; the first release has no other. */
+/** Format version of `volume.json`. There are no earlier versions, so readers accept only this one. */
 export const VOLUME_VERSION = 1;
 
-/** Docker's mark of a volume that nobody has named; `docker volume prune` takes those first. */
+/** Docker's label for anonymous volumes, which `docker volume prune` removes by default. */
 export const ANONYMOUS_LABEL = 'com.docker.volume.anonymous';
 
-/** A file's name has at most 255 bytes, and a volume's directory bears its name. */
+/** The name is used as a directory name, so it is limited to 255 bytes. */
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
 
 export interface VolumeRecord {
   readonly version: typeof VOLUME_VERSION;
   readonly name: string;
-  /** RFC 3339. */
+  /** An RFC 3339 timestamp. */
   readonly createdAt: string;
   readonly labels: Readonly<Record<string, string>>;
-  /** Options of the local driver; see `driver-options.ts`. Empty: a plain directory. */
+  /** Options for the local driver (see `driver-options.ts`). A volume without options is a plain directory. */
   readonly options: Readonly<Record<string, string>>;
-  /** The container that it was made for and with which it goes. */
+  /** The container for which this anonymous volume was created. The volume is removed with it. */
   readonly owner?: ContainerId;
 }
 
-/** Reads back the record of volume `name`; throws as `parseRecord`, also for the record of another volume. */
+/**
+ * Decodes the record of volume `name`. Throws the same errors as `parseRecord`, and also if the record belongs to
+ * another volume.
+ */
 export function decodeVolumeRecord(text: string, name: string, path: string): VolumeRecord {
-  const damaged = (why: string) => damagedRecord(path, why);
+  const corrupt = (reason: string) => corruptRecordError(path, reason);
   const parsed = parseRecord(text, path, VOLUME_VERSION);
   const { version, createdAt, labels, options, owner } = parsed;
-  if (version !== VOLUME_VERSION || typeof createdAt !== 'string') throw damaged('a field is missing or wrong');
-  if (!isTextMap(labels) || !isTextMap(options)) throw damaged('its labels or options are missing or wrong');
-  if (owner !== undefined && typeof owner !== 'string') throw damaged('its owner is wrong');
-  if (parsed.name !== name) throw damaged(`it is the record of ${String(parsed.name)}`);
-  return parsed as unknown as VolumeRecord; // Every field was looked at.
+  if (version !== VOLUME_VERSION || typeof createdAt !== 'string') throw corrupt('a field is missing or invalid');
+  if (!isStringMap(labels) || !isStringMap(options)) throw corrupt('its labels or options are missing or invalid');
+  if (owner !== undefined && typeof owner !== 'string') throw corrupt('its owner is invalid');
+  if (parsed.name !== name) throw corrupt(`it belongs to volume ${String(parsed.name)}`);
+  return parsed as unknown as VolumeRecord; // All fields were validated above.
 }
 
-const isTextMap = (value: unknown): boolean =>
+const isStringMap = (value: unknown): boolean =>
   isObject(value) && Object.values(value).every((text) => typeof text === 'string');
 
-/** Refuses what can't be a volume's name, in Docker's words. */
+/** Validates a volume name, with Docker's error messages. */
 export function checkVolumeName(name: string): void {
   if (name.length === 1) throw volumeError('volume-name-short', { name });
   if (name.length > 255) throw volumeError('volume-name-long', { name: `${name.slice(0, 32)}…` });
   if (!NAME.test(name)) throw volumeError('volume-name-invalid', { name });
 }
 
-/** Whether a container would have to mount something to reach the content. */
-export function isMounted(record: VolumeRecord): boolean {
+/** Reports whether the volume is backed by a device that must be mounted before use. */
+export function needsMount(record: VolumeRecord): boolean {
   return Object.keys(record.options).length > 0;
 }
 
-/** A mount with its source on this machine found or made; stored with the container. */
+/** A mount whose host source has been resolved or created. It is stored with the container. */
 export type ResolvedMount =
   | {
       readonly kind: 'bind' | 'volume';
@@ -61,7 +64,7 @@ export type ResolvedMount =
       readonly shallowReadOnly: boolean;
       readonly recursive: boolean;
       readonly propagation: string;
-      /** Of volumes. */
+      /** Set only for volumes. */
       readonly volumeName?: string;
     }
   | { readonly kind: 'tmpfs'; readonly target: string; readonly options: readonly string[] };

@@ -3,75 +3,77 @@ import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, messageOf, RucheError, Semaphore } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
-import { readIfThere, replaceFile, syncDirectory } from '../../../os/index.ts';
+import { readIfExists, replaceFile, syncDirectory } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand } from '../host/command.ts';
 import { volumeError } from './errors.ts';
-import { decodeVolumeRecord, isMounted, VOLUME_VERSION, type VolumeRecord } from './volume-record.ts';
+import { decodeVolumeRecord, needsMount, VOLUME_VERSION, type VolumeRecord } from './volume-record.ts';
 
-/** No volume's name begins so. */
-const REMOVING = '.removing-';
-/** Copying an image's directory into a new volume: gigabytes on a slow disk. */
+/** Prefix for directories that are being deleted. No valid volume name starts with it. */
+const REMOVING_PREFIX = '.removing-';
+/** Timeout for copying image content into a new volume, which can be gigabytes on a slow disk. */
 const COPY_TIMEOUT_MS = 600_000;
 
-/** Where the content of a container's image is: its bundle, in which the root is mounted as the container would see it. */
+/** The image content to copy into a volume. The container's root file system is mounted in `bundle` for the copy. */
 export interface CopySource {
   readonly bundle: string;
   readonly layerCount: number;
-  /** Within the image, free of links. */
+  /** The path in the image, with symlinks resolved. */
   readonly path: string;
 }
 
-/** A volume that somebody needs, and how to make it if it is not there. */
-export type VolumeWish = Pick<VolumeRecord, 'name' | 'labels' | 'options' | 'owner'>;
+/** The name of a volume, and the settings for creating it if it does not exist. */
+export type VolumeDefinition = Pick<VolumeRecord, 'name' | 'labels' | 'options' | 'owner'>;
 
-type VolumeLog = (facts: Readonly<Record<string, unknown>>, event: string) => void;
+type WarnFunction = (fields: Readonly<Record<string, unknown>>, event: string) => void;
 
 const MOUNT_AND_COPY =
   'mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" merged && exec cp -a -- "merged$2/." "$3"';
 
 /**
- * Volumes of the local driver on disk: `NAME/volume.json` and the content in `NAME/_data`. A directory without a record is left
- * alone: data is never removed but by `remove`. A container holds its volumes from before they are made until it is gone, and what
- * is held is not removed. One change at a time for each name.
+ * Stores the local driver's volumes on disk, with metadata in `NAME/volume.json` and content in `NAME/_data`.
+ *
+ * A directory without a record is ignored, because data is deleted only by an explicit removal. A container references
+ * its volumes from before their creation until its own removal, and referenced volumes are not removed. Operations on
+ * the same name are serialized.
  */
 export class VolumeStore {
   readonly #directory: string;
   readonly #clock: Clock;
-  readonly #warn: VolumeLog;
+  readonly #warn: WarnFunction;
   readonly #volumes = new Map<string, VolumeRecord>();
-  readonly #holders = new Map<string, Set<ContainerId>>();
-  readonly #turns = new Map<string, { readonly queue: Semaphore; waiting: number }>();
+  readonly #references = new Map<string, Set<ContainerId>>();
+  readonly #locks = new Map<string, { readonly queue: Semaphore; waiting: number }>();
 
-  constructor(directory: string, clock: Clock, warn: VolumeLog) {
+  constructor(directory: string, clock: Clock, warn: WarnFunction) {
     this.#directory = directory;
     this.#clock = clock;
     this.#warn = warn;
   }
 
-  /** Reads what is on disk and ends removals that a crash cut short. */
+  /** Loads the volumes from disk and completes removals that a crash interrupted. */
   async load(): Promise<void> {
     await mkdir(this.#directory, { recursive: true, mode: 0o711 });
     for (const entry of await readdir(this.#directory, { withFileTypes: true })) {
       const path = join(this.#directory, entry.name);
-      if (entry.name.startsWith(REMOVING))
-        await this.noted(entry.name, () => rm(path, { recursive: true, force: true }));
+      if (entry.name.startsWith(REMOVING_PREFIX))
+        await this.tryCleanup(entry.name, () => rm(path, { recursive: true, force: true }));
       else if (entry.isDirectory()) await this.#loadOne(entry.name, join(path, 'volume.json'));
     }
   }
 
   async #loadOne(name: string, path: string): Promise<void> {
     try {
-      const text = await readIfThere(path);
+      const text = await readIfExists(path);
       if (text !== undefined) this.#volumes.set(name, decodeVolumeRecord(text, name, path));
     } catch (cause) {
       if (cause instanceof RucheError && cause.code === 'engine-record-version') throw cause;
-      // The content stays; a volume that is made again under this name has it.
-      this.#warn({ path, cause }, 'volume record unreadable');
+      // The content is preserved and becomes available if a volume with this name is created again.
+      this.#warn({ path, cause }, 'failed to read volume record');
     }
   }
 
-  /** By name. */
+  /** Lists the volumes, sorted by name. */
   list(): VolumeRecord[] {
     return [...this.#volumes.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
@@ -80,40 +82,46 @@ export class VolumeStore {
     return this.#volumes.get(name);
   }
 
-  /** Where the content is. */
+  /** Returns the volume's data directory. */
   path(name: string): string {
     return join(this.#directory, name, '_data');
   }
 
-  /** Containers that use the volume, running or not, also those that are being made. */
-  holders(name: string): readonly ContainerId[] {
-    return [...(this.#holders.get(name) ?? [])];
+  /** Returns the containers that reference the volume, including stopped ones and those that are being created. */
+  references(name: string): readonly ContainerId[] {
+    return [...(this.#references.get(name) ?? [])];
   }
 
-  /** Keeps a volume for a container that was there before the daemon. */
-  hold(name: string, container: ContainerId): void {
-    const holders = this.#holders.get(name) ?? new Set();
-    this.#holders.set(name, holders.add(container));
+  /** Records that a container uses the volume, for example when recovering containers at startup. */
+  addReference(name: string, container: ContainerId): void {
+    const references = this.#references.get(name) ?? new Set();
+    this.#references.set(name, references.add(container));
   }
 
-  /** Makes the volume unless it is there, and holds it for `holder`. `isNew` tells which. */
-  ensure(wish: VolumeWish, holder?: ContainerId): Promise<{ readonly record: VolumeRecord; readonly isNew: boolean }> {
-    const { name } = wish;
-    return this.alone(name, async () => {
-      const known = this.#volumes.get(name);
-      if (known !== undefined) {
-        if (holder !== undefined) this.hold(name, holder);
-        return { record: known, isNew: false };
+  /**
+   * Creates the volume if it does not exist, and adds a reference from `container`. `isNew` is true if the volume was
+   * created.
+   */
+  ensure(
+    definition: VolumeDefinition,
+    container?: ContainerId,
+  ): Promise<{ readonly record: VolumeRecord; readonly isNew: boolean }> {
+    const { name } = definition;
+    return this.withLock(name, async () => {
+      const existing = this.#volumes.get(name);
+      if (existing !== undefined) {
+        if (container !== undefined) this.addReference(name, container);
+        return { record: existing, isNew: false };
       }
-      const record: VolumeRecord = { version: VOLUME_VERSION, ...wish, createdAt: timestamp(this.#clock.now()) };
-      await this.#make(record);
+      const record: VolumeRecord = { version: VOLUME_VERSION, ...definition, createdAt: timestamp(this.#clock.now()) };
+      await this.#create(record);
       this.#volumes.set(name, record);
-      if (holder !== undefined) this.hold(name, holder);
+      if (container !== undefined) this.addReference(name, container);
       return { record, isNew: true };
     });
   }
 
-  async #make(record: VolumeRecord): Promise<void> {
+  async #create(record: VolumeRecord): Promise<void> {
     const path = this.path(record.name);
     try {
       await mkdir(path, { recursive: true });
@@ -121,13 +129,13 @@ export class VolumeStore {
       await syncDirectory(this.#directory);
     } catch (cause) {
       const systemCode = cause instanceof Error && 'code' in cause ? String(cause.code) : undefined;
-      throw embeddedError('engine-files-failed', { path, why: messageOf(cause), systemCode, cause });
+      throw embeddedError('engine-files-failed', { path, reason: messageOf(cause), systemCode, cause });
     }
   }
 
-  /** Fills an empty volume with what the image has at its place: all of it or, if that fails, nothing. */
-  fill(name: string, source: CopySource): Promise<void> {
-    return this.alone(name, async () => {
+  /** Copies the image's content at the mount target into an empty volume. The copy is all or nothing. */
+  populate(name: string, source: CopySource): Promise<void> {
+    return this.withLock(name, async () => {
       const target = this.path(name);
       if ((await readdir(target)).length > 0) return;
       const copy = join(this.#directory, name, '_copy');
@@ -136,94 +144,112 @@ export class VolumeStore {
       try {
         await this.#copy(name, source, copy);
       } catch (error) {
-        // What a full disk has no room for must not keep it full.
+        // Delete the partial copy so that it does not keep the disk full.
         await rm(copy, { recursive: true, force: true });
         throw error;
       }
-      // In one step, over the empty directory: no crash leaves the volume without one.
+      // Replace the empty directory atomically, so that a crash cannot leave the volume without a data directory.
       await rename(copy, target);
     });
   }
 
-  /** The same for a volume whose device is mounted. A copy that fails may leave a part of it, as with Docker. */
-  fillMounted(name: string, source: CopySource): Promise<void> {
-    return this.alone(name, async () => {
+  /** Like `populate`, for a volume whose device is mounted. As in Docker, a failed copy may leave partial content. */
+  populateMounted(name: string, source: CopySource): Promise<void> {
+    return this.withLock(name, async () => {
       if ((await readdir(this.path(name))).length === 0) await this.#copy(name, source, this.path(name));
     });
   }
 
   async #copy(name: string, source: CopySource, target: string): Promise<void> {
     const lower = Array.from({ length: source.layerCount }, (_, index) => `l/${index}`).join(':');
-    const inside = ['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_COPY];
-    const script = [...inside, 'sh', lower, source.path, target];
+    const unshareArgs = ['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_COPY];
+    const script = [...unshareArgs, 'sh', lower, source.path, target];
     const { code, stderr } = await runCommand('unshare', script, { cwd: source.bundle, timeoutMs: COPY_TIMEOUT_MS });
     if (code !== 0)
       throw copyFailure(stderr.trim(), { name, directory: this.#directory, isDevice: target === this.path(name) });
   }
 
-  /** The container's volumes without a name outlive it. Durable before it resolves. */
+  /**
+   * Clears the owner of the container's anonymous volumes so that they outlive it. The change is durable when the
+   * promise resolves.
+   */
   async disown(container: ContainerId): Promise<void> {
     for (const { name, owner } of this.list()) {
-      if (owner === container) await this.alone(name, () => this.#forgetOwner(name, container));
+      if (owner === container) await this.withLock(name, () => this.#clearOwner(name, container));
     }
   }
 
-  async #forgetOwner(name: string, container: ContainerId): Promise<void> {
+  async #clearOwner(name: string, container: ContainerId): Promise<void> {
     const record = this.#volumes.get(name);
     if (record?.owner !== container) return;
-    const { owner: _container, ...others } = record;
-    await this.#write(others);
-    this.#volumes.set(name, others);
+    const { owner: _container, ...unowned } = record;
+    await this.#write(unowned);
+    this.#volumes.set(name, unowned);
   }
 
-  /** Ends the container's holds and removes the volumes that it owned, but those that others use. Returns their names. */
-  async letGo(container: ContainerId): Promise<string[]> {
-    for (const [name, holders] of this.#holders) {
-      if (holders.delete(container) && holders.size === 0) this.#holders.delete(name);
+  /**
+   * Drops the container's references and removes the volumes that it owns, unless other containers use them. Returns
+   * the removed names.
+   */
+  async release(container: ContainerId): Promise<string[]> {
+    for (const [name, references] of this.#references) {
+      if (references.delete(container) && references.size === 0) this.#references.delete(name);
     }
     const removed: string[] = [];
     for (const { name, owner } of this.list()) {
       if (owner !== container) continue;
-      if (await this.removeUnless(name, () => this.holders(name).length > 0)) removed.push(name);
+      if (await this.removeUnless(name, () => this.references(name).length > 0)) removed.push(name);
     }
     return removed;
   }
 
-  /** Removes volumes whose container is gone for good: its making or removal was cut short. Call it when all holds are taken. */
+  /**
+   * Removes volumes whose owner no longer exists because its creation or removal was interrupted. Call this after all
+   * references are restored.
+   */
   async removeOrphans(): Promise<void> {
     for (const { name, owner } of this.list()) {
-      if (owner === undefined || this.holders(name).length > 0) continue;
-      await this.noted(name, () => this.removeUnless(name, () => false));
+      if (owner === undefined || this.references(name).length > 0) continue;
+      await this.tryCleanup(name, () => this.removeUnless(name, () => false));
     }
   }
 
-  /** Does what a start of the daemon does for one volume; that it fails holds up no other, and the next start tries again. */
-  async noted(volume: string, work: () => Promise<unknown>): Promise<void> {
+  /**
+   * Runs a startup cleanup step for one volume and logs any failure. A failure does not affect other volumes, and the
+   * next start retries.
+   */
+  async tryCleanup(volume: string, work: () => Promise<unknown>): Promise<void> {
     try {
       await work();
     } catch (cause) {
-      this.#warn({ volume, cause }, 'volume not cleaned up');
+      this.#warn({ volume, cause }, 'failed to clean up volume');
     }
   }
 
-  /** Removes a volume with its content unless `keeps` says no once nothing else happens to it; `true` when it did. */
-  removeUnless(name: string, keeps: (record: VolumeRecord) => boolean): Promise<boolean> {
-    return this.alone(name, async () => {
+  /**
+   * Removes a volume and its content unless `shouldKeep`, evaluated under the volume's lock, returns true. Returns
+   * whether it was removed.
+   */
+  removeUnless(name: string, shouldKeep: (record: VolumeRecord) => boolean): Promise<boolean> {
+    return this.withLock(name, async () => {
       const record = this.#volumes.get(name);
-      if (record === undefined || keeps(record)) return false;
-      if (isMounted(record)) await this.#removeMountPoint(name);
-      const doomed = join(this.#directory, REMOVING + createHash('sha256').update(name).digest('hex'));
-      // What an earlier removal under this name could not take away.
-      await rm(doomed, { recursive: true, force: true });
-      await rename(join(this.#directory, name), doomed);
+      if (record === undefined || shouldKeep(record)) return false;
+      if (needsMount(record)) await this.#removeMountPoint(name);
+      const trashPath = join(this.#directory, REMOVING_PREFIX + createHash('sha256').update(name).digest('hex'));
+      // Delete leftovers from an earlier failed removal of this name.
+      await rm(trashPath, { recursive: true, force: true });
+      await rename(join(this.#directory, name), trashPath);
       this.#volumes.delete(name);
       await syncDirectory(this.#directory);
-      await rm(doomed, { recursive: true, force: true });
+      await rm(trashPath, { recursive: true, force: true });
       return true;
     });
   }
 
-  /** By itself and only if it is empty: what a device has that is still mounted there must not go with the volume. */
+  /**
+   * Removes the mount point only if it is empty, so that the content of a device that is still mounted is never
+   * deleted.
+   */
   async #removeMountPoint(name: string): Promise<void> {
     try {
       await rmdir(this.path(name));
@@ -233,16 +259,16 @@ export class VolumeStore {
     }
   }
 
-  /** Runs `work` while nothing else happens to the volume. */
-  async alone<T>(name: string, work: () => Promise<T>): Promise<T> {
-    const turn = this.#turns.get(name) ?? { queue: new Semaphore(1), waiting: 0 };
-    this.#turns.set(name, turn);
-    turn.waiting++;
+  /** Runs `work` while holding the volume's lock. */
+  async withLock<T>(name: string, work: () => Promise<T>): Promise<T> {
+    const lock = this.#locks.get(name) ?? { queue: new Semaphore(1), waiting: 0 };
+    this.#locks.set(name, lock);
+    lock.waiting++;
     try {
-      return await turn.queue.run(work);
+      return await lock.queue.run(work);
     } finally {
-      turn.waiting--;
-      if (turn.waiting === 0) this.#turns.delete(name);
+      lock.waiting--;
+      if (lock.waiting === 0) this.#locks.delete(name);
     }
   }
 
@@ -251,21 +277,23 @@ export class VolumeStore {
   }
 }
 
-/** A volume that an image's content was copied into. */
+/** The volume that receives image content. */
 export interface CopyTarget {
   readonly name: string;
-  /** Of all volumes. */
+  /** The parent directory of all volumes. */
   readonly directory: string;
-  /** Whether a device of its own is mounted there. */
+  /** Whether the volume is backed by its own device. */
   readonly isDevice: boolean;
 }
 
 /**
- * What a copy that failed means to its task, by what `cp` said. A full disk of the daemon is an outage, as it is for images: the same
- * start goes on when there is room. A device of the user's that is too small stays so, like all else: the task fails.
+ * Converts the error output of `cp` to an error.
+ *
+ * A full daemon disk is a retryable outage, as it is for images, so the task starts once space is available. All other
+ * errors fail the task, including a user's device that is too small.
  */
-export function copyFailure(why: string, { name, directory, isDevice }: CopyTarget): RucheError {
-  if (!isDevice && /No space left on device|Disk quota exceeded/.test(why))
+export function copyFailure(reason: string, { name, directory, isDevice }: CopyTarget): RucheError {
+  if (!isDevice && /No space left on device|Disk quota exceeded/.test(reason))
     return volumeError('volume-disk-full', { name, directory });
-  return volumeError('volume-copy-failed', { name, why });
+  return volumeError('volume-copy-failed', { name, reason });
 }

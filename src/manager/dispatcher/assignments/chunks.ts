@@ -1,123 +1,129 @@
 import type { Payload } from '../../../model/index.ts';
 import type { Assignments } from '../../../rpc/index.ts';
 
-/** What assignments say, apart from their kind and place. */
+/** The content of an assignments message, without its kind and position. */
 export type AssignmentContent = Required<Pick<Assignments, (typeof kinds)[number]>>;
 
-/** In the order in which an agent can obey them. */
+/** The content fields, in the order in which an agent must apply them. */
 const kinds = [
-  'facts',
+  'records',
   'payloads',
   'templates',
   'tasks',
   'removedTasks',
   'removedTemplates',
   'removedPayloads',
-  'removedFacts',
+  'removedRecords',
 ] as const;
 
-/** Tasks of one part: 0.5 MB, which the manager packs and the agent obeys in 10 ms each; heartbeats pass between two parts. */
-export const MAX_PART_TASKS = 500;
-const MAX_PART_TEMPLATES = 50;
-/** 0.2 MB. */
-const MAX_PART_FACTS = 1_000;
-/** Of secrets and configs; a larger one travels alone. */
-const MAX_PART_PAYLOAD_BYTES = 500_000;
+/**
+ * A full chunk is about 0.5 MB and takes 10 ms each to encode on the manager and to apply on the agent. Heartbeats can
+ * pass between chunks.
+ */
+export const MAX_CHUNK_TASKS = 500;
+const MAX_CHUNK_TEMPLATES = 50;
+/** A full chunk of endpoint records is about 0.2 MB. */
+const MAX_CHUNK_RECORDS = 1_000;
+/** The size limit for the secrets and configs of one chunk. A larger payload is sent in a chunk of its own. */
+const MAX_CHUNK_PAYLOAD_BYTES = 500_000;
 
-export const nothing: AssignmentContent = {
-  facts: [],
+export const EMPTY_CONTENT: AssignmentContent = {
+  records: [],
   payloads: [],
   templates: [],
   tasks: [],
   removedTasks: [],
   removedTemplates: [],
   removedPayloads: [],
-  removedFacts: [],
+  removedRecords: [],
 };
 
 /**
- * The content in parts, at least one, in the order in which an agent can obey them: templates come before the tasks that name them,
- * and are withdrawn after those that did; so do their secrets and configs, and the networks that they are in.
+ * Splits the content into one or more chunks in dependency order. Templates, secrets, configs and endpoint records are
+ * sent before the tasks that use them, and removed after those tasks.
  */
-export function contentParts(content: AssignmentContent, partTasks = MAX_PART_TASKS): AssignmentContent[] {
-  const parts = [
-    ...slices(content.facts, MAX_PART_FACTS).map((facts) => ({ ...nothing, facts })),
-    ...slicesBySize(content.payloads).map((payloads) => ({ ...nothing, payloads })),
-    ...slices(content.templates, MAX_PART_TEMPLATES).map((templates) => ({ ...nothing, templates })),
-    ...slices(content.tasks, partTasks).map((tasks) => ({ ...nothing, tasks })),
-    ...slices(content.removedTasks, partTasks).map((removedTasks) => ({ ...nothing, removedTasks })),
-    ...slices(content.removedTemplates, partTasks).map((removedTemplates) => ({
-      ...nothing,
+export function splitIntoChunks(content: AssignmentContent, maxChunkTasks = MAX_CHUNK_TASKS): AssignmentContent[] {
+  const chunks = [
+    ...slices(content.records, MAX_CHUNK_RECORDS).map((records) => ({ ...EMPTY_CONTENT, records })),
+    ...slicesBySize(content.payloads).map((payloads) => ({ ...EMPTY_CONTENT, payloads })),
+    ...slices(content.templates, MAX_CHUNK_TEMPLATES).map((templates) => ({ ...EMPTY_CONTENT, templates })),
+    ...slices(content.tasks, maxChunkTasks).map((tasks) => ({ ...EMPTY_CONTENT, tasks })),
+    ...slices(content.removedTasks, maxChunkTasks).map((removedTasks) => ({ ...EMPTY_CONTENT, removedTasks })),
+    ...slices(content.removedTemplates, maxChunkTasks).map((removedTemplates) => ({
+      ...EMPTY_CONTENT,
       removedTemplates,
     })),
-    ...slices(content.removedPayloads, partTasks).map((removedPayloads) => ({ ...nothing, removedPayloads })),
-    ...slices(content.removedFacts, MAX_PART_FACTS).map((removedFacts) => ({ ...nothing, removedFacts })),
+    ...slices(content.removedPayloads, maxChunkTasks).map((removedPayloads) => ({ ...EMPTY_CONTENT, removedPayloads })),
+    ...slices(content.removedRecords, MAX_CHUNK_RECORDS).map((removedRecords) => ({
+      ...EMPTY_CONTENT,
+      removedRecords,
+    })),
   ];
-  return joined(parts);
+  return coalesce(chunks);
 }
 
-/** The part as two smaller ones; `undefined` when it holds but one thing. */
-export function halved(part: AssignmentContent): readonly [AssignmentContent, AssignmentContent] | undefined {
-  const [kind, ...others] = kinds.filter((one) => part[one].length > 0);
+/** Splits a chunk in two. Returns `undefined` if it contains only one item. */
+export function splitChunk(chunk: AssignmentContent): readonly [AssignmentContent, AssignmentContent] | undefined {
+  const [kind, ...others] = kinds.filter((one) => chunk[one].length > 0);
   if (kind === undefined) return undefined;
   if (others.length > 0)
     return [
-      { ...nothing, [kind]: part[kind] },
-      { ...part, [kind]: [] },
+      { ...EMPTY_CONTENT, [kind]: chunk[kind] },
+      { ...chunk, [kind]: [] },
     ];
-  const half = part[kind].length >> 1;
+  const half = chunk[kind].length >> 1;
   if (half === 0) return undefined;
   return [
-    { ...nothing, [kind]: part[kind].slice(0, half) },
-    { ...nothing, [kind]: part[kind].slice(half) },
+    { ...EMPTY_CONTENT, [kind]: chunk[kind].slice(0, half) },
+    { ...EMPTY_CONTENT, [kind]: chunk[kind].slice(half) },
   ];
 }
 
-/** Small changes travel in one part: each takes over the one after it unless both have something of a kind. */
-function joined(parts: readonly AssignmentContent[]): AssignmentContent[] {
-  const all: AssignmentContent[] = [];
-  for (const part of parts) {
-    const before = all.at(-1);
-    if (before === undefined || hasSameKind(before, part)) all.push(part);
-    else all[all.length - 1] = merged(before, part);
+/** Merges adjacent chunks unless both contain items of the same kind, so that a small change fits in one message. */
+function coalesce(chunks: readonly AssignmentContent[]): AssignmentContent[] {
+  const result: AssignmentContent[] = [];
+  for (const chunk of chunks) {
+    const previous = result.at(-1);
+    if (previous === undefined || hasSameKind(previous, chunk)) result.push(chunk);
+    else result[result.length - 1] = mergeChunks(previous, chunk);
   }
-  return all.length === 0 ? [nothing] : all;
+  return result.length === 0 ? [EMPTY_CONTENT] : result;
 }
 
 function hasSameKind(a: AssignmentContent, b: AssignmentContent): boolean {
   return kinds.some((kind) => a[kind].length > 0 && b[kind].length > 0);
 }
 
-function merged(a: AssignmentContent, b: AssignmentContent): AssignmentContent {
+function mergeChunks(a: AssignmentContent, b: AssignmentContent): AssignmentContent {
   return {
-    facts: [...a.facts, ...b.facts],
+    records: [...a.records, ...b.records],
     payloads: [...a.payloads, ...b.payloads],
     templates: [...a.templates, ...b.templates],
     tasks: [...a.tasks, ...b.tasks],
     removedTasks: [...a.removedTasks, ...b.removedTasks],
     removedTemplates: [...a.removedTemplates, ...b.removedTemplates],
     removedPayloads: [...a.removedPayloads, ...b.removedPayloads],
-    removedFacts: [...a.removedFacts, ...b.removedFacts],
+    removedRecords: [...a.removedRecords, ...b.removedRecords],
   };
 }
 
 function slices<T>(items: readonly T[], size: number): T[][] {
-  const all: T[][] = [];
-  for (let from = 0; from < items.length; from += size) all.push(items.slice(from, from + size));
-  return all;
+  const result: T[][] = [];
+  for (let from = 0; from < items.length; from += size) result.push(items.slice(from, from + size));
+  return result;
 }
 
 function slicesBySize(payloads: readonly Payload[]): Payload[][] {
-  const all: Payload[][] = [];
-  let roomBytes = 0;
+  const result: Payload[][] = [];
+  let remainingBytes = 0;
   for (const payload of payloads) {
     const sizeBytes = payload.ID.length + payload.Data.length;
-    if (sizeBytes > roomBytes) {
-      all.push([]);
-      roomBytes = MAX_PART_PAYLOAD_BYTES;
+    if (sizeBytes > remainingBytes) {
+      result.push([]);
+      remainingBytes = MAX_CHUNK_PAYLOAD_BYTES;
     }
-    all.at(-1)?.push(payload);
-    roomBytes -= sizeBytes;
+    result.at(-1)?.push(payload);
+    remainingBytes -= sizeBytes;
   }
-  return all;
+  return result;
 }

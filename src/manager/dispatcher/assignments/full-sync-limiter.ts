@@ -1,58 +1,64 @@
 import type { Cancel, Clock } from '../../../base/index.ts';
 import type { Session } from '../sessions/session.ts';
 
-/** Shortest time between two complete sets that an agent asked for, ms. One costs as much as all that its node runs. */
-const PAUSE_MS = 1000;
+/**
+ * The minimum interval between two full syncs that an agent requests. The cost of a full sync is proportional to
+ * everything that the node runs.
+ */
+const COOLDOWN_MS = 1000;
 
-export interface CompleteAnswersOptions {
+export interface FullSyncLimiterOptions {
   readonly clock: Clock;
-  /** Sends the session everything that its node should run. */
+  /** Sends the session its complete assignments. */
   readonly send: (session: Session) => void;
 }
 
-interface Asked {
-  /** The newest of the agent's requests. */
-  request: number;
-  /** It has no answer yet: it came too soon after the one before. */
-  isOwed: boolean;
-  pause: Cancel | undefined;
+interface FullSyncState {
+  /** The ID of the agent's latest request. */
+  requestId: number;
+  /** Whether that request arrived during the cooldown and is waiting for a response. */
+  isPending: boolean;
+  cancelCooldown: Cancel | undefined;
 }
 
-/** Answers agents that ask for a complete set: each request once, and no faster than the node can bear. */
-export class CompleteAnswers {
-  readonly #options: CompleteAnswersOptions;
-  /** Only of sessions that asked. */
-  readonly #asked = new Map<Session, Asked>();
+/** Deduplicates and rate-limits agents' requests for their complete assignments. */
+export class FullSyncLimiter {
+  readonly #options: FullSyncLimiterOptions;
+  /** Contains only sessions that have requested a full sync. */
+  readonly #states = new Map<Session, FullSyncState>();
 
-  constructor(options: CompleteAnswersOptions) {
+  constructor(options: FullSyncLimiterOptions) {
     this.#options = options;
   }
 
-  /** At once, or after a pause together with others of the session. A request that came before is not answered again. */
-  answer(session: Session, request: number): void {
-    const asked = this.#asked.get(session) ?? { request: 0, isOwed: false, pause: undefined };
-    if (request <= asked.request) return;
-    asked.request = request;
-    this.#asked.set(session, asked);
-    if (asked.pause === undefined) this.#send(session, asked);
-    else asked.isOwed = true;
+  /**
+   * Responds immediately, or once for all requests that arrive during the cooldown. Ignores a request ID that it has
+   * already seen.
+   */
+  onRequest(session: Session, requestId: number): void {
+    const state = this.#states.get(session) ?? { requestId: 0, isPending: false, cancelCooldown: undefined };
+    if (requestId <= state.requestId) return;
+    state.requestId = requestId;
+    this.#states.set(session, state);
+    if (state.cancelCooldown === undefined) this.#send(session, state);
+    else state.isPending = true;
   }
 
   forget(session: Session): void {
-    this.#asked.get(session)?.pause?.();
-    this.#asked.delete(session);
+    this.#states.get(session)?.cancelCooldown?.();
+    this.#states.delete(session);
   }
 
   clear(): void {
-    for (const { pause } of this.#asked.values()) pause?.();
-    this.#asked.clear();
+    for (const { cancelCooldown } of this.#states.values()) cancelCooldown?.();
+    this.#states.clear();
   }
 
-  #send(session: Session, asked: Asked): void {
-    asked.isOwed = false;
-    asked.pause = this.#options.clock.after(PAUSE_MS, () => {
-      asked.pause = undefined;
-      if (asked.isOwed) this.#send(session, asked);
+  #send(session: Session, state: FullSyncState): void {
+    state.isPending = false;
+    state.cancelCooldown = this.#options.clock.after(COOLDOWN_MS, () => {
+      state.cancelCooldown = undefined;
+      if (state.isPending) this.#send(session, state);
     });
     this.#options.send(session);
   }

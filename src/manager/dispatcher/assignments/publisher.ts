@@ -1,6 +1,6 @@
 import type { NetworkId, Node, NodeId, TaskId } from '../../../model/index.ts';
 import type { Changed } from '../../../store/index.ts';
-import { NetworkNews } from '../endpoints/updates.ts';
+import { EndpointUpdates } from '../endpoints/updates.ts';
 import type { DispatcherOptions } from '../options.ts';
 import type { Session } from '../sessions/session.ts';
 import type { SessionTable } from '../sessions/session-table.ts';
@@ -16,16 +16,16 @@ export interface AssignmentPublisherOptions extends DispatcherOptions {
 export class AssignmentPublisher {
   readonly #sessions: SessionTable;
   readonly #sender: AssignmentSender;
-  readonly #networks: NetworkNews;
+  readonly #networks: EndpointUpdates;
 
   constructor(options: AssignmentPublisherOptions) {
     const { view, sessions } = options;
     this.#sessions = sessions;
     this.#sender = new AssignmentSender(options);
-    this.#networks = new NetworkNews(
+    this.#networks = new EndpointUpdates(
       view,
       () => sessions.values(),
-      (...record) => this.#sender.noteFact(...record),
+      (...record) => this.#sender.markRecord(...record),
     );
   }
 
@@ -41,7 +41,7 @@ export class AssignmentPublisher {
 
   /** Sends the session its complete assignments. Incremental updates follow until `unsubscribe` is called. */
   subscribe(session: Session, node: Node): void {
-    this.#networks.follow(session, node);
+    this.#networks.syncSubscriptions(session, node);
     this.#sender.sendComplete(session);
   }
 
@@ -52,29 +52,29 @@ export class AssignmentPublisher {
 
   /** Returns the sessions that receive the records of a network. */
   subscribers(network: NetworkId): Iterable<Session> {
-    return this.#networks.followers(network);
+    return this.#networks.subscribers(network);
   }
 
   /** Handles an agent's request for its complete assignments. */
   onFullSyncRequest(session: Session, requestId: number): void {
-    this.#sender.answer(session, requestId);
+    this.#sender.onFullSyncRequest(session, requestId);
   }
 
   /** Marks the affected sessions as dirty. Nothing is sent until `flushSoon` is called. */
   onChange(changed: Changed): void {
-    this.#networks.note(changed);
+    this.#networks.onChange(changed);
     if (changed.table === 'task') {
       const { id, before, after } = changed;
       this.#markTask(before?.NodeID, id as TaskId);
       if (after?.NodeID !== before?.NodeID) this.#markTask(after?.NodeID, id as TaskId);
     } else if (changed.table === 'template' && changed.before !== undefined && changed.after !== undefined) {
       // This happens only when a service's labels or credentials change, and takes 1 ms for 10,000 sessions.
-      for (const session of this.#sessions.values()) this.#sender.noteTemplate(session, changed.id);
+      for (const session of this.#sessions.values()) this.#sender.markTemplate(session, changed.id);
     } else if (changed.table === 'node' && changed.after !== undefined) {
       const { before, after } = changed;
       const session = this.#sessions.get(after.ID);
       if (session !== undefined && before?.Internal.Attachments !== after.Internal.Attachments)
-        this.#networks.follow(session, after);
+        this.#networks.syncSubscriptions(session, after);
     }
   }
 
@@ -84,6 +84,6 @@ export class AssignmentPublisher {
 
   #markTask(nodeId: NodeId | undefined, taskId: TaskId): void {
     const session = nodeId === undefined ? undefined : this.#sessions.get(nodeId);
-    if (session !== undefined) this.#sender.noteTask(session, taskId);
+    if (session !== undefined) this.#sender.markTask(session, taskId);
   }
 }

@@ -1,80 +1,92 @@
 import { RucheError } from '../../../base/index.ts';
 import type { Assignments, Fence } from '../../../rpc/index.ts';
-import { type AssignmentContent, contentParts, halved } from './chunks.ts';
+import { type AssignmentContent, splitChunk, splitIntoChunks } from './chunks.ts';
 
-interface Underway {
+interface Transfer {
   readonly kind: Assignments['kind'];
   readonly fence: Fence;
   readonly appliesTo: Fence | undefined;
   readonly set: number | undefined;
-  readonly parts: AssignmentContent[];
+  readonly chunks: AssignmentContent[];
   sent: number;
 }
 
-/** One set of assignments on its way to an agent, part by part, so that neither side is held up by a large one. */
+/** Sends one set of assignments to an agent in chunks, so that a large set blocks neither side. */
 export class AssignmentQueue {
   readonly #send: (assignments: Assignments) => void;
-  readonly #partTasks: number | undefined;
-  #underway: Underway | undefined;
+  readonly #maxChunkTasks: number | undefined;
+  #transfer: Transfer | undefined;
 
-  /** `send` may refuse a message as too large. `partTasks`: tasks of one message. */
-  constructor(send: (assignments: Assignments) => void, partTasks?: number) {
+  /** `send` may throw `message-too-large`. `maxChunkTasks` is the maximum number of tasks per message. */
+  constructor(send: (assignments: Assignments) => void, maxChunkTasks?: number) {
     this.#send = send;
-    this.#partTasks = partTasks;
+    this.#maxChunkTasks = maxChunkTasks;
   }
 
   get isEmpty(): boolean {
-    return this.#underway === undefined;
+    return this.#transfer === undefined;
   }
 
-  /** Everything, in place of what may be under way. The first part goes out at once. `set`: its number in the session. */
+  /**
+   * Starts sending a complete set, replacing any transfer in progress. The first chunk is sent immediately. `set` is
+   * the set's sequence number within the session.
+   */
   sendComplete(content: AssignmentContent, fence: Fence, set: number): void {
-    this.#underway = { kind: 'complete', fence, appliesTo: undefined, set, parts: this.#partsOf(content), sent: 0 };
+    this.#transfer = { kind: 'complete', fence, appliesTo: undefined, set, chunks: this.#split(content), sent: 0 };
     this.sendNext();
   }
 
-  /** A change of what was sent before; to be called when that has gone out whole. The first part goes out at once. */
+  /**
+   * Starts sending an incremental update. The previous transfer must have finished. The first chunk is sent
+   * immediately.
+   */
   sendIncrement(content: AssignmentContent, fence: Fence, appliesTo: Fence): void {
-    this.#underway = { kind: 'incremental', fence, appliesTo, set: undefined, parts: this.#partsOf(content), sent: 0 };
+    this.#transfer = { kind: 'incremental', fence, appliesTo, set: undefined, chunks: this.#split(content), sent: 0 };
     this.sendNext();
   }
 
-  /** Sends the next part, if there is one. Throws what `send` throws when even the smallest is too large. */
+  /**
+   * Sends the next chunk, if any, and splits it if it is too large. Rethrows the error from `send` if the chunk cannot
+   * be split further.
+   */
   sendNext(): void {
-    const underway = this.#underway;
+    const transfer = this.#transfer;
     for (
-      let part = underway?.parts.shift();
-      underway !== undefined && part !== undefined;
-      part = underway.parts.shift()
+      let chunk = transfer?.chunks.shift();
+      transfer !== undefined && chunk !== undefined;
+      chunk = transfer.chunks.shift()
     ) {
       try {
-        this.#send(message(underway, part));
-        underway.sent += 1;
-        if (underway.parts.length === 0) this.#underway = undefined;
+        this.#send(buildMessage(transfer, chunk));
+        transfer.sent += 1;
+        if (transfer.chunks.length === 0) this.#transfer = undefined;
         return;
       } catch (error) {
-        const halves = isTooLarge(error) ? halved(part) : undefined;
+        const halves = isTooLarge(error) ? splitChunk(chunk) : undefined;
         if (halves === undefined) throw error;
-        underway.parts.unshift(...halves);
+        transfer.chunks.unshift(...halves);
       }
     }
   }
 
-  #partsOf(content: AssignmentContent): AssignmentContent[] {
-    return contentParts(content, this.#partTasks);
+  #split(content: AssignmentContent): AssignmentContent[] {
+    return splitIntoChunks(content, this.#maxChunkTasks);
   }
 }
 
-function message({ kind, fence, appliesTo, set, parts, sent }: Underway, content: AssignmentContent): Assignments {
-  const isLast = parts.length === 0;
+function buildMessage(
+  { kind, fence, appliesTo, set, chunks, sent }: Transfer,
+  content: AssignmentContent,
+): Assignments {
+  const isLast = chunks.length === 0;
   if (kind === 'complete') {
-    const isAlone = isLast && sent === 0;
+    const isSingleChunk = isLast && sent === 0;
     const number = set === undefined ? {} : { set };
-    return { ...content, kind, fence, ...number, ...(isAlone ? {} : { part: { number: sent + 1, isLast } }) };
+    return { ...content, kind, fence, ...number, ...(isSingleChunk ? {} : { chunk: { number: sent + 1, isLast } }) };
   }
-  // All but the last leave the agent where it is: who has only some of a change has not got there yet.
-  const reached = isLast || appliesTo === undefined ? fence : appliesTo;
-  return { ...content, kind, fence: reached, ...(appliesTo === undefined ? {} : { appliesTo }) };
+  // Only the last chunk advances the fence, because an agent that has only part of a change has not reached it.
+  const chunkFence = isLast || appliesTo === undefined ? fence : appliesTo;
+  return { ...content, kind, fence: chunkFence, ...(appliesTo === undefined ? {} : { appliesTo }) };
 }
 
 function isTooLarge(error: unknown): boolean {

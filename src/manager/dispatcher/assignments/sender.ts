@@ -4,9 +4,12 @@ import type { ManagerLog, NextTurn } from '../../../replication/index.ts';
 import type { Fence } from '../../../rpc/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Session } from '../sessions/session.ts';
-import { CompleteAnswers } from './full-sync-limiter.ts';
+import { FullSyncLimiter } from './full-sync-limiter.ts';
 
-/** Sessions that are sent increments between two turns of the event loop: 100 µs each, with what leaves the connection. */
+/**
+ * The number of sessions that are flushed per event loop turn. Each takes about 100 µs, including the write to the
+ * connection.
+ */
 const SESSIONS_PER_TURN = 32;
 
 export interface AssignmentSenderOptions {
@@ -15,63 +18,66 @@ export interface AssignmentSenderOptions {
   readonly nextTurn: NextTurn;
   readonly fence: () => Fence;
   readonly log: ManagerLog;
-  /** What the session's node should run can't be sent: it must not go on as if it had been. */
+  /** Called when a session's assignments cannot be sent. The session must not continue as if they had been. */
   readonly onFailed: (session: Session, reason: string) => void;
 }
 
-/** Sends sessions what changed. All entries that are applied in one turn make one increment. */
+/**
+ * Sends assignment changes to sessions. All entries that are applied in one event loop turn form one incremental
+ * update.
+ */
 export class AssignmentSender {
   readonly #options: AssignmentSenderOptions;
   readonly #dirty = new Set<Session>();
-  readonly #heldBack = new WeakSet<Session>();
-  readonly #answers: CompleteAnswers;
+  readonly #blocked = new WeakSet<Session>();
+  readonly #fullSyncLimiter: FullSyncLimiter;
   #isFlushing = false;
 
   constructor(options: AssignmentSenderOptions) {
     this.#options = options;
-    this.#answers = new CompleteAnswers({ ...options, send: (session) => this.sendComplete(session) });
+    this.#fullSyncLimiter = new FullSyncLimiter({ ...options, send: (session) => this.sendComplete(session) });
   }
 
-  noteTask(session: Session, taskId: TaskId): void {
-    session.noteTask(taskId);
+  markTask(session: Session, taskId: TaskId): void {
+    session.markTaskDirty(taskId);
     this.#dirty.add(session);
   }
 
-  noteFact(session: Session, key: string, isOver = false): void {
-    session.noteFact(key, this.#options.view.index, isOver);
+  markRecord(session: Session, key: string, isRemoved = false): void {
+    session.markRecordDirty(key, this.#options.view.index, isRemoved);
     this.#dirty.add(session);
   }
 
-  noteTemplate(session: Session, key: string): void {
-    if (session.noteTemplate(key)) this.#dirty.add(session);
+  markTemplate(session: Session, key: string): void {
+    if (session.markTemplateDirty(key)) this.#dirty.add(session);
   }
 
-  /** After the notes of a commit. */
+  /** Schedules a flush. Call it after marking all changes of a commit. */
   flushSoon(): void {
     if (this.#dirty.size === 0 || this.#isFlushing) return;
     this.#isFlushing = true;
-    // In a later microtask: all entries that are applied in this turn make one increment.
+    // Defer to a microtask, so that all entries applied in this turn form one update.
     Promise.resolve().then(() => this.#flush());
   }
 
-  /** Everything that the session's node should run. */
+  /** Sends the session its complete assignments. */
   sendComplete(session: Session): void {
     this.#guard(session, () => session.sendComplete(this.#options.view, this.#options.fence()));
-    this.#goOn(session);
+    this.#scheduleIfPending(session);
   }
 
-  /** The session's agent asks for everything. */
-  answer(session: Session, request: number): void {
-    this.#answers.answer(session, request);
+  /** Handles an agent's request for its complete assignments. */
+  onFullSyncRequest(session: Session, requestId: number): void {
+    this.#fullSyncLimiter.onRequest(session, requestId);
   }
 
   forget(session: Session): void {
-    this.#answers.forget(session);
+    this.#fullSyncLimiter.forget(session);
     this.#dirty.delete(session);
   }
 
   clear(): void {
-    this.#answers.clear();
+    this.#fullSyncLimiter.clear();
     this.#dirty.clear();
   }
 
@@ -80,42 +86,48 @@ export class AssignmentSender {
     let sent = 0;
     for (const session of this.#dirty) {
       this.#dirty.delete(session);
-      if (this.#isHeldBack(session)) continue;
+      if (this.#isBlocked(session)) continue;
       this.#guard(session, () => session.sendChanges(view, fence()));
-      const isLarge = session.isDue;
-      // The rest of it comes after all others had their turn.
-      if (isLarge) this.#dirty.add(session);
-      if (++sent % SESSIONS_PER_TURN === 0 || isLarge) await nextTurn();
+      const hasMore = session.hasPendingChanges;
+      // Requeue the session, so that its remaining chunks are sent after all other sessions.
+      if (hasMore) this.#dirty.add(session);
+      if (++sent % SESSIONS_PER_TURN === 0 || hasMore) await nextTurn();
     }
     this.#isFlushing = false;
   }
 
-  /** Parts go as fast as the link takes them: the configs of a node can be more than may wait for it, and heartbeats are answered behind them. */
-  #isHeldBack(session: Session): boolean {
-    if (this.#heldBack.has(session)) return true;
+  /**
+   * Applies backpressure from the connection. A node's configs can exceed the send buffer limit, and heartbeat
+   * acknowledgments would be queued behind them.
+   */
+  #isBlocked(session: Session): boolean {
+    if (this.#blocked.has(session)) return true;
     const backlog = session.backlog();
     if (backlog === undefined) return false;
-    this.#heldBack.add(session);
+    this.#blocked.add(session);
     backlog.then(() => {
-      this.#heldBack.delete(session);
-      this.#goOn(session);
+      this.#blocked.delete(session);
+      this.#scheduleIfPending(session);
     });
     return true;
   }
 
-  #goOn(session: Session): void {
-    if (!session.isDue) return;
+  #scheduleIfPending(session: Session): void {
+    if (!session.hasPendingChanges) return;
     this.#dirty.add(session);
     this.flushSoon();
   }
 
-  /** What can't be sent must not be forgotten silently: the agent gets all anew, or at least an end. */
+  /**
+   * Reports a send failure through `onFailed`, so that the agent either resynchronizes or sees its session end. A
+   * failure must never be dropped silently.
+   */
   #guard(session: Session, send: () => void): void {
     try {
       send();
     } catch (error) {
-      this.#options.log.error({ nodeId: session.nodeId, error: messageOf(error) }, 'assignments not sent');
-      this.#options.onFailed(session, `the assignments of this node can't be sent: ${messageOf(error)}`);
+      this.#options.log.error({ nodeId: session.nodeId, error: messageOf(error) }, 'failed to send assignments');
+      this.#options.onFailed(session, `failed to send assignments to this node: ${messageOf(error)}`);
     }
   }
 }

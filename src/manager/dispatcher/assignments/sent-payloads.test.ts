@@ -5,10 +5,10 @@ import { put, taskObject, write } from '../../../../test/support/store/fixtures.
 import { type Secret, type SecretId, timestamp } from '../../../model/index.ts';
 import { memoryPair } from '../../../rpc/index.ts';
 
-/** A service with these secrets, whose tasks `a` and `b` run on node1; one that node2 had has ended. */
+/** Sets up a service with these secrets. Tasks `a` and `b` run on node1, and node2 has one failed task. */
 function withSecrets(ids: readonly string[], Data = 'AAAA') {
   const Secrets = ids.map((id) => ({ SecretID: id, SecretName: id, File: { Name: id } }));
-  const bed = setUp({
+  const fixture = setUp({
     nodes: 2,
     service: { spec: { TaskTemplate: { ContainerSpec: { Image: 'one', Secrets } } } },
     tasks: [
@@ -20,66 +20,66 @@ function withSecrets(ids: readonly string[], Data = 'AAAA') {
   const meta = { Version: { Index: 0 }, CreatedAt: timestamp(0), UpdatedAt: timestamp(0) };
   for (const id of [...ids, 'unrelated']) {
     const object: Secret = { ID: id as SecretId, ...meta, Spec: { Name: id }, Internal: { Revision: 0, Data } };
-    write(bed.store, [{ kind: 'put', table: 'secret', object }]);
+    write(fixture.store, [{ kind: 'put', table: 'secret', object }]);
   }
-  return bed;
+  return fixture;
 }
 
-async function news(agent: FakeAgent): Promise<string[]> {
+async function payloadChanges(agent: FakeAgent): Promise<string[]> {
   await settle();
-  return agent.heard.splice(0).flatMap((message) => {
+  return agent.received.splice(0).flatMap((message) => {
     if (message.kind !== 'assignments') return [];
     const { payloads = [], removedPayloads = [] } = message.assignments;
     return [...payloads.map(({ ID }) => `+${ID}`), ...removedPayloads.map((id) => `-${id}`)];
   });
 }
 
-test('a node gets the secrets of its own living tasks, once, and loses them with the last of these', async () => {
+test('sends a secret once to a node with active tasks and removes it with the last one', async () => {
   const { connect, store } = withSecrets(['key']);
   const [one, other] = [connect(), connect()];
   one.open('node1');
   other.open('node2');
-  expect(await news(one)).toEqual(['+key']);
+  expect(await payloadChanges(one)).toEqual(['+key']);
   change(store, 'a', { DesiredState: 'shutdown' });
-  expect(await news(one)).toEqual([]);
+  expect(await payloadChanges(one)).toEqual([]);
   change(store, 'b', { Status: { State: 'failed', Message: 'm', Timestamp: timestamp(0) } });
-  expect(await news(one)).toEqual(['-key']);
-  expect(await news(other)).toEqual([]);
+  expect(await payloadChanges(one)).toEqual(['-key']);
+  expect(await payloadChanges(other)).toEqual([]);
 });
 
-test('a task that the leader rejected keeps its secrets until its agent is told to stop it', async () => {
+test('keeps the secrets of a task that the leader rejected until it is shut down', async () => {
   const { join, store } = withSecrets(['key']);
   const agent = await join();
   for (const id of ['a', 'b'])
     change(store, id, { Status: { State: 'rejected', Message: 'm', Timestamp: timestamp(0) } });
-  expect(await news(agent)).toEqual([]);
+  expect(await payloadChanges(agent)).toEqual([]);
   for (const id of ['a', 'b']) change(store, id, { DesiredState: 'shutdown' });
-  expect(await news(agent)).toEqual(['-key']);
+  expect(await payloadChanges(agent)).toEqual(['-key']);
 });
 
-test('a secret stays where a task that needs it takes the place of the last one', async () => {
+test('keeps a secret when its last task is replaced by another that needs it', async () => {
   const { join, store } = withSecrets(['key']);
   const agent = await join();
   for (const id of ['a', 'b']) write(store, [{ kind: 'remove', table: 'task', id }]);
   write(store, [put('task', taskObject(store, { id: 'c', node: 'node1', state: 'assigned' }))]);
-  expect(await news(agent)).toEqual([]);
+  expect(await payloadChanges(agent)).toEqual([]);
   change(store, 'c', { DesiredState: 'remove' });
-  expect(await news(agent)).toEqual(['-key']);
+  expect(await payloadChanges(agent)).toEqual(['-key']);
 });
 
-test('large ones go one by one, each when the link has taken the one before, and the tasks after them', async () => {
+test('sends large secrets one at a time under backpressure, before the tasks', async () => {
   const { dispatcher } = withSecrets(['one', 'two', 'three'], 'A'.repeat(600_000));
-  const { manager, agent: end } = memoryPair();
-  const agent = new FakeAgent(end);
-  let link: PromiseWithResolvers<void> | undefined = Promise.withResolvers();
-  dispatcher.accept(Object.assign(manager, { backlog: () => link?.promise }));
+  const { manager, agent: agentSide } = memoryPair();
+  const agent = new FakeAgent(agentSide);
+  let backpressure: PromiseWithResolvers<void> | undefined = Promise.withResolvers();
+  dispatcher.accept(Object.assign(manager, { backlog: () => backpressure?.promise }));
   agent.open();
-  expect(await news(agent)).toEqual(['+one']);
-  expect(await news(agent)).toEqual([]);
-  link.resolve();
-  link = undefined;
+  expect(await payloadChanges(agent)).toEqual(['+one']);
+  expect(await payloadChanges(agent)).toEqual([]);
+  backpressure.resolve();
+  backpressure = undefined;
   await settle();
-  expect(agent.heard).toMatchObject([
+  expect(agent.received).toMatchObject([
     { assignments: { payloads: [{ ID: 'two' }], tasks: [] } },
     { assignments: { payloads: [{ ID: 'three' }], tasks: [{ ID: 'a' }, { ID: 'b' }] } },
   ]);

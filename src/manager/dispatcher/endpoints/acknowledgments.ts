@@ -5,130 +5,140 @@ import type { NetworksChange } from '../../../rpc/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
 import type { Session } from '../sessions/session.ts';
 
-/** So long a change waits for a node that is up and does not confirm it, ms: a daemon may restart meanwhile, also on a busy machine. */
-const PATIENCE_MS = 10_000;
+/** How long to wait for a live node to acknowledge a change. This allows for a daemon restart, even on a busy host. */
+const ACK_TIMEOUT_MS = 10_000;
 
-/** The session of a node that is told of a network. */
-export type Follower = Pick<Session, 'nodeId' | 'hasConfirmed'>;
+/** A session that receives the endpoint records of a network. */
+export type NetworkSubscriber = Pick<Session, 'nodeId' | 'hasConfirmed'>;
 
-export interface ConfirmationsOptions {
+export interface AckTrackerOptions {
   readonly nodeId: NodeId;
   readonly view: View;
   readonly clock: Clock;
   readonly log: ManagerLog;
-  readonly followers: (network: NetworkId) => Iterable<Follower>;
+  readonly subscribers: (network: NetworkId) => Iterable<NetworkSubscriber>;
 }
 
-interface Wait {
+interface Waiter {
   readonly change: NetworksChange;
-  /** Unknown before this manager shows the change itself. */
+  /** The nodes that have not acknowledged yet. Undefined until this manager has applied the change itself. */
   missing: Set<NodeId> | undefined;
   readonly resolve: (index: number) => void;
-  readonly reject: (why: RucheError) => void;
-  readonly cancelAlarm: Cancel;
+  readonly reject: (reason: RucheError) => void;
+  readonly cancelTimer: Cancel;
 }
 
 /**
- * Whether the nodes of this manager hold a change of their networks in their kernels. Counts nodes only while somebody asks, and then those that
- * were told of the change. One that was waited for in vain is not waited for again until it has confirmed all that it was told.
+ * Tracks whether this manager's nodes have applied a network change to their kernels. Nodes are counted only while a
+ * caller is waiting, and only if they were sent the change. A node that times out is not waited for again until it has
+ * acknowledged everything that it was sent.
  */
-export class Confirmations {
-  readonly #options: ConfirmationsOptions;
-  readonly #waits = new Set<Wait>();
-  /** Nodes whose last session was here, until the store shows them elsewhere. */
-  readonly #lost = new Set<NodeId>();
-  readonly #late = new Set<NodeId>();
+export class AckTracker {
+  readonly #options: AckTrackerOptions;
+  readonly #waiters = new Set<Waiter>();
+  /**
+   * Nodes whose last session was with this manager. They remain here until the store shows a different session owner.
+   */
+  readonly #disconnected = new Set<NodeId>();
+  readonly #timedOut = new Set<NodeId>();
 
-  constructor(options: ConfirmationsOptions) {
+  constructor(options: AckTrackerOptions) {
     this.#options = options;
   }
 
-  /** Resolves when no node of this manager does without the change, with the index that it shows by then. */
-  all(change: NetworksChange): Promise<number> {
+  /**
+   * Resolves when all of this manager's nodes have acknowledged the change or timed out. Returns the store index at
+   * that time.
+   */
+  waitForAll(change: NetworksChange): Promise<number> {
     return new Promise((resolve, reject) => {
-      const cancelAlarm = this.#options.clock.after(PATIENCE_MS, () => this.#giveUp(wait));
-      const wait: Wait = { change, missing: undefined, resolve, reject, cancelAlarm };
-      this.#waits.add(wait);
-      this.#look(wait);
+      const cancelTimer = this.#options.clock.after(ACK_TIMEOUT_MS, () => this.#onTimeout(waiter));
+      const waiter: Waiter = { change, missing: undefined, resolve, reject, cancelTimer };
+      this.#waiters.add(waiter);
+      this.#check(waiter);
     });
   }
 
-  /** After the notes of a commit. */
-  noteCommit(): void {
-    for (const wait of this.#waits) this.#look(wait);
+  /** Must be called after all changes of a commit have been processed. */
+  onCommit(): void {
+    for (const waiter of this.#waiters) this.#check(waiter);
   }
 
-  noteApplied(session: Follower): void {
+  onApplied(session: NetworkSubscriber): void {
     const { nodeId } = session;
-    if (session.hasConfirmed(Number.POSITIVE_INFINITY)) this.#late.delete(nodeId);
-    for (const wait of this.#waits) if (session.hasConfirmed(wait.change.index)) this.#found(wait, nodeId);
+    if (session.hasConfirmed(Number.POSITIVE_INFINITY)) this.#timedOut.delete(nodeId);
+    for (const waiter of this.#waiters)
+      if (session.hasConfirmed(waiter.change.index)) this.#stopWaitingFor(waiter, nodeId);
   }
 
-  noteOpened(nodeId: NodeId): void {
-    this.#lost.delete(nodeId);
-    this.#late.delete(nodeId);
+  onSessionOpened(nodeId: NodeId): void {
+    this.#disconnected.delete(nodeId);
+    this.#timedOut.delete(nodeId);
   }
 
-  /** The node has no session here any more, and what it holds is not known before it has another. */
-  noteLost(nodeId: NodeId): void {
-    this.#lost.add(nodeId);
+  /** Records that a node's session has closed. The node's state is unknown until it opens another session. */
+  onSessionClosed(nodeId: NodeId): void {
+    this.#disconnected.add(nodeId);
   }
 
-  /** One that is another manager's, or nobody's, is not this one's to wait for. */
-  noteNode(nodeId: NodeId, after: Node | undefined): void {
-    if (after?.Internal.Holder === this.#options.nodeId) return;
-    if (!this.#lost.delete(nodeId)) return;
-    for (const wait of this.#waits) this.#found(wait, nodeId);
+  /** Stops waiting for a disconnected node once this manager is no longer its session owner. */
+  onNodeChanged(nodeId: NodeId, after: Node | undefined): void {
+    if (after?.Internal.SessionOwner === this.#options.nodeId) return;
+    if (!this.#disconnected.delete(nodeId)) return;
+    for (const waiter of this.#waiters) this.#stopWaitingFor(waiter, nodeId);
   }
 
   clear(): void {
-    for (const wait of this.#waits) {
-      wait.cancelAlarm();
-      wait.reject(storeError('no-leader'));
+    for (const waiter of this.#waiters) {
+      waiter.cancelTimer();
+      waiter.reject(storeError('no-leader'));
     }
-    this.#waits.clear();
-    this.#lost.clear();
-    this.#late.clear();
+    this.#waiters.clear();
+    this.#disconnected.clear();
+    this.#timedOut.clear();
   }
 
-  #look(wait: Wait): void {
-    const { change, missing } = wait;
-    if (missing === undefined && this.#options.view.index >= change.index) wait.missing = this.#missing(change);
-    this.#endIfFound(wait);
+  #check(waiter: Waiter): void {
+    const { change, missing } = waiter;
+    if (missing === undefined && this.#options.view.index >= change.index) waiter.missing = this.#findMissing(change);
+    this.#resolveIfComplete(waiter);
   }
 
-  /** Walks the nodes that are part of the networks: they were told of the change, or are to be when they are back. */
-  #missing({ index, networks }: NetworksChange): Set<NodeId> {
+  /**
+   * Returns the nodes on the changed networks that have not acknowledged, including disconnected nodes that will
+   * receive the change when they return.
+   */
+  #findMissing({ index, networks }: NetworksChange): Set<NodeId> {
     const { view } = this.#options;
-    const isPart = (id: NodeId) =>
+    const isAttached = (id: NodeId) =>
       view.get('node', id)?.Internal.Attachments?.some(({ Network }) => networks.includes(Network)) === true;
-    const missing = new Set([...this.#lost].filter(isPart));
+    const missing = new Set([...this.#disconnected].filter(isAttached));
     for (const network of networks)
-      for (const session of this.#options.followers(network))
+      for (const session of this.#options.subscribers(network))
         if (!session.hasConfirmed(index)) missing.add(session.nodeId);
-    return missing.difference(this.#late);
+    return missing.difference(this.#timedOut);
   }
 
-  #found(wait: Wait, nodeId: NodeId): void {
-    if (wait.missing?.delete(nodeId) === true) this.#endIfFound(wait);
+  #stopWaitingFor(waiter: Waiter, nodeId: NodeId): void {
+    if (waiter.missing?.delete(nodeId) === true) this.#resolveIfComplete(waiter);
   }
 
-  #endIfFound(wait: Wait): void {
-    if (wait.missing?.size !== 0 || !this.#waits.delete(wait)) return;
-    wait.cancelAlarm();
-    wait.resolve(this.#options.view.index);
+  #resolveIfComplete(waiter: Waiter): void {
+    if (waiter.missing?.size !== 0 || !this.#waiters.delete(waiter)) return;
+    waiter.cancelTimer();
+    waiter.resolve(this.#options.view.index);
   }
 
-  #giveUp(wait: Wait): void {
-    this.#waits.delete(wait);
-    if (wait.missing === undefined) {
-      // This manager lags behind.
-      wait.reject(storeError('no-leader'));
+  #onTimeout(waiter: Waiter): void {
+    this.#waiters.delete(waiter);
+    if (waiter.missing === undefined) {
+      // This manager has not applied the change yet, so it is lagging behind the leader.
+      waiter.reject(storeError('no-leader'));
       return;
     }
-    const nodes = [...wait.missing];
-    this.#options.log.warn({ nodes }, 'nodes do not take up a change of networks');
-    for (const nodeId of nodes) this.#late.add(nodeId);
-    wait.resolve(this.#options.view.index);
+    const nodes = [...waiter.missing];
+    this.#options.log.warn({ nodes }, 'timed out waiting for nodes to acknowledge a network change');
+    for (const nodeId of nodes) this.#timedOut.add(nodeId);
+    waiter.resolve(this.#options.view.index);
   }
 }

@@ -3,113 +3,125 @@ import type { NetworkId, Node, NodeId } from '../../../model/index.ts';
 import type { ManagerLog } from '../../../replication/index.ts';
 import type { NetworksChange } from '../../../rpc/index.ts';
 import type { View } from '../../../store/index.ts';
-import type { SilentManagers } from '../liveness/unresponsive-managers.ts';
+import type { UnresponsiveManagers } from '../liveness/unresponsive-managers.ts';
 
-/** Then a round ends whoever is missing, ms: managers give up their own nodes before that. */
-const PATIENCE_MS = 12_000;
-/** Between two questions to a manager that is not reached, ms. */
+/** A round ends after this time even if responses are missing. Each manager times out its own nodes earlier. */
+const ROUND_TIMEOUT_MS = 12_000;
+/** The delay before retrying a query to an unreachable manager. */
 const RETRY_MS = 250;
 
-/** Resolves when no node of that manager does without the change, with the index that it shows by then. */
-export type AskManager = (manager: NodeId, change: NetworksChange, signal: AbortSignal) => Promise<number>;
+/**
+ * Resolves when all nodes of that manager have acknowledged the change or timed out. Returns that manager's store index
+ * at that time.
+ */
+export type QueryManager = (manager: NodeId, change: NetworksChange, signal: AbortSignal) => Promise<number>;
 
-export interface RoundOptions {
+export interface DrainRoundOptions {
   readonly view: View;
   readonly clock: Clock;
   readonly log: ManagerLog;
   readonly change: NetworksChange;
-  readonly ask: AskManager;
-  /** Managers that are not waited for; kept up to date. */
-  readonly silent: SilentManagers;
-  /** Called once: all nodes hold the change, or had the time for it. */
-  readonly onKnown: () => void;
+  readonly query: QueryManager;
+  /** Managers that are not waited for. The round updates this set. */
+  readonly unresponsive: UnresponsiveManagers;
+  /** Called once, when all nodes have applied the change or the round has timed out. */
+  readonly onComplete: () => void;
 }
 
-/** The questions whether all nodes hold a change of their networks. */
-export class Round {
-  readonly #options: RoundOptions;
+/** One round of queries that determines whether all nodes have applied a network change. */
+export class DrainRound {
+  readonly #options: DrainRoundOptions;
   readonly #networks: ReadonlySet<NetworkId>;
-  readonly #over = new AbortController();
-  /** Managers that have to answer, by the number of the question. */
-  readonly #asked = new Map<NodeId, number>();
-  /** Nodes that have to find a manager. */
-  readonly #absent = new Set<NodeId>();
-  readonly #cancelAlarm: Cancel;
-  #questions = 0;
-  /** Who answered has seen nodes go elsewhere that this manager has not seen go yet. */
-  #shownIndex: number;
+  readonly #controller = new AbortController();
+  /** The managers that must still respond, each with the ID of its latest query. */
+  readonly #pendingManagers = new Map<NodeId, number>();
+  /** Nodes that must still reconnect to a manager. */
+  readonly #pendingNodes = new Set<NodeId>();
+  readonly #cancelTimer: Cancel;
+  #queryCount = 0;
+  /**
+   * The highest store index that a manager has reported. This manager must catch up to it, because the responder may
+   * have seen nodes move to other managers.
+   */
+  #requiredIndex: number;
 
-  constructor(options: RoundOptions) {
+  constructor(options: DrainRoundOptions) {
     this.#options = options;
     this.#networks = new Set(options.change.networks);
-    this.#shownIndex = options.change.index;
-    this.#cancelAlarm = options.clock.after(PATIENCE_MS, () => this.#giveUp());
+    this.#requiredIndex = options.change.index;
+    this.#cancelTimer = options.clock.after(ROUND_TIMEOUT_MS, () => this.#onTimeout());
   }
 
-  /** Whether the node is part of a network that changed. */
-  concerns({ Internal: { Attachments = [] } }: Node): boolean {
+  /** Returns whether the node is attached to one of the changed networks. */
+  affects({ Internal: { Attachments = [] } }: Node): boolean {
     return Attachments.some(({ Network }) => this.#networks.has(Network));
   }
 
-  awaitNode(nodeId: NodeId): void {
-    this.#absent.add(nodeId);
+  waitForNode(nodeId: NodeId): void {
+    this.#pendingNodes.add(nodeId);
   }
 
-  awaitNodeNoMore(nodeId: NodeId): void {
-    this.#absent.delete(nodeId);
+  stopWaitingForNode(nodeId: NodeId): void {
+    this.#pendingNodes.delete(nodeId);
   }
 
-  awaitManagerNoMore(manager: NodeId): void {
-    this.#asked.delete(manager);
+  stopWaitingForManager(manager: NodeId): void {
+    this.#pendingManagers.delete(manager);
   }
 
-  /** Anew where it was asked before. */
-  ask(manager: NodeId): void {
-    const { ask, change, clock, silent } = this.#options;
-    const { signal } = this.#over;
+  /** Queries a manager. This supersedes any earlier query to the same manager. */
+  query(manager: NodeId): void {
+    const { query, change, clock, unresponsive } = this.#options;
+    const { signal } = this.#controller;
     if (signal.aborted) return;
-    this.#questions += 1;
-    const question = this.#questions;
-    if (!silent.has(manager)) this.#asked.set(manager, question);
-    ask(manager, change, signal).then(
+    this.#queryCount += 1;
+    const queryId = this.#queryCount;
+    if (!unresponsive.has(manager)) this.#pendingManagers.set(manager, queryId);
+    query(manager, change, signal).then(
       (index) => {
-        silent.delete(manager);
-        if (this.#asked.get(manager) === question) this.#asked.delete(manager);
-        this.#shownIndex = Math.max(this.#shownIndex, index);
-        this.endIfKnown();
+        unresponsive.delete(manager);
+        if (this.#pendingManagers.get(manager) === queryId) this.#pendingManagers.delete(manager);
+        this.#requiredIndex = Math.max(this.#requiredIndex, index);
+        this.finishIfComplete();
       },
       () => {
-        const isNewest = this.#asked.get(manager) === question;
-        // Why it is not reached its peers and the log tell; here it only counts that it did not answer.
-        if (isNewest && !signal.aborted) clock.after(RETRY_MS, () => this.#askAgain(manager, question));
+        const isNewest = this.#pendingManagers.get(manager) === queryId;
+        // The peer connection and Raft layers report why a manager is unreachable, so the error is ignored here.
+        if (isNewest && !signal.aborted) clock.after(RETRY_MS, () => this.#retry(manager, queryId));
       },
     );
   }
 
-  endIfKnown(): void {
-    const isKnown = this.#asked.size === 0 && this.#absent.size === 0 && this.#options.view.index >= this.#shownIndex;
-    if (isKnown && !this.#over.signal.aborted) this.#end();
+  finishIfComplete(): void {
+    const isComplete =
+      this.#pendingManagers.size === 0 &&
+      this.#pendingNodes.size === 0 &&
+      this.#options.view.index >= this.#requiredIndex;
+    if (isComplete && !this.#controller.signal.aborted) this.#finish();
   }
 
-  /** Without a word to anybody. */
+  /** Ends the round without calling `onComplete`. */
   cancel(): void {
-    this.#cancelAlarm();
-    this.#over.abort();
+    this.#cancelTimer();
+    this.#controller.abort();
   }
 
-  #askAgain(manager: NodeId, question: number): void {
-    if (this.#asked.get(manager) === question) this.ask(manager);
+  #retry(manager: NodeId, queryId: number): void {
+    if (this.#pendingManagers.get(manager) === queryId) this.query(manager);
   }
 
-  #giveUp(): void {
-    const [managers, nodes] = [[...this.#asked.keys()], [...this.#absent]];
-    this.#options.log.warn({ managers, nodes }, 'tasks stop before all nodes know of it');
-    for (const manager of managers) this.#options.silent.add(manager);
-    this.#end();
+  #onTimeout(): void {
+    const [managers, nodes] = [[...this.#pendingManagers.keys()], [...this.#pendingNodes]];
+    this.#options.log.warn(
+      { managers, nodes },
+      'endpoint drain timed out; stopping tasks before all nodes have acknowledged',
+    );
+    for (const manager of managers) this.#options.unresponsive.add(manager);
+    this.#finish();
   }
 
-  #end(): void {
+  #finish(): void {
     this.cancel();
-    this.#options.onKnown();
+    this.#options.onComplete();
   }
 }

@@ -4,12 +4,15 @@ import { MemoryLog, settle } from '../../../../test/support/replication/fixtures
 import { cluster, put, write } from '../../../../test/support/store/fixtures.ts';
 import type { NetworkId, Node, NodeId, Task } from '../../../model/index.ts';
 import { storeError } from '../../../store/index.ts';
-import { Withdrawals } from './drainer.ts';
+import { EndpointDrainer } from './drainer.ts';
 
 const demo = 'demo' as NetworkId;
 
-/** Three nodes in a network, of which manager m1 holds two and m2 one; `a` runs on node1. */
-function world() {
+/**
+ * Sets up three nodes on one network. Manager m1 owns the sessions of two nodes, and m2 owns the third. Tasks `a` and
+ * `b` run on node1.
+ */
+function setup() {
   const clock = new ManualClock();
   const store = cluster({
     nodes: 3,
@@ -19,232 +22,246 @@ function world() {
       { id: 'b', node: 'node1', state: 'running' },
     ],
   });
-  const place = (id: string, more: Partial<Node['Internal']>, State: Node['Status']['State'] = 'ready') => {
+  const updateNode = (id: string, overrides: Partial<Node['Internal']>, State: Node['Status']['State'] = 'ready') => {
     const node = store.get('node', id);
-    if (node === undefined) throw new Error('no node');
-    const { Holder: _, ...Internal } = node.Internal;
+    if (node === undefined) throw new Error('node not found');
+    const { SessionOwner: _, ...Internal } = node.Internal;
     const Attachments = [{ Network: demo, Addresses: [] }];
     write(store, [
-      put('node', { ...node, Status: { ...node.Status, State }, Internal: { ...Internal, Attachments, ...more } }),
+      put('node', { ...node, Status: { ...node.Status, State }, Internal: { ...Internal, Attachments, ...overrides } }),
     ]);
   };
-  const change = (id: string, more: Partial<Task>) => {
+  const updateTask = (id: string, overrides: Partial<Task>) => {
     const task = store.get('task', id);
-    if (task !== undefined) write(store, [put('task', { ...task, ...more })]);
+    if (task !== undefined) write(store, [put('task', { ...task, ...overrides })]);
   };
-  for (const id of ['a', 'b']) change(id, { NetworksAttachments: [{ Network: demo, Addresses: ['10.0.1.3/24'] }] });
-  const holders: Readonly<Record<string, NodeId>> = { node1: m1, node2: m1, node3: m2 };
-  for (const [id, Holder] of Object.entries(holders)) place(id, { Holder });
+  for (const id of ['a', 'b']) updateTask(id, { NetworksAttachments: [{ Network: demo, Addresses: ['10.0.1.3/24'] }] });
+  const initialOwners: Readonly<Record<string, NodeId>> = { node1: m1, node2: m1, node3: m2 };
+  for (const [id, SessionOwner] of Object.entries(initialOwners)) updateNode(id, { SessionOwner });
 
-  /** Up to which entry each node holds what it was told. */
-  const applied = new Map(Object.keys(holders).map((id) => [id, store.index]));
-  const told: string[] = [];
-  const questions: string[] = [];
+  /** The index up to which each node has applied its updates. */
+  const applied = new Map(Object.keys(initialOwners).map((id) => [id, store.index]));
+  const notified: string[] = [];
+  const queries: string[] = [];
   const sessionOf = (id: string) => ({
     nodeId: id as NodeId,
     hasConfirmed: (index: number) => (applied.get(id) ?? 0) >= Math.min(index, store.index),
   });
-  const held = new Map(Object.entries(holders));
+  const owners = new Map(Object.entries(initialOwners));
   const reachable = new Set([m1, m2]);
   let listed: readonly NodeId[] = [m1, m2];
-  const managers = new Map<NodeId, Withdrawals>();
+  const managers = new Map<NodeId, EndpointDrainer>();
   for (const nodeId of [m1, m2]) {
-    const one = new Withdrawals({
+    const drainer = new EndpointDrainer({
       ...{ nodeId, view: store, clock, log: new MemoryLog() },
-      followers: () => [...held].flatMap(([id, holder]) => (holder === nodeId ? [sessionOf(id)] : [])),
+      subscribers: () => [...owners].flatMap(([id, owner]) => (owner === nodeId ? [sessionOf(id)] : [])),
       managers: () => listed.map((id) => ({ nodeId: id, address: '' })),
-      askManager: async (manager, asked) => {
-        questions.push(`${nodeId} asks ${manager}`);
+      queryManager: async (manager, networksChange) => {
+        queries.push(`${nodeId} queries ${manager}`);
         const other = managers.get(manager);
         if (other === undefined || !reachable.has(manager)) throw storeError('no-leader');
-        return other.known(asked);
+        return other.waitForAcks(networksChange);
       },
-      tell: (id, tasks) => told.push(`${id}: ${tasks.join(' ')}`),
+      notifyDrained: (id, tasks) => notified.push(`${id}: ${tasks.join(' ')}`),
     });
-    managers.set(nodeId, one);
-    one.start((id) => held.get(id) === nodeId);
+    managers.set(nodeId, drainer);
+    drainer.start((id) => owners.get(id) === nodeId);
   }
   store.onCommit(({ changes }) => {
-    for (const [nodeId, one] of managers) {
+    for (const [nodeId, drainer] of managers) {
       for (const changed of changes) {
-        if (changed.table === 'node') one.noteNode(changed.before, changed.after);
-        if (changed.table === 'task' && held.get(changed.after?.NodeID ?? '') === nodeId) one.noteTask(changed);
+        if (changed.table === 'node') drainer.onNodeChanged(changed.before, changed.after);
+        if (changed.table === 'task' && owners.get(changed.after?.NodeID ?? '') === nodeId)
+          drainer.onTaskChanged(changed);
       }
-      one.noteCommit();
+      drainer.onCommit();
     }
   });
-  /** The kernels of these nodes hold all there is. */
-  const confirm = async (...ids: readonly string[]) => {
+  /** Makes these nodes acknowledge all current changes. */
+  const acknowledge = async (...ids: readonly string[]) => {
     for (const id of ids) {
       applied.set(id, store.index);
-      managers.get(held.get(id) ?? m1)?.noteApplied(sessionOf(id));
+      managers.get(owners.get(id) ?? m1)?.onApplied(sessionOf(id));
     }
     await settle();
   };
-  const pass = async (ms: number) => {
+  const advance = async (ms: number) => {
     clock.advance(ms);
     await settle();
   };
-  /** These are the managers from now on, and the others answer no more. */
-  const list = (...ids: readonly NodeId[]) => {
+  /** Replaces the list of managers. Managers that are not listed become unreachable. */
+  const setManagers = (...ids: readonly NodeId[]) => {
     listed = ids;
     reachable.clear();
     for (const id of ids) reachable.add(id);
-    managers.get(m1)?.noteManagers();
+    managers.get(m1)?.onManagersChanged();
   };
-  return { list, store, change, place, confirm, pass, told, questions, managers, held, reachable };
+  return {
+    setManagers,
+    store,
+    change: updateTask,
+    updateNode,
+    acknowledge,
+    advance,
+    notified,
+    queries,
+    managers,
+    owners,
+    reachable,
+  };
 }
 
 const m1 = 'm1' as NodeId;
 const m2 = 'm2' as NodeId;
 
-test('a task is withdrawn once the nodes of all managers have confirmed that, and each manager is asked once', async () => {
-  const { change, confirm, told, questions } = world();
+test('drains tasks once the nodes of all managers acknowledge, with one query per manager', async () => {
+  const { change, acknowledge, notified, queries } = setup();
   change('a', { DesiredState: 'shutdown' });
   change('b', { DesiredState: 'remove' });
-  await confirm('node1', 'node2');
-  expect(told).toEqual([]);
-  await confirm('node3');
-  expect(told).toEqual(['node1: a b']);
-  expect(questions).toEqual(['m1 asks m2']);
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual([]);
+  await acknowledge('node3');
+  expect(notified).toEqual(['node1: a b']);
+  expect(queries).toEqual(['m1 queries m2']);
 });
 
-test('one that did not run yet is so at once, and one without networks is not told of', async () => {
-  const { change, confirm, told, questions } = world();
+test('drains a task that is not running immediately and ignores a task without networks', async () => {
+  const { change, acknowledge, notified, queries } = setup();
   change('a', { Status: { Timestamp: '2026-01-01T00:00:00Z', State: 'starting', Message: '' } });
   change('b', { NetworksAttachments: [] });
   change('a', { DesiredState: 'shutdown' });
   change('b', { DesiredState: 'shutdown' });
-  await confirm();
-  expect([told, questions]).toEqual([['node1: a'], []]);
+  await acknowledge();
+  expect([notified, queries]).toEqual([['node1: a'], []]);
 });
 
-test('one that the leader takes from its node is withdrawn too; one that has ended by itself is not', async () => {
-  const { change, confirm, told } = world();
+test('drains a task that the leader rejects, but not one that has already exited', async () => {
+  const { change, acknowledge, notified } = setup();
   change('b', { Status: { Timestamp: '2026-01-01T00:00:00Z', State: 'failed', Message: '' } });
   change('b', { DesiredState: 'shutdown' });
   const Status = { Timestamp: '2026-01-01T00:00:00Z', State: 'rejected', Message: '' } as const;
   change('a', { DesiredState: 'shutdown', Status });
-  await confirm('node1', 'node2');
-  expect(told).toEqual([]);
-  await confirm('node3');
-  expect(told).toEqual(['node1: a']);
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual([]);
+  await acknowledge('node3');
+  expect(notified).toEqual(['node1: a']);
 });
 
-test('a node that does not confirm is waited for once, until it does', async () => {
-  const { change, confirm, pass, told } = world();
+test('waits only once for an unresponsive node, until it acknowledges again', async () => {
+  const { change, acknowledge, advance, notified } = setup();
   change('a', { DesiredState: 'shutdown' });
-  await confirm('node1', 'node2');
-  await pass(9_999);
-  expect(told).toEqual([]);
-  await pass(1);
-  expect(told).toEqual(['node1: a']);
+  await acknowledge('node1', 'node2');
+  await advance(9_999);
+  expect(notified).toEqual([]);
+  await advance(1);
+  expect(notified).toEqual(['node1: a']);
   change('b', { DesiredState: 'shutdown' });
-  await confirm('node1', 'node2');
-  expect(told).toEqual(['node1: a', 'node1: b']);
-  await confirm('node3');
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual(['node1: a', 'node1: b']);
+  await acknowledge('node3');
   change('a', { DesiredState: 'running' });
   change('a', { DesiredState: 'shutdown' });
-  await confirm('node1', 'node2');
-  expect(told).toHaveLength(2);
-  await confirm('node3');
-  expect(told).toHaveLength(3);
+  await acknowledge('node1', 'node2');
+  expect(notified).toHaveLength(2);
+  await acknowledge('node3');
+  expect(notified).toHaveLength(3);
 });
 
-test('a node on its way to another manager is waited for there', async () => {
-  const { change, confirm, held, managers, place, told } = world();
-  held.delete('node3');
-  managers.get(m2)?.noteLost('node3' as NodeId);
+test('waits for a node that is moving to another manager', async () => {
+  const { change, acknowledge, owners, managers, updateNode, notified } = setup();
+  owners.delete('node3');
+  managers.get(m2)?.onSessionClosed('node3' as NodeId);
   change('a', { DesiredState: 'shutdown' });
-  await confirm('node1', 'node2');
-  expect(told).toEqual([]);
-  place('node3', {}, 'unknown');
-  await confirm('node1', 'node2');
-  expect(told).toEqual([]);
-  held.set('node3', m1);
-  managers.get(m1)?.noteOpened('node3' as NodeId);
-  place('node3', { Holder: m1 });
-  await confirm('node1', 'node2');
-  expect(told).toEqual([]);
-  await confirm('node3');
-  expect(told).toEqual(['node1: a']);
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual([]);
+  updateNode('node3', {}, 'unknown');
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual([]);
+  owners.set('node3', m1);
+  managers.get(m1)?.onSessionOpened('node3' as NodeId);
+  updateNode('node3', { SessionOwner: m1 });
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual([]);
+  await acknowledge('node3');
+  expect(notified).toEqual(['node1: a']);
 });
 
-test('a node that is down, or a manager that did not answer before, holds nothing up', async () => {
-  const { change, confirm, held, pass, place, reachable, told } = world();
-  held.delete('node3');
-  place('node3', {}, 'down');
+test('does not wait for a down node or for a manager that already timed out', async () => {
+  const { change, acknowledge, owners, advance, updateNode, reachable, notified } = setup();
+  owners.delete('node3');
+  updateNode('node3', {}, 'down');
   reachable.delete(m2);
   change('a', { DesiredState: 'shutdown' });
-  await confirm('node1', 'node2');
-  await pass(11_999);
-  expect(told).toEqual([]);
-  await pass(1);
-  expect(told).toEqual(['node1: a']);
+  await acknowledge('node1', 'node2');
+  await advance(11_999);
+  expect(notified).toEqual([]);
+  await advance(1);
+  expect(notified).toEqual(['node1: a']);
   change('b', { DesiredState: 'shutdown' });
-  await confirm('node1', 'node2');
-  expect(told).toEqual(['node1: a', 'node1: b']);
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual(['node1: a', 'node1: b']);
 });
 
-// Found by the simulator, seed 3121 with three managers: it was taken for silent until the next stop, which did not wait for it.
-test('a manager that answers again is waited for again, also by the first stop after that', async () => {
-  const { change, confirm, pass, questions, reachable, told } = world();
+// Regression test for simulator seed 3121 with three managers. A recovered manager was still considered unresponsive,
+// so the next drain did not wait for it.
+test('waits for a recovered manager again, starting with the next drain', async () => {
+  const { change, acknowledge, advance, queries, reachable, notified } = setup();
   reachable.delete(m2);
   change('a', { DesiredState: 'shutdown' });
-  await confirm('node1', 'node2');
-  await pass(12_000);
-  expect(told).toEqual(['node1: a']);
-  await pass(60_000);
+  await acknowledge('node1', 'node2');
+  await advance(12_000);
+  expect(notified).toEqual(['node1: a']);
+  await advance(60_000);
   reachable.add(m2);
-  await pass(5_000);
-  questions.length = 0;
-  await pass(60_000);
-  expect(questions).toEqual([]);
+  await advance(5_000);
+  queries.length = 0;
+  await advance(60_000);
+  expect(queries).toEqual([]);
   change('b', { DesiredState: 'shutdown' });
-  await confirm('node1', 'node2');
-  expect(told).toEqual(['node1: a']);
-  await confirm('node3');
-  expect(told).toEqual(['node1: a', 'node1: b']);
+  await acknowledge('node1', 'node2');
+  expect(notified).toEqual(['node1: a']);
+  await acknowledge('node3');
+  expect(notified).toEqual(['node1: a', 'node1: b']);
 });
 
 test.each([
   'before',
   'after',
-])('a manager that is demoted %s a stop begins is not waited for, but its nodes are until they have another', async (when) => {
-  const { change, confirm, held, list, managers, place, told } = world();
-  if (when === 'before') list(m1);
+])('waits for the nodes of a manager that is demoted %s a drain starts, but not for the manager', async (when) => {
+  const { change, acknowledge, owners, setManagers, managers, updateNode, notified } = setup();
+  if (when === 'before') setManagers(m1);
   change('a', { DesiredState: 'shutdown' });
-  await confirm('node1', 'node2');
-  if (when === 'after') list(m1);
-  place('node3', { Holder: m2 });
-  await confirm();
-  expect(told).toEqual([]);
-  held.set('node3', m1);
-  managers.get(m1)?.noteOpened('node3' as NodeId);
-  place('node3', { Holder: m1 });
-  await confirm();
-  expect(told).toEqual([]);
-  await confirm('node3');
-  expect(told).toEqual(['node1: a']);
+  await acknowledge('node1', 'node2');
+  if (when === 'after') setManagers(m1);
+  updateNode('node3', { SessionOwner: m2 });
+  await acknowledge();
+  expect(notified).toEqual([]);
+  owners.set('node3', m1);
+  managers.get(m1)?.onSessionOpened('node3' as NodeId);
+  updateNode('node3', { SessionOwner: m1 });
+  await acknowledge();
+  expect(notified).toEqual([]);
+  await acknowledge('node3');
+  expect(notified).toEqual(['node1: a']);
 });
 
-test('a manager that holds nodes before it is listed is asked once it is', async () => {
-  const { change, confirm, list, told } = world();
-  list(m1);
+test('queries a session owner as soon as it is listed as a manager', async () => {
+  const { change, acknowledge, setManagers, notified } = setup();
+  setManagers(m1);
   change('a', { DesiredState: 'shutdown' });
-  await confirm('node1', 'node2');
-  list(m1, m2);
-  await confirm();
-  expect(told).toEqual([]);
-  await confirm('node3');
-  expect(told).toEqual(['node1: a']);
+  await acknowledge('node1', 'node2');
+  setManagers(m1, m2);
+  await acknowledge();
+  expect(notified).toEqual([]);
+  await acknowledge('node3');
+  expect(notified).toEqual(['node1: a']);
 });
 
-test('a new session hears again of what is to be stopped', async () => {
-  const { change, confirm, managers, told } = world();
+test('repeats the drain notification for a new session', async () => {
+  const { change, acknowledge, managers, notified } = setup();
   change('a', { DesiredState: 'shutdown' });
-  await confirm('node1', 'node2', 'node3');
-  managers.get(m1)?.noteOpened('node1' as NodeId);
-  await confirm();
-  expect(told).toEqual(['node1: a', 'node1: a']);
+  await acknowledge('node1', 'node2', 'node3');
+  managers.get(m1)?.onSessionOpened('node1' as NodeId);
+  await acknowledge();
+  expect(notified).toEqual(['node1: a', 'node1: a']);
 });

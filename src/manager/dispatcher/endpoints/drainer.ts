@@ -9,205 +9,218 @@ import {
   type TaskId,
 } from '../../../model/index.ts';
 import { type NetworksChange, type RemoteManager, rpcError } from '../../../rpc/index.ts';
-import { SilentManagers } from '../liveness/unresponsive-managers.ts';
-import { Confirmations, type ConfirmationsOptions, type Follower } from './acknowledgments.ts';
-import { type AskManager, Round } from './drain-round.ts';
+import { UnresponsiveManagers } from '../liveness/unresponsive-managers.ts';
+import { AckTracker, type AckTrackerOptions, type NetworkSubscriber } from './acknowledgments.ts';
+import { DrainRound, type QueryManager } from './drain-round.ts';
 
-/** A node without a manager is waited for as long as that, ms: agents find another one, and daemons restart, in less. */
-const ABSENCE_MS = 10_000;
+/** How long to wait for a node that has no manager. Agent failover and daemon restarts take less than this. */
+const RECONNECT_TIMEOUT_MS = 10_000;
 
-export interface WithdrawalsOptions extends ConfirmationsOptions {
+export interface EndpointDrainerOptions extends AckTrackerOptions {
   readonly managers: () => readonly RemoteManager[];
-  /** Where there are others. */
-  readonly askManager?: AskManager;
-  /** Nothing where the node has no session here. */
-  readonly tell: (nodeId: NodeId, tasks: readonly TaskId[]) => void;
+  /** Absent if there are no other managers. */
+  readonly queryManager?: QueryManager;
+  /** Notifies a node that these tasks have been drained. Does nothing if the node has no session with this manager. */
+  readonly notifyDrained: (nodeId: NodeId, tasks: readonly TaskId[]) => void;
 }
 
-/** Tasks that were taken out of the balancers in one turn. */
-interface Group {
+/** The tasks that were removed from the load balancers in one event loop turn. */
+interface DrainBatch {
   readonly networks: Set<NetworkId>;
   readonly tasks: Map<NodeId, TaskId[]>;
 }
 
 /**
- * Tells the nodes of this manager which of the tasks that they are to stop get no connections any more. What is to be stopped is out of the
- * balancers with the commit that says so; a round of questions, one for each manager however many tasks and nodes there are, finds out when all
- * nodes have taken note. Nothing of it is written down: whoever lost the answer asks anew.
+ * Notifies this manager's nodes when their stopping tasks no longer receive new connections.
+ *
+ * The commit that shuts a task down also removes its endpoint from the load balancers. A drain round then finds out
+ * when all nodes have applied that change, with one query per manager regardless of the number of tasks and nodes. None
+ * of this is persisted, so a new session starts the drain again.
  */
-export class Withdrawals {
-  readonly #options: WithdrawalsOptions;
-  readonly #confirmations: Confirmations;
-  readonly #rounds = new Set<Round>();
-  /** Nodes that no manager answers for, and since when. */
-  readonly #absent = new Map<NodeId, Instant>();
-  readonly #silent: SilentManagers;
+export class EndpointDrainer {
+  readonly #options: EndpointDrainerOptions;
+  readonly #acks: AckTracker;
+  readonly #rounds = new Set<DrainRound>();
+  /** Nodes without a session owner, and the time at which they lost it. */
+  readonly #unownedSince = new Map<NodeId, Instant>();
+  readonly #unresponsive: UnresponsiveManagers;
   #managers: ReadonlySet<NodeId> = new Set();
-  #group: Group | undefined;
+  #batch: DrainBatch | undefined;
 
-  constructor(options: WithdrawalsOptions) {
+  constructor(options: EndpointDrainerOptions) {
     this.#options = options;
-    this.#confirmations = new Confirmations(options);
-    this.#silent = new SilentManagers({
+    this.#acks = new AckTracker(options);
+    this.#unresponsive = new UnresponsiveManagers({
       clock: options.clock,
       isManager: (id) => this.#managers.has(id),
-      // One that lags behind would hold up stops as one that is away does.
-      probe: (manager, signal) => this.#ask(manager, { index: options.view.index, networks: [] }, signal),
+      // Probe with the current index, because a lagging manager would delay task shutdown just like an unreachable one.
+      probe: (manager, signal) => this.#query(manager, { index: options.view.index, networks: [] }, signal),
     });
   }
 
-  /** Walks all nodes. `hasSession`: with this manager, which may also hold some by what it wrote in an earlier life. */
+  /**
+   * Rebuilds the state by scanning all nodes. `hasSession` returns whether a node has a live session with this manager.
+   * The store may still list this manager as the owner of sessions from before a restart.
+   */
   start(hasSession: (nodeId: NodeId) => boolean): void {
     const { nodeId, view } = this.#options;
     this.clear();
-    this.#managers = this.#listed();
+    this.#managers = this.#managerIds();
     for (const node of view.list('node')) {
-      this.noteNode(undefined, node);
-      if (node.Internal.Holder === nodeId && !hasSession(node.ID)) this.noteLost(node.ID);
+      this.onNodeChanged(undefined, node);
+      if (node.Internal.SessionOwner === nodeId && !hasSession(node.ID)) this.onSessionClosed(node.ID);
     }
   }
 
-  /** Another manager asks: resolves when no node of this one does without the change, with the index that it shows by then. */
-  known(change: NetworksChange): Promise<number> {
-    return this.#confirmations.all(change);
+  /**
+   * Handles a manager's drain query. Resolves with the current store index once all of this manager's nodes have
+   * acknowledged the change or timed out.
+   */
+  waitForAcks(change: NetworksChange): Promise<number> {
+    return this.#acks.waitForAll(change);
   }
 
-  /** A session begins: what its node is to stop may have been withdrawn long ago. */
-  noteOpened(nodeId: NodeId): void {
-    this.#confirmations.noteOpened(nodeId);
-    for (const task of this.#options.view.tasksOfNode(nodeId)) this.noteTask({ after: task });
+  /** Drains the node's stopping tasks again, because the new session may have missed an earlier notification. */
+  onSessionOpened(nodeId: NodeId): void {
+    this.#acks.onSessionOpened(nodeId);
+    for (const task of this.#options.view.tasksOfNode(nodeId)) this.onTaskChanged({ after: task });
   }
 
-  noteLost(nodeId: NodeId): void {
-    this.#confirmations.noteLost(nodeId);
+  onSessionClosed(nodeId: NodeId): void {
+    this.#acks.onSessionClosed(nodeId);
   }
 
-  noteApplied(session: Follower): void {
-    this.#confirmations.noteApplied(session);
+  onApplied(session: NetworkSubscriber): void {
+    this.#acks.onApplied(session);
   }
 
-  /** A node of this manager is told of the task. Costs nothing where that is not to be stopped. */
-  noteTask({ before, after: task }: { readonly before?: Task; readonly after?: Task }): void {
+  /** Handles a change to a task on one of this manager's nodes. This is cheap if the task is not being stopped. */
+  onTaskChanged({ before, after: task }: { readonly before?: Task; readonly after?: Task }): void {
     if (task === undefined) return;
     const { ID, Internal, NodeID, NetworksAttachments = [] } = task;
-    // The engine of a container that was started by hand has stopped it already.
+    // A standalone container has already been stopped by its engine.
     if (Internal.Attachment !== undefined) return;
-    if (NodeID === undefined || NetworksAttachments.length === 0 || !isToStop(task)) return;
-    // The leader itself may write that a task is over, with the order to stop it.
+    if (NodeID === undefined || NetworksAttachments.length === 0 || !shouldStop(task)) return;
+    // Use the previous state, because the leader may set a terminal state in the same change that shuts the task down.
     const { State } = (before ?? task).Status;
-    if ((before !== undefined && isToStop(before)) || isTerminal(State)) return;
-    this.#group ??= this.#begin();
-    const { networks, tasks } = this.#group;
+    if ((before !== undefined && shouldStop(before)) || isTerminal(State)) return;
+    this.#batch ??= this.#startBatch();
+    const { networks, tasks } = this.#batch;
     tasks.set(NodeID, [...(tasks.get(NodeID) ?? []), ID]);
-    // One that did not run was in no balancer: its node is told at once.
+    // A task that was not running is in no load balancer, so its networks need no acknowledgment.
     if (State === 'running') for (const { Network } of NetworksAttachments) networks.add(Network);
   }
 
-  noteNode(before: Node | undefined, after: Node | undefined): void {
+  onNodeChanged(before: Node | undefined, after: Node | undefined): void {
     const id = (after ?? before)?.ID;
     if (id === undefined) return;
-    const hasMoved = after?.Internal.Holder !== before?.Internal.Holder;
-    this.#follow(id, after, hasMoved);
-    this.#confirmations.noteNode(id, after);
+    const hasMoved = after?.Internal.SessionOwner !== before?.Internal.SessionOwner;
+    this.#trackNode(id, after, hasMoved);
+    this.#acks.onNodeChanged(id, after);
   }
 
-  /** The list of managers may be another. Walks all nodes when one came or went: the store may show nodes with one that is none. */
-  noteManagers(): void {
-    const [before, now] = [this.#managers, this.#listed()];
-    const changed = before.symmetricDifference(now);
+  /**
+   * Handles a possible change to the list of managers. If it changed, all nodes are scanned, because their recorded
+   * session owner may have become or ceased to be a manager.
+   */
+  onManagersChanged(): void {
+    const [before, current] = [this.#managers, this.#managerIds()];
+    const changed = before.symmetricDifference(current);
     if (changed.size === 0) return;
-    this.#managers = now;
+    this.#managers = current;
     for (const node of this.#options.view.list('node')) {
-      const { Holder } = node.Internal;
-      if (Holder !== undefined && changed.has(Holder)) this.#follow(node.ID, node, true);
+      const { SessionOwner } = node.Internal;
+      if (SessionOwner !== undefined && changed.has(SessionOwner)) this.#trackNode(node.ID, node, true);
     }
-    for (const round of this.#rounds) for (const gone of before.difference(now)) round.awaitManagerNoMore(gone);
+    for (const round of this.#rounds)
+      for (const removed of before.difference(current)) round.stopWaitingForManager(removed);
   }
 
-  /** After the notes of a commit. */
-  noteCommit(): void {
-    this.#confirmations.noteCommit();
-    for (const round of this.#rounds) round.endIfKnown();
+  /** Must be called after all changes of a commit have been processed. */
+  onCommit(): void {
+    this.#acks.onCommit();
+    for (const round of this.#rounds) round.finishIfComplete();
   }
 
   clear(): void {
-    this.#confirmations.clear();
+    this.#acks.clear();
     for (const round of this.#rounds) round.cancel();
     this.#rounds.clear();
-    this.#absent.clear();
-    this.#silent.clear();
-    this.#group = undefined;
+    this.#unownedSince.clear();
+    this.#unresponsive.clear();
+    this.#batch = undefined;
   }
 
-  #listed(): ReadonlySet<NodeId> {
+  #managerIds(): ReadonlySet<NodeId> {
     return new Set(this.#options.managers().map(({ nodeId }) => nodeId));
   }
 
-  /** `hasMoved`: another manager answers for the node than before, or none. */
-  #follow(id: NodeId, node: Node | undefined, hasMoved: boolean): void {
-    const Holder = node?.Internal.Holder;
-    const isHeld = Holder !== undefined && this.#managers.has(Holder);
-    const isAbsent = node !== undefined && !isHeld && node.Status.State !== 'down';
-    if (!isAbsent) this.#absent.delete(id);
-    else if (!this.#absent.has(id)) this.#absent.set(id, this.#options.clock.now());
+  /** Updates the rounds that wait for a node. `hasMoved` is true if the node's session owner has changed. */
+  #trackNode(id: NodeId, node: Node | undefined, hasMoved: boolean): void {
+    const Holder = node?.Internal.SessionOwner;
+    const isOwned = Holder !== undefined && this.#managers.has(Holder);
+    const isUnowned = node !== undefined && !isOwned && node.Status.State !== 'down';
+    if (!isUnowned) this.#unownedSince.delete(id);
+    else if (!this.#unownedSince.has(id)) this.#unownedSince.set(id, this.#options.clock.now());
     for (const round of this.#rounds) {
-      if (!isAbsent) round.awaitNodeNoMore(id);
-      if (node === undefined || !hasMoved || !round.concerns(node)) continue;
-      if (isAbsent) round.awaitNode(id);
-      // It may have answered before the node came.
-      if (isHeld) round.ask(Holder);
+      if (!isUnowned) round.stopWaitingForNode(id);
+      if (node === undefined || !hasMoved || !round.affects(node)) continue;
+      if (isUnowned) round.waitForNode(id);
+      // The new owner may have responded before the node moved to it, so query it again.
+      if (isOwned) round.query(Holder);
     }
   }
 
-  /** In a later microtask: all entries that are applied in this turn make one round. */
-  #begin(): Group {
-    const group: Group = { networks: new Set(), tasks: new Map() };
+  /** Starts a batch that is drained in a later microtask, so that all entries applied in this turn share one round. */
+  #startBatch(): DrainBatch {
+    const batch: DrainBatch = { networks: new Set(), tasks: new Map() };
     Promise.resolve().then(() => {
-      if (this.#group !== group) return;
-      this.#group = undefined;
-      this.#settle(group);
+      if (this.#batch !== batch) return;
+      this.#batch = undefined;
+      this.#drain(batch);
     });
-    return group;
+    return batch;
   }
 
-  #ask(manager: NodeId, change: NetworksChange, signal: AbortSignal): Promise<number> {
-    const { nodeId, askManager = nobody } = this.#options;
-    return manager === nodeId ? this.known(change) : askManager(manager, change, signal);
+  #query(manager: NodeId, change: NetworksChange, signal: AbortSignal): Promise<number> {
+    const { nodeId, queryManager = rejectQuery } = this.#options;
+    return manager === nodeId ? this.waitForAcks(change) : queryManager(manager, change, signal);
   }
 
-  #settle({ networks, tasks }: Group): void {
+  #drain({ networks, tasks }: DrainBatch): void {
     const { view, clock } = this.#options;
-    const tell = () => {
-      for (const [nodeId, ids] of tasks) this.#options.tell(nodeId, ids);
+    const notifyDrained = () => {
+      for (const [nodeId, ids] of tasks) this.#options.notifyDrained(nodeId, ids);
     };
     if (networks.size === 0) {
-      tell();
+      notifyDrained();
       return;
     }
-    const round = new Round({
+    const round = new DrainRound({
       ...this.#options,
-      ask: (manager, change, signal) => this.#ask(manager, change, signal),
+      query: (manager, change, signal) => this.#query(manager, change, signal),
       change: { index: view.index, networks: [...networks] },
-      silent: this.#silent,
-      onKnown: () => {
+      unresponsive: this.#unresponsive,
+      onComplete: () => {
         this.#rounds.delete(round);
-        tell();
+        notifyDrained();
       },
     });
     this.#rounds.add(round);
-    for (const [id, since] of this.#absent) {
+    for (const [id, since] of this.#unownedSince) {
       const node = view.get('node', id);
-      if (clock.now() < since + ABSENCE_MS && node !== undefined && round.concerns(node)) round.awaitNode(id);
+      if (clock.now() < since + RECONNECT_TIMEOUT_MS && node !== undefined && round.affects(node))
+        round.waitForNode(id);
     }
-    for (const manager of this.#managers) round.ask(manager);
-    round.endIfKnown();
+    for (const manager of this.#managers) round.query(manager);
+    round.finishIfComplete();
   }
 }
 
-async function nobody(): Promise<never> {
-  throw rpcError('peer-unreachable', { reason: 'this manager has no way to others' });
+async function rejectQuery(): Promise<never> {
+  throw rpcError('peer-unreachable', { reason: 'this manager has no transport to other managers' });
 }
 
-function isToStop({ DesiredState }: Task): boolean {
+function shouldStop({ DesiredState }: Task): boolean {
   return compareStates(DesiredState, 'complete') > 0;
 }

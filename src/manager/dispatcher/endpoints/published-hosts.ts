@@ -1,10 +1,11 @@
-import type { NetworkFact, NetworkId, NodeId, NodeInNetwork, TaskInNetwork } from '../../../model/index.ts';
+import type { EndpointRecord, NetworkId, NodeId, NodeInNetwork, TaskInNetwork } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { factsOfUsers, ingressOf, taskFacts } from './records.ts';
+import { findIngressId, taskRecords, workloadRecords } from './records.ts';
 
 /**
- * The nodes that run tasks of published ports. A connection may come to any node and is led to one of these: they have to know all others, and
- * the others have to know them alone. Were all told of all, it would grow with the square of the cluster.
+ * Tracks the nodes that run tasks with published ports. Any node may receive a connection and forward it to one of
+ * these hosts. The hosts therefore need the records of all nodes, but other nodes need only the records of the hosts.
+ * Sending every record to every node would grow quadratically with the cluster size.
  */
 export class PublishedHosts {
   readonly #view: View;
@@ -15,28 +16,34 @@ export class PublishedHosts {
     this.#view = view;
   }
 
-  /** Also when that network is made or removed. Walks the tasks in it. */
+  /**
+   * Rebuilds the set by scanning the tasks of the ingress network. Also call it when that network is created or
+   * removed.
+   */
   start(): void {
-    this.#ingress = ingressOf(this.#view);
+    this.#ingress = findIngressId(this.#view);
     this.#hosts.clear();
     const network = this.#ingress && this.#view.get('network', this.#ingress);
-    for (const fact of network === undefined ? [] : factsOfUsers(this.#view, network))
-      if (fact.Kind === 'task') this.#hosts.add(fact.NodeID);
+    for (const record of network === undefined ? [] : workloadRecords(this.#view, network))
+      if (record.Kind === 'task') this.#hosts.add(record.NodeID);
   }
 
   has(id: NodeId): boolean {
     return this.#hosts.has(id);
   }
 
-  /** Whether a node of the network has to know where this one is. */
-  areTied({ Network, ID }: NodeInNetwork, other: NodeId): boolean {
+  /** Returns whether `other` needs this node's record on this network. */
+  needsRecord({ Network, ID }: NodeInNetwork, other: NodeId): boolean {
     return Network !== this.#ingress || ID === other || this.#hosts.has(ID) || this.#hosts.has(other);
   }
 
-  /** Of these facts, which came, went or changed, one for each node that runs such tasks since then, or none any more. Walks the tasks of their nodes. */
-  note(facts: readonly NetworkFact[]): readonly TaskInNetwork[] {
-    return facts
-      .filter((fact) => fact.Kind === 'task')
+  /**
+   * Updates the set from added, removed or changed records. Returns one record for each node that has started or
+   * stopped hosting such tasks. It scans the tasks of the affected nodes.
+   */
+  update(records: readonly EndpointRecord[]): readonly TaskInNetwork[] {
+    return records
+      .filter((record) => record.Kind === 'task')
       .filter(({ Network, NodeID }) => {
         if (Network !== this.#ingress) return false;
         const isHost = this.#isHost(NodeID);
@@ -49,7 +56,7 @@ export class PublishedHosts {
 
   #isHost(id: NodeId): boolean {
     for (const task of this.#view.tasksOfNode(id))
-      if (taskFacts(this.#view, task).some(({ Network }) => Network === this.#ingress)) return true;
+      if (taskRecords(this.#view, task).some(({ Network }) => Network === this.#ingress)) return true;
     return false;
   }
 }

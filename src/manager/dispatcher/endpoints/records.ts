@@ -1,11 +1,10 @@
-import { attachedTo } from '../../../control/index.ts';
+import { standaloneAttachments } from '../../../control/index.ts';
 import {
-  askedByNode,
-  balanceOf,
-  chosenVxlanIds,
+  balancingAlgorithmOf,
   compareStates,
   DEFAULT_DATA_PATH_PORT,
-  hasOwnNameServer,
+  type EndpointRecord,
+  hasNameServerInSubnets,
   INGRESS,
   isClusterWide,
   isEncrypted,
@@ -14,29 +13,30 @@ import {
   MTU_OPTION,
   meshModeOf,
   type Network,
-  type NetworkFact,
   type NetworkId,
   type NetworkSpec,
   type Node,
   type NodeDriver,
   type NodeId,
   type PortConfig,
-  type PublishedPortFact,
+  type PublishedPortRecord,
+  requestedVxlanIds,
   type Service,
   type ServiceId,
   type ServiceSpec,
   type Task,
   type TaskId,
   taskNetworks,
+  upstreamNameServers,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
-/** Of a container's id, as it is in its hostname. */
+/** The length of the short container ID, which is also the container's default hostname. */
 const CONTAINER_ID_LENGTH = 12;
 
-/** Nothing for one that has no addresses yet. */
-export function networkFact(view: View, { ID, Spec, Allocated }: Network): NetworkFact | undefined {
-  const [VxlanID = 0] = chosenVxlanIds(Allocated?.Options);
+/** Returns the record of a network, or `undefined` if it has not been allocated yet. */
+export function networkRecord(view: View, { ID, Spec, Allocated }: Network): EndpointRecord | undefined {
+  const [VxlanID = 0] = requestedVxlanIds(Allocated?.Options);
   if (Allocated === undefined) return undefined;
   const MTU = Number(Spec.Options?.[MTU_OPTION] ?? 0);
   return {
@@ -59,24 +59,30 @@ function nodeDriver({ Driver: Name = '', ConfigFrom, EnableIPv6, IPAM, Options }
   return { Name, ...(EnableIPv6 && { EnableIPv6 }), ...(IPAM && { IPAM }), ...(Options && { Options }) };
 }
 
-/** In each network of which the node runs tasks; in encrypted ones with its keys. */
-export function nodeFacts(view: View, { ID, Status, Internal, Description }: Node): readonly NetworkFact[] {
+/**
+ * Returns one record for each network that the node is attached to. Records for encrypted networks include the node's
+ * tunnel keys.
+ */
+export function nodeRecords(view: View, { ID, Status, Internal, Description }: Node): readonly EndpointRecord[] {
   const { Address: DataPathAddr = Status.Addr, MTU: DataPathMTU } = Description?.Internal?.DataPath ?? {};
   if (DataPathAddr === undefined || DataPathAddr === '') return [];
-  const { TunnelKeys, LacksNetworks } = Description?.Internal ?? {};
+  const { TunnelKeys, OverlayUnsupported } = Description?.Internal ?? {};
   return (Internal.Attachments ?? []).map(({ Network, Addresses }) => {
-    const isSecret = TunnelKeys !== undefined && isEncrypted(view.get('network', Network)?.Spec ?? {});
-    const more = {
+    const includeKeys = TunnelKeys !== undefined && isEncrypted(view.get('network', Network)?.Spec ?? {});
+    const optionalFields = {
       ...(DataPathMTU !== undefined && { DataPathMTU }),
-      ...(LacksNetworks && { LacksNetworks }),
-      ...(isSecret && { TunnelKeys }),
+      ...(OverlayUnsupported && { OverlayUnsupported }),
+      ...(includeKeys && { TunnelKeys }),
     };
-    return { Kind: 'node', Network, ID, Addresses, DataPathAddr, ...more };
+    return { Kind: 'node', Network, ID, Addresses, DataPathAddr, ...optionalFields };
   });
 }
 
-/** In each of its networks, from when it is placed until it has ended: others know where it is before it begins. */
-export function taskFacts(view: View, task: Task): readonly NetworkFact[] {
+/**
+ * Returns one record for each of the task's networks, from assignment until the task reaches a terminal state. Other
+ * nodes thus learn its location before it starts.
+ */
+export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
   const { ID, NodeID, ServiceID, Slot, Status, DesiredState, NetworksAttachments = [], Internal } = task;
   if (NodeID === undefined || isTerminal(Status.State) || compareStates(Status.State, 'assigned') < 0) return [];
   const IsServing = Status.State === 'running' && Status.IsFailing !== true && DesiredState === 'running';
@@ -105,24 +111,27 @@ function nameServersOf(
 ): readonly string[] | undefined {
   if (Internal.Attachment !== undefined) return Internal.Attachment.NameServers;
   const { DNSConfig } = view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec ?? {};
-  const chosen = DNSConfig?.Nameservers ?? [];
+  const configured = DNSConfig?.Nameservers ?? [];
   const addresses = NetworksAttachments.flatMap(({ Addresses }) => Addresses);
-  return hasOwnNameServer(chosen, addresses) ? undefined : askedByNode(chosen);
+  return hasNameServerInSubnets(configured, addresses) ? undefined : upstreamNameServers(configured);
 }
 
-/** In each network in which it has an address, or that its spec names. */
-export function serviceFacts({ ID, Spec, Endpoint }: Service, ingress: NetworkId | undefined): readonly NetworkFact[] {
+/** Returns one record for each network on which the service has a VIP or that its spec references. */
+export function serviceRecords(
+  { ID, Spec, Endpoint }: Service,
+  ingress: NetworkId | undefined,
+): readonly EndpointRecord[] {
   const addresses = new Map<NetworkId, string[]>();
   const aliases = new Map<string, readonly string[]>();
   for (const { Target = '', Aliases = [] } of taskNetworks(Spec)) {
     if (isPredefinedNetwork(Target)) continue;
     aliases.set(Target, Aliases);
-    // A target was resolved to the network's id when the spec was accepted.
+    // The target was resolved to a network ID when the spec was accepted.
     addresses.set(Target as NetworkId, []);
   }
   for (const { NetworkID, Addr } of Endpoint?.VirtualIPs ?? [])
     if (Addr !== '') addresses.set(NetworkID, [...(addresses.get(NetworkID) ?? []), Addr]);
-  const Balance = balanceOf(Spec);
+  const Balance = balancingAlgorithmOf(Spec);
   return [...addresses].map(([Network, VirtualIPs]) => {
     const Names = [Spec.Name ?? '', ...(aliases.get(Network) ?? [])];
     const Ports = Network === ingress ? (Endpoint?.Ports ?? []).flatMap((port) => publishedPort(Spec, port)) : [];
@@ -130,15 +139,18 @@ export function serviceFacts({ ID, Spec, Endpoint }: Service, ingress: NetworkId
   });
 }
 
-function publishedPort(spec: ServiceSpec, port: PortConfig): readonly PublishedPortFact[] {
+function publishedPort(spec: ServiceSpec, port: PortConfig): readonly PublishedPortRecord[] {
   const { Name, Protocol = 'tcp', PublishedPort, TargetPort, PublishMode } = port;
   if (PublishMode === 'host' || !PublishedPort || !TargetPort) return [];
   const Mode = meshModeOf(spec, PublishedPort);
   return [{ ...(Name !== undefined && { Name }), Protocol, PublishedPort, TargetPort, Mode }];
 }
 
-/** The networks of which a node is told. Every node has an address in that of published ports, and hears of it only while a port is published. */
-export function toldNetworks(view: View, node: Node | undefined): readonly Network[] {
+/**
+ * Returns the networks whose records a node receives. Every node is attached to the ingress network, but it receives
+ * those records only while a port is published.
+ */
+export function subscribedNetworks(view: View, node: Node | undefined): readonly Network[] {
   const isUsed = ({ Spec }: Network) => Spec.Ingress !== true || hasPublishedPorts(view);
   return (node?.Internal.Attachments ?? []).flatMap(({ Network: id }) => {
     const network = view.get('network', id);
@@ -146,71 +158,73 @@ export function toldNetworks(view: View, node: Node | undefined): readonly Netwo
   });
 }
 
-/** Whether any service publishes a port on all nodes, or did and has tasks left. */
+/** Returns whether any service publishes an ingress port, or still has tasks from a spec that did. */
 export function hasPublishedPorts(view: View): boolean {
   for (const _template of view.find('template', 'network', INGRESS)) return true;
   return false;
 }
 
 /**
- * All that a node is told of a network. Of that of published ports it has to know all nodes where it runs tasks in it, for clients come through any;
- * else itself and those that run some. Walks the services that use the network, their tasks, and all nodes.
+ * Yields all records that a node receives for a network. It scans the network's services, their tasks, and all nodes.
+ *
+ * On the ingress network, a node that runs tasks needs the records of all nodes, because clients can connect through
+ * any of them. Any other node needs only its own record and those of the nodes that run tasks.
  */
-export function* factsOfNetwork(view: View, network: Network, nodeId: NodeId): Iterable<NetworkFact> {
-  const own = networkFact(view, network);
-  if (own === undefined) return;
-  yield own;
+export function* recordsForNetwork(view: View, network: Network, nodeId: NodeId): Iterable<EndpointRecord> {
+  const networkEntry = networkRecord(view, network);
+  if (networkEntry === undefined) return;
+  yield networkEntry;
   const hosts = new Set<NodeId>();
-  for (const fact of factsOfUsers(view, network)) {
-    if (fact.Kind === 'task') hosts.add(fact.NodeID);
-    yield fact;
+  for (const record of workloadRecords(view, network)) {
+    if (record.Kind === 'task') hosts.add(record.NodeID);
+    yield record;
   }
-  const knowsAll = network.Spec.Ingress !== true || hosts.has(nodeId);
+  const needsAllNodes = network.Spec.Ingress !== true || hosts.has(nodeId);
   for (const node of view.list('node'))
-    if (knowsAll || node.ID === nodeId || hosts.has(node.ID))
-      yield* nodeFacts(view, node).filter(({ Network }) => Network === network.ID);
+    if (needsAllNodes || node.ID === nodeId || hosts.has(node.ID))
+      yield* nodeRecords(view, node).filter(({ Network }) => Network === network.ID);
 }
 
-/** The services in a network, and their tasks. */
-export function* factsOfUsers(view: View, network: Network): Iterable<NetworkFact> {
-  const isOwn = ({ Network }: NetworkFact) => Network === network.ID;
+/** Yields the records of the services on a network, their tasks, and its standalone containers. */
+export function* workloadRecords(view: View, network: Network): Iterable<EndpointRecord> {
+  const isOnNetwork = ({ Network }: EndpointRecord) => Network === network.ID;
   const ingress = network.Spec.Ingress === true ? network.ID : undefined;
   const services = new Set<ServiceId>();
   for (const { ServiceID } of view.find('template', 'network', ingress === undefined ? network.ID : INGRESS))
     services.add(ServiceID);
   for (const id of services) {
     const service = view.get('service', id);
-    if (service !== undefined) yield* serviceFacts(service, ingress).filter(isOwn);
-    for (const task of view.tasksOfService(id)) yield* taskFacts(view, task).filter(isOwn);
+    if (service !== undefined) yield* serviceRecords(service, ingress).filter(isOnNetwork);
+    for (const task of view.tasksOfService(id)) yield* taskRecords(view, task).filter(isOnNetwork);
   }
-  for (const task of attachedTo(view, network.ID)) yield* taskFacts(view, task);
+  for (const task of standaloneAttachments(view, network.ID)) yield* taskRecords(view, task);
 }
 
-export function ingressOf(view: View): NetworkId | undefined {
+export function findIngressId(view: View): NetworkId | undefined {
   for (const { ID, Spec } of view.list('network')) if (Spec.Ingress === true) return ID;
   return undefined;
 }
 
-/** The fact of that key as it is now. */
-export function factAt(view: View, key: string): NetworkFact | undefined {
+/** Returns the current record for a key, or `undefined` if it no longer exists. */
+export function recordByKey(view: View, key: string): EndpointRecord | undefined {
   const [Network = '', Kind, ID = ''] = key.split(' ');
-  const isIt = (fact: NetworkFact) => fact.Network === Network;
+  const isOnNetwork = (record: EndpointRecord) => record.Network === Network;
   switch (Kind) {
     case undefined: {
       const network = view.get('network', Network);
-      return network && networkFact(view, network);
+      return network && networkRecord(view, network);
     }
     case 'node': {
       const node = view.get('node', ID);
-      return node && nodeFacts(view, node).find(isIt);
+      return node && nodeRecords(view, node).find(isOnNetwork);
     }
     case 'task': {
       const task = view.get('task', ID as TaskId);
-      return task && taskFacts(view, task).find(isIt);
+      return task && taskRecords(view, task).find(isOnNetwork);
     }
     default: {
       const service = view.get('service', ID);
-      return service && serviceFacts(service, ingressOf(view)).find(isIt);
+      return service && serviceRecords(service, findIngressId(view)).find(isOnNetwork);
     }
   }
 }

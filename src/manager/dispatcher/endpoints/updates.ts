@@ -1,116 +1,128 @@
 import {
+  type EndpointRecord,
+  endpointRecordKey,
   equalCanonical,
   type Network,
-  type NetworkFact,
   type NetworkId,
   type Node,
-  networkFactKey,
   type TaskInNetwork,
 } from '../../../model/index.ts';
 import type { Changed, View } from '../../../store/index.ts';
 import type { Session } from '../sessions/session.ts';
 import { PublishedHosts } from './published-hosts.ts';
 import {
-  factsOfNetwork,
+  findIngressId,
   hasPublishedPorts,
-  ingressOf,
-  networkFact,
-  nodeFacts,
-  serviceFacts,
-  taskFacts,
-  toldNetworks,
+  networkRecord,
+  nodeRecords,
+  recordsForNetwork,
+  serviceRecords,
+  subscribedNetworks,
+  taskRecords,
 } from './records.ts';
 
-/** The session's node is to be told how the fact of this key is now or, where it has no use for it any more, that it is gone. */
-type NoteFact = (session: Session, key: string, isOver?: boolean) => void;
+/**
+ * Marks a record as dirty for a session. The node is sent the current record, or a removal if `isRemoved` is true
+ * because the node no longer needs it.
+ */
+type MarkRecord = (session: Session, key: string, isRemoved?: boolean) => void;
 
-/** Tells the sessions of nodes that are part of a network what changed there, and no others. */
-export class NetworkNews {
+/** Routes endpoint record changes to the sessions of the nodes that are attached to the affected network. */
+export class EndpointUpdates {
   readonly #view: View;
-  readonly #noteFact: NoteFact;
+  readonly #markRecord: MarkRecord;
   readonly #sessions: () => Iterable<Session>;
-  readonly #followers = new Map<NetworkId, Set<Session>>();
+  readonly #subscribers = new Map<NetworkId, Set<Session>>();
   readonly #hosts: PublishedHosts;
   #hasPublishedPorts = false;
   #smallestMtu = 0;
 
-  constructor(view: View, sessions: () => Iterable<Session>, noteFact: NoteFact) {
+  constructor(view: View, sessions: () => Iterable<Session>, markRecord: MarkRecord) {
     this.#view = view;
     this.#hosts = new PublishedHosts(view);
     this.#sessions = sessions;
-    this.#noteFact = noteFact;
+    this.#markRecord = markRecord;
   }
 
-  /** What an object is to networks may have changed. Costs nothing where it is in none. */
-  note(changed: Changed): void {
-    if (changed.table === 'template') this.#notePublished();
-    if (changed.table === 'node') this.#noteMtu();
-    // One that is made or removed has no tasks.
-    const isMadeOrRemoved = changed.before === undefined || changed.after === undefined;
-    if (changed.table === 'network' && isMadeOrRemoved && (changed.after ?? changed.before)?.Spec.Ingress === true)
+  /** Marks the records that a store change affects. This is cheap for objects that are on no network. */
+  onChange(changed: Changed): void {
+    if (changed.table === 'template') this.#checkPublishedPorts();
+    if (changed.table === 'node') this.#checkSmallestMtu();
+    // A network that was just created or removed has no tasks.
+    const isCreatedOrRemoved = changed.before === undefined || changed.after === undefined;
+    if (changed.table === 'network' && isCreatedOrRemoved && (changed.after ?? changed.before)?.Spec.Ingress === true)
       this.#hosts.start();
-    const [before, after] = this.#factsOf(changed);
+    const [before, after] = this.#changedRecords(changed);
     if (before.length === 0 && after.length === 0) return;
-    for (const fact of [...before, ...after]) {
-      const followers = this.#followers.get(fact.Network);
-      if (followers === undefined) continue;
-      const isOther = ({ Network }: NetworkFact) => Network === fact.Network;
-      if (equalCanonical(before.find(isOther), after.find(isOther))) continue;
-      for (const session of followers)
-        if (fact.Kind !== 'node' || this.#hosts.areTied(fact, session.nodeId))
-          this.#noteFact(session, networkFactKey(fact));
+    for (const record of [...before, ...after]) {
+      const subscribers = this.#subscribers.get(record.Network);
+      if (subscribers === undefined) continue;
+      const isSameNetwork = ({ Network }: EndpointRecord) => Network === record.Network;
+      if (equalCanonical(before.find(isSameNetwork), after.find(isSameNetwork))) continue;
+      for (const session of subscribers)
+        if (record.Kind !== 'node' || this.#hosts.needsRecord(record, session.nodeId))
+          this.#markRecord(session, endpointRecordKey(record));
     }
     if (before.length !== after.length)
-      for (const host of this.#hosts.note([...before, ...after])) this.#noteHost(host);
+      for (const host of this.#hosts.update([...before, ...after])) this.#onHostChanged(host);
   }
 
-  /** The networks that the node is part of now: it hears all of a new one, and that it has left another. */
-  follow(session: Session, node: Node | undefined): void {
-    const networks = new Map(toldNetworks(this.#view, node).map((network) => [network.ID, network]));
+  /**
+   * Synchronizes a session's subscriptions with its node's attachments. The node receives all records of a network that
+   * it joins, and a removal for a network that it leaves.
+   */
+  syncSubscriptions(session: Session, node: Node | undefined): void {
+    const networks = new Map(subscribedNetworks(this.#view, node).map((network) => [network.ID, network]));
     for (const id of session.networks) if (!networks.has(id)) this.#leave(session, id);
     for (const [id, network] of networks) if (!session.networks.has(id)) this.#join(session, network);
   }
 
-  /** With the first published port all nodes are told of its network, and after the last one that it is over. */
-  #notePublished(): void {
+  /**
+   * Subscribes all nodes to the ingress network when the first port is published, and unsubscribes them when the last
+   * one is removed.
+   */
+  #checkPublishedPorts(): void {
     const hasPublished = hasPublishedPorts(this.#view);
     if (hasPublished === this.#hasPublishedPorts) return;
     this.#hasPublishedPorts = hasPublished;
-    for (const session of this.#sessions()) this.follow(session, this.#view.get('node', session.nodeId));
+    for (const session of this.#sessions()) this.syncSubscriptions(session, this.#view.get('node', session.nodeId));
   }
 
-  /** The first node that carries less than all others, or the last such one that is gone, changes the network of published ports for all. */
-  #noteMtu(): void {
+  /** Resends the ingress network's record to all nodes when the smallest data path MTU in the cluster changes. */
+  #checkSmallestMtu(): void {
     const smallest = this.#view.smallestDataPathMtu();
     if (smallest === this.#smallestMtu) return;
     this.#smallestMtu = smallest;
-    const ingress = ingressOf(this.#view);
-    if (ingress !== undefined) for (const session of this.followers(ingress)) this.#noteFact(session, ingress);
+    const ingress = findIngressId(this.#view);
+    if (ingress !== undefined) for (const session of this.subscribers(ingress)) this.#markRecord(session, ingress);
   }
 
-  /** It runs tasks of published ports from now on, or none any more: so it and the nodes without such tasks have to know each other, or need not. */
-  #noteHost({ Network, NodeID }: TaskInNetwork): void {
-    const isOver = !this.#hosts.has(NodeID);
-    for (const session of this.#followers.get(Network) ?? [])
-      if (session.nodeId === NodeID) this.#noteOthers(session, Network, isOver);
+  /**
+   * Handles a node that has started or stopped hosting ingress tasks. That node and the nodes without such tasks now
+   * need each other's records, or no longer do.
+   */
+  #onHostChanged({ Network, NodeID }: TaskInNetwork): void {
+    const isRemoved = !this.#hosts.has(NodeID);
+    for (const session of this.#subscribers.get(Network) ?? [])
+      if (session.nodeId === NodeID) this.#markNonHosts(session, Network, isRemoved);
       else if (!this.#hosts.has(session.nodeId))
-        this.#noteFact(session, networkFactKey({ Kind: 'node', Network, ID: NodeID }), isOver);
+        this.#markRecord(session, endpointRecordKey({ Kind: 'node', Network, ID: NodeID }), isRemoved);
   }
 
-  #noteOthers(session: Session, network: NetworkId, isOver: boolean): void {
+  #markNonHosts(session: Session, network: NetworkId, isRemoved: boolean): void {
     for (const node of this.#view.list('node'))
       if (node.ID !== session.nodeId && !this.#hosts.has(node.ID))
-        for (const fact of nodeFacts(this.#view, node))
-          if (fact.Network === network) this.#noteFact(session, networkFactKey(fact), isOver);
+        for (const record of nodeRecords(this.#view, node))
+          if (record.Network === network) this.#markRecord(session, endpointRecordKey(record), isRemoved);
   }
 
-  /** The sessions of nodes that are told of a network. */
-  followers(network: NetworkId): Iterable<Session> {
-    return this.#followers.get(network) ?? [];
+  /** Returns the sessions that receive the records of a network. */
+  subscribers(network: NetworkId): Iterable<Session> {
+    return this.#subscribers.get(network) ?? [];
   }
 
   forget(session: Session): void {
-    for (const id of session.networks) this.#followers.get(id)?.delete(session);
+    for (const id of session.networks) this.#subscribers.get(id)?.delete(session);
   }
 
   start(): void {
@@ -120,35 +132,35 @@ export class NetworkNews {
   }
 
   clear(): void {
-    this.#followers.clear();
+    this.#subscribers.clear();
   }
 
   #join(session: Session, network: Network): void {
     const { ID: id } = network;
     session.networks.add(id);
-    const followers = this.#followers.get(id) ?? new Set();
-    this.#followers.set(id, followers.add(session));
-    for (const fact of factsOfNetwork(this.#view, network, session.nodeId))
-      this.#noteFact(session, networkFactKey(fact));
+    const subscribers = this.#subscribers.get(id) ?? new Set();
+    this.#subscribers.set(id, subscribers.add(session));
+    for (const record of recordsForNetwork(this.#view, network, session.nodeId))
+      this.#markRecord(session, endpointRecordKey(record));
   }
 
   #leave(session: Session, id: NetworkId): void {
     session.networks.delete(id);
-    this.#followers.get(id)?.delete(session);
-    this.#noteFact(session, id);
+    this.#subscribers.get(id)?.delete(session);
+    this.#markRecord(session, id);
   }
 
-  #factsOf(changed: Changed): readonly [readonly NetworkFact[], readonly NetworkFact[]] {
+  #changedRecords(changed: Changed): readonly [readonly EndpointRecord[], readonly EndpointRecord[]] {
     switch (changed.table) {
       case 'task':
-        return both(changed, (task) => taskFacts(this.#view, task));
+        return beforeAndAfter(changed, (task) => taskRecords(this.#view, task));
       case 'node':
-        return both(changed, (node) => nodeFacts(this.#view, node));
+        return beforeAndAfter(changed, (node) => nodeRecords(this.#view, node));
       case 'network':
-        return both(changed, (network) => optional(networkFact(this.#view, network)));
+        return beforeAndAfter(changed, (network) => optional(networkRecord(this.#view, network)));
       case 'service': {
-        const ingress = ingressOf(this.#view);
-        return both(changed, (service) => serviceFacts(service, ingress));
+        const ingress = findIngressId(this.#view);
+        return beforeAndAfter(changed, (service) => serviceRecords(service, ingress));
       }
       default:
         return [[], []];
@@ -156,13 +168,13 @@ export class NetworkNews {
   }
 }
 
-function both<T>(
+function beforeAndAfter<T>(
   { before, after }: { readonly before?: T; readonly after?: T },
-  factsOf: (object: T) => readonly NetworkFact[],
-): readonly [readonly NetworkFact[], readonly NetworkFact[]] {
-  return [before === undefined ? [] : factsOf(before), after === undefined ? [] : factsOf(after)];
+  toRecords: (object: T) => readonly EndpointRecord[],
+): readonly [readonly EndpointRecord[], readonly EndpointRecord[]] {
+  return [before === undefined ? [] : toRecords(before), after === undefined ? [] : toRecords(after)];
 }
 
-function optional(fact: NetworkFact | undefined): readonly NetworkFact[] {
-  return fact === undefined ? [] : [fact];
+function optional(record: EndpointRecord | undefined): readonly EndpointRecord[] {
+  return record === undefined ? [] : [record];
 }

@@ -1,28 +1,37 @@
 import type { Cancel, Clock, Instant } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
 
-/** Heartbeats that may be missed: a node is down after three periods without word of it, as in Swarm. */
-export const PERIODS = 3;
+/** A node is marked down after this many heartbeat periods without a message, as in Docker Swarm. */
+export const TIMEOUT_PERIODS = 3;
 
-export interface DeadlinesOptions {
+export interface HeartbeatDeadlinesOptions {
   readonly clock: Clock;
-  /** Time in which this process ran: what nodes said while it stood still is read only after it goes on. */
-  readonly awakeNow: () => Instant;
-  /** `together`: how many nodes are silent as long, or were before the next heartbeat, this one included. */
-  readonly onPassed: (nodeId: NodeId, together: number) => void;
+  /**
+   * Returns the process uptime, which excludes suspensions. Heartbeats that arrive during a suspension are read only
+   * after the process resumes.
+   */
+  readonly uptimeNow: () => Instant;
+  /**
+   * Called when a node's deadline expires. `missingNodes` counts the nodes, including this one, whose deadlines have
+   * expired or will expire within one heartbeat period.
+   */
+  readonly onExpired: (nodeId: NodeId, missingNodes: number) => void;
   readonly periodMs: () => number;
 }
 
 /**
- * By when nodes must be heard of. In order of being set, for nearly all have the same patience: whoever is late stands in front, and a look
- * costs what it finds. (One with less patience than those before it waits for them; one whose patience became shorter gets it the next time.)
+ * Tracks the time by which each node must send a heartbeat.
+ *
+ * Deadlines are kept in insertion order. Nearly all nodes have the same timeout, so expired deadlines are at the front
+ * and a check visits only those. A deadline with a shorter timeout than earlier entries does not fire until they expire
+ * or are renewed.
  */
-export class Deadlines {
-  readonly #options: DeadlinesOptions;
+export class HeartbeatDeadlines {
+  readonly #options: HeartbeatDeadlinesOptions;
   readonly #deadlines = new Map<NodeId, Instant>();
-  #alarm: Cancel | undefined;
+  #cancelTimer: Cancel | undefined;
 
-  constructor(options: DeadlinesOptions) {
+  constructor(options: HeartbeatDeadlinesOptions) {
     this.#options = options;
   }
 
@@ -30,11 +39,11 @@ export class Deadlines {
     return this.#deadlines.has(nodeId);
   }
 
-  /** In place of the one that the node had. */
-  set(nodeId: NodeId, patienceMs: number): void {
+  /** Sets a node's deadline, replacing any previous one. */
+  set(nodeId: NodeId, timeoutMs: number): void {
     this.#deadlines.delete(nodeId);
-    this.#deadlines.set(nodeId, this.#options.awakeNow() + patienceMs);
-    if (this.#alarm === undefined) this.#sleep();
+    this.#deadlines.set(nodeId, this.#options.uptimeNow() + timeoutMs);
+    if (this.#cancelTimer === undefined) this.#scheduleTimer();
   }
 
   delete(nodeId: NodeId): void {
@@ -43,19 +52,19 @@ export class Deadlines {
 
   clear(): void {
     this.#deadlines.clear();
-    this.#alarm?.();
-    this.#alarm = undefined;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
   }
 
-  #look(): void {
-    const now = this.#options.awakeNow();
-    const together = this.#countUntil(now + this.#options.periodMs());
+  #expire(): void {
+    const now = this.#options.uptimeNow();
+    const missingNodes = this.#countUntil(now + this.#options.periodMs());
     for (const [nodeId, deadline] of this.#deadlines) {
       if (deadline > now) break;
       this.#deadlines.delete(nodeId);
-      this.#options.onPassed(nodeId, together);
+      this.#options.onExpired(nodeId, missingNodes);
     }
-    this.#sleep();
+    this.#scheduleTimer();
   }
 
   #countUntil(deadline: Instant): number {
@@ -67,12 +76,12 @@ export class Deadlines {
     return count;
   }
 
-  #sleep(): void {
-    this.#alarm?.();
-    this.#alarm = undefined;
+  #scheduleTimer(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
     for (const deadline of this.#deadlines.values()) {
-      const sleepMs = Math.max(1, deadline - this.#options.awakeNow());
-      this.#alarm = this.#options.clock.after(sleepMs, () => this.#look());
+      const sleepMs = Math.max(1, deadline - this.#options.uptimeNow());
+      this.#cancelTimer = this.#options.clock.after(sleepMs, () => this.#expire());
       return;
     }
   }

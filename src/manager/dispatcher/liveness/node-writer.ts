@@ -4,22 +4,25 @@ import type { ManagerLog } from '../../../replication/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Proposer } from '../../proposer.ts';
 
-/** Rest, ms, after a write that was refused (disk full, no leader). */
-const REFUSED_REST_MS = 1_000;
+/** The delay before retrying a rejected write, for example because the disk is full or there is no leader. */
+const RETRY_DELAY_MS = 1_000;
 
 export interface NodeWriterOptions {
   readonly view: View;
   readonly proposer: Pick<Proposer, 'submit'>;
   readonly clock: Clock;
   readonly log: ManagerLog;
-  /** The node as it should stand in the store; `undefined` when it does. */
-  readonly wanted: (node: Node) => Node | undefined;
+  /** Returns the node as it should be stored, or `undefined` if it is up to date. */
+  readonly desiredNode: (node: Node) => Node | undefined;
 }
 
-/** Brings node objects to what the dispatcher knows of them: one write at a time a node, and none where nothing changes. */
+/**
+ * Writes the dispatcher's view of nodes to the store. It has at most one write in flight per node, and it skips writes
+ * that change nothing.
+ */
 export class NodeWriter {
   readonly #options: NodeWriterOptions;
-  /** Nodes that are being written; true when one is to be looked at again. */
+  /** Nodes with a write in progress. The value is true if the node must be checked again afterward. */
   readonly #writing = new Map<NodeId, boolean>();
   readonly #attempts = new Set<Promise<boolean>>();
   #isStopped = false;
@@ -36,7 +39,7 @@ export class NodeWriter {
     this.#isStopped = true;
   }
 
-  /** Something about the node is different: writes it, unless the store has it so. */
+  /** Writes the node, unless the store is already up to date. */
   sync(nodeId: NodeId): void {
     if (this.#writing.has(nodeId)) {
       this.#writing.set(nodeId, true);
@@ -46,23 +49,27 @@ export class NodeWriter {
     this.#write(nodeId);
   }
 
-  /** Resolves when all that was to be written by this call was tried. */
-  async tried(): Promise<void> {
+  /** Resolves when the write attempts that are currently in flight have finished. */
+  async flushed(): Promise<void> {
     await Promise.all(this.#attempts);
   }
 
-  /** Tries each of them once, all in one go; what can't be written stays as it is. For a leader that ends. */
+  /**
+   * Stops the writer and makes one concurrent attempt to write each node, without retries. This is used during
+   * shutdown.
+   */
   async writeOnce(nodeIds: readonly NodeId[]): Promise<void> {
     this.#isStopped = true;
-    const { view, wanted } = this.#options;
+    const { view, desiredNode } = this.#options;
     const writes = nodeIds.flatMap((nodeId) => {
       const node = view.get('node', nodeId);
-      const next = node && wanted(node);
+      const next = node && desiredNode(node);
       return node === undefined || next === undefined ? [] : [this.#submit(node, next)];
     });
     const results = await Promise.allSettled(writes);
     const failed = results.find((result) => result.status === 'rejected');
-    if (failed !== undefined) this.#options.log.warn({ error: messageOf(failed.reason) }, 'node not written');
+    if (failed !== undefined)
+      this.#options.log.warn({ error: messageOf(failed.reason) }, 'failed to write node status');
   }
 
   async #write(nodeId: NodeId): Promise<void> {
@@ -74,26 +81,26 @@ export class NodeWriter {
       this.#attempts.delete(attempt);
       if (!isDone) this.#writing.set(nodeId, true);
     }
-    // In the same step as the last look, so that no news falls between.
+    // Delete the entry synchronously after the last check, so that no update is lost in between.
     this.#writing.delete(nodeId);
   }
 
-  /** False when somebody else wrote the node meanwhile, or nobody could. */
+  /** Returns false if the write must be retried because it conflicted with another write or failed temporarily. */
   async #attempt(nodeId: NodeId): Promise<boolean> {
-    const { view, clock, log, wanted } = this.#options;
+    const { view, clock, log, desiredNode } = this.#options;
     const node = view.get('node', nodeId);
-    const next = node && wanted(node);
+    const next = node && desiredNode(node);
     if (node === undefined || next === undefined) return true;
     try {
       return await this.#submit(node, next);
     } catch (error) {
       if (error instanceof RucheError && !isRetryable(error)) {
-        // It will never fit; what the node tells next may.
-        log.error({ nodeId, error: messageOf(error) }, 'news of a node dropped');
+        // This update can never be committed, but the node's next one may be.
+        log.error({ nodeId, error: messageOf(error) }, 'dropped a node update that cannot be committed');
         return true;
       }
-      log.warn({ nodeId, error: messageOf(error) }, 'node not written');
-      await sleep(clock, REFUSED_REST_MS);
+      log.warn({ nodeId, error: messageOf(error) }, 'failed to write node status');
+      await sleep(clock, RETRY_DELAY_MS);
       return false;
     }
   }

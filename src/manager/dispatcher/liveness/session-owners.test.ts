@@ -5,16 +5,16 @@ import type { NodeId } from '../../../model/index.ts';
 
 const other = 'other' as NodeId;
 
-test('the store says who holds the session of a node, and one that moved is not called down by whom it left', async () => {
-  const { store, clock, log, join, managerOf } = setUp();
-  const left = await join();
-  expect(node(store).Internal.Holder).toBe('manager');
-  const second = managerOf('other');
+test('records the session owner, and the previous owner does not mark a moved node down', async () => {
+  const { store, clock, log, join, startDispatcher } = setUp();
+  const previous = await join();
+  expect(node(store).Internal.SessionOwner).toBe('manager');
+  const second = startDispatcher('other');
   const agent = await join('node1', second);
-  expect(node(store).Internal).toMatchObject({ Holder: 'other', SessionID: agent.joined });
-  expect(left.take()).toEqual(['ended a newer session of this node was opened']);
+  expect(node(store).Internal).toMatchObject({ SessionOwner: 'other', SessionID: agent.joinedSessionId });
+  expect(previous.take()).toEqual(['ended a newer session of this node was opened']);
   clock.advance(2_000);
-  agent.send({ kind: 'heartbeat', sessionId: agent.joined });
+  agent.send({ kind: 'heartbeat', sessionId: agent.joinedSessionId });
   await settle();
   clock.advance(2_999);
   await settle();
@@ -23,15 +23,15 @@ test('the store says who holds the session of a node, and one that moved is not 
   clock.advance(1);
   await settle();
   expect(node(store).Status).toMatchObject({ State: 'down', Message: 'heartbeat failure' });
-  expect(node(store).Internal.Holder).toBeUndefined();
+  expect(node(store).Internal.SessionOwner).toBeUndefined();
 });
 
-test('a node whose manager is gone has time to find another; a manager’s own is silent with it', async () => {
-  const { store, clock, join, managerOf, reachable } = setUp({ nodes: [{}, {}, { id: 'other' }] });
-  const second = managerOf('other');
+test("gives the nodes of a lost manager a grace period, except for the manager's own node", async () => {
+  const { store, clock, join, startDispatcher, reachable } = setUp({ nodes: [{}, {}, { id: 'other' }] });
+  const second = startDispatcher('other');
   for (const id of ['node1', 'node2', 'other']) await join(id, second);
   reachable.delete(other);
-  // Its process is frozen: it neither hears nor writes.
+  // Simulate a frozen process, which neither reads nor writes.
   second.stop('frozen');
   clock.advance(1_000);
   await settle();
@@ -46,7 +46,7 @@ test('a node whose manager is gone has time to find another; a manager’s own i
   const agent = await join('node2');
   for (let beat = 0; beat < 6; beat++) {
     clock.advance(2_249);
-    agent.send({ kind: 'heartbeat', sessionId: agent.joined });
+    agent.send({ kind: 'heartbeat', sessionId: agent.joinedSessionId });
     await settle();
   }
   expect(node(store).Status.State).toBe('unknown');
@@ -56,34 +56,34 @@ test('a node whose manager is gone has time to find another; a manager’s own i
   expect(node(store, 'node2').Status.State).toBe('ready');
 });
 
-test('a manager that was missed for a moment says again that its nodes are there', async () => {
-  const { store, clock, join, managerOf, reachable } = setUp();
-  const agent = await join('node1', managerOf('other'));
+test('restores the nodes of a manager that was briefly unreachable to ready', async () => {
+  const { store, clock, join, startDispatcher, reachable } = setUp();
+  const agent = await join('node1', startDispatcher('other'));
   reachable.delete(other);
   clock.advance(1_000);
   await settle();
-  // The leader took the node for unknown, and was told better at once.
+  // The leader marked the node as unknown, and its session owner immediately corrected that.
   expect(node(store)).toMatchObject({
     Status: { State: 'ready' },
-    Internal: { SessionID: agent.joined, Holder: other },
+    Internal: { SessionID: agent.joinedSessionId, SessionOwner: other },
   });
   reachable.add(other);
   for (let beat = 0; beat < 20; beat++) {
     clock.advance(1_000);
-    agent.send({ kind: 'heartbeat', sessionId: agent.joined });
+    agent.send({ kind: 'heartbeat', sessionId: agent.joinedSessionId });
     await settle();
   }
   expect(node(store).Status.State).toBe('ready');
 });
 
-test('a manager that starts again lets go the nodes that it held, and the leader waits for them', async () => {
-  const { store, clock, join, dispatcher, managerOf } = setUp();
+test("releases a restarted manager's nodes, and the leader gives them a grace period", async () => {
+  const { store, clock, join, dispatcher, startDispatcher } = setUp();
   await join('node1', dispatcher);
   dispatcher.stop('killed');
-  managerOf('manager');
+  startDispatcher('manager');
   await settle();
   expect(node(store).Status.State).toBe('unknown');
-  expect(node(store).Internal.Holder).toBeUndefined();
+  expect(node(store).Internal.SessionOwner).toBeUndefined();
   clock.advance(14_999);
   await settle();
   expect(node(store).Status.State).toBe('unknown');
@@ -92,12 +92,12 @@ test('a manager that starts again lets go the nodes that it held, and the leader
   expect(node(store).Status.State).toBe('down');
 });
 
-test('a session opens once this manager shows all that the cluster knows', async () => {
+test('opens a session only after the manager has caught up with the cluster', async () => {
   const caughtUp = Promise.withResolvers<void>();
-  const { connect, managerOf } = setUp(onNode1);
+  const { connect, startDispatcher } = setUp(onNode1);
   const agent = connect(
     {},
-    managerOf('other', () => caughtUp.promise),
+    startDispatcher('other', () => caughtUp.promise),
   );
   agent.open();
   agent.open();
@@ -108,27 +108,29 @@ test('a session opens once this manager shows all that the cluster knows', async
   expect(agent.take()).toEqual(['session', 'complete a=running b=running +service1(one)', 'ended session invalid']);
   const late = connect(
     {},
-    managerOf('cut off', () => Promise.reject(new Error('no leader'))),
+    startDispatcher('cut off', () => Promise.reject(new Error('no leader'))),
   );
   late.open();
   await settle();
   expect(late.take()).toEqual(['ended this manager has no contact with a leader']);
 });
 
-test('a node whose daemon is stopped has time to come back, one that falls silent has three periods', async () => {
+test('gives a gracefully stopped node a grace period, but a silent node only three periods', async () => {
   const { store, clock, join } = setUp({ nodes: 2 });
   const [stopped] = [await join('node1'), await join('node2')];
-  stopped.send({ kind: 'stopping', sessionId: stopped.joined });
+  stopped.send({ kind: 'stopping', sessionId: stopped.joinedSessionId });
   await settle();
-  expect(node(store)).toMatchObject({ Status: { State: 'disconnected', Message: expect.stringContaining('run on') } });
-  expect(node(store).Internal.Holder).toBeUndefined();
+  expect(node(store)).toMatchObject({
+    Status: { State: 'disconnected', Message: expect.stringContaining('keep running') },
+  });
+  expect(node(store).Internal.SessionOwner).toBeUndefined();
   clock.advance(3_000);
   await settle();
   expect(node(store, 'node2').Status.State).toBe('down');
   expect(node(store).Status.State).toBe('disconnected');
-  const again = await join('node1');
+  const reconnected = await join('node1');
   expect(node(store).Status.State).toBe('ready');
-  again.send({ kind: 'stopping', sessionId: again.joined });
+  reconnected.send({ kind: 'stopping', sessionId: reconnected.joinedSessionId });
   await settle();
   clock.advance(14_999);
   await settle();
@@ -138,20 +140,20 @@ test('a node whose daemon is stopped has time to come back, one that falls silen
   expect(node(store).Status.State).toBe('down');
 });
 
-test('a copy of a node gets no session with another manager while the first machine is heard', async () => {
-  const { store, clock, join, connect, managerOf } = setUp();
+test('rejects a session from a cloned node while the original is still alive', async () => {
+  const { store, clock, join, connect, startDispatcher } = setUp();
   const first = await join();
-  const second = managerOf('other');
-  const come = async () => {
-    const copy = connect({}, second);
-    copy.open('node1', undefined, 'another boot');
+  const second = startDispatcher('other');
+  const connectClone = async () => {
+    const clone = connect({}, second);
+    clone.open('node1', undefined, 'another boot');
     await settle();
-    return copy;
+    return clone;
   };
-  expect((await come()).closed).toContain('if it is a copy of another');
-  expect([first.closed, node(store).Internal.Holder]).toEqual([undefined, 'manager']);
+  expect((await connectClone()).closed).toContain('if it is a clone of another node');
+  expect([first.closed, node(store).Internal.SessionOwner]).toEqual([undefined, 'manager']);
   clock.advance(3_000);
   await settle();
-  expect((await come()).closed).toBeUndefined();
-  expect(node(store).Internal.Holder).toBe('other');
+  expect((await connectClone()).closed).toBeUndefined();
+  expect(node(store).Internal.SessionOwner).toBe('other');
 });

@@ -2,15 +2,15 @@ import { equalCanonical, heartbeatPeriodMs, type Node, type NodeId } from '../..
 import type { DispatcherOptions } from '../options.ts';
 import type { Session } from '../sessions/session.ts';
 import type { SessionTable } from '../sessions/session-table.ts';
-import { Deadlines, PERIODS } from './heartbeat-deadlines.ts';
-import { absent, down, HEARTBEAT_FAILURE, LEADERSHIP_CHANGED } from './node-states.ts';
+import { HeartbeatDeadlines, TIMEOUT_PERIODS } from './heartbeat-deadlines.ts';
+import { HEARTBEAT_FAILURE, LEADERSHIP_CHANGED, markedDown, withoutSession } from './node-states.ts';
 import { NodeWriter } from './node-writer.ts';
 
 /** Heartbeat periods are shortened by a random fraction up to this value, so that agents that connect together drift apart. */
 const HEARTBEAT_JITTER = 0.1;
 
 const FINDING_NEW_MANAGER = 'node is currently trying to find new manager';
-const DAEMON_STOPPED = 'the daemon of this node was stopped: its tasks run on, and it is awaited back';
+const DAEMON_STOPPED = "the node's daemon was stopped; its tasks keep running while the cluster waits for it to return";
 
 /** Why a node no longer has a session with this manager. `missingNodes` counts the nodes that timed out together, including this one. */
 type Absence =
@@ -30,17 +30,17 @@ export interface LivenessTrackerOptions extends DispatcherOptions {
 export class LivenessTracker {
   readonly #options: LivenessTrackerOptions;
   readonly #absences = new Map<NodeId, Absence>();
-  readonly #deadlines: Deadlines;
+  readonly #deadlines: HeartbeatDeadlines;
   readonly #writer: NodeWriter;
 
   constructor(options: LivenessTrackerOptions) {
     this.#options = options;
-    this.#deadlines = new Deadlines({
+    this.#deadlines = new HeartbeatDeadlines({
       ...options,
       periodMs: () => this.#periodMs(),
-      onPassed: (nodeId, missingNodes) => this.#onTimeout(nodeId, missingNodes),
+      onExpired: (nodeId, missingNodes) => this.#onTimeout(nodeId, missingNodes),
     });
-    this.#writer = new NodeWriter({ ...options, wanted: (node) => this.#desiredNode(node) });
+    this.#writer = new NodeWriter({ ...options, desiredNode: (node) => this.#desiredNode(node) });
   }
 
   /** Releases the nodes that this manager owned before it stopped, so that the leader tracks them. This takes 10 ms for 10,000 nodes. */
@@ -48,7 +48,7 @@ export class LivenessTracker {
     const { view, nodeId } = this.#options;
     this.#writer.start();
     for (const { ID, Internal } of view.list('node'))
-      if (Internal.Holder === nodeId) this.#markAbsent(ID, { reason: 'dispatcher-restarted' });
+      if (Internal.SessionOwner === nodeId) this.#markAbsent(ID, { reason: 'dispatcher-restarted' });
   }
 
   stop(): void {
@@ -62,14 +62,14 @@ export class LivenessTracker {
     this.renewDeadline(session);
   }
 
-  renewDeadline({ nodeId, periodMs }: Session): void {
-    this.#deadlines.set(nodeId, PERIODS * Math.max(periodMs, this.#periodMs()));
+  renewDeadline({ nodeId, heartbeatPeriodMs }: Session): void {
+    this.#deadlines.set(nodeId, TIMEOUT_PERIODS * Math.max(heartbeatPeriodMs, this.#periodMs()));
   }
 
   /** Returns the delay until the agent's next heartbeat, in milliseconds, and records the period in the session. */
   nextHeartbeatMs(session: Session): number {
     const periodMs = this.#periodMs();
-    session.periodMs = periodMs;
+    session.heartbeatPeriodMs = periodMs;
     return periodMs - this.#options.random.below(Math.floor(periodMs * HEARTBEAT_JITTER) + 1);
   }
 
@@ -80,7 +80,7 @@ export class LivenessTracker {
 
   /** Resolves when every pending write has been attempted once. */
   flushed(): Promise<void> {
-    return this.#writer.tried();
+    return this.#writer.flushed();
   }
 
   /** Records a graceful shutdown of the node's daemon. The leader tracks the node from then on. */
@@ -123,28 +123,28 @@ export class LivenessTracker {
     const session = sessions.get(node.ID);
     if (session !== undefined) return withSession(node, session, self);
     const absence = this.#absences.get(node.ID);
-    if (absence === undefined || node.Internal.Holder !== self) return undefined;
+    if (absence === undefined || node.Internal.SessionOwner !== self) return undefined;
     switch (absence.reason) {
       case 'dispatcher-restarted':
-        return absent(node, 'unknown', LEADERSHIP_CHANGED);
+        return withoutSession(node, 'unknown', LEADERSHIP_CHANGED);
       case 'disconnected':
-        return absent(node, 'disconnected', FINDING_NEW_MANAGER);
+        return withoutSession(node, 'disconnected', FINDING_NEW_MANAGER);
       case 'daemon-stopped':
-        return absent(node, 'disconnected', DAEMON_STOPPED);
+        return withoutSession(node, 'disconnected', DAEMON_STOPPED);
       case 'heartbeat-timeout':
-        return down(node, HEARTBEAT_FAILURE, { By: self, With: absence.missingNodes }, storeNow());
+        return markedDown(node, HEARTBEAT_FAILURE, { By: self, LostCount: absence.missingNodes }, storeNow());
     }
   }
 }
 
-function withSession(node: Node, session: Session, Holder: NodeId): Node | undefined {
+function withSession(node: Node, session: Session, SessionOwner: NodeId): Node | undefined {
   const Addr = session.address ?? node.Status.Addr;
-  const { DownSince: _downSince, Lost: _lost, ...internal } = node.Internal;
+  const { DownSince: _downSince, MarkedDown: _markedDown, ...internal } = node.Internal;
   const desired: Node = {
     ...node,
     Description: session.description,
     Status: { State: 'ready', ...(Addr === undefined ? {} : { Addr }) },
-    Internal: { ...internal, SessionID: session.id, BootID: session.bootId, Holder },
+    Internal: { ...internal, SessionID: session.id, BootID: session.bootId, SessionOwner },
   };
   return equalCanonical(desired, node) ? undefined : desired;
 }

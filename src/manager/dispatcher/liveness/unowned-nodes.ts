@@ -2,161 +2,181 @@ import type { Cancel } from '../../../base/index.ts';
 import { heartbeatPeriodMs, type Node, type NodeId } from '../../../model/index.ts';
 import type { Changed, Commit } from '../../../store/index.ts';
 import type { DispatcherOptions } from '../options.ts';
-import { Deadlines, PERIODS } from './heartbeat-deadlines.ts';
-import { absent, down, HEARTBEAT_FAILURE, LEADERSHIP_CHANGED, UNKNOWN_HEARTBEAT_FAILURE } from './node-states.ts';
+import { HeartbeatDeadlines, TIMEOUT_PERIODS } from './heartbeat-deadlines.ts';
+import {
+  HEARTBEAT_FAILURE,
+  LEADERSHIP_CHANGED,
+  markedDown,
+  UNKNOWN_HEARTBEAT_FAILURE,
+  withoutSession,
+} from './node-states.ts';
 import { NodeWriter } from './node-writer.ts';
 
-/** A node whose manager is gone has twice the time that it may be silent, as in Swarm. */
+/** A node that has lost its manager gets twice the normal heartbeat timeout, as in Docker Swarm. */
 const GRACE_PERIODS = 6;
 
-/** And at least so long, ms: agents pause up to 8 s between two tries, and one try may take 5 s. Else a short period would take them for dead. */
+/**
+ * The minimum grace period. Agents back off for up to 8 s between attempts, and an attempt can take 5 s, so a short
+ * heartbeat period alone would mark live nodes as down.
+ */
 const MIN_GRACE_MS = 15_000;
 
-/** Between two looks at which managers are there, ms. */
-const LOOK_MS = 1_000;
+/** The interval for checking which managers are reachable. */
+const POLL_INTERVAL_MS = 1_000;
 
-const MANAGER_GONE =
-  'the manager that it was connected to can not be reached: it is currently trying to find new manager';
+const MANAGER_UNREACHABLE = "the node's manager is unreachable; node is currently trying to find new manager";
 
-export interface UnheldNodesOptions
-  extends Pick<DispatcherOptions, 'nodeId' | 'view' | 'proposer' | 'clock' | 'storeNow' | 'awakeNow' | 'log'> {
-  /** The managers that this leader and its log hear, itself included. */
+export interface UnownedNodesOptions
+  extends Pick<DispatcherOptions, 'nodeId' | 'view' | 'proposer' | 'clock' | 'storeNow' | 'uptimeNow' | 'log'> {
+  /** Returns the managers that are active Raft members from this leader's view, including itself. */
   readonly managers: () => ReadonlySet<string>;
-  /** For how long this leader and the followers of the last one have not heard a manager, ms. */
+  /**
+   * Returns the time in milliseconds since this leader, or the followers of the previous leader, last had contact with
+   * a manager.
+   */
   readonly silentMs: (manager: NodeId) => number;
 }
 
 /**
- * The nodes that no manager answers for, which are the leader's: they get time to find another manager, then they are down. A node is written
- * here only as long as its `Internal.Holder` is none, or one that can't be reached; whoever opens a session with it takes it back.
+ * Runs on the leader and tracks the nodes that have no session owner. They get a grace period to find another manager
+ * and are then marked down.
+ *
+ * This class writes a node only while its `Internal.SessionOwner` is unset or unreachable. A manager that opens a
+ * session with the node takes over from it.
  */
-export class UnheldNodes {
-  readonly #options: UnheldNodesOptions;
+export class UnownedNodes {
+  readonly #options: UnownedNodesOptions;
   readonly #writer: NodeWriter;
-  /** By the manager that answers for them. */
-  readonly #held = new Map<NodeId, Set<NodeId>>();
-  readonly #seeking: Deadlines;
-  /** Managers' own nodes: agent and manager are one process, which is silent altogether. */
-  readonly #silent: Deadlines;
-  /** With how many were missed at the time. */
-  readonly #lost = new Map<NodeId, number>();
+  /** Owned nodes, grouped by session owner. */
+  readonly #nodesByOwner = new Map<NodeId, Set<NodeId>>();
+  readonly #reconnectDeadlines: HeartbeatDeadlines;
+  /**
+   * Deadlines for the nodes of unreachable managers. They get no grace period, because the agent runs in the same
+   * process as the manager.
+   */
+  readonly #managerNodeDeadlines: HeartbeatDeadlines;
+  /** Nodes whose deadline has expired, each with the number of nodes that were missing at that time. */
+  readonly #expired = new Map<NodeId, number>();
   #managers: ReadonlySet<string> = new Set();
-  #stopLooking: Cancel | undefined;
+  #cancelPoll: Cancel | undefined;
 
-  constructor(options: UnheldNodesOptions) {
+  constructor(options: UnownedNodesOptions) {
     this.#options = options;
-    this.#writer = new NodeWriter({ ...options, wanted: (node) => this.#wanted(node) });
+    this.#writer = new NodeWriter({ ...options, desiredNode: (node) => this.#desiredNode(node) });
     const shared = {
       ...options,
       periodMs: () => this.#periodMs(),
-      onPassed: (nodeId: NodeId, together: number) => this.#passed(nodeId, together),
+      onExpired: (nodeId: NodeId, missingNodes: number) => this.#onExpired(nodeId, missingNodes),
     };
-    this.#seeking = new Deadlines(shared);
-    this.#silent = new Deadlines(shared);
+    this.#reconnectDeadlines = new HeartbeatDeadlines(shared);
+    this.#managerNodeDeadlines = new HeartbeatDeadlines(shared);
   }
 
-  /** A leadership begins. Walks all nodes, once: 10 ms at 10,000. */
+  /**
+   * Starts tracking when this manager becomes the leader. It scans all nodes once, which takes 10 ms for 10,000 nodes.
+   */
   start(): void {
     this.#writer.start();
-    for (const node of this.#options.view.list('node')) this.#place(node);
-    this.#look();
+    for (const node of this.#options.view.list('node')) this.#track(node);
+    this.#pollManagers();
   }
 
   stop(): void {
-    this.#stopLooking?.();
-    this.#stopLooking = undefined;
+    this.#cancelPoll?.();
+    this.#cancelPoll = undefined;
     this.#writer.stop();
-    this.#seeking.clear();
-    this.#silent.clear();
-    this.#held.clear();
-    this.#lost.clear();
+    this.#reconnectDeadlines.clear();
+    this.#managerNodeDeadlines.clear();
+    this.#nodesByOwner.clear();
+    this.#expired.clear();
   }
 
-  /** Every commit, in the turn that applied it. */
-  noteCommit({ changes }: Commit): void {
-    if (this.#stopLooking === undefined) return;
-    for (const changed of changes) if (changed.table === 'node') this.#noteNode(changed);
+  /** Must be called for every commit, in the event loop turn that applied it. */
+  onCommit({ changes }: Commit): void {
+    if (this.#cancelPoll === undefined) return;
+    for (const changed of changes) if (changed.table === 'node') this.#onNodeChanged(changed);
   }
 
-  #noteNode({ before, after }: Pick<Extract<Changed, { table: 'node' }>, 'before' | 'after'>): void {
-    const { Holder } = before?.Internal ?? {};
-    if (before !== undefined && Holder !== undefined && Holder !== after?.Internal.Holder)
-      this.#held.get(Holder)?.delete(before.ID);
-    if (after !== undefined) this.#place(after);
+  #onNodeChanged({ before, after }: Pick<Extract<Changed, { table: 'node' }>, 'before' | 'after'>): void {
+    const { SessionOwner } = before?.Internal ?? {};
+    if (before !== undefined && SessionOwner !== undefined && SessionOwner !== after?.Internal.SessionOwner)
+      this.#nodesByOwner.get(SessionOwner)?.delete(before.ID);
+    if (after !== undefined) this.#track(after);
     else if (before !== undefined) this.#forget(before.ID);
   }
 
-  #place({ ID, Internal: { Holder }, Status }: Node): void {
-    if (Status.State === 'down' || Holder !== undefined) this.#forget(ID);
-    if (Holder !== undefined) {
-      const held = this.#held.get(Holder) ?? new Set();
-      this.#held.set(Holder, held.add(ID));
-    } else if (Status.State !== 'down' && !this.#isAwaited(ID)) {
-      this.#await(ID, false);
+  #track({ ID, Internal: { SessionOwner }, Status }: Node): void {
+    if (Status.State === 'down' || SessionOwner !== undefined) this.#forget(ID);
+    if (SessionOwner !== undefined) {
+      const owned = this.#nodesByOwner.get(SessionOwner) ?? new Set();
+      this.#nodesByOwner.set(SessionOwner, owned.add(ID));
+    } else if (Status.State !== 'down' && !this.#isTracked(ID)) {
+      this.#setDeadline(ID, false);
       this.#writer.sync(ID);
     }
   }
 
-  #look(): void {
+  #pollManagers(): void {
     this.#managers = this.#options.managers();
-    for (const [holder, nodeIds] of this.#held) {
-      if (this.#managers.has(holder)) continue;
-      this.#held.delete(holder);
+    for (const [owner, nodeIds] of this.#nodesByOwner) {
+      if (this.#managers.has(owner)) continue;
+      this.#nodesByOwner.delete(owner);
       for (const nodeId of nodeIds) {
-        this.#await(nodeId, nodeId === holder);
+        this.#setDeadline(nodeId, nodeId === owner);
         this.#writer.sync(nodeId);
       }
     }
-    this.#stopLooking = this.#options.clock.after(LOOK_MS, () => this.#look());
+    this.#cancelPoll = this.#options.clock.after(POLL_INTERVAL_MS, () => this.#pollManagers());
   }
 
-  #await(nodeId: NodeId, isSilent: boolean): void {
+  #setDeadline(nodeId: NodeId, isManagerNode: boolean): void {
     const periodMs = this.#periodMs();
-    if (isSilent) this.#silent.set(nodeId, Math.max(0, PERIODS * periodMs - this.#options.silentMs(nodeId)));
-    else this.#seeking.set(nodeId, Math.max(MIN_GRACE_MS, GRACE_PERIODS * periodMs));
+    if (isManagerNode)
+      this.#managerNodeDeadlines.set(nodeId, Math.max(0, TIMEOUT_PERIODS * periodMs - this.#options.silentMs(nodeId)));
+    else this.#reconnectDeadlines.set(nodeId, Math.max(MIN_GRACE_MS, GRACE_PERIODS * periodMs));
   }
 
   #periodMs(): number {
     return heartbeatPeriodMs(this.#options.view.cluster()?.Spec ?? {});
   }
 
-  #isAwaited(nodeId: NodeId): boolean {
-    return this.#seeking.has(nodeId) || this.#silent.has(nodeId) || this.#lost.has(nodeId);
+  #isTracked(nodeId: NodeId): boolean {
+    return this.#reconnectDeadlines.has(nodeId) || this.#managerNodeDeadlines.has(nodeId) || this.#expired.has(nodeId);
   }
 
   #forget(nodeId: NodeId): void {
-    this.#seeking.delete(nodeId);
-    this.#silent.delete(nodeId);
-    this.#lost.delete(nodeId);
+    this.#reconnectDeadlines.delete(nodeId);
+    this.#managerNodeDeadlines.delete(nodeId);
+    this.#expired.delete(nodeId);
   }
 
-  #passed(nodeId: NodeId, together: number): void {
+  #onExpired(nodeId: NodeId, missingNodes: number): void {
     const node = this.#options.view.get('node', nodeId);
     if (node === undefined) return;
-    // Its manager was away for a moment only.
-    if (this.#isHeld(node)) {
-      this.#place(node);
+    // The node's manager was only briefly unreachable.
+    if (this.#isOwned(node)) {
+      this.#track(node);
       return;
     }
     this.#options.log.warn({ nodeId }, 'node lost');
-    this.#lost.set(nodeId, together);
+    this.#expired.set(nodeId, missingNodes);
     this.#writer.sync(nodeId);
   }
 
-  #isHeld({ Internal: { Holder } }: Node): boolean {
-    return Holder !== undefined && this.#managers.has(Holder);
+  #isOwned({ Internal: { SessionOwner } }: Node): boolean {
+    return SessionOwner !== undefined && this.#managers.has(SessionOwner);
   }
 
-  #wanted(node: Node): Node | undefined {
+  #desiredNode(node: Node): Node | undefined {
     const { State } = node.Status;
-    if (State === 'down' || this.#isHeld(node)) return undefined;
-    const together = this.#lost.get(node.ID);
-    if (together !== undefined) {
+    if (State === 'down' || this.#isOwned(node)) return undefined;
+    const missingNodes = this.#expired.get(node.ID);
+    if (missingNodes !== undefined) {
       const message = State === 'unknown' ? UNKNOWN_HEARTBEAT_FAILURE : HEARTBEAT_FAILURE;
-      return down(node, message, { By: this.#options.nodeId, With: together }, this.#options.storeNow());
+      return markedDown(node, message, { By: this.#options.nodeId, LostCount: missingNodes }, this.#options.storeNow());
     }
-    const { Holder } = node.Internal;
-    if (Holder !== undefined) return absent(node, 'unknown', MANAGER_GONE);
-    return State === 'ready' ? absent(node, 'unknown', LEADERSHIP_CHANGED) : undefined;
+    const { SessionOwner } = node.Internal;
+    if (SessionOwner !== undefined) return withoutSession(node, 'unknown', MANAGER_UNREACHABLE);
+    return State === 'ready' ? withoutSession(node, 'unknown', LEADERSHIP_CHANGED) : undefined;
   }
 }

@@ -1,44 +1,44 @@
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import type { NodeId } from '../../../model/index.ts';
-import { SilentManagers } from './unresponsive-managers.ts';
+import { UnresponsiveManagers } from './unresponsive-managers.ts';
 
-const gone = 'gone' as NodeId;
+const hungManager = 'gone' as NodeId;
 
-/** Nobody ever answers. */
-function world() {
+/** Sets up a tracker whose probes never get a response. */
+function setup() {
   const clock = new ManualClock();
-  const managers = new Set([gone]);
-  const questions: AbortSignal[] = [];
-  const silent = new SilentManagers({
+  const managers = new Set([hungManager]);
+  const probes: AbortSignal[] = [];
+  const unresponsive = new UnresponsiveManagers({
     clock,
     isManager: (nodeId) => managers.has(nodeId),
-    probe: (_, signal) => new Promise(() => questions.push(signal)),
+    probe: (_, signal) => new Promise(() => probes.push(signal)),
   });
-  const open = () => questions.filter(({ aborted }) => !aborted).length;
-  return { clock, managers, questions, silent, open };
+  const inFlight = () => probes.filter(({ aborted }) => !aborted).length;
+  return { clock, managers, probes, unresponsive, inFlight };
 }
 
-test('a manager that hangs has one open question at a time, however many stops gave it up', () => {
-  const { clock, questions, silent, open } = world();
-  silent.add(gone);
-  silent.add(gone);
+test('keeps one probe in flight for a hung manager, even if it is added repeatedly', () => {
+  const { clock, probes, unresponsive, inFlight } = setup();
+  unresponsive.add(hungManager);
+  unresponsive.add(hungManager);
   clock.advance(10_000);
-  expect([silent.has(gone), questions.length, open()]).toEqual([true, 6, 1]);
+  expect([unresponsive.has(hungManager), probes.length, inFlight()]).toEqual([true, 6, 1]);
 });
 
-test('one that is no manager any more is forgotten', () => {
-  const { clock, managers, questions, silent, open } = world();
-  silent.add(gone);
+test('stops tracking a node that is no longer a manager', () => {
+  const { clock, managers, probes, unresponsive, inFlight } = setup();
+  unresponsive.add(hungManager);
   managers.clear();
   clock.advance(10_000);
-  expect([silent.has(gone), questions.length, open()]).toEqual([false, 1, 0]);
+  expect([unresponsive.has(hungManager), probes.length, inFlight()]).toEqual([false, 1, 0]);
 });
 
-test('a manager that stops asks nobody', () => {
-  const { clock, questions, silent, open } = world();
-  silent.add(gone);
-  silent.clear();
+test('stops probing after clear', () => {
+  const { clock, probes, unresponsive, inFlight } = setup();
+  unresponsive.add(hungManager);
+  unresponsive.clear();
   clock.advance(10_000);
-  expect([silent.has(gone), questions.length, open()]).toEqual([false, 1, 0]);
+  expect([unresponsive.has(hungManager), probes.length, inFlight()]).toEqual([false, 1, 0]);
 });

@@ -1,61 +1,62 @@
 import type { Cancel, Clock } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
 
-/** Between two questions to a silent manager, ms. */
-const PROBE_MS = 2_000;
+/** The interval between probes of an unresponsive manager. */
+const PROBE_INTERVAL_MS = 2_000;
 
-export interface SilentManagersOptions {
+export interface UnresponsiveManagersOptions {
   readonly clock: Clock;
   readonly isManager: (nodeId: NodeId) => boolean;
-  /** Resolves when that manager has answered. */
+  /** Resolves when the manager has responded. */
   readonly probe: (manager: NodeId, signal: AbortSignal) => Promise<unknown>;
 }
 
 /**
- * Managers that did not answer in time, and that no stop waits for. Each is asked until it answers or is no manager any more: were that left to the
- * next stop, that one would go ahead without the nodes of a manager that has long been back.
+ * Tracks the managers that did not respond in time, which endpoint drains do not wait for. Each is probed until it
+ * responds or is no longer a manager. Without probing, the next drain would skip the nodes of a manager that recovered
+ * long ago.
  */
-export class SilentManagers {
-  readonly #options: SilentManagersOptions;
-  /** What ends the questions to each. */
-  readonly #silent = new Map<NodeId, Cancel>();
+export class UnresponsiveManagers {
+  readonly #options: UnresponsiveManagersOptions;
+  /** Maps each unresponsive manager to a function that cancels its probing. */
+  readonly #probes = new Map<NodeId, Cancel>();
 
-  constructor(options: SilentManagersOptions) {
+  constructor(options: UnresponsiveManagersOptions) {
     this.#options = options;
   }
 
   has(manager: NodeId): boolean {
-    return this.#silent.has(manager);
+    return this.#probes.has(manager);
   }
 
   add(manager: NodeId): void {
-    if (!this.#silent.has(manager)) this.#probe(manager);
+    if (!this.#probes.has(manager)) this.#probe(manager);
   }
 
-  /** It has answered. */
+  /** Marks a manager as responsive and stops probing it. */
   delete(manager: NodeId): void {
-    this.#silent.get(manager)?.();
-    this.#silent.delete(manager);
+    this.#probes.get(manager)?.();
+    this.#probes.delete(manager);
   }
 
   clear(): void {
-    for (const manager of this.#silent.keys()) this.delete(manager);
+    for (const manager of this.#probes.keys()) this.delete(manager);
   }
 
   #probe(manager: NodeId): void {
     const { clock, isManager, probe } = this.#options;
-    const question = new AbortController();
-    const cancelNext = clock.after(PROBE_MS, () => {
+    const controller = new AbortController();
+    const cancelNext = clock.after(PROBE_INTERVAL_MS, () => {
       this.delete(manager);
       if (isManager(manager)) this.#probe(manager);
     });
-    this.#silent.set(manager, () => {
+    this.#probes.set(manager, () => {
       cancelNext();
-      question.abort();
+      controller.abort();
     });
-    probe(manager, question.signal).then(
+    probe(manager, controller.signal).then(
       () => this.delete(manager),
-      // Why it is not reached its peers and the log tell; here it only counts that it did not answer.
+      // The peer connection and Raft layers report why a manager is unreachable, so the error is ignored here.
       () => undefined,
     );
   }

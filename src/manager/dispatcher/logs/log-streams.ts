@@ -2,10 +2,15 @@ import type { NodeId, TaskId } from '../../../model/index.ts';
 import type { AgentMessage, LogOptions, LogRecord, ManagerMessage } from '../../../rpc/index.ts';
 import { managerError } from '../../errors.ts';
 
-/** Batches that an agent may send ahead of the reader: one is read while the next is on its way. A batch has about 64 KiB. */
-const BATCHES_AHEAD = 2;
+/**
+ * The number of batches that an agent may send ahead of the reader: one is read while the next is in flight. A batch is
+ * about 64 KiB.
+ */
+const INITIAL_CREDIT = 2;
 
-/** Streams of one session. A client that merges a service's tasks opens 128 at a time. */
+/**
+ * The limit on open log streams per session. A client that merges the logs of a service's tasks opens 128 at a time.
+ */
 const MAX_STREAMS = 1024;
 
 export interface LogStreamsOptions {
@@ -15,87 +20,99 @@ export interface LogStreamsOptions {
 
 type LogMessage = Extract<AgentMessage, { kind: 'logs' | 'logsEnded' }>;
 
-/** The output of tasks that one session's agent sends, as fast as it is read here. */
+/**
+ * Multiplexes task log streams over one agent session. Credit-based flow control limits the agent to the speed of the
+ * reader.
+ */
 export class LogStreams {
   readonly #options: LogStreamsOptions;
-  readonly #open = new Map<number, Incoming>();
-  #opened = 0;
-  #isOver = false;
+  readonly #streams = new Map<number, StreamBuffer>();
+  #lastStreamId = 0;
+  #isClosed = false;
 
   constructor(options: LogStreamsOptions) {
     this.#options = options;
   }
 
-  /** The records of one task, oldest first; rejects with a text for people when the agent can't give them all. */
+  /**
+   * Yields the log records of one task, oldest first. Throws a user-facing error if the agent cannot deliver all of
+   * them.
+   */
   async *read(taskId: TaskId, options: LogOptions, signal: AbortSignal): AsyncGenerator<LogRecord> {
     const { nodeId, send } = this.#options;
-    if (this.#isOver) throw managerError('node-logs-unavailable', { nodeId });
-    if (this.#open.size >= MAX_STREAMS) throw managerError('node-logs-too-many', { nodeId, limit: MAX_STREAMS });
-    const stream = ++this.#opened;
-    const incoming = new Incoming();
-    this.#open.set(stream, incoming);
-    const giveUp = (): void => incoming.end(undefined);
-    signal.addEventListener('abort', giveUp, { once: true });
-    if (signal.aborted) giveUp();
+    if (this.#isClosed) throw managerError('node-logs-unavailable', { nodeId });
+    if (this.#streams.size >= MAX_STREAMS) throw managerError('node-logs-too-many', { nodeId, limit: MAX_STREAMS });
+    const stream = ++this.#lastStreamId;
+    const buffer = new StreamBuffer();
+    this.#streams.set(stream, buffer);
+    const onAbort = (): void => buffer.end(undefined);
+    signal.addEventListener('abort', onAbort, { once: true });
+    if (signal.aborted) onAbort();
     try {
-      send({ kind: 'openLogs', stream, taskId, options, batches: BATCHES_AHEAD });
-      for (let batch = await incoming.next(); batch !== undefined; batch = await incoming.next()) {
+      send({ kind: 'openLogs', stream, taskId, options, batches: INITIAL_CREDIT });
+      for (let batch = await buffer.next(); batch !== undefined; batch = await buffer.next()) {
         yield* batch;
-        if (!incoming.hasEnded) send({ kind: 'moreLogs', stream, batches: incoming.grant() });
+        if (!buffer.hasEnded) send({ kind: 'moreLogs', stream, batches: buffer.grant() });
       }
     } finally {
-      signal.removeEventListener('abort', giveUp);
-      if (this.#open.delete(stream) && !incoming.wasEndedByPeer) send({ kind: 'closeLogs', stream });
+      signal.removeEventListener('abort', onAbort);
+      if (this.#streams.delete(stream) && !buffer.wasEndedByPeer) send({ kind: 'closeLogs', stream });
     }
   }
 
-  /** False when the agent sends more than it was granted. What belongs to a stream that nobody reads any more is dropped. */
+  /**
+   * Handles a log message from the agent. Returns false if the agent exceeded its credit. Messages for closed streams
+   * are dropped.
+   */
   receive(message: LogMessage): boolean {
-    const incoming = this.#open.get(message.stream);
-    if (incoming === undefined) return true;
-    if (message.kind === 'logs') return incoming.add(message.records);
-    incoming.wasEndedByPeer = true;
+    const buffer = this.#streams.get(message.stream);
+    if (buffer === undefined) return true;
+    if (message.kind === 'logs') return buffer.add(message.records);
+    buffer.wasEndedByPeer = true;
     const { nodeId } = this.#options;
     const { error } = message;
-    incoming.end(error === undefined ? undefined : managerError('node-logs-failed', { nodeId, reason: error }));
+    buffer.end(error === undefined ? undefined : managerError('node-logs-failed', { nodeId, reason: error }));
     return true;
   }
 
-  /** The session is over. */
-  end(): void {
-    this.#isOver = true;
-    for (const incoming of this.#open.values()) {
-      incoming.wasEndedByPeer = true;
-      incoming.end(managerError('node-logs-unavailable', { nodeId: this.#options.nodeId }));
+  /** Fails all open streams. Called when the session closes. */
+  close(): void {
+    this.#isClosed = true;
+    for (const buffer of this.#streams.values()) {
+      buffer.wasEndedByPeer = true;
+      buffer.end(managerError('node-logs-unavailable', { nodeId: this.#options.nodeId }));
     }
-    this.#open.clear();
+    this.#streams.clear();
   }
 }
 
-/** What came of one stream and was not read yet. */
-class Incoming {
+/** Buffers the batches of one stream that have been received but not yet read. */
+class StreamBuffer {
   wasEndedByPeer = false;
   hasEnded = false;
   readonly #batches: (readonly LogRecord[])[] = [];
-  #granted = BATCHES_AHEAD;
+  #credit = INITIAL_CREDIT;
   #error: Error | undefined;
   #wake: () => void = () => undefined;
 
   add(records: readonly LogRecord[]): boolean {
-    if (this.#granted === 0) return false;
-    this.#granted--;
+    if (this.#credit === 0) return false;
+    this.#credit--;
     this.#batches.push(records);
     this.#wake();
     return true;
   }
 
-  /** One batch was read: so many more may come. */
+  /**
+   * Replenishes the credit after a batch was read, and returns the number of additional batches that the agent may
+   * send.
+   */
   grant(): number {
-    this.#granted++;
+    this.#credit++;
     return 1;
   }
 
-  /** What came before is still read. */
+  /** Ends the stream. Batches that are already buffered can still be read. */
   end(error: Error | undefined): void {
     if (this.hasEnded) return;
     this.hasEnded = true;

@@ -3,16 +3,16 @@ import { compareTimestamps, type NodeId, type TaskId } from '../../../model/inde
 import type { LogOptions, LogRecord } from '../../../rpc/index.ts';
 import type { Session } from '../sessions/session.ts';
 
-/** How to come by the session of a task's node. Both reject with a text for people when there is none to be had. */
+/** Looks up the session of a node. Both methods fail with a user-facing error if no session is available. */
 export interface SessionSource {
-  now(nodeId: NodeId): Session;
-  /** The next one, if the node opens one before it counts as down. */
+  current(nodeId: NodeId): Session;
+  /** Returns the open session, or waits for the node to reconnect. Rejects if the node is marked down first. */
   next(nodeId: NodeId, signal: AbortSignal): Promise<Session>;
 }
 
 /**
- * The output of a task from the agent of its node. Who follows it waits for an agent that is away for a moment, and goes on where it was when the agent comes back within its time: no
- * record twice, none left out.
+ * Streams the logs of a task from the agent on its node. In follow mode, it waits for a disconnected agent. If the
+ * agent reconnects before the node is marked down, the stream resumes without duplicating or losing records.
  */
 export async function* taskLogs(
   sessions: SessionSource,
@@ -20,53 +20,59 @@ export async function* taskLogs(
   options: LogOptions,
   signal: AbortSignal,
 ): AsyncGenerator<LogRecord> {
-  const place = new Place();
-  let session = options.follow && !isDown ? await sessions.next(nodeId, signal) : sessions.now(nodeId);
+  const cursor = new LogCursor();
+  let session = options.follow && !isDown ? await sessions.next(nodeId, signal) : sessions.current(nodeId);
   for (;;) {
     try {
-      for await (const record of session.logs.read(taskId, place.rest(options), signal))
-        if (place.isNew(record)) yield record;
+      for await (const record of session.logs.read(taskId, cursor.resumeOptions(options), signal))
+        if (cursor.isNew(record)) yield record;
       return;
     } catch (error) {
-      const isLost = error instanceof RucheError && error.code === 'node-logs-unavailable';
-      if (!isLost || !options.follow) throw error;
+      const isDisconnected = error instanceof RucheError && error.code === 'node-logs-unavailable';
+      if (!isDisconnected || !options.follow) throw error;
       session = await sessions.next(nodeId, signal);
-      place.comeBack();
+      cursor.onReconnect();
     }
   }
 }
 
-/** How far a task's output was read: its last time, and how many records of that time. */
-class Place {
-  #at: string | undefined;
-  #seenAtLast = 0;
-  /** Of the records of the last time that come again, so many are known. */
-  #known = 0;
+/**
+ * Tracks the read position in a task's log: the last timestamp, and the number of records that were read with that
+ * timestamp.
+ */
+class LogCursor {
+  #lastTimestamp: string | undefined;
+  #countAtLastTimestamp = 0;
+  /**
+   * The number of records with the last timestamp that must be skipped after resuming, because they were already
+   * delivered.
+   */
+  #duplicatesToSkip = 0;
 
-  /** What is still wanted: after the first record, all from its time on. */
-  rest(options: LogOptions): LogOptions {
-    if (this.#at === undefined) return options;
-    const { tail: _counted, ...kept } = options;
-    return { ...kept, since: this.#at };
+  /** Returns the options that request the remaining records, starting at the last timestamp that was read. */
+  resumeOptions(options: LogOptions): LogOptions {
+    if (this.#lastTimestamp === undefined) return options;
+    const { tail: _tail, ...otherOptions } = options;
+    return { ...otherOptions, since: this.#lastTimestamp };
   }
 
-  comeBack(): void {
-    this.#known = this.#seenAtLast;
+  onReconnect(): void {
+    this.#duplicatesToSkip = this.#countAtLastTimestamp;
   }
 
   isNew({ at }: LogRecord): boolean {
-    const order = this.#at === undefined ? 1 : compareTimestamps(at, this.#at);
-    if (this.#known > 0) {
+    const order = this.#lastTimestamp === undefined ? 1 : compareTimestamps(at, this.#lastTimestamp);
+    if (this.#duplicatesToSkip > 0) {
       if (order < 0) return false;
       if (order === 0) {
-        this.#known--;
+        this.#duplicatesToSkip--;
         return false;
       }
-      this.#known = 0;
+      this.#duplicatesToSkip = 0;
     }
-    if (order === 0) this.#seenAtLast++;
-    else this.#seenAtLast = 1;
-    this.#at = at;
+    if (order === 0) this.#countAtLastTimestamp++;
+    else this.#countAtLastTimestamp = 1;
+    this.#lastTimestamp = at;
     return true;
   }
 }

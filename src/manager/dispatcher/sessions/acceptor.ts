@@ -1,5 +1,5 @@
 import { type Instant, messageOf, type RucheError } from '../../../base/index.ts';
-import { levelRefusal, type Node, type NodeId, rucheVersionOf } from '../../../model/index.ts';
+import { featureLevelError, type Node, type NodeId, rucheVersionOf } from '../../../model/index.ts';
 import type { AgentMessage, Fence, ManagerConnection } from '../../../rpc/index.ts';
 import { managerError } from '../../errors.ts';
 import type { DispatcherOptions, Peer } from '../options.ts';
@@ -98,17 +98,17 @@ export class ConnectionAcceptor {
     const { admission, log } = this.#options;
     const { connection, peer } = client;
     if (message.kind === 'openSession') void this.#handshake(client, message);
-    else if (message.kind === 'askTrust') connection.send(admission.trust());
+    else if (message.kind === 'trustRequest') connection.send(admission.trust());
     else if (message.kind === 'join')
       admission
         .join(message, peer.address)
         .then((response) => {
           connection.send(response);
-          connection.close('the question is answered');
+          connection.close('request completed');
         })
         .catch((error: unknown) => {
-          log.error({ address: peer.address, error: messageOf(error) }, 'join not answered');
-          connection.close('the manager failed to answer: its log says why');
+          log.error({ address: peer.address, error: messageOf(error) }, 'failed to respond to join request');
+          connection.close("the manager failed to handle the request; see the manager's log for details");
         });
     else reject(connection, 'session invalid');
   }
@@ -139,34 +139,37 @@ export class ConnectionAcceptor {
     const { view, fence, admission, sessionManager, isRunning } = this.#options;
     const { nodeId, description } = request;
     const deny = (error: RucheError): undefined => {
-      admission.refusals.note({ nodeId: peer.nodeId ?? nodeId, address: peer.address ?? '' }, error);
+      admission.rejections.record({ nodeId: peer.nodeId ?? nodeId, address: peer.address ?? '' }, error);
       return reject(connection, error.message);
     };
     if (!isRunning()) return reject(connection, NO_CONTACT);
     if (peer.nodeId !== undefined && peer.nodeId !== nodeId)
-      return deny(managerError('session-of-other', { nodeId: peer.nodeId, other: nodeId }));
+      return deny(managerError('session-node-mismatch', { nodeId: peer.nodeId, other: nodeId }));
     const node = view.get('node', nodeId);
     if (node === undefined) return reject(connection, `node ${nodeId} is not part of this swarm any more`, fence());
-    const versionError = levelRefusal(view.cluster()?.Internal, rucheVersionOf(description));
+    const versionError = featureLevelError(view.cluster()?.Internal, rucheVersionOf(description));
     if (versionError !== undefined) return deny(versionError);
     const bootId = request.bootId.slice(0, MAX_BOOT_ID_LENGTH);
-    if (this.#isDuplicateNode(node, bootId)) return deny(managerError('session-of-twin', { nodeId }));
+    if (this.#isDuplicateNode(node, bootId)) return deny(managerError('session-duplicate-node', { nodeId }));
     if (!this.#allowRegistration(nodeId)) return deny(managerError('sessions-too-many', { nodeId }));
     const address = request.address ?? peer.address;
     return sessionManager.open(node, { connection, bootId, description, address }, peer.address);
   }
 
   /**
-   * Whether another machine with the same node ID has a session with another manager. A rebooted machine also has a new boot ID. Its
-   * previous manager accepts it immediately, and the other managers accept it once the old session has timed out.
+   * Whether another host with the same node ID has a session with another manager. A rebooted host also has a new boot
+   * ID. Its previous manager accepts it immediately, and the other managers accept it once the old session has timed
+   * out.
    */
-  #isDuplicateNode({ Internal: { Holder, BootID } }: Node, bootId: string): boolean {
-    return Holder !== undefined && Holder !== this.#options.nodeId && BootID !== undefined && BootID !== bootId;
+  #isDuplicateNode({ Internal: { SessionOwner, BootID } }: Node, bootId: string): boolean {
+    return (
+      SessionOwner !== undefined && SessionOwner !== this.#options.nodeId && BootID !== undefined && BootID !== bootId
+    );
   }
 
   /** Counts an attempt to open a session, and returns whether it is within the rate limit. */
   #allowRegistration(nodeId: NodeId): boolean {
-    const now = this.#options.awakeNow();
+    const now = this.#options.uptimeNow();
     const recent = this.#registrations.get(nodeId);
     if (recent === undefined || now - recent.openedAt > REGISTRATION_WINDOW_MS) {
       this.#registrations.set(nodeId, { count: 1, openedAt: now });
@@ -180,8 +183,8 @@ export class ConnectionAcceptor {
   /** Closes only the affected connection, so that a message from one node cannot crash the manager. */
   #onError({ connection, phase }: Client, { kind }: AgentMessage, error: unknown): void {
     const nodeId = phase.kind === 'open' ? phase.session.nodeId : undefined;
-    this.#options.log.error({ kind, nodeId, error: messageOf(error) }, 'message not handled');
-    connection.close(`the manager failed at a message of kind ${kind}: its log says why`);
+    this.#options.log.error({ kind, nodeId, error: messageOf(error) }, 'failed to handle agent message');
+    connection.close(`the manager failed to handle a message of kind ${kind}; see the manager's log for details`);
   }
 }
 

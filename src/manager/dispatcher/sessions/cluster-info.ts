@@ -38,12 +38,12 @@ export class ClusterInfoPublisher {
     return this.#options.managers() !== this.#sentManagers;
   }
 
-  infoFor({ Internal: { Role, WantedIssuer } }: Node): ClusterInfo {
+  infoFor({ Internal: { Role, DesiredIssuer } }: Node): ClusterInfo {
     const level = this.#level();
     return {
       managers: this.#options.managers(),
       role: Role,
-      trust: { rootCertificates: this.#roots(), ...(WantedIssuer !== undefined && { wantedIssuer: WantedIssuer }) },
+      trust: { rootCertificates: this.#roots(), ...(DesiredIssuer !== undefined && { desiredIssuer: DesiredIssuer }) },
       ...(level !== undefined && { level }),
     };
   }
@@ -58,8 +58,8 @@ export class ClusterInfoPublisher {
   }
 
   /** Updates one session if its node has a new role or needs a certificate from another issuer. */
-  onNodeChanged(session: Recipient, before: Node | undefined, { Internal: { Role, WantedIssuer } }: Node): void {
-    if (before?.Internal.Role !== Role || before.Internal.WantedIssuer !== WantedIssuer) this.#send(session);
+  onNodeChanged(session: Recipient, before: Node | undefined, { Internal: { Role, DesiredIssuer } }: Node): void {
+    if (before?.Internal.Role !== Role || before.Internal.DesiredIssuer !== DesiredIssuer) this.#send(session);
   }
 
   #send(session: Recipient): void {

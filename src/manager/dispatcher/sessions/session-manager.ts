@@ -1,13 +1,13 @@
 import { type Node, type NodeId, newId } from '../../../model/index.ts';
 import type { AgentMessage } from '../../../rpc/index.ts';
 import type { AssignmentPublisher } from '../assignments/publisher.ts';
-import type { Withdrawals } from '../endpoints/drainer.ts';
+import type { EndpointDrainer } from '../endpoints/drainer.ts';
 import type { LivenessTracker } from '../liveness/tracker.ts';
 import type { DispatcherOptions } from '../options.ts';
 import type { ClusterInfoPublisher } from './cluster-info.ts';
 import { Session, type SessionOptions } from './session.ts';
 import type { SessionTable } from './session-table.ts';
-import type { StatusIntake } from './status-updates.ts';
+import type { StatusUpdater } from './status-updates.ts';
 
 const SUPERSEDED = 'a newer session of this node was opened';
 
@@ -16,8 +16,8 @@ export interface SessionManagerOptions extends DispatcherOptions {
   readonly liveness: LivenessTracker;
   readonly assignments: AssignmentPublisher;
   readonly clusterInfo: ClusterInfoPublisher;
-  readonly drainer: Withdrawals;
-  readonly statuses: StatusIntake;
+  readonly drainer: EndpointDrainer;
+  readonly statuses: StatusUpdater;
 }
 
 /** Opens and closes agent sessions, and routes each agent message to the component that handles it. */
@@ -30,10 +30,10 @@ export class SessionManager {
 
   /** Opens a session for an authorized node. It replaces the node's previous session. */
   open(node: Node, details: Omit<SessionOptions, 'id' | 'nodeId'>, peerAddress: string | undefined): Session {
-    const { sessions, liveness, clusterInfo, random, log, partTasks, fence } = this.#options;
+    const { sessions, liveness, clusterInfo, random, log, maxChunkTasks, fence } = this.#options;
     const nodeId = node.ID;
-    sessions.get(nodeId)?.end(SUPERSEDED, false);
-    const session = new Session({ ...details, id: newId(random), nodeId, partTasks });
+    sessions.get(nodeId)?.close(SUPERSEDED, false);
+    const session = new Session({ ...details, id: newId(random), nodeId, maxChunkTasks });
     sessions.set(session);
     liveness.onSessionOpened(session);
     log.info({ nodeId, sessionId: session.id, address: peerAddress }, 'session opened');
@@ -53,12 +53,12 @@ export class SessionManager {
   /** Sends the complete assignments, and starts draining the endpoints of the node's tasks that are due to stop. */
   sendFullState(session: Session, node: Node): void {
     this.#options.assignments.subscribe(session, node);
-    this.#options.drainer.noteOpened(session.nodeId);
+    this.#options.drainer.onSessionOpened(session.nodeId);
   }
 
   onMessage(session: Session, message: AgentMessage): void {
     const { liveness, assignments, drainer, statuses } = this.#options;
-    if (session.isEnded) return;
+    if (session.isClosed) return;
     if (!('sessionId' in message) || message.sessionId !== session.id) {
       this.close(session, 'session invalid');
       return;
@@ -77,19 +77,18 @@ export class SessionManager {
         liveness.markStopped(session.nodeId);
         return;
       case 'applied':
-        session.noteApplied(message.fence);
-        drainer.noteApplied(session);
+        session.recordApplied(message.fence);
+        drainer.onApplied(session);
         return;
       case 'needComplete':
         assignments.onFullSyncRequest(session, message.request);
         return;
       case 'statuses':
-        if (!statuses.add({ ...message, session }))
-          this.close(session, 'more statuses than a session may send at once');
+        if (!statuses.add({ ...message, session })) this.close(session, 'the agent sent too many task statuses');
         return;
       case 'logs':
       case 'logsEnded':
-        if (!session.logs.receive(message)) this.close(session, 'more output of a task than was asked for');
+        if (!session.logs.receive(message)) this.close(session, 'the agent sent more log batches than requested');
     }
   }
 
@@ -97,7 +96,7 @@ export class SessionManager {
   onNodeChanged(before: Node | undefined, node: Node): void {
     const { sessions, liveness, clusterInfo, nodeId: self } = this.#options;
     const session = sessions.get(node.ID);
-    const { SessionID, Holder } = node.Internal;
+    const { SessionID, SessionOwner } = node.Internal;
     if (session !== undefined) {
       clusterInfo.onNodeChanged(session, before, node);
       if (SessionID === session.id) {
@@ -110,13 +109,13 @@ export class SessionManager {
         return;
       }
     }
-    if (Holder !== undefined && Holder !== self) this.#release(node.ID, SUPERSEDED);
-    else if (node.Status.State === 'down') sessions.giveUp(node.ID);
+    if (SessionOwner !== undefined && SessionOwner !== self) this.#release(node.ID, SUPERSEDED);
+    else if (node.Status.State === 'down') sessions.rejectWaiters(node.ID);
   }
 
   onNodeRemoved(nodeId: NodeId): void {
     const { sessions, fence } = this.#options;
-    sessions.get(nodeId)?.end(`node ${nodeId} was removed from the swarm`, true, fence());
+    sessions.get(nodeId)?.close(`node ${nodeId} was removed from the swarm`, true, fence());
     this.#release(nodeId, '');
   }
 
@@ -125,28 +124,28 @@ export class SessionManager {
     const { sessions } = this.#options;
     const session = sessions.get(nodeId);
     if (session !== undefined) this.close(session, reason);
-    sessions.giveUp(nodeId);
+    sessions.rejectWaiters(nodeId);
   }
 
   close(session: Session, reason: string): void {
-    session.end(reason, false);
+    session.close(reason, false);
     this.onClosed(session);
   }
 
   closeAll(reason: string): void {
     const { sessions } = this.#options;
-    for (const session of sessions.values()) session.end(reason, false);
+    for (const session of sessions.values()) session.close(reason, false);
     sessions.clear();
   }
 
   /** Cleans up after a session. The node's heartbeat deadline keeps running, so the node has time to reconnect. */
   onClosed(session: Session): void {
     const { sessions, assignments, drainer } = this.#options;
-    session.noteClosed();
+    session.onDisconnected();
     assignments.unsubscribe(session);
     if (sessions.get(session.nodeId) !== session) return;
     sessions.delete(session.nodeId);
-    drainer.noteLost(session.nodeId);
+    drainer.onSessionClosed(session.nodeId);
   }
 
   /** Gives up ownership of a node. */

@@ -4,10 +4,10 @@ import { managerError } from '../../errors.ts';
 import type { SessionSource } from '../logs/task-logs.ts';
 import type { Session } from './session.ts';
 
-/** The open sessions, by node, and who waits for the next one of a node. */
+/** Tracks the open session of each node, and the callers that are waiting for a node to reconnect. */
 export class SessionTable implements SessionSource {
   readonly #sessions = new Map<NodeId, Session>();
-  readonly #waiting = new Map<NodeId, Set<PromiseWithResolvers<Session>>>();
+  readonly #waiters = new Map<NodeId, Set<PromiseWithResolvers<Session>>>();
 
   get size(): number {
     return this.#sessions.size;
@@ -29,28 +29,28 @@ export class SessionTable implements SessionSource {
     return this.#sessions.values();
   }
 
-  /** In place of the one before. */
+  /** Replaces the node's previous session and resolves its waiters. */
   set(session: Session): void {
     this.#sessions.set(session.nodeId, session);
-    for (const waiter of this.#waitersOf(session.nodeId)) waiter.resolve(session);
+    for (const waiter of this.#takeWaiters(session.nodeId)) waiter.resolve(session);
   }
 
-  /** The node keeps its time to open the next. */
+  /** Removes the node's session. Waiters keep waiting, because the node may still reconnect. */
   delete(nodeId: NodeId): void {
     this.#sessions.delete(nodeId);
   }
 
-  /** The node is down or removed: nobody waits for it any more. */
-  giveUp(nodeId: NodeId): void {
-    for (const waiter of this.#waitersOf(nodeId)) waiter.reject(unavailable(nodeId));
+  /** Rejects the callers that are waiting for a node. Called when the node is down or removed. */
+  rejectWaiters(nodeId: NodeId): void {
+    for (const waiter of this.#takeWaiters(nodeId)) waiter.reject(unavailable(nodeId));
   }
 
   clear(): void {
     this.#sessions.clear();
-    for (const nodeId of this.#waiting.keys()) this.giveUp(nodeId);
+    for (const nodeId of this.#waiters.keys()) this.rejectWaiters(nodeId);
   }
 
-  now(nodeId: NodeId): Session {
+  current(nodeId: NodeId): Session {
     const session = this.#sessions.get(nodeId);
     if (session === undefined) throw unavailable(nodeId);
     return session;
@@ -58,10 +58,10 @@ export class SessionTable implements SessionSource {
 
   async next(nodeId: NodeId, signal: AbortSignal): Promise<Session> {
     const open = this.#sessions.get(nodeId);
-    if (open !== undefined && !open.isEnded) return open;
+    if (open !== undefined && !open.isClosed) return open;
     const waiter = Promise.withResolvers<Session>();
-    const waiters = this.#waiting.get(nodeId) ?? new Set();
-    this.#waiting.set(nodeId, waiters.add(waiter));
+    const waiters = this.#waiters.get(nodeId) ?? new Set();
+    this.#waiters.set(nodeId, waiters.add(waiter));
     const abort = (): void => waiter.reject(signal.reason);
     signal.addEventListener('abort', abort, { once: true });
     if (signal.aborted) abort();
@@ -70,13 +70,13 @@ export class SessionTable implements SessionSource {
     } finally {
       signal.removeEventListener('abort', abort);
       waiters.delete(waiter);
-      if (waiters.size === 0 && this.#waiting.get(nodeId) === waiters) this.#waiting.delete(nodeId);
+      if (waiters.size === 0 && this.#waiters.get(nodeId) === waiters) this.#waiters.delete(nodeId);
     }
   }
 
-  #waitersOf(nodeId: NodeId): Iterable<PromiseWithResolvers<Session>> {
-    const waiters = this.#waiting.get(nodeId) ?? new Set();
-    this.#waiting.delete(nodeId);
+  #takeWaiters(nodeId: NodeId): Iterable<PromiseWithResolvers<Session>> {
+    const waiters = this.#waiters.get(nodeId) ?? new Set();
+    this.#waiters.delete(nodeId);
     return waiters;
   }
 }

@@ -1,6 +1,6 @@
 import {
   compareStates,
-  type NetworkFact,
+  type EndpointRecord,
   type NetworkId,
   type NodeDescription,
   type NodeId,
@@ -16,10 +16,10 @@ import {
   type ManagerMessage,
 } from '../../../rpc/index.ts';
 import { templateKey, type View } from '../../../store/index.ts';
-import { type AssignmentContent, nothing } from '../assignments/chunks.ts';
+import { type AssignmentContent, EMPTY_CONTENT } from '../assignments/chunks.ts';
 import { AssignmentQueue } from '../assignments/queue.ts';
 import { SentPayloads } from '../assignments/sent-payloads.ts';
-import { factAt, factsOfNetwork } from '../endpoints/records.ts';
+import { recordByKey, recordsForNetwork } from '../endpoints/records.ts';
 import { LogStreams } from '../logs/log-streams.ts';
 
 export interface SessionOptions {
@@ -28,27 +28,30 @@ export interface SessionOptions {
   readonly bootId: string;
   readonly connection: ManagerConnection;
   readonly description: NodeDescription;
-  /** Where the node is reached, without port: as it says, or where its connection comes from. */
+  /** The node's address without a port: the advertised address, or else the source address of the connection. */
   readonly address: string | undefined;
-  /** Tasks of one message of assignments, where not as many as fit. */
-  readonly partTasks?: number | undefined;
+  /** Overrides the maximum number of tasks in one assignments message. */
+  readonly maxChunkTasks?: number | undefined;
 }
 
-/** One agent's session: what it was sent, and what it said. Sends only what changed since. */
+/** The manager's side of an agent session. It tracks what the agent has been sent, so that it only sends changes. */
 export class Session {
   readonly id: string;
   readonly nodeId: NodeId;
   readonly bootId: string;
   readonly address: string | undefined;
-  /** As the agent described its machine last. */
+  /** The most recent node description from the agent. */
   description: NodeDescription;
   #applied: Fence | undefined;
-  /** Index of the newest entry that changed what the node is told of its networks. */
-  #networksAt = 0;
-  /** Between heartbeats, as the agent was told last: of a change it hears with its next one. */
-  periodMs = 0;
-  isEnded = false;
-  /** Whether the store has shown it as the node's. */
+  /** The Raft index of the newest entry that changed the endpoint records for this node. */
+  #networkIndex = 0;
+  /**
+   * The heartbeat period last sent to the agent, in milliseconds. The agent learns of a new period with its next
+   * heartbeat.
+   */
+  heartbeatPeriodMs = 0;
+  isClosed = false;
+  /** Whether the store has recorded this session as the node's session. */
   isRegistered = false;
   readonly logs: LogStreams;
   readonly #connection: ManagerConnection;
@@ -56,96 +59,104 @@ export class Session {
   readonly #sent = new Map<TaskId, AssignedTask>();
   readonly #templates = new Map<string, { template: TaskTemplate; tasks: number }>();
   #payloads = new SentPayloads();
-  /** That the node is part of, as it was told. */
+  /** The networks whose endpoint records the node receives. */
   readonly networks = new Set<NetworkId>();
   #dirtyTasks = new Set<TaskId>();
-  /** By their keys, whether the node has no use for them any more. */
-  readonly #dirtyFacts = new Map<string, boolean>();
-  #needsTemplates = false;
-  /** Complete sets so far. */
-  #sets = 0;
-  /** Of the last assignments sent; the next increment builds on it. */
+  /** The keys of changed endpoint records. The value is true if the node no longer needs the record. */
+  readonly #dirtyRecords = new Map<string, boolean>();
+  #hasDirtyTemplates = false;
+  /** The number of full assignment sets sent so far. */
+  #fullSetCount = 0;
+  /** The fence of the last assignments sent. The next incremental update applies on top of it. */
   #fence: Fence | undefined;
 
-  constructor({ id, nodeId, bootId, connection, description, address, partTasks }: SessionOptions) {
+  constructor({ id, nodeId, bootId, connection, description, address, maxChunkTasks }: SessionOptions) {
     this.id = id;
     this.nodeId = nodeId;
     this.bootId = bootId;
     this.description = description;
     this.address = address;
     this.#connection = connection;
-    this.#queue = new AssignmentQueue((assignments) => this.send({ kind: 'assignments', assignments }), partTasks);
+    this.#queue = new AssignmentQueue((assignments) => this.send({ kind: 'assignments', assignments }), maxChunkTasks);
     this.logs = new LogStreams({ nodeId, send: (message) => this.send(message) });
   }
 
   send(message: ManagerMessage): void {
-    if (!this.isEnded) this.#connection.send(message);
+    if (!this.isClosed) this.#connection.send(message);
   }
 
-  end(reason: string, removed: boolean, fence?: Fence): void {
-    if (this.isEnded) return;
-    this.isEnded = true;
+  close(reason: string, removed: boolean, fence?: Fence): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
     this.#connection.send({ kind: 'sessionEnded', reason, removed, ...(fence === undefined ? {} : { fence }) });
     this.#connection.close(reason);
-    this.logs.end();
+    this.logs.close();
   }
 
-  /** The agent went away. */
-  noteClosed(): void {
-    this.isEnded = true;
-    this.logs.end();
+  /** Marks the session as closed after the agent has disconnected. */
+  onDisconnected(): void {
+    this.isClosed = true;
+    this.logs.close();
   }
 
-  /** `sendChanges` has something to send. */
-  get isDue(): boolean {
-    if (this.isEnded || this.#fence === undefined) return false;
-    return !this.#queue.isEmpty || this.#dirtyTasks.size > 0 || this.#dirtyFacts.size > 0 || this.#needsTemplates;
+  /** Whether `sendChanges` has anything to send. */
+  get hasPendingChanges(): boolean {
+    if (this.isClosed || this.#fence === undefined) return false;
+    return !this.#queue.isEmpty || this.#dirtyTasks.size > 0 || this.#dirtyRecords.size > 0 || this.#hasDirtyTemplates;
   }
 
-  /** Where what was sent last has not left yet: resolves when it has. */
+  /** If sent data is still buffered, returns a promise that resolves once it has been flushed. */
   backlog(): Promise<void> | undefined {
     return this.#connection.backlog?.();
   }
 
-  noteTask(taskId: TaskId): void {
+  markTaskDirty(taskId: TaskId): void {
     this.#dirtyTasks.add(taskId);
   }
 
-  /** The newest assignments that the agent says it has applied. */
+  /** The fence of the newest assignments that the agent has acknowledged as applied. */
   get applied(): Fence | undefined {
     return this.#applied;
   }
 
-  /** Of two that came close to each other the agent may acknowledge the older one last. */
-  noteApplied(fence: Fence): void {
+  /** Records an acknowledgment. Acknowledgments can arrive out of order, so only the newest is kept. */
+  recordApplied(fence: Fence): void {
     if (fence.index >= (this.#applied?.index ?? 0)) this.#applied = fence;
   }
 
-  /** Of a network; see `networkFactKey`. `index`: of the entry that changed it. `isOver`: the node is to forget it. */
-  noteFact(key: string, index: number, isOver: boolean): void {
-    this.#dirtyFacts.set(key, isOver);
-    this.#networksAt = index;
+  /**
+   * Marks an endpoint record as changed.
+   *
+   * @param index The Raft index of the entry that changed the record.
+   * @param isRemoved Whether the node should delete the record.
+   */
+  markRecordDirty(key: string, index: number, isRemoved: boolean): void {
+    this.#dirtyRecords.set(key, isRemoved);
+    this.#networkIndex = index;
   }
 
-  /** Whether the node's kernel holds all that entries up to this one changed of its networks. */
+  /** Whether the node has applied to its kernel all network changes up to the given Raft index. */
   hasConfirmed(index: number): boolean {
-    return (this.applied?.index ?? -1) >= Math.min(index, this.#networksAt);
+    return (this.applied?.index ?? -1) >= Math.min(index, this.#networkIndex);
   }
 
-  /** A template's row changed. True when this agent holds it. */
-  noteTemplate(key: string): boolean {
+  /** Marks a task template as changed. Returns true if this agent has the template. */
+  markTemplateDirty(key: string): boolean {
     if (!this.#templates.has(key)) return false;
-    this.#needsTemplates = true;
+    this.#hasDirtyTemplates = true;
     return true;
   }
 
-  /** Everything that the node should run, whatever was sent before. What is too much for one message goes on with `sendChanges`. */
+  /**
+   * Sends the node's full assignment set, regardless of what was sent before. `sendChanges` sends the chunks that do
+   * not fit in the first message.
+   */
   sendComplete(view: View, fence: Fence): void {
     this.#sent.clear();
     this.#templates.clear();
     this.#dirtyTasks.clear();
-    this.#dirtyFacts.clear();
-    this.#needsTemplates = false;
+    this.#dirtyRecords.clear();
+    this.#hasDirtyTemplates = false;
     const tasks: AssignedTask[] = [];
     for (const task of view.tasksOfNode(this.nodeId)) {
       const assigned = toAssigned(task, this.nodeId);
@@ -154,26 +165,30 @@ export class Session {
     const templates: TaskTemplate[] = [];
     this.#payloads = new SentPayloads();
     for (const task of tasks) {
-      this.#keep(view, task, templates);
-      this.#payloads.follow(view, task.ID, task);
+      this.#recordSent(view, task, templates);
+      this.#payloads.updateTask(view, task.ID, task);
     }
     this.#fence = fence;
-    this.#networksAt = fence.index;
-    this.#sets += 1;
-    const facts = [...this.networks].flatMap((id) => {
+    this.#networkIndex = fence.index;
+    this.#fullSetCount += 1;
+    const records = [...this.networks].flatMap((id) => {
       const network = view.get('network', id);
-      return network === undefined ? [] : [...factsOfNetwork(view, network, this.nodeId)];
+      return network === undefined ? [] : [...recordsForNetwork(view, network, this.nodeId)];
     });
-    this.#queue.sendComplete({ ...nothing, facts, tasks, templates, ...this.#payloads.take() }, fence, this.#sets);
+    this.#queue.sendComplete(
+      { ...EMPTY_CONTENT, records, tasks, templates, ...this.#payloads.takeChanges() },
+      fence,
+      this.#fullSetCount,
+    );
   }
 
   /**
-   * The next part of what is under way; after its last one, what changed of the noted tasks since they were sent, which is nothing
-   * when only their statuses did.
+   * Sends the next queued chunk. If the queue is empty, sends the changes to the dirty tasks instead. Nothing is sent
+   * for a task if only its status changed.
    */
   sendChanges(view: View, fence: Fence): void {
     const appliesTo = this.#fence;
-    if (this.isEnded || appliesTo === undefined) return;
+    if (this.isClosed || appliesTo === undefined) return;
     if (!this.#queue.isEmpty) {
       this.#queue.sendNext();
       return;
@@ -187,51 +202,52 @@ export class Session {
     for (const id of dirty) {
       const before = this.#sent.get(id);
       const after = assignedTask(view, this.nodeId, id);
-      this.#payloads.follow(view, id, after);
+      this.#payloads.updateTask(view, id, after);
       if (before !== undefined && after !== undefined && isSameAssignment(before, after)) continue;
       if (after !== undefined) {
         tasks.push(after);
-        this.#keep(view, after, templates);
+        this.#recordSent(view, after, templates);
       } else if (before !== undefined) {
         removedTasks.push(id);
         this.#sent.delete(id);
       }
       if (before !== undefined) dropped.push(before);
     }
-    // After the new ones are counted, so that a template that is still named is not withdrawn.
-    const removedTemplates = dropped.flatMap((task) => this.#release(task));
-    if (this.#needsTemplates) this.#refreshTemplates(view, templates);
+    // Release the old templates after counting the new references, so that a template that is still in use is not
+    // removed.
+    const removedTemplates = dropped.flatMap((task) => this.#releaseTemplate(task));
+    if (this.#hasDirtyTemplates) this.#refreshTemplates(view, templates);
     const content = {
       tasks,
       removedTasks,
       templates,
       removedTemplates,
-      ...this.#payloads.take(),
-      ...this.#takeFacts(view),
+      ...this.#payloads.takeChanges(),
+      ...this.#takeRecords(view),
     };
     if (Object.values(content).every(({ length }) => length === 0)) return;
     this.#fence = fence;
     this.#queue.sendIncrement(content, fence, appliesTo);
   }
 
-  #takeFacts(view: View): Pick<AssignmentContent, 'facts' | 'removedFacts'> {
-    const facts: NetworkFact[] = [];
-    const removedFacts: string[] = [];
-    for (const [key, isOver] of this.#dirtyFacts) {
-      const fact = isOver ? undefined : factAt(view, key);
-      if (fact !== undefined && this.networks.has(fact.Network)) facts.push(fact);
-      else removedFacts.push(key);
+  #takeRecords(view: View): Pick<AssignmentContent, 'records' | 'removedRecords'> {
+    const records: EndpointRecord[] = [];
+    const removedRecords: string[] = [];
+    for (const [key, isRemoved] of this.#dirtyRecords) {
+      const record = isRemoved ? undefined : recordByKey(view, key);
+      if (record !== undefined && this.networks.has(record.Network)) records.push(record);
+      else removedRecords.push(key);
     }
-    this.#dirtyFacts.clear();
-    return { facts, removedFacts };
+    this.#dirtyRecords.clear();
+    return { records, removedRecords };
   }
 
-  #keep(view: View, task: AssignedTask, templates: TaskTemplate[]): void {
+  #recordSent(view: View, task: AssignedTask, templates: TaskTemplate[]): void {
     this.#sent.set(task.ID, task);
     const key = templateKey(task.ServiceID, task.SpecVersion);
-    const held = this.#templates.get(key);
-    if (held !== undefined) {
-      held.tasks++;
+    const entry = this.#templates.get(key);
+    if (entry !== undefined) {
+      entry.tasks++;
       return;
     }
     const template = view.template(task.ServiceID, task.SpecVersion);
@@ -240,29 +256,29 @@ export class Session {
     templates.push(template);
   }
 
-  /** The key of the task's template when no task that the agent holds names it any more. */
-  #release(task: AssignedTask): readonly string[] {
+  /** Releases a task's reference to its template. Returns the template's key if that was the last reference. */
+  #releaseTemplate(task: AssignedTask): readonly string[] {
     const key = templateKey(task.ServiceID, task.SpecVersion);
-    const held = this.#templates.get(key);
-    if (held === undefined) return [];
-    held.tasks--;
-    if (held.tasks > 0) return [];
+    const entry = this.#templates.get(key);
+    if (entry === undefined) return [];
+    entry.tasks--;
+    if (entry.tasks > 0) return [];
     this.#templates.delete(key);
     return [key];
   }
 
   #refreshTemplates(view: View, templates: TaskTemplate[]): void {
-    this.#needsTemplates = false;
-    for (const [key, held] of this.#templates) {
+    this.#hasDirtyTemplates = false;
+    for (const [key, entry] of this.#templates) {
       const template = view.get('template', key);
-      if (template === undefined || template === held.template) continue;
-      held.template = template;
+      if (template === undefined || template === entry.template) continue;
+      entry.template = template;
       templates.push(template);
     }
   }
 }
 
-/** What a node is told of a task; `undefined` while the task is not this node's to run, or was not placed yet. */
+/** Returns a task as it is sent to the agent, or `undefined` if the task is not assigned to this node. */
 function assignedTask(view: View, nodeId: NodeId, taskId: TaskId): AssignedTask | undefined {
   const task = view.get('task', taskId);
   return task === undefined ? undefined : toAssigned(task, nodeId);
@@ -270,7 +286,7 @@ function assignedTask(view: View, nodeId: NodeId, taskId: TaskId): AssignedTask 
 
 function toAssigned(task: Task, nodeId: NodeId): AssignedTask | undefined {
   if (task.NodeID !== nodeId || compareStates(task.Status.State, 'assigned') < 0) return undefined;
-  // A container that was started by hand is its engine's; the node hears of it with the network.
+  // The engine manages standalone containers. The node learns of their attachments through endpoint records.
   if (task.Internal.Attachment !== undefined) return undefined;
   return {
     ID: task.ID,

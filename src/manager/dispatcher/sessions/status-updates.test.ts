@@ -3,15 +3,15 @@ import { onNode1, setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { settle } from '../../../../test/support/replication/fixtures.ts';
 import type { TaskId, TaskState } from '../../../model/index.ts';
 
-test('reports of all agents share one proposal and are acknowledged when it is committed', async () => {
+test('writes reports from all agents in one proposal and acknowledges them after the commit', async () => {
   const { store, join, proposer } = setUp({ ...onNode1 });
   const [one, two] = [await join('node1'), await join('node2')];
   proposer.entries.length = 0;
-  proposer.mood = 'held';
+  proposer.mode = 'blocked';
   const send = (agent: typeof one, batch: number, taskId: string, State: TaskState) =>
     agent.send({
       kind: 'statuses',
-      sessionId: agent.joined,
+      sessionId: agent.joinedSessionId,
       batch,
       statuses: [{ taskId: taskId as TaskId, status: { State, Message: 'm', Timestamp: '2026-01-01T00:00:00Z' } }],
     });
@@ -35,13 +35,13 @@ test('reports of all agents share one proposal and are acknowledged when it is c
   expect(proposer.entries).toEqual([1, 2]);
 });
 
-test('a report of another node, of a task that is gone or not assigned yet, or of an earlier state changes nothing and is acknowledged', async () => {
+test("acknowledges but ignores reports for another node's task, a deleted or unassigned task, or an earlier state", async () => {
   const { store, join, log } = setUp(onNode1);
   const agent = await join('node1');
   const before = store.index;
   agent.send({
     kind: 'statuses',
-    sessionId: agent.joined,
+    sessionId: agent.joinedSessionId,
     batch: 1,
     statuses: [
       { taskId: 'd' as TaskId, status: { State: 'failed', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
@@ -54,50 +54,50 @@ test('a report of another node, of a task that is gone or not assigned yet, or o
   await settle();
   expect(agent.take()).toEqual(['ack 1']);
   expect([...store.list('task')].every(({ Internal }) => Internal.Revision <= before)).toBe(true);
-  expect(log.events.filter((event) => event.includes('refused'))).toEqual([
-    'warn status refused: the task is of another node',
+  expect(log.events.filter((event) => event.includes('rejected'))).toEqual([
+    'warn rejected task status: the task is assigned to another node',
   ]);
 });
 
-test('reports that can not be written wait for the disk, unacknowledged', async () => {
+test('retries reports that cannot be written and acknowledges them only afterward', async () => {
   const { store, join, proposer, clock, log } = setUp(onNode1);
   const agent = await join('node1');
-  proposer.mood = 'refused';
+  proposer.mode = 'rejected';
   agent.send({
     kind: 'statuses',
-    sessionId: agent.joined,
+    sessionId: agent.joinedSessionId,
     batch: 1,
     statuses: [{ taskId: 'a' as TaskId, status: { State: 'failed', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } }],
   });
   await settle();
   expect(agent.take()).toEqual([]);
-  expect(log.events).toContain('warn task statuses not written');
-  proposer.mood = 'good';
+  expect(log.events).toContain('warn failed to write task statuses');
+  proposer.mode = 'normal';
   clock.advance(1_000);
   await settle();
   expect(agent.take()).toEqual(['ack 1']);
   expect(store.get('task', 'a')).toMatchObject({ Status: { State: 'failed' }, Internal: { AppliedAt: 1_000 } });
 });
 
-test('while nothing can be written, reports of ended sessions do not pile up: their agents send them again', async () => {
+test('drops queued reports of closed sessions while writes fail', async () => {
   const { store, join, proposer, clock } = setUp(onNode1);
   const send = (agent: Awaited<ReturnType<typeof join>>, batch: number, taskId: string) =>
     agent.send({
       kind: 'statuses',
-      sessionId: agent.joined,
+      sessionId: agent.joinedSessionId,
       batch,
       statuses: [
         { taskId: taskId as TaskId, status: { State: 'failed', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
       ],
     });
   const first = await join('node1');
-  proposer.mood = 'refused';
+  proposer.mode = 'rejected';
   send(first, 1, 'a');
   await settle();
   send(first, 2, 'b');
   await settle();
   const second = await join('node1');
-  proposer.mood = 'good';
+  proposer.mode = 'normal';
   clock.advance(1_000);
   await settle();
   expect(store.get('task', 'a')?.Status.State).toBe('failed');
@@ -108,13 +108,13 @@ test('while nothing can be written, reports of ended sessions do not pile up: th
   expect(store.get('task', 'b')?.Status.State).toBe('failed');
 });
 
-test('a task reaches a state once: later news of the same state do not make it younger', async () => {
+test('updates AppliedAt only when the task changes state', async () => {
   const { store, join, clock } = setUp(onNode1);
   const agent = await join('node1');
   const report = async (batch: number, State: TaskState, Message: string) => {
     agent.send({
       kind: 'statuses',
-      sessionId: agent.joined,
+      sessionId: agent.joinedSessionId,
       batch,
       statuses: [{ taskId: 'b' as TaskId, status: { State, Message, Timestamp: '2026-01-02T03:04:05Z' } }],
     });
@@ -131,16 +131,16 @@ test('a task reaches a state once: later news of the same state do not make it y
   expect(await report(3, 'failed', 'exited')).toMatchObject({ Internal: { AppliedAt: 2_000 } });
 });
 
-test('an agent that floods is turned away', async () => {
+test('disconnects an agent that sends too many statuses', async () => {
   const { join, proposer } = setUp(onNode1);
   const agent = await join('node1');
-  proposer.mood = 'held';
+  proposer.mode = 'blocked';
   for (let batch = 1; batch <= 17; batch++)
-    agent.send({ kind: 'statuses', sessionId: agent.joined, batch, statuses: [] });
-  const last = () => agent.heard.at(-1);
+    agent.send({ kind: 'statuses', sessionId: agent.joinedSessionId, batch, statuses: [] });
+  const last = () => agent.received.at(-1);
   agent.send({
     kind: 'statuses',
-    sessionId: agent.joined,
+    sessionId: agent.joinedSessionId,
     batch: 99,
     statuses: Array(5_001).fill({
       taskId: 'a',
@@ -148,5 +148,5 @@ test('an agent that floods is turned away', async () => {
     }),
   });
   await settle(40);
-  expect(last()).toMatchObject({ kind: 'sessionEnded', reason: 'more statuses than a session may send at once' });
+  expect(last()).toMatchObject({ kind: 'sessionEnded', reason: 'the agent sent too many task statuses' });
 });

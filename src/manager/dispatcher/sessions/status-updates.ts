@@ -12,17 +12,20 @@ import type { Outcome, Transaction, View } from '../../../store/index.ts';
 import type { Proposer } from '../../proposer.ts';
 import type { Session } from './session.ts';
 
-/** Statuses of one batch. A node with as many tasks would take minutes to start them all anyway. */
+/** The limit on statuses in one batch. A node would need minutes to start this many tasks. */
 export const MAX_BATCH_STATUSES = 5_000;
 
-/** Batches of one session that may wait for their acknowledgement. */
-export const MAX_WAITING_BATCHES = 16;
+/** The limit on unacknowledged batches per session. */
+export const MAX_PENDING_BATCHES = 16;
 
-/** Reports of one proposal, so that thousands do not hold up the event loop: to write 200 down and acknowledge them takes 10 ms. */
-const MAX_REPORTS_AT_ONCE = 200;
+/**
+ * The limit on reports in one proposal, which keeps the event loop responsive. Writing and acknowledging 200 reports
+ * takes 10 ms.
+ */
+const MAX_REPORTS_PER_PROPOSAL = 200;
 
-/** Rest, ms, after statuses could not be written (disk full, no leader). */
-const REFUSED_REST_MS = 1_000;
+/** The delay before retrying a failed write (for example, disk full or no leader), in milliseconds. */
+const RETRY_DELAY_MS = 1_000;
 
 export interface StatusBatch {
   readonly session: Session;
@@ -30,7 +33,7 @@ export interface StatusBatch {
   readonly statuses: ReadonlyArray<{ readonly taskId: TaskId; readonly status: TaskStatus }>;
 }
 
-export interface StatusIntakeOptions {
+export interface StatusUpdaterOptions {
   readonly view: View;
   readonly proposer: Pick<Proposer, 'submitAll'>;
   readonly clock: Clock;
@@ -45,18 +48,20 @@ interface Report {
 }
 
 /**
- * Brings what agents report into the store. Batches that arrived since the last proposal share the next; a batch is acknowledged
- * when everything in it is committed, or is of no use: of another node, of a task that is gone, or older than what the store has.
+ * Writes the task statuses that agents report to the store. Batches that arrive during one proposal share the next.
+ *
+ * A batch is acknowledged once each of its statuses is committed or discarded. A status is discarded if its task
+ * belongs to another node, no longer exists, or is already in a later state.
  */
-export class StatusIntake {
-  readonly #options: StatusIntakeOptions;
-  readonly #waitingOf = new Map<Session, number>();
-  readonly #toldOf = new WeakSet<Session>();
+export class StatusUpdater {
+  readonly #options: StatusUpdaterOptions;
+  readonly #pendingBySession = new Map<Session, number>();
+  readonly #warnedSessions = new WeakSet<Session>();
   #batches: StatusBatch[] = [];
   #isWriting = false;
   #isStopped = false;
 
-  constructor(options: StatusIntakeOptions) {
+  constructor(options: StatusUpdaterOptions) {
     this.#options = options;
   }
 
@@ -67,18 +72,18 @@ export class StatusIntake {
   stop(): void {
     this.#isStopped = true;
     this.#batches = [];
-    this.#waitingOf.clear();
+    this.#pendingBySession.clear();
   }
 
-  /** Takes a batch. False when the session sends more than it may: it must end. */
+  /** Queues a batch. Returns false if the session exceeded its limits, in which case the caller must close it. */
   add(batch: StatusBatch): boolean {
-    const waiting = this.#waitingOf.get(batch.session) ?? 0;
-    if (waiting >= MAX_WAITING_BATCHES || batch.statuses.length > MAX_BATCH_STATUSES) return false;
-    this.#waitingOf.set(batch.session, waiting + 1);
+    const pending = this.#pendingBySession.get(batch.session) ?? 0;
+    if (pending >= MAX_PENDING_BATCHES || batch.statuses.length > MAX_BATCH_STATUSES) return false;
+    this.#pendingBySession.set(batch.session, pending + 1);
     this.#batches.push(batch);
     if (!this.#isWriting) {
       this.#isWriting = true;
-      // In a later microtask: what arrives in the same turn goes into the same proposal.
+      // Defer to a microtask, so that batches that arrive together share one proposal.
       Promise.resolve().then(() => this.#writeAll());
     }
     return true;
@@ -87,96 +92,104 @@ export class StatusIntake {
   async #writeAll(): Promise<void> {
     while (this.#batches.length > 0 && !this.#isStopped) {
       const batches = this.#takeBatches();
-      let reports = merged(batches);
+      let reports = mergeReports(batches);
       while (reports.length > 0 && !this.#isStopped) {
-        const again = await this.#write(reports.slice(0, MAX_REPORTS_AT_ONCE));
-        reports = [...reports.slice(MAX_REPORTS_AT_ONCE), ...again];
+        const retries = await this.#write(reports.slice(0, MAX_REPORTS_PER_PROPOSAL));
+        reports = [...reports.slice(MAX_REPORTS_PER_PROPOSAL), ...retries];
       }
       if (!this.#isStopped) for (const batch of batches) this.#acknowledge(batch);
     }
     this.#isWriting = false;
   }
 
-  /** The first, and as many of the next as one proposal holds with it: thousands of agents may have something to say at once. */
+  /**
+   * Dequeues the first batch and as many more as fit in one proposal. Thousands of agents may report at the same time.
+   */
   #takeBatches(): readonly StatusBatch[] {
     let count = 0;
     let reports = 0;
     for (const { statuses } of this.#batches) {
       reports += Math.max(1, statuses.length);
-      if (count > 0 && reports > MAX_REPORTS_AT_ONCE) break;
+      if (count > 0 && reports > MAX_REPORTS_PER_PROPOSAL) break;
       count++;
     }
     return this.#batches.splice(0, count);
   }
 
   #acknowledge({ session, batch }: StatusBatch): void {
-    const waiting = (this.#waitingOf.get(session) ?? 1) - 1;
-    if (waiting > 0) this.#waitingOf.set(session, waiting);
-    else this.#waitingOf.delete(session);
+    const pending = (this.#pendingBySession.get(session) ?? 1) - 1;
+    if (pending > 0) this.#pendingBySession.set(session, pending);
+    else this.#pendingBySession.delete(session);
     session.send({ kind: 'statusesAck', batch });
   }
 
-  /** One proposal; returns the reports that are to be tried again. */
+  /** Submits one proposal and returns the reports that must be retried. */
   async #write(reports: readonly Report[]): Promise<Report[]> {
     const { view, proposer, storeNow, log } = this.#options;
     const now = storeNow();
-    const tried: Report[] = [];
+    const submitted: Report[] = [];
     const transactions: Transaction[] = [];
     for (const report of reports) {
       const transaction = transactionFor(view, report, now);
       if (transaction === undefined) {
-        this.#tellIfForeign(report);
+        this.#warnIfWrongNode(report);
         continue;
       }
-      tried.push(report);
+      submitted.push(report);
       transactions.push(transaction);
     }
     if (transactions.length === 0) return [];
     const results = await proposer.submitAll(transactions, 'status');
-    const refused = results.find((result) => result.status === 'rejected' && isRetryable(result.reason));
-    if (refused?.status === 'rejected' && !this.#isStopped) {
-      log.warn({ reports: tried.length, error: messageOf(refused.reason) }, 'task statuses not written');
-      await sleep(this.#options.clock, REFUSED_REST_MS);
-      this.#dropEnded();
+    const failure = results.find((result) => result.status === 'rejected' && isRetryable(result.reason));
+    if (failure?.status === 'rejected' && !this.#isStopped) {
+      log.warn({ reports: submitted.length, error: messageOf(failure.reason) }, 'failed to write task statuses');
+      await sleep(this.#options.clock, RETRY_DELAY_MS);
+      this.#dropClosedSessions();
     }
-    return tried.filter((report, at) => this.#isToRetry(results[at], report));
+    return submitted.filter((report, index) => this.#shouldRetry(results[index], report));
   }
 
-  /** Once a session. */
-  #tellIfForeign({ taskId, session }: Report): void {
+  /** Logs a warning, once per session, if the report is for another node's task. */
+  #warnIfWrongNode({ taskId, session }: Report): void {
     const { view, log } = this.#options;
     const owner = view.get('task', taskId)?.NodeID;
-    if (owner === undefined || owner === session.nodeId || this.#toldOf.has(session)) return;
-    this.#toldOf.add(session);
-    log.warn({ nodeId: session.nodeId, taskId, owner }, 'status refused: the task is of another node');
+    if (owner === undefined || owner === session.nodeId || this.#warnedSessions.has(session)) return;
+    this.#warnedSessions.add(session);
+    log.warn({ nodeId: session.nodeId, taskId, owner }, 'rejected task status: the task is assigned to another node');
   }
 
-  #isToRetry(result: PromiseSettledResult<Outcome> | undefined, { taskId }: Report): boolean {
+  #shouldRetry(result: PromiseSettledResult<Outcome> | undefined, { taskId }: Report): boolean {
     if (result === undefined) return true;
     if (result.status === 'fulfilled') return !result.value.applied;
     if (result.reason instanceof RucheError && !isRetryable(result.reason)) {
-      // It will never fit; the batch must not wait for it for ever.
-      this.#options.log.error({ taskId, error: messageOf(result.reason) }, 'task status dropped');
+      // A retry can never succeed, so drop the status instead of blocking its batch forever.
+      this.#options.log.error(
+        { taskId, error: messageOf(result.reason) },
+        'dropped a task status that cannot be written',
+      );
       return false;
     }
     return true;
   }
 
-  /** What waits through an outage is that of live sessions: agents send what was not acknowledged again in their next one. */
-  #dropEnded(): void {
-    this.#batches = this.#batches.filter(({ session }) => !session.isEnded);
-    for (const session of this.#waitingOf.keys()) if (session.isEnded) this.#waitingOf.delete(session);
+  /**
+   * Drops the batches of closed sessions, so that they do not accumulate during an outage. Agents resend unacknowledged
+   * statuses in their next session.
+   */
+  #dropClosedSessions(): void {
+    this.#batches = this.#batches.filter(({ session }) => !session.isClosed);
+    for (const session of this.#pendingBySession.keys()) if (session.isClosed) this.#pendingBySession.delete(session);
   }
 }
 
-/** One report a task: of several, the last of the furthest state. */
-function merged(batches: readonly StatusBatch[]): Report[] {
+/** Merges batches into one report per task, keeping the last report with the most advanced state. */
+function mergeReports(batches: readonly StatusBatch[]): Report[] {
   const reports = new Map<string, Report>();
   for (const { session, statuses } of batches) {
     for (const { taskId, status } of statuses) {
       const key = `${session.nodeId}/${taskId}`;
-      const known = reports.get(key);
-      if (known !== undefined && compareStates(status.State, known.status.State) < 0) continue;
+      const existing = reports.get(key);
+      if (existing !== undefined && compareStates(status.State, existing.status.State) < 0) continue;
       reports.set(key, { taskId, session, status });
     }
   }
@@ -186,7 +199,7 @@ function merged(batches: readonly StatusBatch[]): Report[] {
 function transactionFor(view: View, report: Report, now: Instant): Transaction | undefined {
   const { taskId, session, status } = report;
   const task = view.get('task', taskId);
-  if (task === undefined || task.NodeID !== session.nodeId || !isNews(task, status)) return undefined;
+  if (task === undefined || task.NodeID !== session.nodeId || !shouldStore(task, status)) return undefined;
   if (isSuperseded(view, session)) return undefined;
   const object: Task = { ...task, Status: status, Internal: observedAt(task, status.State, now) };
   return {
@@ -195,14 +208,21 @@ function transactionFor(view: View, report: Report, now: Instant): Transaction |
   };
 }
 
-/** Another manager may have heard the same and more since: what was not acknowledged here, the agent told it again. */
-function isSuperseded(view: View, { id, isEnded, isRegistered, nodeId }: Session): boolean {
-  return isEnded && isRegistered && view.get('node', nodeId)?.Internal.SessionID !== id;
+/**
+ * Whether the store records a newer session for the node. The agent resends unacknowledged statuses in that session, so
+ * another manager may already have written newer ones.
+ */
+function isSuperseded(view: View, { id, isClosed, isRegistered, nodeId }: Session): boolean {
+  return isClosed && isRegistered && view.get('node', nodeId)?.Internal.SessionID !== id;
 }
 
-/** An observed state never goes down; `remove` and `orphaned` are not an agent's to say. */
-function isNews(task: Task, status: TaskStatus): boolean {
-  // Bound to its node, and not given to it yet: the node knows it from a time that a restore undid, and it has no addresses here.
+/**
+ * Whether a reported status should be stored. The observed state never moves backward, and agents may not report
+ * `remove` or `orphaned`.
+ */
+function shouldStore(task: Task, status: TaskStatus): boolean {
+  // The task is bound to the node but not yet assigned. The agent can only know it from state that a restore rolled
+  // back, and the task has no addresses allocated.
   if (compareStates(task.Status.State, 'assigned') < 0) return false;
   if (status.State === 'remove' || status.State === 'orphaned') return false;
   return compareStates(status.State, task.Status.State) >= 0 && !equalCanonical(status, task.Status);

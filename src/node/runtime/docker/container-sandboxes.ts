@@ -3,24 +3,24 @@ import { isIPv4 } from 'node:net';
 import { type Clock, messageOf, RucheError, sleep } from '../../../base/index.ts';
 import { type EngineConnection, jsonLines } from '../../../engine/docker/index.ts';
 import type { ContainerInspect, Engine } from '../../../engine/index.ts';
-import { askedByNode, hasOwnNameServer, isLoopbackAddress } from '../../../model/index.ts';
+import { hasNameServerInSubnets, isLoopbackAddress, upstreamNameServers } from '../../../model/index.ts';
 import {
-  type ContainerPlace,
-  listed,
-  machineNameServers,
+  type ContainerInterface,
+  hostNameServers,
   NAME_SERVER,
-  type RunOnText,
+  parseJsonList,
+  type RunWithInput,
 } from '../../../network/index.ts';
 import type { Log } from '../../context.ts';
 import type { NamedContainer } from './standalone-containers.ts';
 
 const TIMEOUT_MS = 30_000;
-/** Between two tries to follow the engine while it is away, ms. */
+/** Delay before reconnecting to the engine's event stream, in milliseconds. */
 const RETRY_MS = 1_000;
 
-const NAMESPACES = '/run/netns';
+const NETNS_DIRECTORY = '/run/netns';
 
-/** What the engine says of a container on a network. */
+/** A container's endpoint settings on one network, as the engine reports them. */
 interface EngineAddresses {
   readonly NetworkID: string;
   readonly IPAddress?: string;
@@ -29,97 +29,106 @@ interface EngineAddresses {
   readonly Aliases?: readonly string[] | null;
 }
 
-/** What its list says of a container. */
-interface Listed {
+/** An item of the engine's container list. */
+interface ContainerListItem {
   readonly Id: string;
   readonly State: string;
 }
 
-/** A running container and which of its interfaces has which address. */
-export interface PlacedContainer extends NamedContainer {
-  readonly places: ReadonlyMap<string, ContainerPlace>;
+/** A running container, with the namespace and interface of each of its addresses. */
+export interface SandboxedContainer extends NamedContainer {
+  readonly sandboxes: ReadonlyMap<string, ContainerInterface>;
 }
 
-export interface ContainerPlacesOptions {
+export interface ContainerSandboxesOptions {
   readonly engine: Pick<Engine, 'inspectContainer'>;
   readonly connection: EngineConnection;
   readonly clock: Clock;
   readonly log: Log;
-  readonly run: RunOnText;
-  /** Names of all namespaces of the machine. */
+  readonly run: RunWithInput;
+  /** Lists the names of all network namespaces on the host. */
   readonly list: () => Promise<readonly string[]>;
-  /** Begins the names that containers' namespaces get. */
+  /** Prefix for the names of container namespaces. */
   readonly prefix: string;
-  /** Of the networks whose containers count. */
+  /** Only containers on networks with this driver are tracked. */
   readonly driver: string;
-  /** Ids of the engine's networks whose containers count. */
+  /** Returns the engine's IDs of the networks whose containers are tracked. */
   readonly networks: () => Promise<ReadonlySet<string>>;
-  /** Told of all that run, whenever that changed. */
-  readonly onChange: (containers: readonly PlacedContainer[]) => void;
+  /** Called with all running tracked containers after every change. */
+  readonly onChange: (containers: readonly SandboxedContainer[]) => void;
 }
 
 /**
- * Gives the network namespaces that a Docker Engine has made for containers names where `ip` finds them, as long as they run, and tells which
- * interface has which address.
+ * Tracks the network namespaces of Docker Engine containers on cluster networks. While a container runs, its namespace
+ * has a name that `ip netns` can find. The class also reports which interface has which address.
  */
-export class ContainerPlaces {
-  readonly #options: ContainerPlacesOptions;
+export class ContainerSandboxes {
+  readonly #options: ContainerSandboxesOptions;
   readonly #stop = new AbortController();
-  readonly #containers = new Map<string, PlacedContainer>();
-  /** Containers that are, or were, on such networks, running or not. All others are nobody's business here: each question costs the engine time. */
+  readonly #containers = new Map<string, SandboxedContainer>();
+  /**
+   * Containers, running or not, that are or were connected to a tracked network. Events for other containers are
+   * ignored, because every inspect request costs the engine time.
+   */
   readonly #connected = new Set<string>();
-  /** One at a time: what the engine says last of a container holds. */
-  #work: Promise<void> = Promise.resolve();
+  /** Serializes updates so that the most recent inspect result for a container wins. */
+  #queue: Promise<void> = Promise.resolve();
 
-  constructor(options: ContainerPlacesOptions) {
+  constructor(options: ContainerSandboxesOptions) {
     this.#options = options;
   }
 
-  /** Follows the engine until `close`, also over its restarts. */
-  async follow(): Promise<void> {
+  /** Watches the engine's events until `close` is called, and reconnects when the engine restarts. */
+  async watch(): Promise<void> {
     const { log } = this.#options;
     const { signal } = this.#stop;
     while (!signal.aborted) {
       try {
-        await this.#followOnce(signal);
+        await this.#watchOnce(signal);
       } catch (error) {
-        if (!signal.aborted) log.debug({ error: messageOf(error) }, 'containers on networks not followed');
+        if (!signal.aborted) log.debug({ error: messageOf(error) }, 'failed to watch containers on cluster networks');
       }
       await sleep(this.#options.clock, RETRY_MS, signal);
     }
   }
 
-  /** Takes the names back of namespaces in which nothing runs any more, also where the engine has not said so yet. The others keep theirs. */
+  /**
+   * Stops watching and deletes the names of namespaces that have no processes, even if the engine has not reported the
+   * exit yet. Other namespaces keep their names.
+   */
   async close(): Promise<void> {
     const { list, prefix, run } = this.#options;
     this.#stop.abort();
-    await this.#work;
+    await this.#queue;
     for (const name of await list())
       if (name.startsWith(prefix) && (await run(['ip', 'netns', 'pids', name], '')).trim() === '')
-        await this.#forgetName(name);
+        await this.#deleteNamespaceName(name);
   }
 
-  /** Whoever had the address has left it, though the engine has not said so yet: the next one is not to be looked for there. */
+  /**
+   * Removes an address from its previous container before the engine has reported the disconnect, so that the address's
+   * next user is not looked up in the old namespace.
+   */
   forget(address: string): void {
     for (const [id, container] of this.#containers) {
-      const { names, places } = container;
-      if (!places.has(address)) continue;
-      const isOther = ([one]: readonly [string, unknown]) => one !== address;
+      const { names, sandboxes } = container;
+      if (!sandboxes.has(address)) continue;
+      const isOther = ([candidate]: readonly [string, unknown]) => candidate !== address;
       this.#containers.set(id, {
         ...container,
         names: new Map([...names].filter(isOther)),
-        places: new Map([...places].filter(isOther)),
+        sandboxes: new Map([...sandboxes].filter(isOther)),
       });
       this.#options.onChange([...this.#containers.values()]);
     }
   }
 
-  /** Resolves when what has happened until now is dealt with. */
+  /** Resolves when all events received so far have been processed. */
   settled(): Promise<void> {
-    return this.#work;
+    return this.#queue;
   }
 
-  async #followOnce(signal: AbortSignal): Promise<void> {
+  async #watchOnce(signal: AbortSignal): Promise<void> {
     const { connection } = this.#options;
     const filters = JSON.stringify({
       type: ['container', 'network'],
@@ -127,18 +136,21 @@ export class ContainerPlaces {
     });
     const query = { filters };
     const { body } = await connection.open({ method: 'GET', path: '/events', query, timeoutMs: TIMEOUT_MS, signal });
-    this.#enqueue(() => this.#lookAtAll());
+    this.#enqueue(() => this.#syncAll());
     for await (const event of jsonLines({ address: connection.address, what: 'GET /events' }, body)) {
-      const id = this.#concerned(event);
+      const id = this.#trackedContainerId(event);
       if (id === undefined) continue;
-      // With a stopped one may go what its networks were kept for.
-      this.#enqueue(async () => (await this.#lookAt(id)) || event.Action === 'destroy');
+      // Removing a stopped container may leave its networks unused, so it counts as a change.
+      this.#enqueue(async () => (await this.#syncContainer(id)) || event.Action === 'destroy');
     }
   }
 
-  /** The container that an event is about, where it is on one of the networks: the engine connects it before it starts. */
-  #concerned({ Type, Action, Actor }: Readonly<Record<string, unknown>>): string | undefined {
-    // The Engine API's own shape.
+  /**
+   * Returns the ID of the event's container if it is on a tracked network. The engine connects a container before
+   * starting it.
+   */
+  #trackedContainerId({ Type, Action, Actor }: Readonly<Record<string, unknown>>): string | undefined {
+    // The Engine API defines this shape.
     const { ID = '', Attributes } = Actor as { ID?: string; Attributes?: { container?: string; type?: string } };
     if (Type === 'network') {
       const { container, type } = Attributes ?? {};
@@ -146,110 +158,118 @@ export class ContainerPlaces {
       this.#connected.add(container);
       return container;
     }
-    const isConcerned = this.#connected.has(ID);
+    const isTracked = this.#connected.has(ID);
     if (Action === 'destroy') this.#connected.delete(ID);
-    return isConcerned ? ID : undefined;
+    return isTracked ? ID : undefined;
   }
 
   #enqueue(work: () => Promise<boolean>): void {
     const { log, onChange } = this.#options;
-    this.#work = this.#work.then(async () => {
+    this.#queue = this.#queue.then(async () => {
       try {
         if (await work()) onChange([...this.#containers.values()]);
       } catch (error) {
-        if (!this.#stop.signal.aborted) log.warn({ error: messageOf(error) }, 'container on a network not found');
+        if (!this.#stop.signal.aborted)
+          log.warn({ error: messageOf(error) }, 'failed to inspect a container on a cluster network');
       }
     });
   }
 
-  async #lookAtAll(): Promise<boolean> {
+  async #syncAll(): Promise<boolean> {
     const { list, log, networks, prefix } = this.#options;
-    const found = await this.#onAny(await networks());
+    const found = await this.#listOnNetworks(await networks());
     for (const { Id } of found) this.#connected.add(Id);
-    // One that was never started has no namespace, and the engine shows nothing of it while its start hangs.
+    // A container that never started has no namespace, and inspecting it blocks while its start hangs.
     const started = found.flatMap(({ Id, State }) => (State === 'created' ? [] : Id));
     const ids = new Set([...started, ...this.#containers.keys()]);
     for (const id of ids)
-      await this.#lookAt(id).catch((error: unknown) => {
-        // One that is damaged must not hide those behind it.
-        if (!(error instanceof RucheError) || error.code !== 'engine-said-failed') throw error;
-        log.warn({ container: id, error: error.message }, 'container on a network not found');
+      await this.#syncContainer(id).catch((error: unknown) => {
+        // One corrupted container must not prevent the remaining ones from being inspected.
+        if (!(error instanceof RucheError) || error.code !== 'engine-returned-failed') throw error;
+        log.warn({ container: id, error: error.message }, 'failed to inspect a container on a cluster network');
       });
-    const known = new Set([...this.#containers.keys()].map((id) => this.#nameOf(id)));
-    // Of containers that ended while nobody looked.
-    for (const name of await list()) if (name.startsWith(prefix) && !known.has(name)) await this.#forgetName(name);
+    const activeNames = new Set([...this.#containers.keys()].map((id) => this.#namespaceName(id)));
+    // Delete the namespace names of containers that exited while the event stream was disconnected.
+    for (const name of await list())
+      if (name.startsWith(prefix) && !activeNames.has(name)) await this.#deleteNamespaceName(name);
     return true;
   }
 
-  /** Containers on any of these networks, also those that don't run. */
-  async #onAny(networks: ReadonlySet<string>): Promise<readonly Listed[]> {
-    // Without a name the engine would give all that it has.
+  /** Lists the containers on any of the given networks, including stopped ones. */
+  async #listOnNetworks(networks: ReadonlySet<string>): Promise<readonly ContainerListItem[]> {
+    // With an empty filter, the engine would return all containers.
     if (networks.size === 0) return [];
     const query = { all: 'true', filters: JSON.stringify({ network: [...networks] }) };
-    return (await this.#get('/containers/json', query)) as readonly Listed[]; // the Engine API's own shape
+    return (await this.#get('/containers/json', query)) as readonly ContainerListItem[]; // The Engine API defines this shape.
   }
 
-  async #lookAt(id: string): Promise<boolean> {
+  async #syncContainer(id: string): Promise<boolean> {
     const container = await this.#options.engine.inspectContainer(id, this.#stop.signal);
-    // The Engine API's own shape.
+    // The Engine API defines this shape.
     const networks = (container?.NetworkSettings?.Networks ?? {}) as Readonly<Record<string, EngineAddresses>>;
     if (container?.State.Running === true) {
-      const ours = await this.#options.networks();
-      const own = Object.values(networks).filter(({ NetworkID }) => ours.has(NetworkID));
-      const names = namesOf(container, own);
-      const subnets = own.map(({ IPAddress, IPPrefixLen }) => `${IPAddress}/${IPPrefixLen}`);
+      const trackedNetworks = await this.#options.networks();
+      const endpoints = Object.values(networks).filter(({ NetworkID }) => trackedNetworks.has(NetworkID));
+      const names = dnsNamesByAddress(container, endpoints);
+      const subnets = endpoints.map(({ IPAddress, IPPrefixLen }) => `${IPAddress}/${IPPrefixLen}`);
       const servers = await containerNameServers(container, subnets);
-      if (own.length > 0 && (await this.#find({ id, names, ...servers }, container.State.Pid))) return true;
+      if (endpoints.length > 0 && (await this.#register({ id, names, ...servers }, container.State.Pid))) return true;
     }
     if (!this.#containers.delete(id)) return false;
-    await this.#forgetName(this.#nameOf(id));
+    await this.#deleteNamespaceName(this.#namespaceName(id));
     return true;
   }
 
-  /** False when the container has ended meanwhile. */
-  async #find(
+  /**
+   * Names the container's namespace and records its addresses. Returns false if the container has exited in the
+   * meantime.
+   */
+  async #register(
     { otherNameServers, ...container }: NamedContainer & ContainerNameServers,
     pid: number,
   ): Promise<boolean> {
     const { id, names } = container;
-    const name = this.#nameOf(id);
+    const name = this.#namespaceName(id);
     try {
       await this.#nameNamespace(name, pid);
-      const where = { namespace: name, ...(otherNameServers && { otherNameServers }) };
-      this.#containers.set(id, { ...container, places: await this.#addressesIn(where, names) });
+      const location = { namespace: name, ...(otherNameServers && { otherNameServers }) };
+      this.#containers.set(id, { ...container, sandboxes: await this.#addressesIn(location, names) });
       return true;
     } catch (error) {
-      await this.#forgetName(name);
-      const now = await this.#options.engine.inspectContainer(id, this.#stop.signal);
-      if (now?.State.Pid === pid) throw error;
+      await this.#deleteNamespaceName(name);
+      const current = await this.#options.engine.inspectContainer(id, this.#stop.signal);
+      if (current?.State.Pid === pid) throw error;
       return false;
     }
   }
 
-  #nameOf(id: string): string {
+  #namespaceName(id: string): string {
     return `${this.#options.prefix}${id.slice(0, 12)}`;
   }
 
   async #nameNamespace(name: string, pid: number): Promise<void> {
-    const own = await readlink(`/proc/${pid}/ns/net`);
-    const named = await stat(`${NAMESPACES}/${name}`).catch(() => undefined);
-    if (named !== undefined && own === `net:[${named.ino}]`) return;
-    if (named !== undefined) await this.#forgetName(name);
+    const processNamespace = await readlink(`/proc/${pid}/ns/net`);
+    const named = await stat(`${NETNS_DIRECTORY}/${name}`).catch(() => undefined);
+    if (named !== undefined && processNamespace === `net:[${named.ino}]`) return;
+    if (named !== undefined) await this.#deleteNamespaceName(name);
     await this.#options.run(['ip', 'netns', 'attach', name, String(pid)], '');
   }
 
-  async #forgetName(name: string): Promise<void> {
-    // What was cut short leaves a name without namespace, or none.
-    await this.#options.run(['sh', '-s'], `[ ! -e ${NAMESPACES}/${name} ] || ip netns delete ${name}\n`);
+  async #deleteNamespaceName(name: string): Promise<void> {
+    // An interrupted attach leaves either a name without a namespace or no name at all.
+    await this.#options.run(['sh', '-s'], `[ ! -e ${NETNS_DIRECTORY}/${name} ] || ip netns delete ${name}\n`);
   }
 
-  /** Of those that the engine gave: a container may give itself any other. */
+  /**
+   * Maps addresses to interfaces. Only addresses that the engine assigned count, because a container can add any other
+   * address itself.
+   */
   async #addressesIn(
-    where: Omit<ContainerPlace, 'interface'>,
-    given: Pick<NamedContainer['names'], 'has'>,
-  ): Promise<ReadonlyMap<string, ContainerPlace>> {
-    const text = await this.#options.run(['ip', '-j', '-n', where.namespace, 'address'], '');
-    const links = listed<{
+    location: Omit<ContainerInterface, 'interface'>,
+    assigned: Pick<NamedContainer['names'], 'has'>,
+  ): Promise<ReadonlyMap<string, ContainerInterface>> {
+    const text = await this.#options.run(['ip', '-j', '-n', location.namespace, 'address'], '');
+    const links = parseJsonList<{
       readonly ifname: string;
       readonly addr_info: ReadonlyArray<{ readonly local: string }>;
     }>(text);
@@ -258,8 +278,8 @@ export class ContainerPlaces {
         const number = /^eth(\d+)$/.exec(ifname)?.[1];
         if (number === undefined) return [];
         return addr_info
-          .filter(({ local }) => given.has(local))
-          .map(({ local }) => [local, { ...where, interface: Number(number) }] as const);
+          .filter(({ local }) => assigned.has(local))
+          .map(({ local }) => [local, { ...location, interface: Number(number) }] as const);
       }),
     );
   }
@@ -270,8 +290,10 @@ export class ContainerPlaces {
   }
 }
 
-/** The engine itself counts the beginning of its id among what others call it. */
-function namesOf(
+/**
+ * Returns the container's DNS names by address. The short container ID, which the engine adds as an alias, is omitted.
+ */
+function dnsNamesByAddress(
   { Id, Name }: { readonly Id: string; readonly Name: string },
   networks: readonly EngineAddresses[],
 ): NamedContainer['names'] {
@@ -284,37 +306,40 @@ function namesOf(
   );
 }
 
-/** What a Docker Engine reads where the machine's own file names systemd-resolved alone. */
-const BEHIND_RESOLVED = '/run/systemd/resolve/resolv.conf';
+/** The file that a Docker Engine reads when the host's resolv.conf lists only systemd-resolved. */
+const SYSTEMD_RESOLV_CONF = '/run/systemd/resolve/resolv.conf';
 
 export interface ContainerNameServers {
-  /** Whom its node asks for other names, where not the machine's. */
+  /** Upstream servers that the node's DNS server uses for this container, if they differ from the host's. */
   readonly nameServers?: readonly string[] | undefined;
-  /** Whom it asks instead of its node, which answers in their place. */
+  /**
+   * Servers that the container queries instead of the node's DNS server. The node intercepts these queries and answers
+   * them.
+   */
   readonly otherNameServers?: readonly string[];
 }
 
-/** Of a container of a Docker Engine that is in these subnets of the cluster now. */
+/** Determines the DNS servers of a Docker Engine container that is currently in the given cluster subnets. */
 async function containerNameServers(
   { HostConfig, Config }: Pick<ContainerInspect, 'HostConfig' | 'Config'>,
   subnets: readonly string[],
 ): Promise<ContainerNameServers> {
-  const given = HostConfig?.Dns ?? [];
-  if (given.includes(NAME_SERVER))
-    return { nameServers: askedByNode(given.filter((address) => address !== NAME_SERVER)) };
-  // One that serves names itself may be among those whom the node would ask for it.
-  if (hasOwnNameServer(given, subnets) || '53/udp' in (Config.ExposedPorts ?? {})) return {};
-  const servers = given.length > 0 ? given.filter(isOutside) : await ofMachine();
+  const configured = HostConfig?.Dns ?? [];
+  if (configured.includes(NAME_SERVER))
+    return { nameServers: upstreamNameServers(configured.filter((address) => address !== NAME_SERVER)) };
+  // A container that runs a DNS server may itself be one of the node's upstream servers, which would cause a loop.
+  if (hasNameServerInSubnets(configured, subnets) || '53/udp' in (Config.ExposedPorts ?? {})) return {};
+  const servers = configured.length > 0 ? configured.filter(isExternalAddress) : await hostUpstreamServers();
   return servers.length === 0 ? {} : { nameServers: servers, otherNameServers: servers };
 }
 
-async function ofMachine(): Promise<readonly string[]> {
-  const inFile = async (file?: string) =>
-    (await machineNameServers(file)).map(({ address }) => address).filter(isOutside);
-  const named = await inFile();
-  return named.length > 0 ? named : await inFile(BEHIND_RESOLVED);
+async function hostUpstreamServers(): Promise<readonly string[]> {
+  const readServers = async (file?: string) =>
+    (await hostNameServers(file)).map(({ address }) => address).filter(isExternalAddress);
+  const named = await readServers();
+  return named.length > 0 ? named : await readServers(SYSTEMD_RESOLV_CONF);
 }
 
-function isOutside(address: string): boolean {
+function isExternalAddress(address: string): boolean {
   return isIPv4(address) && !isLoopbackAddress(address);
 }

@@ -1,33 +1,33 @@
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import type { NetworkId } from '../../../model/index.ts';
-import { AskedNetworks } from './docker-networks.ts';
+import { RequestedNetworks } from './docker-networks.ts';
 
 const id = 'open' as NetworkId;
 
 function setUp() {
   const clock = new ManualClock();
-  /** Whether it was still there, each time that an end was told. */
-  const told: boolean[] = [];
-  const asked: AskedNetworks = new AskedNetworks(clock, () => told.push(asked.has(id)));
-  return { clock, told, asked };
+  /** For each expiry callback, whether the network was still retained at that time. */
+  const expiries: boolean[] = [];
+  const requested: RequestedNetworks = new RequestedNetworks(clock, () => expiries.push(requested.has(id)));
+  return { clock, expiries, requested };
 }
 
-test('a network is kept for a minute after it was last asked for', () => {
-  const { asked, clock, told } = setUp();
-  asked.add(id);
+test('retains a network for one minute after its last request', () => {
+  const { requested, clock, expiries } = setUp();
+  requested.add(id);
   clock.advance(59_000);
-  asked.add(id);
+  requested.add(id);
   clock.advance(59_000);
-  expect([asked.has(id), told]).toEqual([true, []]);
+  expect([requested.has(id), expiries]).toEqual([true, []]);
   clock.advance(1_000);
-  expect(told).toEqual([false]);
+  expect(expiries).toEqual([false]);
 });
 
-test('nothing is told of those that were cleared', () => {
-  const { asked, clock, told } = setUp();
-  asked.add(id);
-  asked.clear();
+test('does not report the expiry of cleared networks', () => {
+  const { requested, clock, expiries } = setUp();
+  requested.add(id);
+  requested.clear();
   clock.advance(60_000);
-  expect([asked.has(id), told]).toEqual([false, []]);
+  expect([requested.has(id), expiries]).toEqual([false, []]);
 });

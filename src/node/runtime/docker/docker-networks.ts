@@ -1,23 +1,23 @@
-import { type AgentNetwork, type DataPlane, portsBesideEngine, type TaskNetwork } from '../../../agent/index.ts';
+import { type AgentNetwork, type DataPlane, portsPublishedByNode, type TaskNetwork } from '../../../agent/index.ts';
 import type { NameServerFor } from '../../../api/proxy/index.ts';
 import { type Cancel, type Clock, messageOf } from '../../../base/index.ts';
 import type { DriverPlugin, EngineConnection } from '../../../engine/docker/index.ts';
 import type { Engine } from '../../../engine/index.ts';
-import type { NetworkFact, NetworkId, NodeId, ServiceId } from '../../../model/index.ts';
+import type { EndpointRecord, NetworkId, NodeId, ServiceId } from '../../../model/index.ts';
 import type { Log } from '../../context.ts';
 import type { AttachmentPort, NodeEngine } from '../node-engine.ts';
 import { type OpenNetworksOptions, openNetworks, openTunnelKeys } from '../node-networks.ts';
-import { containersOfTasks, portsOfTasks, toldNetwork } from '../task-containers.ts';
+import { listTaskContainers, portsOfTasks, requireNetwork } from '../task-containers.ts';
 import { ContainerLinks } from './container-links.ts';
-import { ContainerPlaces } from './container-sandboxes.ts';
+import { ContainerSandboxes } from './container-sandboxes.ts';
 import { EngineNetworks } from './engine-networks.ts';
-import { startMissed } from './missed-starts.ts';
-import { HandRunContainers } from './standalone-containers.ts';
+import { retryMissedStarts } from './missed-starts.ts';
+import { StandaloneContainers } from './standalone-containers.ts';
 
 export interface DockerNetworksOptions extends Omit<OpenNetworksOptions, 'left' | 'list'> {
   readonly engine: Pick<Engine, 'inspectContainer' | 'listContainers'>;
   readonly connection: EngineConnection;
-  /** Listens already; it is closed with the networks. */
+  /** The driver plugin, already listening. It is closed together with the networks. */
   readonly plugin: DriverPlugin;
   readonly log: Log;
 }
@@ -25,97 +25,107 @@ export interface DockerNetworksOptions extends Omit<OpenNetworksOptions, 'left' 
 export interface DockerNetworks {
   readonly network: AgentNetwork;
   readonly useAttachments: NonNullable<NodeEngine['useAttachments']>;
-  readonly noteNoSwarm: NonNullable<NodeEngine['noteNoSwarm']>;
+  readonly noteNoSwarm: NonNullable<NodeEngine['onNoSwarm']>;
   /**
-   * Sees to it that the engine has those of these networks that are the cluster's, for a container that somebody starts by hand. Gives where such
-   * a container asks for names; nothing where none is. Rejects for one that is not attachable.
+   * Creates those of the named networks that belong to the cluster on the engine, for use by a standalone container.
+   * Returns the DNS server for that container, or undefined if none is a cluster network. Rejects if a network is not
+   * attachable.
    */
   readonly nameServerFor: NameServerFor;
-  /** Containers stay connected; new ones can't be until the next process serves them. */
+  /** Existing containers stay connected. New ones cannot connect until the next daemon process serves the driver. */
   close(): Promise<void>;
 }
 
-/** Tasks on a Docker Engine in the networks of the cluster: the engine has them too, with a driver of ours. */
+/**
+ * Connects tasks on a Docker Engine to cluster networks. Each network is also created on the engine, with Ruche's
+ * driver plugin.
+ */
 export async function dockerNetworks(options: DockerNetworksOptions): Promise<DockerNetworks> {
   const { owner, engine, connection, plugin, clock, log } = options;
   const tunnelKeys = await openTunnelKeys(options);
   const { networks, nameServer, status, run, list } = openNetworks({
     ...options,
     tunnelKeys,
-    // Who is in no network is on the engine's own, which publishes the ports.
-    left: async () => ({ alone: new Map(), ...portsOfTasks(await containersOfTasks(engine), portsBesideEngine) }),
+    // A task without cluster networks uses the engine's default network, and the engine publishes its ports.
+    loadAllocations: async () => ({
+      defaultBridgeAddresses: new Map(),
+      ...portsOfTasks(await listTaskContainers(engine), portsPublishedByNode),
+    }),
   });
   const closing = new AbortController();
   let attachments: AttachmentPort | undefined;
-  const byHand = new AskedNetworks(clock, () => void onEngine.removeOthers(isNeeded));
-  const handRun = new HandRunContainers({
+  const requestedNetworks = new RequestedNetworks(clock, () => void engineNetworks.removeUnused(isNeeded));
+  const standalone = new StandaloneContainers({
     ...{ networks, clock, log },
     attachments: () => attachments,
-    onTake: (address) => places.forget(address),
+    onAllocate: (address) => sandboxes.forget(address),
   });
-  const links = new ContainerLinks({ networks, handRun, run, clock, log });
+  const links = new ContainerLinks({ networks, standalone, run, clock, log });
   plugin.serve(links);
-  const onEngine = new EngineNetworks({ connection, driver: owner, log });
-  const places = new ContainerPlaces({
+  const engineNetworks = new EngineNetworks({ connection, driver: owner, log });
+  const sandboxes = new ContainerSandboxes({
     ...{ engine, connection, clock, log, run, list },
     prefix: `${owner}-c-`,
     driver: owner,
-    networks: () => onEngine.withDriver(),
+    networks: () => engineNetworks.idsWithDriver(),
     onChange: (containers) => {
-      networks.place(new Map(containers.flatMap(({ places }) => [...places])));
-      handRun.note(containers);
-      if (isTold) void onEngine.removeOthers(isNeeded);
+      networks.setContainers(new Map(containers.flatMap(({ sandboxes }) => [...sandboxes])));
+      standalone.setRunning(containers);
+      if (hasUpdate) void engineNetworks.removeUnused(isNeeded);
     },
   });
-  void places.follow();
-  let told: ReadonlyMap<string, NetworkFact> = new Map();
-  /** Until then nobody knows which networks are needed: a container that does not run now may be started in them. */
-  let isTold = false;
-  /** The node may be told of one for longer than it has containers there. */
-  let toldIds: readonly NetworkId[] = [];
-  const isNeeded = (id: NetworkId) => told.has(id) || byHand.has(id);
-  /** The engine answers for names in its own networks, as far as it has the containers. */
-  const namesOf = (network: NetworkId, service: ServiceId) => {
-    const fact = told.get(`${network} service ${service}`);
-    return fact?.Kind === 'service' ? fact.Names.flatMap((name) => [name, `tasks.${name}`]) : [];
+  void sandboxes.watch();
+  let currentRecords: ReadonlyMap<string, EndpointRecord> = new Map();
+  /**
+   * Until the first update arrives, it is unknown which networks are needed: a stopped container may still be started
+   * on them.
+   */
+  let hasUpdate = false;
+  /** Networks in the last update. The node may keep receiving a network after its last container there is gone. */
+  let currentNetworkIds: readonly NetworkId[] = [];
+  const isNeeded = (id: NetworkId) => currentRecords.has(id) || requestedNetworks.has(id);
+  /** The engine resolves names on node-local networks itself, for the containers that it runs. */
+  const serviceAliases = (network: NetworkId, service: ServiceId) => {
+    const record = currentRecords.get(`${network} service ${service}`);
+    return record?.Kind === 'service' ? record.Names.flatMap((name) => [name, `tasks.${name}`]) : [];
   };
   const tasks: TaskNetwork = {
-    dns: { address: nameServer, mode: 'through the engine' },
-    prepare: async (taskId, ids, wanted, signal) => {
+    dns: { address: nameServer, mode: 'forwarded' },
+    prepare: async (taskId, ids, ports, signal) => {
       if (ids.length === 0) return undefined;
-      await networks.joined(taskId, ids, signal);
-      const facts = ids.map((id) => toldNetwork(told, id));
-      for (const fact of facts) await onEngine.make(fact);
-      if (facts.every(({ Driver }) => Driver !== undefined)) return undefined;
-      return { ports: await networks.publish(taskId, wanted) };
+      await networks.waitForJoin(taskId, ids, signal);
+      const records = ids.map((id) => requireNetwork(currentRecords, id));
+      for (const record of records) await engineNetworks.ensure(record);
+      if (records.every(({ Driver }) => Driver !== undefined)) return undefined;
+      return { ports: await networks.publish(taskId, ports) };
     },
     endpoints: ({ ServiceID, NetworksAttachments = [] }) =>
       NetworksAttachments.map(({ Network, Addresses }) => {
-        const { Name, Driver } = toldNetwork(told, Network);
+        const { Name, Driver } = requireNetwork(currentRecords, Network);
         const endpoint = { network: Name, addresses: Addresses };
-        return Driver === undefined ? endpoint : { ...endpoint, aliases: namesOf(Network, ServiceID) };
+        return Driver === undefined ? endpoint : { ...endpoint, aliases: serviceAliases(Network, ServiceID) };
       }),
-    // The engine takes the link away with the container.
+    // The engine removes the link together with the container.
     release: (taskId) => networks.unpublish(taskId),
     list: () => Promise.resolve([]),
   };
   const dataPlane: DataPlane = {
-    update: (facts, nodeId) => {
-      told = facts;
-      networks.know(facts, nodeId);
-      handRun.look();
-      const before = toldIds;
-      toldIds = networksIn(facts);
-      if (!isTold || before.some((id) => !facts.has(id))) void onEngine.removeOthers(isNeeded);
-      isTold = true;
+    update: (records, nodeId) => {
+      currentRecords = records;
+      networks.setRecords(records, nodeId);
+      standalone.reconcile();
+      const previousIds = currentNetworkIds;
+      currentNetworkIds = networkIds(records);
+      if (!hasUpdate || previousIds.some((id) => !records.has(id))) void engineNetworks.removeUnused(isNeeded);
+      hasUpdate = true;
     },
-    applied: () => networks.known(),
+    applied: () => networks.applied(),
     leave: async () => {
-      told = new Map();
-      isTold = true;
-      byHand.clear();
-      const offEngine = places.settled().then(() => onEngine.removeAll());
-      await Promise.all([networks.leave(), offEngine]);
+      currentRecords = new Map();
+      hasUpdate = true;
+      requestedNetworks.clear();
+      const engineCleanup = sandboxes.settled().then(() => engineNetworks.removeAll());
+      await Promise.all([networks.leave(), engineCleanup]);
     },
     close: () => networks.close(),
   };
@@ -124,31 +134,38 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     useAttachments: (port) => {
       attachments = port;
       if (port === undefined) return;
-      const ids = async () => (await onEngine.list()).keys();
-      void startMissed({ connection, driver: owner, networks: ids, clock, log, signal: closing.signal });
+      const ids = async () => (await engineNetworks.list()).keys();
+      void retryMissedStarts({ connection, driver: owner, networks: ids, clock, log, signal: closing.signal });
     },
     noteNoSwarm: () => dataPlane.update(new Map(), '' as NodeId),
     nameServerFor: async (names) => {
-      // The cluster is asked for what the engine does not have itself: local containers need no manager.
-      const find = async (name: string) => ((await onEngine.isEngines(name)) ? undefined : attachments?.find(name));
+      // Query the managers only for networks that are not local to the engine, so that local containers work without a
+      // manager.
+      const find = async (name: string) =>
+        (await engineNetworks.isEngineOwned(name)) ? undefined : attachments?.find(name);
       const found = await Promise.all(names.map(find));
-      const ours = found.filter((one) => one !== undefined);
-      for (const { id, name, subnets } of ours) {
-        byHand.add(id);
-        await onEngine.make({ Network: id, Name: name, Subnets: subnets });
+      const clusterNetworks = found.filter((network) => network !== undefined);
+      for (const { id, name, subnets } of clusterNetworks) {
+        requestedNetworks.add(id);
+        await engineNetworks.ensure({ Network: id, Name: name, Subnets: subnets });
       }
-      return ours.length > 0 ? { nameServer, subnets: ours.flatMap(({ subnets }) => subnets) } : undefined;
+      return clusterNetworks.length > 0
+        ? { nameServer, subnets: clusterNetworks.flatMap(({ subnets }) => subnets) }
+        : undefined;
     },
     close: async () => {
       closing.abort();
-      await places
+      await sandboxes
         .close()
-        .catch((error) => log.warn({ error: messageOf(error) }, 'names of ended containers not removed'));
-      handRun.close();
+        .catch((error) =>
+          log.warn({ error: messageOf(error) }, 'failed to remove the namespace names of exited containers'),
+        );
+      standalone.close();
       networks.close();
-      byHand.clear();
-      // An engine that has networks of ours is to find the next process under the same name.
-      const isNeeded = await onEngine.list().then(
+      requestedNetworks.clear();
+      // If the engine still has cluster networks, keep the plugin registered so that the engine finds the next daemon
+      // process.
+      const isNeeded = await engineNetworks.list().then(
         ({ size }) => size > 0,
         () => true,
       );
@@ -158,40 +175,43 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
   };
 }
 
-function networksIn(facts: ReadonlyMap<string, NetworkFact>): readonly NetworkId[] {
-  return [...facts.values()].flatMap((fact) => (fact.Kind === 'network' ? fact.Network : []));
+function networkIds(records: ReadonlyMap<string, EndpointRecord>): readonly NetworkId[] {
+  return [...records.values()].flatMap((record) => (record.Kind === 'network' ? record.Network : []));
 }
 
-/** Twice as long as an engine is waited for, ms: a container that is not made by then never will be. One that is keeps its networks itself. */
-const KEPT_MS = 60_000;
+/**
+ * How long a requested network is retained, in milliseconds. This is twice the engine request timeout, so a container
+ * that has not been created by then never will be. Once the container exists, it keeps its networks in use.
+ */
+const RETENTION_MS = 60_000;
 
-/** The networks that somebody has lately asked for, for a container by hand that the engine may not have made yet. */
-export class AskedNetworks {
+/** Networks that were recently requested for standalone containers that the engine may not have created yet. */
+export class RequestedNetworks {
   readonly #clock: Clock;
-  readonly #onOver: () => void;
+  readonly #onExpire: () => void;
   readonly #cancels = new Map<NetworkId, Cancel>();
 
-  /** `onOver`: one of them is no longer. */
-  constructor(clock: Clock, onOver: () => void) {
+  /** @param onExpire Called when the retention period of a network ends. */
+  constructor(clock: Clock, onExpire: () => void) {
     this.#clock = clock;
-    this.#onOver = onOver;
+    this.#onExpire = onExpire;
   }
 
-  /** Its time begins anew. */
+  /** Starts or restarts the network's retention period. */
   add(id: NetworkId): void {
     this.#cancels.get(id)?.();
-    const end = () => {
+    const expire = () => {
       this.#cancels.delete(id);
-      this.#onOver();
+      this.#onExpire();
     };
-    this.#cancels.set(id, this.#clock.after(KEPT_MS, end));
+    this.#cancels.set(id, this.#clock.after(RETENTION_MS, expire));
   }
 
   has(id: NetworkId): boolean {
     return this.#cancels.has(id);
   }
 
-  /** Without a word. */
+  /** Removes all networks without calling `onExpire`. */
   clear(): void {
     for (const cancel of this.#cancels.values()) cancel();
     this.#cancels.clear();

@@ -6,122 +6,130 @@ import {
   DriverPlugin,
   type EngineAddress,
   EngineConnection,
-  hangOf,
   jsonLines,
   parseEngineAddress,
+  timeoutError,
 } from '../../../engine/docker/index.ts';
 import { Launcher } from '../../../engine/embedded/index.ts';
 import type { EngineContext } from '../../context.ts';
-import { ownerOf } from '../embedded/embedded.ts';
+import { ownerName } from '../embedded/embedded.ts';
 import type { NodeEngine } from '../node-engine.ts';
-import type { RunShort } from '../node-networks.ts';
-import { lackOfNetworks, relayedNetworks } from '../relayed-networks.ts';
+import type { CommandRunner } from '../node-networks.ts';
+import { overlayUnsupportedReason, relayedNetworks } from '../relayed-networks.ts';
 import { dockerNetworks } from './docker-networks.ts';
-import { EngineFacts } from './engine-info.ts';
+import { EngineInfoCache } from './engine-info.ts';
 
-/** The engine must say who it is within this time when the daemon starts. */
+/** Timeout for the engine's first response when the daemon starts. */
 const CONNECT_TIMEOUT_MS = 15_000;
-/** A question that was not answered within this time is asked again; who asks is told long before. */
+/**
+ * Timeout after which an info request is abandoned so that it can be retried. Callers receive cached info much earlier.
+ */
 const INFO_TIMEOUT_MS = 15_000;
-/** Between two tries to follow the engine's events, while it is away. */
+/** Delay before reconnecting to the engine's event stream. */
 const RETRY_MS = 1_000;
 
-/** Connects to a Docker Engine; refuses one that is too old or in swarm mode itself. */
+/** Connects to a Docker Engine. Rejects an engine that is too old or is itself in swarm mode. */
 export async function openDocker({ configuration, clock, log }: EngineContext): Promise<NodeEngine> {
   const address = parseEngineAddress(`unix://${configuration.dockerSocket}`);
-  const owner = ownerOf(configuration.stateDirectory);
-  const why = lackOfNetworks();
-  if (why !== undefined) log.warn({ why }, 'no overlay networks, and published ports hide their clients');
-  // First of all: an engine that starts at the same time asks for the driver of its networks before it serves anybody, for half a minute.
+  const owner = ownerName(configuration.stateDirectory);
+  const reason = overlayUnsupportedReason();
+  if (reason !== undefined)
+    log.warn({ reason }, 'overlay networks are unavailable, and published ports will not preserve client IP addresses');
+  // Listen first. An engine that starts at the same time waits up to 30 s for its network drivers before it serves any
+  // request.
   const socket = `${configuration.runDirectory}/${owner}-driver.sock`;
-  const driver = why === undefined ? { plugin: new DriverPlugin({ name: owner, socket }) } : { why };
+  const driver = reason === undefined ? { plugin: new DriverPlugin({ name: owner, socket }) } : { reason };
   await driver.plugin?.listen();
-  const engine = await connected(address).catch(async (error) => {
+  const engine = await connectToEngine(address).catch(async (error) => {
     await driver.plugin?.close();
     await driver.plugin?.remove();
     throw error;
   });
-  // Clients that follow streams must not take the agent's place, nor the events' theirs.
-  const forClients = new EngineConnection(address);
-  const forUs = new EngineConnection(address);
+  // Use separate connections so that streaming API clients cannot starve the agent or the event stream.
+  const clientConnection = new EngineConnection(address);
+  const daemonConnection = new EngineConnection(address);
   const closing = new AbortController();
-  const askInfo = async (signal: AbortSignal, timeoutMs: number): Promise<EngineInfo> => {
+  const fetchInfo = async (signal: AbortSignal, timeoutMs: number): Promise<EngineInfo> => {
     const call = { method: 'GET', path: '/info', timeoutMs, signal } as const;
     try {
-      return (await forUs.call(call)) as EngineInfo; // the shape is the Engine API's
+      return (await daemonConnection.call(call)) as EngineInfo; // The Engine API defines this shape.
     } catch (error) {
-      // An engine that went away may come back as another one.
-      forUs.forgetVersions();
+      // The engine may come back with a different version.
+      daemonConnection.invalidateVersions();
       throw error;
     }
   };
-  const first = await askInfo(closing.signal, CONNECT_TIMEOUT_MS);
-  const facts = new EngineFacts(first, {
+  const initialInfo = await fetchInfo(closing.signal, CONNECT_TIMEOUT_MS);
+  const infoCache = new EngineInfoCache(initialInfo, {
     clock,
-    ask: () => askInfo(closing.signal, INFO_TIMEOUT_MS),
-    hang: (timeoutMs) => hangOf({ address: forUs.address, method: 'GET', path: '/info', timeoutMs }),
+    fetchInfo: () => fetchInfo(closing.signal, INFO_TIMEOUT_MS),
+    timeoutError: (timeoutMs) =>
+      timeoutError({ address: daemonConnection.address, method: 'GET', path: '/info', timeoutMs }),
   });
   const launcher = new Launcher(`${configuration.runDirectory}/launcher`);
-  await launcher.endFormer();
-  const run: RunShort = (...program) => launcher.run(...program);
+  await launcher.killStale();
+  const run: CommandRunner = (...program) => launcher.run(...program);
   const { runDirectory, publishAddresses } = configuration;
   const common = { engine, owner, runDirectory, publishAddresses, clock, log };
   const networks =
     driver.plugin === undefined
-      ? relayedNetworks({ ...common, why: driver.why })
-      : await dockerNetworks({ ...common, connection: forUs, plugin: driver.plugin, run });
+      ? relayedNetworks({ ...common, reason: driver.reason })
+      : await dockerNetworks({ ...common, connection: daemonConnection, plugin: driver.plugin, run });
   return {
     engine,
     archives: engine,
-    apiBackend: createDockerProxy(forClients, { nameServerFor: networks.nameServerFor }),
+    apiBackend: createDockerProxy(clientConnection, { nameServerFor: networks.nameServerFor }),
     info: {
-      info: (signal) => facts.current(signal),
+      info: (signal) => infoCache.current(signal),
       watchEvents: (listener) => {
         const stop = new AbortController();
         const signal = AbortSignal.any([stop.signal, closing.signal]);
-        void followEvents(forUs, {
+        void watchEngineEvents(daemonConnection, {
           clock,
           signal,
           listener,
-          lost: (error) => log.debug({ error }, 'engine events interrupted'),
+          onError: (error) => log.debug({ error }, 'engine event stream interrupted'),
         });
         return () => stop.abort();
       },
     },
-    components: [{ Name: 'Docker Engine', Version: String(first.ServerVersion ?? '') }],
+    components: [{ Name: 'Docker Engine', Version: String(initialInfo.ServerVersion ?? '') }],
     network: networks.network,
     useAttachments: networks.useAttachments,
-    noteNoSwarm: networks.noteNoSwarm,
+    onNoSwarm: networks.noteNoSwarm,
     close: async () => {
       closing.abort();
       await networks.close();
       await launcher.close();
-      await Promise.all([engine.close(), forClients.close(), forUs.close()]);
+      await Promise.all([engine.close(), clientConnection.close(), daemonConnection.close()]);
     },
   };
 }
 
-function connected(address: EngineAddress): Promise<DockerEngine> {
+function connectToEngine(address: EngineAddress): Promise<DockerEngine> {
   return DockerEngine.connect(new EngineConnection(address), AbortSignal.timeout(CONNECT_TIMEOUT_MS));
 }
 
-interface Following {
+interface WatchEventsOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly listener: (event: ApiEvent) => void;
-  readonly lost: (error: unknown) => void;
+  readonly onError: (error: unknown) => void;
 }
 
-/** Passes the engine's events on until the signal ends it; comes back to an engine that went away. */
-async function followEvents(connection: EngineConnection, { clock, signal, listener, lost }: Following): Promise<void> {
+/** Forwards the engine's events to the listener until the signal aborts. Reconnects when the engine restarts. */
+async function watchEngineEvents(
+  connection: EngineConnection,
+  { clock, signal, listener, onError }: WatchEventsOptions,
+): Promise<void> {
   while (!signal.aborted) {
     try {
       const call = { method: 'GET', path: '/events', timeoutMs: INFO_TIMEOUT_MS, signal } as const;
       const { body } = await connection.open(call);
       const source = { address: connection.address, what: 'GET /events' };
-      for await (const event of jsonLines(source, body)) listener(event as unknown as ApiEvent); // the Engine API's own shape
+      for await (const event of jsonLines(source, body)) listener(event as unknown as ApiEvent); // The Engine API defines this shape.
     } catch (error) {
-      if (!signal.aborted) lost(error);
+      if (!signal.aborted) onError(error);
     }
     await sleep(clock, RETRY_MS, signal);
   }

@@ -2,83 +2,83 @@ import type { EngineInfo } from '../../../api/index.ts';
 import { type Clock, type Instant, messageOf } from '../../../base/index.ts';
 
 /**
- * How long who asks for `GET /info` waits for the engine, ms. A busy engine answers in a tenth of it; clients ask before most of what
- * they do, so that an engine that hangs must not keep people from their cluster.
+ * How long a `GET /info` caller waits for the engine, in milliseconds. Even a busy engine responds in a tenth of this.
+ * Clients request info before most commands, so a hung engine must not block access to the cluster.
  */
-export const PATIENCE_MS = 2_000;
+export const INFO_WAIT_MS = 2_000;
 
-export interface EngineFactsParts {
+export interface EngineInfoCacheOptions {
   readonly clock: Clock;
-  /** Asks the engine; ends at some time, also when the engine hangs. */
-  readonly ask: () => Promise<EngineInfo>;
-  /** The error of an engine that has not answered within so many ms. */
-  readonly hang: (waitedMs: number) => Error;
+  /** Requests info from the engine. The promise must settle eventually, even if the engine hangs. */
+  readonly fetchInfo: () => Promise<EngineInfo>;
+  /** Creates the error for an engine that has not responded within `waitedMs`. */
+  readonly timeoutError: (waitedMs: number) => Error;
 }
 
 /**
- * What an engine says of itself, asked each time. While it is away or hangs, what it said last stands in, with a warning that says
- * what is wrong. Whoever asks while a question is under way shares it, and the time since it was asked counts.
+ * Fetches the engine's info on every call, and falls back to the last response, with a warning, while the engine is
+ * down or hung. Concurrent callers share one request, and their timeout counts from the start of that request.
  */
-export class EngineFacts {
-  readonly #parts: EngineFactsParts;
+export class EngineInfoCache {
+  readonly #options: EngineInfoCacheOptions;
   #last: { readonly info: EngineInfo; readonly at: Instant };
-  #question: { readonly answer: Promise<EngineInfo>; readonly askedAt: Instant } | undefined;
+  #inFlight: { readonly response: Promise<EngineInfo>; readonly startedAt: Instant } | undefined;
 
-  /** `first`: what it said when the daemon started. */
-  constructor(first: EngineInfo, parts: EngineFactsParts) {
-    this.#parts = parts;
-    this.#last = { info: first, at: parts.clock.now() };
+  /** @param initial The info that the engine returned when the daemon started. */
+  constructor(initial: EngineInfo, options: EngineInfoCacheOptions) {
+    this.#options = options;
+    this.#last = { info: initial, at: options.clock.now() };
   }
 
-  /** Resolves within `PATIENCE_MS`; rejects only with the caller's reason. */
+  /** Resolves within `INFO_WAIT_MS`. Rejects only if the caller's signal aborts. */
   async current(signal: AbortSignal): Promise<EngineInfo> {
     try {
-      return await this.#patiently(signal);
+      return await this.#fetchWithTimeout(signal);
     } catch (error) {
       signal.throwIfAborted();
-      return this.#remembered(error);
+      return this.#cachedWithWarning(error);
     }
   }
 
-  #patiently(signal: AbortSignal): Promise<EngineInfo> {
+  #fetchWithTimeout(signal: AbortSignal): Promise<EngineInfo> {
     signal.throwIfAborted();
-    const { clock, hang } = this.#parts;
-    const { answer, askedAt } = this.#ask();
+    const { clock, timeoutError } = this.#options;
+    const { response, startedAt } = this.#sharedRequest();
     return new Promise((resolve, reject) => {
-      const late = () => reject(hang(PATIENCE_MS));
-      const cancel = clock.after(Math.max(0, askedAt + PATIENCE_MS - clock.now()), late);
-      const giveUp = () => reject(signal.reason);
-      signal.addEventListener('abort', giveUp, { once: true });
-      answer.then(resolve, reject).finally(() => {
+      const onTimeout = () => reject(timeoutError(INFO_WAIT_MS));
+      const cancel = clock.after(Math.max(0, startedAt + INFO_WAIT_MS - clock.now()), onTimeout);
+      const onAbort = () => reject(signal.reason);
+      signal.addEventListener('abort', onAbort, { once: true });
+      response.then(resolve, reject).finally(() => {
         cancel();
-        signal.removeEventListener('abort', giveUp);
+        signal.removeEventListener('abort', onAbort);
       });
     });
   }
 
-  #ask(): { readonly answer: Promise<EngineInfo>; readonly askedAt: Instant } {
-    if (this.#question !== undefined) return this.#question;
-    const { clock, ask } = this.#parts;
-    const answer = ask();
-    this.#question = { answer, askedAt: clock.now() };
-    answer.then(
+  #sharedRequest(): { readonly response: Promise<EngineInfo>; readonly startedAt: Instant } {
+    if (this.#inFlight !== undefined) return this.#inFlight;
+    const { clock, fetchInfo } = this.#options;
+    const response = fetchInfo();
+    this.#inFlight = { response, startedAt: clock.now() };
+    response.then(
       (info) => {
         this.#last = { info, at: clock.now() };
-        this.#question = undefined;
+        this.#inFlight = undefined;
       },
       () => {
-        // Those who wait for it are told; the next one asks anew.
-        this.#question = undefined;
+        // Waiting callers receive the error. The next caller starts a new request.
+        this.#inFlight = undefined;
       },
     );
-    return this.#question;
+    return this.#inFlight;
   }
 
-  #remembered(error: unknown): EngineInfo {
+  #cachedWithWarning(error: unknown): EngineInfo {
     const { info, at } = this.#last;
-    const now = this.#parts.clock.now();
+    const now = this.#options.clock.now();
     const since = new Date(at).toISOString();
-    const warning = `WARNING: ${messageOf(error)} What is shown of the engine is what it said at ${since}.`;
+    const warning = `WARNING: ${messageOf(error)} Showing engine information cached at ${since}.`;
     return { ...info, SystemTime: new Date(now).toISOString(), Warnings: [warning, ...(info.Warnings ?? [])] };
   }
 }

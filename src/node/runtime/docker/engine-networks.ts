@@ -1,9 +1,9 @@
 import { messageOf, RucheError } from '../../../base/index.ts';
-import { type EngineConnection, NETWORK_OPTION, pathPart } from '../../../engine/docker/index.ts';
+import { type EngineConnection, encodePathSegment, NETWORK_OPTION } from '../../../engine/docker/index.ts';
 import {
   formatAddress,
-  type NetworkFacts,
   type NetworkId,
+  type NetworkRecord,
   type NetworkSettings,
   type NodeDriver,
   parsePrefix,
@@ -12,12 +12,12 @@ import {
 import type { Log } from '../../context.ts';
 import { nodeError } from '../../errors.ts';
 
-/** A driver of ours answers while the engine makes or removes a network. */
+/** Timeout for engine requests. Creating or removing a network includes the engine's calls to Ruche's driver. */
 const TIMEOUT_MS = 30_000;
 
-/** What the engine has to know of a network. */
-export type EngineNetwork = Pick<NetworkFacts, 'Network' | 'Name' | 'Subnets'> &
-  Partial<Pick<NetworkFacts, 'Internal' | 'Driver'>>;
+/** The network properties that the engine needs. */
+export type EngineNetwork = Pick<NetworkRecord, 'Network' | 'Name' | 'Subnets'> &
+  Partial<Pick<NetworkRecord, 'Internal' | 'Driver'>>;
 
 interface ListedNetwork extends NetworkSettings {
   readonly Id: string;
@@ -29,102 +29,113 @@ interface ListedNetwork extends NetworkSettings {
 
 export interface EngineNetworksOptions {
   readonly connection: Pick<EngineConnection, 'call'>;
-  /** Name of the driver that gives addresses and links. */
+  /** Name of the network and IPAM driver. */
   readonly driver: string;
   readonly log: Log;
 }
 
 /**
- * The cluster's networks on a Docker Engine, under the names that people gave them: there from when a container of this node is to be on one,
- * until the node has no part in it any more. Those that each node has for itself have a driver of the engine's own.
+ * Mirrors cluster networks on a Docker Engine under their user-visible names. A network exists on the engine from when
+ * a container on this node needs it until the node no longer participates in it. Node-local networks use one of the
+ * engine's own drivers.
  */
 export class EngineNetworks {
   readonly #options: EngineNetworksOptions;
-  readonly #making = new Map<NetworkId, Promise<string>>();
+  readonly #creating = new Map<NetworkId, Promise<string>>();
   #removal: Promise<void> = Promise.resolve();
 
   constructor(options: EngineNetworksOptions) {
     this.#options = options;
   }
 
-  /** Makes it unless it is there; gives its id on the engine. */
-  make(network: EngineNetwork): Promise<string> {
-    const before = this.#making.get(network.Network);
-    if (before !== undefined) return before;
-    const making = this.#removal.then(() => this.#make(network));
-    this.#making.set(network.Network, making);
-    // The next one tries again, also when somebody else has removed it since.
-    const forget = () => void this.#making.delete(network.Network);
-    making.then(forget, forget);
-    return making;
+  /** Creates the network unless it exists, and returns its ID on the engine. */
+  ensure(network: EngineNetwork): Promise<string> {
+    const pending = this.#creating.get(network.Network);
+    if (pending !== undefined) return pending;
+    const creating = this.#removal.then(() => this.#create(network));
+    this.#creating.set(network.Network, creating);
+    // Do not cache the result: the next call must retry after a failure, or if the network was removed externally.
+    const forget = () => void this.#creating.delete(network.Network);
+    creating.then(forget, forget);
+    return creating;
   }
 
-  /** Removes those that the node has no part in, and no container that somebody started by hand, also a stopped one. Never rejects. */
-  removeOthers(isKnown: (id: NetworkId) => boolean): Promise<void> {
-    return this.#remove(async (network) => isKnown(idOf(network)) || (await this.#hasHandRun(network)));
+  /**
+   * Removes the networks that the node does not need and that no standalone container uses, whether running or stopped.
+   * Never rejects.
+   */
+  removeUnused(isNeeded: (id: NetworkId) => boolean): Promise<void> {
+    return this.#remove(
+      async (network) => isNeeded(clusterNetworkId(network)) || (await this.#hasStandaloneContainers(network)),
+    );
   }
 
-  /** As far as no container runs on them. Never rejects. */
+  /** Removes all cluster networks that have no running containers. Never rejects. */
   removeAll(): Promise<void> {
     return this.#remove(async () => false);
   }
 
-  /** Whether the engine has a network of this name or id that is its own. */
-  async isEngines(name: string): Promise<boolean> {
+  /** Returns whether the engine has a network with this name or ID that does not belong to the cluster. */
+  async isEngineOwned(name: string): Promise<boolean> {
     const found = await this.#find(name);
-    return found !== undefined && idOf(found) === '';
+    return found !== undefined && clusterNetworkId(found) === '';
   }
 
-  /** Those that are there, by their ids on the engine. */
+  /** Lists the cluster networks on the engine, keyed by their engine IDs. */
   async list(): Promise<ReadonlyMap<string, NetworkId>> {
-    return new Map((await this.#listed()).map((network) => [network.Id, idOf(network)]));
+    return new Map((await this.#listManaged()).map((network) => [network.Id, clusterNetworkId(network)]));
   }
 
-  /** Ids on the engine of those in which the cluster gives the addresses. */
-  async withDriver(): Promise<ReadonlySet<string>> {
+  /** Returns the engine IDs of the networks whose addresses the cluster allocates. */
+  async idsWithDriver(): Promise<ReadonlySet<string>> {
     const { driver } = this.#options;
-    return new Set((await this.#listed()).flatMap(({ Driver, Id }) => (Driver === driver ? Id : [])));
+    return new Set((await this.#listManaged()).flatMap(({ Driver, Id }) => (Driver === driver ? Id : [])));
   }
 
   async #find(name: string): Promise<ListedNetwork | undefined> {
     try {
-      return (await this.#call('GET', `/${pathPart(name)}`)) as ListedNetwork; // the shape is the Engine API's
+      return (await this.#call('GET', `/${encodePathSegment(name)}`)) as ListedNetwork; // The Engine API defines this shape.
     } catch (error) {
       if (error instanceof RucheError && error.kind === 'notFound') return undefined;
       throw error;
     }
   }
 
-  async #listed(): Promise<readonly ListedNetwork[]> {
+  async #listManaged(): Promise<readonly ListedNetwork[]> {
     const filters = JSON.stringify({ label: [NETWORK_OPTION] });
-    // The shape is the Engine API's.
+    // The Engine API defines this shape.
     return (await this.#call('GET', '', { filters })) as readonly ListedNetwork[];
   }
 
-  async #make(network: EngineNetwork): Promise<string> {
-    for (const other of await this.#listed()) {
-      if (idOf(other) === network.Network) return other.Id;
-      // Of one that the cluster has no more.
-      if (other.Name === network.Name) await this.#call('DELETE', `/${pathPart(other.Id)}`);
+  async #create(network: EngineNetwork): Promise<string> {
+    for (const other of await this.#listManaged()) {
+      if (clusterNetworkId(other) === network.Network) return other.Id;
+      // The name is taken by a leftover of a network that the cluster has deleted.
+      if (other.Name === network.Name) await this.#call('DELETE', `/${encodePathSegment(other.Id)}`);
     }
     const Labels = { [NETWORK_OPTION]: network.Network };
-    const of =
-      network.Driver === undefined ? this.#ofCluster(network) : await this.#ofNode(network.Driver, network.Internal);
-    const body = { Name: network.Name, CheckDuplicate: true, Attachable: true, Labels, ...of };
-    return ((await this.#call('POST', '/create', {}, body)) as { readonly Id: string }).Id; // the shape is the Engine API's
+    const config =
+      network.Driver === undefined
+        ? this.#swarmScopeConfig(network)
+        : await this.#localScopeConfig(network.Driver, network.Internal);
+    const body = { Name: network.Name, CheckDuplicate: true, Attachable: true, Labels, ...config };
+    return ((await this.#call('POST', '/create', {}, body)) as { readonly Id: string }).Id; // The Engine API defines this shape.
   }
 
-  #ofCluster({ Network, Name, Subnets }: EngineNetwork): object {
-    // An engine asks for addresses of that family in any case.
+  #swarmScopeConfig({ Network, Name, Subnets }: EngineNetwork): object {
+    // The engine always requests an IPv4 address.
     if (Subnets.every((subnet) => subnet.includes(':'))) throw nodeError('engine-needs-ipv4', { name: Name });
     const { driver } = this.#options;
-    const IPAM = { Driver: driver, Options: { [NETWORK_OPTION]: Network }, Config: Subnets.map(poolOf) };
+    const IPAM = { Driver: driver, Options: { [NETWORK_OPTION]: Network }, Config: Subnets.map(ipamPool) };
     return { Driver: driver, EnableIPv6: Subnets.some((subnet) => subnet.includes(':')), IPAM };
   }
 
-  /** The engine itself would take a network's settings from another one, but then no label of ours. */
-  async #ofNode({ Name, ConfigFrom, ...own }: NodeDriver, Internal = false): Promise<object> {
-    const { EnableIPv6, IPAM, Options } = ConfigFrom === undefined ? own : await this.#settings(ConfigFrom);
+  /**
+   * Resolves `ConfigFrom` here, because the engine does not allow labels on a network that it creates from a
+   * config-only network.
+   */
+  async #localScopeConfig({ Name, ConfigFrom, ...inlineSettings }: NodeDriver, Internal = false): Promise<object> {
+    const { EnableIPv6, IPAM, Options } = ConfigFrom === undefined ? inlineSettings : await this.#settings(ConfigFrom);
     return { Driver: Name, EnableIPv6, IPAM, Internal, Options };
   }
 
@@ -134,24 +145,25 @@ export class EngineNetworks {
     return found;
   }
 
-  #remove(isWanted: (network: ListedNetwork) => Promise<boolean>): Promise<void> {
+  #remove(shouldKeep: (network: ListedNetwork) => Promise<boolean>): Promise<void> {
     this.#removal = this.#removal.then(async () => {
       try {
-        for (const network of await this.#listed())
-          if (!(await isWanted(network))) await this.#call('DELETE', `/${pathPart(network.Id)}`).catch(ignoreUse);
+        for (const network of await this.#listManaged())
+          if (!(await shouldKeep(network)))
+            await this.#call('DELETE', `/${encodePathSegment(network.Id)}`).catch(ignoreEngineError);
       } catch (error) {
-        this.#options.log.warn({ error: messageOf(error) }, 'networks left on the engine');
+        this.#options.log.warn({ error: messageOf(error) }, 'failed to remove unused networks from the engine');
       }
     });
     return this.#removal;
   }
 
-  /** One that is started again must find its network. */
-  async #hasHandRun({ Id, Name }: ListedNetwork): Promise<boolean> {
+  /** Includes stopped containers, because they need their network when they are restarted. */
+  async #hasStandaloneContainers({ Id, Name }: ListedNetwork): Promise<boolean> {
     const query = { all: 'true', filters: JSON.stringify({ network: [Id, Name] }) };
     const call = { method: 'GET', path: '/containers/json', query, timeoutMs: TIMEOUT_MS } as const;
     const found = await this.#options.connection.call({ ...call, signal: AbortSignal.timeout(TIMEOUT_MS) });
-    const containers = found as ReadonlyArray<Pick<ListedNetwork, 'Labels'>>; // the shape is the Engine API's
+    const containers = found as ReadonlyArray<Pick<ListedNetwork, 'Labels'>>; // The Engine API defines this shape.
     return containers.some(({ Labels }) => Labels?.[TASK_ID_LABEL] === undefined);
   }
 
@@ -169,17 +181,19 @@ export class EngineNetworks {
   }
 }
 
-function idOf({ Labels }: ListedNetwork): NetworkId {
-  return (Labels?.[NETWORK_OPTION] ?? '') as NetworkId; // made as one above
+function clusterNetworkId({ Labels }: ListedNetwork): NetworkId {
+  return (Labels?.[NETWORK_OPTION] ?? '') as NetworkId; // The label was set from a NetworkId at creation.
 }
 
-/** With the gateway that people see; the nodes have addresses of their own. */
-function poolOf(Subnet: string): object {
+/** Returns the IPAM pool with the gateway that users see. Each node has its own address in the subnet. */
+function ipamPool(Subnet: string): object {
   const prefix = parsePrefix(Subnet);
   return { Subnet, ...(prefix && { Gateway: formatAddress({ family: prefix.family, value: prefix.base + 1n }) }) };
 }
 
-/** A container that is stopping is still on it, or somebody else was faster. The next change tries again. */
-function ignoreUse(error: unknown): void {
+/**
+ * Removal fails if a stopping container is still attached or the network was already removed. The next change retries.
+ */
+function ignoreEngineError(error: unknown): void {
   if (!(error instanceof RucheError)) throw error;
 }

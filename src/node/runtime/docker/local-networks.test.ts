@@ -10,32 +10,32 @@ const settings = {
   Options: { parent: 'eth0' },
 };
 
-/** An engine with these networks, and what it was asked to make. */
+/** Creates a fake engine with the given networks, and records the create requests that it receives. */
 function engineWith(...networks: ReadonlyArray<{ readonly Name: string }>) {
-  const made: unknown[] = [];
+  const created: unknown[] = [];
   const call = async ({ method, path, body }: { method: string; path: string; body?: unknown }) => {
     if (path === '/networks') return [];
-    if (method === 'POST') return { Id: `made${made.push(body)}` };
+    if (method === 'POST') return { Id: `made${created.push(body)}` };
     const found = networks.find(({ Name }) => path === `/networks/${Name}`);
-    if (found === undefined) throw engineError('engine-said-not-found', { text: 'no such network' });
+    if (found === undefined) throw engineError('engine-returned-not-found', { text: 'no such network' });
     return found;
   };
   const connection = { call } as unknown as EngineConnection;
-  return { made, networks: new EngineNetworks({ connection, driver: 'ruche', log: undefined as never }) };
+  return { created, networks: new EngineNetworks({ connection, driver: 'ruche', log: undefined as never }) };
 }
 
 const vlan = { Network, Name: 'vlan', Subnets: [], Internal: false, Driver: { Name: 'macvlan', ConfigFrom: 'config' } };
 
-test('a network that each node has for itself is made with the settings of this one', async () => {
-  const { made, networks } = engineWith({ Name: 'config', ConfigOnly: true, ...settings } as { Name: string });
-  await networks.make(vlan);
-  expect(made).toEqual([
+test("creates a node-local network with the settings of this node's config-only network", async () => {
+  const { created, networks } = engineWith({ Name: 'config', ConfigOnly: true, ...settings } as { Name: string });
+  await networks.ensure(vlan);
+  expect(created).toEqual([
     expect.objectContaining({ Name: 'vlan', Driver: 'macvlan', ...settings, Labels: { 'ruche.network': Network } }),
   ]);
 });
 
-test('a node without these settings says which network it lacks', async () => {
+test('names the missing config-only network in the error', async () => {
   const missing = 'configuration network "config" does not exist on this node';
-  await expect(engineWith().networks.make(vlan)).rejects.toThrow(missing);
-  await expect(engineWith({ Name: 'config' }).networks.make(vlan)).rejects.toThrow(missing);
+  await expect(engineWith().networks.ensure(vlan)).rejects.toThrow(missing);
+  await expect(engineWith({ Name: 'config' }).networks.ensure(vlan)).rejects.toThrow(missing);
 });

@@ -3,11 +3,11 @@ import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import type { EngineConnection } from '../../../engine/docker/index.ts';
 import { engineError } from '../../../engine/index.ts';
 import type { Log } from '../../context.ts';
-import { startMissed } from './missed-starts.ts';
+import { retryMissedStarts } from './missed-starts.ts';
 
-test('what an engine could not start with itself for want of its networks is started, as soon as they can be had', async () => {
-  const container = (Name: string, why: string) => ({
-    State: { Running: false, Error: why },
+test('starts containers that failed at engine startup for lack of the network driver, once networks are available', async () => {
+  const container = (Name: string, reason: string) => ({
+    State: { Running: false, Error: reason },
     HostConfig: { RestartPolicy: { Name } },
   });
   const containers: Readonly<Record<string, ReturnType<typeof container>>> = {
@@ -25,12 +25,12 @@ test('what an engine could not start with itself for want of its networks is sta
     if (clock.now() < 10_000) throw new Error('no manager yet');
     started.push(id);
   };
-  let isOver = false;
+  let isDone = false;
   const options = { connection: { call }, driver: 'ruche-1', networks: async () => ['n1'], clock, log: {} as Log };
-  const done = startMissed({ ...options, signal: new AbortController().signal }).then(() => {
-    isOver = true;
+  const done = retryMissedStarts({ ...options, signal: new AbortController().signal }).then(() => {
+    isDone = true;
   });
-  while (!isOver) {
+  while (!isDone) {
     await new Promise((resolve) => setImmediate(resolve));
     clock.advance(1000);
   }

@@ -7,173 +7,191 @@ import type { Log } from '../../context.ts';
 import { nodeError } from '../../errors.ts';
 import type { AttachmentPort } from '../node-engine.ts';
 
-/** The managers tell of a new address within a second; the engine itself gives up after 30. */
+/** The managers normally announce a new address within a second. The engine's own driver timeout is 30 s. */
 const JOIN_TIMEOUT_MS = 15_000;
-/** Twice as long as an engine waits for what a container needs: one that is not there by then has ended, or never began. */
-const GONE_AFTER_MS = 60_000;
-/** Between two looks while something is not as it should be, ms. */
-const LOOK_EVERY_MS = 5_000;
+/** Twice the engine's driver timeout. A container that is not running by then has exited or never started. */
+const MISSING_TIMEOUT_MS = 60_000;
+/** Retry interval while the managers' view differs from the engine's, in milliseconds. */
+const RECONCILE_INTERVAL_MS = 5_000;
 
-/** Of a container's id, as it is in its hostname. */
+/** Length of a short container ID, as used in the container's hostname. */
 const SHORT_ID_LENGTH = 12;
 
-/** A container that runs, as its engine tells of it. */
+/** A running container, as reported by the engine. */
 export interface NamedContainer {
   readonly id: string;
-  /** What others call it, by each of its addresses. */
+  /** The container's DNS names, keyed by address. */
   readonly names: ReadonlyMap<string, readonly string[]>;
-  /** Whom its node asks for other names, where it was given any. */
+  /** Upstream servers that the node's DNS server uses for this container, if any are configured. */
   readonly nameServers?: readonly string[] | undefined;
 }
 
-export interface HandRunOptions {
-  readonly networks: Pick<NodeNetworks, 'joined' | 'handRun'>;
-  /** Whom to ask for addresses; absent in no swarm. */
+export interface StandaloneContainersOptions {
+  readonly networks: Pick<NodeNetworks, 'waitForJoin' | 'standaloneEndpoints'>;
+  /** Returns the client that requests addresses from the managers, or undefined if the node is not in a swarm. */
   readonly attachments: () => AttachmentPort | undefined;
-  /** Told of an address that is about to have its next container. */
-  readonly onTake: (address: string) => void;
+  /** Called just before an address is assigned to a new container. */
+  readonly onAllocate: (address: string) => void;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-interface Given {
+interface Attachment {
   readonly taskId: TaskId;
   readonly addresses: readonly string[];
 }
 
 /**
- * The containers of this node that people start by hand on networks of the cluster. Each has an address of the cluster from before it starts until it
- * has left; while it runs, the cluster knows what it is called.
+ * Manages this node's standalone containers on cluster networks. Each container holds a cluster address from before it
+ * starts until it disconnects. While it runs, its DNS names are reported to the managers.
  */
-export class HandRunContainers {
-  readonly #options: HandRunOptions;
-  /** What of both families was given to the endpoint that an engine makes in a network now. It makes one at a time there. */
-  readonly #halfAsked = new Map<string, Given>();
-  /** Have addresses, and did not run yet. */
+export class StandaloneContainers {
+  readonly #options: StandaloneContainersOptions;
+  /**
+   * The latest attachment per network. The engine requests IPv4 and IPv6 addresses separately, and creates only one
+   * endpoint at a time in a network.
+   */
+  readonly #lastAttachment = new Map<string, Attachment>();
+  /** Attachments that have addresses but whose containers have not been seen running yet. */
   readonly #starting = new Set<TaskId>();
-  /** Left, whatever the node is still told. */
-  readonly #left = new Set<TaskId>();
+  /** Attachments that were detached but may still appear in the node's endpoint records. */
+  readonly #detached = new Set<TaskId>();
   readonly #missingSince = new Map<TaskId, Instant>();
-  /** By address; nothing before the engine has told. */
+  /** Running containers by address. Undefined until the engine's first report. */
   #running: ReadonlyMap<string, NamedContainer> | undefined;
-  #isLooking = false;
-  #cancelLook: Cancel = () => undefined;
+  #isReconciling = false;
+  #cancelRetry: Cancel = () => undefined;
 
-  constructor(options: HandRunOptions) {
+  constructor(options: StandaloneContainersOptions) {
     this.#options = options;
   }
 
-  /** An address in a subnet, with its prefix length; rejects when the cluster has none to give, or a wanted one is somebody's. */
-  async takeAddress({ network, subnet }: EngineSubnet, wanted: string | undefined): Promise<string> {
-    if (wanted !== undefined) await this.#makeFree(wanted);
-    const isOfSubnet = (address: string) => address.includes(':') === subnet.includes(':');
-    const before = this.#halfAsked.get(network);
-    this.#halfAsked.delete(network);
-    const own = before?.addresses.find(isOfSubnet);
-    if (before === undefined || own === undefined || !subnet.includes(':')) {
-      const given = await this.#attach(network, wanted === undefined ? [] : [wanted]);
-      this.#halfAsked.set(network, given);
-      return given.addresses.find(isOfSubnet) ?? '';
+  /**
+   * Allocates an address in the subnet and returns it with its prefix length. Rejects if the subnet is exhausted or the
+   * requested address is in use.
+   */
+  async takeAddress({ network, subnet }: EngineSubnet, requested: string | undefined): Promise<string> {
+    if (requested !== undefined) await this.#reclaim(requested);
+    const isSameFamily = (address: string) => address.includes(':') === subnet.includes(':');
+    const previous = this.#lastAttachment.get(network);
+    this.#lastAttachment.delete(network);
+    const allocated = previous?.addresses.find(isSameFamily);
+    if (previous === undefined || allocated === undefined || !subnet.includes(':')) {
+      const attachment = await this.#attach(network, requested === undefined ? [] : [requested]);
+      this.#lastAttachment.set(network, attachment);
+      return attachment.addresses.find(isSameFamily) ?? '';
     }
-    if (wanted === undefined || bare(own) === wanted) return own;
-    // An engine tells of the second chosen address only now: the first one is kept.
-    await this.#detach(before.taskId);
-    const others = before.addresses.filter((address) => !isOfSubnet(address)).map(bare);
-    const given = await this.#attach(network, [...others, wanted]);
-    return given.addresses.find(isOfSubnet) ?? '';
+    if (requested === undefined || stripPrefixLength(allocated) === requested) return allocated;
+    // The engine reveals the requested IPv6 address only now. Attach again with both addresses, keeping the first.
+    await this.#detach(previous.taskId);
+    const others = previous.addresses.filter((address) => !isSameFamily(address)).map(stripPrefixLength);
+    const attachment = await this.#attach(network, [...others, requested]);
+    return attachment.addresses.find(isSameFamily) ?? '';
   }
 
-  /** Who ended without a word, as when its engine was killed, has no address any more. */
-  async #makeFree(address: string): Promise<void> {
+  /**
+   * Frees an address whose container exited without releasing it, for example because the engine was killed. Throws if
+   * the address is still in use.
+   */
+  async #reclaim(address: string): Promise<void> {
     const task = this.#taskAt(address);
-    const isGone = this.#running !== undefined && !this.#running.has(address);
-    if (task !== undefined && (this.#starting.has(task.ID) || !isGone)) throw nodeError('address-in-use');
+    const hasExited = this.#running !== undefined && !this.#running.has(address);
+    if (task !== undefined && (this.#starting.has(task.ID) || !hasExited)) throw nodeError('address-in-use');
     if (task !== undefined) await this.#detach(task.ID);
-    this.#options.onTake(address);
+    this.#options.onAllocate(address);
   }
 
-  /** Also one that was never taken. */
+  /** Releases an address. Does nothing if it was never allocated. */
   async releaseAddress(address: string): Promise<void> {
     const task = this.#taskAt(address);
     if (task !== undefined) await this.#detach(task.ID);
   }
 
-  /** All that run, whenever that changed. */
-  note(containers: Iterable<NamedContainer>): void {
+  /** Replaces the set of running containers. Call it after every change. */
+  setRunning(containers: Iterable<NamedContainer>): void {
     const running = new Map<string, NamedContainer>();
-    for (const one of containers) for (const address of one.names.keys()) running.set(address, one);
+    for (const container of containers) for (const address of container.names.keys()) running.set(address, container);
     this.#running = running;
-    this.look();
+    this.reconcile();
   }
 
-  /** Sees to it that the cluster knows those that run, and has back the addresses of those that are gone. */
-  look(): void {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    this.#cancelLook();
-    void this.#look().then((isDone) => {
-      this.#isLooking = false;
-      if (!isDone) this.#cancelLook = this.#options.clock.after(LOOK_EVERY_MS, () => this.look());
+  /**
+   * Reports running containers to the managers and releases the addresses of exited ones. Retries until nothing is left
+   * to do.
+   */
+  reconcile(): void {
+    if (this.#isReconciling) return;
+    this.#isReconciling = true;
+    this.#cancelRetry();
+    void this.#reconcileOnce().then((isDone) => {
+      this.#isReconciling = false;
+      if (!isDone) this.#cancelRetry = this.#options.clock.after(RECONCILE_INTERVAL_MS, () => this.reconcile());
     });
   }
 
   close(): void {
-    this.#cancelLook();
+    this.#cancelRetry();
     this.#running = undefined;
   }
 
   #taskAt(address: string): TaskInNetwork | undefined {
     return this.#options.networks
-      .handRun()
-      .find(({ ID, Addresses }) => !this.#left.has(ID) && Addresses.some((one) => bare(one) === address));
+      .standaloneEndpoints()
+      .find(
+        ({ ID, Addresses }) => !this.#detached.has(ID) && Addresses.some((cidr) => stripPrefixLength(cidr) === address),
+      );
   }
 
-  async #attach(network: string, addresses: readonly string[]): Promise<Given> {
+  async #attach(network: string, addresses: readonly string[]): Promise<Attachment> {
     const { attachments, clock, networks } = this.#options;
     const port = attachments();
-    if (port === undefined) throw managerError('network-attach-failed', { why: 'this node is in no swarm' });
-    const id = network as NetworkId; // the network was made with it
-    const given = await port.attach({ network: id, addresses });
-    this.#starting.add(given.taskId);
+    if (port === undefined) throw managerError('network-attach-failed', { reason: 'this node is not part of a swarm' });
+    const id = network as NetworkId; // The engine network was created with this ID as an option.
+    const attachment = await port.attach({ network: id, addresses });
+    this.#starting.add(attachment.taskId);
     try {
       const limit = { timeoutMs: JOIN_TIMEOUT_MS, what: 'joining the network' };
-      await withTimeoutSignal(clock, limit, (signal) => networks.joined(given.taskId, [id], signal));
+      await withTimeoutSignal(clock, limit, (signal) => networks.waitForJoin(attachment.taskId, [id], signal));
     } catch (error) {
-      await this.#detach(given.taskId);
+      await this.#detach(attachment.taskId);
       throw error;
     }
-    return given;
+    return attachment;
   }
 
   async #detach(taskId: TaskId): Promise<void> {
     this.#starting.delete(taskId);
     await this.#options.attachments()?.detach(taskId);
-    this.#left.add(taskId);
+    this.#detached.add(taskId);
   }
 
-  /** Whether all is as it should be. */
-  async #look(): Promise<boolean> {
+  /** Returns true if the managers' view already matched the engine's. */
+  async #reconcileOnce(): Promise<boolean> {
     const { clock, log, networks } = this.#options;
-    const tasks = networks.handRun();
+    const tasks = networks.standaloneEndpoints();
     const ids = new Set(tasks.map(({ ID }) => ID));
-    for (const id of this.#left) if (!ids.has(id)) this.#left.delete(id);
+    for (const id of this.#detached) if (!ids.has(id)) this.#detached.delete(id);
     for (const id of this.#missingSince.keys()) if (!ids.has(id)) this.#missingSince.delete(id);
-    for (const { ID, Addresses } of tasks) if (this.#running?.has(bare(Addresses[0] ?? ''))) this.#starting.delete(ID);
+    for (const { ID, Addresses } of tasks)
+      if (this.#running?.has(stripPrefixLength(Addresses[0] ?? ''))) this.#starting.delete(ID);
     let isDone = true;
     for (const task of tasks) {
-      if (this.#running === undefined || this.#left.has(task.ID)) continue;
-      const address = bare(task.Addresses[0] ?? '');
+      if (this.#running === undefined || this.#detached.has(task.ID)) continue;
+      const address = stripPrefixLength(task.Addresses[0] ?? '');
       const container = this.#running.get(address);
-      if (container !== undefined && isKnown(task, container, address)) {
+      if (container !== undefined && isUpToDate(task, container, address)) {
         this.#missingSince.delete(task.ID);
         continue;
       }
       isDone = false;
       try {
         if (container !== undefined) await this.#describe(task, container, address);
-        else await this.#endIfGone(task, clock.now());
+        else await this.#detachIfMissing(task, clock.now());
       } catch (error) {
-        log.debug({ taskId: task.ID, error: messageOf(error) }, 'container by hand not told to the managers');
+        log.debug(
+          { taskId: task.ID, error: messageOf(error) },
+          'failed to report standalone container to the managers',
+        );
       }
     }
     return isDone;
@@ -186,15 +204,15 @@ export class HandRunContainers {
     await this.#options.attachments()?.describe({ ...named, ...(nameServers !== undefined && { nameServers }) });
   }
 
-  async #endIfGone({ ID }: TaskInNetwork, now: Instant): Promise<void> {
+  async #detachIfMissing({ ID }: TaskInNetwork, now: Instant): Promise<void> {
     const since = this.#missingSince.get(ID) ?? now;
     this.#missingSince.set(ID, since);
-    if (now - since >= GONE_AFTER_MS) await this.#detach(ID);
+    if (now - since >= MISSING_TIMEOUT_MS) await this.#detach(ID);
   }
 }
 
-/** Whether the managers know of it what there is to know. */
-function isKnown(
+/** Returns whether the managers have the container's current ID, DNS names and DNS servers. */
+function isUpToDate(
   { Container, Names = [], NameServers }: TaskInNetwork,
   { id, names, nameServers }: NamedContainer,
   address: string,
@@ -206,6 +224,6 @@ function isKnown(
   );
 }
 
-function bare(address: string): string {
+function stripPrefixLength(address: string): string {
   return address.split('/')[0] ?? '';
 }

@@ -4,18 +4,23 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { ConfigNetworks } from './config-networks.ts';
 
-test('networks that are made and removed at once are all kept, and one refusal holds up no other', async () => {
+test('persists all concurrent changes, and a rejected change does not block the others', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-config-networks-'));
   onTestFinished(() => rm(directory, { recursive: true }));
   const path = join(directory, 'networks.json');
   const store = await ConfigNetworks.open(path);
-  const make = (Name: string) =>
+  const create = (Name: string) =>
     store.change((all) => {
       if (all.some(({ Spec }) => Spec.Name === Name)) throw new Error('taken');
       return [...all, { Created: '', Spec: { Name } }];
     });
-  const made = await Promise.allSettled([make('first'), make('a-much-longer-name'), make('first'), make('third')]);
-  expect(made.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled', 'rejected', 'fulfilled']);
-  const again = await ConfigNetworks.open(path);
-  expect(again.all.map(({ Spec }) => Spec.Name)).toEqual(['first', 'a-much-longer-name', 'third']);
+  const results = await Promise.allSettled([
+    create('first'),
+    create('a-much-longer-name'),
+    create('first'),
+    create('third'),
+  ]);
+  expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled', 'rejected', 'fulfilled']);
+  const reopened = await ConfigNetworks.open(path);
+  expect(reopened.all.map(({ Spec }) => Spec.Name)).toEqual(['first', 'a-much-longer-name', 'third']);
 });

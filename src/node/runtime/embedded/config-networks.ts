@@ -5,7 +5,7 @@ import type { NetworkSettings } from '../../../model/index.ts';
 import { replaceFile } from '../../../os/index.ts';
 import { nodeError } from '../../errors.ts';
 
-/** Networks of settings alone that people made on this node, in a file of its own. */
+/** Stores the config-only networks that users created on this node in a JSON file. */
 export class ConfigNetworks implements ConfigNetworkStore {
   readonly #path: string;
   #networks: readonly ConfigNetwork[];
@@ -21,7 +21,7 @@ export class ConfigNetworks implements ConfigNetworkStore {
       if (error.code === 'ENOENT') return '[]';
       throw error;
     });
-    return new ConfigNetworks(path, JSON.parse(text) as readonly ConfigNetwork[]); // as `change` wrote it
+    return new ConfigNetworks(path, JSON.parse(text) as readonly ConfigNetwork[]); // Written by `change`.
   }
 
   get all(): readonly ConfigNetwork[] {
@@ -37,7 +37,7 @@ export class ConfigNetworks implements ConfigNetworkStore {
     return this.#mutex.run(change);
   }
 
-  /** Of the network with this name; refuses where there is none. */
+  /** Returns the settings of the named config-only network. Throws if it does not exist. */
   settingsOf(name: string): NetworkSettings {
     const found = this.#networks.find(({ Spec }) => Spec.Name === name);
     if (found === undefined) throw nodeError('network-config-missing', { name });

@@ -13,24 +13,28 @@ import type { ImageArchives } from '../../../engine/index.ts';
 import { NodeBridges } from '../../../network/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
 import type { NodeEngine } from '../node-engine.ts';
-import { openTunnelKeys, type RunShort, reached } from '../node-networks.ts';
-import { lackOfNetworks } from '../relayed-networks.ts';
+import { type CommandRunner, hostRoutes, openTunnelKeys } from '../node-networks.ts';
+import { overlayUnsupportedReason } from '../relayed-networks.ts';
 import { ConfigNetworks } from './config-networks.ts';
 import { embeddedInfo } from './engine-info.ts';
 import { localImages } from './local-images.ts';
 import { taskNamespaces } from './task-namespaces.ts';
 
-/** Opens the embedded engine over the daemon's directories: what earlier daemons left is adopted before this resolves. */
+/**
+ * Opens the embedded engine in the daemon's directories. Containers left by an earlier daemon are adopted before the
+ * promise resolves.
+ */
 export async function openEmbedded(context: EngineContext): Promise<NodeEngine> {
   const { configuration, clock, random, log, version } = context;
   const { stateDirectory, sharedImages, insecureRegistries, registryMirrors } = configuration;
   const watchers = new Set<(event: ApiEvent) => void>();
-  // The engine needs its images to open, and they need to know what runs: the first question comes after both are there.
+  // The engine needs the image store to open, and the image store queries the engine for running containers. The first
+  // query happens after both exist.
   const opened: { engine?: EmbeddedEngine } = {};
   const images = await openImages({
     ...(sharedImages === ''
       ? { directory: join(stateDirectory, 'images') }
-      : { directory: sharedImages, sharedAs: ownerOf(stateDirectory) }),
+      : { directory: sharedImages, sharedAs: ownerName(stateDirectory) }),
     registries: {
       insecureRegistries,
       mirrors: registryMirrors,
@@ -54,31 +58,31 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
     version,
     labels: configuration.labels,
     apiSocket: resolvePath(configuration.socket),
-    cgroupParent: ownerOf(stateDirectory),
+    cgroupParent: ownerName(stateDirectory),
     bootIdFile: configuration.bootIdFile,
   });
   opened.engine = engine;
   await images.collectGarbage();
-  const owner = ownerOf(stateDirectory);
-  const run: RunShort = (...program) => engine.runProgram(...program);
+  const owner = ownerName(stateDirectory);
+  const run: CommandRunner = (...program) => engine.runProgram(...program);
   const { runDirectory, publishAddresses } = configuration;
   const namespaces = { run, owner, runDirectory, publishAddresses, clock, log };
-  const lack = lackOfNetworks();
-  if (lack !== undefined)
+  const unsupportedReason = overlayUnsupportedReason();
+  if (unsupportedReason !== undefined)
     log.warn(
-      { why: lack },
-      'no overlay networks, published ports hide their clients, and tasks reach nothing beyond this node',
+      { reason: unsupportedReason },
+      'overlay networks are unavailable, published ports will not preserve client IP addresses, and tasks cannot reach other hosts',
     );
-  const tunnelKeys = lack === undefined ? await openTunnelKeys(namespaces) : undefined;
+  const tunnelKeys = unsupportedReason === undefined ? await openTunnelKeys(namespaces) : undefined;
   const configNetworks = await ConfigNetworks.open(join(stateDirectory, 'config-networks.json'));
   const bridges = await NodeBridges.open(join(stateDirectory, 'bridges.json'), {
     settingsOf: (name) => configNetworks.settingsOf(name),
-    reached,
+    hostRoutes,
     log,
   });
   return {
     engine,
-    archives: archivesOf(images),
+    archives: imageArchives(images),
     apiBackend: createEmbeddedBackend(engine, localImages(images), configNetworks),
     info: {
       info: () => embeddedInfo({ engine, images, configuration, version, now: clock.now() }),
@@ -92,7 +96,7 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
       },
     },
     components: engine.components,
-    network: taskNamespaces({ ...namespaces, engine, lack, tunnelKeys, configNetworks, bridges }),
+    network: taskNamespaces({ ...namespaces, engine, unsupportedReason, tunnelKeys, configNetworks, bridges }),
     close: async () => {
       await engine.close();
       await images.close();
@@ -100,34 +104,37 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
   };
 }
 
-function archivesOf(images: Images): ImageArchives {
+function imageArchives(images: Images): ImageArchives {
   return {
     async *saveImage(reference, signal) {
       yield* images.save([reference], signal);
     },
     loadImages: async (archive, signal) => {
-      await images.load(buffersOf(archive), { signal });
+      await images.load(toBuffers(archive), { signal });
     },
   };
 }
 
-async function* buffersOf(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
-  for await (const { buffer, byteOffset, byteLength } of pieces) yield Buffer.from(buffer, byteOffset, byteLength);
+async function* toBuffers(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
+  for await (const { buffer, byteOffset, byteLength } of chunks) yield Buffer.from(buffer, byteOffset, byteLength);
 }
 
-/** Names what a daemon makes: those with different state directories on one machine keep their groups and namespaces apart. */
-export function ownerOf(stateDirectory: string): string {
+/**
+ * Returns the prefix for the host resources that a daemon creates. Daemons with different state directories on one host
+ * get separate cgroups and namespaces.
+ */
+export function ownerName(stateDirectory: string): string {
   if (stateDirectory === '/var/lib/ruche') return 'ruche';
   return `ruche-${createHash('sha256').update(stateDirectory).digest('hex').slice(0, 12)}`;
 }
 
 /**
- * What of the run directory is the engine's own. An engine ends what runs below it that it does not know: one directory for all
- * would make the containers of another state directory strays.
+ * Returns the engine's subdirectory of the run directory. An engine kills unknown containers under its directory, so a
+ * shared directory would make it kill the containers of other daemons.
  */
 export function engineRunDirectory(directories: Pick<NodeConfig, 'stateDirectory' | 'runDirectory'>): string {
   const { stateDirectory, runDirectory } = directories;
-  return join(runDirectory, ownerOf(stateDirectory).replace('ruche', 'engine'));
+  return join(runDirectory, ownerName(stateDirectory).replace('ruche', 'engine'));
 }
 
 function imageMessage({ action, actor, name }: ImageEvent, now: number): ApiEvent {

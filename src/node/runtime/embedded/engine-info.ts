@@ -6,7 +6,7 @@ import type { Images } from '../../../engine/embedded/images/index.ts';
 import type { EmbeddedEngine } from '../../../engine/embedded/index.ts';
 import type { NodeConfig } from '../../context.ts';
 
-/** An engine answers about itself from memory; longer means that it hangs. */
+/** The engine answers from memory, so a longer delay means that it is hung. */
 const DESCRIBE_TIMEOUT_MS = 5_000;
 
 interface InfoSource {
@@ -17,7 +17,7 @@ interface InfoSource {
   readonly now: number;
 }
 
-/** `GET /info` of the embedded engine: what is true of it, in the fields that clients of Docker read. */
+/** Builds the `GET /info` response for the embedded engine, using the fields that Docker clients read. */
 export async function embeddedInfo({ engine, images, configuration, version, now }: InfoSource): Promise<EngineInfo> {
   const node = await engine.describe(AbortSignal.timeout(DESCRIBE_TIMEOUT_MS));
   const containers = engine.listContainerSummaries({ all: true, filters: {} });
@@ -65,13 +65,16 @@ export async function embeddedInfo({ engine, images, configuration, version, now
     LiveRestoreEnabled: true,
     Isolation: '',
     InitBinary: 'catatonit',
-    // Where Docker shows the commit that its release was built with, clients print what they find.
+    // Docker reports a commit hash here. Clients print any value, so the version is used.
     RuncCommit: { ID: runcVersion, Expected: runcVersion },
     SecurityOptions: engine.host.securityOptions,
   };
 }
 
-/** Stays the same for a machine and a state directory, and tells nothing of either. A UUID, as Docker's, of version 8: made by a rule of ours. */
+/**
+ * Returns an ID that is stable for a hostname and state directory without revealing either. Like Docker's, it is a
+ * UUID; it uses version 8 (custom).
+ */
 export function machineId(stateDirectory: string, hostname: string): string {
   const digest = createHash('sha256').update(`ruche ${hostname} ${stateDirectory}`).digest('hex');
   return digest.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*$/, '$1-$2-8$3-a$4-$5');

@@ -1,7 +1,7 @@
 import type { LocalImages } from '../../../api/engine/index.ts';
 import type { Images } from '../../../engine/embedded/images/index.ts';
 
-/** The embedded engine's images as the API shows them. */
+/** Adapts the embedded engine's image store to the API's `LocalImages` interface. */
 export function localImages(images: Images): LocalImages {
   return {
     list: (filters) => images.list(filters),
@@ -11,13 +11,13 @@ export function localImages(images: Images): LocalImages {
     tag: (reference, target) => images.tag(reference, target),
     remove: (reference, options) => images.remove(reference, options),
     pull: (reference, { registryAuth, platform, signal }) =>
-      lines(async (emit) => {
+      streamProgress(async (emit) => {
         const credentials = registryAuth === undefined ? {} : { credentials: { RegistryAuth: registryAuth } };
-        const chosen = platform === undefined ? {} : { platform };
-        await images.pull(reference, { ...credentials, ...chosen, onProgress: emit, signal });
+        const platformOption = platform === undefined ? {} : { platform };
+        await images.pull(reference, { ...credentials, ...platformOption, onProgress: emit, signal });
       }),
     import: (archive, { reference, message, changes, platform, signal }) =>
-      lines(async (emit) => {
+      streamProgress(async (emit) => {
         const id = await images.import(archive, {
           ...(reference !== undefined && { reference }),
           ...(message !== undefined && { message }),
@@ -28,7 +28,7 @@ export function localImages(images: Images): LocalImages {
         emit({ status: id });
       }),
     load: (archive, { quiet, signal }) =>
-      lines(async (emit) => {
+      streamProgress(async (emit) => {
         await images.load(archive, {
           signal,
           onProgress: (line) => (quiet && line.stream === undefined ? undefined : emit(line)),
@@ -43,29 +43,32 @@ export function localImages(images: Images): LocalImages {
   };
 }
 
-/** Lines that wait for a client that reads slowly. Beyond it, updates of a bar are left out; the next one says more anyway. */
-const MAX_WAITING_LINES = 1024;
+/**
+ * Limit on lines buffered for a slow client. Beyond it, progress bar updates are dropped, because later ones supersede
+ * them.
+ */
+const MAX_BUFFERED_LINES = 1024;
 
-/** The lines that some work tells of as it goes, as they come; ends or fails with the work. */
-export async function* lines<T extends { readonly progressDetail?: object }>(
+/** Runs `work` and yields the lines that it emits. The generator finishes or throws when `work` does. */
+export async function* streamProgress<T extends { readonly progressDetail?: object }>(
   work: (emit: (line: T) => void) => Promise<void>,
 ): AsyncGenerator<T> {
-  const waiting: T[] = [];
+  const buffered: T[] = [];
   let wake: () => void = () => undefined;
   let ended = false;
   const emit = (line: T): void => {
-    if (waiting.length >= MAX_WAITING_LINES && line.progressDetail !== undefined) return;
-    waiting.push(line);
+    if (buffered.length >= MAX_BUFFERED_LINES && line.progressDetail !== undefined) return;
+    buffered.push(line);
     wake();
   };
   const done = work(emit).finally(() => {
     ended = true;
     wake();
   });
-  // Whoever stops reading early leaves the work to its own signal; its failure is told where it is awaited below, or to nobody.
+  // If the consumer stops early, only the work's own signal cancels it. Prevent an unhandled rejection in that case.
   done.catch(() => undefined);
   for (;;) {
-    const line = waiting.shift();
+    const line = buffered.shift();
     if (line !== undefined) yield line;
     else if (ended) return await done;
     else {

@@ -1,87 +1,98 @@
-import { type AgentNetwork, type DataPlane, portsOf, type TaskNetwork } from '../../../agent/index.ts';
+import { type AgentNetwork, type DataPlane, publishedPorts, type TaskNetwork } from '../../../agent/index.ts';
 import { messageOf } from '../../../base/index.ts';
-import { isId, type NetworkFact, type TaskId } from '../../../model/index.ts';
-import { aloneTasks, DeviceLinks, type NodeBridges } from '../../../network/index.ts';
+import { type EndpointRecord, isId, type TaskId } from '../../../model/index.ts';
+import { DeviceLinks, type NodeBridges, recoverDefaultBridgeAddresses } from '../../../network/index.ts';
 import { type OpenNetworksOptions, openNetworks } from '../node-networks.ts';
 import {
   addressesOfTasks,
   type Containers,
-  containersOfTasks,
+  listTaskContainers,
   portsOfTasks,
+  requireNetwork,
   requireNoOverlay,
-  toldNetwork,
 } from '../task-containers.ts';
 import type { ConfigNetworks } from './config-networks.ts';
 
 export interface TaskNamespacesOptions extends Omit<OpenNetworksOptions, 'left'> {
   readonly engine: Containers;
   readonly configNetworks: Pick<ConfigNetworks, 'settingsOf'>;
-  readonly bridges: Pick<NodeBridges, 'complete' | 'confirm' | 'durable'>;
+  readonly bridges: Pick<NodeBridges, 'addBridgeRecords' | 'confirm' | 'flush'>;
 }
 
-/** A network namespace of its own for each task, joined to the task's networks. */
+/** Gives each task its own network namespace, connected to the task's networks. */
 export function taskNamespaces({ engine, configNetworks, bridges, ...options }: TaskNamespacesOptions): AgentNetwork {
   const prefix = `${options.owner}-`;
   const listTasks = async () => {
-    const ours = (await list()).filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length));
-    // Brands what this function named after a task.
-    return ours.filter(isId).map((id) => id as TaskId);
+    const suffixes = (await list()).filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length));
+    // These namespaces were named after task IDs.
+    return suffixes.filter(isId).map((id) => id as TaskId);
   };
-  const left = async () => {
+  const findLeftovers = async () => {
     const tasks = await listTasks();
-    const containers = await containersOfTasks(engine);
-    const promised = addressesOfTasks(containers);
-    const ports = portsOfTasks(containers, portsOf);
-    if (tasks.length === 0) return { alone: new Map(), ...ports, promised };
-    const there = new Set(tasks);
-    // A link may have been broken meanwhile, and a task may have one before it has a container.
+    const containers = await listTaskContainers(engine);
+    const recoveredAddresses = addressesOfTasks(containers);
+    const ports = portsOfTasks(containers, publishedPorts);
+    if (tasks.length === 0) return { defaultBridgeAddresses: new Map(), ...ports, recoveredAddresses };
+    const existing = new Set(tasks);
+    // Merge both sources: a link may have been destroyed since, and a task may have a link before it has a container.
     const alone = new Map([
-      ...[...promised].filter(([id]) => there.has(id)),
-      ...aloneTasks(await kernel.readMachine(), tasks),
+      ...[...recoveredAddresses].filter(([id]) => existing.has(id)),
+      ...recoverDefaultBridgeAddresses(await kernel.readHost(), tasks),
     ]);
-    return { alone, ...ports, promised };
+    return { alone, ...ports, promised: recoveredAddresses };
   };
-  const { networks, nameServer, status, kernel, run, list } = openNetworks({ ...options, left });
+  const { networks, nameServer, status, kernel, run, list } = openNetworks({
+    ...options,
+    loadAllocations: findLeftovers,
+  });
   const namespaces = async () => (await listTasks()).map((id) => prefix + id);
-  let told: ReadonlyMap<string, NetworkFact> = new Map();
+  let currentRecords: ReadonlyMap<string, EndpointRecord> = new Map();
   const deviceLinks = new DeviceLinks({ run, kernel, namespaces });
   const tasks: TaskNetwork = {
     // Only firewall rules route queries to the DNS server.
-    dns: options.lack === undefined ? { address: nameServer, mode: 'directly' } : undefined,
-    prepare: async (taskId, ids, ...more) => {
-      if (options.lack !== undefined) requireNoOverlay(told, ids, options.lack);
+    dns: options.unsupportedReason === undefined ? { address: nameServer, mode: 'direct' } : undefined,
+    prepare: async (taskId, ids, ...rest) => {
+      if (options.unsupportedReason !== undefined) requireNoOverlay(currentRecords, ids, options.unsupportedReason);
       await bridges.confirm(taskId);
-      const place = await networks.prepare(taskId, ids, ...more);
-      // The node may have been told of its networks only meanwhile.
+      const sandbox = await networks.prepare(taskId, ids, ...rest);
+      // Confirm again, because the task's network records may have arrived only during `prepare`.
       await bridges.confirm(taskId);
-      const facts = ids.map((id) => toldNetwork(told, id));
-      // Answers to who came through the cluster go back there.
-      let hasWayOut = facts.some(({ Driver, Internal }) => Driver === undefined && !Internal);
-      for (const [at, { Driver, Internal, Network: network }] of facts.entries()) {
+      const records = ids.map((id) => requireNetwork(currentRecords, id));
+      // Prefer a cluster network for the default route, so that replies to clients from the cluster return the same
+      // way.
+      let hasDefaultRoute = records.some(({ Driver, Internal }) => Driver === undefined && !Internal);
+      for (const [index, { Driver, Internal, Network: network }] of records.entries()) {
         if (Driver === undefined) continue;
         const { ConfigFrom, Name: driver } = Driver;
         const settings = ConfigFrom === undefined ? Driver : configNetworks.settingsOf(ConfigFrom);
-        const isWayOut = !hasWayOut && !Internal;
-        await deviceLinks.connect({ namespace: prefix + taskId, interface: at, network, driver, settings, isWayOut });
-        hasWayOut ||= isWayOut;
+        const isWayOut = !hasDefaultRoute && !Internal;
+        await deviceLinks.connect({
+          namespace: prefix + taskId,
+          interface: index,
+          network,
+          driver,
+          settings,
+          hasDefaultRoute: isWayOut,
+        });
+        hasDefaultRoute ||= isWayOut;
       }
-      return place;
+      return sandbox;
     },
     release: (taskId) => networks.release(taskId),
     endpoints: () => [],
     list: listTasks,
   };
   const dataPlane: DataPlane = {
-    update: (facts, nodeId) => {
-      told = bridges.complete(facts, nodeId);
-      networks.know(told, nodeId);
+    update: (records, nodeId) => {
+      currentRecords = bridges.addBridgeRecords(records, nodeId);
+      networks.setRecords(currentRecords, nodeId);
       bridges
-        .durable()
+        .flush()
         .catch((error: unknown) =>
-          options.log.warn({ error: messageOf(error) }, 'addresses in bridges not written down'),
+          options.log.warn({ error: messageOf(error) }, 'failed to persist bridge address allocations'),
         );
     },
-    applied: () => networks.known(),
+    applied: () => networks.applied(),
     leave: () => networks.leave(),
     close: () => networks.close(),
   };

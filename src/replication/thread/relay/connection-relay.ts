@@ -1,136 +1,142 @@
 import {
-  alone,
+  type Channel,
   type Clock,
-  type Line,
   type RucheError,
   type SerializedError,
   serializeError,
+  withOwnBuffer,
 } from '../../../base/index.ts';
-import type { Arrival, Link, Remote } from '../../../rpc/index.ts';
+import type { Link, PeerLink, Remote } from '../../../rpc/index.ts';
 
-/** What a thread that listens says of the connections that it passes on. Numbers name connections. */
-export type FromDoor =
+/** Messages from the listening thread about the connections that it relays. `id` identifies a connection. */
+export type FromRelay =
   | {
-      readonly kind: 'arrived';
+      readonly kind: 'accepted';
       readonly id: number;
       readonly remote: Omit<Remote, 'problem'>;
       readonly problem?: SerializedError;
     }
   | { readonly kind: 'data'; readonly id: number; readonly bytes: Uint8Array }
-  /** Of the bytes that were given to it, so many are with the network. */
+  /** This many of the written bytes have been handed to the network. */
   | { readonly kind: 'sent'; readonly id: number; readonly bytes: number }
   | { readonly kind: 'closed'; readonly id: number; readonly reason: string }
-  | { readonly kind: 'refused'; readonly address: string; readonly why: SerializedError };
+  | { readonly kind: 'rejected'; readonly address: string; readonly error: SerializedError };
 
-export type ToDoor =
+export type ToRelay =
   | { readonly kind: 'write'; readonly id: number; readonly bytes: Uint8Array }
-  /** So many bytes were taken since the last word. */
+  /** This many bytes were consumed since the last `read` message. */
   | { readonly kind: 'read'; readonly id: number; readonly bytes: number }
-  /** `known`: it is a node's, and may stay. */
-  | { readonly kind: 'end' | 'destroy' | 'known'; readonly id: number };
+  /** `authenticated` means that the peer is a cluster node, so its connection may stay open. */
+  | { readonly kind: 'end' | 'destroy' | 'authenticated'; readonly id: number };
 
-/** Bytes of one connection, either way, between two words on how far they are: one for each message would cost more than that does. */
-export const UNTOLD_BYTES = 256 * 1024;
+/**
+ * Bytes in one direction of a connection between two flow control messages. Acknowledging every chunk would cost more
+ * than relaying it.
+ */
+export const ACK_INTERVAL_BYTES = 256 * 1024;
 
-/** What may wait for the other thread, of one connection: then the network has to. */
-const MAX_UNREAD_BYTES = 4 * UNTOLD_BYTES;
+/** Reading from the network pauses when this many bytes of one connection are waiting for the other thread. */
+const MAX_UNREAD_BYTES = 4 * ACK_INTERVAL_BYTES;
 
-/** Between two looks at connections that were held up, ms. */
-const LOOK_MS = 1_000;
+/** The interval for polling connections with unsent data, in milliseconds. */
+const POLL_INTERVAL_MS = 1_000;
 
-interface Passed {
+interface RelayedConnection {
   readonly link: Link;
-  readonly known: () => void;
-  untoldBytes: number;
+  readonly onAuthenticated: () => void;
+  unacknowledgedBytes: number;
   unreadBytes: number;
 }
 
-/** Passes connections on to another thread, where `relayed` takes them: their bytes, in clear, for the handshake is done here. */
-export class Door {
-  readonly #line: Line<FromDoor, ToDoor>;
+/**
+ * Relays connections to another thread, where `acceptRelayedConnections` receives them. TLS terminates on this thread,
+ * so the relayed bytes are plaintext.
+ */
+export class ConnectionRelay {
+  readonly #channel: Channel<FromRelay, ToRelay>;
   readonly #clock: Clock;
-  readonly #links = new Map<number, Passed>();
-  /** With bytes that the network did not take at once. */
-  readonly #heldUp = new Set<number>();
+  readonly #links = new Map<number, RelayedConnection>();
+  /** Connections with bytes that the network did not accept immediately. */
+  readonly #blocked = new Set<number>();
   #lastId = 0;
-  #isLooking = false;
+  #isPollScheduled = false;
 
-  constructor(line: Line<FromDoor, ToDoor>, clock: Clock) {
-    this.#line = line;
+  constructor(channel: Channel<FromRelay, ToRelay>, clock: Clock) {
+    this.#channel = channel;
     this.#clock = clock;
-    line.listen((message) => this.#heard(message));
+    channel.listen((message) => this.#handleMessage(message));
   }
 
-  /** Connections that are passed on. */
+  /** The number of relayed connections. */
   get count(): number {
     return this.#links.size;
   }
 
-  take({ link, remote: { problem, ...remote } }: Arrival, known: () => void): void {
+  handleConnection({ link, remote: { problem, ...remote } }: PeerLink, onAuthenticated: () => void): void {
     const id = ++this.#lastId;
-    const passed = { link, known, untoldBytes: 0, unreadBytes: 0 };
-    this.#links.set(id, passed);
-    this.#line.post({ kind: 'arrived', id, remote, ...(problem && { problem: serializeError(problem) }) });
+    const connection = { link, onAuthenticated, unacknowledgedBytes: 0, unreadBytes: 0 };
+    this.#links.set(id, connection);
+    this.#channel.post({ kind: 'accepted', id, remote, ...(problem && { problem: serializeError(problem) }) });
     link.listen({
-      data: (piece) => {
-        passed.unreadBytes += piece.length;
-        if (passed.unreadBytes >= MAX_UNREAD_BYTES) link.hold?.(true);
-        this.#line.post({ kind: 'data', id, bytes: alone(piece) });
+      data: (chunk) => {
+        connection.unreadBytes += chunk.length;
+        if (connection.unreadBytes >= MAX_UNREAD_BYTES) link.setPaused?.(true);
+        this.#channel.post({ kind: 'data', id, bytes: withOwnBuffer(chunk) });
       },
       closed: (reason) => {
         this.#links.delete(id);
-        this.#heldUp.delete(id);
-        this.#line.post({ kind: 'closed', id, reason });
+        this.#blocked.delete(id);
+        this.#channel.post({ kind: 'closed', id, reason });
       },
     });
   }
 
-  noteRefused(address: string, why: RucheError): void {
-    this.#line.post({ kind: 'refused', address, why: serializeError(why) });
+  recordRejection(address: string, error: RucheError): void {
+    this.#channel.post({ kind: 'rejected', address, error: serializeError(error) });
   }
 
-  #heard(message: ToDoor): void {
-    const passed = this.#links.get(message.id);
-    // It closed while this was on its way.
-    if (passed === undefined) return;
+  #handleMessage(message: ToRelay): void {
+    const connection = this.#links.get(message.id);
+    // The connection closed while the message was in flight.
+    if (connection === undefined) return;
     switch (message.kind) {
       case 'write':
-        passed.link.write(message.bytes);
-        passed.untoldBytes += message.bytes.length;
-        if (passed.untoldBytes >= UNTOLD_BYTES) this.#tell(message.id, passed);
+        connection.link.write(message.bytes);
+        connection.unacknowledgedBytes += message.bytes.length;
+        if (connection.unacknowledgedBytes >= ACK_INTERVAL_BYTES) this.#reportSent(message.id, connection);
         return;
       case 'read':
-        if (passed.unreadBytes >= MAX_UNREAD_BYTES) passed.link.hold?.(false);
-        passed.unreadBytes -= message.bytes;
+        if (connection.unreadBytes >= MAX_UNREAD_BYTES) connection.link.setPaused?.(false);
+        connection.unreadBytes -= message.bytes;
         return;
       case 'end':
-        passed.link.end();
+        connection.link.end();
         return;
       case 'destroy':
-        passed.link.destroy();
+        connection.link.destroy();
         return;
       default:
-        passed.known();
+        connection.onAuthenticated();
     }
   }
 
-  #tell(id: number, passed: Passed): void {
-    const { waitingBytes } = passed.link;
-    const bytes = Math.max(0, passed.untoldBytes - waitingBytes);
-    passed.untoldBytes -= bytes;
-    if (bytes > 0) this.#line.post({ kind: 'sent', id, bytes });
-    if (waitingBytes === 0) this.#heldUp.delete(id);
-    else this.#heldUp.add(id);
-    if (this.#heldUp.size === 0 || this.#isLooking) return;
-    this.#isLooking = true;
-    this.#clock.after(LOOK_MS, () => this.#look());
+  #reportSent(id: number, connection: RelayedConnection): void {
+    const { waitingBytes } = connection.link;
+    const bytes = Math.max(0, connection.unacknowledgedBytes - waitingBytes);
+    connection.unacknowledgedBytes -= bytes;
+    if (bytes > 0) this.#channel.post({ kind: 'sent', id, bytes });
+    if (waitingBytes === 0) this.#blocked.delete(id);
+    else this.#blocked.add(id);
+    if (this.#blocked.size === 0 || this.#isPollScheduled) return;
+    this.#isPollScheduled = true;
+    this.#clock.after(POLL_INTERVAL_MS, () => this.#poll());
   }
 
-  #look(): void {
-    this.#isLooking = false;
-    for (const id of [...this.#heldUp]) {
-      const passed = this.#links.get(id);
-      if (passed !== undefined) this.#tell(id, passed);
+  #poll(): void {
+    this.#isPollScheduled = false;
+    for (const id of [...this.#blocked]) {
+      const connection = this.#links.get(id);
+      if (connection !== undefined) this.#reportSent(id, connection);
     }
   }
 }

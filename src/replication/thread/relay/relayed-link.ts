@@ -1,131 +1,134 @@
-import { alone, deserializeError, type Line, RucheError } from '../../../base/index.ts';
+import { type Channel, deserializeError, RucheError, withOwnBuffer } from '../../../base/index.ts';
 import type { Link, LinkListener, Peers } from '../../../rpc/index.ts';
-import { type FromDoor, type ToDoor, UNTOLD_BYTES } from './connection-relay.ts';
+import { ACK_INTERVAL_BYTES, type FromRelay, type ToRelay } from './connection-relay.ts';
 
-type DoorLine = Line<ToDoor, FromDoor>;
+type RelayChannel = Channel<ToRelay, FromRelay>;
 
 /**
- * What a thread takes of another one's messages in one turn of the event loop: 64 words of agents take 5 ms, with all that follows from them.
- * Then timers, files and all others have their turn.
+ * The maximum number of relayed messages handled in one event loop iteration, so that timers and I/O are not starved.
+ * 64 agent messages take about 5 ms, including the work that they trigger.
  */
-export const MOST_PER_TURN = 64;
+export const MAX_MESSAGES_PER_TICK = 64;
 
 /**
- * Gives messages on in their order: the first at once, the rest in the next turns. A port gives all that it has in one, and a word of each of
- * thousands of agents may be there together.
+ * Delivers messages in order, at most `MAX_MESSAGES_PER_TICK` per event loop iteration. A MessagePort would deliver its
+ * whole backlog in one iteration, and that can be a message from each of thousands of agents.
  */
 export class FairInbox<Message> {
-  readonly #take: (message: Message) => void;
+  readonly #handle: (message: Message) => void;
   readonly #waiting: Message[] = [];
-  #taken = 0;
+  #deliveredThisTick = 0;
 
-  constructor(take: (message: Message) => void) {
-    this.#take = take;
+  constructor(handle: (message: Message) => void) {
+    this.#handle = handle;
   }
 
   put(message: Message): void {
-    if (this.#taken < MOST_PER_TURN && this.#waiting.length === 0) this.#give(message);
+    if (this.#deliveredThisTick < MAX_MESSAGES_PER_TICK && this.#waiting.length === 0) this.#deliver(message);
     else this.#waiting.push(message);
   }
 
-  #give(message: Message): void {
-    if (this.#taken++ === 0) setImmediate(() => this.#turn());
-    this.#take(message);
+  #deliver(message: Message): void {
+    if (this.#deliveredThisTick++ === 0) setImmediate(() => this.#onTick());
+    this.#handle(message);
   }
 
-  #turn(): void {
-    this.#taken = 0;
-    for (const message of this.#waiting.splice(0, MOST_PER_TURN)) this.#give(message);
+  #onTick(): void {
+    this.#deliveredThisTick = 0;
+    for (const message of this.#waiting.splice(0, MAX_MESSAGES_PER_TICK)) this.#deliver(message);
   }
 }
 
-/** A connection that another thread holds. */
+/** A connection whose socket belongs to another thread. */
 class RelayedLink implements Link {
   readonly #id: number;
-  readonly #line: DoorLine;
+  readonly #channel: RelayChannel;
   waitingBytes = 0;
   #listener: LinkListener | undefined;
-  /** What came before anybody listened. */
-  readonly #early: Uint8Array[] = [];
+  /** Data that arrived before a listener was set. */
+  readonly #buffered: Uint8Array[] = [];
   #closed: string | undefined;
-  #untoldBytes = 0;
+  #unacknowledgedBytes = 0;
 
-  constructor(id: number, line: DoorLine) {
+  constructor(id: number, channel: RelayChannel) {
     this.#id = id;
-    this.#line = line;
+    this.#channel = channel;
   }
 
   write(bytes: Uint8Array): void {
     this.waitingBytes += bytes.length;
-    this.#line.post({ kind: 'write', id: this.#id, bytes: alone(bytes) });
+    this.#channel.post({ kind: 'write', id: this.#id, bytes: withOwnBuffer(bytes) });
   }
 
   end(): void {
-    this.#line.post({ kind: 'end', id: this.#id });
+    this.#channel.post({ kind: 'end', id: this.#id });
   }
 
   destroy(): void {
-    this.#line.post({ kind: 'destroy', id: this.#id });
+    this.#channel.post({ kind: 'destroy', id: this.#id });
   }
 
   listen(listener: LinkListener): void {
     this.#listener = listener;
-    // In a later turn of its own: whoever listens is not ready in this one.
-    if (this.#early.length > 0 || this.#closed !== undefined) setImmediate(() => this.#catchUp(listener));
+    // Deliver in a later event loop iteration, because the caller has not finished its setup yet.
+    if (this.#buffered.length > 0 || this.#closed !== undefined) setImmediate(() => this.#flushBuffered(listener));
   }
 
-  take(bytes: Uint8Array): void {
-    if (this.#listener === undefined || this.#early.length > 0) this.#early.push(bytes);
-    else this.#give(this.#listener, bytes);
+  receive(bytes: Uint8Array): void {
+    if (this.#listener === undefined || this.#buffered.length > 0) this.#buffered.push(bytes);
+    else this.#deliver(this.#listener, bytes);
   }
 
   closed(reason: string): void {
     this.#closed = reason;
-    if (this.#early.length === 0) this.#listener?.closed(reason);
+    if (this.#buffered.length === 0) this.#listener?.closed(reason);
   }
 
-  #catchUp(listener: LinkListener): void {
-    for (const bytes of this.#early.splice(0)) this.#give(listener, bytes);
+  #flushBuffered(listener: LinkListener): void {
+    for (const bytes of this.#buffered.splice(0)) this.#deliver(listener, bytes);
     if (this.#closed !== undefined) listener.closed(this.#closed);
   }
 
-  #give({ data }: LinkListener, { buffer, byteOffset, byteLength }: Uint8Array): void {
-    this.#untoldBytes += byteLength;
-    if (this.#untoldBytes >= UNTOLD_BYTES) {
-      this.#line.post({ kind: 'read', id: this.#id, bytes: this.#untoldBytes });
-      this.#untoldBytes = 0;
+  #deliver({ data }: LinkListener, { buffer, byteOffset, byteLength }: Uint8Array): void {
+    this.#unacknowledgedBytes += byteLength;
+    if (this.#unacknowledgedBytes >= ACK_INTERVAL_BYTES) {
+      this.#channel.post({ kind: 'read', id: this.#id, bytes: this.#unacknowledgedBytes });
+      this.#unacknowledgedBytes = 0;
     }
     data(Buffer.from(buffer, byteOffset, byteLength));
   }
 }
 
-/** Brings `peers` the connections that a `Door` on another thread passes on. */
-export function takeRelayed(line: DoorLine, peers: Pick<Peers, 'take' | 'noteRefused'>): void {
+/** Passes the connections from a `ConnectionRelay` on another thread to `peers`. */
+export function acceptRelayedConnections(
+  channel: RelayChannel,
+  peers: Pick<Peers, 'handleConnection' | 'recordRejection'>,
+): void {
   const links = new Map<number, RelayedLink>();
-  const take = (message: FromDoor): void => {
-    if (message.kind === 'refused') {
-      const why = deserializeError(message.why);
-      if (why instanceof RucheError) peers.noteRefused(message.address, why);
+  const handleMessage = (message: FromRelay): void => {
+    if (message.kind === 'rejected') {
+      const error = deserializeError(message.error);
+      if (error instanceof RucheError) peers.recordRejection(message.address, error);
       return;
     }
     const { id } = message;
-    if (message.kind === 'arrived') {
-      const link = new RelayedLink(id, line);
+    if (message.kind === 'accepted') {
+      const link = new RelayedLink(id, channel);
       links.set(id, link);
       const problem = message.problem && deserializeError(message.problem);
       const remote = { ...message.remote, ...(problem instanceof RucheError && { problem }) };
-      peers.take({ link, remote }, () => line.post({ kind: 'known', id }));
+      peers.handleConnection({ link, remote }, () => channel.post({ kind: 'authenticated', id }));
       return;
     }
     const link = links.get(id);
     if (link === undefined) return;
-    if (message.kind === 'data') link.take(message.bytes);
+    if (message.kind === 'data') link.receive(message.bytes);
     else if (message.kind === 'sent') link.waitingBytes -= message.bytes;
     else {
       links.delete(id);
       link.closed(message.reason);
     }
   };
-  const inbox = new FairInbox(take);
-  line.listen((message) => inbox.put(message));
+  const inbox = new FairInbox(handleMessage);
+  channel.listen((message) => inbox.put(message));
 }

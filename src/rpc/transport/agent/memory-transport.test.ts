@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import type { AgentMessage } from '../../protocol/messages.ts';
 import { MAX_QUEUED_MESSAGES, memoryPair } from './memory-transport.ts';
 
-/** A scheduler that the test turns by hand. */
-function turns() {
+/** A scheduler that the test runs manually. */
+function manualScheduler() {
   const waiting: (() => void)[] = [];
   return {
     schedule: (deliver: () => void) => {
@@ -15,46 +15,46 @@ function turns() {
   };
 }
 
-const beat = (sessionId: string): AgentMessage => ({ kind: 'heartbeat', sessionId });
+const heartbeat = (sessionId: string): AgentMessage => ({ kind: 'heartbeat', sessionId });
 
-describe('a connection in memory', () => {
-  test('delivers in order, in a later turn, also what came before the listener', () => {
-    const { schedule, run } = turns();
+describe('an in-memory connection', () => {
+  test('delivers messages asynchronously and in order, including those sent before the listener was set', () => {
+    const { schedule, run } = manualScheduler();
     const { agent, manager } = memoryPair(schedule);
-    const got: AgentMessage[] = [];
-    agent.send(beat('1'));
-    manager.onMessage((message) => got.push(message));
-    agent.send(beat('2'));
-    expect(got).toEqual([]);
+    const received: AgentMessage[] = [];
+    agent.send(heartbeat('1'));
+    manager.onMessage((message) => received.push(message));
+    agent.send(heartbeat('2'));
+    expect(received).toEqual([]);
     run();
-    expect(got).toEqual([beat('1'), beat('2')]);
+    expect(received).toEqual([heartbeat('1'), heartbeat('2')]);
   });
 
-  test('close lets earlier messages arrive, tells both sides once and drops what is sent later', () => {
-    const { schedule, run } = turns();
+  test('close delivers earlier messages, notifies both sides once and drops later messages', () => {
+    const { schedule, run } = manualScheduler();
     const { agent, manager } = memoryPair(schedule);
     const log: string[] = [];
     manager.onMessage((message) => log.push(message.kind));
     manager.onClose((reason) => log.push(`manager: ${reason}`));
     agent.onClose((reason) => log.push(`agent: ${reason}`));
-    agent.send(beat('1'));
+    agent.send(heartbeat('1'));
     agent.close('done');
     agent.close('again');
-    agent.send(beat('2'));
+    agent.send(heartbeat('2'));
     run();
     expect(log.sort()).toEqual(['agent: done', 'heartbeat', 'manager: done']);
   });
 
-  test('a receiver that does not keep up is cut off', () => {
-    const { schedule, run } = turns();
+  test('disconnects a slow receiver', () => {
+    const { schedule, run } = manualScheduler();
     const { agent, manager } = memoryPair(schedule);
     let reason = '';
-    agent.onClose((why) => {
-      reason = why;
+    agent.onClose((closeReason) => {
+      reason = closeReason;
     });
     manager.onMessage(() => undefined);
-    for (let sent = 0; sent <= MAX_QUEUED_MESSAGES; sent++) agent.send(beat(String(sent)));
+    for (let sent = 0; sent <= MAX_QUEUED_MESSAGES; sent++) agent.send(heartbeat(String(sent)));
     run();
-    expect(reason).toContain('does not keep up');
+    expect(reason).toContain('is too slow');
   });
 });

@@ -9,10 +9,16 @@ import {
 import type { AgentMessage, ManagerMessage } from '../../protocol/messages.ts';
 import type { AgentConnection, Connection, ManagerConnection, Transport } from './transport.ts';
 
-/** Messages on their way in one direction. A receiver that falls this far behind is cut off, as a socket's would be. */
+/**
+ * The limit of queued messages in one direction. A receiver that falls this far behind is disconnected, as it would be
+ * on a socket.
+ */
 export const MAX_QUEUED_MESSAGES = 4096;
 
-/** Runs `deliver` later, never within the call. The simulator delays and orders here; the default is the next microtask. */
+/**
+ * Runs `deliver` asynchronously. The simulator uses this to delay and order deliveries. The default is the next
+ * microtask.
+ */
 export type Schedule = (deliver: () => void) => void;
 
 export interface MemoryPair {
@@ -20,24 +26,35 @@ export interface MemoryPair {
   readonly manager: ManagerConnection;
 }
 
-/** In the next microtask: as soon as can be, in an order that hangs on no clock. A shell passes one that leaves others their turn. */
+/**
+ * Delivers in the next microtask, so the order does not depend on a clock. Production code passes a schedule that
+ * yields to the event loop.
+ */
 export const nextMicrotask: Schedule = (deliver) => {
   Promise.resolve().then(deliver);
 };
 
 /**
- * Two ends of a connection in memory. Every message is encoded by the sender and decoded by the receiver, as on a wire; one that
- * can't be decoded closes the connection. `close` lets what was sent before it arrive, then tells both sides.
+ * Creates both ends of an in-memory connection. Messages are encoded and decoded as on the wire, and a decoding error
+ * closes the connection. `close` delivers the messages sent before it and then notifies both sides.
  */
 export function memoryPair(schedule: Schedule = nextMicrotask): MemoryPair {
-  const agent: End<AgentMessage, ManagerMessage> = new End(encodeAgentMessage, decodeManagerMessage, schedule);
-  const manager: End<ManagerMessage, AgentMessage> = new End(encodeManagerMessage, decodeAgentMessage, schedule);
-  agent.join(manager);
-  manager.join(agent);
+  const agent: MemoryConnection<AgentMessage, ManagerMessage> = new MemoryConnection(
+    encodeAgentMessage,
+    decodeManagerMessage,
+    schedule,
+  );
+  const manager: MemoryConnection<ManagerMessage, AgentMessage> = new MemoryConnection(
+    encodeManagerMessage,
+    decodeAgentMessage,
+    schedule,
+  );
+  agent.connectTo(manager);
+  manager.connectTo(agent);
   return { agent, manager };
 }
 
-/** A transport whose connections all lead to `accept`; while `accept` throws, `connect` rejects with what it threw. */
+/** Creates a transport that passes every connection to `accept`. If `accept` throws, `connect` rejects. */
 export function memoryTransport(
   accept: (connection: ManagerConnection) => void,
   schedule: Schedule = nextMicrotask,
@@ -66,7 +83,7 @@ type Item =
   | { readonly kind: 'message'; readonly bytes: Uint8Array }
   | { readonly kind: 'close'; readonly reason: string };
 
-class End<Send, Receive> implements Connection<Send, Receive> {
+class MemoryConnection<Send, Receive> implements Connection<Send, Receive> {
   readonly #encode: (message: Send) => Uint8Array;
   readonly #decode: (bytes: Uint8Array) => Receive;
   readonly #schedule: Schedule;
@@ -76,7 +93,7 @@ class End<Send, Receive> implements Connection<Send, Receive> {
   #isClosed = false;
   #messageListener: ((message: Receive) => void) | undefined;
   #closeListener: ((reason: string) => void) | undefined;
-  /** Why it closed; kept for a listener that is set afterwards. */
+  /** Retained for a close listener that is set after the connection has closed. */
   #closeReason: string | undefined;
 
   constructor(encode: (message: Send) => Uint8Array, decode: (bytes: Uint8Array) => Receive, schedule: Schedule) {
@@ -85,37 +102,37 @@ class End<Send, Receive> implements Connection<Send, Receive> {
     this.#schedule = schedule;
   }
 
-  join(peer: { receive(item: Item): void }): void {
+  connectTo(peer: { receive(item: Item): void }): void {
     this.#peer = peer;
   }
 
   send(message: Send): void {
-    // What is sent on a closed connection is lost, as on a socket: the sender learns of it by onClose.
+    // As on a socket, messages sent on a closed connection are lost. The sender finds out through `onClose`.
     if (!this.#isClosed) this.#peer?.receive({ kind: 'message', bytes: this.#encode(message) });
   }
 
   onMessage(listener: (message: Receive) => void): void {
-    assert(this.#messageListener === undefined, 'a connection has one message listener');
+    assert(this.#messageListener === undefined, 'the message listener is already set');
     this.#messageListener = listener;
     this.#pump();
   }
 
   onClose(listener: (reason: string) => void): void {
-    assert(this.#closeListener === undefined, 'a connection has one close listener');
+    assert(this.#closeListener === undefined, 'the close listener is already set');
     this.#closeListener = listener;
-    if (this.#closeReason !== undefined) this.#tellClosed();
+    if (this.#closeReason !== undefined) this.#notifyClosed();
   }
 
   close(reason: string): void {
     if (this.#isClosed) return;
     this.#peer?.receive({ kind: 'close', reason });
-    this.#end(reason);
+    this.#markClosed(reason);
   }
 
   receive(item: Item): void {
     if (this.#isClosed) return;
     if (item.kind === 'message' && this.#inbox.length >= MAX_QUEUED_MESSAGES) {
-      this.close(`${MAX_QUEUED_MESSAGES} messages were waiting: the receiver does not keep up`);
+      this.close(`the receiver is too slow: ${MAX_QUEUED_MESSAGES} messages are queued`);
       return;
     }
     this.#inbox.push(item);
@@ -132,7 +149,7 @@ class End<Send, Receive> implements Connection<Send, Receive> {
     });
   }
 
-  /** A close is told even to an end that never listened for messages. */
+  /** A close is delivered even if no message listener was ever set. */
   #canDeliver(): boolean {
     return this.#messageListener !== undefined || this.#inbox[0]?.kind === 'close';
   }
@@ -141,28 +158,28 @@ class End<Send, Receive> implements Connection<Send, Receive> {
     const item = this.#inbox.shift();
     if (item === undefined || this.#isClosed) return;
     if (item.kind === 'close') {
-      this.#end(item.reason);
+      this.#markClosed(item.reason);
       return;
     }
     let message: Receive;
     try {
       message = this.#decode(item.bytes);
     } catch (error) {
-      // Nothing after an unreadable message can be trusted to be in step.
+      // After a decoding error the two sides may be out of sync.
       this.close(error instanceof Error ? error.message : String(error));
       return;
     }
     this.#messageListener?.(message);
   }
 
-  #end(reason: string): void {
+  #markClosed(reason: string): void {
     this.#isClosed = true;
     this.#inbox = [];
     this.#closeReason = reason;
-    if (this.#closeListener !== undefined) this.#tellClosed();
+    if (this.#closeListener !== undefined) this.#notifyClosed();
   }
 
-  #tellClosed(): void {
+  #notifyClosed(): void {
     const listener = this.#closeListener;
     const reason = this.#closeReason ?? '';
     this.#schedule(() => listener?.(reason));

@@ -1,54 +1,54 @@
 import { assert, type Cancel, type Clock, messageOf, RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
-import type { Said } from '../../protocol/agent-methods.ts';
+import type { Envelope } from '../../protocol/agent-methods.ts';
 import type { Stream } from '../streams/message-stream.ts';
 import type { Connection } from './transport.ts';
 
-/** How long the last words may take to be read before the stream is given up, ms. */
+/** How long the peer has to read the close message before the stream is reset, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 5_000;
-/** Output that waits for its stream to open; a manager grants a session fewer. */
-const MAX_EARLY_OUTPUT = 4096;
+/** The limit of log messages that wait for their stream to open. A manager grants a session less credit than this. */
+const MAX_PENDING_OUTPUT = 4096;
 
-const PEER_GONE = 'the other side closed the connection';
+const PEER_CLOSED = 'the other side closed the connection';
 
-interface Kind {
+interface HasKind {
   readonly kind: string;
 }
 
-export interface StreamConnectionOptions<Send extends Kind, Receive extends Kind> {
-  readonly stream: Stream<Said<Send>, Said<Receive>>;
+export interface StreamConnectionOptions<Send extends HasKind, Receive extends HasKind> {
+  readonly stream: Stream<Envelope<Send>, Envelope<Receive>>;
   readonly clock: Clock;
-  /** Where bulk messages go: opened with the first of them. */
+  /** A separate stream for bulk messages, opened when the first one is sent. */
   readonly output?: {
-    readonly takes: (message: Send) => boolean;
-    readonly open: () => Promise<Stream<Said<Send>, undefined>>;
+    readonly accepts: (message: Send) => boolean;
+    readonly open: () => Promise<Stream<Envelope<Send>, undefined>>;
   };
-  /** Says what is wrong with a message besides its form; that closes the connection. */
+  /** Validates a message beyond its schema. Returning a problem closes the connection. */
   readonly check?: (message: Receive) => string | undefined;
 }
 
-/** A connection between agent and manager over streams: to both ends the same as a socket of its own. */
-export class StreamConnection<Send extends Kind, Receive extends Kind> implements Connection<Send, Receive> {
+/** A connection between an agent and a manager over RPC streams. To both ends it behaves like a dedicated socket. */
+export class StreamConnection<Send extends HasKind, Receive extends HasKind> implements Connection<Send, Receive> {
   readonly #options: StreamConnectionOptions<Send, Receive>;
-  #output: { stream: Stream<Said<Send>, undefined> | undefined; readonly early: Send[] } | undefined;
+  #output: { stream: Stream<Envelope<Send>, undefined> | undefined; readonly pending: Send[] } | undefined;
   #messageListener: ((message: Receive) => void) | undefined;
   #closeListener: ((reason: string) => void) | undefined;
   #closeReason: string | undefined;
-  readonly #inputs: Stream<never, Said<Receive>>[] = [];
+  readonly #inputs: Stream<never, Envelope<Receive>>[] = [];
   #cancelTimeout: Cancel = () => undefined;
 
   constructor(options: StreamConnectionOptions<Send, Receive>) {
     this.#options = options;
-    options.stream.closed.then((why) => {
+    options.stream.closed.then((cause) => {
       this.#cancelTimeout();
-      // What came before is read first, by who listens.
-      if (this.#messageListener === undefined) this.#end(why === undefined ? PEER_GONE : why.message);
+      // If there is a listener, it reads the remaining messages first and then closes the connection.
+      if (this.#messageListener === undefined) this.#markClosed(cause === undefined ? PEER_CLOSED : cause.message);
     });
     this.#inputs.push(options.stream);
   }
 
-  /** Messages that come on a stream beside the first one. */
-  join(stream: Stream<never, Said<Receive>>): void {
+  /** Adds another stream of incoming messages. */
+  addInput(stream: Stream<never, Envelope<Receive>>): void {
     if (this.#closeReason !== undefined) stream.reset(rpcError('stream-ended', { name: 'the session' }));
     else if (this.#messageListener === undefined) this.#inputs.push(stream);
     else this.#listen(stream);
@@ -56,88 +56,88 @@ export class StreamConnection<Send extends Kind, Receive extends Kind> implement
 
   send(message: Send): void {
     if (this.#closeReason !== undefined) return;
-    if (this.#options.output?.takes(message) === true) this.#sendOutput(message);
-    else if (!this.#options.stream.trySend(message)) this.#cut('too much was waiting: the receiver does not keep up');
+    if (this.#options.output?.accepts(message) === true) this.#sendOutput(message);
+    else if (!this.#options.stream.trySend(message)) this.#abort('the receiver is too slow: the send queue is full');
   }
 
   backlog(): Promise<void> | undefined {
     return this.#options.stream.backlog();
   }
 
-  arrivedBytes(): number {
-    return this.#options.stream.arrivedBytes;
+  receivedBytes(): number {
+    return this.#options.stream.receivedBytes;
   }
 
   onMessage(listener: (message: Receive) => void): void {
-    assert(this.#messageListener === undefined, 'a connection has one message listener');
+    assert(this.#messageListener === undefined, 'the message listener is already set');
     this.#messageListener = listener;
     for (const input of this.#inputs.splice(0)) this.#listen(input);
   }
 
   onClose(listener: (reason: string) => void): void {
-    assert(this.#closeListener === undefined, 'a connection has one close listener');
+    assert(this.#closeListener === undefined, 'the close listener is already set');
     this.#closeListener = listener;
-    if (this.#closeReason !== undefined) this.#tellClosed(this.#closeReason);
+    if (this.#closeReason !== undefined) this.#notifyClosed(this.#closeReason);
   }
 
   close(reason: string): void {
     if (this.#closeReason !== undefined) return;
     const { stream, clock } = this.#options;
-    const why = rpcError('peer-disconnected', { reason });
+    const cause = rpcError('peer-disconnected', { reason });
     if (stream.trySend({ closed: reason })) {
       stream.end();
-      this.#cancelTimeout = clock.after(CLOSE_TIMEOUT_MS, () => stream.reset(why));
-    } else stream.reset(why);
-    // What the other side still says is read and dropped, so that it can come to its end.
+      this.#cancelTimeout = clock.after(CLOSE_TIMEOUT_MS, () => stream.reset(cause));
+    } else stream.reset(cause);
+    // Read and discard the peer's remaining messages, so that it can end its side of the stream.
     if (this.#messageListener === undefined) this.onMessage(() => undefined);
-    this.#end(reason);
+    this.#markClosed(reason);
   }
 
-  async #listen(stream: Stream<never, Said<Receive>>): Promise<void> {
+  async #listen(stream: Stream<never, Envelope<Receive>>): Promise<void> {
     try {
-      for await (const said of stream) this.#take(said);
-      // The other side of the session has ended; output may end before.
-      if (stream === this.#options.stream) this.#end(PEER_GONE);
+      for await (const envelope of stream) this.#handleEnvelope(envelope);
+      // Only the end of the session stream closes the connection. The log stream may end earlier.
+      if (stream === this.#options.stream) this.#markClosed(PEER_CLOSED);
     } catch (error) {
-      if (error instanceof RucheError) this.#cut(messageOf(error));
+      if (error instanceof RucheError) this.#abort(messageOf(error));
       else throw error;
     }
   }
 
-  #take(said: Said<Receive>): void {
+  #handleEnvelope(envelope: Envelope<Receive>): void {
     if (this.#closeReason !== undefined) return;
-    if ('closed' in said) {
+    if ('closed' in envelope) {
       this.#options.stream.end();
-      this.#end(said.closed);
+      this.#markClosed(envelope.closed);
       return;
     }
-    const problem = this.#options.check?.(said);
-    if (problem === undefined) this.#messageListener?.(said);
+    const problem = this.#options.check?.(envelope);
+    if (problem === undefined) this.#messageListener?.(envelope);
     else this.close(problem);
   }
 
   #sendOutput(message: Send): void {
     const { output } = this.#options;
     if (this.#output === undefined) {
-      this.#output = { stream: undefined, early: [] };
+      this.#output = { stream: undefined, pending: [] };
       output?.open().then(
         (stream) => this.#openOutput(stream),
-        (error) => this.#cut(messageOf(error)),
+        (error) => this.#abort(messageOf(error)),
       );
     }
-    const { stream, early } = this.#output;
-    if (stream === undefined) early.push(message);
-    if (early.length > MAX_EARLY_OUTPUT || stream?.trySend(message) === false)
-      this.#cut('too much output was waiting: the receiver does not keep up');
+    const { stream, pending } = this.#output;
+    if (stream === undefined) pending.push(message);
+    if (pending.length > MAX_PENDING_OUTPUT || stream?.trySend(message) === false)
+      this.#abort('the receiver is too slow: the log queue is full');
   }
 
-  #openOutput(stream: Stream<Said<Send>, undefined>): void {
-    const early = this.#output?.early.splice(0) ?? [];
-    this.#output = { stream, early: [] };
+  #openOutput(stream: Stream<Envelope<Send>, undefined>): void {
+    const pending = this.#output?.pending.splice(0) ?? [];
+    this.#output = { stream, pending: [] };
     if (this.#closeReason !== undefined) this.#dropOutput();
-    for (const message of early) if (!stream.trySend(message)) this.#cut('too much output was waiting');
-    stream.closed.then((why) => {
-      if (why !== undefined) this.#cut(why.message);
+    for (const message of pending) if (!stream.trySend(message)) this.#abort('the log queue is full');
+    stream.closed.then((cause) => {
+      if (cause !== undefined) this.#abort(cause.message);
     });
   }
 
@@ -145,20 +145,20 @@ export class StreamConnection<Send extends Kind, Receive extends Kind> implement
     this.#output?.stream?.reset(rpcError('stream-ended', { name: 'the session' }));
   }
 
-  #cut(reason: string): void {
+  #abort(reason: string): void {
     this.#options.stream.reset(rpcError('peer-disconnected', { reason }));
-    this.#end(reason);
+    this.#markClosed(reason);
   }
 
-  #end(reason: string): void {
+  #markClosed(reason: string): void {
     if (this.#closeReason !== undefined) return;
     this.#closeReason = reason;
     this.#dropOutput();
-    if (this.#closeListener !== undefined) this.#tellClosed(reason);
+    if (this.#closeListener !== undefined) this.#notifyClosed(reason);
   }
 
-  #tellClosed(reason: string): void {
-    // Never within the call that closed it.
+  #notifyClosed(reason: string): void {
+    // Never call the listener synchronously from the call that closed the connection.
     queueMicrotask(() => this.#closeListener?.(reason));
   }
 }

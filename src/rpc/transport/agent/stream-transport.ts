@@ -3,34 +3,34 @@ import type { NodeId } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
 import { agentJoin, agentOutput, agentSession } from '../../protocol/agent-methods.ts';
 import type { AgentMessage, ManagerMessage } from '../../protocol/messages.ts';
-import type { Judge, Network } from '../peers/network.ts';
+import type { Authorizer, Network } from '../peers/network.ts';
 import { Peers, type PeersOptions } from '../peers/peers.ts';
-import { until } from '../peers/until.ts';
+import { waitFor } from '../peers/wait-for.ts';
 import type { CallContext } from '../streams/calls.ts';
 import { StreamConnection } from './stream-connection.ts';
 import type { AgentConnection, ManagerConnection, Transport } from './transport.ts';
 
-/** What a manager may take to name the root that it trusts, ms. */
-const ANSWER_TIMEOUT_MS = 10_000;
+/** The timeout for fetching the manager's root certificate, in milliseconds. */
+const RESPONSE_TIMEOUT_MS = 10_000;
 
 export interface AgentTransportOptions {
   readonly peers: Peers;
   readonly clock: Clock;
   readonly random: Random;
-  /** Chosen for each connection, among those that the last session told of. */
+  /** Selects the manager for each connection from those that the last session listed. */
   readonly manager: () => NodeId | undefined;
 }
 
-/** How the agent of a node reaches a manager for its session. */
+/** Creates the transport that a node's agent uses to open sessions with managers. */
 export function agentTransport({ peers, clock, random, manager }: AgentTransportOptions): Transport {
   return {
     connect: async (signal) => {
       const target = manager();
-      if (target === undefined) throw rpcError('peer-unreachable', { reason: 'this node knows of no manager' });
+      if (target === undefined) throw rpcError('peer-unreachable', { reason: 'no manager is known to this node' });
       const link = Buffer.from(random.bytes(8)).toString('hex');
       const stream = await peers.open(target, agentSession, { link }, { signal });
       const output = {
-        takes: ({ kind }: AgentMessage) => kind === 'logs' || kind === 'logsEnded',
+        accepts: ({ kind }: AgentMessage) => kind === 'logs' || kind === 'logsEnded',
         open: () => peers.open(target, agentOutput, { link }),
       };
       return new StreamConnection<AgentMessage, ManagerMessage>({ stream, clock, output });
@@ -41,91 +41,98 @@ export function agentTransport({ peers, clock, random, manager }: AgentTransport
 export interface JoinTransportOptions extends Omit<PeersOptions, 'network' | 'addressOf' | 'nodeId'> {
   /** Host and port of the manager. */
   readonly address: string;
-  /** The network for a machine without a certificate that trusts these roots (PEM). What it finds, `judge` is to judge by the root. */
+  /**
+   * Creates a network that has no client certificate and trusts these roots (PEM). `authorize` must verify peers by the
+   * root alone.
+   */
   readonly network: (rootCertificates: readonly string[]) => Network;
 }
 
 /**
- * How a machine that is no node yet reaches the manager at an address. It asks for the cluster's root first, on a connection of its own;
- * on the one that `connect` gives, the manager has proved to come from that root, and a `trust` message that names another closes it.
- * Whoever compares the root with the fingerprint in the token can then tell the token.
+ * Creates the transport that a host uses to join through the manager at an address.
+ *
+ * It first fetches the cluster's root certificate on a separate connection. On the connection that `connect` returns,
+ * the manager is verified against that root, and a `trust` message with a different root closes the connection. The
+ * caller can safely send the join token once it has compared the root with the fingerprint in the token.
  */
 export function joinTransport(options: JoinTransportOptions): Transport {
   return {
     connect: async (signal) => {
-      const root = await askRoot(options, signal);
+      const root = await fetchRootCertificate(options, signal);
       const check = (message: ManagerMessage): string | undefined =>
-        message.kind === 'trust' && message.rootCertificate !== root ? 'the manager names two roots' : undefined;
-      return await connectAs(options, { roots: [root], judge: options.judge, check }, signal);
+        message.kind === 'trust' && message.rootCertificate !== root
+          ? 'the manager sent two different root certificates'
+          : undefined;
+      return await connectWithTrust(options, { roots: [root], authorize: options.authorize, check }, signal);
     },
   };
 }
 
-interface Belief {
+interface TrustConfig {
   readonly roots: readonly string[];
-  readonly judge: Judge;
+  readonly authorize: Authorizer;
   readonly check?: (message: ManagerMessage) => string | undefined;
 }
 
-async function askRoot(options: JoinTransportOptions, signal: AbortSignal): Promise<string> {
-  const connection = await connectAs(options, { roots: [], judge: () => 'manager' }, signal);
+async function fetchRootCertificate(options: JoinTransportOptions, signal: AbortSignal): Promise<string> {
+  const connection = await connectWithTrust(options, { roots: [], authorize: () => 'manager' }, signal);
   try {
-    const answered = new Promise<string>((resolve, reject) => {
+    const response = new Promise<string>((resolve, reject) => {
       connection.onMessage((message) => {
         if (message.kind === 'trust') resolve(message.rootCertificate);
       });
-      connection.onClose((reason) => reject(rpcError('join-refused', { reason })));
+      connection.onClose((reason) => reject(rpcError('join-rejected', { reason })));
     });
-    connection.send({ kind: 'askTrust', version: 1 });
+    connection.send({ kind: 'trustRequest', version: 1 });
     const { clock } = options;
-    return await until(answered, {
+    return await waitFor(response, {
       clock,
-      timeoutMs: ANSWER_TIMEOUT_MS,
+      timeoutMs: RESPONSE_TIMEOUT_MS,
       signal,
-      what: 'asking for the root certificate',
+      what: 'fetching the root certificate',
     });
   } finally {
-    connection.close('the question is answered');
+    connection.close('the root certificate request is finished');
   }
 }
 
-async function connectAs(
+async function connectWithTrust(
   options: JoinTransportOptions,
-  { roots, judge, check }: Belief,
+  { roots, authorize, check }: TrustConfig,
   signal: AbortSignal,
 ): Promise<AgentConnection> {
   const { address, network, clock } = options;
-  const peers = new Peers({ ...options, network: network(roots), judge, addressOf: () => undefined });
+  const peers = new Peers({ ...options, network: network(roots), authorize, addressOf: () => undefined });
   try {
     const stream = await peers.open({ address }, agentJoin, undefined, { signal });
-    stream.closed.then(() => peers.close('joining is over'));
+    stream.closed.then(() => peers.close('the join request is finished'));
     return new StreamConnection<AgentMessage, ManagerMessage>({ stream, clock, ...(check && { check }) });
   } catch (error) {
-    peers.close('joining has failed');
+    peers.close('the join request failed');
     throw error;
   }
 }
 
-/** Hands agents' connections to a manager, and those of machines that want to join. */
+/** Passes the connections of agents and joining hosts to a manager. */
 export function serveAgentStreams(
   peers: Peers,
   clock: Clock,
   accept: (connection: ManagerConnection, from: CallContext['from']) => void,
 ): void {
   const sessions = new Map<string, StreamConnection<ManagerMessage, AgentMessage>>();
-  peers.accept(agentJoin, (stream, _request, { from }) => {
+  peers.handleStream(agentJoin, (stream, _request, { from }) => {
     accept(new StreamConnection<ManagerMessage, AgentMessage>({ stream, clock }), from);
   });
-  peers.accept(agentSession, (stream, { link }, { from }) => {
+  peers.handleStream(agentSession, (stream, { link }, { from }) => {
     const key = `${from.nodeId} ${link}`;
     const connection = new StreamConnection<ManagerMessage, AgentMessage>({ stream, clock });
     sessions.set(key, connection);
     stream.closed.then(() => sessions.delete(key));
     accept(connection, from);
   });
-  peers.accept(agentOutput, (stream, { link }, { from }) => {
+  peers.handleStream(agentOutput, (stream, { link }, { from }) => {
     const connection = sessions.get(`${from.nodeId} ${link}`);
     if (connection === undefined) throw rpcError('stream-ended', { name: 'the session' });
-    connection.join(stream);
+    connection.addInput(stream);
   });
 }

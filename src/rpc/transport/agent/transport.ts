@@ -1,16 +1,25 @@
 import type { AgentMessage, ManagerMessage } from '../../protocol/messages.ts';
 
 /**
- * One side of an open connection. Messages arrive in order, once, or the connection is closed. Output of tasks is in order too, but may
- * be behind what was sent after it.
+ * One side of an open connection. Messages arrive exactly once and in order, or the connection closes. Task logs are
+ * ordered among themselves, but later messages of other kinds may overtake them.
  */
 export interface Connection<Send, Receive> {
   send(message: Send): void;
-  /** While some of what was sent has not left yet: resolves when it has, or never will. Absent where nothing ever waits. */
+  /**
+   * Returns a promise while messages are waiting to be sent. It resolves when they are sent or discarded. Transports
+   * that never queue omit this method.
+   */
   backlog?(): Promise<void> | undefined;
-  /** Counts what has come, also of a message that is not whole yet. Absent where messages come at once. */
-  arrivedBytes?(): number;
-  /** Set once, before the first turn ends; messages that came earlier are delivered then. */
+  /**
+   * Returns the bytes received so far, including those of an incomplete message. Transports that deliver messages in
+   * one step omit this method.
+   */
+  receivedBytes?(): number;
+  /**
+   * Sets the listener and delivers any earlier messages. Call it once, in the event loop iteration that created the
+   * connection.
+   */
   onMessage(listener: (message: Receive) => void): void;
   onClose(listener: (reason: string) => void): void;
   close(reason: string): void;
@@ -19,7 +28,7 @@ export interface Connection<Send, Receive> {
 export type AgentConnection = Connection<AgentMessage, ManagerMessage>;
 export type ManagerConnection = Connection<ManagerMessage, AgentMessage>;
 
-/** How an agent reaches a manager. Rejects with a retryable `RucheError` when none answers. */
+/** Connects an agent to a manager. `connect` rejects with a retryable `RucheError` if no manager is reachable. */
 export interface Transport {
   connect(signal: AbortSignal): Promise<AgentConnection>;
 }

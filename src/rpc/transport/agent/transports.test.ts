@@ -6,8 +6,8 @@ import { agentTransport, serveAgentStreams } from './stream-transport.ts';
 
 testTransport('memory', async (accept) => ({
   transport: memoryTransport(accept),
-  nowhere: memoryTransport(() => {
-    throw new Error('nobody is here');
+  unreachable: memoryTransport(() => {
+    throw new Error('no manager is listening');
   }),
   close: async () => undefined,
 }));
@@ -19,5 +19,5 @@ testTransport('TLS', async (accept) => {
   serveAgentStreams(manager, clock, accept);
   const peers = node('w');
   const to = (name: string) => agentTransport({ peers, clock, random: new SeededRandom(1), manager: () => idOf(name) });
-  return { transport: to('m'), nowhere: to('gone'), close };
+  return { transport: to('m'), unreachable: to('gone'), close };
 });

@@ -1,14 +1,16 @@
 import { rpcError } from '../../errors.ts';
 
-// frame: | u32 length | u8 kind | u8 flags | u32 stream | body |   big-endian; length counts from kind on
-//   hello   stream 0, the first frame of both sides: see hello.ts
-//   open    | u32 timeoutMs, 0: none | u8 length of name | name, ASCII | request |
-//   data    | a message, or a piece of one |                flags: whole, last
-//   reset   | why, see refusal-codec.ts |
-//   credit  | u32 bytes |                                   stream 0: bytes of data that the connection has carried
-//   ping    flags: whole in the answer
-//   dial    "open a bulk connection to me": for the side that can't reach the other
-//   bye     | why, see refusal-codec.ts |                   the last frame
+// frame: | u32 length | u8 kind | u8 flags | u32 stream | body |
+// Integers are big-endian. The length excludes the length field itself.
+//
+// - hello: the first frame of each side, on stream 0. See hello.ts.
+// - open: | u32 timeoutMs, 0 for none | u8 name length | name, ASCII | request |
+// - data: a message or a chunk of one. Flags: END_MESSAGE, END_STREAM.
+// - reset: an error. See error-codec.ts.
+// - credit: | u32 bytes |. On stream 0, it acknowledges data for the whole connection.
+// - ping: the response has its flags set to 1.
+// - dial: requests a bulk connection from a peer that the sender cannot reach.
+// - bye: an error, as the last frame. See error-codec.ts.
 
 export const frameKinds = {
   hello: 0,
@@ -21,44 +23,44 @@ export const frameKinds = {
   bye: 7,
 } as const;
 
-/** The message is complete with this piece. */
-export const WHOLE = 1;
-/** Nothing follows from this side. */
-export const LAST = 2;
+/** Flag: this chunk completes the message. */
+export const END_MESSAGE = 1;
+/** Flag: the sender has nothing more to send on this stream. */
+export const END_STREAM = 2;
 
 const LENGTH_BYTES = 4;
-/** What length counts besides the body. */
+/** The header bytes that the length field includes. */
 const FIXED_BYTES = 6;
-export const HEAD_BYTES = LENGTH_BYTES + FIXED_BYTES;
+export const HEADER_BYTES = LENGTH_BYTES + FIXED_BYTES;
 
-/** A call travels in one frame. What is behind it on a control connection waits 5 ms for it on a 100 Mbit link. */
+/** A call must fit in one frame. On a 100 Mbit/s link, a full frame delays the next one by 5 ms. */
 export const MAX_BODY_BYTES = 64 * 1024;
 
-/** Frames are written side by side into one of these, so that a turn's worth costs one write. */
+/** Frames are packed into slabs of this size, so that the frames of one event loop iteration need only one write. */
 const SLAB_BYTES = 64 * 1024;
 
-/** Puts frames together. Hot: bench `rpc`. */
+/** Encodes frames. This is a hot path, measured by the `rpc` benchmark. */
 export class FrameWriter {
   readonly #write: (bytes: Uint8Array) => void;
   #slab = Buffer.alloc(0);
-  #begin = 0;
+  #start = 0;
   #end = 0;
 
-  /** `write` gets many frames at once, when a slab is full and at `flush`; it may keep the bytes. */
+  /** @param write Receives a batch of frames when a slab is full and on `flush`. It may retain the bytes. */
   constructor(write: (bytes: Uint8Array) => void) {
     this.#write = write;
   }
 
-  /** Begins a frame; the caller adds exactly `bodyBytes` by the methods below. */
-  head(kind: number, flags: number, stream: number, bodyBytes: number): void {
-    if (this.#end + HEAD_BYTES + bodyBytes > this.#slab.length) this.#renew(HEAD_BYTES + bodyBytes);
+  /** Starts a frame. The caller must then add exactly `bodyBytes` with the methods below. */
+  header(kind: number, flags: number, stream: number, bodyBytes: number): void {
+    if (this.#end + HEADER_BYTES + bodyBytes > this.#slab.length) this.#allocateSlab(HEADER_BYTES + bodyBytes);
     const slab = this.#slab;
-    const at = this.#end;
-    slab.writeUInt32BE(FIXED_BYTES + bodyBytes, at);
-    slab[at + 4] = kind;
-    slab[at + 5] = flags;
-    slab.writeUInt32BE(stream, at + 6);
-    this.#end = at + HEAD_BYTES;
+    const offset = this.#end;
+    slab.writeUInt32BE(FIXED_BYTES + bodyBytes, offset);
+    slab[offset + 4] = kind;
+    slab[offset + 5] = flags;
+    slab.writeUInt32BE(stream, offset + 6);
+    this.#end = offset + HEADER_BYTES;
   }
 
   bytes(body: Uint8Array): void {
@@ -71,7 +73,7 @@ export class FrameWriter {
     this.#end += 4;
   }
 
-  /** A short ASCII text behind its length. */
+  /** Writes a short ASCII string with a length prefix. */
   name(text: string): void {
     this.#slab[this.#end] = text.length;
     this.#slab.write(text, this.#end + 1, 'latin1');
@@ -79,104 +81,106 @@ export class FrameWriter {
   }
 
   flush(): void {
-    if (this.#end === this.#begin) return;
-    const bytes = this.#slab.subarray(this.#begin, this.#end);
-    this.#begin = this.#end;
+    if (this.#end === this.#start) return;
+    const bytes = this.#slab.subarray(this.#start, this.#end);
+    this.#start = this.#end;
     this.#write(bytes);
   }
 
-  #renew(neededBytes: number): void {
+  #allocateSlab(neededBytes: number): void {
     this.flush();
     this.#slab = Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, neededBytes));
-    this.#begin = 0;
+    this.#start = 0;
     this.#end = 0;
   }
 }
 
-/** Of numbers and a view, not of objects: one is called for each frame. The body may be kept. */
-export type TakeFrame = (kind: number, flags: number, stream: number, body: Buffer) => void;
+/**
+ * Receives one frame and may retain the body. It takes separate arguments to avoid allocating an object for each frame.
+ */
+export type FrameHandler = (kind: number, flags: number, stream: number, body: Buffer) => void;
 
 /**
- * Cuts what arrives into frames, however it was torn on the way. Holds one unfinished frame at most. Not usable after it threw: nothing
- * behind a wrong byte can be trusted to be in step. Hot: bench `rpc`.
+ * Splits a byte stream into frames and buffers at most one incomplete frame. The reader must not be used after it
+ * throws, because it has lost the frame boundaries. This is a hot path, measured by the `rpc` benchmark.
  */
 export class FrameReader {
-  readonly #take: TakeFrame;
-  /** Of a body; the owner keeps it low until it knows the other side. */
+  readonly #onFrame: FrameHandler;
+  /** The maximum body size. The owner keeps it low until the peer has sent its hello. */
   limitBytes: number;
   #partial = Buffer.alloc(0);
-  /** Bytes of `#partial` that have come. */
+  /** The number of bytes of `#partial` that have been received. */
   #filled = 0;
 
-  constructor(take: TakeFrame, limitBytes = MAX_BODY_BYTES) {
-    this.#take = take;
+  constructor(onFrame: FrameHandler, limitBytes = MAX_BODY_BYTES) {
+    this.#onFrame = onFrame;
     this.limitBytes = limitBytes;
   }
 
-  /** Hands over the frames that are complete with this piece. Throws `frame-refused` for bytes that are none. */
-  push(piece: Buffer): void {
-    let at = 0;
-    while (this.#filled > 0 && at < piece.length) at = this.#complete(piece, at);
-    while (at + LENGTH_BYTES <= piece.length) {
-      const end = at + this.#frameBytes(piece.readUInt32BE(at));
-      if (end > piece.length) break;
-      this.#frame(piece, at, end);
-      at = end;
+  /** Delivers the frames that this chunk completes. Throws `protocol-violation` if a frame length is invalid. */
+  push(chunk: Buffer): void {
+    let offset = 0;
+    while (this.#filled > 0 && offset < chunk.length) offset = this.#complete(chunk, offset);
+    while (offset + LENGTH_BYTES <= chunk.length) {
+      const end = offset + this.#frameBytes(chunk.readUInt32BE(offset));
+      if (end > chunk.length) break;
+      this.#emitFrame(chunk, offset, end);
+      offset = end;
     }
-    if (at < piece.length) this.#hold(piece, at);
+    if (offset < chunk.length) this.#bufferPartial(chunk, offset);
   }
 
-  /** Adds to the unfinished frame what belongs to it, and gives where the rest begins. */
-  #complete(piece: Buffer, from: number): number {
-    if (this.#filled < LENGTH_BYTES) return this.#completeLength(piece, from);
-    const taken = Math.min(this.#partial.length - this.#filled, piece.length - from);
-    piece.copy(this.#partial, this.#filled, from, from + taken);
-    this.#filled += taken;
+  /** Appends to the incomplete frame and returns the offset of the first unconsumed byte. */
+  #complete(chunk: Buffer, from: number): number {
+    if (this.#filled < LENGTH_BYTES) return this.#completeLength(chunk, from);
+    const copied = Math.min(this.#partial.length - this.#filled, chunk.length - from);
+    chunk.copy(this.#partial, this.#filled, from, from + copied);
+    this.#filled += copied;
     if (this.#filled === this.#partial.length) {
       const frame = this.#partial;
       this.#filled = 0;
       this.#partial = Buffer.alloc(0);
-      this.#frame(frame, 0, frame.length);
+      this.#emitFrame(frame, 0, frame.length);
     }
-    return from + taken;
+    return from + copied;
   }
 
-  #completeLength(piece: Buffer, from: number): number {
-    const taken = Math.min(LENGTH_BYTES - this.#filled, piece.length - from);
-    piece.copy(this.#partial, this.#filled, from, from + taken);
-    this.#filled += taken;
-    if (this.#filled === LENGTH_BYTES) this.#makeRoom(this.#partial);
-    return from + taken;
+  #completeLength(chunk: Buffer, from: number): number {
+    const copied = Math.min(LENGTH_BYTES - this.#filled, chunk.length - from);
+    chunk.copy(this.#partial, this.#filled, from, from + copied);
+    this.#filled += copied;
+    if (this.#filled === LENGTH_BYTES) this.#allocateFrame(this.#partial);
+    return from + copied;
   }
 
-  #hold(piece: Buffer, from: number): void {
-    const begin = piece.subarray(from);
-    if (begin.length < LENGTH_BYTES) this.#partial = Buffer.alloc(LENGTH_BYTES);
-    else this.#makeRoom(begin);
-    begin.copy(this.#partial);
-    this.#filled = begin.length;
+  #bufferPartial(chunk: Buffer, from: number): void {
+    const start = chunk.subarray(from);
+    if (start.length < LENGTH_BYTES) this.#partial = Buffer.alloc(LENGTH_BYTES);
+    else this.#allocateFrame(start);
+    start.copy(this.#partial);
+    this.#filled = start.length;
   }
 
-  /** For the frame that begins so; what came of it is copied once. */
-  #makeRoom(begin: Buffer): void {
-    const room = Buffer.allocUnsafeSlow(this.#frameBytes(begin.readUInt32BE(0)));
-    begin.copy(room, 0, 0, LENGTH_BYTES);
-    this.#partial = room;
+  /** Allocates a buffer for the whole frame, so that its bytes are copied only once. */
+  #allocateFrame(start: Buffer): void {
+    const buffer = Buffer.allocUnsafeSlow(this.#frameBytes(start.readUInt32BE(0)));
+    start.copy(buffer, 0, 0, LENGTH_BYTES);
+    this.#partial = buffer;
   }
 
-  /** Of a whole frame, from its length field. */
+  /** Validates a length field and returns the total size of the frame. */
   #frameBytes(length: number): number {
     if (length < FIXED_BYTES || length > FIXED_BYTES + this.limitBytes)
-      throw rpcError('frame-refused', { problem: `a frame of ${length} bytes` });
+      throw rpcError('protocol-violation', { problem: `invalid frame length ${length}` });
     return LENGTH_BYTES + length;
   }
 
-  #frame(bytes: Buffer, begin: number, end: number): void {
-    this.#take(
-      bytes[begin + 4] ?? 0,
-      bytes[begin + 5] ?? 0,
-      bytes.readUInt32BE(begin + 6),
-      bytes.subarray(begin + HEAD_BYTES, end),
+  #emitFrame(bytes: Buffer, start: number, end: number): void {
+    this.#onFrame(
+      bytes[start + 4] ?? 0,
+      bytes[start + 5] ?? 0,
+      bytes.readUInt32BE(start + 6),
+      bytes.subarray(start + HEADER_BYTES, end),
     );
   }
 }

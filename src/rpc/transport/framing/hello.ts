@@ -2,53 +2,62 @@ import type { Instant, RucheError } from '../../../base/index.ts';
 import { featureLevels } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
 
-// hello: | "ruche" | u8 lane | u16 protocol, newest | u16 oldest | u16 feature level, newest | u16 oldest | f64 time | 8 bytes instance |
-// Big-endian. Fixed for ever: later versions add at the end, and readers pass over what they do not know.
+// hello: | "ruche" | u8 channel | u16 newest protocol | u16 oldest | u16 newest feature level | u16 oldest | f64 time |
+// 8 bytes instance |
+// The fields are big-endian, and this layout never changes. Later versions may append fields, which older readers
+// ignore.
 
 const MAGIC = Buffer.from('ruche');
 export const HELLO_BYTES = 30;
 
-/** Of a first frame: what later versions may add fits. */
+/** The size limit of a hello frame, which leaves space for fields of later versions. */
 export const MAX_HELLO_BYTES = 256;
 
 /**
- * Control carries what is small and urgent, bulk what is large: snapshots, output of tasks, exec, forwarded requests.
+ * Each peer has two connections. `control` carries small, urgent messages. `bulk` carries snapshots, task logs, exec
+ * streams and forwarded requests.
  */
-export type Lane = 'control' | 'bulk';
-export const lanes: readonly Lane[] = ['control', 'bulk'];
+export type ChannelKind = 'control' | 'bulk';
+export const channelKinds: readonly ChannelKind[] = ['control', 'bulk'];
 
-/** Which versions a daemon can work with; neighbours overlap. */
+/** The versions that a daemon supports. The ranges of consecutive releases overlap. */
 export interface VersionRange {
   readonly newest: number;
   readonly oldest: number;
 }
 
 export interface Versions {
-  /** Of frames and methods. */
+  /** The version of the framing and the methods. */
   readonly protocol: VersionRange;
-  /** Of what clusters can do: the store says which level holds, and it rises when every manager can. */
+  /**
+   * The supported cluster feature levels. The store records the active level, which rises once every manager supports a
+   * higher one.
+   */
   readonly featureLevel: VersionRange;
 }
 
-/** What each side says first. */
+/** The first frame that each side sends. */
 export interface Hello extends Versions {
-  readonly lane: Lane;
-  /** The sender's wall clock; certificates need both to agree. */
+  readonly channel: ChannelKind;
+  /** The sender's wall clock time. Certificate validation requires the two clocks to agree. */
   readonly time: Instant;
-  /** Drawn at each start of a daemon, hex: tells a node that came again from another machine with its identity. */
+  /**
+   * A random hex ID, generated at each daemon start. It distinguishes a reconnecting daemon from another host with the
+   * same identity.
+   */
   readonly instance: string;
 }
 
-/** Of this daemon. */
-export const ownVersions: Versions = {
+/** The versions that this daemon supports. */
+export const localVersions: Versions = {
   protocol: { newest: 1, oldest: 1 },
   featureLevel: { newest: featureLevels.NewestLevel, oldest: featureLevels.OldestLevel },
 };
 
-export function encodeHello({ lane, protocol, featureLevel, time, instance }: Hello): Uint8Array {
+export function encodeHello({ channel, protocol, featureLevel, time, instance }: Hello): Uint8Array {
   const bytes = Buffer.alloc(HELLO_BYTES);
   MAGIC.copy(bytes);
-  bytes[5] = lanes.indexOf(lane);
+  bytes[5] = channelKinds.indexOf(channel);
   bytes.writeUInt16BE(protocol.newest, 6);
   bytes.writeUInt16BE(protocol.oldest, 8);
   bytes.writeUInt16BE(featureLevel.newest, 10);
@@ -58,15 +67,16 @@ export function encodeHello({ lane, protocol, featureLevel, time, instance }: He
   return bytes;
 }
 
-/** Throws `frame-refused`. */
+/** Throws `protocol-violation` if the bytes are not a valid hello. */
 export function decodeHello(bytes: Buffer): Hello {
-  const lane = lanes[bytes[5] ?? lanes.length];
-  if (bytes.length < HELLO_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC) || lane === undefined)
-    throw rpcError('frame-refused', { problem: 'wrong first bytes' });
+  const channel = channelKinds[bytes[5] ?? channelKinds.length];
+  if (bytes.length < HELLO_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC) || channel === undefined)
+    throw rpcError('protocol-violation', { problem: 'invalid hello frame' });
   const time = bytes.readDoubleBE(14);
-  if (Number.isNaN(new Date(time).getTime())) throw rpcError('frame-refused', { problem: 'a time that is none' });
+  if (Number.isNaN(new Date(time).getTime()))
+    throw rpcError('protocol-violation', { problem: 'invalid time in hello frame' });
   return {
-    lane,
+    channel,
     protocol: { newest: bytes.readUInt16BE(6), oldest: bytes.readUInt16BE(8) },
     featureLevel: { newest: bytes.readUInt16BE(10), oldest: bytes.readUInt16BE(12) },
     time,
@@ -74,18 +84,18 @@ export function decodeHello(bytes: Buffer): Hello {
   };
 }
 
-/** Why two daemons can't work together; nothing when they can. */
-export function versionConflict(own: Versions, other: Versions): RucheError | undefined {
+/** Returns an error if the two daemons have no version in common. */
+export function versionConflict(local: Versions, other: Versions): RucheError | undefined {
   return (
-    conflict('protocol', own.protocol, other.protocol) ?? conflict('feature', own.featureLevel, other.featureLevel)
+    conflict('protocol', local.protocol, other.protocol) ?? conflict('feature', local.featureLevel, other.featureLevel)
   );
 }
 
-function conflict(what: string, own: VersionRange, other: VersionRange): RucheError | undefined {
-  const isOlder = other.newest < own.oldest;
-  if (!isOlder && other.oldest <= own.newest) return undefined;
-  return rpcError('peer-version', { what, own: shown(own), other: shown(other), isOlder });
+function conflict(what: string, local: VersionRange, other: VersionRange): RucheError | undefined {
+  const isOlder = other.newest < local.oldest;
+  if (!isOlder && other.oldest <= local.newest) return undefined;
+  return rpcError('peer-version', { what, local: formatRange(local), other: formatRange(other), isOlder });
 }
 
-const shown = ({ newest, oldest }: VersionRange): string =>
+const formatRange = ({ newest, oldest }: VersionRange): string =>
   newest === oldest ? `${newest}` : `${oldest} to ${newest}`;

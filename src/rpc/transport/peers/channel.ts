@@ -4,102 +4,108 @@ import type { Session } from '../streams/session.ts';
 
 /** The backoff between dials. Each delay is drawn from the upper half of its range, so that nodes do not all reconnect together. */
 const DIAL_BACKOFF = { initialMs: 50, maxMs: 2_000 };
-/** A connection that held for so long, ms, was a good one: the next attempt begins with short pauses. */
-const GOOD_AFTER_MS = 10_000;
-/** How long the other side may take to open a connection that it was asked for, ms. */
-const ASKED_TIMEOUT_MS = 10_000;
+/** A connection that lasts this long, in milliseconds, resets the backoff. */
+const BACKOFF_RESET_MS = 10_000;
+/** How long the peer has to open a requested connection, in milliseconds. */
+const DIAL_BACK_TIMEOUT_MS = 10_000;
 
-export interface LaneOptions {
+export interface PeerChannelOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** Opens a connection and greets; absent where this side knows no address: then the other side has to dial. */
-  readonly dialler: () => ((signal: AbortSignal) => Promise<Session>) | undefined;
-  /** Asks the other side for a connection. Throws when it can't be asked. */
-  readonly ask: () => void;
-  /** Where both sides dialled at once, both keep using the same of the two. */
-  readonly prefersDialled: boolean;
+  /**
+   * Returns a function that connects and exchanges hellos. Returns `undefined` if this side has no usable address, so
+   * the peer must dial.
+   */
+  readonly dialer: () => ((signal: AbortSignal) => Promise<Session>) | undefined;
+  /** Asks the peer to open the connection. Throws if the request cannot be sent. */
+  readonly requestDialBack: () => void;
+  /** The tiebreaker that makes both sides use the same connection when they dial simultaneously. */
+  readonly prefersDialed: boolean;
 }
 
-/** The connections of one kind to one node: one, or two for a while when both sides dialled at once. */
-export class LaneState {
-  readonly #options: LaneOptions;
-  #dialled: Session | undefined;
+/**
+ * The control or bulk channel to one node. It has one connection, or temporarily two if both sides dialed
+ * simultaneously.
+ */
+export class PeerChannel {
+  readonly #options: PeerChannelOptions;
+  #dialed: Session | undefined;
   #accepted: Session | undefined;
   #openedAt = 0;
   #failures = 0;
   #connecting: { readonly session: Promise<Session>; readonly abort: AbortController } | undefined;
-  #arrived: ((session: Session) => void) | undefined;
+  #onAccepted: ((session: Session) => void) | undefined;
 
-  constructor(options: LaneOptions) {
+  constructor(options: PeerChannelOptions) {
     this.#options = options;
   }
 
-  /** What calls go over now. */
+  /** The connection that new calls use. */
   get session(): Session | undefined {
-    if (this.#dialled === undefined) return this.#accepted;
-    return this.#accepted === undefined || this.#options.prefersDialled ? this.#dialled : this.#accepted;
+    if (this.#dialed === undefined) return this.#accepted;
+    return this.#accepted === undefined || this.#options.prefersDialed ? this.#dialed : this.#accepted;
   }
 
-  /** The one that the other side opened. */
+  /** The connection that the peer opened. */
   get accepted(): Session | undefined {
     return this.#accepted;
   }
 
   get sessions(): readonly Session[] {
-    return [this.#dialled, this.#accepted].filter((session) => session !== undefined);
+    return [this.#dialed, this.#accepted].filter((session) => session !== undefined);
   }
 
-  /** Nothing is known here that the next attempt needs. */
-  get isForgettable(): boolean {
+  /** Whether the channel has no connection, pending attempt or backoff state, so it can be discarded. */
+  get isUnused(): boolean {
     return this.session === undefined && this.#connecting === undefined && this.#failures === 0;
   }
 
-  /** The connection that is there, or a new one after the pause that is due. All who ask meanwhile get the same. */
+  /** Returns the current connection, or dials after the backoff delay. Concurrent callers share one attempt. */
   connect(): Promise<Session> {
     const { session } = this;
     if (session !== undefined) return Promise.resolve(session);
     if (this.#connecting === undefined) {
       const abort = new AbortController();
-      this.#connecting = { abort, session: this.#begin(abort.signal) };
+      this.#connecting = { abort, session: this.#establish(abort.signal) };
     }
     return this.#connecting.session;
   }
 
-  /** A connection that the other side opened. It takes the place of an older one: whoever dials again has given that up. */
+  /** Adopts a connection that the peer opened. It replaces the previous one, which the peer must have abandoned. */
   accept(session: Session, replaced: RucheError): void {
     const older = this.#accepted;
     this.#accepted = session;
     this.#openedAt = this.#options.clock.now();
-    this.#arrived?.(session);
+    this.#onAccepted?.(session);
     older?.close(replaced);
   }
 
   drop(session: Session): void {
     if (this.#accepted === session) this.#accepted = undefined;
-    if (this.#dialled !== session) return;
-    this.#dialled = undefined;
-    if (this.#options.clock.now() - this.#openedAt >= GOOD_AFTER_MS) this.#failures = 0;
+    if (this.#dialed !== session) return;
+    this.#dialed = undefined;
+    if (this.#options.clock.now() - this.#openedAt >= BACKOFF_RESET_MS) this.#failures = 0;
     this.#failures++;
   }
 
-  /** Ends an attempt that is under way, and what is open. */
-  close(why: RucheError): void {
-    this.#connecting?.abort.abort(why);
-    for (const session of this.sessions) session.close(why);
+  /** Aborts a pending attempt and closes all connections. */
+  close(reason: RucheError): void {
+    this.#connecting?.abort.abort(reason);
+    for (const session of this.sessions) session.close(reason);
   }
 
-  async #begin(signal: AbortSignal): Promise<Session> {
+  async #establish(signal: AbortSignal): Promise<Session> {
     try {
-      // Its own turn: who asked has set `#connecting` then.
+      // Yield first, so that the caller has set `#connecting`.
       await undefined;
-      const dial = this.#options.dialler();
-      if (dial === undefined) return await this.#awaitOther(signal);
+      const dial = this.#options.dialer();
+      if (dial === undefined) return await this.#waitForDialBack(signal);
       await this.#backOff(signal);
       const session = await dial(signal);
-      // It may have greeted only to say why it wants no connection.
-      if (session.why !== undefined)
-        throw rpcError('peer-unreachable', { reason: session.why.message, cause: session.why });
-      this.#dialled = session;
+      // The peer may have rejected the connection right after its hello.
+      if (session.closeReason !== undefined)
+        throw rpcError('peer-unreachable', { reason: session.closeReason.message, cause: session.closeReason });
+      this.#dialed = session;
       this.#openedAt = this.#options.clock.now();
       return session;
     } catch (error) {
@@ -110,29 +116,29 @@ export class LaneState {
     }
   }
 
-  #awaitOther(signal: AbortSignal): Promise<Session> {
-    const { clock, ask } = this.#options;
+  #waitForDialBack(signal: AbortSignal): Promise<Session> {
+    const { clock, requestDialBack } = this.#options;
     return new Promise((resolve, reject) => {
-      const end = (): void => {
+      const cleanUp = (): void => {
         cancel();
         signal.removeEventListener('abort', onAbort);
-        this.#arrived = undefined;
+        this.#onAccepted = undefined;
       };
-      const fail = (why: unknown): void => {
-        end();
-        reject(why);
+      const fail = (reason: unknown): void => {
+        cleanUp();
+        reject(reason);
       };
       const onAbort = (): void => fail(signal.reason);
-      const cancel = clock.after(ASKED_TIMEOUT_MS, () =>
-        fail(rpcError('peer-unreachable', { reason: 'it did not open the connection that it was asked for' })),
+      const cancel = clock.after(DIAL_BACK_TIMEOUT_MS, () =>
+        fail(rpcError('peer-unreachable', { reason: 'timed out waiting for it to open the requested connection' })),
       );
       signal.addEventListener('abort', onAbort, { once: true });
-      this.#arrived = (session) => {
-        end();
+      this.#onAccepted = (session) => {
+        cleanUp();
         resolve(session);
       };
       try {
-        ask();
+        requestDialBack();
       } catch (error) {
         fail(error);
       }

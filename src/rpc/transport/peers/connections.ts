@@ -3,36 +3,46 @@ import type { NodeId } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
 import type { Caller } from '../../protocol/method.ts';
 import type { Schedule } from '../agent/memory-transport.ts';
-import type { Hello, Lane, Versions } from '../framing/hello.ts';
-import { Pool } from '../streams/byte-budget.ts';
+import type { ChannelKind, Hello, Versions } from '../framing/hello.ts';
+import { ByteBudget } from '../streams/byte-budget.ts';
 import type { SessionHost, SessionLimits } from '../streams/session.ts';
 import { Session } from '../streams/session.ts';
-import { LaneState } from './channel.ts';
-import type { Arrival, Network, Remote } from './network.ts';
+import { PeerChannel } from './channel.ts';
+import type { Network, PeerLink, Remote } from './network.ts';
 
 const MIB = 1024 * 1024;
-/** What may be under way on one connection, and what may wait: for a slow agent its assignments, eight of the largest messages. */
-const MANAGER_LIMITS: SessionLimits = { served: 4096, asked: Number.POSITIVE_INFINITY, waitingBytes: 64 * MIB };
-/** It has a session, output, and now and then a new certificate. */
-const WORKER_LIMITS: SessionLimits = { ...MANAGER_LIMITS, asked: 1_000 };
-/** It may ask to join, or for a new certificate. */
-const STRANGER_LIMITS: SessionLimits = { served: 4, asked: 20, waitingBytes: MIB };
 /**
- * What all strangers together may have begun to say and not ended: thousands may be there, with a quarter of a megabyte each. What a machine says
- * that joins fits in one piece, mostly, and takes nothing of it.
+ * The limits of one connection to a manager. The send buffer fits a slow agent's assignments, which are up to eight
+ * maximum-size messages.
  */
-const STRANGERS_BYTES = 64 * MIB;
+const MANAGER_LIMITS: SessionLimits = {
+  maxConcurrent: 4096,
+  maxRequestsPerSecond: Number.POSITIVE_INFINITY,
+  maxUnsentBytes: 64 * MIB,
+};
+/** A worker only needs a session, a log stream and an occasional certificate renewal. */
+const WORKER_LIMITS: SessionLimits = { ...MANAGER_LIMITS, maxRequestsPerSecond: 1_000 };
+/** An unauthenticated peer only needs to join or to renew its certificate. */
+const UNAUTHENTICATED_LIMITS: SessionLimits = { maxConcurrent: 4, maxRequestsPerSecond: 20, maxUnsentBytes: MIB };
+/**
+ * The memory that all unauthenticated peers share for incomplete messages. Otherwise, thousands of them could use 256
+ * KiB each. A join request usually fits in one chunk and uses none of this budget.
+ */
+const UNAUTHENTICATED_BUDGET_BYTES = 64 * MIB;
 
-/** Connections of one node that have not greeted: it opens two at once, and new ones when these seem lost. Then the oldest goes. */
-const MAX_UNGREETED = 8;
+/**
+ * The limit of connections from one node that have not sent a hello. Beyond it, the oldest is closed. A node opens two
+ * at a time and opens new ones if those seem lost.
+ */
+const MAX_AWAITING_HELLO = 8;
 
 const TICK_MS = 1_000;
-/** A bulk connection with nothing on it is closed after so many ticks. */
+/** An idle bulk connection is closed after this many ticks. */
 const IDLE_BULK_TICKS = 60;
-/** Where both sides dialled at once, one connection is left over: it goes when nothing has been on it for so many ticks. */
+/** When both sides dial simultaneously, the redundant connection is closed after this many idle ticks. */
 const IDLE_SPARE_TICKS = 5;
 
-/** A node; or whichever manager answers at an address, for a machine that is no node yet. */
+/** A node ID, or a manager's address for a host that has not joined yet. */
 export type Target = NodeId | { readonly address: string };
 
 export interface ConnectionsOptions {
@@ -43,317 +53,346 @@ export interface ConnectionsOptions {
   readonly soon: Schedule;
   readonly versions: Versions;
   readonly addressOf: (nodeId: NodeId) => string | undefined;
-  readonly host: Pick<SessionHost, 'refused' | 'failed'> & {
-    admit(name: string, lane: Lane, remote: Remote): ReturnType<SessionHost['admit']>;
-    /** What it is now; or why it is nobody. */
-    judge(remote: Remote): Caller | RucheError;
-    /** See `Peers`. */
-    know(remote: Remote): Promise<void> | undefined;
+  readonly host: Pick<SessionHost, 'onRejected' | 'onFailed'> & {
+    admit(name: string, channel: ChannelKind, remote: Remote): ReturnType<SessionHost['admit']>;
+    /** Returns the peer's current role, or the reason why it is rejected. */
+    authorize(remote: Remote): Caller | RucheError;
+    /** See `Peers.catchUpIfStale`. */
+    catchUpIfStale(remote: Remote): Promise<void> | undefined;
   };
 }
 
-interface Contact {
+interface ConnectionState {
   readonly remote: Remote;
-  /** Whom it leads to; a stranger nobody can call. */
+  /** The peer at the other end. Anonymous peers cannot be called, so they have no target. */
   readonly target: Target | undefined;
-  /** Of a connection that this side dialled. */
-  readonly greeting?: PromiseWithResolvers<Session>;
+  /** Set if this side dialed. It resolves when the hellos have been exchanged. */
+  readonly handshake?: PromiseWithResolvers<Session>;
   idleTicks: number;
 }
 
-type Peer = Readonly<Record<Lane, LaneState>>;
+type Peer = Readonly<Record<ChannelKind, PeerChannel>>;
 
-/** All connections: dialled when they are needed, accepted, greeted, given up when the other side is silent. */
+/**
+ * Manages all of a node's connections. It dials on demand, accepts incoming connections and closes those whose peer
+ * stops responding.
+ */
 export class Connections {
   readonly #options: ConnectionsOptions;
   readonly #instance: string;
   readonly #peers = new Map<string, Peer>();
-  readonly #contacts = new Map<Session, Contact>();
-  /** Also of connections that have ended: what came on them may be read, and refused, afterwards. */
+  readonly #states = new Map<Session, ConnectionState>();
+  /** Includes closed connections, because their buffered messages may still be read and rejected. */
   readonly #remotes = new WeakMap<Session, Remote>();
-  /** Those of `#contacts` that show a certificate of the node. */
-  readonly #ofNode = new Map<NodeId, Set<Session>>();
-  /** That were accepted, in order of arrival; by certificate, for anybody can write a node's id into one of his own. */
-  readonly #ungreeted = new Map<string, Set<Session>>();
+  /** Open connections by the node ID in the peer's certificate. */
+  readonly #sessionsByNode = new Map<NodeId, Set<Session>>();
+  /**
+   * Accepted connections that have not sent a hello, oldest first. The key is the certificate fingerprint, because an
+   * attacker can put any node ID in a self-signed certificate.
+   */
+  readonly #awaitingHello = new Map<string, Set<Session>>();
   readonly #host: SessionHost;
-  readonly #strangerLimits: SessionLimits = { ...STRANGER_LIMITS, unfinished: new Pool(STRANGERS_BYTES) };
+  readonly #unauthenticatedLimits: SessionLimits = {
+    ...UNAUTHENTICATED_LIMITS,
+    reassemblyBudget: new ByteBudget(UNAUTHENTICATED_BUDGET_BYTES),
+  };
   #cancelTick: () => void = () => undefined;
   #closed: RucheError | undefined;
 
   constructor(options: ConnectionsOptions) {
     this.#options = options;
     this.#instance = Buffer.from(options.random.bytes(8)).toString('hex');
-    const { admit, refused, failed } = options.host;
+    const { admit, onRejected, onFailed } = options.host;
     this.#host = {
-      refused,
-      failed,
-      admit: (name, session) => admit(name, session.lane, this.remoteOf(session)),
-      greeted: (session) => this.#greeted(session),
-      dial: (session) => this.#dialBack(session),
-      closed: (session, why) => this.#drop(session, why),
+      onRejected,
+      onFailed,
+      admit: (name, session) => admit(name, session.channel, this.remoteOf(session)),
+      onHello: (session) => this.#onHello(session),
+      onDialRequested: (session) => this.#dialBack(session),
+      onClosed: (session, reason) => this.#drop(session, reason),
     };
-    this.#tickLater();
+    this.#scheduleTick();
   }
 
-  /** The connection that calls to a target go over now, if there is one. */
-  current(target: Target, lane: Lane): Session | undefined {
-    return this.#peers.get(keyOf(target))?.[lane].session;
+  /** Returns the connection that calls to the target currently use, if any. */
+  current(target: Target, channel: ChannelKind): Session | undefined {
+    return this.#peers.get(keyOf(target))?.[channel].session;
   }
 
-  /** Of nodes and strangers, also those that have not greeted yet. */
+  /** The number of connections, including unauthenticated ones and those that have not sent a hello. */
   get count(): number {
-    return this.#contacts.size;
+    return this.#states.size;
   }
 
-  /** What `current` gives, opened where there is none. */
-  connect(target: Target, lane: Lane): Promise<Session> {
+  /** Returns the current connection to the target, or opens one. */
+  connect(target: Target, channel: ChannelKind): Promise<Session> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed);
-    return this.#peer(target)[lane].connect();
+    return this.#peer(target)[channel].connect();
   }
 
   remoteOf(session: Session): Remote {
     const remote = this.#remotes.get(session);
-    assert(remote !== undefined, 'a connection that calls is known');
+    assert(remote !== undefined, 'the session has no recorded peer');
     return remote;
   }
 
-  /** Takes a connection that the other side has opened. */
-  accept({ link, remote }: Arrival): Session {
+  /** Accepts a connection that a peer opened. */
+  accept({ link, remote }: PeerLink): Session {
     const target = remote.certificate?.nodeId;
-    const session = this.#begin({ link, remote }, undefined, { remote, target, idleTicks: 0 });
+    const session = this.#createSession({ link, remote }, undefined, { remote, target, idleTicks: 0 });
     if (this.#closed !== undefined) session.close(this.#closed);
-    else this.#awaitGreeting(remote, session);
+    else this.#startHelloWait(remote, session);
     return session;
   }
 
-  #awaitGreeting({ certificate }: Remote, session: Session): void {
+  #startHelloWait({ certificate }: Remote, session: Session): void {
     if (certificate === undefined) return;
-    const waiting = this.#ungreeted.get(certificate.fingerprint) ?? new Set();
-    this.#ungreeted.set(certificate.fingerprint, waiting.add(session));
+    const waiting = this.#awaitingHello.get(certificate.fingerprint) ?? new Set();
+    this.#awaitingHello.set(certificate.fingerprint, waiting.add(session));
     const [oldest] = waiting;
-    if (waiting.size > MAX_UNGREETED)
-      oldest?.cut(rpcError('peer-disconnected', { reason: 'it opened many connections and did not greet' }));
+    if (waiting.size > MAX_AWAITING_HELLO)
+      oldest?.destroy(rpcError('peer-disconnected', { reason: 'too many connections without a hello' }));
   }
 
-  #endGreeting({ certificate }: Remote, session: Session): void {
+  #endHelloWait({ certificate }: Remote, session: Session): void {
     if (certificate === undefined) return;
-    const waiting = this.#ungreeted.get(certificate.fingerprint);
-    if (waiting?.delete(session) === true && waiting.size === 0) this.#ungreeted.delete(certificate.fingerprint);
+    const waiting = this.#awaitingHello.get(certificate.fingerprint);
+    if (waiting?.delete(session) === true && waiting.size === 0) this.#awaitingHello.delete(certificate.fingerprint);
   }
 
-  disconnect(nodeId: NodeId, why: RucheError): void {
+  disconnect(nodeId: NodeId, reason: RucheError): void {
     const peer = this.#peers.get(nodeId);
-    peer?.control.close(why);
-    peer?.bulk.close(why);
-    // Also those that have not greeted yet.
-    for (const session of [...(this.#ofNode.get(nodeId) ?? [])]) session.close(why);
+    peer?.control.close(reason);
+    peer?.bulk.close(reason);
+    // Also close the connections that have not sent a hello yet.
+    for (const session of [...(this.#sessionsByNode.get(nodeId) ?? [])]) session.close(reason);
   }
 
-  /** Ends those that show a certificate of the node which is good for nothing any more. */
-  disconnectRefused(nodeId: NodeId): void {
-    for (const session of [...(this.#ofNode.get(nodeId) ?? [])]) {
-      const found = this.#options.host.judge(this.remoteOf(session));
-      if (found instanceof RucheError) session.close(found);
+  /** Closes the node's connections whose certificate is no longer accepted. */
+  disconnectUnauthorized(nodeId: NodeId): void {
+    for (const session of [...(this.#sessionsByNode.get(nodeId) ?? [])]) {
+      const role = this.#options.host.authorize(this.remoteOf(session));
+      if (role instanceof RucheError) session.close(role);
     }
   }
 
   /**
-   * Opens connections anew, for those who know this node by its certificate: those that it dialled itself, and other managers. Agents
-   * know a manager by its root.
+   * Closes the connections whose peer identifies this node by its certificate, so that they reopen with the new one.
+   * These are the connections that this node dialed and those from other managers. Agents verify a manager only by its
+   * root.
    */
-  renew(why: RucheError): void {
-    for (const [session, { remote }] of [...this.#contacts])
-      if (session.isDialler || remote.certificate?.role === 'manager') session.close(why);
+  renew(reason: RucheError): void {
+    for (const [session, { remote }] of [...this.#states])
+      if (session.isDialer || remote.certificate?.role === 'manager') session.close(reason);
   }
 
-  /** Ends connections of nodes that are less than when they were let in. Who has only let its certificate run out gets another one. */
-  reconsider(why: RucheError): void {
-    for (const [session, { remote }] of [...this.#contacts]) if (!this.#mayStay(remote)) session.close(why);
+  /**
+   * Closes the connections of nodes that have lost privileges since they connected. A node whose certificate has merely
+   * expired stays connected so that it can renew.
+   */
+  reauthorize(reason: RucheError): void {
+    for (const [session, { remote }] of [...this.#states]) if (!this.#isStillAuthorized(remote)) session.close(reason);
   }
 
-  #mayStay(remote: Remote): boolean {
-    const found = this.#options.host.judge(remote);
-    if (remote.certificate?.role === 'manager') return found === 'manager' || found === 'expired';
-    return found !== 'removed' && !(found instanceof RucheError);
+  #isStillAuthorized(remote: Remote): boolean {
+    const role = this.#options.host.authorize(remote);
+    if (remote.certificate?.role === 'manager') return role === 'manager' || role === 'expired';
+    return role !== 'removed' && !(role instanceof RucheError);
   }
 
-  close(why: RucheError): void {
-    this.#closed = why;
+  close(reason: RucheError): void {
+    this.#closed = reason;
     this.#cancelTick();
     for (const { control, bulk } of [...this.#peers.values()]) {
-      control.close(why);
-      bulk.close(why);
+      control.close(reason);
+      bulk.close(reason);
     }
-    for (const session of [...this.#contacts.keys()]) session.close(why);
+    for (const session of [...this.#states.keys()]) session.close(reason);
   }
 
-  #begin({ link, remote }: Arrival, lane: Lane | undefined, contact: Contact): Session {
+  #createSession({ link, remote }: PeerLink, channel: ChannelKind | undefined, state: ConnectionState): Session {
     const { clock, soon, versions } = this.#options;
     const session = new Session({
       link,
       clock,
       soon,
-      ...(lane && { lane }),
+      ...(channel && { channel }),
       host: this.#host,
-      hello: (): Omit<Hello, 'lane'> => ({ ...versions, time: clock.now(), instance: this.#instance }),
-      limits: this.#limitsOf(remote),
+      hello: (): Omit<Hello, 'channel'> => ({ ...versions, time: clock.now(), instance: this.#instance }),
+      limits: this.#limitsFor(remote),
     });
-    this.#contacts.set(session, contact);
+    this.#states.set(session, state);
     this.#remotes.set(session, remote);
     const nodeId = remote.certificate?.nodeId;
-    if (nodeId !== undefined) this.#ofNode.set(nodeId, (this.#ofNode.get(nodeId) ?? new Set()).add(session));
+    if (nodeId !== undefined)
+      this.#sessionsByNode.set(nodeId, (this.#sessionsByNode.get(nodeId) ?? new Set()).add(session));
     return session;
   }
 
-  #limitsOf(remote: Remote): SessionLimits {
-    const found = this.#options.host.judge(remote);
-    return found === 'manager' ? MANAGER_LIMITS : found === 'worker' ? WORKER_LIMITS : this.#strangerLimits;
+  #limitsFor(remote: Remote): SessionLimits {
+    const role = this.#options.host.authorize(remote);
+    return role === 'manager' ? MANAGER_LIMITS : role === 'worker' ? WORKER_LIMITS : this.#unauthenticatedLimits;
   }
 
   #peer(target: Target): Peer {
     const key = keyOf(target);
-    const known = this.#peers.get(key);
-    if (known !== undefined) return known;
-    const made = { control: this.#lane(target, 'control'), bulk: this.#lane(target, 'bulk') };
-    this.#peers.set(key, made);
-    return made;
+    const existing = this.#peers.get(key);
+    if (existing !== undefined) return existing;
+    const created = { control: this.#createChannel(target, 'control'), bulk: this.#createChannel(target, 'bulk') };
+    this.#peers.set(key, created);
+    return created;
   }
 
-  #lane(target: Target, lane: Lane): LaneState {
+  #createChannel(target: Target, channel: ChannelKind): PeerChannel {
     const { clock, random, nodeId = '' } = this.#options;
-    return new LaneState({
+    return new PeerChannel({
       clock,
       random,
-      prefersDialled: typeof target !== 'string' || nodeId < target,
-      dialler: () => {
+      prefersDialed: typeof target !== 'string' || nodeId < target,
+      dialer: () => {
         const address = typeof target === 'string' ? this.#options.addressOf(target) : target.address;
-        if (address === undefined || (lane === 'bulk' && this.#cameFromElsewhere(target, address))) return undefined;
-        return (signal) => this.#dial(address, { target, lane }, signal);
+        if (address === undefined || (channel === 'bulk' && this.#mayHaveMoved(target, address))) return undefined;
+        return (signal) => this.#dial(address, { target, channel }, signal);
       },
-      ask: () => {
-        const control = lane === 'bulk' ? this.current(target, 'control') : undefined;
+      requestDialBack: () => {
+        const control = channel === 'bulk' ? this.current(target, 'control') : undefined;
         if (control === undefined)
-          throw rpcError('peer-unreachable', { reason: 'it is not connected, and its address is not known' });
-        control.askForBulk();
+          throw rpcError('peer-unreachable', { reason: 'it is not connected and its address is unknown' });
+        control.requestBulkConnection();
       },
     });
   }
 
-  /** Whether a node that this one has not reached has connected from another address than it is known at: it may have moved. */
-  #cameFromElsewhere(target: Target, address: string): boolean {
+  /**
+   * Whether the node's only control connection is an incoming one from an unexpected address, which suggests that the
+   * node has moved.
+   */
+  #mayHaveMoved(target: Target, address: string): boolean {
     const [only, second] = this.#peers.get(keyOf(target))?.control.sessions ?? [];
-    if (only === undefined || only.isDialler || second !== undefined) return false;
+    if (only === undefined || only.isDialer || second !== undefined) return false;
     const host = this.remoteOf(only).address;
     return !address.startsWith(`${host}:`) && !address.startsWith(`[${host}]:`);
   }
 
   async #dial(
     address: string,
-    { target, lane }: { target: Target; lane: Lane },
+    { target, channel }: { target: Target; channel: ChannelKind },
     signal: AbortSignal,
   ): Promise<Session> {
-    const arrival = await this.#options.network.dial(address, signal);
-    const known = this.#options.host.know(arrival.remote);
-    if (known !== undefined) await known;
-    const greeting = Promise.withResolvers<Session>();
-    const session = this.#begin(arrival, lane, { remote: arrival.remote, target, greeting, idleTicks: 0 });
-    const onAbort = (): void => session.close(rpcError('peer-disconnected', { reason: 'it is not needed any more' }));
+    const peerLink = await this.#options.network.dial(address, signal);
+    const catchingUp = this.#options.host.catchUpIfStale(peerLink.remote);
+    if (catchingUp !== undefined) await catchingUp;
+    const handshake = Promise.withResolvers<Session>();
+    const session = this.#createSession(peerLink, channel, {
+      remote: peerLink.remote,
+      target,
+      handshake,
+      idleTicks: 0,
+    });
+    const onAbort = (): void =>
+      session.close(rpcError('peer-disconnected', { reason: 'the connection is no longer needed' }));
     if (signal.aborted) onAbort();
     signal.addEventListener('abort', onAbort, { once: true });
     try {
-      return await greeting.promise;
+      return await handshake.promise;
     } finally {
       signal.removeEventListener('abort', onAbort);
     }
   }
 
-  #greeted(session: Session): void {
-    const contact = this.#contacts.get(session);
-    assert(contact !== undefined, 'a connection that greets is known');
-    this.#endGreeting(contact.remote, session);
-    const problem = this.#problemOf(session, contact);
+  #onHello(session: Session): void {
+    const state = this.#states.get(session);
+    assert(state !== undefined, 'received a hello on an unregistered session');
+    this.#endHelloWait(state.remote, session);
+    const problem = this.#verifyPeer(session, state);
     if (problem !== undefined) {
-      this.#host.refused(session, undefined, problem);
+      this.#host.onRejected(session, undefined, problem);
       session.close(problem);
-    } else if (contact.greeting !== undefined) contact.greeting.resolve(session);
-    else if (contact.target !== undefined && isNode(this.#options.host.judge(contact.remote))) {
-      const replaced = rpcError('peer-disconnected', { reason: 'a newer connection of this node was opened' });
-      this.#peer(contact.target)[session.lane].accept(session, replaced);
+    } else if (state.handshake !== undefined) state.handshake.resolve(session);
+    else if (state.target !== undefined && isNode(this.#options.host.authorize(state.remote))) {
+      const replaced = rpcError('peer-disconnected', { reason: 'replaced by a newer connection from the same node' });
+      this.#peer(state.target)[session.channel].accept(session, replaced);
     }
   }
 
-  #problemOf(session: Session, contact: Contact): RucheError | undefined {
-    const found = this.#options.host.judge(contact.remote);
-    if (found instanceof RucheError) return found;
-    const problem = session.isDialler ? problemOfDialled(found, contact) : undefined;
-    return problem ?? (isNode(found) ? this.#twinOf(session, contact) : undefined);
+  #verifyPeer(session: Session, state: ConnectionState): RucheError | undefined {
+    const role = this.#options.host.authorize(state.remote);
+    if (role instanceof RucheError) return role;
+    const problem = session.isDialer ? verifyDialedPeer(role, state) : undefined;
+    return problem ?? (isNode(role) ? this.#checkDuplicate(session, state) : undefined);
   }
 
   /**
-   * Another machine with the identity of this one, a copy of its disk mostly, that is connected and answers. A daemon that was started
-   * again has closed its connection, or is let in when that has been silent for some seconds.
+   * Returns an error if another live host is connected with the same identity, usually because its disk was cloned. A
+   * restarted daemon has either closed its old connection or is accepted once that connection has been silent for a few
+   * seconds.
    */
-  #twinOf(session: Session, { target, remote }: Contact): RucheError | undefined {
+  #checkDuplicate(session: Session, { target, remote }: ConnectionState): RucheError | undefined {
     const peer = target && this.#peers.get(keyOf(target));
-    const older = peer?.[session.lane].sessions.find(
-      ({ hello, isHeard }) => isHeard && hello?.instance !== session.hello?.instance,
+    const older = peer?.[session.channel].sessions.find(
+      ({ hello, isResponsive }) => isResponsive && hello?.instance !== session.hello?.instance,
     );
     if (older === undefined) return undefined;
     const addresses = { address: remote.address, other: this.remoteOf(older).address };
-    return rpcError('peer-twin', { nodeId: remote.certificate?.nodeId ?? 'unknown', ...addresses });
+    return rpcError('peer-duplicate', { nodeId: remote.certificate?.nodeId ?? 'unknown', ...addresses });
   }
 
-  /** The other side needs a bulk connection; a failure it finds by waiting for it. */
+  /** Opens the bulk connection that the peer requested. Errors are ignored, because the peer's wait times out. */
   #dialBack(session: Session): void {
-    const target = this.#contacts.get(session)?.target;
-    if (target === undefined || !session.isDialler) return;
+    const target = this.#states.get(session)?.target;
+    if (target === undefined || !session.isDialer) return;
     this.connect(target, 'bulk').catch(() => undefined);
   }
 
-  #drop(session: Session, why: RucheError): void {
-    const contact = this.#contacts.get(session);
-    this.#contacts.delete(session);
-    const nodeId = contact?.remote.certificate?.nodeId;
-    const ofNode = nodeId === undefined ? undefined : this.#ofNode.get(nodeId);
-    ofNode?.delete(session);
-    if (nodeId !== undefined && ofNode?.size === 0) this.#ofNode.delete(nodeId);
-    contact?.greeting?.reject(rpcError('peer-unreachable', { reason: why.message, cause: why }));
-    if (contact !== undefined) this.#endGreeting(contact.remote, session);
-    if (contact?.target === undefined) return;
-    const key = keyOf(contact.target);
+  #drop(session: Session, reason: RucheError): void {
+    const state = this.#states.get(session);
+    this.#states.delete(session);
+    const nodeId = state?.remote.certificate?.nodeId;
+    const nodeSessions = nodeId === undefined ? undefined : this.#sessionsByNode.get(nodeId);
+    nodeSessions?.delete(session);
+    if (nodeId !== undefined && nodeSessions?.size === 0) this.#sessionsByNode.delete(nodeId);
+    state?.handshake?.reject(rpcError('peer-unreachable', { reason: reason.message, cause: reason }));
+    if (state !== undefined) this.#endHelloWait(state.remote, session);
+    if (state?.target === undefined) return;
+    const key = keyOf(state.target);
     const peer = this.#peers.get(key);
-    peer?.[session.lane].drop(session);
-    if (peer?.control.isForgettable && peer.bulk.isForgettable) this.#peers.delete(key);
+    peer?.[session.channel].drop(session);
+    if (peer?.control.isUnused && peer.bulk.isUnused) this.#peers.delete(key);
   }
 
-  #tickLater(): void {
+  #scheduleTick(): void {
     this.#cancelTick = this.#options.clock.after(TICK_MS, () => {
-      for (const [session, contact] of [...this.#contacts]) this.#tick(session, contact);
-      if (this.#closed === undefined) this.#tickLater();
+      for (const [session, state] of [...this.#states]) this.#tick(session, state);
+      if (this.#closed === undefined) this.#scheduleTick();
     });
   }
 
-  #tick(session: Session, contact: Contact): void {
+  #tick(session: Session, state: ConnectionState): void {
     session.tick();
-    contact.idleTicks = session.isIdle ? contact.idleTicks + 1 : 0;
-    if (!session.isDialler || contact.target === undefined || session.isClosed) return;
-    const isSpare = this.current(contact.target, session.lane) !== session;
-    const mostTicks = isSpare ? IDLE_SPARE_TICKS : session.lane === 'bulk' ? IDLE_BULK_TICKS : Number.POSITIVE_INFINITY;
-    if (contact.idleTicks >= mostTicks) session.close(rpcError('peer-disconnected', { reason: 'it was not used' }));
+    state.idleTicks = session.isIdle ? state.idleTicks + 1 : 0;
+    if (!session.isDialer || state.target === undefined || session.isClosed) return;
+    const isSpare = this.current(state.target, session.channel) !== session;
+    const maxIdleTicks = isSpare
+      ? IDLE_SPARE_TICKS
+      : session.channel === 'bulk'
+        ? IDLE_BULK_TICKS
+        : Number.POSITIVE_INFINITY;
+    if (state.idleTicks >= maxIdleTicks)
+      session.close(rpcError('peer-disconnected', { reason: 'the connection was idle' }));
   }
 }
 
-/** Only managers are dialled, and each by its own name. */
-function problemOfDialled(caller: Caller, { remote, target }: Contact): RucheError | undefined {
+/** Verifies that a dialed peer is the expected node and is a manager. */
+function verifyDialedPeer(caller: Caller, { remote, target }: ConnectionState): RucheError | undefined {
   const { certificate, address } = remote;
   if (typeof target === 'string' && certificate?.nodeId !== target)
-    return rpcError('peer-other-node', { address, expected: target, found: certificate?.nodeId ?? 'unknown' });
-  // A machine that joins knows no root yet by which it could tell.
+    return rpcError('peer-identity-mismatch', { address, expected: target, found: certificate?.nodeId ?? 'unknown' });
+  // A joining host does not have a root certificate yet, so it cannot verify the role.
   if (caller === 'manager' || typeof target !== 'string') return undefined;
-  return rpcError('certificate-refused', { problem: `it is a ${caller}'s, not a manager's` });
+  return rpcError('certificate-rejected', { problem: `expected a manager, but the peer's role is ${caller}` });
 }
 
-const isNode = (found: Caller | RucheError): boolean => found === 'manager' || found === 'worker';
+const isNode = (role: Caller | RucheError): boolean => role === 'manager' || role === 'worker';
 
 function keyOf(target: Target): string {
   return typeof target === 'string' ? target : `at ${target.address}`;

@@ -3,52 +3,58 @@ import type { ClusterId, NodeId, NodeRole } from '../../../model/index.ts';
 import type { Caller } from '../../protocol/method.ts';
 import type { Link } from '../link.ts';
 
-/** What a node's certificate says of itself. */
-export interface CertificateFacts {
+/** The fields of a node certificate. */
+export interface CertificateInfo {
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
-  /** When it was issued; what the store says now may differ. */
+  /** The role when the certificate was issued. The node's current role may differ. */
   readonly role: NodeRole;
-  /** SHA-256 of the certificate, hex. */
+  /** The SHA-256 hash of the certificate, in hex. */
   readonly fingerprint: string;
   readonly validFrom: Instant;
   readonly validUntil: Instant;
 }
 
-/** A certificate that the other end has shown, and whose key it has proved to hold. */
-export interface ShownCertificate extends CertificateFacts {
-  /** A root that this node trusts signed it itself, whatever its time. */
+/** A certificate that the peer presented and proved it has the key for. */
+export interface PeerCertificate extends CertificateInfo {
+  /** Whether a trusted root signed the certificate directly, regardless of its validity period. */
   readonly isSigned: boolean;
-  /** It comes from a root that this node trusts, and is in its time. */
+  /** Whether the certificate chains to a trusted root and is within its validity period. */
   readonly isTrusted: boolean;
-  /** Else the word of OpenSSL for what is wrong. */
+  /** The OpenSSL error code if the certificate is not trusted. */
   readonly problem?: string;
 }
 
 /**
- * What the owner makes of a certificate now: by the store where there is one, by the root elsewhere. Or why it is good for nothing; with
- * `mustHaveBegun` that is also said of one that is good for its renewal alone because its time is yet to come.
+ * Returns the current role of a certificate's owner, or the reason why the certificate is rejected. Nodes with a store
+ * decide by the store, and others by the root certificate.
+ *
+ * A certificate that is not valid yet can only be used for renewal. With `rejectNotYetValid`, it yields an error
+ * instead.
  */
-export type Judge = (shown: ShownCertificate, mustHaveBegun?: boolean) => Exclude<Caller, 'stranger'> | RucheError;
+export type Authorizer = (
+  certificate: PeerCertificate,
+  rejectNotYetValid?: boolean,
+) => Exclude<Caller, 'anonymous'> | RucheError;
 
-/** The other end of a link, as the network found it. */
+/** The peer at the other end of a link. */
 export interface Remote {
-  /** Without port. */
+  /** The peer's address, without a port. */
   readonly address: string;
-  /** Absent where it showed none. */
-  readonly certificate?: ShownCertificate;
-  /** What it showed is no certificate of a node. */
+  /** Absent if the peer presented no certificate. */
+  readonly certificate?: PeerCertificate;
+  /** Set if the peer presented a certificate that is not a node certificate. */
   readonly problem?: RucheError;
 }
 
-/** A link that is open, and whom it leads to. */
-export interface Arrival {
+/** An open link and its peer. */
+export interface PeerLink {
   readonly link: Link;
   readonly remote: Remote;
 }
 
-/** How other nodes are reached: TLS, or memory. */
+/** Connects to other nodes, over TLS or in memory. */
 export interface Network {
-  /** Rejects with a `RucheError` when nobody is there in time. */
-  dial(address: string, signal: AbortSignal): Promise<Arrival>;
+  /** Rejects with a `RucheError` if the connection cannot be established in time. */
+  dial(address: string, signal: AbortSignal): Promise<PeerLink>;
 }

@@ -1,10 +1,19 @@
 import { describe, expect, test } from 'vitest';
 import { memoryCluster } from '../../../../test/support/rpc/cluster.ts';
-import { a, arrived, b, bytesOf, echo, talk, textOf, w } from '../../../../test/support/rpc/sample-methods.ts';
+import {
+  a,
+  b,
+  byteStream,
+  bytesOf,
+  echo,
+  textOf,
+  w,
+  waitForDelivery,
+} from '../../../../test/support/rpc/sample-methods.ts';
 import { TestLink } from '../../../../test/support/rpc/test-link.ts';
 import type { NodeId } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
-import type { Arrival, Network } from './network.ts';
+import type { Network, PeerLink } from './network.ts';
 import { REPEAT_AFTER_MS } from './rejection-log.ts';
 
 const x = bytesOf('x');
@@ -12,32 +21,32 @@ const x = bytesOf('x');
 function managers() {
   const cluster = memoryCluster({ a: 'manager', b: 'manager', w: 'worker' });
   const [server, client] = [cluster.node('a'), cluster.node('b')];
-  server.answer(echo, (request) => request);
-  server.accept(talk, async (stream) => {
+  server.handleCall(echo, (request) => request);
+  server.handleStream(byteStream, async (stream) => {
     for await (const message of stream) await stream.send(message);
   });
   return { ...cluster, server, client };
 }
 
-/** A network that counts, and fails while `isCut`. */
-function watched(network: Network) {
+/** Wraps a network to count dials and to fail them while `isPartitioned` is set. */
+function instrument(network: Network) {
   const dials: number[] = [];
-  const watch = { isCut: false, dials, network: {} as Network };
-  const dial = async (address: string, signal: AbortSignal): Promise<Arrival> => {
+  const probe = { isPartitioned: false, dials, network: {} as Network };
+  const dial = async (address: string, signal: AbortSignal): Promise<PeerLink> => {
     dials.push(dials.length);
-    if (watch.isCut) throw new Error('no route');
+    if (probe.isPartitioned) throw new Error('no route');
     return await network.dial(address, signal);
   };
-  watch.network = { dial };
-  return watch;
+  probe.network = { dial };
+  return probe;
 }
 
-describe('who may call', () => {
-  test('a worker gets no method of managers, and the refusal is told with who, from where, what and why', async () => {
-    const { node, refusals } = managers();
-    const stream = await node('w').open(a, talk, x);
+describe('authorization', () => {
+  test("rejects a worker's call to a manager-only method and logs the caller, address, method and reason", async () => {
+    const { node, rejections } = managers();
+    const stream = await node('w').open(a, byteStream, x);
     await expect(stream.receive()).rejects.toThrow('test.talk may be called by manager, not by worker');
-    expect(refusals).toEqual([
+    expect(rejections).toEqual([
       {
         nodeId: 'w',
         address: 'w',
@@ -48,234 +57,236 @@ describe('who may call', () => {
     ]);
   });
 
-  test('the role counts that the store has now, not the one at the beginning of the connection', async () => {
+  test("uses the node's current role, not its role when it connected", async () => {
     const { client, roles } = managers();
     expect(textOf(await client.call(a, echo, x))).toBe('x');
     delete roles.b;
     await expect(client.call(a, echo, x)).rejects.toThrow('test.echo may be called by manager, worker, not by removed');
     roles.b = 'worker';
     expect(textOf(await client.call(a, echo, x))).toBe('x');
-    await expect((await client.open(a, talk, x)).receive()).rejects.toMatchObject({ code: 'method-forbidden' });
+    await expect((await client.open(a, byteStream, x)).receive()).rejects.toMatchObject({ code: 'method-forbidden' });
   });
 
-  test('a method that nobody answers, and one on the wrong connection, are refused', async () => {
-    const { client, refusals } = managers();
+  test('rejects unknown methods and calls on the wrong channel', async () => {
+    const { client, rejections } = managers();
     await expect(client.call(a, { ...echo, name: 'test.other' }, x)).rejects.toMatchObject({ code: 'method-unknown' });
-    await expect(client.call(a, { ...echo, lane: 'bulk' }, x)).rejects.toMatchObject({ code: 'method-lane' });
-    expect(refusals.map(({ code }) => code)).toEqual(['method-unknown', 'method-lane']);
+    await expect(client.call(a, { ...echo, channel: 'bulk' }, x)).rejects.toMatchObject({
+      code: 'method-wrong-channel',
+    });
+    expect(rejections.map(({ code }) => code)).toEqual(['method-unknown', 'method-wrong-channel']);
   });
 
-  test('a flood of refusals is told of once, and then by its number', async () => {
-    const { client, clock, refusals } = managers();
+  test('logs a repeated rejection once and then reports a count', async () => {
+    const { client, clock, rejections } = managers();
     const other = { ...echo, name: 'test.other' };
     for (let call = 0; call < 50; call++) await client.call(a, other, x).catch(() => undefined);
-    expect(refusals).toHaveLength(1);
+    expect(rejections).toHaveLength(1);
     clock.advance(REPEAT_AFTER_MS);
-    expect(refusals).toHaveLength(2);
-    expect(refusals[1]).toMatchObject({ nodeId: 'b', method: 'test.other', repeated: 49 });
+    expect(rejections).toHaveLength(2);
+    expect(rejections[1]).toMatchObject({ nodeId: 'b', method: 'test.other', repeated: 49 });
     clock.advance(REPEAT_AFTER_MS);
-    expect(refusals).toHaveLength(2);
+    expect(rejections).toHaveLength(2);
   });
 });
 
 describe('connections', () => {
-  test('one is opened for many calls, and another when it is lost', async () => {
+  test('shares one connection between calls and redials when it is lost', async () => {
     const cluster = managers();
-    const watch = watched(cluster.network.of('c', cluster.certificateOf('b')));
-    const client = cluster.node('b', { network: watch.network });
+    const probe = instrument(cluster.network.forHost('c', cluster.certificateOf('b')));
+    const client = cluster.node('b', { network: probe.network });
     await Promise.all(Array.from({ length: 10 }, () => client.call(a, echo, x)));
-    expect(watch.dials).toHaveLength(1);
+    expect(probe.dials).toHaveLength(1);
     cluster.server.disconnect(b, 'a test');
-    await arrived();
+    await waitForDelivery();
     const call = client.call(a, echo, x);
-    await arrived();
+    await waitForDelivery();
     cluster.clock.advance(24);
-    await arrived();
-    expect(watch.dials).toHaveLength(1);
+    await waitForDelivery();
+    expect(probe.dials).toHaveLength(1);
     cluster.clock.advance(26);
     expect(textOf(await call)).toBe('x');
-    expect(watch.dials).toHaveLength(2);
+    expect(probe.dials).toHaveLength(2);
   });
 
-  test('attempts come at growing pauses while nobody answers, and each fails the calls that waited for it', async () => {
+  test('backs off between failed dials and fails the calls that waited for each dial', async () => {
     const cluster = managers();
-    const watch = watched(cluster.network.of('b', cluster.certificateOf('b')));
-    watch.isCut = true;
-    const client = cluster.node('b', { network: watch.network });
-    const pauses: number[] = [];
+    const probe = instrument(cluster.network.forHost('b', cluster.certificateOf('b')));
+    probe.isPartitioned = true;
+    const client = cluster.node('b', { network: probe.network });
+    const delays: number[] = [];
     for (let attempt = 0; attempt < 10; attempt++) {
       const call = client.call(a, echo, x, { timeoutMs: 60_000 }).catch((error) => error.message);
       const startedAt = cluster.clock.now();
-      await arrived();
-      while (watch.dials.length === attempt) {
+      await waitForDelivery();
+      while (probe.dials.length === attempt) {
         cluster.clock.advance(1);
-        await arrived();
+        await waitForDelivery();
       }
-      pauses.push(cluster.clock.now() - startedAt);
+      delays.push(cluster.clock.now() - startedAt);
       expect(await call).toBe('no route');
     }
     const limits = [0, 50, 100, 200, 400, 800, 1600, 2000, 2000, 2000];
-    pauses.forEach((pause, at) => {
-      expect(pause).toBeLessThanOrEqual((limits[at] ?? 0) + 1);
-      expect(pause).toBeGreaterThanOrEqual((limits[at] ?? 0) / 2);
+    delays.forEach((delay, at) => {
+      expect(delay).toBeLessThanOrEqual((limits[at] ?? 0) + 1);
+      expect(delay).toBeGreaterThanOrEqual((limits[at] ?? 0) / 2);
     });
   });
 
-  test('whoever answers at an address under another name is refused', async () => {
+  test('rejects a peer whose node ID is not the dialed one', async () => {
     const cluster = managers();
     const client = cluster.node('b', { addressOf: () => 'a' });
     const call = client.call('other' as NodeId, echo, x);
-    await expect(call).rejects.toThrow('node a answers at a, not node other');
-    expect(cluster.refusals[0]).toMatchObject({ nodeId: 'a', code: 'peer-other-node' });
+    await expect(call).rejects.toThrow('expected node other at a, but found node a');
+    expect(cluster.rejections[0]).toMatchObject({ nodeId: 'a', code: 'peer-identity-mismatch' });
   });
 
-  test('a worker that answers in the place of a manager is refused', async () => {
+  test('rejects a dialed peer that is a worker', async () => {
     const cluster = managers();
-    cluster.network.listen('w', cluster.certificateOf('w'), (arrival) => cluster.server.arrive(arrival));
+    cluster.network.listen('w', cluster.certificateOf('w'), (peerLink) => cluster.server.addConnection(peerLink));
     const client = cluster.node('b', { addressOf: () => 'w' });
-    await expect(client.call(w, echo, x)).rejects.toThrow("it is a worker's, not a manager's");
+    await expect(client.call(w, echo, x)).rejects.toThrow("expected a manager, but the peer's role is worker");
   });
 
-  test('a node that is disconnected loses all that is open at once, and hears why', async () => {
+  test('disconnecting a node fails its streams immediately with the reason', async () => {
     const { client, server } = managers();
-    const stream = await client.open(a, talk, x);
-    await arrived();
+    const stream = await client.open(a, byteStream, x);
+    await waitForDelivery();
     server.disconnect(b, 'node b was removed');
     await expect(stream.receive()).rejects.toThrow('node b was removed');
-    expect(server.greetingOf(b)).toBeUndefined();
+    expect(server.helloOf(b)).toBeUndefined();
   });
 
-  test('who was let in as a manager, and is found to be none, loses what is open', async () => {
+  test('closes the streams of a manager that fails reauthorization', async () => {
     const { client, server, roles } = managers();
-    const stream = await client.open(a, talk, x);
-    await arrived();
-    server.reconsider();
+    const stream = await client.open(a, byteStream, x);
+    await waitForDelivery();
+    server.reauthorize();
     await stream.send(x);
     expect(await stream.receive()).toEqual(x);
     delete roles.b;
-    server.reconsider();
-    await expect(stream.receive()).rejects.toThrow('the node was removed or demoted, or has another certificate now');
+    server.reauthorize();
+    await expect(stream.receive()).rejects.toThrow('the node was removed or demoted, or its certificate was replaced');
   });
 
-  test('a second machine with the identity of one that is there is refused, and let in when that is gone', async () => {
-    const { client, node, refusals, clock, server } = managers();
+  test('rejects a second host with the same identity until the first one disconnects', async () => {
+    const { client, node, rejections, clock, server } = managers();
     await client.call(a, echo, x);
-    const copy = node('b');
-    await expect(copy.call(a, echo, x)).rejects.toThrow('two machines are node b');
-    expect(refusals).toMatchObject([{ nodeId: 'b', code: 'peer-twin' }]);
+    const clone = node('b');
+    await expect(clone.call(a, echo, x)).rejects.toThrow('two hosts use the identity of node b');
+    expect(rejections).toMatchObject([{ nodeId: 'b', code: 'peer-duplicate' }]);
     expect(textOf(await client.call(a, echo, x))).toBe('x');
-    client.close('it was switched off');
-    await arrived();
-    const call = copy.call(a, echo, x);
-    await arrived();
+    client.close('the host was shut down');
+    await waitForDelivery();
+    const call = clone.call(a, echo, x);
+    await waitForDelivery();
     clock.advance(100);
     expect(textOf(await call)).toBe('x');
     expect(server.connectionCount).toBe(1);
   });
 
-  test('so is a copy of one that this side has dialled', async () => {
+  test('rejects a clone of a node that this side dialed', async () => {
     const { client, node, server } = managers();
-    client.answer(echo, (request) => request);
+    client.handleCall(echo, (request) => request);
     await server.call('b' as NodeId, echo, x);
-    await expect(node('b').call(a, echo, x)).rejects.toThrow('two machines are node b');
+    await expect(node('b').call(a, echo, x)).rejects.toThrow('two hosts use the identity of node b');
   });
 
-  test('a manager that comes from a new address is asked for the second connection, not dialled at the old one', async () => {
+  test('asks a manager that has moved to open the bulk connection instead of dialing its old address', async () => {
     const { node } = memoryCluster({ a: 'manager', b: 'manager' });
     const [server, moved] = [node('a', { addressOf: () => 'former:2377' }), node('b')];
-    const large = { ...echo, name: 'large', lane: 'bulk' } as const;
-    server.answer(echo, (request) => request);
-    moved.answer(large, (request) => request);
+    const large = { ...echo, name: 'large', channel: 'bulk' } as const;
+    server.handleCall(echo, (request) => request);
+    moved.handleCall(large, (request) => request);
     await moved.call(a, echo, x);
     expect(textOf(await server.call('b' as NodeId, large, x))).toBe('x');
   });
 
-  test('a connection that is refused with the greeting is not kept: the next call tries again', async () => {
+  test('redials on the next call after a connection is rejected at the hello', async () => {
     const { node, clock } = memoryCluster({ a: 'manager', b: 'manager' });
-    const whys = [rpcError('certificate-refused', { problem: 'it is not listed yet' })];
-    const server = node('a', { judge: () => whys[0] ?? 'manager' });
-    server.answer(echo, (request) => request);
+    const errors = [rpcError('certificate-rejected', { problem: 'it is not listed yet' })];
+    const server = node('a', { authorize: () => errors[0] ?? 'manager' });
+    server.handleCall(echo, (request) => request);
     const client = node('b');
     await expect(client.call(a, echo, x)).rejects.toThrow('it is not listed yet');
-    whys.pop();
+    errors.pop();
     const call = client.call(a, echo, x);
-    await arrived();
+    await waitForDelivery();
     clock.advance(50);
     expect(textOf(await call)).toBe('x');
   });
 
-  test('a node with a new certificate connects anew', async () => {
+  test('closes connections after the node renews its certificate', async () => {
     const { client, server } = managers();
     await client.call(a, echo, x);
-    const greeting = server.greetingOf(b);
+    const hello = server.helloOf(b);
     client.renew();
-    await arrived();
+    await waitForDelivery();
     expect(server.connectionCount).toBe(0);
-    expect(greeting).toBeDefined();
+    expect(hello).toBeDefined();
   });
 
-  test('a node that does not read its last words is cut within a second', async () => {
+  test('destroys a closed connection within a second if the peer does not read', async () => {
     const { server, clock, certificateOf } = managers();
     const link = new TestLink();
-    server.arrive({ link, remote: { address: 'b', certificate: certificateOf('b') } });
+    server.addConnection({ link, remote: { address: 'b', certificate: certificateOf('b') } });
     server.disconnect(b, 'it was removed');
     expect([link.hasEnded, link.isDestroyed]).toEqual([true, false]);
     clock.advance(999);
     expect(link.isDestroyed).toBe(true);
   });
 
-  test('where both sides dial at once, both use the same connection, and the other one goes', async () => {
+  test('keeps only one connection when both sides dial simultaneously', async () => {
     const { client, server, clock } = managers();
-    client.answer(echo, (request) => request);
+    client.handleCall(echo, (request) => request);
     await Promise.all([client.call(a, echo, x), server.call(b, echo, x)]);
     for (let tick = 0; tick < 10; tick++) {
       clock.advance(1_000);
-      await arrived();
+      await waitForDelivery();
     }
     expect([client.connectionCount, server.connectionCount]).toEqual([1, 1]);
     expect(textOf(await client.call(a, echo, x))).toBe('x');
     expect(textOf(await server.call(b, echo, x))).toBe('x');
   });
 
-  test('a side that is silent is asked, and given up when it does not answer', async () => {
-    let isCut = false;
+  test('pings a silent peer and disconnects it if it does not respond', async () => {
+    let isPartitioned = false;
     const schedule = (deliver: () => void): void => {
-      if (!isCut) queueMicrotask(deliver);
+      if (!isPartitioned) queueMicrotask(deliver);
     };
     const { node, clock } = memoryCluster({ a: 'manager', b: 'manager' }, schedule);
     const [server, client] = [node('a'), node('b')];
-    server.answer(echo, () => new Promise(() => undefined));
+    server.handleCall(echo, () => new Promise(() => undefined));
     const call = client.call(a, echo, x, { timeoutMs: 60_000 });
     const error = call.catch(({ message }) => message);
     const tick = async (count: number): Promise<void> => {
       for (let second = 0; second < count; second++) {
-        await arrived();
+        await waitForDelivery();
         clock.advance(1_000);
       }
     };
     await tick(30);
     expect(server.connectionCount).toBe(1);
-    isCut = true;
+    isPartitioned = true;
     await tick(5);
-    expect(await error).toContain('nothing was heard for 5 s');
+    expect(await error).toContain('no data received for 5 s');
     expect([server.connectionCount, client.connectionCount]).toEqual([0, 0]);
   });
 
-  test('versions that do not overlap are refused at both sides, with what to do', async () => {
+  test('rejects incompatible versions with upgrade advice', async () => {
     const cluster = managers();
     const versions = { protocol: { newest: 1, oldest: 1 }, featureLevel: { newest: 5, oldest: 4 } };
     const newer = cluster.node('b', { versions });
-    const why =
-      'the other daemon works with feature version 1, this one with 4 to 5: upgrade the other to a version between';
-    await expect(newer.call(a, echo, x)).rejects.toThrow(why);
-    expect(cluster.refusals.map(({ code }) => code)).toContain('peer-version');
+    const message =
+      'the other daemon supports feature version 1, but this one supports 4 to 5: upgrade the other daemon to an intermediate version';
+    await expect(newer.call(a, echo, x)).rejects.toThrow(message);
+    expect(cluster.rejections.map(({ code }) => code)).toContain('peer-version');
   });
 
-  test('neighbours understand each other, and know what the other can do', async () => {
+  test("accepts overlapping versions and exposes the peer's feature levels", async () => {
     const cluster = managers();
     const versions = { protocol: { newest: 2, oldest: 1 }, featureLevel: { newest: 2, oldest: 1 } };
     const newer = cluster.node('b', { versions });
     expect(textOf(await newer.call(a, echo, x))).toBe('x');
-    expect(cluster.server.greetingOf(b)?.featureLevel).toEqual({ newest: 2, oldest: 1 });
+    expect(cluster.server.helloOf(b)?.featureLevel).toEqual({ newest: 2, oldest: 1 });
   });
 });

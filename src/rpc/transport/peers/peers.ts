@@ -3,67 +3,69 @@ import type { NodeId } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
 import type { CallMethod, StreamMethod } from '../../protocol/method.ts';
 import type { Schedule } from '../agent/memory-transport.ts';
-import { type Hello, type Lane, ownVersions, type Versions } from '../framing/hello.ts';
+import { type ChannelKind, type Hello, localVersions, type Versions } from '../framing/hello.ts';
 import type { CallContext, CallOptions } from '../streams/calls.ts';
 import type { Stream } from '../streams/message-stream.ts';
 import type { Session } from '../streams/session.ts';
 import { Connections, type Target } from './connections.ts';
-import type { Arrival, Judge, Network, Remote } from './network.ts';
-import { type RefusalEvent, RefusalLog } from './rejection-log.ts';
+import type { Authorizer, Network, PeerLink, Remote } from './network.ts';
+import { type RejectionEvent, RejectionLog } from './rejection-log.ts';
 import { type Admitted, Services } from './services.ts';
-import { until } from './until.ts';
+import { waitFor } from './wait-for.ts';
 
-/** How long a stream may take to be opened unless the caller says so, ms. */
+/** The default timeout for opening a stream, in milliseconds. */
 const OPEN_TIMEOUT_MS = 10_000;
 
 export interface PeersOptions {
-  /** Of this node; absent on a machine that wants to join. */
+  /** This node's ID. Absent on a host that is joining. */
   readonly nodeId?: NodeId;
   readonly network: Network;
   readonly clock: Clock;
   readonly random: Random;
-  /** Runs later in the same turn of the event loop, when what waits in it has had its say: `setImmediate`. */
-  readonly soon: Schedule;
-  /** What the node with this certificate is now. Asked for each call: to be cheap. */
-  readonly judge: Judge;
   /**
-   * Has `judge` know what the cluster knows now, where it goes by a state that may be behind; never rejects. Waited for before a node with a
-   * certificate of the cluster is turned away.
+   * Defers a callback until the pending I/O of the current event loop iteration has been handled, like `setImmediate`.
    */
-  readonly learn?: () => Promise<void>;
-  /** Where a node listens, host and port; nothing where it does not, or is not known. */
+  readonly soon: Schedule;
+  /** Returns the current role of a certificate's owner. It runs for each call, so it must be cheap. */
+  readonly authorize: Authorizer;
+  /**
+   * Brings the state that `authorize` reads up to date, and never rejects. It is awaited before rejecting a peer that
+   * has a certificate from this cluster.
+   */
+  readonly catchUp?: () => Promise<void>;
+  /** Returns a node's `host:port`, or `undefined` if the node does not listen or its address is unknown. */
   readonly addressOf: (nodeId: NodeId) => string | undefined;
-  readonly onRefused: (event: RefusalEvent) => void;
-  /** A handler threw what was no refusal: a bug. */
+  readonly onRejected: (event: RejectionEvent) => void;
+  /** Called when a handler throws anything but a `RucheError`, which indicates a bug. */
   readonly onFailed: (method: string, error: unknown) => void;
   readonly versions?: Versions;
 }
 
 /**
- * The other nodes, as far as this one talks to them: calls and streams both ways, whoever opened the connection. There is a control and
- * a bulk connection to each, opened when needed and kept. Who may call what is decided for each call.
+ * The RPC client and server of a node. Calls and streams work in both directions, regardless of which side dialed. Each
+ * peer has a control and a bulk connection, which are opened on demand and reused. Every call is authorized separately.
  */
 export class Peers {
   readonly #clock: Clock;
   readonly #services: Services;
-  readonly #refusals: RefusalLog;
+  readonly #rejections: RejectionLog;
   readonly #connections: Connections;
-  readonly #learn: PeersOptions['learn'];
+  readonly #catchUp: PeersOptions['catchUp'];
 
   constructor(options: PeersOptions) {
-    const { clock, judge, onRefused, onFailed, nodeId, versions = ownVersions } = options;
+    const { clock, authorize, onRejected, onFailed, nodeId, versions = localVersions } = options;
     this.#clock = clock;
-    this.#learn = options.learn;
-    this.#services = new Services(judge);
-    this.#refusals = new RefusalLog(clock, onRefused);
-    const note = (remote: Remote, method: string | undefined, why: RucheError): void => {
-      this.#refusals.note({ nodeId: remote.certificate?.nodeId, address: remote.address, method }, why);
+    this.#catchUp = options.catchUp;
+    this.#services = new Services(authorize);
+    this.#rejections = new RejectionLog(clock, onRejected);
+    const logRejection = (remote: Remote, method: string | undefined, error: RucheError): void => {
+      this.#rejections.record({ nodeId: remote.certificate?.nodeId, address: remote.address, method }, error);
     };
-    const admit = (name: string, lane: Lane, remote: Remote): Admitted => {
-      const admitted = this.#services.admit(name, lane, remote);
-      // It is let in to hear that it was removed, and to be seen.
+    const admit = (name: string, channel: ChannelKind, remote: Remote): Admitted => {
+      const admitted = this.#services.admit(name, channel, remote);
+      // A removed node is admitted so that it learns of its removal, but the attempt is logged.
       if (admitted.from.caller === 'removed')
-        note(remote, name, rpcError('peer-removed', { nodeId: admitted.from.nodeId ?? 'unknown' }));
+        logRejection(remote, name, rpcError('peer-removed', { nodeId: admitted.from.nodeId ?? 'unknown' }));
       return admitted;
     };
     this.#connections = new Connections({
@@ -72,24 +74,27 @@ export class Peers {
       versions,
       host: {
         admit,
-        judge: (remote) => this.#services.judge(remote),
-        know: (remote) => this.know(remote),
-        refused: (session, method, why) => note(this.#connections.remoteOf(session), method, why),
-        failed: onFailed,
+        authorize: (remote) => this.#services.authorize(remote),
+        catchUpIfStale: (remote) => this.catchUpIfStale(remote),
+        onRejected: (session, method, error) => logRejection(this.#connections.remoteOf(session), method, error),
+        onFailed,
       },
     });
   }
 
-  /** Answers the calls of a method. What `handle` refuses the caller gets. */
-  answer<Request, Answer>(
-    method: CallMethod<Request, Answer>,
-    handle: (request: Request, context: CallContext) => Answer | Promise<Answer>,
+  /** Registers the handler of a unary method. A `RucheError` from the handler is returned to the caller. */
+  handleCall<Request, Response>(
+    method: CallMethod<Request, Response>,
+    handle: (request: Request, context: CallContext) => Response | Promise<Response>,
   ): void {
     this.#services.add({ method, handle });
   }
 
-  /** Takes the streams of a method. A handler that rejects gives its stream up; one that is through leaves it open. */
-  accept<Request, Up, Down>(
+  /**
+   * Registers the handler of a streaming method. If the handler rejects, the stream is reset. If it returns, the stream
+   * stays open.
+   */
+  handleStream<Request, Up, Down>(
     method: StreamMethod<Request, Up, Down>,
     handle: (stream: Stream<Down, Up>, request: Request, context: CallContext) => void | Promise<void>,
   ): void {
@@ -101,21 +106,27 @@ export class Peers {
   }
 
   /**
-   * Calls a method there. Rejects with what it refused; with `peer-unreachable` when it was never asked; with `connection-lost`,
-   * `deadline-passed` or `call-cancelled` when it may have done it; with `queue-full` when too much is under way.
+   * Calls a method on the target.
+   *
+   * Rejects with the handler's error, with `peer-unreachable` if the request was never sent, or with `queue-full` if
+   * too many calls are in flight. After a lost connection, a timeout or a cancellation, the call may or may not have
+   * been executed.
    */
-  call<Request, Answer>(
+  call<Request, Response>(
     target: Target,
-    method: CallMethod<Request, Answer>,
+    method: CallMethod<Request, Response>,
     request: Request,
     options: CallOptions = {},
-  ): Promise<Answer> {
-    const session = this.#connections.current(target, method.lane);
+  ): Promise<Response> {
+    const session = this.#connections.current(target, method.channel);
     if (session !== undefined) return session.call(method, request, options);
     return this.#connectAndCall(target, method, request, options);
   }
 
-  /** Opens a stream there. Rejects as `call` when it can't be reached; what it refuses is found on the stream. */
+  /**
+   * Opens a stream to the target. Rejects like `call` if the target is unreachable. Errors from the target are reported
+   * on the stream.
+   */
   async open<Request, Up, Down>(
     target: Target,
     method: StreamMethod<Request, Up, Down>,
@@ -127,75 +138,79 @@ export class Peers {
   }
 
   /**
-   * To be waited for, where it gives something, before a connection is taken: this node may be behind, and not know yet of the other one, of its
-   * new certificate or of its role.
+   * Returns a promise to await before using a connection if local state disagrees with the peer's certificate. This
+   * node may not have seen the peer, its new certificate or its new role yet.
    */
-  know(remote: Remote): Promise<void> | undefined {
-    return this.#services.isInDoubt(remote) ? this.#learn?.() : undefined;
+  catchUpIfStale(remote: Remote): Promise<void> | undefined {
+    return this.#services.mayBeStale(remote) ? this.#catchUp?.() : undefined;
   }
 
   /**
-   * Takes a connection that a listener brings, of which nothing is read before: once it is known whose it is, as far as that can be. `known` is
-   * called where it is that of a node of the cluster.
+   * Handles a connection from a listener. Nothing is read until local state has caught up enough to authorize the peer.
+   *
+   * @param onAuthenticated Called if the peer is a node of this cluster.
    */
-  take(arrival: Arrival, known: () => void): void {
-    const arrive = (): void => {
-      if (this.#isKnown(arrival.remote)) known();
-      this.arrive(arrival);
+  handleConnection(peerLink: PeerLink, onAuthenticated: () => void): void {
+    const add = (): void => {
+      if (this.#isClusterNode(peerLink.remote)) onAuthenticated();
+      this.addConnection(peerLink);
     };
-    const knowing = this.know(arrival.remote);
-    if (knowing === undefined) arrive();
-    else void knowing.then(arrive);
+    const catchingUp = this.catchUpIfStale(peerLink.remote);
+    if (catchingUp === undefined) add();
+    else void catchingUp.then(add);
   }
 
-  /** Takes a connection that another node, or a stranger, has opened. */
-  arrive(arrival: Arrival): Session {
-    return this.#connections.accept(arrival);
+  /** Adds an incoming connection without waiting for local state to catch up. */
+  addConnection(peerLink: PeerLink): Session {
+    return this.#connections.accept(peerLink);
   }
 
-  /** Tells of a connection from `address`, without port, that was refused before it could say anything. */
-  noteRefused(address: string, why: RucheError): void {
-    this.#refusals.note({ address }, why);
+  /** Logs a connection that was rejected before it sent any frame. `address` has no port. */
+  recordRejection(address: string, error: RucheError): void {
+    this.#rejections.record({ address }, error);
   }
 
-  /** Ends all connections with a node and all that is open on them, at once. When it comes again it is what `roleOf` says then. */
+  /**
+   * Immediately closes all connections to a node, with their calls and streams. If the node reconnects, it is
+   * authorized again.
+   */
   disconnect(nodeId: NodeId, reason: string): void {
     this.#connections.disconnect(nodeId, rpcError('peer-disconnected', { reason }));
   }
 
-  /** To be called when a node has another certificate: ends what is open with those that `judge` refuses by now. */
-  disconnectRefused(nodeId: NodeId): void {
-    this.#connections.disconnectRefused(nodeId);
+  /** Closes the node's connections that `authorize` now rejects. Call it when the node's certificate has changed. */
+  disconnectUnauthorized(nodeId: NodeId): void {
+    this.#connections.disconnectUnauthorized(nodeId);
   }
 
-  /** To be called when `judge` knows more than it did: what nodes have open was allowed by what it knew then. */
-  reconsider(): void {
-    this.#connections.reconsider(
+  /** Authorizes all open connections again. Call it when the state that `authorize` reads has changed. */
+  reauthorize(): void {
+    this.#connections.reauthorize(
       rpcError('peer-disconnected', {
-        reason: 'the node was removed or demoted, or has another certificate now',
+        reason: 'the node was removed or demoted, or its certificate was replaced',
       }),
     );
   }
 
   /**
-   * To be called when this node has a new certificate: its connections are opened anew with that. What is open on them is lost, as with
-   * any connection.
+   * Closes connections so that they reopen with this node's new certificate. Their calls and streams fail as on any
+   * lost connection.
    */
   renew(): void {
-    this.#connections.renew(rpcError('peer-disconnected', { reason: 'it has a new certificate' }));
+    this.#connections.renew(rpcError('peer-disconnected', { reason: 'the node renewed its certificate' }));
   }
 
-  /** Open connections, of strangers too. */
+  /** The number of open connections, including unauthenticated ones. */
   get connectionCount(): number {
     return this.#connections.count;
   }
 
-  /** How a node introduced itself: versions, instance, time; nothing while it is not connected. */
-  greetingOf(target: Target): Hello | undefined {
+  /** Returns the node's hello, or `undefined` if it is not connected. */
+  helloOf(target: Target): Hello | undefined {
     return this.#connections.current(target, 'control')?.hello;
   }
 
-  /** The other end of the control connection; nothing while there is none. */
+  /** Returns the peer of the control connection, or `undefined` if there is no such connection. */
   remoteOf(target: Target): Remote | undefined {
     const session = this.#connections.current(target, 'control');
     return session && this.#connections.remoteOf(session);
@@ -203,31 +218,31 @@ export class Peers {
 
   close(reason: string): void {
     this.#connections.close(rpcError('peer-disconnected', { reason }));
-    this.#refusals.stop();
+    this.#rejections.stop();
   }
 
-  #isKnown(remote: Remote): boolean {
-    const found = this.#services.judge(remote);
-    return found === 'manager' || found === 'worker';
+  #isClusterNode(remote: Remote): boolean {
+    const role = this.#services.authorize(remote);
+    return role === 'manager' || role === 'worker';
   }
 
-  async #connectAndCall<Request, Answer>(
+  async #connectAndCall<Request, Response>(
     target: Target,
-    method: CallMethod<Request, Answer>,
+    method: CallMethod<Request, Response>,
     request: Request,
     { timeoutMs = method.timeoutMs, signal }: CallOptions,
-  ): Promise<Answer> {
-    const askedAt = this.#clock.now();
+  ): Promise<Response> {
+    const startedAt = this.#clock.now();
     const session = await this.#connect(target, method, { timeoutMs, signal });
-    const leftMs = Math.max(1, timeoutMs - (this.#clock.now() - askedAt));
-    return session.call(method, request, { timeoutMs: leftMs, signal });
+    const remainingMs = Math.max(1, timeoutMs - (this.#clock.now() - startedAt));
+    return session.call(method, request, { timeoutMs: remainingMs, signal });
   }
 
   #connect(
     target: Target,
-    { name, lane }: { readonly name: string; readonly lane: Lane },
+    { name, channel }: { readonly name: string; readonly channel: ChannelKind },
     { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
   ): Promise<Session> {
-    return until(this.#connections.connect(target, lane), { clock: this.#clock, timeoutMs, signal, what: name });
+    return waitFor(this.#connections.connect(target, channel), { clock: this.#clock, timeoutMs, signal, what: name });
   }
 }

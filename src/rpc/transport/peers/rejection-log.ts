@@ -1,75 +1,78 @@
 import type { Cancel, Clock, RucheError } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
 
-/** Something that was refused to another machine. */
-export interface RefusalEvent {
-  /** Absent where it had no certificate, or none of this cluster. */
+/** A rejected connection or request from another host. */
+export interface RejectionEvent {
+  /** Absent if the peer had no certificate from this cluster. */
   readonly nodeId?: NodeId | undefined;
-  /** Without port. */
+  /** The peer's address, without a port. */
   readonly address: string;
   readonly method?: string | undefined;
-  /** As a machine that joins calls itself. */
+  /** The hostname that a joining host reported. */
   readonly hostname?: string | undefined;
   readonly code: string;
   readonly reason: string;
-  /** The same of the same since the last such event, which were not told one by one. */
+  /** The number of identical rejections that were suppressed since the previous event. */
   readonly repeated?: number;
 }
 
-/** One and the same is told of once in so long, ms. */
+/** Identical rejections are reported at most once in this interval, in milliseconds. */
 export const REPEAT_AFTER_MS = 10_000;
-/** Kinds of refusals that are counted apart; what comes beyond them is told as one. */
+/** The limit of distinct rejections that are counted separately. All others share one counter. */
 export const MAX_KINDS = 256;
-/** Of what others may have had a hand in. */
+/** The length limit for strings that a peer can influence. */
 const MAX_CHARACTERS = 500;
 
-/** Tells each refusal, and a flood of the same ones by its number. */
-export class RefusalLog {
+/** Reports rejections, and summarizes repeated ones with a count. */
+export class RejectionLog {
   readonly #clock: Clock;
-  readonly #tell: (event: RefusalEvent) => void;
-  readonly #counted = new Map<string, { count: number; readonly cancel: Cancel }>();
+  readonly #report: (event: RejectionEvent) => void;
+  readonly #counters = new Map<string, { count: number; readonly cancel: Cancel }>();
   #isStopped = false;
 
-  constructor(clock: Clock, tell: (event: RefusalEvent) => void) {
+  constructor(clock: Clock, report: (event: RejectionEvent) => void) {
     this.#clock = clock;
-    this.#tell = tell;
+    this.#report = report;
   }
 
-  note(who: Omit<RefusalEvent, 'code' | 'reason' | 'repeated'>, why: RucheError): void {
+  record(source: Omit<RejectionEvent, 'code' | 'reason' | 'repeated'>, error: RucheError): void {
     if (this.#isStopped) return;
-    const { nodeId, address, method } = who;
-    const known = `${address} ${nodeId} ${method} ${why.code}`;
-    const isOneOfMany = !this.#counted.has(known) && this.#counted.size >= MAX_KINDS;
-    const key = isOneOfMany ? '' : known;
-    const hostname = who.hostname?.slice(0, MAX_CHARACTERS);
-    const reason = why.message.slice(0, MAX_CHARACTERS);
-    const event = { nodeId, address, method, ...(hostname && { hostname }), code: why.code, reason };
-    const before = this.#counted.get(key);
-    if (before !== undefined) {
-      before.count++;
+    const { nodeId, address, method } = source;
+    const exactKey = `${address} ${nodeId} ${method} ${error.code}`;
+    const isOverflow = !this.#counters.has(exactKey) && this.#counters.size >= MAX_KINDS;
+    const key = isOverflow ? '' : exactKey;
+    const hostname = source.hostname?.slice(0, MAX_CHARACTERS);
+    const reason = error.message.slice(0, MAX_CHARACTERS);
+    const event = { nodeId, address, method, ...(hostname && { hostname }), code: error.code, reason };
+    const counter = this.#counters.get(key);
+    if (counter !== undefined) {
+      counter.count++;
       return;
     }
-    this.#tell(event);
-    this.#watch(key, event);
+    this.#report(event);
+    this.#startInterval(key, event);
   }
 
-  /** Tells nothing any more. */
+  /** Stops reporting and cancels pending summaries. */
   stop(): void {
     this.#isStopped = true;
-    for (const { cancel } of this.#counted.values()) cancel();
-    this.#counted.clear();
+    for (const { cancel } of this.#counters.values()) cancel();
+    this.#counters.clear();
   }
 
-  #watch(key: string, event: RefusalEvent): void {
-    this.#counted.set(key, { count: 0, cancel: this.#clock.after(REPEAT_AFTER_MS, () => this.#summarise(key, event)) });
+  #startInterval(key: string, event: RejectionEvent): void {
+    this.#counters.set(key, {
+      count: 0,
+      cancel: this.#clock.after(REPEAT_AFTER_MS, () => this.#summarize(key, event)),
+    });
   }
 
-  /** Goes on as long as they come. */
-  #summarise(key: string, event: RefusalEvent): void {
-    const repeated = this.#counted.get(key)?.count ?? 0;
-    this.#counted.delete(key);
+  /** Reports the suppressed count and starts another interval, unless the rejections have stopped. */
+  #summarize(key: string, event: RejectionEvent): void {
+    const repeated = this.#counters.get(key)?.count ?? 0;
+    this.#counters.delete(key);
     if (repeated === 0) return;
-    this.#tell({ ...event, repeated });
-    this.#watch(key, event);
+    this.#report({ ...event, repeated });
+    this.#startInterval(key, event);
   }
 }

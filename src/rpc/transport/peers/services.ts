@@ -1,54 +1,57 @@
 import { RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
-import type { Caller, From } from '../../protocol/method.ts';
-import type { Lane } from '../framing/hello.ts';
+import type { Caller, CallerInfo } from '../../protocol/method.ts';
+import type { ChannelKind } from '../framing/hello.ts';
 import type { Service } from '../streams/server.ts';
-import type { Judge, Remote } from './network.ts';
+import type { Authorizer, Remote } from './network.ts';
 
 export interface Admitted {
   readonly service: Service;
-  readonly from: From;
+  readonly from: CallerInfo;
 }
 
-/** What this node answers, and to whom. */
+/** The registry of this node's RPC handlers, which also authorizes calls to them. */
 export class Services {
-  readonly #judge: Judge;
+  readonly #authorize: Authorizer;
   readonly #services = new Map<string, Service>();
 
-  constructor(judge: Judge) {
-    this.#judge = judge;
+  constructor(authorize: Authorizer) {
+    this.#authorize = authorize;
   }
 
   add(service: Service): void {
     this.#services.set(service.method.name, service);
   }
 
-  /** Throws why the other side may not call this. It is judged now: a node may have lost its role since it connected. */
-  admit(name: string, lane: Lane, remote: Remote): Admitted {
+  /**
+   * Returns the handler for a call, or throws if the peer may not make it. The role is checked on each call, because it
+   * may have changed since the peer connected.
+   */
+  admit(name: string, channel: ChannelKind, remote: Remote): Admitted {
     const service = this.#services.get(name);
     if (service === undefined) throw rpcError('method-unknown', { method: JSON.stringify(name.slice(0, 64)) });
     const { method } = service;
-    const caller = this.judge(remote, !method.callers.includes('expired'));
+    const caller = this.authorize(remote, !method.callers.includes('expired'));
     if (caller instanceof RucheError) throw caller;
     if (!method.callers.includes(caller))
       throw rpcError('method-forbidden', { method: name, caller, callers: method.callers.join(', ') });
-    if (method.lane !== lane) throw rpcError('method-lane', { method: name, lane: method.lane });
+    if (method.channel !== channel) throw rpcError('method-wrong-channel', { method: name, channel: method.channel });
     const { certificate, address } = remote;
     return { service, from: { caller, nodeId: certificate?.nodeId, certificate, address } };
   }
 
-  /** It shows a certificate of the cluster, and is less than that says. */
-  isInDoubt(remote: Remote): boolean {
+  /** Whether the peer has a certificate from this cluster that claims more than local state grants. */
+  mayBeStale(remote: Remote): boolean {
     const { certificate } = remote;
     if (certificate?.isSigned !== true) return false;
-    const found = this.judge(remote);
-    if (found === 'worker') return certificate.role === 'manager';
-    return found !== 'manager' && found !== 'expired';
+    const role = this.authorize(remote);
+    if (role === 'worker') return certificate.role === 'manager';
+    return role !== 'manager' && role !== 'expired';
   }
 
-  /** What the other side is now; or why it is nobody. */
-  judge({ certificate, problem }: Remote, mustHaveBegun = false): Caller | RucheError {
+  /** Returns the peer's current role, or the reason why it is rejected. */
+  authorize({ certificate, problem }: Remote, rejectNotYetValid = false): Caller | RucheError {
     if (problem !== undefined) return problem;
-    return certificate === undefined ? 'stranger' : this.#judge(certificate, mustHaveBegun);
+    return certificate === undefined ? 'anonymous' : this.#authorize(certificate, rejectNotYetValid);
   }
 }

@@ -1,20 +1,20 @@
-/** Bytes that some share: what one of them holds the others can't have. */
-export class Pool {
-  readonly mostBytes: number;
+/** A memory budget that several consumers share. */
+export class ByteBudget {
+  readonly maxBytes: number;
   #usedBytes = 0;
 
-  constructor(mostBytes: number) {
-    this.mostBytes = mostBytes;
+  constructor(maxBytes: number) {
+    this.maxBytes = maxBytes;
   }
 
-  /** False, and nothing is taken, when there are not as many left. */
-  take(bytes: number): boolean {
-    if (this.#usedBytes + bytes > this.mostBytes) return false;
+  /** Reserves the bytes. Returns false and reserves nothing if that would exceed the budget. */
+  tryAcquire(bytes: number): boolean {
+    if (this.#usedBytes + bytes > this.maxBytes) return false;
     this.#usedBytes += bytes;
     return true;
   }
 
-  give(bytes: number): void {
+  release(bytes: number): void {
     this.#usedBytes -= bytes;
   }
 }

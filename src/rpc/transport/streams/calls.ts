@@ -1,13 +1,13 @@
 import { baseError, type Cancel, type Clock, type Instant, messageOf, type RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
-import type { CallMethod, From } from '../../protocol/method.ts';
-import { frameKinds, LAST, MAX_BODY_BYTES, WHOLE } from '../framing/frames.ts';
-import type { Carrier, Party } from './stream-handler.ts';
+import type { CallerInfo, CallMethod } from '../../protocol/method.ts';
+import { END_MESSAGE, END_STREAM, frameKinds, MAX_BODY_BYTES } from '../framing/frames.ts';
+import type { Multiplexer, StreamHandler } from './stream-handler.ts';
 
-/** What a handler is told of a call besides its request. */
+/** The context that a handler receives with its request. */
 export interface CallContext {
-  readonly from: From;
-  /** Aborted when the caller gave up, its deadline has passed, or the connection is lost. */
+  readonly from: CallerInfo;
+  /** Aborted when the caller cancels, the deadline passes or the connection is lost. */
   readonly signal: AbortSignal;
 }
 
@@ -16,31 +16,31 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A call of this side that waits for its answer. */
-export class PendingCall<Answer> implements Party {
+/** An outgoing call that is waiting for its response. */
+export class PendingCall<Response> implements StreamHandler {
   readonly deadline: Instant;
-  readonly answer: Promise<Answer>;
+  readonly response: Promise<Response>;
   readonly #id: number;
-  readonly #carrier: Carrier;
-  readonly #method: Pick<CallMethod<unknown, Answer>, 'name' | 'answer'>;
+  readonly #mux: Multiplexer;
+  readonly #method: Pick<CallMethod<unknown, Response>, 'name' | 'response'>;
   readonly #timeoutMs: number;
   readonly #signal: AbortSignal | undefined;
-  #resolve!: (answer: Answer) => void;
-  #reject!: (why: unknown) => void;
+  #resolve!: (response: Response) => void;
+  #reject!: (reason: unknown) => void;
 
   constructor(
     id: number,
-    carrier: Carrier,
-    method: Pick<CallMethod<unknown, Answer>, 'name' | 'answer'>,
-    { deadline, timeoutMs, signal }: Until,
+    mux: Multiplexer,
+    method: Pick<CallMethod<unknown, Response>, 'name' | 'response'>,
+    { deadline, timeoutMs, signal }: CallDeadline,
   ) {
     this.#id = id;
-    this.#carrier = carrier;
+    this.#mux = mux;
     this.#method = method;
     this.#timeoutMs = timeoutMs;
     this.deadline = deadline;
     this.#signal = signal;
-    this.answer = new Promise((resolve, reject) => {
+    this.response = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
     });
@@ -49,59 +49,60 @@ export class PendingCall<Answer> implements Party {
 
   readonly #onAbort = (): void => {
     const cause = this.#signal?.reason;
-    this.#giveUp(rpcError('call-cancelled', { method: this.#method.name, reason: messageOf(cause), cause }));
+    this.#cancel(rpcError('call-canceled', { method: this.#method.name, reason: messageOf(cause), cause }));
   };
 
-  take(flags: number, body: Buffer): void {
-    if (flags !== (WHOLE | LAST)) throw rpcError('frame-refused', { problem: 'an answer in pieces' });
-    this.#carrier.release(this.#id);
+  handleData(flags: number, body: Buffer): void {
+    if (flags !== (END_MESSAGE | END_STREAM))
+      throw rpcError('protocol-violation', { problem: 'a response spans several frames' });
+    this.#mux.release(this.#id);
     this.#signal?.removeEventListener('abort', this.#onAbort);
     try {
-      this.#resolve(this.#method.answer.decode(body));
+      this.#resolve(this.#method.response.decode(body));
     } catch (error) {
       this.#reject(error);
     }
   }
 
-  fail(why: RucheError): void {
+  fail(reason: RucheError): void {
     this.#signal?.removeEventListener('abort', this.#onAbort);
-    this.#reject(why);
+    this.#reject(reason);
   }
 
   expire(): void {
-    this.#giveUp(baseError('deadline-passed', { what: this.#method.name, timeoutMs: this.#timeoutMs }));
+    this.#cancel(baseError('deadline-exceeded', { what: this.#method.name, timeoutMs: this.#timeoutMs }));
   }
 
-  #giveUp(why: RucheError): void {
-    this.#carrier.reset(this.#id, why);
-    this.fail(why);
+  #cancel(reason: RucheError): void {
+    this.#mux.reset(this.#id, reason);
+    this.fail(reason);
   }
 }
 
-export interface Until {
+export interface CallDeadline {
   readonly deadline: Instant;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
-export interface ServedCallOptions {
+export interface IncomingCallOptions {
   readonly id: number;
-  readonly carrier: Carrier;
-  readonly from: From;
+  readonly mux: Multiplexer;
+  readonly from: CallerInfo;
   readonly deadline: Instant;
   readonly timeoutMs: number;
 }
 
-/** A call of the other side that is worked on here. */
-export class ServedCall implements Party, CallContext {
-  readonly from: From;
+/** An incoming call that is being handled. */
+export class IncomingCall implements StreamHandler, CallContext {
+  readonly from: CallerInfo;
   readonly deadline: Instant;
-  readonly #options: ServedCallOptions;
-  /** Made when somebody asks: it costs as much as the rest of a call. */
+  readonly #options: IncomingCallOptions;
+  /** Created lazily, because it costs as much as the rest of a call. */
   #controller: AbortController | undefined;
-  #why: RucheError | undefined;
+  #reason: RucheError | undefined;
 
-  constructor(options: ServedCallOptions) {
+  constructor(options: IncomingCallOptions) {
     this.#options = options;
     this.from = options.from;
     this.deadline = options.deadline;
@@ -110,24 +111,24 @@ export class ServedCall implements Party, CallContext {
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
-      if (this.#why !== undefined) this.#controller.abort(this.#why);
+      if (this.#reason !== undefined) this.#controller.abort(this.#reason);
     }
     return this.#controller.signal;
   }
 
-  /** `finished` is called when the handler is through, also when nobody waits for its answer any more. */
+  /** Runs the handler and calls `finished` when it completes, even if the caller has stopped waiting. */
   run(
     method: CallMethod<unknown, unknown>,
     service: { handle(request: unknown, context: CallContext): unknown },
     request: unknown,
     finished: (error?: unknown) => void,
   ): void {
-    const settle = (answer: unknown): void => {
-      this.#answer(method, answer);
+    const settle = (response: unknown): void => {
+      this.#sendResponse(method, response);
       finished();
     };
     const fail = (error: unknown): void => {
-      if (this.#why === undefined) this.#options.carrier.reset(this.#options.id, error);
+      if (this.#reason === undefined) this.#options.mux.reset(this.#options.id, error);
       finished(error);
     };
     try {
@@ -139,57 +140,60 @@ export class ServedCall implements Party, CallContext {
     }
   }
 
-  #answer(method: CallMethod<unknown, unknown>, answer: unknown): void {
-    if (this.#why !== undefined) return;
-    const bytes = method.answer.encode(answer);
+  #sendResponse(method: CallMethod<unknown, unknown>, response: unknown): void {
+    if (this.#reason !== undefined) return;
+    const bytes = method.response.encode(response);
     checkSize(method.name, bytes);
-    const { carrier, id } = this.#options;
-    carrier.writer.head(frameKinds.data, WHOLE | LAST, id, bytes.length);
-    carrier.writer.bytes(bytes);
-    carrier.release(id);
-    carrier.wake();
+    const { mux, id } = this.#options;
+    mux.writer.header(frameKinds.data, END_MESSAGE | END_STREAM, id, bytes.length);
+    mux.writer.bytes(bytes);
+    mux.release(id);
+    mux.scheduleFlush();
   }
 
-  take(): void {
-    throw rpcError('frame-refused', { problem: 'more than one request in a call' });
+  handleData(): void {
+    throw rpcError('protocol-violation', { problem: 'more than one request in a call' });
   }
 
-  fail(why: RucheError): void {
-    this.#why = why;
-    this.#controller?.abort(why);
+  fail(reason: RucheError): void {
+    this.#reason = reason;
+    this.#controller?.abort(reason);
   }
 
-  /** The caller knows by its own clock. */
+  /** Sends no reset, because the caller enforces the same deadline itself. */
   expire(): void {
-    const { carrier, id, timeoutMs } = this.#options;
-    carrier.release(id);
-    this.fail(baseError('deadline-passed', { what: 'the call', timeoutMs }));
+    const { mux, id, timeoutMs } = this.#options;
+    mux.release(id);
+    this.fail(baseError('deadline-exceeded', { what: 'the call', timeoutMs }));
   }
 }
 
-/** A call's bytes go in one frame. */
+/** Throws `message-too-large` unless the payload of a call fits in one frame. */
 export function checkSize(kind: string, bytes: Uint8Array): void {
   const limitBytes = MAX_BODY_BYTES - 128;
   if (bytes.length > limitBytes) throw rpcError('message-too-large', { kind, sizeBytes: bytes.length, limitBytes });
 }
 
-/** One alarm for all calls of a connection: most are answered long before theirs, and an alarm each would cost them a third more. */
+/**
+ * Uses one timer for all calls on a connection. Most calls finish long before their deadline, and a timer for each
+ * would add a third to their cost.
+ */
 export class Deadlines {
   readonly #clock: Clock;
-  readonly #parties: ReadonlyMap<number, Party>;
-  #alarmAt = Number.POSITIVE_INFINITY;
+  readonly #handlers: ReadonlyMap<number, StreamHandler>;
+  #timerAt = Number.POSITIVE_INFINITY;
   #cancel: Cancel = () => undefined;
 
-  constructor(clock: Clock, parties: ReadonlyMap<number, Party>) {
+  constructor(clock: Clock, handlers: ReadonlyMap<number, StreamHandler>) {
     this.#clock = clock;
-    this.#parties = parties;
+    this.#handlers = handlers;
   }
 
-  /** The party that has this deadline expires at it, if it is still there. */
+  /** Ensures that the timer fires by this deadline. */
   watch(deadline: Instant): void {
-    if (deadline >= this.#alarmAt) return;
+    if (deadline >= this.#timerAt) return;
     this.#cancel();
-    this.#alarmAt = deadline;
+    this.#timerAt = deadline;
     this.#cancel = this.#clock.after(Math.max(0, deadline - this.#clock.now()), () => this.#expire());
   }
 
@@ -199,11 +203,11 @@ export class Deadlines {
 
   #expire(): void {
     const now = this.#clock.now();
-    this.#alarmAt = Number.POSITIVE_INFINITY;
+    this.#timerAt = Number.POSITIVE_INFINITY;
     let next = Number.POSITIVE_INFINITY;
-    for (const party of [...this.#parties.values()]) {
-      if (party.deadline <= now) party.expire?.();
-      else next = Math.min(next, party.deadline);
+    for (const handler of [...this.#handlers.values()]) {
+      if (handler.deadline <= now) handler.expire?.();
+      else next = Math.min(next, handler.deadline);
     }
     if (next !== Number.POSITIVE_INFINITY) this.watch(next);
   }

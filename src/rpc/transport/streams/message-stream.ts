@@ -1,116 +1,130 @@
 import { baseError, RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
 import type { Codec } from '../../protocol/codec.ts';
-import { frameKinds, LAST, WHOLE } from '../framing/frames.ts';
-import type { Pool } from './byte-budget.ts';
-import type { Carrier, Party, Source } from './stream-handler.ts';
+import { END_MESSAGE, END_STREAM, frameKinds } from '../framing/frames.ts';
+import type { ByteBudget } from './byte-budget.ts';
+import type { ChunkSource, Multiplexer, StreamHandler } from './stream-handler.ts';
 
-/** A piece of a message. Streams take turns with one each. */
-export const PIECE_BYTES = 16 * 1024;
-/** A message is not cut smaller than this but at its end: many tiny pieces cost far more memory than their bytes. */
-export const MIN_PIECE_BYTES = 1024;
-/** What a piece or a waiting message counts beyond its bytes, so that a flood of empty ones finds an end too. */
-export const PIECE_COST_BYTES = 64;
-/** Marks data that counts against the windows of stream and connection. */
-export const FLOW = 4;
-/** What may be sent on a stream before the other side grants more. */
-export const FIRST_CREDIT_BYTES = 64 * 1024;
+/** The maximum size of a message chunk. Streams are served round-robin, one chunk at a time. */
+export const CHUNK_BYTES = 16 * 1024;
+/**
+ * Only the last chunk of a message may be smaller than this, because many tiny chunks use far more memory than their
+ * contents.
+ */
+export const MIN_CHUNK_BYTES = 1024;
+/** The overhead charged for each chunk or queued message, so that a flood of empty ones is also bounded. */
+export const CHUNK_OVERHEAD_BYTES = 64;
+/** Flag: the data counts against the flow control windows of the stream and the connection. */
+export const FLOW_CONTROLLED = 4;
+/** The bytes that may be sent on a stream before the peer grants credit. */
+export const INITIAL_CREDIT_BYTES = 64 * 1024;
 
-/** Messages both ways, in order. Each side ends its own direction. */
+/** An ordered, bidirectional message stream. Each side ends its own direction. */
 export interface Stream<Send, Receive> {
   /**
-   * Resolves when the next may be sent: at once while there is room, else when the other side has taken enough. Rejects once the stream
-   * is over, and with `queue-full` when the one before was not waited for.
+   * Queues a message and resolves when the next one may be sent, which is immediately unless the queue is full. Rejects
+   * if the stream is closed, and with `queue-full` if the caller did not await the previous send.
    */
   send(message: Send): Promise<void>;
-  /** As `send` for those who can't wait: false, and nothing is sent, when too much waits already or the stream is over. */
+  /**
+   * Like `send`, but does not wait. Returns false and drops the message if the queue is full or the stream has failed.
+   */
   trySend(message: Send): boolean;
-  /** While messages wait to be sent: resolves when none does, also because the stream is over. */
+  /** Returns a promise while messages are queued. It resolves when the queue is empty or the stream fails. */
   backlog(): Promise<void> | undefined;
-  /** Of all that has come, also of a message that is not whole yet. */
-  readonly arrivedBytes: number;
-  /** Nothing more from this side. What was sent still arrives. */
+  /** The bytes received so far, including those of an incomplete message. */
+  readonly receivedBytes: number;
+  /** Ends the sending direction. Queued messages are still delivered. */
   end(): void;
-  /** The next message, or nothing after the other side's end. Rejects when the stream was given up. One call at a time. */
+  /**
+   * Returns the next message, or `undefined` once the peer has ended its direction. Rejects if the stream was reset.
+   * Calls must not overlap.
+   */
   receive(): Promise<Receive | undefined>;
   [Symbol.asyncIterator](): AsyncGenerator<Receive, void, undefined>;
-  /** Gives the stream up, both ways; the other side is told why. Does nothing when it is over. */
-  reset(why: RucheError): void;
-  /** Once: why it was given up, by either side or a lost connection; or nothing, when both sides have ended it. */
+  /** Aborts both directions and sends the reason to the peer. Does nothing if the stream is already closed. */
+  reset(reason: RucheError): void;
+  /**
+   * Resolves with the error if the stream was reset or its connection was lost, or with `undefined` once both sides
+   * have ended it.
+   */
   readonly closed: Promise<RucheError | undefined>;
 }
 
 export interface StreamLimits {
-  /** Bytes that may be on their way or wait to be read here. */
+  /** The receive window: bytes that may be in flight or unread. */
   readonly windowBytes: number;
-  /** Of one message, either way. */
+  /** The size limit of one message in either direction. */
   readonly messageBytes: number;
-  /** Bytes that may wait to be sent. */
+  /** The size limit of the send queue. */
   readonly queueBytes: number;
 }
 
 export interface StreamOptions<Send, Receive> {
   readonly id: number;
   readonly name: string;
-  readonly carrier: Carrier;
-  readonly sends: Codec<Send>;
-  readonly receives: Codec<Receive>;
+  readonly mux: Multiplexer;
+  readonly sendCodec: Codec<Send>;
+  readonly receiveCodec: Codec<Receive>;
   readonly limits: StreamLimits;
-  /** For unfinished messages of the other side, where it is not trusted with as much as `limits` say. */
-  readonly unfinished?: Pool | undefined;
+  /**
+   * A shared budget for incomplete incoming messages. It is set for peers that are not trusted with the full `limits`.
+   */
+  readonly reassemblyBudget?: ByteBudget | undefined;
 }
 
-interface Arrived {
+interface ReceivedMessage {
   readonly bytes: Uint8Array;
-  /** Credit that goes back when it is read. */
+  /** The credit that is returned to the peer when the message is read. */
   readonly cost: number;
 }
 
 const done = Promise.resolve();
 
-export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Party, Source {
+/** A `Stream` that splits messages into chunks and uses credit-based flow control. */
+export class MessageStream<Send, Receive> implements Stream<Send, Receive>, StreamHandler, ChunkSource {
   readonly deadline = Number.POSITIVE_INFINITY;
   readonly closed: Promise<RucheError | undefined>;
-  arrivedBytes = 0;
+  receivedBytes = 0;
   readonly #options: StreamOptions<Send, Receive>;
-  readonly #settleClosed: (why: RucheError | undefined) => void;
-  #why: RucheError | undefined;
+  readonly #resolveClosed: (reason: RucheError | undefined) => void;
+  #failure: RucheError | undefined;
 
   readonly #queue: Uint8Array[] = [];
-  /** Bytes of the first message in the queue that have left. */
-  #sentOfFirst = 0;
+  /** The bytes of the first queued message that have been sent. */
+  #sendOffset = 0;
   #queuedBytes = 0;
-  #credit = FIRST_CREDIT_BYTES;
+  #credit = INITIAL_CREDIT_BYTES;
   #isQueued = false;
   #hasEnded = false;
   #hasSentEnd = false;
-  #room: PromiseWithResolvers<void> | undefined;
+  #writable: PromiseWithResolvers<void> | undefined;
   #backlog: PromiseWithResolvers<void> | undefined;
 
-  readonly #inbox: Arrived[] = [];
-  #pieces: Uint8Array[] = [];
-  #pieceBytes = 0;
-  /** Of those, what was taken from the pool. */
-  #pooledBytes = 0;
-  /** Of the unfinished message, not given back yet. */
-  #pieceCost = 0;
-  /** What the other side may still send. */
-  #allowance = FIRST_CREDIT_BYTES;
-  #owed = 0;
-  #hasOtherEnded = false;
+  readonly #inbox: ReceivedMessage[] = [];
+  #chunks: Uint8Array[] = [];
+  #chunkBytes = 0;
+  /** The part of `#chunkBytes` that is reserved in the shared budget. */
+  #reservedBytes = 0;
+  /** The credit for the incomplete message that has not been returned yet. */
+  #chunkCost = 0;
+  /** The bytes that the peer may still send. */
+  #allowance = INITIAL_CREDIT_BYTES;
+  #pendingCredit = 0;
+  #hasPeerEnded = false;
   #reading: PromiseWithResolvers<Receive | undefined> | undefined;
 
   constructor(options: StreamOptions<Send, Receive>) {
     this.#options = options;
     const { promise, resolve } = Promise.withResolvers<RucheError | undefined>();
     this.closed = promise;
-    this.#settleClosed = resolve;
-    this.#giveBack(options.limits.windowBytes - FIRST_CREDIT_BYTES);
+    this.#resolveClosed = resolve;
+    this.#returnCredit(options.limits.windowBytes - INITIAL_CREDIT_BYTES);
   }
 
   send(message: Send): Promise<void> {
     const { name, limits } = this.#options;
-    if (this.#why !== undefined) return Promise.reject(this.#why);
+    if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#queuedBytes > limits.queueBytes)
       return Promise.reject(baseError('queue-full', { what: name, limit: limits.queueBytes }));
     try {
@@ -119,12 +133,12 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
       return Promise.reject(error);
     }
     if (this.#queuedBytes <= limits.queueBytes) return done;
-    this.#room ??= Promise.withResolvers();
-    return this.#room.promise;
+    this.#writable ??= Promise.withResolvers();
+    return this.#writable.promise;
   }
 
   trySend(message: Send): boolean {
-    if (this.#why !== undefined || this.#queuedBytes > this.#options.limits.queueBytes) return false;
+    if (this.#failure !== undefined || this.#queuedBytes > this.#options.limits.queueBytes) return false;
     this.#push(message);
     return true;
   }
@@ -135,16 +149,16 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
   }
 
   end(): void {
-    if (this.#hasEnded || this.#why !== undefined) return;
+    if (this.#hasEnded || this.#failure !== undefined) return;
     this.#hasEnded = true;
     this.#enqueue();
   }
 
   async receive(): Promise<Receive | undefined> {
-    const arrived = this.#inbox.shift();
-    if (arrived !== undefined) return this.#read(arrived);
-    if (this.#hasOtherEnded) return undefined;
-    if (this.#why !== undefined) throw this.#why;
+    const received = this.#inbox.shift();
+    if (received !== undefined) return this.#read(received);
+    if (this.#hasPeerEnded) return undefined;
+    if (this.#failure !== undefined) throw this.#failure;
     this.#reading ??= Promise.withResolvers();
     return this.#reading.promise;
   }
@@ -153,81 +167,89 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     for (let next = await this.receive(); next !== undefined; next = await this.receive()) yield next;
   }
 
-  reset(why: RucheError): void {
-    if (this.#why !== undefined || this.#isOver) return;
-    this.#options.carrier.reset(this.#options.id, why);
-    this.fail(why);
+  reset(reason: RucheError): void {
+    if (this.#failure !== undefined || this.#isFinished) return;
+    this.#options.mux.reset(this.#options.id, reason);
+    this.fail(reason);
   }
 
-  /** As `reset`, for what the other side did wrong. */
-  #refuse(why: RucheError): void {
-    if (this.#why !== undefined) return;
-    this.#options.carrier.refuse(this.#options.id, this.#options.name, why);
-    this.fail(why);
+  /** Like `reset`, but also reports the error as a violation by the peer. */
+  #reject(reason: RucheError): void {
+    if (this.#failure !== undefined) return;
+    this.#options.mux.rejectStream(this.#options.id, this.#options.name, reason);
+    this.fail(reason);
   }
 
-  writePiece(): number {
-    const { id, carrier } = this.#options;
+  writeChunk(): number {
+    const { id, mux } = this.#options;
     const [first] = this.#queue;
-    if (this.#why !== undefined) return 0;
+    if (this.#failure !== undefined) return 0;
     if (first === undefined) return this.#writeEnd();
-    const leftBytes = first.length - this.#sentOfFirst;
-    const bytes = Math.min(leftBytes, PIECE_BYTES, this.#credit - PIECE_COST_BYTES);
-    if (bytes < Math.min(leftBytes, MIN_PIECE_BYTES)) {
+    const remainingBytes = first.length - this.#sendOffset;
+    const bytes = Math.min(remainingBytes, CHUNK_BYTES, this.#credit - CHUNK_OVERHEAD_BYTES);
+    if (bytes < Math.min(remainingBytes, MIN_CHUNK_BYTES)) {
       this.#isQueued = false;
       return 0;
     }
-    const isWhole = bytes === leftBytes;
-    const isLast = isWhole && this.#hasEnded && this.#queue.length === 1;
-    carrier.writer.head(frameKinds.data, FLOW | (isWhole ? WHOLE : 0) | (isLast ? LAST : 0), id, bytes);
-    carrier.writer.bytes(first.subarray(this.#sentOfFirst, this.#sentOfFirst + bytes));
-    this.#credit -= bytes + PIECE_COST_BYTES;
-    this.#sentOfFirst += bytes;
+    const endsMessage = bytes === remainingBytes;
+    const endsStream = endsMessage && this.#hasEnded && this.#queue.length === 1;
+    mux.writer.header(
+      frameKinds.data,
+      FLOW_CONTROLLED | (endsMessage ? END_MESSAGE : 0) | (endsStream ? END_STREAM : 0),
+      id,
+      bytes,
+    );
+    mux.writer.bytes(first.subarray(this.#sendOffset, this.#sendOffset + bytes));
+    this.#credit -= bytes + CHUNK_OVERHEAD_BYTES;
+    this.#sendOffset += bytes;
     this.#queuedBytes -= bytes;
-    if (isWhole) {
+    if (endsMessage) {
       this.#queue.shift();
-      this.#queuedBytes -= PIECE_COST_BYTES;
-      this.#sentOfFirst = 0;
+      this.#queuedBytes -= CHUNK_OVERHEAD_BYTES;
+      this.#sendOffset = 0;
       if (this.#queue.length === 0) this.#endBacklog();
     }
-    if (isLast) this.#noteEnd();
-    if (this.#queuedBytes <= this.#options.limits.queueBytes / 2) this.#tellRoom();
-    return bytes + PIECE_COST_BYTES;
+    if (endsStream) this.#onEndSent();
+    if (this.#queuedBytes <= this.#options.limits.queueBytes / 2) this.#notifyWritable();
+    return bytes + CHUNK_OVERHEAD_BYTES;
   }
 
-  /** An end that came after the last message had left. */
+  /** Sends a separate end frame if `end` was called after the last message was sent. */
   #writeEnd(): number {
     this.#isQueued = false;
     if (!this.#hasEnded || this.#hasSentEnd) return 0;
-    this.#options.carrier.writer.head(frameKinds.data, LAST, this.#options.id, 0);
-    this.#noteEnd();
+    this.#options.mux.writer.header(frameKinds.data, END_STREAM, this.#options.id, 0);
+    this.#onEndSent();
     return 0;
   }
 
-  take(flags: number, body: Buffer): void {
-    const isWhole = (flags & WHOLE) !== 0;
-    const isLast = (flags & LAST) !== 0;
-    const cost = (flags & FLOW) === 0 ? 0 : body.length + PIECE_COST_BYTES;
+  handleData(flags: number, body: Buffer): void {
+    const endsMessage = (flags & END_MESSAGE) !== 0;
+    const endsStream = (flags & END_STREAM) !== 0;
+    const cost = (flags & FLOW_CONTROLLED) === 0 ? 0 : body.length + CHUNK_OVERHEAD_BYTES;
     this.#allowance -= cost;
-    if (this.#hasOtherEnded) throw odd('data after the end of a stream');
-    if (this.#allowance < 0) throw odd('more data than was granted');
-    if (cost === 0 && (isWhole || body.length > 0)) throw odd('data that counts for nothing');
-    if (!isWhole && !isLast && body.length < MIN_PIECE_BYTES) throw odd('a message in crumbs');
-    if (isLast && !isWhole && (body.length > 0 || this.#pieceBytes > 0)) throw odd('an end within a message');
-    this.#pieceBytes += body.length;
-    this.#pieceCost += cost;
-    this.arrivedBytes += body.length;
-    if (this.#pieceBytes > this.#options.limits.messageBytes) {
+    if (this.#hasPeerEnded) throw protocolError('data after the end of a stream');
+    if (this.#allowance < 0) throw protocolError('the flow control window was exceeded');
+    if (cost === 0 && (endsMessage || body.length > 0))
+      throw protocolError('stream data without the flow control flag');
+    if (!endsMessage && !endsStream && body.length < MIN_CHUNK_BYTES)
+      throw protocolError('a message chunk is below the minimum size');
+    if (endsStream && !endsMessage && (body.length > 0 || this.#chunkBytes > 0))
+      throw protocolError('the stream ended in the middle of a message');
+    this.#chunkBytes += body.length;
+    this.#chunkCost += cost;
+    this.receivedBytes += body.length;
+    if (this.#chunkBytes > this.#options.limits.messageBytes) {
       const { name, limits } = this.#options;
-      const facts = { kind: name, sizeBytes: this.#pieceBytes, limitBytes: limits.messageBytes };
-      this.#refuse(rpcError('message-too-large', facts));
+      const details = { kind: name, sizeBytes: this.#chunkBytes, limitBytes: limits.messageBytes };
+      this.#reject(rpcError('message-too-large', details));
       return;
     }
-    if (isWhole) this.#complete(body);
-    else if (!isLast) this.#hold(ownBytes(body));
-    // With messages that nobody reads, the unfinished one waits: what is held is the window and one message.
-    if (this.#inbox.length === 0) this.#giveBackPieces();
-    if (isLast) this.#noteOtherEnd();
+    if (endsMessage) this.#complete(body);
+    else if (!endsStream) this.#bufferChunk(detach(body));
+    // Withhold credit while complete messages are unread. This limits buffering to the window plus one message.
+    if (this.#inbox.length === 0) this.#returnChunkCredit();
+    if (endsStream) this.#onPeerEnd();
   }
 
   grant(bytes: number): void {
@@ -235,27 +257,27 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     if (this.#queue.length > 0) this.#enqueue();
   }
 
-  fail(why: RucheError): void {
-    if (this.#why !== undefined || this.#isOver) return;
-    this.#why = why;
+  fail(reason: RucheError): void {
+    if (this.#failure !== undefined || this.#isFinished) return;
+    this.#failure = reason;
     this.#queue.length = 0;
     this.#endBacklog();
-    this.#dropPieces();
-    this.#settleClosed(why);
-    // Whoever does not wait for them has `closed`.
-    this.#room?.promise.catch(() => undefined);
-    this.#room?.reject(why);
-    this.#reading?.reject(why);
+    this.#dropChunks();
+    this.#resolveClosed(reason);
+    // Avoid an unhandled rejection. A sender that does not await `send` gets the error from `closed`.
+    this.#writable?.promise.catch(() => undefined);
+    this.#writable?.reject(reason);
+    this.#reading?.reject(reason);
   }
 
-  get #isOver(): boolean {
-    return this.#hasSentEnd && this.#hasOtherEnded;
+  get #isFinished(): boolean {
+    return this.#hasSentEnd && this.#hasPeerEnded;
   }
 
   #push(message: Send): void {
-    const { name, sends, limits } = this.#options;
+    const { name, sendCodec, limits } = this.#options;
     if (this.#hasEnded) throw rpcError('stream-ended', { name });
-    const bytes = sends.encode(message);
+    const bytes = sendCodec.encode(message);
     if (bytes.byteLength > limits.messageBytes)
       throw rpcError('message-too-large', {
         kind: name,
@@ -263,14 +285,14 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
         limitBytes: limits.messageBytes,
       });
     this.#queue.push(bytes);
-    this.#queuedBytes += bytes.byteLength + PIECE_COST_BYTES;
+    this.#queuedBytes += bytes.byteLength + CHUNK_OVERHEAD_BYTES;
     this.#enqueue();
   }
 
   #enqueue(): void {
     if (this.#isQueued) return;
     this.#isQueued = true;
-    this.#options.carrier.enqueue(this);
+    this.#options.mux.enqueue(this);
   }
 
   #endBacklog(): void {
@@ -278,20 +300,20 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     this.#backlog = undefined;
   }
 
-  #tellRoom(): void {
-    this.#room?.resolve();
-    this.#room = undefined;
+  #notifyWritable(): void {
+    this.#writable?.resolve();
+    this.#writable = undefined;
   }
 
   #complete(body: Buffer): void {
-    const bytes = this.#pieces.length === 0 ? body : Buffer.concat([...this.#pieces, body], this.#pieceBytes);
-    const cost = this.#pieceCost;
-    this.#dropPieces();
-    this.#pieceBytes = 0;
-    this.#pieceCost = 0;
+    const bytes = this.#chunks.length === 0 ? body : Buffer.concat([...this.#chunks, body], this.#chunkBytes);
+    const cost = this.#chunkCost;
+    this.#dropChunks();
+    this.#chunkBytes = 0;
+    this.#chunkCost = 0;
     const reading = this.#reading;
     if (reading === undefined) {
-      this.#inbox.push({ bytes: ownBytes(bytes), cost });
+      this.#inbox.push({ bytes: detach(bytes), cost });
       return;
     }
     this.#reading = undefined;
@@ -302,76 +324,78 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     }
   }
 
-  #hold(piece: Uint8Array): void {
-    const { unfinished } = this.#options;
-    if (unfinished?.take(piece.length) === false) {
-      this.#refuse(baseError('queue-full', { what: 'all strangers together', limit: unfinished.mostBytes }));
+  #bufferChunk(chunk: Uint8Array): void {
+    const { reassemblyBudget } = this.#options;
+    if (reassemblyBudget?.tryAcquire(chunk.length) === false) {
+      this.#reject(
+        baseError('queue-full', { what: 'the buffer for unauthenticated peers', limit: reassemblyBudget.maxBytes }),
+      );
       return;
     }
-    if (unfinished !== undefined) this.#pooledBytes += piece.length;
-    this.#pieces.push(piece);
+    if (reassemblyBudget !== undefined) this.#reservedBytes += chunk.length;
+    this.#chunks.push(chunk);
   }
 
-  #dropPieces(): void {
-    this.#pieces = [];
-    this.#options.unfinished?.give(this.#pooledBytes);
-    this.#pooledBytes = 0;
+  #dropChunks(): void {
+    this.#chunks = [];
+    this.#options.reassemblyBudget?.release(this.#reservedBytes);
+    this.#reservedBytes = 0;
   }
 
-  #read({ bytes, cost }: Arrived): Receive {
-    this.#giveBack(cost);
-    if (this.#inbox.length === 0) this.#giveBackPieces();
+  #read({ bytes, cost }: ReceivedMessage): Receive {
+    this.#returnCredit(cost);
+    if (this.#inbox.length === 0) this.#returnChunkCredit();
     try {
-      return this.#options.receives.decode(bytes);
+      return this.#options.receiveCodec.decode(bytes);
     } catch (error) {
-      // Nothing after an unreadable message can be trusted to be meant so.
-      if (error instanceof RucheError) this.#refuse(error);
+      // Messages that follow an undecodable one cannot be trusted.
+      if (error instanceof RucheError) this.#reject(error);
       throw error;
     }
   }
 
-  #giveBackPieces(): void {
-    this.#giveBack(this.#pieceCost);
-    this.#pieceCost = 0;
+  #returnChunkCredit(): void {
+    this.#returnCredit(this.#chunkCost);
+    this.#chunkCost = 0;
   }
 
-  /** Credit goes back in portions: a frame for each message would cost more than the message. */
-  #giveBack(bytes: number): void {
-    this.#owed += bytes;
-    const { id, carrier, limits } = this.#options;
-    if (this.#owed < Math.min(limits.windowBytes, FIRST_CREDIT_BYTES) / 4) return;
-    if (this.#why !== undefined || this.#hasOtherEnded) return;
-    carrier.writer.head(frameKinds.credit, 0, id, 4);
-    carrier.writer.u32(this.#owed);
-    carrier.wake();
-    this.#allowance += this.#owed;
-    this.#owed = 0;
+  /** Returns credit in batches, because a frame for each message would cost more than the message. */
+  #returnCredit(bytes: number): void {
+    this.#pendingCredit += bytes;
+    const { id, mux, limits } = this.#options;
+    if (this.#pendingCredit < Math.min(limits.windowBytes, INITIAL_CREDIT_BYTES) / 4) return;
+    if (this.#failure !== undefined || this.#hasPeerEnded) return;
+    mux.writer.header(frameKinds.credit, 0, id, 4);
+    mux.writer.u32(this.#pendingCredit);
+    mux.scheduleFlush();
+    this.#allowance += this.#pendingCredit;
+    this.#pendingCredit = 0;
   }
 
-  #noteEnd(): void {
+  #onEndSent(): void {
     this.#hasSentEnd = true;
-    this.#finishIfOver();
+    this.#releaseIfFinished();
   }
 
-  #noteOtherEnd(): void {
-    this.#hasOtherEnded = true;
+  #onPeerEnd(): void {
+    this.#hasPeerEnded = true;
     this.#reading?.resolve(undefined);
     this.#reading = undefined;
-    this.#finishIfOver();
+    this.#releaseIfFinished();
   }
 
-  #finishIfOver(): void {
-    if (!this.#isOver) return;
-    this.#options.carrier.release(this.#options.id);
-    this.#settleClosed(undefined);
+  #releaseIfFinished(): void {
+    if (!this.#isFinished) return;
+    this.#options.mux.release(this.#options.id);
+    this.#resolveClosed(undefined);
   }
 }
 
-/** What has to wait is copied out of a much larger piece of the wire: it would keep all of that. */
-function ownBytes(body: Buffer): Uint8Array {
+/** Copies bytes out of a much larger receive buffer, so that queuing them does not retain the whole buffer. */
+function detach(body: Buffer): Uint8Array {
   return body.buffer.byteLength > 2 * body.length ? new Uint8Array(body) : body;
 }
 
-function odd(problem: string): RucheError {
-  return rpcError('frame-refused', { problem });
+function protocolError(problem: string): RucheError {
+  return rpcError('protocol-violation', { problem });
 }

@@ -1,34 +1,39 @@
 import type { Schedule } from '../agent/memory-transport.ts';
 import { FrameWriter } from '../framing/frames.ts';
 import type { Link } from '../link.ts';
-import type { Source } from './stream-handler.ts';
+import type { ChunkSource } from './stream-handler.ts';
 
-export interface OutboxOptions {
+export interface SendQueueOptions {
   readonly link: Link;
   readonly soon: Schedule;
-  /** Bytes of streams that may be under way. */
+  /** The limit of unacknowledged stream data, in bytes. */
   readonly windowBytes: number;
   readonly onWritten: (waitingBytes: number) => void;
 }
 
 /**
- * What leaves a connection, and in which order: calls and answers at once, streams in turn, a piece each. Of streams no more is under
- * way than the window, so that a call waits for that much at most, wherever the rest would pile up: in this process, in the kernels or on
- * the way.
+ * Orders the outgoing frames of a connection. Calls and responses are sent immediately, and streams are served
+ * round-robin, one chunk at a time.
+ *
+ * Unacknowledged stream data is limited to the window. A call therefore waits behind at most that much data, whether it
+ * is buffered in this process, in a kernel or in the network.
  */
-export class Outbox {
+export class SendQueue {
   readonly writer: FrameWriter;
   readonly #link: Link;
   readonly #soon: Schedule;
   readonly #windowBytes: number;
   readonly #onWritten: (waitingBytes: number) => void;
-  readonly #ready: Source[] = [];
-  #underWayBytes = 0;
-  #isAwake = false;
-  #isOver = false;
+  readonly #ready: ChunkSource[] = [];
+  #inFlightBytes = 0;
+  #isFlushScheduled = false;
+  #isClosed = false;
 
-  /** `soon` runs later in the same turn, once for all that was written in it; then `onWritten` hears what still waits. */
-  constructor({ link, soon, windowBytes, onWritten }: OutboxOptions) {
+  /**
+   * `soon` schedules one flush for all writes of an event loop iteration. `onWritten` then receives the number of
+   * unsent bytes.
+   */
+  constructor({ link, soon, windowBytes, onWritten }: SendQueueOptions) {
     this.#link = link;
     this.#soon = soon;
     this.#windowBytes = windowBytes;
@@ -37,44 +42,44 @@ export class Outbox {
   }
 
   wake(): void {
-    if (this.#isAwake || this.#isOver) return;
-    this.#isAwake = true;
+    if (this.#isFlushScheduled || this.#isClosed) return;
+    this.#isFlushScheduled = true;
     this.#soon(() => {
-      this.#isAwake = false;
-      if (this.#isOver) return;
+      this.#isFlushScheduled = false;
+      if (this.#isClosed) return;
       this.flush();
       this.#onWritten(this.#link.waitingBytes);
     });
   }
 
-  /** The source has something to send; it stands in the queue once. */
-  enqueue(source: Source): void {
+  /** Queues a source that has data to send. A source must not be queued twice. */
+  enqueue(source: ChunkSource): void {
     this.#ready.push(source);
     this.wake();
   }
 
-  /** The other side has read so many bytes of streams. */
-  noteCarried(bytes: number): void {
-    this.#underWayBytes = Math.max(0, this.#underWayBytes - bytes);
+  /** Records that the peer has received this many bytes of stream data. */
+  acknowledge(bytes: number): void {
+    this.#inFlightBytes = Math.max(0, this.#inFlightBytes - bytes);
     if (this.#ready.length > 0) this.wake();
   }
 
   flush(): void {
-    if (this.#isOver) return;
-    while (this.#underWayBytes < this.#windowBytes) {
+    if (this.#isClosed) return;
+    while (this.#inFlightBytes < this.#windowBytes) {
       const source = this.#ready.shift();
       if (source === undefined) break;
-      const bytes = source.writePiece();
-      this.#underWayBytes += bytes;
+      const bytes = source.writeChunk();
+      this.#inFlightBytes += bytes;
       if (bytes > 0) this.#ready.push(source);
     }
     this.writer.flush();
   }
 
-  /** Sends what was written, and nothing more of any stream. */
+  /** Flushes the frames that are already written and stops sending stream data. */
   finish(): void {
     this.#ready.length = 0;
     this.flush();
-    this.#isOver = true;
+    this.#isClosed = true;
   }
 }

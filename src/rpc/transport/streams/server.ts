@@ -1,44 +1,47 @@
 import { baseError, type Clock, RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
-import type { From, Method } from '../../protocol/method.ts';
-import type { Pool } from './byte-budget.ts';
-import { type CallContext, ServedCall } from './calls.ts';
+import type { CallerInfo, Method } from '../../protocol/method.ts';
+import type { ByteBudget } from './byte-budget.ts';
+import { type CallContext, IncomingCall } from './calls.ts';
 import { MessageStream, type Stream } from './message-stream.ts';
-import type { Carrier, Party } from './stream-handler.ts';
+import type { Multiplexer, StreamHandler } from './stream-handler.ts';
 
-/** A method and what answers it here. */
+/** A method and its handler. */
 export interface Service {
   readonly method: Method;
-  /** Gives an answer, or takes a stream. */
+  /** Returns the response to a call, or serves a stream. */
   handle(request: unknown, context: CallContext, stream?: Stream<unknown, unknown>): unknown;
 }
 
-/** What the other side asks for with one frame. */
-export interface Asked {
+/** The contents of an `open` frame. */
+export interface IncomingRequest {
   readonly stream: number;
   readonly request: Buffer;
-  /** 0: none. */
+  /** Zero means no timeout. */
   readonly timeoutMs: number;
 }
 
-export interface ServingOptions {
-  readonly carrier: Carrier;
+export interface SessionServerOptions {
+  readonly mux: Multiplexer;
   readonly clock: Clock;
-  /** Calls and streams of the other side that are worked on at once. */
-  readonly most: number;
-  readonly unfinished?: Pool | undefined;
-  readonly begin: (stream: number, party: Party) => void;
-  /** A handler failed, which is a bug here. */
-  readonly failed: (method: string, error: unknown) => void;
+  /** The maximum number of incoming calls and streams that are handled concurrently. */
+  readonly maxConcurrent: number;
+  readonly reassemblyBudget?: ByteBudget | undefined;
+  readonly register: (stream: number, handler: StreamHandler) => void;
+  /** Called when a handler throws an unexpected error, which indicates a bug. */
+  readonly onFailed: (method: string, error: unknown) => void;
 }
 
-/** What the other side of a connection has under way here. It counts until its handler is through, also when it was given up. */
-export class Serving {
-  readonly #options: ServingOptions;
+/**
+ * Runs the incoming calls and streams of one connection. Each counts toward the limits until its handler finishes, even
+ * if it was canceled.
+ */
+export class SessionServer {
+  readonly #options: SessionServerOptions;
   readonly #open = new Map<Method, number>();
   #count = 0;
 
-  constructor(options: ServingOptions) {
+  constructor(options: SessionServerOptions) {
     this.#options = options;
   }
 
@@ -46,56 +49,64 @@ export class Serving {
     return this.#count;
   }
 
-  /** Throws what is wrong with the request, or that there are too many. */
-  serve(service: Service, from: From, { stream, request, timeoutMs }: Asked): void {
+  /** Starts the handler. Throws if the request is invalid or a concurrency limit is reached. */
+  serve(service: Service, from: CallerInfo, { stream, request, timeoutMs }: IncomingRequest): void {
     const { method } = service;
-    const { carrier, clock, begin, unfinished } = this.#options;
-    this.#check(method);
+    const { mux, clock, register, reassemblyBudget } = this.#options;
+    this.#checkLimits(method);
     const decoded = method.request.decode(request);
     const deadline = timeoutMs === 0 ? Number.POSITIVE_INFINITY : clock.now() + timeoutMs;
-    const call = new ServedCall({ id: stream, carrier, from, deadline, timeoutMs });
+    const call = new IncomingCall({ id: stream, mux, from, deadline, timeoutMs });
     this.#add(method, 1);
     if (method.kind === 'call') {
-      begin(stream, call);
+      register(stream, call);
       call.run(method, service, decoded, (error) => this.#finish(method, error));
       return;
     }
     const { name, limits, up, down } = method;
-    const opened = new MessageStream({ id: stream, name, carrier, sends: down, receives: up, limits, unfinished });
-    begin(stream, opened);
-    opened.closed.then((why) => call.fail(why ?? rpcError('stream-ended', { name })));
-    const handled = this.#hand(service, decoded, { call, opened });
+    const opened = new MessageStream({
+      id: stream,
+      name,
+      mux,
+      sendCodec: down,
+      receiveCodec: up,
+      limits,
+      reassemblyBudget,
+    });
+    register(stream, opened);
+    opened.closed.then((reason) => call.fail(reason ?? rpcError('stream-ended', { name })));
+    const handled = this.#runStreamHandler(service, decoded, { call, opened });
     Promise.all([handled, opened.closed]).then(() => this.#finish(method));
   }
 
-  /** A handler that throws gives the stream up. */
-  async #hand(
+  /** Resets the stream if the handler throws. */
+  async #runStreamHandler(
     service: Service,
     request: unknown,
-    { call, opened }: { call: ServedCall; opened: Stream<unknown, unknown> },
+    { call, opened }: { call: IncomingCall; opened: Stream<unknown, unknown> },
   ): Promise<void> {
     try {
       await service.handle(request, call, opened);
     } catch (error) {
-      if (!(error instanceof RucheError)) this.#options.failed(service.method.name, error);
+      if (!(error instanceof RucheError)) this.#options.onFailed(service.method.name, error);
       opened.reset(error instanceof RucheError ? error : rpcError('call-failed'));
     }
   }
 
-  #check(method: Method): void {
-    const { most } = this.#options;
-    if (this.#count >= most) throw baseError('queue-full', { what: 'this connection', limit: most });
-    if ((this.#open.get(method) ?? 0) >= method.mostOpen)
-      throw baseError('queue-full', { what: method.name, limit: method.mostOpen });
+  #checkLimits(method: Method): void {
+    const { maxConcurrent } = this.#options;
+    if (this.#count >= maxConcurrent) throw baseError('queue-full', { what: 'this connection', limit: maxConcurrent });
+    if ((this.#open.get(method) ?? 0) >= method.maxConcurrent)
+      throw baseError('queue-full', { what: method.name, limit: method.maxConcurrent });
   }
 
-  #add(method: Method, by: number): void {
-    this.#open.set(method, (this.#open.get(method) ?? 0) + by);
-    this.#count += by;
+  #add(method: Method, delta: number): void {
+    this.#open.set(method, (this.#open.get(method) ?? 0) + delta);
+    this.#count += delta;
   }
 
   #finish(method: Method, error?: unknown): void {
     this.#add(method, -1);
-    if (error !== undefined && !(error instanceof RucheError)) this.#options.failed(method.name, error);
+    if (error !== undefined && !(error instanceof RucheError)) this.#options.onFailed(method.name, error);
   }
 }

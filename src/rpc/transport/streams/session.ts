@@ -1,408 +1,423 @@
 import { assert, baseError, type Cancel, type Clock, RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
-import { decodeRefusal, encodeRefusal } from '../../protocol/error-codec.ts';
-import type { CallMethod, From, Method, StreamMethod } from '../../protocol/method.ts';
+import { decodeError, encodeError } from '../../protocol/error-codec.ts';
+import type { CallerInfo, CallMethod, Method, StreamMethod } from '../../protocol/method.ts';
 import type { Schedule } from '../agent/memory-transport.ts';
 import { FrameReader, frameKinds, MAX_BODY_BYTES } from '../framing/frames.ts';
-import { decodeHello, encodeHello, type Hello, type Lane, MAX_HELLO_BYTES, versionConflict } from '../framing/hello.ts';
+import {
+  type ChannelKind,
+  decodeHello,
+  encodeHello,
+  type Hello,
+  MAX_HELLO_BYTES,
+  versionConflict,
+} from '../framing/hello.ts';
 import type { Link } from '../link.ts';
-import type { Pool } from './byte-budget.ts';
+import type { ByteBudget } from './byte-budget.ts';
 import { type CallOptions, checkSize, Deadlines, PendingCall } from './calls.ts';
-import { FLOW, MessageStream, PIECE_COST_BYTES, type Stream } from './message-stream.ts';
-import { Outbox } from './send-queue.ts';
-import { type Service, Serving } from './server.ts';
-import type { Carrier, Party, Source } from './stream-handler.ts';
+import { CHUNK_OVERHEAD_BYTES, FLOW_CONTROLLED, MessageStream, type Stream } from './message-stream.ts';
+import { SendQueue } from './send-queue.ts';
+import { type Service, SessionServer } from './server.ts';
+import type { ChunkSource, Multiplexer, StreamHandler } from './stream-handler.ts';
 
-/** Bytes of streams that may be under way: what a call waits for at most. 10 ms on a 100 Mbit link; bulk has nobody to hold up. */
-const UNDER_WAY_BYTES: Readonly<Record<Lane, number>> = { control: 128 * 1024, bulk: 4 * 1024 * 1024 };
+/**
+ * The limit of unacknowledged stream data, which bounds how long a call waits: 10 ms on a 100 Mbit/s control
+ * connection. Bulk connections carry nothing urgent.
+ */
+const CONNECTION_WINDOW_BYTES: Readonly<Record<ChannelKind, number>> = { control: 128 * 1024, bulk: 4 * 1024 * 1024 };
 
-/** Calls and streams that this side may have open. */
+/** The maximum number of open calls and streams on a connection. */
 export const MAX_OPEN = 8192;
 
-/** What a frame carries: 49 days. */
+/** The largest timeout that a frame can encode, about 49 days. */
 const MAX_TIMEOUT_MS = 2 ** 32 - 1;
 
-/** How long the last words may take to go out, ms: what is cut is to be gone within a second. */
+/** How long the final frames may take to be sent, in milliseconds. A closed connection must be gone within a second. */
 const LINGER_MS = 500;
 
-/** Ticks without a byte from the other side until it is asked for one, and until it is given up. */
-const ASK_AFTER_TICKS = 2;
-const GIVE_UP_AFTER_TICKS = 5;
-/** For the first one there is more time: thousands of nodes may come at once. */
-const GREET_WITHIN_TICKS = 10;
+/** Ticks without data from the peer before it is pinged, and before it is disconnected. */
+const PING_AFTER_TICKS = 2;
+const DISCONNECT_AFTER_TICKS = 5;
+/** The hello has a longer timeout, because thousands of nodes may connect at the same time. */
+const HELLO_TIMEOUT_TICKS = 10;
 
 export interface SessionOptions {
   readonly link: Link;
   readonly clock: Clock;
-  /** Runs later in the same turn of the event loop. */
+  /** Defers a callback to later in the same event loop iteration. */
   readonly soon: Schedule;
-  /** Of the side that dialled; the other side takes that of its first frame. */
-  readonly lane?: Lane;
-  readonly hello: () => Omit<Hello, 'lane'>;
+  /** Set on the dialing side. The accepting side reads the channel from the peer's hello. */
+  readonly channel?: ChannelKind;
+  readonly hello: () => Omit<Hello, 'channel'>;
   readonly host: SessionHost;
   readonly limits: SessionLimits;
 }
 
-/** Calls and streams of both sides over one connection. */
-export class Session implements Carrier {
-  readonly isDialler: boolean;
+/** Multiplexes the calls and streams of both sides over one connection. */
+export class Session implements Multiplexer {
+  readonly isDialer: boolean;
   readonly #options: SessionOptions;
   readonly #reader: FrameReader;
-  readonly #parties = new Map<number, Party>();
+  readonly #handlers = new Map<number, StreamHandler>();
   readonly #deadlines: Deadlines;
-  readonly #serving: Serving;
-  #outbox: Outbox;
+  readonly #server: SessionServer;
+  #sendQueue: SendQueue;
   #nextStream: number;
-  #carriedBytes = 0;
+  #unacknowledgedBytes = 0;
   #silentTicks = 0;
-  /** What the other side has asked for since the last tick. */
-  #asked = 0;
+  /** The number of requests from the peer since the last tick. */
+  #requestsThisTick = 0;
   #hello: Hello | undefined;
-  #why: RucheError | undefined;
+  #closeReason: RucheError | undefined;
   #cancelLinger: Cancel = () => undefined;
 
   constructor(options: SessionOptions) {
-    const { link, clock, lane, host, limits } = options;
+    const { link, clock, channel, host, limits } = options;
     this.#options = options;
-    this.isDialler = lane !== undefined;
-    this.#nextStream = this.isDialler ? 1 : 2;
-    this.#outbox = this.#outboxFor(lane ?? 'control');
-    this.#reader = new FrameReader((...frame) => this.#take(...frame), MAX_HELLO_BYTES);
-    this.#deadlines = new Deadlines(clock, this.#parties);
-    this.#serving = new Serving({
-      carrier: this,
+    this.isDialer = channel !== undefined;
+    this.#nextStream = this.isDialer ? 1 : 2;
+    this.#sendQueue = this.#createSendQueue(channel ?? 'control');
+    this.#reader = new FrameReader((...frame) => this.#handleFrame(...frame), MAX_HELLO_BYTES);
+    this.#deadlines = new Deadlines(clock, this.#handlers);
+    this.#server = new SessionServer({
+      mux: this,
       clock,
-      most: limits.served,
-      unfinished: limits.unfinished,
-      begin: (stream, party) => this.#add(stream, party),
-      failed: (method, error) => host.failed(method, error),
+      maxConcurrent: limits.maxConcurrent,
+      reassemblyBudget: limits.reassemblyBudget,
+      register: (stream, handler) => this.#add(stream, handler),
+      onFailed: (method, error) => host.onFailed(method, error),
     });
     link.listen({
-      data: (piece) => this.#read(piece),
+      data: (chunk) => this.#read(chunk),
       closed: (reason) => {
         this.#cancelLinger();
-        this.#lose(rpcError('connection-lost', { reason }));
+        this.#markClosed(rpcError('connection-lost', { reason }));
       },
     });
-    if (lane !== undefined) this.#greet(lane);
+    if (channel !== undefined) this.#sendHello(channel);
   }
 
-  /** What the other side said first; nothing before that. */
+  /** The peer's hello, once it has been received. */
   get hello(): Hello | undefined {
     return this.#hello;
   }
 
-  get lane(): Lane {
-    return this.#options.lane ?? this.#hello?.lane ?? 'control';
+  get channel(): ChannelKind {
+    return this.#options.channel ?? this.#hello?.channel ?? 'control';
   }
 
   get isClosed(): boolean {
-    return this.#why !== undefined;
+    return this.#closeReason !== undefined;
   }
 
-  /** Why it is closed. */
-  get why(): RucheError | undefined {
-    return this.#why;
+  /** The reason why the session closed. */
+  get closeReason(): RucheError | undefined {
+    return this.#closeReason;
   }
 
-  /** The other side was heard of lately, or has not been asked yet. */
-  get isHeard(): boolean {
-    return this.#silentTicks <= ASK_AFTER_TICKS;
+  /** Whether the peer has sent data recently or has not yet had time to respond to a ping. */
+  get isResponsive(): boolean {
+    return this.#silentTicks <= PING_AFTER_TICKS;
   }
 
-  /** Nothing is open on it. */
+  /** Whether no calls or streams are open. */
   get isIdle(): boolean {
-    return this.#parties.size === 0 && this.#serving.count === 0;
+    return this.#handlers.size === 0 && this.#server.count === 0;
   }
 
-  get writer(): Outbox['writer'] {
-    return this.#outbox.writer;
+  get writer(): SendQueue['writer'] {
+    return this.#sendQueue.writer;
   }
 
-  call<Request, Answer>(
-    method: CallMethod<Request, Answer>,
+  call<Request, Response>(
+    method: CallMethod<Request, Response>,
     request: Request,
     { timeoutMs = method.timeoutMs, signal }: CallOptions = {},
-  ): Promise<Answer> {
+  ): Promise<Response> {
     try {
       signal?.throwIfAborted();
-      const id = this.#begin(method, method.request.encode(request), Math.min(Math.ceil(timeoutMs), MAX_TIMEOUT_MS));
+      const id = this.#sendOpen(method, method.request.encode(request), Math.min(Math.ceil(timeoutMs), MAX_TIMEOUT_MS));
       const deadline = this.#options.clock.now() + timeoutMs;
-      const call = new PendingCall<Answer>(id, this, method, { deadline, timeoutMs, signal });
+      const call = new PendingCall<Response>(id, this, method, { deadline, timeoutMs, signal });
       this.#add(id, call);
-      return call.answer;
+      return call.response;
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
-  /** Throws where `call` rejects. What the other side refuses is found by who uses the stream. */
+  /**
+   * Opens a stream. Throws in the cases where `call` rejects locally. Errors from the peer are reported on the stream.
+   */
   open<Request, Up, Down>(method: StreamMethod<Request, Up, Down>, request: Request): Stream<Up, Down> {
-    const id = this.#begin(method, method.request.encode(request), 0);
+    const id = this.#sendOpen(method, method.request.encode(request), 0);
     const { name, limits, up, down } = method;
-    const stream = new MessageStream({ id, name, carrier: this, sends: up, receives: down, limits });
+    const stream = new MessageStream({ id, name, mux: this, sendCodec: up, receiveCodec: down, limits });
     this.#add(id, stream);
     return stream;
   }
 
-  /** Asks the other side for a bulk connection, because it can reach this one and not the other way round. */
-  askForBulk(): void {
-    this.writer.head(frameKinds.dial, 0, 0, 0);
-    this.wake();
+  /** Asks the peer to open a bulk connection, because this side cannot dial it. */
+  requestBulkConnection(): void {
+    this.writer.header(frameKinds.dial, 0, 0, 0);
+    this.scheduleFlush();
   }
 
   /**
-   * To be called each second: notices that the other side is gone without a word. Counts ticks, not time: a process that stood still
-   * itself has not waited for anybody.
+   * Detects a dead peer. Call it once per second. It counts ticks instead of elapsed time, so that a stall of this
+   * process is not blamed on the peer.
    */
   tick(): void {
-    this.#asked = 0;
+    this.#requestsThisTick = 0;
     this.#silentTicks++;
-    if (this.#silentTicks >= (this.#hello === undefined ? GREET_WITHIN_TICKS : GIVE_UP_AFTER_TICKS))
-      this.cut(rpcError('connection-lost', { reason: `nothing was heard for ${this.#silentTicks} s` }));
-    else if (this.#silentTicks >= ASK_AFTER_TICKS && this.#hello !== undefined) {
-      this.writer.head(frameKinds.ping, 0, 0, 0);
-      this.wake();
+    if (this.#silentTicks >= (this.#hello === undefined ? HELLO_TIMEOUT_TICKS : DISCONNECT_AFTER_TICKS))
+      this.destroy(rpcError('connection-lost', { reason: `no data received for ${this.#silentTicks} s` }));
+    else if (this.#silentTicks >= PING_AFTER_TICKS && this.#hello !== undefined) {
+      this.writer.header(frameKinds.ping, 0, 0, 0);
+      this.scheduleFlush();
     }
   }
 
-  /** Ends the connection and all that is open on it; the other side is told why, if it listens. */
-  close(why: RucheError): void {
+  /** Closes the connection with all its calls and streams, and tries to send the reason to the peer. */
+  close(cause: RucheError): void {
     if (this.isClosed) return;
     const { link, clock } = this.#options;
-    const mayTell = this.isDialler || this.#hello !== undefined;
-    if (mayTell) this.#writeWhy(frameKinds.bye, 0, why);
-    this.#outbox.finish();
+    const canSendBye = this.isDialer || this.#hello !== undefined;
+    if (canSendBye) this.#writeError(frameKinds.bye, 0, cause);
+    this.#sendQueue.finish();
     link.end();
     this.#cancelLinger = clock.after(LINGER_MS, () => link.destroy());
-    this.#lose(why);
+    this.#markClosed(cause);
   }
 
-  /** As `close` without last words: for a side that does not listen. */
-  cut(why: RucheError): void {
+  /** Like `close`, but sends nothing. Use it when the peer is not reading. */
+  destroy(cause: RucheError): void {
     this.#options.link.destroy();
-    this.#lose(why);
+    this.#markClosed(cause);
   }
 
-  wake(): void {
-    this.#outbox.wake();
+  scheduleFlush(): void {
+    this.#sendQueue.wake();
   }
 
-  enqueue(source: Source): void {
-    this.#outbox.enqueue(source);
+  enqueue(source: ChunkSource): void {
+    this.#sendQueue.enqueue(source);
   }
 
-  reset(stream: number, why: unknown): void {
-    if (this.#parties.delete(stream)) this.#writeReset(stream, why);
+  reset(stream: number, cause: unknown): void {
+    if (this.#handlers.delete(stream)) this.#writeReset(stream, cause);
   }
 
-  refuse(stream: number, method: string, why: RucheError): void {
-    this.reset(stream, why);
-    this.#options.host.refused(this, method, why);
+  rejectStream(stream: number, method: string, cause: RucheError): void {
+    this.reset(stream, cause);
+    this.#options.host.onRejected(this, method, cause);
   }
 
   release(stream: number): void {
-    this.#parties.delete(stream);
+    this.#handlers.delete(stream);
   }
 
-  #add(stream: number, party: Party): void {
-    this.#parties.set(stream, party);
-    this.#deadlines.watch(party.deadline);
+  #add(stream: number, handler: StreamHandler): void {
+    this.#handlers.set(stream, handler);
+    this.#deadlines.watch(handler.deadline);
   }
 
-  #outboxFor(lane: Lane): Outbox {
+  #createSendQueue(channel: ChannelKind): SendQueue {
     const { link, soon, limits } = this.#options;
     const onWritten = (waitingBytes: number): void => {
-      if (waitingBytes <= limits.waitingBytes) return;
-      const reason = `${waitingBytes} bytes were waiting: the other side does not keep up`;
-      this.cut(rpcError('connection-lost', { reason }));
+      if (waitingBytes <= limits.maxUnsentBytes) return;
+      const reason = `the peer is too slow: ${waitingBytes} bytes are waiting to be sent`;
+      this.destroy(rpcError('connection-lost', { reason }));
     };
-    return new Outbox({ link, soon, windowBytes: UNDER_WAY_BYTES[lane], onWritten });
+    return new SendQueue({ link, soon, windowBytes: CONNECTION_WINDOW_BYTES[channel], onWritten });
   }
 
-  #greet(lane: Lane): void {
-    const bytes = encodeHello({ ...this.#options.hello(), lane });
-    this.writer.head(frameKinds.hello, 0, 0, bytes.length);
+  #sendHello(channel: ChannelKind): void {
+    const bytes = encodeHello({ ...this.#options.hello(), channel });
+    this.writer.header(frameKinds.hello, 0, 0, bytes.length);
     this.writer.bytes(bytes);
-    this.#outbox.flush();
+    this.#sendQueue.flush();
   }
 
-  /** Writes the frame that opens a call or a stream; gives its number. */
-  #begin({ name }: Method, request: Uint8Array, timeoutMs: number): number {
-    if (this.#why !== undefined) throw rpcError('peer-unreachable', { reason: this.#why.message, cause: this.#why });
-    assert(this.#hello !== undefined, 'nothing is called before both sides have greeted');
-    if (this.#parties.size >= MAX_OPEN) throw baseError('queue-full', { what: name, limit: MAX_OPEN });
+  /** Writes the `open` frame of a call or stream and returns its stream ID. */
+  #sendOpen({ name }: Method, request: Uint8Array, timeoutMs: number): number {
+    if (this.#closeReason !== undefined)
+      throw rpcError('peer-unreachable', { reason: this.#closeReason.message, cause: this.#closeReason });
+    assert(this.#hello !== undefined, 'cannot start a call before the hellos are exchanged');
+    if (this.#handlers.size >= MAX_OPEN) throw baseError('queue-full', { what: name, limit: MAX_OPEN });
     checkSize(name, request);
-    const id = this.#freeNumber();
+    const id = this.#nextFreeStreamId();
     const { writer } = this;
-    writer.head(frameKinds.open, 0, id, 4 + 1 + name.length + request.length);
+    writer.header(frameKinds.open, 0, id, 4 + 1 + name.length + request.length);
     writer.u32(timeoutMs);
     writer.name(name);
     writer.bytes(request);
-    this.wake();
+    this.scheduleFlush();
     return id;
   }
 
-  /** Numbers come again after two thousand million: those still open are passed over. */
-  #freeNumber(): number {
+  /** Stream IDs wrap around after about two billion, so this skips IDs that are still in use. */
+  #nextFreeStreamId(): number {
     do {
       this.#nextStream += 2;
-      if (this.#nextStream > 0xffffffff) this.#nextStream = this.isDialler ? 1 : 2;
-    } while (this.#parties.has(this.#nextStream));
+      if (this.#nextStream > 0xffffffff) this.#nextStream = this.isDialer ? 1 : 2;
+    } while (this.#handlers.has(this.#nextStream));
     return this.#nextStream;
   }
 
-  #read(piece: Buffer): void {
+  #read(chunk: Buffer): void {
     if (this.isClosed) return;
     this.#silentTicks = 0;
     try {
-      this.#reader.push(piece);
+      this.#reader.push(chunk);
     } catch (error) {
       if (!(error instanceof RucheError)) throw error;
-      // What stands behind a last word is nobody's.
+      // Ignore any bytes that follow the close.
       if (this.isClosed) return;
-      this.#options.host.refused(this, undefined, error);
+      this.#options.host.onRejected(this, undefined, error);
       this.close(error);
     }
   }
 
-  #take(kind: number, flags: number, stream: number, body: Buffer): void {
+  #handleFrame(kind: number, flags: number, stream: number, body: Buffer): void {
     if (this.isClosed) return;
-    if (this.#hello === undefined) this.#takeHello(kind, body);
-    else if (kind === frameKinds.data) this.#takeData(flags, stream, body);
-    else if (kind === frameKinds.open) this.#takeOpen(stream, body);
-    else if (kind === frameKinds.credit) this.#takeCredit(stream, body);
-    else if (kind === frameKinds.reset) this.#takeReset(stream, body);
-    else if (kind === frameKinds.ping) this.#takePing(flags);
-    else if (kind === frameKinds.dial) this.#options.host.dial(this);
-    else if (kind === frameKinds.bye) this.cut(decodeRefusal(body));
-    else throw odd(`a frame of kind ${kind}`);
+    if (this.#hello === undefined) this.#handleHello(kind, body);
+    else if (kind === frameKinds.data) this.#handleData(flags, stream, body);
+    else if (kind === frameKinds.open) this.#handleOpen(stream, body);
+    else if (kind === frameKinds.credit) this.#handleCredit(stream, body);
+    else if (kind === frameKinds.reset) this.#handleReset(stream, body);
+    else if (kind === frameKinds.ping) this.#handlePing(flags);
+    else if (kind === frameKinds.dial) this.#options.host.onDialRequested(this);
+    else if (kind === frameKinds.bye) this.destroy(decodeError(body));
+    else throw protocolError(`unknown frame kind ${kind}`);
   }
 
-  #takeHello(kind: number, body: Buffer): void {
-    if (kind !== frameKinds.hello) throw odd('wrong first bytes');
+  #handleHello(kind: number, body: Buffer): void {
+    if (kind !== frameKinds.hello) throw protocolError('invalid hello frame');
     const hello = decodeHello(body);
     const { host } = this.#options;
     this.#hello = hello;
     this.#reader.limitBytes = MAX_BODY_BYTES;
-    if (!this.isDialler) {
-      this.#outbox = this.#outboxFor(hello.lane);
-      this.#greet(hello.lane);
+    if (!this.isDialer) {
+      this.#sendQueue = this.#createSendQueue(hello.channel);
+      this.#sendHello(hello.channel);
     }
     const conflict = versionConflict(this.#options.hello(), hello);
     if (conflict === undefined) {
-      host.greeted(this);
+      host.onHello(this);
       return;
     }
-    host.refused(this, undefined, conflict);
+    host.onRejected(this, undefined, conflict);
     this.close(conflict);
   }
 
-  #takeData(flags: number, stream: number, body: Buffer): void {
-    if ((flags & FLOW) !== 0) this.#noteCarried(body.length + PIECE_COST_BYTES);
-    // What was given up here may still have been under way.
-    this.#parties.get(stream)?.take(flags, body);
+  #handleData(flags: number, stream: number, body: Buffer): void {
+    if ((flags & FLOW_CONTROLLED) !== 0) this.#acknowledge(body.length + CHUNK_OVERHEAD_BYTES);
+    // Data may still arrive for a stream that this side has reset.
+    this.#handlers.get(stream)?.handleData(flags, body);
   }
 
-  /** The sender keeps so much under way and no more, whoever reads the streams here. */
-  #noteCarried(bytes: number): void {
-    this.#carriedBytes += bytes;
-    if (this.#carriedBytes < UNDER_WAY_BYTES[this.lane] / 4) return;
-    this.writer.head(frameKinds.credit, 0, 0, 4);
-    this.writer.u32(this.#carriedBytes);
-    this.#carriedBytes = 0;
-    this.wake();
+  /** Acknowledges data for the connection window, whether or not the streams are being read. */
+  #acknowledge(bytes: number): void {
+    this.#unacknowledgedBytes += bytes;
+    if (this.#unacknowledgedBytes < CONNECTION_WINDOW_BYTES[this.channel] / 4) return;
+    this.writer.header(frameKinds.credit, 0, 0, 4);
+    this.writer.u32(this.#unacknowledgedBytes);
+    this.#unacknowledgedBytes = 0;
+    this.scheduleFlush();
   }
 
-  #takeOpen(stream: number, body: Buffer): void {
+  #handleOpen(stream: number, body: Buffer): void {
     const nameEnd = 5 + (body[4] ?? 0);
-    if (body.length < nameEnd || nameEnd === 5) throw odd('a call without a name');
-    if (stream === 0 || stream % 2 === this.#nextStream % 2 || this.#parties.has(stream)) throw odd('a taken number');
+    if (body.length < nameEnd || nameEnd === 5) throw protocolError('a request has no method name');
+    if (stream === 0 || stream % 2 === this.#nextStream % 2 || this.#handlers.has(stream))
+      throw protocolError('the stream ID is invalid or already in use');
     const { host, limits } = this.#options;
-    if (++this.#asked > limits.asked) throw odd(`more than ${limits.asked} calls in a second`);
+    if (++this.#requestsThisTick > limits.maxRequestsPerSecond)
+      throw protocolError(`more than ${limits.maxRequestsPerSecond} requests per second`);
     const name = body.toString('latin1', 5, nameEnd);
     try {
       const { service, from } = host.admit(name, this);
-      this.#serving.serve(service, from, { stream, request: body.subarray(nameEnd), timeoutMs: body.readUInt32BE(0) });
+      this.#server.serve(service, from, { stream, request: body.subarray(nameEnd), timeoutMs: body.readUInt32BE(0) });
     } catch (error) {
       this.#writeReset(stream, error);
       if (!(error instanceof RucheError)) throw error;
-      host.refused(this, name, error);
+      host.onRejected(this, name, error);
     }
   }
 
-  #takeCredit(stream: number, body: Buffer): void {
-    if (body.length !== 4) throw odd('credit without an amount');
+  #handleCredit(stream: number, body: Buffer): void {
+    if (body.length !== 4) throw protocolError('malformed credit frame');
     const bytes = body.readUInt32BE(0);
-    if (stream === 0) this.#outbox.noteCarried(bytes);
-    else this.#parties.get(stream)?.grant?.(bytes);
+    if (stream === 0) this.#sendQueue.acknowledge(bytes);
+    else this.#handlers.get(stream)?.grant?.(bytes);
   }
 
-  #takeReset(stream: number, body: Buffer): void {
-    const party = this.#parties.get(stream);
-    if (party === undefined) return;
-    this.#parties.delete(stream);
-    party.fail(decodeRefusal(body));
+  #handleReset(stream: number, body: Buffer): void {
+    const handler = this.#handlers.get(stream);
+    if (handler === undefined) return;
+    this.#handlers.delete(stream);
+    handler.fail(decodeError(body));
   }
 
-  #takePing(flags: number): void {
+  #handlePing(flags: number): void {
     if (flags !== 0) return;
-    this.writer.head(frameKinds.ping, 1, 0, 0);
-    this.wake();
+    this.writer.header(frameKinds.ping, 1, 0, 0);
+    this.scheduleFlush();
   }
 
-  #writeReset(stream: number, why: unknown): void {
+  #writeReset(stream: number, cause: unknown): void {
     if (this.isClosed) return;
-    this.#writeWhy(frameKinds.reset, stream, why);
-    this.wake();
+    this.#writeError(frameKinds.reset, stream, cause);
+    this.scheduleFlush();
   }
 
-  #writeWhy(kind: number, stream: number, why: unknown): void {
-    const bytes = encodeRefusal(why);
-    this.writer.head(kind, 0, stream, bytes.length);
+  #writeError(kind: number, stream: number, cause: unknown): void {
+    const bytes = encodeError(cause);
+    this.writer.header(kind, 0, stream, bytes.length);
     this.writer.bytes(bytes);
   }
 
-  #lose(why: RucheError): void {
+  #markClosed(cause: RucheError): void {
     if (this.isClosed) return;
-    this.#why = why;
+    this.#closeReason = cause;
     this.#deadlines.stop();
-    this.#outbox.finish();
-    const parties = [...this.#parties.values()];
-    this.#parties.clear();
-    const lost = rpcError('connection-lost', { reason: why.message, cause: why });
-    for (const party of parties) party.fail(why.code === 'connection-lost' ? why : lost);
-    this.#options.host.closed(this, why);
+    this.#sendQueue.finish();
+    const handlers = [...this.#handlers.values()];
+    this.#handlers.clear();
+    const lost = rpcError('connection-lost', { reason: cause.message, cause });
+    for (const handler of handlers) handler.fail(cause.code === 'connection-lost' ? cause : lost);
+    this.#options.host.onClosed(this, cause);
   }
 }
 
-function odd(problem: string): RucheError {
-  return rpcError('frame-refused', { problem });
+function protocolError(problem: string): RucheError {
+  return rpcError('protocol-violation', { problem });
 }
 
-/** What the other side may ask for; a stranger much less than a node. */
+/** The resources that a peer may use. Unauthenticated peers get far less than nodes. */
 export interface SessionLimits {
-  /** Calls and streams that are worked on at once. */
-  readonly served: number;
-  /** Calls and streams in a second, refused ones too: then it is cut. */
-  readonly asked: number;
-  /** Bytes that wait for a side that does not read: then it is cut. */
-  readonly waitingBytes: number;
-  /** Where its unfinished messages come from a pool that it shares with others. */
-  readonly unfinished?: Pool;
+  /** The maximum number of incoming calls and streams that are handled concurrently. */
+  readonly maxConcurrent: number;
+  /** The connection is closed above this rate of calls and streams, including rejected ones. */
+  readonly maxRequestsPerSecond: number;
+  /** The connection is closed when more than this many bytes are waiting for the peer to read them. */
+  readonly maxUnsentBytes: number;
+  /** A budget for incomplete incoming messages that is shared with other connections. */
+  readonly reassemblyBudget?: ByteBudget;
 }
 
-/** Whose connection it is: knows what the other side may do, and hears what it did. */
+/** The owner of a session, which authorizes the peer's calls and receives the session's events. */
 export interface SessionHost {
-  /** Throws why the other side may not call this. */
-  admit(name: string, session: Session): { readonly service: Service; readonly from: From };
-  /** Both have said who they are, and understand each other. */
-  greeted(session: Session): void;
-  /** The other side did what it must not. */
-  refused(session: Session, method: string | undefined, why: RucheError): void;
-  /** A handler failed, which is a bug here. */
-  failed(method: string, error: unknown): void;
-  /** The other side needs a bulk connection and can't open one itself. */
-  dial(session: Session): void;
-  closed(session: Session, why: RucheError): void;
+  /** Returns the handler for a call, or throws if the peer may not make it. */
+  admit(name: string, session: Session): { readonly service: Service; readonly from: CallerInfo };
+  /** Called when both sides have exchanged hellos and their versions are compatible. */
+  onHello(session: Session): void;
+  /** Called when a request or frame from the peer is rejected. */
+  onRejected(session: Session, method: string | undefined, cause: RucheError): void;
+  /** Called when a handler throws an unexpected error, which indicates a bug. */
+  onFailed(method: string, error: unknown): void;
+  /** Called when the peer needs a bulk connection and cannot open one itself. */
+  onDialRequested(session: Session): void;
+  onClosed(session: Session, cause: RucheError): void;
 }

@@ -1,35 +1,35 @@
 import type { Instant, RucheError } from '../../../base/index.ts';
 import type { FrameWriter } from '../framing/frames.ts';
 
-/** What stands behind a stream number at one side: a call that was made, one that is served, or a stream of messages. */
-export interface Party {
-  /** When `expire` is due; never for what has no deadline. */
+/** The local state behind a stream ID: an outgoing call, an incoming call or a message stream. */
+export interface StreamHandler {
+  /** When `expire` is due, or infinity if there is no deadline. */
   readonly deadline: Instant;
   expire?(): void;
-  /** A frame of data. Throws what the other side must not send. */
-  take(flags: number, body: Buffer): void;
-  /** The other side has room for so many bytes more. */
+  /** Handles a data frame. Throws if the frame violates the protocol. */
+  handleData(flags: number, body: Buffer): void;
+  /** Adds send credit that the peer granted. */
   grant?(bytes: number): void;
-  /** The other side gave it up, or the connection is lost. The number is free already. */
-  fail(why: RucheError): void;
+  /** Called when the peer resets the stream or the connection is lost. The stream ID has already been released. */
+  fail(reason: RucheError): void;
 }
 
-/** What a party needs of its connection. */
-export interface Carrier {
+/** The connection as a stream handler uses it. */
+export interface Multiplexer {
   readonly writer: FrameWriter;
-  /** Frames stand in the writer, or a source has something to send: soon they go. */
-  wake(): void;
-  enqueue(source: Source): void;
-  /** Tells the other side that the stream is given up, and frees its number. */
-  reset(stream: number, why: unknown): void;
-  /** As `reset`, for what the other side did wrong: it is noted. */
-  refuse(stream: number, method: string, why: RucheError): void;
-  /** Both sides have said all. */
+  /** Schedules a flush after frames were written or a source was queued. */
+  scheduleFlush(): void;
+  enqueue(source: ChunkSource): void;
+  /** Sends a reset to the peer and releases the stream ID. */
+  reset(stream: number, reason: unknown): void;
+  /** Like `reset`, but also logs the error as a violation by the peer. */
+  rejectStream(stream: number, method: string, reason: RucheError): void;
+  /** Releases the stream ID after both sides have finished. */
   release(stream: number): void;
 }
 
-/** Something that sends pieces when it is its turn. */
-export interface Source {
-  /** Writes one piece and gives what it cost in bytes; 0 when there is nothing that may go now. */
-  writePiece(): number;
+/** A stream that the send queue polls for chunks. */
+export interface ChunkSource {
+  /** Writes one chunk and returns its flow control cost in bytes, or 0 if nothing can be sent now. */
+  writeChunk(): number;
 }

@@ -1,197 +1,218 @@
 import type { Socket } from 'node:net';
 import type { Cancel, Clock, Instant } from '../../../base/index.ts';
-import { peerOf } from '../../../model/index.ts';
+import { rateLimitKey } from '../../../model/index.ts';
 
-/** How long a connection may take to show a certificate, or that it has none, ms. */
+/** The timeout for completing the TLS handshake, in milliseconds. */
 export const HANDSHAKE_TIMEOUT_MS = 10_000;
-/** How long it may stay when it is no node's, ms: it joins or renews its certificate, or it has no business here. */
-export const STRANGER_TIMEOUT_MS = 60_000;
-/** How long nobody takes the place of one whose handshake is under way, ms: a node is through in a few, and its work would be lost. */
-const UNDER_WAY_MS = 1_000;
+/**
+ * How long an unauthenticated connection may stay open, in milliseconds. It only needs time to join or to renew its
+ * certificate.
+ */
+export const UNAUTHENTICATED_TIMEOUT_MS = 60_000;
+/**
+ * How long a connection is protected from eviction after its handshake starts, in milliseconds. A node needs only a few
+ * milliseconds, and evicting it would waste the work.
+ */
+const HANDSHAKE_PROTECTION_MS = 1_000;
 
-export interface GateLimits {
-  /** Connections that nobody knows yet; 40 KB each once their handshake has begun. Thousands of nodes may come back at once. */
-  readonly unknown: number;
-  /** Of these from one address: many nodes may stand behind one. */
-  readonly unknownOfOne: number;
+export interface ConnectionLimits {
+  /**
+   * The limit of unauthenticated connections. Each uses 40 KB once its handshake has started, and thousands of nodes
+   * may reconnect at the same time.
+   */
+  readonly maxUnauthenticated: number;
+  /** The limit for one source address. It is high because many nodes may be behind one NAT. */
+  readonly maxPerSource: number;
 }
 
-const defaultLimits: GateLimits = { unknown: 4096, unknownOfOne: 1024 };
+const defaultLimits: ConnectionLimits = { maxUnauthenticated: 4096, maxPerSource: 1024 };
 
-export interface GateOptions {
+export interface ConnectionLimiterOptions {
   readonly clock: Clock;
-  readonly refuse: (address: string, problem: string) => void;
-  readonly limits?: GateLimits;
+  readonly onRejected: (address: string, problem: string) => void;
+  readonly limits?: ConnectionLimits;
 }
 
-interface Unknown {
+interface TrackedConnection {
   readonly key: string;
   readonly socket: Socket;
   readonly address: string;
-  /** What counts as one address. */
+  /** The source address, or the prefix that counts as one address for the limit. */
   readonly peer: string;
-  /** Others may have its place from then on. */
-  keptUntil: Instant;
+  /** The connection is not evicted in favor of others before this time. */
+  protectedUntil: Instant;
   cancel: Cancel;
 }
 
 /**
- * Holds those who have not shown who they are. When there are too many, the address with the most of them loses the one that has had the most
- * time: a node is through in milliseconds, and who fills the gate to keep others out loses his own places first. Whoever waits for this node has
- * had none: of thousands that come at once those in front would go just before their turn, to stand behind all others again.
+ * Limits the number and lifetime of unauthenticated connections.
+ *
+ * Above the limit, it evicts the oldest unprotected connection of the address that has the most. A real node
+ * authenticates within milliseconds, so an attacker that floods the port loses its own connections first. Connections
+ * that are waiting for this node are protected. Otherwise, during a mass reconnect, those at the front of the queue
+ * would be evicted just before their handshake.
  */
-export class Gate {
+export class ConnectionLimiter {
   readonly #clock: Clock;
-  readonly #limits: GateLimits;
-  readonly #refuse: GateOptions['refuse'];
-  readonly #unknown = new Map<string, Unknown>();
-  /** The same by what counts as one address, in order of arrival. */
-  readonly #ofOne = new Map<string, Set<Unknown>>();
+  readonly #limits: ConnectionLimits;
+  readonly #onRejected: ConnectionLimiterOptions['onRejected'];
+  readonly #connections = new Map<string, TrackedConnection>();
+  /** The same connections, grouped by source in order of arrival. */
+  readonly #bySource = new Map<string, Set<TrackedConnection>>();
 
-  constructor({ clock, refuse, limits = defaultLimits }: GateOptions) {
+  constructor({ clock, onRejected, limits = defaultLimits }: ConnectionLimiterOptions) {
     this.#clock = clock;
-    this.#refuse = refuse;
+    this.#onRejected = onRejected;
     this.#limits = limits;
   }
 
   has(key: string): boolean {
-    return this.#unknown.has(key);
+    return this.#connections.has(key);
   }
 
-  enter(socket: Socket): void {
+  add(socket: Socket): void {
     if (socket.remoteAddress === undefined) {
-      // It was gone before it was accepted.
+      // The socket closed before it was accepted.
       socket.destroy();
       return;
     }
-    const address = placeNameOf(socket);
+    const address = sourceAddressOf(socket);
     const key = keyOf(socket);
-    const why = `it did not show who it is within ${HANDSHAKE_TIMEOUT_MS} ms`;
-    const cancel = this.#clock.after(HANDSHAKE_TIMEOUT_MS, () => this.#expel(key, why));
-    const peer = peerOf(address);
-    const unknown: Unknown = { key, socket, address, peer, keptUntil: 0, cancel };
-    const ofOne = this.#ofOne.get(peer) ?? new Set();
-    this.#unknown.set(key, unknown);
-    this.#ofOne.set(peer, ofOne.add(unknown));
-    socket.once('close', () => this.leave(key));
-    if (ofOne.size > this.#limits.unknownOfOne) this.#expelOne(ofOne);
-    else if (this.#unknown.size > this.#limits.unknown) this.#expelOne(this.#fullest());
+    const reason = `the peer did not complete the TLS handshake within ${HANDSHAKE_TIMEOUT_MS} ms`;
+    const cancel = this.#clock.after(HANDSHAKE_TIMEOUT_MS, () => this.#evict(key, reason));
+    const peer = rateLimitKey(address);
+    const connection: TrackedConnection = { key, socket, address, peer, protectedUntil: 0, cancel };
+    const group = this.#bySource.get(peer) ?? new Set();
+    this.#connections.set(key, connection);
+    this.#bySource.set(peer, group.add(connection));
+    socket.once('close', () => this.remove(key));
+    if (group.size > this.#limits.maxPerSource) this.#evictOne(group);
+    else if (this.#connections.size > this.#limits.maxUnauthenticated) this.#evictOne(this.#largestGroup());
   }
 
-  /** It waits for this node: nobody takes its place. */
-  noteWaits(key: string): void {
-    const found = this.#unknown.get(key);
-    if (found !== undefined) found.keptUntil = Number.POSITIVE_INFINITY;
+  /** Protects a connection from eviction while it waits for this node. */
+  markWaiting(key: string): void {
+    const connection = this.#connections.get(key);
+    if (connection !== undefined) connection.protectedUntil = Number.POSITIVE_INFINITY;
   }
 
-  /** Its handshake has begun, and it has to answer. */
-  noteBegun(key: string): void {
-    const found = this.#unknown.get(key);
-    if (found !== undefined) found.keptUntil = this.#clock.now() + UNDER_WAY_MS;
+  /** Protects a connection for a short time after its handshake starts. */
+  markHandshakeStarted(key: string): void {
+    const connection = this.#connections.get(key);
+    if (connection !== undefined) connection.protectedUntil = this.#clock.now() + HANDSHAKE_PROTECTION_MS;
   }
 
-  /** The handshake is done, and it is no node's: it may stay for a while. */
-  keepStranger(key: string): void {
-    const found = this.#unknown.get(key);
-    if (found === undefined) return;
-    found.cancel();
-    const why = `it was no node's, and not done within ${STRANGER_TIMEOUT_MS} ms`;
-    found.cancel = this.#clock.after(STRANGER_TIMEOUT_MS, () => this.#expel(key, why));
+  /** Replaces the handshake timeout with the longer timeout for unauthenticated peers. */
+  markHandshakeDone(key: string): void {
+    const connection = this.#connections.get(key);
+    if (connection === undefined) return;
+    connection.cancel();
+    const reason = `the peer was still unauthenticated after ${UNAUTHENTICATED_TIMEOUT_MS} ms`;
+    connection.cancel = this.#clock.after(UNAUTHENTICATED_TIMEOUT_MS, () => this.#evict(key, reason));
   }
 
-  /** It is known now, or gone. */
-  leave(key: string): void {
-    const found = this.#unknown.get(key);
-    if (found === undefined) return;
-    found.cancel();
-    this.#unknown.delete(key);
-    const ofOne = this.#ofOne.get(found.peer);
-    ofOne?.delete(found);
-    if (ofOne?.size === 0) this.#ofOne.delete(found.peer);
+  /** Stops tracking a connection that has authenticated or closed. */
+  remove(key: string): void {
+    const connection = this.#connections.get(key);
+    if (connection === undefined) return;
+    connection.cancel();
+    this.#connections.delete(key);
+    const group = this.#bySource.get(connection.peer);
+    group?.delete(connection);
+    if (group?.size === 0) this.#bySource.delete(connection.peer);
   }
 
   close(): void {
-    for (const [key, { socket }] of [...this.#unknown]) {
-      this.leave(key);
+    for (const [key, { socket }] of [...this.#connections]) {
+      this.remove(key);
       socket.destroy();
     }
   }
 
-  /** The address with the most; of several the last that came. Looks at all addresses. */
-  #fullest(): ReadonlySet<Unknown> {
-    let fullest: ReadonlySet<Unknown> = new Set();
-    for (const ofOne of this.#ofOne.values()) if (ofOne.size >= fullest.size) fullest = ofOne;
-    return fullest;
+  /**
+   * Returns the connections of the source that has the most, preferring the newest source on a tie. Scans all sources.
+   */
+  #largestGroup(): ReadonlySet<TrackedConnection> {
+    let largestGroup: ReadonlySet<TrackedConnection> = new Set();
+    for (const group of this.#bySource.values()) if (group.size >= largestGroup.size) largestGroup = group;
+    return largestGroup;
   }
 
-  /** The first whose place others may have; where there is none, the last. */
-  #expelOne(ofOne: ReadonlySet<Unknown>): void {
+  /** Evicts the oldest unprotected connection, or the newest connection if all are protected. */
+  #evictOne(group: ReadonlySet<TrackedConnection>): void {
     const now = this.#clock.now();
-    let gone: Unknown | undefined;
-    for (const unknown of ofOne) {
-      gone = unknown;
-      if (unknown.keptUntil <= now) break;
+    let victim: TrackedConnection | undefined;
+    for (const connection of group) {
+      victim = connection;
+      if (connection.protectedUntil <= now) break;
     }
-    if (gone !== undefined) this.#expel(gone.key, 'too many connections have not shown who they are');
+    if (victim !== undefined) this.#evict(victim.key, 'too many unauthenticated connections');
   }
 
-  #expel(key: string, problem: string): void {
-    const found = this.#unknown.get(key);
-    if (found === undefined) return;
-    this.leave(key);
-    found.socket.destroy();
-    this.#refuse(found.address, problem);
+  #evict(key: string, problem: string): void {
+    const connection = this.#connections.get(key);
+    if (connection === undefined) return;
+    this.remove(key);
+    connection.socket.destroy();
+    this.#onRejected(connection.address, problem);
   }
 }
 
-type Place = Partial<Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress'>>;
+type SocketAddresses = Partial<Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress'>>;
 
-/** The same for a connection and for the TLS that runs over it. One port may have connections to several addresses of this machine. */
-export function keyOf({ remoteAddress, remotePort, localAddress }: Place): string {
+/**
+ * Returns a key that is the same for a TCP socket and the TLS socket on top of it. It includes the local address,
+ * because one source port can connect to several addresses of this host.
+ */
+export function keyOf({ remoteAddress, remotePort, localAddress }: SocketAddresses): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
 }
 
-/** Where it comes from, without port: over IPv4 to a listener for both as it is written everywhere else. */
-export function placeNameOf({ remoteAddress = '' }: Place): string {
+/**
+ * Returns the source address without a port. An IPv4-mapped address from a dual-stack listener is converted to plain
+ * IPv4.
+ */
+export function sourceAddressOf({ remoteAddress = '' }: SocketAddresses): string {
   return remoteAddress.replace(/^::ffff:/, '');
 }
 
 /**
- * Handshakes that begin in one turn of the event loop: each takes half a millisecond of it, and costs who asks for it nothing. Thousands at
- * once would keep the manager from its followers for seconds.
+ * The maximum number of handshakes started in one event loop iteration. Each takes 0.5 ms here and costs the client
+ * nothing, so thousands at once would block a leader's heartbeats for seconds.
  */
-const MOST_PER_TURN = 4;
+const MAX_HANDSHAKES_PER_TICK = 4;
 
-/** Has handshakes wait for each other, one address after the other: who asks for many waits for himself. */
-export class HandshakeTurns {
+/** Starts handshakes round-robin by source address, so that a client with many connections only delays itself. */
+export class HandshakeQueue {
   readonly #waiting = new Map<string, (() => boolean)[]>();
-  #isDue = false;
+  #isScheduled = false;
 
-  /** Calls `begin` when it is its turn. Where that gives false, for who asked has gone, the next has it. */
-  wait(address: string, begin: () => boolean): void {
-    const before = this.#waiting.get(address);
-    if (before === undefined) this.#waiting.set(address, [begin]);
-    else before.push(begin);
-    if (!this.#isDue) this.#takeLater();
+  /** Queues `start`. If it returns false because the client has disconnected, it does not count toward the limit. */
+  enqueue(address: string, start: () => boolean): void {
+    const queue = this.#waiting.get(address);
+    if (queue === undefined) this.#waiting.set(address, [start]);
+    else queue.push(start);
+    if (!this.#isScheduled) this.#scheduleBatch();
   }
 
-  #takeLater(): void {
-    this.#isDue = true;
+  #scheduleBatch(): void {
+    this.#isScheduled = true;
     setImmediate(() => {
-      this.#isDue = false;
-      for (let taken = 0; taken < MOST_PER_TURN && this.#waiting.size > 0; ) if (this.#takeOne()) taken++;
-      if (this.#waiting.size > 0) this.#takeLater();
+      this.#isScheduled = false;
+      for (let started = 0; started < MAX_HANDSHAKES_PER_TICK && this.#waiting.size > 0; )
+        if (this.#startNext()) started++;
+      if (this.#waiting.size > 0) this.#scheduleBatch();
     });
   }
 
-  #takeOne(): boolean {
+  #startNext(): boolean {
     const [first] = this.#waiting;
     if (first === undefined) return false;
-    const [address, begins] = first;
-    const begin = begins.shift();
+    const [address, starts] = first;
+    const start = starts.shift();
     this.#waiting.delete(address);
-    // Behind all other addresses.
-    if (begins.length > 0) this.#waiting.set(address, begins);
-    return begin?.() === true;
+    // Move this address to the back of the queue.
+    if (starts.length > 0) this.#waiting.set(address, starts);
+    return start?.() === true;
   }
 }

@@ -1,36 +1,38 @@
 import { constants } from 'node:crypto';
 import type { ConnectionOptions, SecureContextOptions, TLSSocket } from 'node:tls';
 import { rpcError } from '../../errors.ts';
-import type { Remote, ShownCertificate } from '../peers/network.ts';
+import type { PeerCertificate, Remote } from '../peers/network.ts';
 
-/** Reads the certificate that the other end has shown; nothing when it is none of a node. */
-export type ReadShown = (
+/** Parses the peer's certificate. Returns `undefined` if it is not a node certificate. */
+export type CertificateReader = (
   socket: Pick<TLSSocket, 'getPeerX509Certificate'>,
-) => Omit<ShownCertificate, 'isTrusted' | 'problem'> | undefined;
+) => Omit<PeerCertificate, 'isTrusted' | 'problem'> | undefined;
 
-/** What a node shows others and whom it trusts, as the authority gives them. */
-export interface TlsMeans {
-  /** Asked at each connection: a certificate is renewed while the daemon runs. */
+/** A node's TLS certificate and trusted roots. */
+export interface TlsCredentials {
+  /** Called for each connection, because certificates are renewed while the daemon runs. */
   readonly options: () => ConnectionOptions;
-  readonly shown: ReadShown;
+  readonly readCertificate: CertificateReader;
 }
 
 /**
- * TLS 1.3 alone, and no resumption: each connection proves its key anew. A certificate that is refused does not end the handshake: whoever
- * shows it is to hear why.
+ * Requires TLS 1.3 and disables session resumption, so that every connection proves possession of its key. An invalid
+ * certificate does not fail the handshake, so that the peer can be told why it is rejected.
  */
-export function strict<Options extends SecureContextOptions>(options: Options) {
+export function strictTlsOptions<Options extends SecureContextOptions>(options: Options) {
   const secureOptions = constants.SSL_OP_NO_TICKET;
   return { ...options, minVersion: 'TLSv1.3', secureOptions, requestCert: true, rejectUnauthorized: false } as const;
 }
 
-/** The other end, once the handshake is done. It is judged later, and again for each call. */
-export function remoteOf(socket: TLSSocket, address: string, shown: ReadShown): Remote {
-  // Once: on the side of the client Node.js takes it out of the chain, and gives the next one when it is asked again.
+/** Describes the peer of a completed handshake. Authorization happens later and is repeated for each call. */
+export function remoteOf(socket: TLSSocket, address: string, readCertificate: CertificateReader): Remote {
+  // Call this only once. On the client side, Node.js removes the certificate from the chain, and a second call returns
+  // the next one.
   const certificate = socket.getPeerX509Certificate();
   if (certificate === undefined) return { address };
-  const read = shown({ getPeerX509Certificate: () => certificate });
-  if (read === undefined) return { address, problem: rpcError('certificate-refused', { problem: 'it is no node’s' }) };
+  const parsed = readCertificate({ getPeerX509Certificate: () => certificate });
+  if (parsed === undefined)
+    return { address, problem: rpcError('certificate-rejected', { problem: 'it is not a node certificate' }) };
   const { authorized: isTrusted, authorizationError } = socket;
-  return { address, certificate: { ...read, isTrusted, ...(!isTrusted && { problem: String(authorizationError) }) } };
+  return { address, certificate: { ...parsed, isTrusted, ...(!isTrusted && { problem: String(authorizationError) }) } };
 }

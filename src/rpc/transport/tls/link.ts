@@ -2,19 +2,19 @@ import type { TLSSocket } from 'node:tls';
 import { messageOf } from '../../../base/index.ts';
 import type { Link, LinkListener } from '../link.ts';
 
-const PEER_GONE = 'the other side closed the connection';
+const PEER_CLOSED = 'the other side closed the connection';
 
-/** A link over a TLS connection whose handshake is done. */
+/** A link over a TLS socket that has completed its handshake. */
 export class TlsLink implements Link {
   readonly #socket: TLSSocket;
   #error: string | undefined;
 
   constructor(socket: TLSSocket) {
     this.#socket = socket;
-    // Small frames are put together before they are written: nothing is won by waiting for more.
+    // Small frames are already batched, so Nagle's algorithm would only add latency.
     socket.setNoDelay(true);
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      this.#error = error.code === 'ECONNRESET' || error.code === 'EPIPE' ? PEER_GONE : messageOf(error);
+      this.#error = error.code === 'ECONNRESET' || error.code === 'EPIPE' ? PEER_CLOSED : messageOf(error);
     });
   }
 
@@ -34,15 +34,15 @@ export class TlsLink implements Link {
     this.#socket.destroy();
   }
 
-  hold(isHeld: boolean): void {
-    if (isHeld) this.#socket.pause();
+  setPaused(isPaused: boolean): void {
+    if (isPaused) this.#socket.pause();
     else this.#socket.resume();
   }
 
   listen({ data, closed }: LinkListener): void {
     this.#socket.on('data', data);
-    this.#socket.on('close', () => closed(this.#error ?? PEER_GONE));
-    // It may have gone while its certificate was looked at.
-    if (this.#socket.destroyed) queueMicrotask(() => closed(this.#error ?? PEER_GONE));
+    this.#socket.on('close', () => closed(this.#error ?? PEER_CLOSED));
+    // The socket may have closed while its certificate was being checked.
+    if (this.#socket.destroyed) queueMicrotask(() => closed(this.#error ?? PEER_CLOSED));
   }
 }

@@ -1,106 +1,115 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls';
 import { type Clock, messageOf } from '../../../base/index.ts';
-import { peerOf } from '../../../model/index.ts';
+import { rateLimitKey } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
-import type { Arrival } from '../peers/network.ts';
+import type { PeerLink } from '../peers/network.ts';
 import type { Peers } from '../peers/peers.ts';
-import { Gate, type GateLimits, HandshakeTurns, keyOf, placeNameOf } from './connection-limiter.ts';
-import { type ReadShown, remoteOf, strict } from './credentials.ts';
+import {
+  ConnectionLimiter,
+  type ConnectionLimits,
+  HandshakeQueue,
+  keyOf,
+  sourceAddressOf,
+} from './connection-limiter.ts';
+import { type CertificateReader, remoteOf, strictTlsOptions } from './credentials.ts';
 import { TlsLink } from './link.ts';
 
-/** Connections in all; beyond that the kernel's are closed at once. 12,000 agents with two each, 30 KB apiece. */
+/**
+ * Connections beyond this total are closed immediately. It allows for 12,000 agents with two connections each, at 30 KB
+ * per connection.
+ */
 const MAX_CONNECTIONS = 25_000;
-/** Connections that may wait to be accepted. */
+/** The length of the kernel's accept queue. */
 const BACKLOG = 4096;
 
-interface Host extends Pick<Peers, 'noteRefused'> {
-  /** Until `known` is called it is a stranger's, and has to go in time. */
-  take(arrival: Arrival, known: () => void): void;
+interface ConnectionHandler extends Pick<Peers, 'noteRefused'> {
+  /** The connection counts as unauthenticated, and times out, unless `onAuthenticated` is called. */
+  handleConnection(peerLink: PeerLink, onAuthenticated: () => void): void;
 }
 
 export interface ListenOptions {
   readonly host: string;
-  /** 0: any that is free. */
+  /** Zero selects a free port. */
   readonly port: number;
   /** Certificate, key and trusted roots. */
   readonly options: SecureContextOptions;
-  readonly shown: ReadShown;
+  readonly readCertificate: CertificateReader;
   readonly clock: Clock;
-  /** Whom it brings connections. */
-  readonly peers: Host;
-  /** Whom it brings those that ask for another protocol than the rest: by its name in the handshake (ALPN). */
-  readonly others?: ReadonlyMap<string, Pick<Host, 'take'>>;
-  readonly limits?: GateLimits;
+  /** Receives connections by default. */
+  readonly peers: ConnectionHandler;
+  /** Receives the connections that negotiate one of these ALPN protocols. */
+  readonly alpnHandlers?: ReadonlyMap<string, Pick<ConnectionHandler, 'handleConnection'>>;
+  readonly limits?: ConnectionLimits;
 }
 
 export interface TlsListener {
   readonly port: number;
-  /** For connections from now on: after a renewal, and when the cluster changes its root. */
+  /** Applies a renewed certificate or new roots to future connections. */
   renew(options: SecureContextOptions): void;
-  /** Accepts no more, and ends those that nobody knows. The others `Peers` closes. */
+  /** Stops accepting connections and closes the unauthenticated ones. `Peers` closes the rest. */
   close(): Promise<void>;
 }
 
-/** Serves other nodes, and machines that want to join. Rejects with `rpc-listen-failed`. */
+/** Listens for other nodes and joining hosts. Rejects with `rpc-listen-failed`. */
 export async function listenTls(options: ListenOptions): Promise<TlsListener> {
-  const { host, port, peers, others = new Map(), clock, shown } = options;
-  const refuse = (address: string, problem: string, cause?: Error): void =>
-    peers.noteRefused(address, rpcError('handshake-failed', { problem, ...(cause && { cause }) }));
-  const gate = new Gate({ clock, refuse, ...(options.limits && { limits: options.limits }) });
-  const turns = new HandshakeTurns();
-  const secured = createTlsServer({
-    ...strict(options.options),
-    ...(others.size > 0 && { ALPNProtocols: [...others.keys()] }),
+  const { host, port, peers, alpnHandlers = new Map(), clock, readCertificate } = options;
+  const onRejected = (address: string, problem: string, cause?: Error): void =>
+    peers.recordRejection(address, rpcError('handshake-failed', { problem, ...(cause && { cause }) }));
+  const limiter = new ConnectionLimiter({ clock, onRejected, ...(options.limits && { limits: options.limits }) });
+  const handshakes = new HandshakeQueue();
+  const tlsServer = createTlsServer({
+    ...strictTlsOptions(options.options),
+    ...(alpnHandlers.size > 0 && { ALPNProtocols: [...alpnHandlers.keys()] }),
   });
-  const begin = (socket: Socket): boolean => {
+  const startHandshake = (socket: Socket): boolean => {
     if (socket.destroyed) return false;
-    gate.noteBegun(keyOf(socket));
-    secured.emit('connection', socket);
+    limiter.markHandshakeStarted(keyOf(socket));
+    tlsServer.emit('connection', socket);
     return true;
   };
   const server = createServer((socket) => {
-    gate.enter(socket);
+    limiter.add(socket);
     onFirstBytes(socket, () => {
-      gate.noteWaits(keyOf(socket));
-      turns.wait(peerOf(placeNameOf(socket)), () => begin(socket));
+      limiter.markWaiting(keyOf(socket));
+      handshakes.enqueue(rateLimitKey(sourceAddressOf(socket)), () => startHandshake(socket));
     });
   });
   server.maxConnections = MAX_CONNECTIONS;
-  secured.on('secureConnection', (socket) => {
-    const remote = remoteOf(socket, placeNameOf(socket), shown);
+  tlsServer.on('secureConnection', (socket) => {
+    const remote = remoteOf(socket, sourceAddressOf(socket), readCertificate);
     const key = keyOf(socket);
-    gate.keepStranger(key);
-    // Whether it is a node's is for another thread to say, which may be busy.
-    if (remote.certificate?.isTrusted === true) gate.noteWaits(key);
-    const host = others.get(String(socket.alpnProtocol)) ?? peers;
-    host.take({ link: new TlsLink(socket), remote }, () => gate.leave(key));
+    limiter.markHandshakeDone(key);
+    // Another thread authorizes the peer and may be busy, so protect the connection from eviction.
+    if (remote.certificate?.isTrusted === true) limiter.markWaiting(key);
+    const host = alpnHandlers.get(String(socket.alpnProtocol)) ?? peers;
+    host.handleConnection({ link: new TlsLink(socket), remote }, () => limiter.remove(key));
   });
-  secured.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
-    // Who was shown out at the gate was told of there.
-    if (gate.has(keyOf(socket))) refuse(placeNameOf(socket), messageOf(error), error);
+  tlsServer.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
+    // The limiter has already reported the connections that it evicted.
+    if (limiter.has(keyOf(socket))) onRejected(sourceAddressOf(socket), messageOf(error), error);
   });
   server.on('drop', (dropped) =>
-    refuse(placeNameOf(dropped ?? {}), `there are ${MAX_CONNECTIONS} connections already`),
+    onRejected(sourceAddressOf(dropped ?? {}), `the limit of ${MAX_CONNECTIONS} connections is reached`),
   );
   await listen(server, host, port);
   const bound = server.address();
   return {
     port: typeof bound === 'object' && bound !== null ? bound.port : port,
-    renew: (renewed) => secured.setSecureContext(strict(renewed)),
+    renew: (renewed) => tlsServer.setSecureContext(strictTlsOptions(renewed)),
     close: () => {
-      gate.close();
+      limiter.close();
       return new Promise((resolve) => server.close(() => resolve()));
     },
   };
 }
 
-/** A handshake begins with the client: one that says nothing takes no turn. */
-function onFirstBytes(socket: Socket, then: () => void): void {
-  // It is closed then, and nothing was asked.
+/** Calls `callback` when the client sends data, so that silent clients never enter the handshake queue. */
+function onFirstBytes(socket: Socket, callback: () => void): void {
+  // The socket closes after an error, and there is no request to report.
   socket.on('error', () => undefined);
   socket.once('readable', () => {
-    if (socket.readableLength > 0) then();
+    if (socket.readableLength > 0) callback();
     else socket.destroy();
   });
 }

@@ -1,28 +1,35 @@
 import { connect } from 'node:tls';
 import { baseError, type Cancel, type Clock, messageOf } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
-import type { Arrival, Network } from '../peers/network.ts';
-import { remoteOf, strict, type TlsMeans } from './credentials.ts';
+import type { Network, PeerLink } from '../peers/network.ts';
+import { remoteOf, strictTlsOptions, type TlsCredentials } from './credentials.ts';
 import { TlsLink } from './link.ts';
 
-/** Until the other machine's kernel answers, ms. Its daemon may be busy; a machine that is cut off is to be tried again soon. */
+/**
+ * The TCP connect timeout, in milliseconds. It is short because the peer's kernel responds even if its daemon is busy,
+ * and an unreachable host should be retried soon.
+ */
 const CONNECT_TIMEOUT_MS = 2_000;
-/** Until the other daemon has shown its certificate, ms: thousands may come at once. */
+/** The TLS handshake timeout, in milliseconds. It is long because thousands of nodes may connect at the same time. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
-/** Managers over TLS. */
-export function tlsNetwork(means: TlsMeans, clock: Clock): Network {
-  return { dial: (address, signal) => dial(address, { ...means, clock }, signal) };
+/** Creates a network that dials managers over TLS. */
+export function tlsNetwork(credentials: TlsCredentials, clock: Clock): Network {
+  return { dial: (address, signal) => dial(address, { ...credentials, clock }, signal) };
 }
 
-interface Dial extends TlsMeans {
+interface DialOptions extends TlsCredentials {
   readonly clock: Clock;
 }
 
-function dial(address: string, { options, shown, clock }: Dial, signal: AbortSignal): Promise<Arrival> {
-  const place = placeOf(address);
+function dial(
+  address: string,
+  { options, readCertificate, clock }: DialOptions,
+  signal: AbortSignal,
+): Promise<PeerLink> {
+  const endpoint = parseHostPort(address);
   return new Promise((resolve, reject) => {
-    const socket = connect({ ...strict(options()), ...place });
+    const socket = connect({ ...strictTlsOptions(options()), ...endpoint });
     const settle = (): void => {
       cancelTimeout();
       signal.removeEventListener('abort', onAbort);
@@ -34,34 +41,34 @@ function dial(address: string, { options, shown, clock }: Dial, signal: AbortSig
       reject(rpcError('connection-refused', { address: `${address} (${messageOf(cause)})`, cause }));
     };
     const onAbort = (): void => fail(signal.reason);
-    const timeOut = (timeoutMs: number): Cancel => {
-      let isDue = true;
-      const late = (): void => {
-        if (isDue) fail(baseError('deadline-passed', { what: 'connecting', timeoutMs }));
+    const startTimeout = (timeoutMs: number): Cancel => {
+      let isActive = true;
+      const onTimeout = (): void => {
+        if (isActive) fail(baseError('deadline-exceeded', { what: 'connecting', timeoutMs }));
       };
-      // What came while this process was busy is heard first.
-      const cancel = clock.after(timeoutMs, () => setImmediate(late));
+      // Handle pending I/O first, in case the response arrived while this process was busy.
+      const cancel = clock.after(timeoutMs, () => setImmediate(onTimeout));
       return () => {
-        isDue = false;
+        isActive = false;
         cancel();
       };
     };
-    let cancelTimeout = timeOut(CONNECT_TIMEOUT_MS);
+    let cancelTimeout = startTimeout(CONNECT_TIMEOUT_MS);
     socket.once('connect', () => {
       cancelTimeout();
-      cancelTimeout = timeOut(HANDSHAKE_TIMEOUT_MS);
+      cancelTimeout = startTimeout(HANDSHAKE_TIMEOUT_MS);
     });
     socket.once('error', fail);
     socket.once('secureConnect', () => {
       settle();
-      resolve({ remote: remoteOf(socket, place.host, shown), link: new TlsLink(socket) });
+      resolve({ remote: remoteOf(socket, endpoint.host, readCertificate), link: new TlsLink(socket) });
     });
     if (signal.aborted) onAbort();
     else signal.addEventListener('abort', onAbort, { once: true });
   });
 }
 
-function placeOf(address: string): { readonly host: string; readonly port: number } {
-  const at = address.lastIndexOf(':');
-  return { host: address.slice(0, at).replace(/^\[(.*)\]$/, '$1'), port: Number(address.slice(at + 1)) };
+function parseHostPort(address: string): { readonly host: string; readonly port: number } {
+  const colon = address.lastIndexOf(':');
+  return { host: address.slice(0, colon).replace(/^\[(.*)\]$/, '$1'), port: Number(address.slice(colon + 1)) };
 }

@@ -1,24 +1,27 @@
 import { expect, type TestOptions, test } from 'vitest';
-import type { Bench } from './bench.ts';
+import type { EngineHarness } from './harness.ts';
 
 const MINUTE_NS = 60_000_000_000;
 
-/** Health checks as every engine does them. `realChecks` skips the tests that need a check to run as a process in the container. */
-export function healthChecks(bench: Bench, realChecks: TestOptions): void {
-  const isReal = realChecks.skip !== true;
+/**
+ * Defines the health check tests that every engine must pass. `realChecks` skips the tests that need the check to run
+ * as a process in the container.
+ */
+export function healthCheckTests(harness: EngineHarness, realChecks: TestOptions): void {
+  const runsRealChecks = realChecks.skip !== true;
 
-  test('a container without a check has no health', async () => {
-    const id = await bench.run('serves');
-    expect((await bench.inspect(id)).State.Health?.Status ?? 'none').toBe('none');
+  test('reports no health status for a container without a health check', async () => {
+    const id = await harness.run('serves');
+    expect((await harness.inspect(id)).State.Health?.Status ?? 'none').toBe('none');
   });
 
-  test('one with a check is starting until the check succeeds, and each change is told', async () => {
-    const id = await bench.run('becomesHealthy');
-    expect((await bench.inspect(id)).State.Health?.Status).toBe('starting');
-    const { State } = await bench.health(id, 'healthy');
+  test('reports starting until the check succeeds, and emits an event for the change', async () => {
+    const id = await harness.run('becomesHealthy');
+    expect((await harness.inspect(id)).State.Health?.Status).toBe('starting');
+    const { State } = await harness.waitForHealth(id, 'healthy');
     expect(State).toMatchObject({ Running: true });
-    expect(bench.healthChanges(id)).toBe(1);
-    if (!isReal) return;
+    expect(harness.healthChangeCount(id)).toBe(1);
+    if (!runsRealChecks) return;
     expect(State.Health?.FailingStreak).toBe(0);
     expect(State.Health?.Log?.slice(0, 3).map(({ ExitCode, Output }) => [ExitCode, Output.trim()])).toEqual([
       [1, 'check 1'],
@@ -27,46 +30,46 @@ export function healthChecks(bench: Bench, realChecks: TestOptions): void {
     ]);
   });
 
-  test('one whose check fails as often as it may is unhealthy, and runs on', async () => {
-    const id = await bench.run('becomesUnhealthy');
-    const { State } = await bench.health(id, 'unhealthy');
+  test('marks a container unhealthy at the retry limit and leaves it running', async () => {
+    const id = await harness.run('becomesUnhealthy');
+    const { State } = await harness.waitForHealth(id, 'unhealthy');
     expect(State).toMatchObject({ Status: 'running', Running: true });
-    expect(bench.healthChanges(id)).toBe(2);
-    if (isReal) expect(State.Health?.FailingStreak).toBeGreaterThanOrEqual(2);
+    expect(harness.healthChangeCount(id)).toBe(2);
+    if (runsRealChecks) expect(State.Health?.FailingStreak).toBeGreaterThanOrEqual(2);
   });
 
-  test('NONE switches the check off', async () => {
-    const id = await bench.run('becomesUnhealthy', { create: { Healthcheck: { Test: ['NONE'] } } });
-    expect((await bench.inspect(id)).State.Health?.Status ?? 'none').toBe('none');
+  test('disables the health check when its test is NONE', async () => {
+    const id = await harness.run('becomesUnhealthy', { create: { Healthcheck: { Test: ['NONE'] } } });
+    expect((await harness.inspect(id)).State.Health?.Status ?? 'none').toBe('none');
   });
 
-  test('a check that takes too long has failed', realChecks, async () => {
-    const id = await bench.run('hangsInCheck');
-    const { State } = await bench.health(id, 'unhealthy');
+  test('counts a check that times out as failed', realChecks, async () => {
+    const id = await harness.run('hangsInCheck');
+    const { State } = await harness.waitForHealth(id, 'unhealthy');
     expect(State.Health?.Log?.at(-1)).toMatchObject({
       ExitCode: -1,
       Output: expect.stringContaining('Health check exceeded timeout (300ms)'),
     });
   });
 
-  test('failures in the start period do not count', realChecks, async () => {
+  test('ignores failed checks during the start period', realChecks, async () => {
     const check = { Retries: 1, StartPeriod: MINUTE_NS };
-    const id = await bench.run('becomesHealthy', { create: { Healthcheck: check } });
-    await bench.health(id, 'healthy');
-    expect(bench.healthChanges(id)).toBe(1);
+    const id = await harness.run('becomesHealthy', { create: { Healthcheck: check } });
+    await harness.waitForHealth(id, 'healthy');
+    expect(harness.healthChangeCount(id)).toBe(1);
   });
 
-  test('health outlives whoever drives the engine', async () => {
-    const id = await bench.run('becomesHealthy');
-    await bench.health(id, 'healthy');
-    await bench.reopen();
-    expect((await bench.inspect(id)).State.Health?.Status).toBe('healthy');
+  test('preserves the health status when the adapter is reopened', async () => {
+    const id = await harness.run('becomesHealthy');
+    await harness.waitForHealth(id, 'healthy');
+    await harness.reopen();
+    expect((await harness.inspect(id)).State.Health?.Status).toBe('healthy');
   });
 
-  test('what goes wrong after a new start of the driver is told as before', async () => {
-    const id = await bench.run('becomesUnhealthy');
-    await bench.event(id, 'healthChanged');
-    await bench.reopen();
-    await bench.health(id, 'unhealthy');
+  test('reports a container that becomes unhealthy after the adapter is reopened', async () => {
+    const id = await harness.run('becomesUnhealthy');
+    await harness.waitForEvent(id, 'healthChanged');
+    await harness.reopen();
+    await harness.waitForHealth(id, 'unhealthy');
   });
 }

@@ -8,9 +8,9 @@ import { EngineConnection } from '../../../../src/engine/docker/connection.ts';
 
 export interface StubCall {
   readonly method: string;
-  /** Minor of the version prefix; 0 without one. */
+  /** The minor number of the API version prefix, or 0 if the request has no prefix. */
   readonly minor: number;
-  /** Without version prefix, with query. */
+  /** The request path, including the query string but not the version prefix. */
   readonly path: string;
   readonly headers: IncomingMessage['headers'];
   readonly body: string;
@@ -20,20 +20,20 @@ export type StubHandler = (call: StubCall, response: ServerResponse) => void | P
 export type StubUpgrade = (call: StubCall, socket: Duplex) => void;
 
 export interface StubOptions {
-  /** The newest and oldest API version that it speaks. */
-  readonly newest?: string;
-  readonly oldest?: string;
+  /** The maximum and minimum supported API versions. */
+  readonly maxVersion?: string;
+  readonly minVersion?: string;
   readonly info?: Readonly<Record<string, unknown>>;
-  /** Answers all but `/version` and `/info`; without it 404. */
+  /** Handles every request except `/version` and `/info`. The default responds with 404. */
   readonly handle?: StubHandler;
-  /** Asked before all others; true when it answers, or never will. */
+  /** Runs before all other handlers. Returns true if it has responded or wants the request to hang. */
   readonly intercept?: (call: StubCall, response: ServerResponse) => boolean;
   readonly upgrade?: StubUpgrade;
-  /** Listens on a port of the loopback interface instead of a socket. */
+  /** Listens on a loopback TCP port instead of a Unix socket. */
   readonly tcp?: true;
 }
 
-/** A Docker Engine that answers what a test wants, over a unix socket, and refuses versions out of its range as Docker does. */
+/** A stub Docker Engine with scripted responses. It rejects unsupported API versions as Docker does. */
 export class StubEngine {
   readonly calls: StubCall[] = [];
   readonly #server: Server;
@@ -48,10 +48,10 @@ export class StubEngine {
   static async start(options: StubOptions = {}): Promise<StubEngine> {
     const server = createServer();
     const stub = new StubEngine(server, await mkdtemp(join(tmpdir(), 'ruche-docker-stub-')));
-    server.on('request', (request, response) => void stub.#answer(options, request, response));
+    server.on('request', (request, response) => void stub.#handleRequest(options, request, response));
     server.on('upgrade', (request, socket, head: Buffer) => {
       socket.on('error', () => socket.destroy());
-      const call = { ...callOf(request), body: head.toString('utf8') };
+      const call = { ...parseCall(request), body: head.toString('utf8') };
       stub.calls.push(call);
       if (options.upgrade === undefined) socket.destroy();
       else options.upgrade(call, socket);
@@ -66,7 +66,7 @@ export class StubEngine {
     return join(this.#directory, 'docker.sock');
   }
 
-  /** A connection to it that ends with it. */
+  /** Opens a connection to the stub. `stop` closes the connection. */
   connection(): EngineConnection {
     const address = this.#server.address();
     const connection = new EngineConnection(
@@ -78,13 +78,13 @@ export class StubEngine {
     return connection;
   }
 
-  /** The calls of the endpoints under test. */
+  /** Returns the recorded calls, excluding `/version` and `/info`. */
   endpointCalls(): readonly StubCall[] {
     return this.calls.filter(({ path }) => !/^\/(version|info)$/.test(path));
   }
 
-  /** Goes away as an engine that stops; connections of ours stay. */
-  async vanish(): Promise<void> {
+  /** Simulates an engine shutdown. The `EngineConnection` objects are not closed. */
+  async shutDownServer(): Promise<void> {
     this.#server.closeAllConnections();
     this.#server.close();
     await rm(this.socket, { force: true });
@@ -92,43 +92,43 @@ export class StubEngine {
 
   async stop(): Promise<void> {
     await Promise.all(this.#connections.map((connection) => connection.close()));
-    await this.vanish();
+    await this.shutDownServer();
     await rm(this.#directory, { recursive: true, force: true });
   }
 
-  async #answer(options: StubOptions, request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { newest = '1.51', oldest = '1.24', info = {} } = options;
-    // A client that goes away within its body is what some tests are about.
+  async #handleRequest(options: StubOptions, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { maxVersion = '1.51', minVersion = '1.24', info = {} } = options;
+    // Some tests deliberately disconnect while sending the request body.
     request.on('error', () => response.destroy());
-    const call = { ...callOf(request), body: await bodyOf(request) };
+    const call = { ...parseCall(request), body: await readBody(request) };
     this.calls.push(call);
     if (options.intercept?.(call, response) === true) return;
-    const minorOf = (version: string) => Number(version.slice(2));
-    if (call.minor > 0 && call.minor < minorOf(oldest)) {
-      const text = `client version 1.${call.minor} is too old. Minimum supported API version is ${oldest}`;
-      return answerJson(response, 400, { message: text });
+    const minorVersion = (version: string) => Number(version.slice(2));
+    if (call.minor > 0 && call.minor < minorVersion(minVersion)) {
+      const text = `client version 1.${call.minor} is too old. Minimum supported API version is ${minVersion}`;
+      return sendJson(response, 400, { message: text });
     }
-    if (call.minor > minorOf(newest))
-      return answerJson(response, 400, { message: `client version 1.${call.minor} is too new` });
-    if (call.path === '/version') return answerJson(response, 200, { ApiVersion: newest, MinAPIVersion: oldest });
-    if (call.path === '/info') return answerJson(response, 200, info);
-    if (options.handle === undefined) return answerJson(response, 404, { message: 'page not found' });
+    if (call.minor > minorVersion(maxVersion))
+      return sendJson(response, 400, { message: `client version 1.${call.minor} is too new` });
+    if (call.path === '/version') return sendJson(response, 200, { ApiVersion: maxVersion, MinAPIVersion: minVersion });
+    if (call.path === '/info') return sendJson(response, 200, info);
+    if (options.handle === undefined) return sendJson(response, 404, { message: 'page not found' });
     await options.handle(call, response);
   }
 }
 
-export function answerJson(response: ServerResponse, status: number, body: unknown): void {
+export function sendJson(response: ServerResponse, status: number, body: unknown): void {
   response.writeHead(status, { 'content-type': 'application/json', 'api-version': '1.0', server: 'Docker/stub' });
   response.end(JSON.stringify(body));
 }
 
-function callOf(request: IncomingMessage): Omit<StubCall, 'body'> {
+function parseCall(request: IncomingMessage): Omit<StubCall, 'body'> {
   const match = /^\/v1\.([0-9]+)(\/.*)$/.exec(request.url ?? '');
   const [, minor = '0', path = request.url ?? ''] = match ?? [];
   return { method: request.method ?? '', minor: Number(minor), path, headers: request.headers };
 }
 
-async function bodyOf(request: IncomingMessage): Promise<string> {
+async function readBody(request: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];
   for await (const chunk of request as AsyncIterable<Buffer>) chunks.push(chunk);
   return Buffer.concat(chunks).toString('utf8');

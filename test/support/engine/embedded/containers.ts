@@ -1,9 +1,9 @@
 import { type ContainerRecord, RECORD_VERSION } from '../../../../src/engine/embedded/containers/record.ts';
 import type { ContainerId } from '../../../../src/model/index.ts';
 
-/** A record for tests: of a container that was created from an image without layers. */
-export function recordForTest(over: Partial<ContainerRecord> = {}): ContainerRecord {
-  const id = over.id ?? ('c'.repeat(64) as ContainerId);
+/** Returns a test record for a container that was created from an image without layers. */
+export function recordForTest(overrides: Partial<ContainerRecord> = {}): ContainerRecord {
+  const id = overrides.id ?? ('c'.repeat(64) as ContainerId);
   return {
     version: RECORD_VERSION,
     id,
@@ -19,6 +19,6 @@ export function recordForTest(over: Partial<ContainerRecord> = {}): ContainerRec
     mounts: [],
     log: { driver: 'none', maxSizeBytes: 1, maxFiles: 1 },
     state: { kind: 'created' },
-    ...over,
+    ...overrides,
   };
 }

@@ -8,26 +8,26 @@ import type {
 } from '../../../../src/engine/port/container.ts';
 import type { ContainerId } from '../../../../src/model/index.ts';
 
-/** How a container behaves once it runs; times in ms after its start. */
-export interface ContainerBehaviour {
+/** Scripts the behavior of a simulated container. Times are in milliseconds after its start. */
+export interface ContainerBehavior {
   readonly createError?: string;
   readonly startError?: string;
   readonly exitAfterMs?: number;
-  /** Code of the exit after `exitAfterMs`; 0 by default. */
+  /** The exit code used at `exitAfterMs`. Defaults to 0. */
   readonly exitCode?: number;
-  /** Runs on until SIGKILL. */
+  /** Keeps running until SIGKILL. */
   readonly ignoresStopSignal?: boolean;
-  /** From the stop signal to its end; 10 by default. */
+  /** The delay between the stop signal and the exit, in milliseconds. Defaults to 10. */
   readonly stopMs?: number;
-  /** Code after the stop signal; 143 by default, as of a process without a handler. */
+  /** The exit code after the stop signal. Defaults to 143, like a process without a SIGTERM handler. */
   readonly stopExitCode?: number;
   readonly healthyAfterMs?: number;
   readonly unhealthyAfterMs?: number;
-  /** Lines it writes to stdout at its start. */
+  /** Lines that the container writes to stdout when it starts. */
   readonly output?: readonly string[];
 }
 
-/** What Go prints for a time that was never set. */
+/** Go's zero `time.Time`, which Docker reports for timestamps that are not set. */
 const ZERO_TIME = '0001-01-01T00:00:00Z';
 const SIGKILL_EXIT_CODE = 137;
 const DEFAULT_STOP_MS = 10;
@@ -35,33 +35,33 @@ const DEFAULT_STOP_EXIT_CODE = 143;
 
 type Emit = (kind: ContainerEvent['kind'], container: SimulatedContainer) => void;
 
-/** One container: its state as inspect shows it, moved by time and by the engine's calls. */
+/** A simulated container. Clock timers and engine calls change the state that `inspect` reports. */
 export class SimulatedContainer {
   readonly id: ContainerId;
   readonly name: string;
   readonly create: ContainerCreate;
-  readonly behaviour: ContainerBehaviour;
+  readonly behavior: ContainerBehavior;
   readonly log: ContainerLogRecord[] = [];
   readonly #clock: Clock;
   readonly #emit: Emit;
   readonly #createdAt: string;
   #state: ContainerState;
-  #alarms: Cancel[] = [];
-  #endListeners: (() => void)[] = [];
+  #timers: Cancel[] = [];
+  #exitListeners: (() => void)[] = [];
 
   constructor(
     identity: { readonly id: ContainerId; readonly name: string; readonly create: ContainerCreate },
-    behaviour: ContainerBehaviour,
+    behavior: ContainerBehavior,
     clock: Clock,
     emit: Emit,
   ) {
     this.id = identity.id;
     this.name = identity.name;
     this.create = identity.create;
-    this.behaviour = behaviour;
+    this.behavior = behavior;
     this.#clock = clock;
     this.#emit = emit;
-    this.#createdAt = this.#stamp();
+    this.#createdAt = this.#timestamp();
     this.#state = {
       Status: 'created',
       Running: false,
@@ -98,8 +98,8 @@ export class SimulatedContainer {
 
   start(pid: number): void {
     if (this.#state.Running) return;
-    const { behaviour } = this;
-    const hasHealth = this.#isChecked();
+    const { behavior } = this;
+    const hasHealth = this.#hasHealthCheck();
     this.#state = {
       ...this.#state,
       Status: 'running',
@@ -107,67 +107,70 @@ export class SimulatedContainer {
       Pid: pid,
       ExitCode: 0,
       Error: '',
-      StartedAt: this.#stamp(),
+      StartedAt: this.#timestamp(),
       FinishedAt: ZERO_TIME,
       ...(hasHealth ? { Health: { Status: 'starting' } as const } : {}),
     };
-    for (const line of behaviour.output ?? [])
-      this.log.push({ stream: 'stdout', at: this.#stamp(), bytes: new TextEncoder().encode(`${line}\n`) });
+    for (const line of behavior.output ?? [])
+      this.log.push({ stream: 'stdout', at: this.#timestamp(), bytes: new TextEncoder().encode(`${line}\n`) });
     this.#emit('started', this);
-    this.#later(behaviour.exitAfterMs, () => this.end(behaviour.exitCode ?? 0));
+    this.#schedule(behavior.exitAfterMs, () => this.exit(behavior.exitCode ?? 0));
     if (!hasHealth) return;
-    this.#later(behaviour.healthyAfterMs, () => this.setHealth('healthy'));
-    this.#later(behaviour.unhealthyAfterMs, () => this.setHealth('unhealthy'));
+    this.#schedule(behavior.healthyAfterMs, () => this.setHealth('healthy'));
+    this.#schedule(behavior.unhealthyAfterMs, () => this.setHealth('unhealthy'));
   }
 
-  /** Whether it has a health check, of its image or its own, that it was not told to do without. */
-  #isChecked(): boolean {
-    const { healthyAfterMs, unhealthyAfterMs } = this.behaviour;
+  /** Returns whether the container has a health check that is not disabled with `NONE`. */
+  #hasHealthCheck(): boolean {
+    const { healthyAfterMs, unhealthyAfterMs } = this.behavior;
     if (this.create.Healthcheck?.Test?.[0] === 'NONE') return false;
     return healthyAfterMs !== undefined || unhealthyAfterMs !== undefined;
   }
 
-  /** Sends the stop signal, and SIGKILL after the grace; `whenEnded` is called at its end, at once if it does not run. */
-  stop(graceMs: number, whenEnded: () => void): void {
+  /**
+   * Sends the stop signal, then SIGKILL after the grace period. Calls `onExit` when the container exits, or immediately
+   * if it is not running.
+   */
+  stop(graceMs: number, onExit: () => void): void {
     if (!this.#state.Running) {
-      whenEnded();
+      onExit();
       return;
     }
-    this.#endListeners.push(whenEnded);
-    const { ignoresStopSignal, stopMs = DEFAULT_STOP_MS, stopExitCode = DEFAULT_STOP_EXIT_CODE } = this.behaviour;
-    if (ignoresStopSignal !== true && stopMs <= graceMs) this.#later(stopMs, () => this.end(stopExitCode));
-    else this.#later(graceMs, () => this.end(SIGKILL_EXIT_CODE));
+    this.#exitListeners.push(onExit);
+    const { ignoresStopSignal, stopMs = DEFAULT_STOP_MS, stopExitCode = DEFAULT_STOP_EXIT_CODE } = this.behavior;
+    if (ignoresStopSignal !== true && stopMs <= graceMs) this.#schedule(stopMs, () => this.exit(stopExitCode));
+    else this.#schedule(graceMs, () => this.exit(SIGKILL_EXIT_CODE));
   }
 
-  end(exitCode: number, facts: { readonly oomKilled?: boolean; readonly error?: string } = {}): void {
+  exit(exitCode: number, details: { readonly oomKilled?: boolean; readonly error?: string } = {}): void {
     if (!this.#state.Running) return;
-    for (const cancel of this.#alarms.splice(0)) cancel();
+    for (const cancel of this.#timers.splice(0)) cancel();
     this.#state = {
       ...this.#state,
       Status: 'exited',
       Running: false,
       Pid: 0,
       ExitCode: exitCode,
-      OOMKilled: facts.oomKilled ?? false,
-      Error: facts.error ?? '',
-      FinishedAt: this.#stamp(),
+      OOMKilled: details.oomKilled ?? false,
+      Error: details.error ?? '',
+      FinishedAt: this.#timestamp(),
     };
     this.#emit('died', this);
-    for (const listener of this.#endListeners.splice(0)) listener();
+    for (const listener of this.#exitListeners.splice(0)) listener();
   }
 
-  /** No effect without a check, or while it does not run. */
+  /** Has no effect if the container has no health check or is not running. */
   setHealth(status: 'starting' | 'healthy' | 'unhealthy'): void {
     if (!this.#state.Running || this.#state.Health === undefined) return;
     this.#state = { ...this.#state, Health: { Status: status } };
     this.#emit('healthChanged', this);
   }
 
-  #later(delayMs: number | undefined, wake: () => void): void {
-    if (delayMs !== undefined) this.#alarms.push(this.#clock.after(delayMs, wake));
+  #schedule(delayMs: number | undefined, callback: () => void): void {
+    if (delayMs !== undefined) this.#timers.push(this.#clock.after(delayMs, callback));
   }
 
-  #stamp(): string {
+  #timestamp(): string {
     return new Date(this.#clock.now()).toISOString();
   }
 }

@@ -1,18 +1,18 @@
 import type { Cancel, Clock } from '../../../../src/base/index.ts';
 import { engineSuite, PROGRAM_LABEL, type SuiteProgram } from '../contract/suite.ts';
-import type { ContainerBehaviour } from './index.ts';
+import type { ContainerBehavior } from './index.ts';
 import { SimulatedEngine } from './index.ts';
 
-/** The machine's time: the suite waits for containers that end. */
-const machineClock: Clock = {
+/** The contract suite waits for containers to exit in real time, so it needs the system clock. */
+const systemClock: Clock = {
   now: () => Date.now(),
-  after(delayMs: number, wake: () => void): Cancel {
-    const timer = setTimeout(wake, delayMs);
+  after(delayMs: number, callback: () => void): Cancel {
+    const timer = setTimeout(callback, delayMs);
     return () => clearTimeout(timer);
   },
 };
 
-const behaviours: Readonly<Partial<Record<SuiteProgram, ContainerBehaviour>>> = {
+const behaviors: Readonly<Partial<Record<SuiteProgram, ContainerBehavior>>> = {
   serves: { stopExitCode: 3 },
   fails: { exitAfterMs: 5, exitCode: 7 },
   succeeds: { exitAfterMs: 5 },
@@ -24,13 +24,13 @@ const behaviours: Readonly<Partial<Record<SuiteProgram, ContainerBehaviour>>> = 
 engineSuite({
   name: 'simulated',
   image: 'busybox:latest',
-  lacks: ['logs', 'oom', 'ownSignal', 'checks'],
+  unsupportedFeatures: ['logs', 'oom', 'ownSignal', 'checks'],
   start: async () => {
-    // Known by its label only: what it runs is no program.
-    const behave = ({ Labels }: { readonly Labels?: Readonly<Record<string, string>> }) =>
-      behaviours[Labels?.[PROGRAM_LABEL] as SuiteProgram] ?? {};
-    const engine = new SimulatedEngine({ clock: machineClock, behave });
+    // The simulated engine runs no processes, so the label selects the behavior.
+    const behaviorFor = ({ Labels }: { readonly Labels?: Readonly<Record<string, string>> }) =>
+      behaviors[Labels?.[PROGRAM_LABEL] as SuiteProgram] ?? {};
+    const engine = new SimulatedEngine({ clock: systemClock, behaviorFor });
     engine.addImage('busybox:latest');
-    return { engine, reopen: async () => engine, end: () => engine.close() };
+    return { engine, reopen: async () => engine, stop: () => engine.close() };
   },
 });

@@ -10,7 +10,7 @@ import type {
 } from '../../../../src/engine/port/container.ts';
 import type { CreateOptions, Engine, EngineImage, PullOptions } from '../../../../src/engine/port/engine.ts';
 import type { ContainerId, NodeDescription } from '../../../../src/model/index.ts';
-import { type ContainerBehaviour, SimulatedContainer } from './container.ts';
+import { type ContainerBehavior, SimulatedContainer } from './container.ts';
 import { EventQueue } from './watch.ts';
 
 export type EngineOperation =
@@ -24,28 +24,28 @@ export type EngineOperation =
   | 'inspect'
   | 'list';
 
-/** How long each operation takes, ms. */
-export type EngineTimes = Readonly<Record<EngineOperation, number>>;
+/** The simulated duration of each operation, in milliseconds. */
+export type OperationDurations = Readonly<Record<EngineOperation, number>>;
 
 export interface EngineCall {
   readonly operation: EngineOperation;
-  /** The image, container name or id, or label. */
+  /** The image reference, container name or ID, or label filter of the call. */
   readonly target: string;
   readonly at: number;
 }
 
 export interface SimulatedEngineOptions {
   readonly clock: Clock;
-  readonly times?: Partial<EngineTimes>;
+  readonly times?: Partial<OperationDurations>;
   readonly startParallelism?: number;
   readonly description?: NodeDescription;
-  /** How a container made by this call will behave. */
-  readonly behave?: (create: ContainerCreate, name: string) => ContainerBehaviour;
-  /** What truly happens to containers, told at once and whatever watchers hear. */
+  /** Returns the behavior of the container that a create call produces. */
+  readonly behaviorFor?: (create: ContainerCreate, name: string) => ContainerBehavior;
+  /** Called synchronously for every container event, even if watchers do not receive it. */
   readonly onEvent?: (event: ContainerEvent) => void;
 }
 
-const DEFAULT_TIMES: EngineTimes = {
+const DEFAULT_DURATIONS: OperationDurations = {
   describe: 1,
   find: 1,
   pull: 50,
@@ -64,22 +64,22 @@ const DEFAULT_DESCRIPTION: NodeDescription = {
   Engine: { EngineVersion: '0.0.0' },
 };
 
-/** What a machine that went down leaves of a container's exit code. */
+/** The exit code of containers that were running when the host went down. */
 const REBOOT_EXIT_CODE = 255;
 
-/** The simulated engine; what it serves stands in `Engine`, what moves its world below. */
+/** An in-memory `Engine` with additional methods for injecting faults. */
 export class SimulatedEngine implements Engine, ImageArchives {
   readonly kind = 'simulated';
   readonly startParallelism: number;
   /** Every call that reached the engine, in order. */
   readonly calls: EngineCall[] = [];
-  /** What the registry answers; `hangs` never does. */
+  /** The state of the simulated registry. With `hangs`, pulls never complete. */
   registry: 'up' | 'down' | 'hangs' = 'up';
   readonly registryImages = new Set<string>();
   description: NodeDescription;
   readonly #clock: Clock;
-  readonly #times: EngineTimes;
-  readonly #behave: (create: ContainerCreate, name: string) => ContainerBehaviour;
+  readonly #times: OperationDurations;
+  readonly #behaviorFor: (create: ContainerCreate, name: string) => ContainerBehavior;
   readonly #onEvent: ((event: ContainerEvent) => void) | undefined;
   readonly #images = new Map<string, EngineImage>();
   readonly #containers = new Map<string, SimulatedContainer>();
@@ -91,20 +91,24 @@ export class SimulatedEngine implements Engine, ImageArchives {
 
   constructor(options: SimulatedEngineOptions) {
     this.#clock = options.clock;
-    this.#times = { ...DEFAULT_TIMES, ...options.times };
+    this.#times = { ...DEFAULT_DURATIONS, ...options.times };
     this.startParallelism = options.startParallelism ?? 4;
-    this.#behave = options.behave ?? (() => ({}));
+    this.#behaviorFor = options.behaviorFor ?? (() => ({}));
     this.#onEvent = options.onEvent;
     this.description = options.description ?? DEFAULT_DESCRIPTION;
   }
 
-  /** Puts an image here; one `fromRegistry` has a digest there, one that was built or loaded has none. */
+  /**
+   * Adds a local image. Only an image with `fromRegistry` has a repo digest, because built and loaded images have none.
+   */
   addImage(reference: string, { fromRegistry }: { readonly fromRegistry: boolean } = { fromRegistry: false }): void {
     const digest = `sha256:${'0'.repeat(56)}${String(this.#images.size).padStart(8, '0')}`;
     this.#images.set(reference, { id: digest, repoDigests: fromRegistry ? [`${reference}@${digest}`] : [] });
   }
 
-  /** `down` refuses all calls and ends watches; `hangs` answers nothing. Containers live on. */
+  /**
+   * With `down`, all calls and watches fail. With `hangs`, calls never complete. Containers keep running in both cases.
+   */
   setAvailability(availability: 'up' | 'down' | 'hangs'): void {
     this.#availability = availability;
     if (availability !== 'down') return;
@@ -112,22 +116,22 @@ export class SimulatedEngine implements Engine, ImageArchives {
     this.#watchers.clear();
   }
 
-  /** The next call of this operation fails with this error. */
+  /** Makes the next call of this operation fail with this error. */
   failNext(operation: EngineOperation, error: Error): void {
-    const waiting = this.#failures.get(operation) ?? [];
-    waiting.push(error);
-    this.#failures.set(operation, waiting);
+    const queued = this.#failures.get(operation) ?? [];
+    queued.push(error);
+    this.#failures.set(operation, queued);
   }
 
-  /** Takes back what `failNext` has not brought about yet. */
-  failNoMore(): void {
+  /** Discards the failures that `failNext` has queued. */
+  clearFailures(): void {
     this.#failures.clear();
   }
 
-  /** The machine goes down and comes back: nothing runs any more. */
+  /** Simulates a host reboot, which stops all containers. */
   reboot(): void {
     this.setAvailability('down');
-    for (const container of this.#containers.values()) container.end(REBOOT_EXIT_CODE);
+    for (const container of this.#containers.values()) container.exit(REBOOT_EXIT_CODE);
     this.setAvailability('up');
   }
 
@@ -148,20 +152,20 @@ export class SimulatedEngine implements Engine, ImageArchives {
   }
 
   async pullImage(reference: string, options: PullOptions): Promise<EngineImage> {
-    if (this.registry === 'hangs') await this.#never(options.signal);
+    if (this.registry === 'hangs') await this.#rejectOnAbort(options.signal);
     return this.#call('pull', reference, options.signal, () => {
       if (this.registry === 'down') throw engineError('simulated-outage');
       if (!this.registryImages.has(reference))
-        throw engineError('simulated-refusal', { text: `manifest for ${reference} not found: manifest unknown` });
+        throw engineError('simulated-error', { text: `manifest for ${reference} not found: manifest unknown` });
       options.onProgress?.({ status: `Pulling from ${reference}` });
       this.addImage(reference, { fromRegistry: true });
-      return this.#image(reference);
+      return this.#requireImage(reference);
     });
   }
 
-  /** An archive is the image's name here. */
+  /** A simulated archive contains only the image reference. */
   async *saveImage(reference: string): AsyncGenerator<Uint8Array> {
-    this.#image(reference);
+    this.#requireImage(reference);
     yield Buffer.from(reference);
   }
 
@@ -172,12 +176,11 @@ export class SimulatedEngine implements Engine, ImageArchives {
   createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
     return this.#call('create', name, options.signal, () => {
       if (this.container(name) !== undefined) throw engineError('container-name-taken', { name });
-      this.#image(create.Image);
-      const behaviour = this.#behave(create, name);
-      if (behaviour.createError !== undefined) throw engineError('simulated-refusal', { text: behaviour.createError });
-      // Brands an id that this engine makes.
+      this.#requireImage(create.Image);
+      const behavior = this.#behaviorFor(create, name);
+      if (behavior.createError !== undefined) throw engineError('simulated-error', { text: behavior.createError });
       const id = (++this.#count).toString(16).padStart(64, '0') as ContainerId;
-      const container = new SimulatedContainer({ id, name, create }, behaviour, this.#clock, this.#emit);
+      const container = new SimulatedContainer({ id, name, create }, behavior, this.#clock, this.#emit);
       this.#containers.set(id, container);
       this.#byName.set(name, container);
       this.#emit('created', container);
@@ -187,26 +190,26 @@ export class SimulatedEngine implements Engine, ImageArchives {
 
   startContainer(id: ContainerId, signal: AbortSignal): Promise<void> {
     return this.#call('start', id, signal, () => {
-      const container = this.#existing(id);
-      const { startError } = container.behaviour;
-      if (startError !== undefined) throw engineError('simulated-refusal', { text: startError });
+      const container = this.#requireContainer(id);
+      const { startError } = container.behavior;
+      if (startError !== undefined) throw engineError('simulated-error', { text: startError });
       container.start(1000 + ++this.#count);
     });
   }
 
   async stopContainer(id: ContainerId, graceMs: number, signal: AbortSignal): Promise<void> {
-    const ended = await this.#call('stop', id, signal, () => {
-      const container = this.#existing(id);
+    const exited = await this.#call('stop', id, signal, () => {
+      const container = this.#requireContainer(id);
       return new Promise<void>((resolve) => container.stop(graceMs, resolve));
     });
-    return ended;
+    return exited;
   }
 
   removeContainer(id: ContainerId, signal: AbortSignal): Promise<void> {
     return this.#call('remove', id, signal, () => {
       const container = this.#containers.get(id);
       if (container === undefined) return;
-      container.end(137);
+      container.exit(137);
       this.#containers.delete(id);
       this.#byName.delete(container.name);
       this.#emit('removed', container);
@@ -230,10 +233,10 @@ export class SimulatedEngine implements Engine, ImageArchives {
   }
 
   async *watch(signal: AbortSignal): AsyncGenerator<'listening' | ContainerEvent> {
-    if (this.#availability === 'hangs') await this.#never(signal);
+    if (this.#availability === 'hangs') await this.#rejectOnAbort(signal);
     if (this.#availability === 'down') throw engineError('simulated-outage');
     const queue = new EventQueue();
-    const end = () => queue.end();
+    const end = () => queue.close();
     this.#watchers.add(queue);
     signal.addEventListener('abort', end);
     try {
@@ -245,7 +248,7 @@ export class SimulatedEngine implements Engine, ImageArchives {
   }
 
   async *logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogRecord> {
-    const records = this.#existing(id).log.filter((record) => options[record.stream]);
+    const records = this.#requireContainer(id).log.filter((record) => options[record.stream]);
     const from = options.tail === undefined ? 0 : Math.max(0, records.length - options.tail);
     for (const record of records.slice(from)) {
       if (signal.aborted) return;
@@ -254,29 +257,29 @@ export class SimulatedEngine implements Engine, ImageArchives {
   }
 
   async close(): Promise<void> {
-    for (const watcher of this.#watchers) watcher.end();
+    for (const watcher of this.#watchers) watcher.close();
     this.#watchers.clear();
   }
 
   readonly #emit = (kind: ContainerEvent['kind'], container: SimulatedContainer): void => {
-    const event = { kind, id: container.id, labels: container.create.Labels ?? {}, at: this.#stamp() };
+    const event = { kind, id: container.id, labels: container.create.Labels ?? {}, at: this.#timestamp() };
     this.#onEvent?.(event);
     if (this.#availability === 'up') for (const watcher of this.#watchers) watcher.push(event);
   };
 
-  #existing(id: ContainerId): SimulatedContainer {
+  #requireContainer(id: ContainerId): SimulatedContainer {
     const container = this.#containers.get(id);
-    if (container === undefined) throw engineError('simulated-refusal', { text: `No such container: ${id}` });
+    if (container === undefined) throw engineError('simulated-error', { text: `No such container: ${id}` });
     return container;
   }
 
-  #image(reference: string): EngineImage {
+  #requireImage(reference: string): EngineImage {
     const image = this.#images.get(reference);
-    if (image === undefined) throw engineError('simulated-refusal', { text: `No such image: ${reference}` });
+    if (image === undefined) throw engineError('simulated-error', { text: `No such image: ${reference}` });
     return image;
   }
 
-  /** Takes the operation's time, then has its effect, also when the caller has given up meanwhile. */
+  /** Waits for the operation's duration and then applies its effect, even if the caller has aborted in the meantime. */
   async #call<T>(
     operation: EngineOperation,
     target: string,
@@ -285,7 +288,7 @@ export class SimulatedEngine implements Engine, ImageArchives {
   ): Promise<T> {
     signal.throwIfAborted();
     if (this.#availability === 'down') throw engineError('simulated-outage');
-    if (this.#availability === 'hangs') await this.#never(signal);
+    if (this.#availability === 'hangs') await this.#rejectOnAbort(signal);
     this.calls.push({ operation, target, at: this.#clock.now() });
     const failure = this.#failures.get(operation)?.shift();
     const work = new Promise<T>((resolve, reject) => {
@@ -295,18 +298,18 @@ export class SimulatedEngine implements Engine, ImageArchives {
         else Promise.resolve().then(effect).then(resolve, reject);
       });
     });
-    return Promise.race([work, this.#never(signal)]);
+    return Promise.race([work, this.#rejectOnAbort(signal)]);
   }
 
-  /** Settles only when the caller gives up. */
-  #never(signal: AbortSignal): Promise<never> {
+  /** Returns a promise that rejects when the signal is aborted and never settles otherwise. */
+  #rejectOnAbort(signal: AbortSignal): Promise<never> {
     return new Promise((_resolve, reject) => {
       if (signal.aborted) reject(signal.reason);
       else signal.addEventListener('abort', () => reject(signal.reason), { once: true });
     });
   }
 
-  #stamp(): string {
+  #timestamp(): string {
     return new Date(this.#clock.now()).toISOString();
   }
 }

@@ -4,14 +4,17 @@ import type { ContainerEvent } from '../../../../src/engine/port/container.ts';
 
 type Item = 'listening' | ContainerEvent;
 
-/** Events a watcher has not read yet; one that is further behind is cut off and lists again. */
+/**
+ * The maximum number of unread events. A watcher that falls further behind is disconnected and must list containers
+ * again.
+ */
 const MAX_QUEUED_EVENTS = 10_000;
 
-/** One watcher's queue: filled by the engine, read by `for await`. */
+/** The event queue of one watcher. The engine pushes events, and the watcher reads them with `for await`. */
 export class EventQueue implements AsyncIterable<Item> {
   #items: Item[] = ['listening'];
   #failure: RucheError | undefined;
-  #isOver = false;
+  #isClosed = false;
   #wake: (() => void) | undefined;
 
   push(event: ContainerEvent): void {
@@ -20,19 +23,19 @@ export class EventQueue implements AsyncIterable<Item> {
     this.#wake?.();
   }
 
-  /** The engine went away: what was queued is lost with it. */
+  /** Fails the watch as an engine outage would. Queued events are lost. */
   fail(): void {
     this.#failure = engineError('simulated-outage');
     this.#wake?.();
   }
 
-  end(): void {
-    this.#isOver = true;
+  close(): void {
+    this.#isClosed = true;
     this.#wake?.();
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Item> {
-    while (!this.#isOver) {
+    while (!this.#isClosed) {
       if (this.#failure !== undefined) throw this.#failure;
       const item = this.#items.shift();
       if (item !== undefined) {

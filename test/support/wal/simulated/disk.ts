@@ -1,7 +1,13 @@
 import { assert, type Random } from '../../../../src/base/index.ts';
-import { type Disk, type DiskFile, DiskFull, type OpenFileOptions, type SyncPoint } from '../../../../src/wal/disk.ts';
+import {
+  type Disk,
+  type DiskFile,
+  DiskFullError,
+  type OpenFileOptions,
+  type SyncPoint,
+} from '../../../../src/wal/disk.ts';
 
-/** The unit that a crash keeps or loses as a whole, or tears. */
+/** The sector size in bytes. A crash keeps, loses or tears each unsynced sector independently. */
 const SECTOR_BYTES = 512;
 
 interface Inode {
@@ -10,38 +16,45 @@ interface Inode {
   readonly dirty: Set<number>;
 }
 
-type NameChange =
+type DirectoryChange =
   | { readonly kind: 'create'; readonly name: string; readonly inode: Inode }
-  /** A rename moves this file, whatever else its old name meant before or after. */
+  /** A rename records the inode that it moved, because the old name may refer to another file before or after. */
   | { readonly kind: 'rename'; readonly from: string; readonly to: string; readonly inode: Inode }
   | { readonly kind: 'remove'; readonly name: string };
 
 export interface SimulatedFaults {
-  /** Syncs of this kind resolve without making anything durable: a bug for the test of the tests. */
+  /**
+   * Syncs of this kind succeed without making anything durable. This injected bug verifies that the tests detect data
+   * loss.
+   */
   readonly skipSync?: SyncPoint;
-  /** The machine stops before the operation with this number (from 0): it and all later ones never return. */
+  /**
+   * The host halts before the operation with this zero-based number. That operation and all later ones never return.
+   */
   readonly haltAt?: number;
   /** Syncs of this kind fail. */
   readonly failSync?: SyncPoint;
-  /** Syncs of this kind never return, and make nothing durable. */
+  /** Syncs of this kind never return and make nothing durable. */
   readonly hangSync?: SyncPoint;
-  /** Bytes that all files together may take; more is `DiskFull`. */
+  /** The total capacity in bytes. Exceeding it throws `DiskFullError`. */
   readonly capacityBytes?: number;
 }
 
 /**
- * A disk in memory that forgets what was not synced. `crash` gives the disk as the machine finds it afterwards: of every
- * unsynced sector the old, the new or a mixture; of unsynced names any subset of the changes.
+ * An in-memory disk that can lose unsynced data.
+ *
+ * After `crash`, each unsynced sector contains the old data, the new data, or a mix. Any subset of the unsynced
+ * directory changes survives.
  */
 export class SimulatedDisk implements Disk {
   faults: SimulatedFaults;
   operations = 0;
-  /** Syncs by kind: a test that leaves one out sees whether it was ever made. */
+  /** The number of syncs by kind, so that a test that skips one can check that it was attempted. */
   readonly syncs = new Map<SyncPoint, number>();
   readonly #halt = Promise.withResolvers<void>();
   #durableNames: Map<string, Inode>;
   #names: Map<string, Inode>;
-  #nameChanges: NameChange[] = [];
+  #nameChanges: DirectoryChange[] = [];
 
   constructor(faults: SimulatedFaults = {}, names: Map<string, Inode> = new Map()) {
     this.faults = faults;
@@ -49,30 +62,33 @@ export class SimulatedDisk implements Disk {
     this.#names = new Map(names);
   }
 
-  /** Resolves when the machine stops: see `haltAt`. */
+  /** Resolves when the host halts. See `haltAt`. */
   get halted(): Promise<void> {
     return this.#halt.promise;
   }
 
-  /** Bytes that all files together take. */
+  /** The total size of all files in bytes. */
   get usedBytes(): number {
-    return [...this.#names.values()].reduce((sum, one) => sum + one.volatile.length, 0);
+    return [...this.#names.values()].reduce((sum, inode) => sum + inode.volatile.length, 0);
   }
 
-  /** The disk after power loss, chosen by `random` among all that may be. This one must not be used any more. */
+  /**
+   * Returns the disk after a power loss, with `random` choosing among the possible outcomes. This instance must not be
+   * used afterward.
+   */
   crash(random: Random, faults: SimulatedFaults = {}): SimulatedDisk {
     const names = new Map(this.#durableNames);
-    for (const change of this.#nameChanges) if (random.below(2) === 0) applyName(names, change);
+    for (const change of this.#nameChanges) if (random.below(2) === 0) applyDirectoryChange(names, change);
     const survivors = new Map<string, Inode>();
     for (const [name, inode] of names) survivors.set(name, afterCrash(inode, random));
     return new SimulatedDisk(faults, survivors);
   }
 
   /**
-   * The disk as the next process finds it when only this one was killed: all that was written is there, and as unsynced as before.
-   * This one must not be used any more.
+   * Returns the disk after the process was killed. All writes remain visible, and unsynced writes remain unsynced. This
+   * instance must not be used afterward.
    */
-  killed(faults: SimulatedFaults = {}): SimulatedDisk {
+  afterKill(faults: SimulatedFaults = {}): SimulatedDisk {
     const next = new SimulatedDisk(faults, this.#durableNames);
     next.#names = this.#names;
     next.#nameChanges = this.#nameChanges;
@@ -108,14 +124,14 @@ export class SimulatedDisk implements Disk {
   }
 
   async syncDirectory(point: SyncPoint): Promise<void> {
-    if (!(await this.#syncs(point))) return;
-    for (const change of this.#nameChanges.splice(0)) applyName(this.#durableNames, change);
+    if (!(await this.#attemptSync(point))) return;
+    for (const change of this.#nameChanges.splice(0)) applyDirectoryChange(this.#durableNames, change);
   }
 
-  /** Flips a byte of a file for good, as a failing disk does. */
-  damage(name: string, offset: number): void {
+  /** Permanently flips the bits of one byte in a file, to simulate bit rot. */
+  corruptByte(name: string, offset: number): void {
     const inode = this.#names.get(name);
-    assert(inode !== undefined && offset < inode.volatile.length, 'nothing to damage there', { name, offset });
+    assert(inode !== undefined && offset < inode.volatile.length, 'the byte to corrupt must exist', { name, offset });
     for (const bytes of [inode.durable, inode.volatile]) bytes[offset] = (bytes[offset] ?? 0) ^ 0xff;
   }
 
@@ -128,7 +144,7 @@ export class SimulatedDisk implements Disk {
         this.#grow(inode, offset + bytes.length);
         inode.volatile.set(bytes, offset);
         markDirty(inode, offset, offset + bytes.length);
-        if (syncWrites === undefined || !(await this.#syncs(syncWrites))) return;
+        if (syncWrites === undefined || !(await this.#attemptSync(syncWrites))) return;
         const sectors = sectorsOf(offset, offset + bytes.length);
         makeDurable(inode, sectors);
         for (const sector of sectors) inode.dirty.delete(sector);
@@ -147,7 +163,7 @@ export class SimulatedDisk implements Disk {
         markDirty(inode, old, sizeBytes);
       },
       sync: async (point) => {
-        if (!(await this.#syncs(point))) return;
+        if (!(await this.#attemptSync(point))) return;
         makeDurable(inode, inode.dirty);
         inode.dirty.clear();
       },
@@ -159,18 +175,18 @@ export class SimulatedDisk implements Disk {
     if (sizeBytes <= inode.volatile.length) return;
     const { capacityBytes } = this.faults;
     if (capacityBytes !== undefined && this.usedBytes + sizeBytes - inode.volatile.length > capacityBytes)
-      throw new DiskFull();
+      throw new DiskFullError();
     const grown = new Uint8Array(sizeBytes);
     grown.set(inode.volatile);
     inode.volatile = grown;
   }
 
-  #change(change: NameChange): void {
-    applyName(this.#names, change);
+  #change(change: DirectoryChange): void {
+    applyDirectoryChange(this.#names, change);
     this.#nameChanges.push(change);
   }
 
-  async #syncs(point: SyncPoint): Promise<boolean> {
+  async #attemptSync(point: SyncPoint): Promise<boolean> {
     await this.#step();
     this.syncs.set(point, (this.syncs.get(point) ?? 0) + 1);
     if (this.faults.hangSync === point) return new Promise(() => undefined);
@@ -187,7 +203,7 @@ export class SimulatedDisk implements Disk {
   }
 }
 
-function applyName(names: Map<string, Inode>, change: NameChange): void {
+function applyDirectoryChange(names: Map<string, Inode>, change: DirectoryChange): void {
   if (change.kind === 'create') names.set(change.name, change.inode);
   if (change.kind === 'remove') names.delete(change.name);
   if (change.kind === 'rename') {
@@ -205,7 +221,7 @@ function sectorsOf(from: number, to: number): readonly number[] {
   return Array.from({ length: Math.ceil(to / SECTOR_BYTES) - first }, (_, at) => first + at);
 }
 
-/** Copies sectors that were written since the last sync; a file is as long as its last one. */
+/** Copies the specified sectors to the durable image and resizes it to the current file length. */
 function makeDurable(inode: Inode, sectors: Iterable<number>): void {
   const { volatile } = inode;
   if (inode.durable.length !== volatile.length) {

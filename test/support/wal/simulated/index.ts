@@ -1,5 +1,5 @@
 /**
- * A disk in memory, for tests of the log and for the simulator: it forgets, tears and reorders what was not synced, as a machine
- * that loses power does.
+ * An in-memory disk for the WAL tests and the simulator. It loses, tears and reorders unsynced writes, as a real disk
+ * does on power loss.
  */
 export { SimulatedDisk, type SimulatedFaults } from './disk.ts';

@@ -2,9 +2,9 @@ import type { Static } from 'typebox';
 import { type Digest, parseDigest } from '../digest.ts';
 import { flag, integer, invalidDocument, keySet, list, parseDocument, struct, text, textMap, texts } from './json.ts';
 
-/** No configuration in the wild comes near; a larger one is refused before it is parsed. */
+/** Far larger than any real configuration. A larger one is rejected before parsing. */
 export const MAX_CONFIG_BYTES = 8 * 1024 * 1024;
-/** Docker refuses more; overlayfs takes 500. */
+/** Docker's limit. overlayfs itself supports 500 layers. */
 export const MAX_LAYERS = 127;
 
 const runConfigSchema = struct({
@@ -60,18 +60,18 @@ export interface ImageConfig {
   readonly architecture: string;
   readonly variant?: string;
   readonly osVersion?: string;
-  /** RFC 3339. */
+  /** An RFC 3339 timestamp. */
   readonly created?: string;
   readonly author?: string;
   readonly comment?: string;
   readonly dockerVersion?: string;
   readonly run: RunConfig;
-  /** Digests of the plain archives, bottom first. */
+  /** The digests of the uncompressed layer archives, bottom first. */
   readonly diffIds: readonly Digest[];
   readonly history: readonly HistoryEntry[];
 }
 
-/** Reads a configuration; unknown fields are left aside. */
+/** Parses an image configuration and ignores unknown fields. */
 export function parseImageConfig(bytes: Uint8Array): ImageConfig {
   const where = 'the image configuration';
   const {
@@ -87,7 +87,7 @@ export function parseImageConfig(bytes: Uint8Array): ImageConfig {
   const diffIds = rootfs?.diff_ids ?? [];
   if (diffIds.length > MAX_LAYERS) throw invalidDocument(where, `it has more than ${MAX_LAYERS} layers`);
   if (metadata.created !== undefined && Number.isNaN(Date.parse(metadata.created)))
-    throw invalidDocument(where, 'created is not a time');
+    throw invalidDocument(where, 'created is not a valid timestamp');
   return {
     os: os || 'linux',
     architecture,
@@ -104,7 +104,7 @@ export function parseImageConfig(bytes: Uint8Array): ImageConfig {
   };
 }
 
-/** Writes a configuration as Docker does, with the fields in its order. */
+/** Encodes a configuration with the fields in Docker's order. */
 export function encodeImageConfig(config: ImageConfig): Buffer {
   return Buffer.from(
     JSON.stringify({
@@ -127,7 +127,7 @@ export function encodeImageConfig(config: ImageConfig): Buffer {
   );
 }
 
-/** The field, or nothing where its value is missing. */
+/** Returns an object with the field, or an empty object if the value is undefined. */
 function optional<K extends string, V>(name: K, value: V | undefined): { readonly [P in K]?: V } {
-  return (value === undefined ? {} : { [name]: value }) as { readonly [P in K]?: V }; // one computed key: TypeScript widens it to string
+  return (value === undefined ? {} : { [name]: value }) as { readonly [P in K]?: V }; // TypeScript widens a computed key to string.
 }

@@ -54,7 +54,7 @@ export function parseDocument<T extends TSchema>(schema: T, bytes: Uint8Array | 
   try {
     value = JSON.parse(typeof bytes === 'string' ? bytes : new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   } catch (error) {
-    throw imageError('image-document-invalid', { where, why: messageOf(error), cause: error });
+    throw imageError('image-document-invalid', { where, reason: messageOf(error), cause: error });
   }
   return readDocument(schema, value, where);
 }
@@ -66,8 +66,8 @@ export function readDocument<T extends TSchema>(schema: T, value: unknown, where
   throw invalidDocument(where, `${violation.at.replace(/^\./, '') || 'it'} ${violation.problem}`);
 }
 
-export function invalidDocument(where: string, why: string): Error {
-  return imageError('image-document-invalid', { where, why });
+export function invalidDocument(where: string, reason: string): Error {
+  return imageError('image-document-invalid', { where, reason });
 }
 
 function normalize(schema: TSchema, value: unknown): unknown {

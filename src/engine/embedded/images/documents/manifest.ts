@@ -5,7 +5,7 @@ import { MAX_LAYERS } from './image-config.ts';
 import { integer, invalidDocument, list, parseDocument, struct, text, texts } from './json.ts';
 import { type Platform, platformName, platformRank } from './platform.ts';
 
-/** The distribution specification asks registries to take 4 MiB. */
+/** The distribution specification recommends that registries accept manifests of 4 MiB. */
 export const MAX_MANIFEST_BYTES = 4 * 1024 * 1024;
 
 export const MEDIA_TYPES = {
@@ -17,7 +17,7 @@ export const MEDIA_TYPES = {
   ociLayer: 'application/vnd.oci.image.layer.v1.tar',
 } as const;
 
-/** What a registry is asked for. */
+/** The media types to request from a registry. */
 export const ACCEPTED_MANIFESTS: readonly string[] = [
   MEDIA_TYPES.dockerManifest,
   MEDIA_TYPES.dockerList,
@@ -46,7 +46,7 @@ const manifestSchema = struct({
 
 const invalid = (reason: string) => invalidDocument('the manifest', reason);
 
-/** Points to a blob. */
+/** A reference to a blob. */
 export interface Descriptor {
   readonly mediaType: string;
   readonly digest: Digest;
@@ -57,7 +57,7 @@ export interface ManifestEntry extends Descriptor {
   readonly platform: Platform | undefined;
 }
 
-/** The two kinds of document that a name leads to. Source: OCI image specification; Docker's "Image Manifest V 2, Schema 2". */
+/** An image manifest or an index. See the OCI image specification and Docker's "Image Manifest V 2, Schema 2". */
 export type Manifest =
   | {
       readonly kind: 'image';
@@ -67,35 +67,35 @@ export type Manifest =
     }
   | { readonly kind: 'index'; readonly mediaType: string; readonly manifests: readonly ManifestEntry[] };
 
-/** Reads a manifest or index; `contentType` is what its carrier says, for documents that don't name their own type. */
+/**
+ * Parses a manifest or an index. `contentType` comes from the transport and is used if the document has no media type.
+ */
 export function parseManifest(bytes: Uint8Array, contentType: string): Manifest {
   const document = parseDocument(manifestSchema, bytes, 'the manifest');
   const { config, layers = [], manifests = [] } = document;
-  const mediaType = document.mediaType || mediaTypeByShape(document, contentType);
+  const mediaType = document.mediaType || inferMediaType(document, contentType);
   if (document.schemaVersion === 1) {
-    throw invalid(
-      'it has schema version 1, which registries stopped to serve: push the image again with a newer client',
-    );
+    throw invalid('schema version 1 is no longer supported: push the image again with a newer client');
   }
   if (document.manifests && (config || document.layers)) {
-    throw invalid('it claims to be an image and an index at once');
+    throw invalid('it has the fields of both an image and an index');
   }
   if (mediaType === MEDIA_TYPES.dockerList || mediaType === MEDIA_TYPES.ociIndex) {
     return { kind: 'index', mediaType, manifests: manifests.map(parseEntry) };
   }
   if (mediaType !== MEDIA_TYPES.dockerManifest && mediaType !== MEDIA_TYPES.ociManifest) {
-    throw invalid(`its type ${JSON.stringify(mediaType)} is not known`);
+    throw invalid(`unknown media type ${JSON.stringify(mediaType)}`);
   }
   if (config === undefined) throw invalid('it has no configuration');
   if (layers.length > MAX_LAYERS) throw invalid(`it has more than ${MAX_LAYERS} layers`);
   const descriptor = parseDescriptor(config);
   if (!CONFIG_TYPES.includes(descriptor.mediaType)) {
-    throw invalid(`it is no container image but ${JSON.stringify(descriptor.mediaType)}`);
+    throw invalid(`it is not a container image (configuration type ${JSON.stringify(descriptor.mediaType)})`);
   }
   return { kind: 'image', mediaType, config: descriptor, layers: layers.map(parseLayer) };
 }
 
-/** The entry of an index that runs best on a platform. */
+/** Returns the index entry that best matches a platform. */
 export function choosePlatform(entries: readonly ManifestEntry[], platform: Platform): ManifestEntry {
   let best: ManifestEntry | undefined;
   let bestRank = Number.POSITIVE_INFINITY;
@@ -110,7 +110,7 @@ export function choosePlatform(entries: readonly ManifestEntry[], platform: Plat
   return best;
 }
 
-function mediaTypeByShape(document: Static<typeof manifestSchema>, contentType: string): string {
+function inferMediaType(document: Static<typeof manifestSchema>, contentType: string): string {
   const type = contentType.split(';')[0]?.trim() ?? '';
   if (ACCEPTED_MANIFESTS.includes(type)) return type;
   return document.manifests ? MEDIA_TYPES.ociIndex : document.config ? MEDIA_TYPES.ociManifest : type;
@@ -124,7 +124,7 @@ function parseDescriptor({ mediaType = '', digest = '', size }: DescriptorJson):
 function parseLayer(fields: DescriptorJson): Descriptor {
   const layer = parseDescriptor(fields);
   if (/foreign|nondistributable/.test(layer.mediaType) && (fields.urls ?? []).length > 0) {
-    throw invalid('its layers lie outside of the registry (a Windows image)');
+    throw invalid('its layers are stored outside the registry (a Windows image)');
   }
   return layer;
 }

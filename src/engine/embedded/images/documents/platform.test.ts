@@ -11,19 +11,19 @@ test.each<[string, string]>([
   ['Linux/ARM/v6', 'linux/arm/v6'],
   ['armhf', 'linux/arm/v7'],
   ['windows', 'windows/amd64'],
-])('%s means %s', (text, name) => {
+])('parses %s as %s', (text, name) => {
   expect(platformName(parsePlatform(text, host))).toBe(name);
 });
 
-test.each(['', 'linux/', 'a/b', 'linux/a/b/c', 'li nux'])('%j is refused', (text) => {
+test.each(['', 'linux/', 'a/b', 'linux/a/b/c', 'li nux'])('rejects %j', (text) => {
   expect(() => parsePlatform(text, host)).toThrow('is an invalid platform');
 });
 
-describe('a machine runs', () => {
-  const rank = (offered: string, wanted: string) =>
-    platformRank(parsePlatform(offered, host), parsePlatform(wanted, host));
+describe('platform ranking', () => {
+  const rank = (offered: string, requested: string) =>
+    platformRank(parsePlatform(offered, host), parsePlatform(requested, host));
 
-  test('its own platform best, older variants less, others not', () => {
+  test('prefers an exact match, accepts older variants and rejects other platforms', () => {
     expect(rank('linux/arm/v7', 'linux/arm/v7')).toBe(0);
     expect(rank('linux/arm/v6', 'linux/arm/v7')).toBe(1);
     expect(rank('linux/arm/v7', 'linux/arm/v6')).toBeUndefined();

@@ -1,7 +1,7 @@
 import { arch } from 'node:process';
 import { imageError } from '../errors.ts';
 
-/** In Go's words: linux, amd64, v8. */
+/** A platform in Go's terms, such as linux, amd64, v8. */
 export interface Platform {
   readonly os: string;
   readonly architecture: string;
@@ -15,8 +15,8 @@ const ARCHITECTURES: Readonly<Record<string, Platform>> = {
   ia32: { os: 'linux', architecture: '386' },
 };
 
-/** Other spellings of architectures that people write. */
-const SPELLINGS: Readonly<Record<string, string>> = {
+/** Common aliases of architecture names. */
+const ARCHITECTURE_ALIASES: Readonly<Record<string, string>> = {
   x86_64: 'amd64',
   'x86-64': 'amd64',
   aarch64: 'arm64',
@@ -30,44 +30,44 @@ export function hostPlatform(): Platform {
   return ARCHITECTURES[arch] ?? { os: 'linux', architecture: arch };
 }
 
-/** Reads `os[/arch[/variant]]` as people write it; what is left out is the host's. */
+/** Parses `os[/arch[/variant]]`. An omitted OS or architecture defaults to the host's. */
 export function parsePlatform(text: string, host: Platform): Platform {
-  const refused = () => imageError('image-platform-invalid', { platform: text });
+  const invalidPlatform = () => imageError('image-platform-invalid', { platform: text });
   const parts = text.toLowerCase().split('/');
-  if (parts.length > 3 || parts.some((part) => !/^[a-z0-9_.-]+$/.test(part))) throw refused();
+  if (parts.length > 3 || parts.some((part) => !/^[a-z0-9_.-]+$/.test(part))) throw invalidPlatform();
   const [first = '', second, third] = parts;
   const isOs = ['linux', 'windows', 'darwin', 'freebsd', 'wasi'].includes(first);
-  if (!isOs && second !== undefined) throw refused();
+  if (!isOs && second !== undefined) throw invalidPlatform();
   const architecture = isOs ? second : first;
   if (architecture === undefined) return { ...host, os: first };
-  const [name = '', variant = third] = (SPELLINGS[architecture] ?? architecture).split('/');
+  const [name = '', variant = third] = (ARCHITECTURE_ALIASES[architecture] ?? architecture).split('/');
   return { os: isOs ? first : host.os, architecture: name, ...(variant === undefined ? {} : { variant }) };
 }
 
-/** `linux/arm64/v8`: as messages have it. */
+/** Formats a platform for messages, such as `linux/arm64/v8`. */
 export function platformName({ os, architecture, variant }: Platform): string {
   return [os, architecture, ...(variant ? [variant] : [])].join('/');
 }
 
 /**
- * How well an offered platform suits the wanted one: 0 is best, undefined is not at all. An ARM machine runs older variants; no
- * platform at all is what old images have.
+ * Ranks how well an offered platform matches the requested one. 0 is the best match, and `undefined` means
+ * incompatible. ARM hosts can run older variants. Old images have no platform and rank last.
  */
-export function platformRank(offered: Platform | undefined, wanted: Platform): number | undefined {
+export function platformRank(offered: Platform | undefined, requested: Platform): number | undefined {
   if (offered === undefined) return 100;
-  if (offered.os !== wanted.os) return undefined;
-  if (offered.architecture !== wanted.architecture) {
-    const is32BitArm = wanted.architecture === 'arm64' && offered.architecture === 'arm';
+  if (offered.os !== requested.os) return undefined;
+  if (offered.architecture !== requested.architecture) {
+    const is32BitArm = requested.architecture === 'arm64' && offered.architecture === 'arm';
     return is32BitArm ? 50 : undefined;
   }
-  const have = variantNumber(offered);
-  const want = variantNumber(wanted);
-  return have > want ? undefined : want - have;
+  const offeredVariant = variantNumber(offered);
+  const requestedVariant = variantNumber(requested);
+  return offeredVariant > requestedVariant ? undefined : requestedVariant - offeredVariant;
 }
 
-/** 32-bit ARM without a variant means v7, 64-bit ARM v8, amd64 v1. */
+/** The default variant is v7 for 32-bit ARM, v8 for 64-bit ARM and v1 for amd64. */
 function variantNumber({ architecture, variant }: Platform): number {
-  const standard = architecture === 'arm64' ? 8 : architecture === 'arm' ? 7 : 1;
+  const defaultVariant = architecture === 'arm64' ? 8 : architecture === 'arm' ? 7 : 1;
   const digits = /^v(\d)/.exec(variant ?? '')?.[1];
-  return digits === undefined ? standard : Number(digits);
+  return digits === undefined ? defaultVariant : Number(digits);
 }

@@ -6,21 +6,21 @@ import { embeddedError } from '../../errors.ts';
 import { imageError } from '../errors.ts';
 import { ByteReader } from '../tar/byte-reader.ts';
 
-/** Long enough for every magic number below. */
+/** Length of the longest magic number that `detectCompression` checks. */
 const MAGIC_BYTES = 6;
-const PIECE_BYTES = 256 * 1024;
-/** zstd's own default bound: an archive may ask for a window of 128 MiB at most. */
+const CHUNK_BYTES = 256 * 1024;
+/** Limits the decompression window to 128 MiB, which is also zstd's default limit. */
 const ZSTD_WINDOW_LOG_MAX = 27;
 
 export type Compression = 'none' | 'gzip' | 'zstd';
 
-/** Tells compressions by their first bytes; those that aren't supported are refused by name. */
-function compressionOf(start: Buffer): Compression {
+/** Detects the compression format from the magic number. Throws an error that names the format if it is unsupported. */
+function detectCompression(start: Buffer): Compression {
   const magic = start.toString('latin1', 0, MAGIC_BYTES);
   if (magic.startsWith('\x1f\x8b')) return 'gzip';
   if (magic.startsWith('\x28\xb5\x2f\xfd')) return 'zstd';
-  const other = UNSUPPORTED.find(([each]) => magic.startsWith(each));
-  if (other !== undefined) throw imageError('image-compression-unknown', { compression: other[1] });
+  const unsupported = UNSUPPORTED.find(([each]) => magic.startsWith(each));
+  if (unsupported !== undefined) throw imageError('image-compression-unknown', { compression: unsupported[1] });
   return 'none';
 }
 
@@ -31,45 +31,51 @@ const UNSUPPORTED: ReadonlyArray<readonly [string, string]> = [
   ['PK\x03\x04', 'zip'],
 ];
 
-/** The plain bytes of a source that may be compressed; `onCompression` hears which it was before the first of them. */
+/**
+ * Yields the uncompressed bytes of `source`. Calls `onCompression` with the detected format before yielding the first
+ * chunk.
+ */
 export async function* decompress(
   source: AsyncIterable<Buffer>,
   onCompression?: (compression: Compression) => void,
 ): AsyncGenerator<Buffer> {
   const bytes = new ByteReader(source);
   try {
-    const start = await bytes.take(MAGIC_BYTES);
-    const compression = compressionOf(start);
+    const start = await bytes.read(MAGIC_BYTES);
+    const compression = detectCompression(start);
     onCompression?.(compression);
-    const all = rest(start, bytes);
+    const all = prependChunk(start, bytes);
     if (compression === 'none') yield* all;
-    else yield* decoded(all, compression);
+    else yield* decode(all, compression);
   } finally {
     await bytes.close();
   }
 }
 
-async function* rest(start: Buffer, bytes: ByteReader): AsyncGenerator<Buffer> {
-  for (let piece = start; piece.length > 0; piece = await bytes.some(PIECE_BYTES)) yield piece;
+async function* prependChunk(start: Buffer, bytes: ByteReader): AsyncGenerator<Buffer> {
+  for (let chunk = start; chunk.length > 0; chunk = await bytes.readSome(CHUNK_BYTES)) yield chunk;
 }
 
-async function* decoded(source: AsyncIterable<Buffer>, compression: 'gzip' | 'zstd'): AsyncGenerator<Buffer> {
+async function* decode(source: AsyncIterable<Buffer>, compression: 'gzip' | 'zstd'): AsyncGenerator<Buffer> {
   const decoder =
     compression === 'gzip'
-      ? createGunzip({ chunkSize: PIECE_BYTES })
+      ? createGunzip({ chunkSize: CHUNK_BYTES })
       : createZstdDecompress({
-          chunkSize: PIECE_BYTES,
+          chunkSize: CHUNK_BYTES,
           params: { [constants.ZSTD_d_windowLogMax]: ZSTD_WINDOW_LOG_MAX },
         });
-  const feeding = pipeline(Readable.from(source, { objectMode: false }), decoder);
-  // Its failure also ends the reading below, where it is thrown.
-  feeding.catch(() => undefined);
+  const piped = pipeline(Readable.from(source, { objectMode: false }), decoder);
+  // A pipeline failure also fails the read below, which throws the error.
+  piped.catch(() => undefined);
   try {
     yield* decoder as AsyncIterable<Buffer>;
-    await feeding;
+    await piped;
   } catch (error) {
     throw error instanceof Error && 'code' in error && /^(Z_|ERR_Z|ZSTD_|ERR_ZSTD)/.test(String(error.code))
-      ? embeddedError('image-archive-invalid', { why: `broken ${compression} data: ${messageOf(error)}`, cause: error })
+      ? embeddedError('image-archive-invalid', {
+          reason: `corrupt ${compression} data: ${messageOf(error)}`,
+          cause: error,
+        })
       : error;
   } finally {
     decoder.destroy();

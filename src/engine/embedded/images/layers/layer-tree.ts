@@ -3,7 +3,7 @@ import { imageError } from '../errors.ts';
 import type { TarHeader } from '../tar/header.ts';
 import { MAX_COMPONENT_BYTES, MAX_PATH_BYTES, MAX_SYMLINK_HOPS } from './limits.ts';
 
-/** Names with it speak of files, see rewrite.ts; none may stand on disk. */
+/** File name prefix that marks a whiteout (see rewrite.ts). Names with this prefix are never written to disk. */
 export const WHITEOUT_PREFIX = '.wh.';
 
 export type Node =
@@ -11,12 +11,14 @@ export type Node =
   | { readonly kind: 'symlink'; readonly target: string }
   | { readonly kind: 'whiteout' | 'other' };
 
-/** What `place` found: whether the entry takes an empty place, merges with a directory, or takes the place of something else. */
+/** Result of `LayerTree.insert`: the entry used a free path, merged with a directory, or replaced an existing entry. */
 export type Placement = 'new' | 'merged' | 'replaced' | 'replacedWhiteout';
 
 /**
- * The names of a layer as they will stand on disk. It answers where an entry lands when symbolic links of the same layer are
- * followed inside the layer's root, so that the unpacker never has to follow one. Paths are relative, `''` is the root.
+ * In-memory model of the directory tree that a layer will have on disk.
+ *
+ * It resolves the layer's own symlinks within the layer root, so the unpacker never has to follow one. Paths are
+ * relative, and `''` is the root.
  */
 export class LayerTree {
   readonly #nodes = new Map<string, Node>([['', { kind: 'directory' }]]);
@@ -25,73 +27,84 @@ export class LayerTree {
     return this.#nodes.get(path);
   }
 
-  /** The components of a name as an archive gives it: `./a//b/../c` is a, c. Refuses what would leave the root. */
+  /**
+   * Splits an archive entry name into normalized components: `./a//b/../c` becomes `['a', 'c']`. Rejects names that
+   * escape the root.
+   */
   components(name: string): string[] {
     if (name.length > MAX_PATH_BYTES)
-      throw unsafe(`${name.slice(0, 100)}…`, `its name is longer than ${MAX_PATH_BYTES} bytes`);
-    if (name.includes('\0')) throw unsafe(name, 'its name has a zero byte');
+      throw unsafeEntryError(`${name.slice(0, 100)}…`, `its name is longer than ${MAX_PATH_BYTES} bytes`);
+    if (name.includes('\0')) throw unsafeEntryError(name, 'its name contains a NUL byte');
     const components: string[] = [];
-    for (const part of name.split('/')) {
-      if (part === '' || part === '.') continue;
-      if (part.length > MAX_COMPONENT_BYTES)
-        throw unsafe(name, `a part of its name is longer than ${MAX_COMPONENT_BYTES} bytes`);
-      if (part !== '..') components.push(part);
-      else if (components.pop() === undefined) throw unsafe(name, 'it is outside of the image');
+    for (const component of name.split('/')) {
+      if (component === '' || component === '.') continue;
+      if (component.length > MAX_COMPONENT_BYTES)
+        throw unsafeEntryError(name, `a component of its name is longer than ${MAX_COMPONENT_BYTES} bytes`);
+      if (component !== '..') components.push(component);
+      else if (components.pop() === undefined) throw unsafeEntryError(name, 'it is outside the image root');
     }
     return components;
   }
 
-  /** Where an entry with this name lands: links in its parents are followed, one at its end is not. Missing parents come to be. */
-  locate(components: readonly string[], name: string): string {
+  /**
+   * Returns the on-disk path of an entry. Follows symlinks in its parents but not in the last component, and adds
+   * missing parents.
+   */
+  resolvePath(components: readonly string[], name: string): string {
     const last = components.at(-1);
     if (last === undefined) return '';
-    return join(this.directory(components.slice(0, -1), name), last);
+    return join(this.resolveDirectory(components.slice(0, -1), name), last);
   }
 
-  /** The directory that these components lead to, following links as a chroot would: `..` and `/` stop at the layer's root. */
-  directory(components: readonly string[], name: string): string {
-    const rest = [...components].reverse();
+  /**
+   * Resolves components to a directory, following symlinks as in a chroot: `..` and `/` cannot escape the layer root.
+   */
+  resolveDirectory(components: readonly string[], name: string): string {
+    const remaining = [...components].reverse();
     let path = '';
     let hops = 0;
-    for (let part = rest.pop(); part !== undefined; part = rest.pop()) {
-      if (part === '' || part === '.') continue;
-      if (part === '..') {
+    for (let component = remaining.pop(); component !== undefined; component = remaining.pop()) {
+      if (component === '' || component === '.') continue;
+      if (component === '..') {
         path = parentOf(path);
         continue;
       }
-      if (part.startsWith(WHITEOUT_PREFIX)) throw unsafe(name, 'a parent has the name of a whiteout');
-      const next = join(path, part);
+      if (component.startsWith(WHITEOUT_PREFIX)) throw unsafeEntryError(name, 'a parent directory has a whiteout name');
+      const next = join(path, component);
       const node = this.#nodes.get(next);
       if (node?.kind === 'symlink') {
-        if (++hops > MAX_SYMLINK_HOPS) throw unsafe(name, 'too many levels of symbolic links');
-        rest.push(...node.target.split('/').reverse());
+        if (++hops > MAX_SYMLINK_HOPS) throw unsafeEntryError(name, 'too many levels of symbolic links');
+        remaining.push(...node.target.split('/').reverse());
         if (node.target.startsWith('/')) path = '';
         continue;
       }
-      if (node !== undefined && node.kind !== 'directory') throw unsafe(name, 'a parent is not a directory');
+      if (node !== undefined && node.kind !== 'directory') throw unsafeEntryError(name, 'a parent is not a directory');
       if (node === undefined) this.#nodes.set(next, { kind: 'directory' });
       path = next;
-      if (path.length > MAX_PATH_BYTES) throw unsafe(name, `its path is longer than ${MAX_PATH_BYTES} bytes`);
+      if (path.length > MAX_PATH_BYTES) throw unsafeEntryError(name, `its path is longer than ${MAX_PATH_BYTES} bytes`);
     }
     return path;
   }
 
-  /** Records what now stands at a path. A directory can't become something else: its content would be lost without a word. */
-  place(path: string, node: Node, name: string): Placement {
-    const before = this.#nodes.get(path);
-    if (before?.kind === 'directory' && node.kind !== 'directory') {
-      throw unsafe(name, 'it would take the place of a directory of the same layer');
+  /**
+   * Records the node at `path`. Rejects replacing a directory with a non-directory, which would silently drop its
+   * contents.
+   */
+  insert(path: string, node: Node, name: string): Placement {
+    const existing = this.#nodes.get(path);
+    if (existing?.kind === 'directory' && node.kind !== 'directory') {
+      throw unsafeEntryError(name, 'it would replace a directory in the same layer');
     }
     this.#nodes.set(path, node);
-    if (before === undefined) return 'new';
-    if (before.kind === 'directory') return 'merged';
-    return before.kind === 'whiteout' ? 'replacedWhiteout' : 'replaced';
+    if (existing === undefined) return 'new';
+    if (existing.kind === 'directory') return 'merged';
+    return existing.kind === 'whiteout' ? 'replacedWhiteout' : 'replaced';
   }
 }
 
-/** The error for an entry that is refused. */
-export function unsafe(path: string, why: string): RucheError {
-  return imageError('image-layer-unsafe', { path: Buffer.from(path, 'latin1').toString(), why });
+/** Creates the error for a rejected layer entry. */
+export function unsafeEntryError(path: string, reason: string): RucheError {
+  return imageError('image-layer-unsafe', { path: Buffer.from(path, 'latin1').toString(), reason });
 }
 
 function join(directory: string, name: string): string {

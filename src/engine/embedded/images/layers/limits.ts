@@ -1,29 +1,36 @@
-/** Bounds on one layer, so that an archive made to harm fills neither disk nor memory. */
+/** Per-layer limits that prevent a malicious archive from exhausting disk space or memory. */
 export interface LayerLimits {
-  /** Members of the archive, whiteouts included. Each costs about 200 bytes of memory while its layer is unpacked. */
+  /**
+   * Maximum number of archive entries, including whiteouts. Each entry uses about 200 bytes of memory during unpacking.
+   */
   readonly maxEntries: number;
-  /** Bytes of all files together, unpacked. */
+  /** Maximum total size of the unpacked files. */
   readonly maxBytes: number;
-  /** Unpacked bytes per compressed byte, looked at once `ratioFromBytes` are unpacked. */
+  /** Maximum ratio of unpacked bytes to compressed bytes. */
   readonly maxRatio: number;
-  /** A small layer of zeros compresses a thousandfold and harms nobody. */
-  readonly ratioFromBytes: number;
+  /**
+   * `maxRatio` applies only after this many bytes are unpacked, because a small layer of zeros can have a harmless
+   * 1000:1 ratio.
+   */
+  readonly ratioThresholdBytes: number;
 }
 
-/** Larger than any image of Docker Hub's first thousand, small enough for a laptop's disk. */
+/** The defaults fit each of the top 1,000 Docker Hub images and are still small enough for a laptop disk. */
 export const DEFAULT_LAYER_LIMITS: LayerLimits = {
   maxEntries: 1_000_000,
   maxBytes: 64 * 1024 ** 3,
   maxRatio: 400,
-  ratioFromBytes: 4 * 1024 ** 3,
+  ratioThresholdBytes: 4 * 1024 ** 3,
 };
 
-/** Linux's PATH_MAX; a longer name could never be opened. */
+/** Linux's PATH_MAX. A longer path cannot be opened. */
 export const MAX_PATH_BYTES = 4096;
 /** Linux's NAME_MAX. */
 export const MAX_COMPONENT_BYTES = 255;
-/** Linux's XATTR_SIZE_MAX and XATTR_NAME_MAX, and what ext4 holds outside of an inode is less. */
+/**
+ * Linux's XATTR_SIZE_MAX and XATTR_NAME_MAX. On ext4, the space for attributes outside the inode is smaller than this.
+ */
 export const MAX_XATTR_VALUE_BYTES = 65_536;
 export const MAX_XATTR_NAME_BYTES = 255;
-/** Linux follows this many symbolic links in one path. */
+/** Maximum number of symlinks that Linux follows when resolving one path. */
 export const MAX_SYMLINK_HOPS = 40;

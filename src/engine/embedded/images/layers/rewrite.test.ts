@@ -1,32 +1,32 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
-  archiveOf,
-  inPieces,
+  buildArchive,
+  inChunks,
   type Member,
   member,
-  membersOf,
+  readMembers,
 } from '../../../../../test/support/engine/embedded/images/archive.ts';
 import { DEFAULT_LAYER_LIMITS, type LayerLimits } from './limits.ts';
-import { type LayerFacts, rewriteLayer } from './rewrite.ts';
+import { type LayerInfo, rewriteLayer } from './rewrite.ts';
 
 async function rewrite(members: readonly Member[], limits: Partial<LayerLimits> = {}) {
-  const facts: LayerFacts = { entries: 0, sizeBytes: 0, hidesBelow: false };
-  const source = inPieces(archiveOf(members));
-  const written = await membersOf(rewriteLayer(source, { ...DEFAULT_LAYER_LIMITS, ...limits }, facts));
-  return { facts, headers: written.map(({ header }) => header), bodies: written.map(({ body }) => body) };
+  const info: LayerInfo = { entries: 0, sizeBytes: 0, isOpaque: false };
+  const source = inChunks(buildArchive(members));
+  const written = await readMembers(rewriteLayer(source, { ...DEFAULT_LAYER_LIMITS, ...limits }, info));
+  return { info, headers: written.map(({ header }) => header), bodies: written.map(({ body }) => body) };
 }
 
-/** The rewritten archive, one line each. */
-async function lines(...spellings: readonly string[]): Promise<string[]> {
-  const { headers } = await rewrite(spellings.map(member));
+/** Returns a one-line description of each entry in the rewritten archive. */
+async function lines(...specs: readonly string[]): Promise<string[]> {
+  const { headers } = await rewrite(specs.map(member));
   return headers.map(({ kind, name, linkName, xattrs }) =>
-    [kind, name, linkName, ...xattrs.keys()].filter((part) => part !== '').join(' '),
+    [kind, name, linkName, ...xattrs.keys()].filter((component) => component !== '').join(' '),
   );
 }
 
 describe('names', () => {
-  test('are relative to the root, without detours', async () => {
+  test('are normalized and made relative to the root', async () => {
     expect(await lines('./etc/', '/etc//passwd', 'usr/../etc/group', './')).toEqual([
       'directory etc',
       'file etc/passwd',
@@ -35,11 +35,11 @@ describe('names', () => {
     ]);
   });
 
-  test.each(['../x', 'a/../../x', '/..', 'a/../../etc/'])('%s is refused', async (name) => {
-    await expect(lines(name)).rejects.toThrow('it is outside of the image');
+  test.each(['../x', 'a/../../x', '/..', 'a/../../etc/'])('%s is rejected', async (name) => {
+    await expect(lines(name)).rejects.toThrow('it is outside the image root');
   });
 
-  test('through a link of the layer land where a chroot would put them', async () => {
+  test("resolve the layer's symlinks as in a chroot", async () => {
     expect(await lines('bin -> usr/bin', 'bin/sh', 'run -> /var/../run2', 'run/pid', 'up -> ../../..', 'up/x')).toEqual(
       [
         'symlink bin usr/bin',
@@ -52,7 +52,7 @@ describe('names', () => {
     );
   });
 
-  test('through a link to a link, or a hard link to one, land inside too', async () => {
+  test('stay inside the root through chained symlinks and hard links to symlinks', async () => {
     expect(await lines('a -> /etc', 'b -> a', 'b/f', 'h => a', 'h/g')).toEqual([
       'symlink a /etc',
       'symlink b a',
@@ -62,14 +62,14 @@ describe('names', () => {
     ]);
   });
 
-  test('a loop of links, a file as parent and a file in the place of a directory are refused', async () => {
+  test('are rejected for a symlink loop, a file used as a parent, or a file that replaces a directory', async () => {
     await expect(lines('a -> b', 'b -> a', 'a/x')).rejects.toThrow('too many levels of symbolic links');
     await expect(lines('a', 'a/x')).rejects.toThrow('a parent is not a directory');
-    await expect(lines('d/', 'd/x', 'd')).rejects.toThrow('the place of a directory');
+    await expect(lines('d/', 'd/x', 'd')).rejects.toThrow('would replace a directory');
     await expect(lines('d/x', './')).resolves.toHaveLength(2);
   });
 
-  test('that occur twice: the last one counts', async () => {
+  test('may repeat, and the last entry wins', async () => {
     expect(await lines('a', 'a -> b', 'a', 'd/', 'd/x', 'd/')).toEqual([
       'file a',
       'symlink a b',
@@ -80,14 +80,14 @@ describe('names', () => {
     ]);
   });
 
-  test('that are too long are refused', async () => {
+  test('are rejected if they are too long', async () => {
     await expect(lines('x'.repeat(256))).rejects.toThrow('longer than 255 bytes');
     await expect(lines('x/'.repeat(2100))).rejects.toThrow('longer than 4096 bytes');
   });
 });
 
 describe('hard links', () => {
-  test('name a file of the same layer', async () => {
+  test('point to a file in the same layer', async () => {
     expect(await lines('l -> d', 'd/f', 'a => /l/f', 'b => ./a')).toEqual([
       'symlink l d',
       'file d/f',
@@ -97,22 +97,22 @@ describe('hard links', () => {
   });
 
   test.each([
-    ['to a file outside', ['a => ../../etc/shadow'], 'outside of the image'],
-    ['to a file that is not there', ['a => /etc/shadow'], 'no file of this layer'],
-    ['to a directory', ['d/', 'a => d'], 'no file of this layer'],
-    ['to a whiteout', ['.wh.w', 'a => w'], 'no file of this layer'],
-    ['to itself before it exists', ['a => a'], 'no file of this layer'],
-  ])('%s are refused', async (_case, spellings, message) => {
-    await expect(lines(...spellings)).rejects.toThrow(message);
+    ['to a file outside the root', ['a => ../../etc/shadow'], 'outside the image root'],
+    ['to a missing file', ['a => /etc/shadow'], 'not a file in this layer'],
+    ['to a directory', ['d/', 'a => d'], 'not a file in this layer'],
+    ['to a whiteout', ['.wh.w', 'a => w'], 'not a file in this layer'],
+    ['to their own path before it exists', ['a => a'], 'not a file in this layer'],
+  ])('%s are rejected', async (_case, specs, message) => {
+    await expect(lines(...specs)).rejects.toThrow(message);
   });
 
-  test('to themselves say nothing', async () => {
+  test('to themselves are dropped', async () => {
     expect(await lines('a', 'a => a')).toEqual(['file a']);
   });
 });
 
 describe('whiteouts', () => {
-  test('become devices 0:0, opaque markers an attribute of the directory as it is', async () => {
+  test('become 0:0 devices, and opaque markers add an attribute to the otherwise unchanged directory', async () => {
     const { headers } = await rewrite([
       { name: 'd/.wh.gone' },
       { name: 'd/.wh..wh..opq' },
@@ -125,7 +125,7 @@ describe('whiteouts', () => {
     ]);
   });
 
-  test('speak of the layers below only: what the layer itself has stays', async () => {
+  test('apply only to lower layers and preserve entries of the same layer', async () => {
     expect(await lines('f', '.wh.f', 'd/x', '.wh.d', '.wh.e', 'e/')).toEqual([
       'file f',
       'file d/x',
@@ -136,13 +136,13 @@ describe('whiteouts', () => {
     ]);
   });
 
-  test('of the root hide all layers below', async () => {
-    const { facts, headers } = await rewrite([member('.wh..wh..opq')]);
-    expect(facts.hidesBelow).toBe(true);
+  test('hide all lower layers when the root is opaque', async () => {
+    const { info, headers } = await rewrite([member('.wh..wh..opq')]);
+    expect(info.isOpaque).toBe(true);
     expect(headers).toEqual([]);
   });
 
-  test('through a link stay inside', async () => {
+  test('stay inside the root when their path contains a symlink', async () => {
     expect(await lines('l -> /etc', 'l/.wh.passwd', 'l/.wh..wh..opq')).toEqual([
       'symlink l /etc',
       'characterDevice etc/passwd',
@@ -150,17 +150,23 @@ describe('whiteouts', () => {
     ]);
   });
 
-  test.each(['.wh.', '.wh..', '.wh...', 'd/.wh...', '.wh.a/b'])('tricks are refused: %s', async (name) => {
+  test.each([
+    '.wh.',
+    '.wh..',
+    '.wh...',
+    'd/.wh...',
+    '.wh.a/b',
+  ])('with a malformed name are rejected: %s', async (name) => {
     await expect(lines(name)).rejects.toMatchObject({ code: 'image-layer-unsafe' });
   });
 
-  test('bookkeeping of AUFS is left out', async () => {
+  test('that are AUFS metadata are dropped', async () => {
     expect(await lines('.wh..wh.plnk/', '.wh..wh.plnk/1.2', '.wh..wh.aufs', 'a')).toEqual(['file a']);
   });
 });
 
 describe('attributes', () => {
-  test('setuid, owners, devices, times and capabilities stay as they are', async () => {
+  test('preserves setuid bits, owners, devices, times and capabilities', async () => {
     const capability = '\x01\x00\x00\x02\xff\x80\x0a\x00\x3d';
     const { headers, bodies } = await rewrite([
       {
@@ -189,7 +195,7 @@ describe('attributes', () => {
     expect(bodies[0]).toBe('elf');
   });
 
-  test("overlayfs' own attributes and those of security modules are dropped", async () => {
+  test('drops overlayfs and security module attributes', async () => {
     const names = [
       'trusted.overlay.redirect',
       'trusted.overlay.opaque',
@@ -202,19 +208,19 @@ describe('attributes', () => {
   });
 });
 
-describe('bounds', () => {
-  test('on the number of entries', async () => {
+describe('limits', () => {
+  test('rejects a layer with too many entries', async () => {
     await expect(rewrite(['a', 'b', 'c'].map(member), { maxEntries: 2 })).rejects.toThrow('more than 2 entries');
   });
-  test('on the bytes of all files, judged by the headers', async () => {
+  test('rejects a layer whose headers declare too many bytes in total', async () => {
     const files = ['a', 'b'].map((name) => ({ name, body: 'x'.repeat(600) }));
     await expect(rewrite(files, { maxBytes: 1000 })).rejects.toThrow('more than 1000 bytes');
   });
 });
 
-/** Names from few parts, so that entries meet: links, parents, whiteouts, ways out. */
-const part = fc.constantFrom('a', 'b', 'c', '..', '.', '', '.wh.a', '.wh.b', '.wh..wh..opq', '.wh...', 'etc');
-const name = fc.array(part, { minLength: 1, maxLength: 5 }).map((parts) => parts.join('/'));
+/** Names use only a few components so that entries often interact through links, parents, whiteouts and `..`. */
+const component = fc.constantFrom('a', 'b', 'c', '..', '.', '', '.wh.a', '.wh.b', '.wh..wh..opq', '.wh...', 'etc');
+const name = fc.array(component, { minLength: 1, maxLength: 5 }).map((parts) => parts.join('/'));
 const hostile = fc.record({
   name,
   kind: fc.constantFrom('file', 'directory', 'symlink', 'symlink', 'hardLink', 'characterDevice', 'fifo'),
@@ -225,7 +231,7 @@ const hostile = fc.record({
   ),
 }) as fc.Arbitrary<Member>;
 
-test('no entry leads through a link or out of the root, whatever the archive says', async () => {
+test('never emits an entry that traverses a symlink or escapes the root, for any archive', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(hostile, { maxLength: 14 }), async (members) => {
       const outcome = await rewrite(members).catch((error: unknown) => error);
@@ -236,8 +242,8 @@ test('no entry leads through a link or out of the root, whatever the archive say
       const links = new Set<string>();
       for (const { name: path, kind, linkName } of (outcome as Awaited<ReturnType<typeof rewrite>>).headers) {
         if (path === './') continue;
-        for (const place of kind === 'hardLink' ? [path, linkName] : [path]) {
-          const parts = place.split('/');
+        for (const checkedPath of kind === 'hardLink' ? [path, linkName] : [path]) {
+          const parts = checkedPath.split('/');
           expect(parts.some((each) => ['', '.', '..'].includes(each) || each.startsWith('.wh.'))).toBe(false);
           expect(parts.slice(0, -1).some((_, at) => links.has(parts.slice(0, at + 1).join('/')))).toBe(false);
         }

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { archiveOf, member } from '../../../../../test/support/engine/embedded/images/archive.ts';
-import { never } from '../../../../../test/support/engine/embedded/images/store.ts';
-import { digestOf } from '../digest.ts';
+import { buildArchive, member } from '../../../../../test/support/engine/embedded/images/archive.ts';
+import { neverAborted } from '../../../../../test/support/engine/embedded/images/store.ts';
+import { computeDigest } from '../digest.ts';
 import { DEFAULT_LAYER_LIMITS, type LayerLimits } from './limits.ts';
 import { unpackLayer } from './unpack.ts';
 
@@ -17,7 +17,7 @@ afterEach(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-async function unpack(archive: Buffer, limits: Partial<LayerLimits> = {}, signal = never) {
+async function unpack(archive: Buffer, limits: Partial<LayerLimits> = {}, signal = neverAborted) {
   const path = join(directory, 'archive');
   await writeFile(path, archive);
   const bytes: number[] = [];
@@ -29,38 +29,38 @@ async function unpack(archive: Buffer, limits: Partial<LayerLimits> = {}, signal
   return { ...(await unpackLayer(path, join(directory, 'layer'), options)), bytes };
 }
 
-const plain = archiveOf([member('deep/er/file'), { name: 'zeros', body: Buffer.alloc(300_000) }]);
+const plain = buildArchive([member('deep/er/file'), { name: 'zeros', body: Buffer.alloc(300_000) }]);
 
 test.each<[string, Buffer]>([
   ['none', plain],
   ['gzip', gzipSync(plain)],
   ['zstd', zstdCompressSync(plain)],
-])('compression %s: the digest is of the plain archive, progress of the compressed bytes', async (compression, archive) => {
+])('compression %s: digests the uncompressed archive and reports progress in compressed bytes', async (compression, archive) => {
   const layer = await unpack(archive);
   expect(layer).toMatchObject({
-    diffId: digestOf(plain),
+    diffId: computeDigest(plain),
     compression,
     entries: 2,
     sizeBytes: 300_001,
-    hidesBelow: false,
+    isOpaque: false,
   });
   expect(layer.bytes.at(-1)).toBe(archive.length);
   expect((await readFile(join(directory, 'layer/zeros'))).length).toBe(300_000);
 });
 
-test('the digest covers what follows the end of the archive', async () => {
+test('includes data after the end-of-archive marker in the digest', async () => {
   const longer = Buffer.concat([plain, Buffer.alloc(100_000, 7)]);
-  expect((await unpack(longer)).diffId).toBe(digestOf(longer));
+  expect((await unpack(longer)).diffId).toBe(computeDigest(longer));
 });
 
-describe('a bomb is refused', () => {
-  test('by its ratio', async () => {
-    const bomb = gzipSync(archiveOf([{ name: 'zeros', body: Buffer.alloc(4_000_000) }]));
-    await expect(unpack(bomb, { maxRatio: 100, ratioFromBytes: 1_000_000 })).rejects.toThrow(
-      'more than 100 bytes for each compressed one',
+describe('rejects a decompression bomb', () => {
+  test('that exceeds the compression ratio limit', async () => {
+    const bomb = gzipSync(buildArchive([{ name: 'zeros', body: Buffer.alloc(4_000_000) }]));
+    await expect(unpack(bomb, { maxRatio: 100, ratioThresholdBytes: 1_000_000 })).rejects.toThrow(
+      'more than 100 bytes per compressed byte',
     );
   });
-  test('by its size and its entries', async () => {
+  test('that exceeds the size or entry limit', async () => {
     await expect(unpack(plain, { maxBytes: 1000 })).rejects.toThrow('more than 1000 bytes');
     await rm(join(directory, 'layer'), { recursive: true });
     await expect(unpack(plain, { maxEntries: 1 })).rejects.toThrow('more than 1 entries');
@@ -71,12 +71,12 @@ test.each<[string, Buffer]>([
   ['gzip', gzipSync(plain).fill(0x55, 200, 260)],
   ['zstd', zstdCompressSync(plain).fill(0x55, 20, 60)],
   ['tar', Buffer.alloc(2048, 0x55)],
-])('broken %s data is refused', async (_kind, archive) => {
+])('rejects corrupt %s data', async (_kind, archive) => {
   await expect(unpack(archive)).rejects.toMatchObject({ code: 'image-archive-invalid' });
 });
 
-test('an aborted unpack ends with the reason given', async () => {
+test('rejects with the abort reason when aborted', async () => {
   const stop = new AbortController();
-  stop.abort(new Error('asked to stop'));
-  await expect(unpack(plain, {}, stop.signal)).rejects.toThrow('asked to stop');
+  stop.abort(new Error('stop requested'));
+  await expect(unpack(plain, {}, stop.signal)).rejects.toThrow('stop requested');
 });

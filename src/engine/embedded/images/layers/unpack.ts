@@ -10,11 +10,11 @@ import type { Digest } from '../digest.ts';
 import { imageError } from '../errors.ts';
 import { type Compression, decompress } from './decompress.ts';
 import type { LayerLimits } from './limits.ts';
-import { type LayerFacts, rewriteLayer } from './rewrite.ts';
+import { type LayerInfo, rewriteLayer } from './rewrite.ts';
 
-/** What tar says when it fails is shown up to this length. */
+/** Maximum length of tar's error output to include in an error message. */
 const MAX_TAR_MESSAGE_CHARACTERS = 2000;
-/** Fewer, larger reads; a layer is read from front to end. */
+/** Layers are read sequentially, so large reads reduce the number of system calls. */
 const READ_BYTES = 256 * 1024;
 
 export interface UnpackOptions {
@@ -24,95 +24,101 @@ export interface UnpackOptions {
   readonly onBytes?: (sizeBytes: number) => void;
 }
 
-export interface UnpackedLayer extends Readonly<LayerFacts> {
-  /** Digest of the plain archive, as a configuration's `diff_ids` has it. */
+export interface UnpackedLayer extends Readonly<LayerInfo> {
+  /** Digest of the uncompressed archive, as listed in `diff_ids` in the image config. */
   readonly diffId: Digest;
   readonly compression: Compression;
 }
 
 /**
- * Unpacks a layer's archive (plain, gzip or zstd) into a new directory. tar gets the rewritten stream, see rewrite.ts; what it
- * leaves when it fails is the caller's to remove.
+ * Unpacks a layer archive (uncompressed, gzip or zstd) into a new directory.
+ *
+ * tar receives the sanitized stream from `rewriteLayer`. On failure, the caller must remove the partially unpacked
+ * directory.
  */
 export async function unpackLayer(archive: string, directory: string, options: UnpackOptions): Promise<UnpackedLayer> {
   const compressedBytes = (await stat(archive)).size;
-  // A layer without an entry for its root has Docker's 0755.
+  // As in Docker, the root has mode 0755 unless the layer has an entry for it.
   await mkdir(directory);
   await chmod(directory, 0o755);
   const hash = createHash('sha256');
-  const facts: LayerFacts = { entries: 0, sizeBytes: 0, hidesBelow: false };
+  const info: LayerInfo = { entries: 0, sizeBytes: 0, isOpaque: false };
   let compression: Compression = 'none';
   const tar = startTar(directory, options.signal);
-  const fed = pipeline(
+  const piped = pipeline(
     createReadStream(archive, { highWaterMark: READ_BYTES }),
-    (source: AsyncIterable<Buffer>) => count(source, options.onBytes),
+    (source: AsyncIterable<Buffer>) => reportProgress(source, options.onBytes),
     (source: AsyncIterable<Buffer>) => decompress(source, (found) => (compression = found)),
-    (source: AsyncIterable<Buffer>) => measure(source, hash, compressedBytes, options.limits),
-    (source: AsyncIterable<Buffer>) => rewriteLayer(source, options.limits, facts),
+    (source: AsyncIterable<Buffer>) => hashAndCheckRatio(source, hash, compressedBytes, options.limits),
+    (source: AsyncIterable<Buffer>) => rewriteLayer(source, options.limits, info),
     tar.stdin,
     { signal: options.signal },
   );
-  const [feeding, ending] = await Promise.allSettled([fed.finally(() => tar.stdin.destroy()), tar.ended]);
+  const [pipeResult, exitResult] = await Promise.allSettled([piped.finally(() => tar.stdin.destroy()), tar.exited]);
   options.signal.throwIfAborted();
-  if (feeding.status === 'rejected' && feeding.reason instanceof RucheError) throw feeding.reason;
-  if (ending.status === 'rejected') throw ending.reason;
-  if (feeding.status === 'rejected') throw unreadable(feeding.reason);
-  return { ...facts, compression, diffId: `sha256:${hash.digest('hex')}` as Digest };
+  if (pipeResult.status === 'rejected' && pipeResult.reason instanceof RucheError) throw pipeResult.reason;
+  if (exitResult.status === 'rejected') throw exitResult.reason;
+  if (pipeResult.status === 'rejected') throw streamError(pipeResult.reason);
+  return { ...info, compression, diffId: `sha256:${hash.digest('hex')}` as Digest };
 }
 
-async function* count(source: AsyncIterable<Buffer>, onBytes: UnpackOptions['onBytes']): AsyncGenerator<Buffer> {
+async function* reportProgress(
+  source: AsyncIterable<Buffer>,
+  onBytes: UnpackOptions['onBytes'],
+): AsyncGenerator<Buffer> {
   let sizeBytes = 0;
-  for await (const piece of source) {
-    sizeBytes += piece.length;
+  for await (const chunk of source) {
+    sizeBytes += chunk.length;
     onBytes?.(sizeBytes);
-    yield piece;
+    yield chunk;
   }
 }
 
-async function* measure(
+async function* hashAndCheckRatio(
   source: AsyncIterable<Buffer>,
   hash: { update(bytes: Buffer): unknown },
   compressedBytes: number,
   limits: LayerLimits,
 ): AsyncGenerator<Buffer> {
   let sizeBytes = 0;
-  for await (const piece of source) {
-    sizeBytes += piece.length;
-    if (sizeBytes > limits.ratioFromBytes && sizeBytes > compressedBytes * limits.maxRatio) {
-      throw imageError('image-layer-too-large', { what: 'bytes for each compressed one', limit: limits.maxRatio });
+  for await (const chunk of source) {
+    sizeBytes += chunk.length;
+    if (sizeBytes > limits.ratioThresholdBytes && sizeBytes > compressedBytes * limits.maxRatio) {
+      throw imageError('image-layer-too-large', { what: 'bytes per compressed byte', limit: limits.maxRatio });
     }
-    hash.update(piece);
-    yield piece;
+    hash.update(chunk);
+    yield chunk;
   }
 }
 
 interface TarProcess {
   readonly stdin: Writable;
-  readonly ended: Promise<void>;
+  readonly exited: Promise<void>;
 }
 
 function startTar(directory: string, signal: AbortSignal): TarProcess {
   const options = ['--numeric-owner', '--xattrs', '--xattrs-include=*', '--warning=no-timestamp', '-xpf', '-'];
-  // The mask decides the mode of directories that the archive doesn't mention; the environment's TAR_OPTIONS must not reach tar.
+  // The umask sets the mode of directories that have no archive entry. The environment is replaced so that tar ignores
+  // TAR_OPTIONS.
   const child = spawn('/bin/sh', ['-c', 'umask 022 && exec tar "$@"', 'tar', '-C', directory, ...options], {
     stdio: ['pipe', 'ignore', 'pipe'],
     env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C.UTF-8' },
     signal,
   });
-  const ended = waitForExit(child, MAX_TAR_MESSAGE_CHARACTERS).then((status) => {
-    if (status.code !== 0) throw tarFailed(describeExit(status), directory);
+  const exited = waitForExit(child, MAX_TAR_MESSAGE_CHARACTERS).then((status) => {
+    if (status.code !== 0) throw tarError(describeExit(status), directory);
   });
-  return { stdin: child.stdin, ended };
+  return { stdin: child.stdin, exited };
 }
 
-function tarFailed(why: string, directory: string): RucheError {
-  if (/No space left on device|Disk quota exceeded|Wrote only \d+ of \d+ bytes/.test(why))
+function tarError(reason: string, directory: string): RucheError {
+  if (/No space left on device|Disk quota exceeded|Wrote only \d+ of \d+ bytes/.test(reason))
     return imageError('image-disk-full', { directory });
-  return imageError('image-layer-unpack-failed', { why });
+  return imageError('image-layer-unpack-failed', { reason });
 }
 
-/** A stream's own error: broken gzip or zstd data, or an unreadable file. */
-function unreadable(cause: unknown): RucheError {
-  const why = cause instanceof Error ? cause.message : String(cause);
-  return embeddedError('image-archive-invalid', { why, cause });
+/** Wraps a stream error, such as corrupt gzip or zstd data or an unreadable file. */
+function streamError(cause: unknown): RucheError {
+  const reason = cause instanceof Error ? cause.message : String(cause);
+  return embeddedError('image-archive-invalid', { reason, cause });
 }

@@ -4,31 +4,32 @@ import { decompress } from '../layers/decompress.ts';
 import type { BlobStore, SpooledFile } from '../store/blobs.ts';
 import { readTar } from '../tar/reader.ts';
 
-/** An archive of images has a few files per layer; a hundred images of a hundred layers fit. */
+/** An image archive has a few files per layer. This limit allows 100 images with 100 layers each. */
 const MAX_FILES = 50_000;
-/** A link in an archive of old leads to a layer's file at once. */
+/** Links in legacy archives point directly to a layer file, so a small limit is enough. */
 const MAX_LINK_HOPS = 8;
 
 /**
- * The files of a `docker save` archive, written below the store under names of our own: the archive's names are keys in memory and
- * never paths on disk.
+ * The files of a `docker save` archive, spooled to the store under generated names.
+ *
+ * Entry names from the archive are used only as in-memory keys, never as paths on disk.
  */
 export class ArchiveFiles {
   readonly #files = new Map<string, SpooledFile>();
   readonly #links = new Map<string, string>();
 
-  /** Reads the whole archive, plain or compressed. The caller closes what it got. */
+  /** Spools the entire archive, which may be compressed. The caller must close the result. */
   static async spool(source: AsyncIterable<Buffer>, blobs: BlobStore, signal: AbortSignal): Promise<ArchiveFiles> {
     const archive = new ArchiveFiles();
     try {
       for await (const { header, body } of readTar(decompress(source))) {
         signal.throwIfAborted();
-        const name = normal(header.name);
+        const name = normalizePath(header.name);
         if (archive.#files.size + archive.#links.size >= MAX_FILES) {
-          throw embeddedError('image-archive-invalid', { why: `it has more than ${MAX_FILES} files` });
+          throw embeddedError('image-archive-invalid', { reason: `it has more than ${MAX_FILES} files` });
         }
-        if (header.kind === 'symlink') archive.#links.set(name, normal(`${name}/../${header.linkName}`));
-        if (header.kind === 'hardLink') archive.#links.set(name, normal(header.linkName));
+        if (header.kind === 'symlink') archive.#links.set(name, normalizePath(`${name}/../${header.linkName}`));
+        if (header.kind === 'hardLink') archive.#links.set(name, normalizePath(header.linkName));
         if (header.kind === 'file') await archive.#add(name, await blobs.spool(body(), { signal }));
       }
       return archive;
@@ -38,9 +39,9 @@ export class ArchiveFiles {
     }
   }
 
-  /** A file by its name in the archive, through links. */
+  /** Looks up a file by its name in the archive, following links. */
   find(name: string): SpooledFile | undefined {
-    let current = normal(name);
+    let current = normalizePath(name);
     for (let hop = 0; hop < MAX_LINK_HOPS; hop++) {
       const target = this.#links.get(current);
       if (target === undefined) return this.#files.get(current);
@@ -52,23 +53,23 @@ export class ArchiveFiles {
   require(name: string): SpooledFile {
     const file = this.find(name);
     if (file === undefined)
-      throw embeddedError('image-archive-invalid', { why: `${JSON.stringify(name)} is not in it` });
+      throw embeddedError('image-archive-invalid', { reason: `it does not contain ${JSON.stringify(name)}` });
     return file;
   }
 
-  /** Removes what is left of the files. */
+  /** Deletes the spooled files that still exist. */
   async close(): Promise<void> {
     for (const { path } of this.#files.values()) await rm(path, { force: true });
   }
 
   async #add(name: string, file: SpooledFile): Promise<void> {
-    const before = this.#files.get(name);
-    if (before !== undefined) await rm(before.path, { force: true });
+    const existing = this.#files.get(name);
+    if (existing !== undefined) await rm(existing.path, { force: true });
     this.#files.set(name, file);
   }
 }
 
-function normal(name: string): string {
+function normalizePath(name: string): string {
   const parts: string[] = [];
   for (const part of name.split('/')) {
     if (part === '..') parts.pop();

@@ -1,45 +1,47 @@
-import { type Digest, digestOf, hexOf } from '../digest.ts';
+import { computeDigest, type Digest, digestHex } from '../digest.ts';
 import { MEDIA_TYPES } from '../documents/manifest.ts';
 import { canonicalName, familiarName, type Reference } from '../reference.ts';
 import { END_OF_ARCHIVE, encodeHeader, padding } from '../tar/encode.ts';
 import { BARE_HEADER } from '../tar/header.ts';
 
-/** What an archive has under its digest; read when its turn comes. */
+/** A blob to write to an archive under its digest. Its content is read lazily. */
 export interface ArchiveBlob {
   readonly digest: Digest;
   readonly sizeBytes: number;
-  /** As the manifest has it. */
+  /** The media type to list in the manifest. */
   readonly mediaType: string;
   readonly read: () => AsyncIterable<Buffer>;
 }
 
-/** An image as an archive has it; the digest of its configuration is its id. */
+/** An image to write to an archive. The digest of its config is the image ID. */
 export interface ArchiveImage {
   readonly config: ArchiveBlob;
   readonly names: readonly Reference[];
   readonly layers: readonly ArchiveBlob[];
 }
 
-/** An archive that `docker load` reads, of any age: an OCI image layout with Docker's manifest.json beside it. */
+/**
+ * Writes an OCI image layout plus Docker's manifest.json, so that any version of `docker load` can read the archive.
+ */
 export async function* writeArchive(images: readonly ArchiveImage[]): AsyncGenerator<Buffer> {
   const written = new Set<Digest>();
-  const manifests = images.map(manifestOf);
+  const manifests = images.map(encodeManifest);
   for (const blob of images.flatMap(({ config, layers }) => [config, ...layers])) {
     if (written.has(blob.digest)) continue;
     written.add(blob.digest);
-    yield encodeHeader({ ...BARE_HEADER, name: blobName(blob.digest), sizeBytes: blob.sizeBytes });
+    yield encodeHeader({ ...BARE_HEADER, name: blobPath(blob.digest), sizeBytes: blob.sizeBytes });
     yield* blob.read();
     yield padding(blob.sizeBytes);
   }
-  for (const manifest of manifests) yield* file(blobName(digestOf(manifest)), manifest);
-  yield* file('oci-layout', json({ imageLayoutVersion: '1.0.0' }));
+  for (const manifest of manifests) yield* fileEntry(blobPath(computeDigest(manifest)), manifest);
+  yield* fileEntry('oci-layout', json({ imageLayoutVersion: '1.0.0' }));
   const entries = images.flatMap(({ names }, at) => indexEntries(names, manifests[at] ?? Buffer.alloc(0)));
-  yield* file('index.json', json({ schemaVersion: 2, mediaType: MEDIA_TYPES.ociIndex, manifests: entries }));
-  yield* file('manifest.json', json(images.map(dockerEntry)));
+  yield* fileEntry('index.json', json({ schemaVersion: 2, mediaType: MEDIA_TYPES.ociIndex, manifests: entries }));
+  yield* fileEntry('manifest.json', json(images.map(dockerEntry)));
   yield END_OF_ARCHIVE;
 }
 
-function manifestOf({ config, layers }: ArchiveImage): Buffer {
+function encodeManifest({ config, layers }: ArchiveImage): Buffer {
   const descriptor = ({ mediaType, digest, sizeBytes: size }: ArchiveBlob) => ({ mediaType, digest, size });
   return json({
     schemaVersion: 2,
@@ -50,7 +52,7 @@ function manifestOf({ config, layers }: ArchiveImage): Buffer {
 }
 
 function indexEntries(names: readonly Reference[], manifest: Buffer): object[] {
-  const descriptor = { mediaType: MEDIA_TYPES.ociManifest, digest: digestOf(manifest), size: manifest.length };
+  const descriptor = { mediaType: MEDIA_TYPES.ociManifest, digest: computeDigest(manifest), size: manifest.length };
   if (names.length === 0) return [descriptor];
   return names.map((name) => ({
     ...descriptor,
@@ -60,22 +62,22 @@ function indexEntries(names: readonly Reference[], manifest: Buffer): object[] {
 
 function dockerEntry({ config, names, layers }: ArchiveImage): object {
   return {
-    Config: blobName(config.digest),
+    Config: blobPath(config.digest),
     RepoTags: names.map(familiarName),
-    Layers: layers.map(({ digest }) => blobName(digest)),
+    Layers: layers.map(({ digest }) => blobPath(digest)),
   };
 }
 
-/** A whole file of an archive. */
-export function* file(name: string, bytes: Buffer): Generator<Buffer> {
+/** Yields the tar header, content and padding of one file. */
+export function* fileEntry(name: string, bytes: Buffer): Generator<Buffer> {
   yield encodeHeader({ ...BARE_HEADER, name, sizeBytes: bytes.length });
   yield bytes;
   yield padding(bytes.length);
 }
 
-/** Where an archive has what has this digest. */
-export function blobName(digest: Digest): string {
-  return `blobs/sha256/${hexOf(digest)}`;
+/** Returns the path of a blob within an archive. */
+export function blobPath(digest: Digest): string {
+  return `blobs/sha256/${digestHex(digest)}`;
 }
 
 function json(value: unknown): Buffer {

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { applyChanges } from './changes.ts';
 
-/** A variable in braces, as Dockerfiles have them. */
+/** Formats a Dockerfile variable reference in braces. */
 const braced = (inside: string) => `$\{${inside}}`;
 const apply = (...changes: string[]) => applyChanges({}, changes);
 
-describe('instructions of docker import -c', () => {
+describe('docker import -c instructions', () => {
   test.each<[string, object]>([
     ['CMD ["sh", "-c", "echo hi"]', { Cmd: ['sh', '-c', 'echo hi'] }],
     ['cmd echo hi', { Cmd: ['/bin/sh', '-c', 'echo hi'] }],
@@ -36,7 +36,7 @@ describe('instructions of docker import -c', () => {
     expect(apply(change)).toEqual(config);
   });
 
-  test('build on those before, with variables', () => {
+  test('apply in order and expand variables set by earlier instructions', () => {
     const changes = [
       'ENV BASE=/srv A=1',
       `ENV A=2 B=${braced('BASE')}/x`,
@@ -69,7 +69,7 @@ describe('instructions of docker import -c', () => {
     ['HEALTHCHECK --every=5s CMD x', 'Unknown flag: every'],
     ['HEALTHCHECK --interval=soon CMD x', 'invalid duration "soon"'],
     ['HEALTHCHECK curl', 'Unknown type "curl" in HEALTHCHECK (try CMD)'],
-  ])('%s is refused', (change, message) => {
+  ])('%s is rejected', (change, message) => {
     expect(() => apply(change)).toThrowError(
       expect.objectContaining({ code: 'image-change-invalid', message: expect.stringContaining(message) }),
     );

@@ -4,39 +4,46 @@ import { imageError } from '../errors.ts';
 import { parseHealthcheck } from './healthcheck.ts';
 import { expand, splitWords, type Variables } from './shell-words.ts';
 
-/** A port published by EXPOSE: one, or a range of at most the ports that there are. */
+/** Matches an EXPOSE argument: a port or port range with an optional protocol. */
 const PORT = /^(\d{1,5})(?:-(\d{1,5}))?(?:\/(tcp|udp|sctp))?$/i;
 
 interface Instruction {
-  readonly rest: string;
+  readonly args: string;
   readonly config: RunConfig;
   readonly variables: Variables;
 }
 
 type Apply = (instruction: Instruction) => Partial<RunConfig>;
 
-/** The instructions that `docker import -c` takes. */
+/** The instructions that `docker import -c` accepts. */
 const INSTRUCTIONS: Readonly<Record<string, Apply>> = {
-  CMD: ({ rest }) => ({ Cmd: command(rest) }),
-  ENTRYPOINT: ({ rest }) => ({ Entrypoint: command(rest) }),
-  ENV: ({ rest, config, variables }) => ({ Env: mergeEnvironment(config.Env ?? [], pairs(rest, variables, 'ENV')) }),
-  EXPOSE: ({ rest, config, variables }) => ({
-    ExposedPorts: { ...config.ExposedPorts, ...setOf(splitWords(rest, variables).flatMap(ports)) },
+  CMD: ({ args }) => ({ Cmd: parseCommand(args) }),
+  ENTRYPOINT: ({ args }) => ({ Entrypoint: parseCommand(args) }),
+  ENV: ({ args, config, variables }) => ({
+    Env: mergeEnvironment(config.Env ?? [], parsePairs(args, variables, 'ENV')),
   }),
-  HEALTHCHECK: ({ rest }) => ({ Healthcheck: parseHealthcheck(rest) }),
-  LABEL: ({ rest, config, variables }) => ({
-    Labels: { ...config.Labels, ...Object.fromEntries(pairs(rest, variables, 'LABEL')) },
+  EXPOSE: ({ args, config, variables }) => ({
+    ExposedPorts: { ...config.ExposedPorts, ...toKeySet(splitWords(args, variables).flatMap(parsePorts)) },
   }),
-  ONBUILD: ({ rest, config }) => ({ OnBuild: [...(config.OnBuild ?? []), trigger(rest)] }),
-  STOPSIGNAL: ({ rest, variables }) => ({ StopSignal: signalName(expand(rest, variables)) }),
-  USER: ({ rest, variables }) => ({ User: expand(rest, variables) }),
-  VOLUME: ({ rest, config, variables }) => ({
-    Volumes: { ...config.Volumes, ...setOf(jsonList(rest) ?? splitWords(rest, variables)) },
+  HEALTHCHECK: ({ args }) => ({ Healthcheck: parseHealthcheck(args) }),
+  LABEL: ({ args, config, variables }) => ({
+    Labels: { ...config.Labels, ...Object.fromEntries(parsePairs(args, variables, 'LABEL')) },
   }),
-  WORKDIR: ({ rest, config, variables }) => ({ WorkingDir: joined(config.WorkingDir ?? '/', expand(rest, variables)) }),
+  ONBUILD: ({ args, config }) => ({ OnBuild: [...(config.OnBuild ?? []), validateTrigger(args)] }),
+  STOPSIGNAL: ({ args, variables }) => ({ StopSignal: validateSignal(expand(args, variables)) }),
+  USER: ({ args, variables }) => ({ User: expand(args, variables) }),
+  VOLUME: ({ args, config, variables }) => ({
+    Volumes: { ...config.Volumes, ...toKeySet(parseJsonList(args) ?? splitWords(args, variables)) },
+  }),
+  WORKDIR: ({ args, config, variables }) => ({
+    WorkingDir: resolvePath(config.WorkingDir ?? '/', expand(args, variables)),
+  }),
 };
 
-/** Applies Dockerfile instructions, one per text, in order. Source: Dockerfile reference; texts as Docker's. */
+/**
+ * Applies Dockerfile instructions in order, one per line. The syntax follows the Dockerfile reference, and errors match
+ * Docker's.
+ */
 export function applyChanges(config: RunConfig, changes: readonly string[]): RunConfig {
   return changes.flatMap((change) => change.split('\n')).reduce(applyChange, config);
 }
@@ -44,78 +51,78 @@ export function applyChanges(config: RunConfig, changes: readonly string[]): Run
 function applyChange(config: RunConfig, line: string): RunConfig {
   const text = line.trim();
   if (text === '' || text.startsWith('#')) return config;
-  const [, name = '', rest = ''] = /^(\S+)\s*(.*)$/s.exec(text) ?? [];
+  const [, name = '', args = ''] = /^(\S+)\s*(.*)$/s.exec(text) ?? [];
   const apply = INSTRUCTIONS[name.toUpperCase()];
-  if (apply === undefined) throw refused(`${name.toLowerCase()} is not a valid change command`);
-  if (rest === '') throw refused(`${name.toUpperCase()} requires at least one argument`);
+  if (apply === undefined) throw invalidChange(`${name.toLowerCase()} is not a valid change command`);
+  if (args === '') throw invalidChange(`${name.toUpperCase()} requires at least one argument`);
   const variables = new Map((config.Env ?? []).map((entry) => split(entry)));
   try {
-    return { ...config, ...apply({ rest, config, variables }) };
+    return { ...config, ...apply({ args, config, variables }) };
   } catch (error) {
-    throw error instanceof RucheError ? error : refused(`${name.toUpperCase()}: ${messageOf(error)}`);
+    throw error instanceof RucheError ? error : invalidChange(`${name.toUpperCase()}: ${messageOf(error)}`);
   }
 }
 
-/** A list in JSON is run as it is, anything else by a shell. */
-function command(rest: string): readonly string[] {
-  return jsonList(rest) ?? ['/bin/sh', '-c', rest];
+/** Parses a command. A JSON array is the exec form, and anything else is the shell form. */
+function parseCommand(args: string): readonly string[] {
+  return parseJsonList(args) ?? ['/bin/sh', '-c', args];
 }
 
-function jsonList(rest: string): readonly string[] | undefined {
-  if (!rest.startsWith('[')) return undefined;
+function parseJsonList(args: string): readonly string[] | undefined {
+  if (!args.startsWith('[')) return undefined;
   try {
-    const list: unknown = JSON.parse(rest);
+    const list: unknown = JSON.parse(args);
     return Array.isArray(list) && list.every((item) => typeof item === 'string') ? list : undefined;
   } catch {
-    // Docker too takes a broken list for shell words.
+    // Docker also treats invalid JSON as the shell form.
     return undefined;
   }
 }
 
-/** `A=b C="d e"`, or the old form `A the rest of the line`. */
-function pairs(rest: string, variables: Variables, name: string): Array<[string, string]> {
-  const first = /^\S+/.exec(rest)?.[0] ?? '';
+/** Parses `A=b C="d e"` or the legacy form `A the rest of the line`. */
+function parsePairs(args: string, variables: Variables, name: string): Array<[string, string]> {
+  const first = /^\S+/.exec(args)?.[0] ?? '';
   if (!first.includes('=')) {
-    const value = rest.slice(first.length).trim();
-    if (value === '') throw refused(`${name} must have two arguments`);
+    const value = args.slice(first.length).trim();
+    if (value === '') throw invalidChange(`${name} must have two arguments`);
     return [[first, expand(value, variables)]];
   }
-  return splitWords(rest, variables).map((word) => {
+  return splitWords(args, variables).map((word) => {
     if (!word.includes('='))
-      throw refused(`Syntax error - can't find = in ${JSON.stringify(word)}. Must be of the form: name=value`);
+      throw invalidChange(`Syntax error - can't find = in ${JSON.stringify(word)}. Must be of the form: name=value`);
     const [key, value] = split(word);
-    if (key === '') throw refused(`${name} names can not be blank`);
+    if (key === '') throw invalidChange(`${name} names can not be blank`);
     return [key, value];
   });
 }
 
-function mergeEnvironment(before: readonly string[], added: ReadonlyArray<readonly [string, string]>): string[] {
-  const merged = new Map([...before.map((entry) => split(entry)), ...added]);
+function mergeEnvironment(existing: readonly string[], added: ReadonlyArray<readonly [string, string]>): string[] {
+  const merged = new Map([...existing.map((entry) => split(entry)), ...added]);
   return [...merged].map(([name, value]) => `${name}=${value}`);
 }
 
-function ports(word: string): string[] {
+function parsePorts(word: string): string[] {
   const [, from = '', to = from, protocol = 'tcp'] = PORT.exec(word) ?? [];
   const first = Number(from);
   const last = Number(to);
-  if (from === '' || first < 1 || last > 65_535 || last < first) throw refused(`invalid containerPort: ${word}`);
+  if (from === '' || first < 1 || last > 65_535 || last < first) throw invalidChange(`invalid containerPort: ${word}`);
   return Array.from({ length: last - first + 1 }, (_, at) => `${first + at}/${protocol.toLowerCase()}`);
 }
 
-function trigger(rest: string): string {
-  const word = /^\S+/.exec(rest)?.[0].toUpperCase() ?? '';
-  if (word === 'ONBUILD') throw refused("Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
-  if (word === 'FROM' || word === 'MAINTAINER') throw refused(`${word} isn't allowed as an ONBUILD trigger`);
-  return rest;
+function validateTrigger(args: string): string {
+  const word = /^\S+/.exec(args)?.[0].toUpperCase() ?? '';
+  if (word === 'ONBUILD') throw invalidChange("Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
+  if (word === 'FROM' || word === 'MAINTAINER') throw invalidChange(`${word} isn't allowed as an ONBUILD trigger`);
+  return args;
 }
 
-function signalName(text: string): string {
+function validateSignal(text: string): string {
   if (/^\d{1,2}$/.test(text) || /^(SIG)?[A-Z][A-Z0-9]*([+-]\d{1,2})?$/i.test(text)) return text;
-  throw refused(`Invalid signal: ${text}`);
+  throw invalidChange(`Invalid signal: ${text}`);
 }
 
-/** An absolute path without `.` and `..`; a relative one goes on from the directory before. */
-function joined(base: string, path: string): string {
+/** Resolves `path` against `base` and returns an absolute path without `.` or `..`. */
+function resolvePath(base: string, path: string): string {
   const parts: string[] = [];
   for (const part of (path.startsWith('/') ? path : `${base}/${path}`).split('/')) {
     if (part === '..') parts.pop();
@@ -124,7 +131,7 @@ function joined(base: string, path: string): string {
   return `/${parts.join('/')}`;
 }
 
-function setOf(names: readonly string[]): Record<string, unknown> {
+function toKeySet(names: readonly string[]): Record<string, unknown> {
   return Object.fromEntries(names.map((name) => [name, {}]));
 }
 
@@ -133,6 +140,6 @@ function split(entry: string): [string, string] {
   return equals === -1 ? [entry, ''] : [entry.slice(0, equals), entry.slice(equals + 1)];
 }
 
-function refused(text: string): RucheError {
+function invalidChange(text: string): RucheError {
   return imageError('image-change-invalid', { text });
 }

@@ -9,27 +9,27 @@ const DURATIONS: Readonly<Record<string, 'Interval' | 'Timeout' | 'StartPeriod' 
   'start-period': 'StartPeriod',
   'start-interval': 'StartInterval',
 };
-/** Docker refuses shorter ones. */
+/** Docker rejects durations shorter than 1 ms. */
 const MIN_NANOSECONDS = 1_000_000;
 
-/** Reads `NONE` or `[--interval=30s …] CMD command`. Source: Dockerfile reference, HEALTHCHECK. */
-export function parseHealthcheck(rest: string): Healthcheck {
+/** Parses `NONE` or `[--interval=30s …] CMD command`, as described under HEALTHCHECK in the Dockerfile reference. */
+export function parseHealthcheck(args: string): Healthcheck {
   const options: Record<string, number> = {};
-  let left = rest;
-  for (let match = OPTION.exec(left); match !== null; match = OPTION.exec(left)) {
-    const [whole, name = '', value = ''] = match;
+  let remaining = args;
+  for (let match = OPTION.exec(remaining); match !== null; match = OPTION.exec(remaining)) {
+    const [matched, name = '', value = ''] = match;
     const [field, number] = parseOption(name, value);
     options[field] = number;
-    left = left.slice(whole.length);
+    remaining = remaining.slice(matched.length);
   }
-  const [, kind = '', command = ''] = /^(\S+)\s*(.*)$/s.exec(left) ?? [];
+  const [, kind = '', command = ''] = /^(\S+)\s*(.*)$/s.exec(remaining) ?? [];
   if (kind.toUpperCase() === 'NONE') {
     if (command !== '' || Object.keys(options).length > 0) throw new Error('HEALTHCHECK NONE takes no arguments');
     return { Test: ['NONE'] };
   }
   if (kind.toUpperCase() !== 'CMD') throw new Error(`Unknown type ${JSON.stringify(kind)} in HEALTHCHECK (try CMD)`);
   if (command === '') throw new Error('Missing command after HEALTHCHECK CMD');
-  return { Test: testOf(command), ...options };
+  return { Test: parseTest(command), ...options };
 }
 
 const OPTION = /^--([a-z-]+)=(\S+)\s+/;
@@ -48,10 +48,10 @@ function parseOption(name: string, value: string): [string, number] {
   return [field, nanoseconds];
 }
 
-function testOf(command: string): readonly string[] {
+function parseTest(command: string): readonly string[] {
   if (!command.startsWith('[')) return ['CMD-SHELL', command];
   const list: unknown = JSON.parse(command);
   if (!Array.isArray(list) || !list.every((item) => typeof item === 'string'))
-    throw new Error('CMD takes a list of texts');
+    throw new Error('CMD must be an array of strings');
   return ['CMD', ...list];
 }

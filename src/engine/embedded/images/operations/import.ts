@@ -1,19 +1,19 @@
 import { rm } from 'node:fs/promises';
 import type { Clock } from '../../../../base/index.ts';
-import { type Digest, digestOf } from '../digest.ts';
+import { computeDigest, type Digest } from '../digest.ts';
 import { encodeImageConfig, type ImageConfig } from '../documents/image-config.ts';
 import type { Platform } from '../documents/platform.ts';
 import type { Reference } from '../reference.ts';
-import type { Content } from '../store/content.ts';
+import type { ContentStore } from '../store/content.ts';
 import type { Lease } from '../store/lease.ts';
 import { applyChanges } from './changes.ts';
 import { withNamedImage } from './find.ts';
 
 export interface ImportRequest {
-  /** An archive of a root file system, plain, gzip or zstd. */
+  /** A tar archive of a root file system: uncompressed, gzip or zstd. */
   readonly source: AsyncIterable<Buffer>;
   readonly name: Reference | undefined;
-  /** Dockerfile instructions: `CMD ["sh"]`. */
+  /** Dockerfile instructions, such as `CMD ["sh"]`. */
   readonly changes: readonly string[];
   readonly message: string | undefined;
   readonly platform: Platform;
@@ -21,9 +21,9 @@ export interface ImportRequest {
   readonly signal: AbortSignal;
 }
 
-/** Makes an image of one layer. Source of the configuration's form: what `docker import` makes. */
-export async function importImage(content: Content, request: ImportRequest): Promise<Digest> {
-  // Before the first byte is read: a wrong instruction must not cost an upload.
+/** Creates a single-layer image. Its config has the same form as one created by `docker import`. */
+export async function importImage(content: ContentStore, request: ImportRequest): Promise<Digest> {
+  // Parse the instructions first, so that an invalid one fails before the archive is uploaded.
   const run = applyChanges({}, request.changes);
   const lease = content.lease();
   try {
@@ -41,7 +41,7 @@ export async function importImage(content: Content, request: ImportRequest): Pro
       diffIds: [diffId],
       history: [{ created, comment, isEmptyLayer: false }],
     };
-    const id = await content.blobs.put(pinned(encodeImageConfig(config), lease));
+    const id = await content.blobs.put(pinBytes(encodeImageConfig(config), lease));
     const names = request.name === undefined ? [] : [request.name];
     await content.addImage(id, (state) => withNamedImage(state, id, names, created));
     return id;
@@ -50,12 +50,12 @@ export async function importImage(content: Content, request: ImportRequest): Pro
   }
 }
 
-async function importLayer(content: Content, request: ImportRequest, lease: Lease): Promise<Digest> {
+async function importLayer(content: ContentStore, request: ImportRequest, lease: Lease): Promise<Digest> {
   const { signal } = request;
   const file = await content.blobs.spool(request.source, { signal });
   try {
     lease.pin(file.digest);
-    await content.blobs.adopt(file.path, file.digest, file.sizeBytes);
+    await content.blobs.commit(file.path, file.digest, file.sizeBytes);
   } finally {
     await rm(file.path, { force: true });
   }
@@ -65,7 +65,7 @@ async function importLayer(content: Content, request: ImportRequest, lease: Leas
   );
 }
 
-function pinned(bytes: Buffer, lease: Lease): Buffer {
-  lease.pin(digestOf(bytes));
+function pinBytes(bytes: Buffer, lease: Lease): Buffer {
+  lease.pin(computeDigest(bytes));
   return bytes;
 }

@@ -1,8 +1,8 @@
 import { type Digest, isDigest } from '../digest.ts';
 import type { RunConfig } from '../documents/image-config.ts';
 import { familiarName, familiarRepository, type Reference } from '../reference.ts';
-import type { Content } from '../store/content.ts';
-import { namesOf } from './find.ts';
+import type { ContentStore } from '../store/content.ts';
+import { imageNames } from './find.ts';
 
 /** One item of `GET /images/json`. */
 export interface ImageSummary {
@@ -10,7 +10,7 @@ export interface ImageSummary {
   readonly ParentId: string;
   readonly RepoTags: readonly string[];
   readonly RepoDigests: readonly string[];
-  /** Unix seconds. */
+  /** Unix time in seconds. */
   readonly Created: number;
   readonly Size: number;
   readonly SharedSize: number;
@@ -18,7 +18,7 @@ export interface ImageSummary {
   readonly Containers: number;
 }
 
-/** The answer of `GET /images/{name}/json`. */
+/** The response body of `GET /images/{name}/json`. */
 export interface ImageInspect {
   readonly Id: string;
   readonly RepoTags: readonly string[];
@@ -39,7 +39,10 @@ export interface ImageInspect {
   readonly Metadata: { readonly LastTagTime: string };
 }
 
-/** Fields that templates of `docker inspect -f` reach for are there even when the image says nothing. */
+/**
+ * These fields are null rather than absent when the image does not set them, because `docker inspect -f` templates
+ * reference them.
+ */
 export type InspectedConfig = Omit<RunConfig, 'Env' | 'Cmd' | 'Entrypoint' | 'Volumes' | 'Labels' | 'OnBuild'> & {
   readonly Env: RunConfig['Env'] | null;
   readonly Cmd: RunConfig['Cmd'] | null;
@@ -49,10 +52,10 @@ export type InspectedConfig = Omit<RunConfig, 'Env' | 'Cmd' | 'Entrypoint' | 'Vo
   readonly OnBuild: RunConfig['OnBuild'] | null;
 };
 
-/** One item of `GET /images/{name}/history`, the newest first. */
+/** One item of `GET /images/{name}/history`. Items are listed newest first. */
 export interface HistoryItem {
   readonly Id: string;
-  /** Unix seconds. */
+  /** Unix time in seconds. */
   readonly Created: number;
   readonly CreatedBy: string;
   readonly Tags: readonly string[] | null;
@@ -60,11 +63,11 @@ export interface HistoryItem {
   readonly Comment: string;
 }
 
-/** What Go's clients read as "never". */
+/** Go's zero time, which clients interpret as "never". */
 const ZERO_TIME = '0001-01-01T00:00:00Z';
 
-/** An image as a list shows it, with the names that its filter let through. */
-export function summaryOf(content: Content, id: Digest, names: ReturnType<typeof namesOf>): ImageSummary {
+/** Builds the image list entry for an image. `names` are the names that matched the list filters. */
+export function toImageSummary(content: ContentStore, id: Digest, names: ReturnType<typeof imageNames>): ImageSummary {
   const config = content.config(id);
   return {
     Id: id,
@@ -72,16 +75,16 @@ export function summaryOf(content: Content, id: Digest, names: ReturnType<typeof
     RepoTags: names.tags.map(familiarName),
     RepoDigests: names.digests.map(digestName),
     Created: createdSeconds(config.created),
-    Size: sizeOf(content, id),
+    Size: imageSize(content, id),
     SharedSize: -1,
     Labels: config.run.Labels ?? null,
     Containers: -1,
   };
 }
 
-export function inspectionOf(content: Content, id: Digest): ImageInspect {
+export function toImageInspect(content: ContentStore, id: Digest): ImageInspect {
   const config = content.config(id);
-  const names = namesOf(content.state, id);
+  const names = imageNames(content.state, id);
   return {
     Id: id,
     RepoTags: names.tags.map(familiarName),
@@ -96,15 +99,15 @@ export function inspectionOf(content: Content, id: Digest): ImageInspect {
     ...(config.variant === undefined ? {} : { Variant: config.variant }),
     Os: config.os,
     ...(config.osVersion === undefined ? {} : { OsVersion: config.osVersion }),
-    Size: sizeOf(content, id),
-    GraphDriver: graphDriverOf(content, id),
+    Size: imageSize(content, id),
+    GraphDriver: toGraphDriver(content, id),
     RootFS: { Type: 'layers', ...(config.diffIds.length === 0 ? {} : { Layers: config.diffIds }) },
     Metadata: { LastTagTime: content.state.images.get(id)?.taggedAt ?? ZERO_TIME },
   };
 }
 
-/** How the image came to be: the configuration's history joined with the sizes of its layers. */
-export function historyOf(content: Content, id: Digest): HistoryItem[] {
+/** Builds the image history from the config's history entries and the layer sizes. */
+export function toImageHistory(content: ContentStore, id: Digest): HistoryItem[] {
   const config = content.config(id);
   const sizes = config.diffIds.map((diffId) => content.layer(diffId).sizeBytes);
   let layer = 0;
@@ -117,21 +120,21 @@ export function historyOf(content: Content, id: Digest): HistoryItem[] {
     Comment: entry.comment ?? '',
   }));
   const [top, ...older] = items.toReversed();
-  const tags = namesOf(content.state, id).tags.map(familiarName);
+  const tags = imageNames(content.state, id).tags.map(familiarName);
   return top === undefined ? [] : [{ ...top, Id: id, Tags: tags.length === 0 ? null : tags }, ...older];
 }
 
-/** Bytes of the files of all layers. */
-export function sizeOf(content: Content, id: Digest): number {
+/** Returns the total size of the files in all of the image's layers, in bytes. */
+export function imageSize(content: ContentStore, id: Digest): number {
   return content.config(id).diffIds.reduce((sum, diffId) => sum + content.layer(diffId).sizeBytes, 0);
 }
 
-/** `busybox@sha256:…`: how repository digests are written. */
+/** Formats a repository digest, such as `busybox@sha256:…`. */
 export function digestName(name: Reference): string {
   return `${familiarRepository(name)}@${name.digest}`;
 }
 
-/** Images without a stated time count as made in 1970. */
+/** Converts a creation time to Unix seconds. Returns 0 if the image has no creation time. */
 export function createdSeconds(created: string | undefined): number {
   return created === undefined ? 0 : Math.floor(Date.parse(created) / 1000);
 }
@@ -150,29 +153,30 @@ function inspectedConfig(run: RunConfig): InspectedConfig {
   };
 }
 
-function graphDriverOf(content: Content, id: Digest): ImageInspect['GraphDriver'] {
+function toGraphDriver(content: ContentStore, id: Digest): ImageInspect['GraphDriver'] {
   const [top = '', ...lower] = content.lowerDirectories(content.config(id));
   const Data = lower.length === 0 ? { UpperDir: top } : { LowerDir: lower.join(':'), UpperDir: top };
   return { Name: 'overlay2', Data };
 }
 
-/** A part of the answer of `GET /system/df`. */
+/** The image section of the `GET /system/df` response. */
 export interface ImageUsage {
-  /** Bytes of the files of all layers, each counted once. */
+  /** Total size of all layers in bytes. Shared layers are counted once. */
   readonly LayersSize: number;
   readonly Images: readonly ImageSummary[];
 }
 
-/** Bytes of those layers of an image that others have, too. */
-export function sharedSizes(content: Content): (id: string) => number {
-  const users = new Map<Digest, number>();
+/** Returns a function that computes how many bytes of an image's layers are shared with other images. */
+export function sharedSizes(content: ContentStore): (id: string) => number {
+  const referenceCounts = new Map<Digest, number>();
   for (const [id, image] of content.state.images) {
     if (image.isRemoved === true) continue;
-    for (const diffId of new Set(content.config(id).diffIds)) users.set(diffId, (users.get(diffId) ?? 0) + 1);
+    for (const diffId of new Set(content.config(id).diffIds))
+      referenceCounts.set(diffId, (referenceCounts.get(diffId) ?? 0) + 1);
   }
   return (id) => {
     if (!isDigest(id)) return 0;
-    const shared = [...new Set(content.config(id).diffIds)].filter((diffId) => (users.get(diffId) ?? 0) > 1);
+    const shared = [...new Set(content.config(id).diffIds)].filter((diffId) => (referenceCounts.get(diffId) ?? 0) > 1);
     return shared.reduce((sum, diffId) => sum + content.layer(diffId).sizeBytes, 0);
   };
 }

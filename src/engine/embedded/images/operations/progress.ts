@@ -1,32 +1,37 @@
 import type { Clock, Instant } from '../../../../base/index.ts';
 import type { PullProgress } from '../../../port/engine.ts';
 
-/** A terminal shows no more; a large layer would otherwise send thousands of lines. */
+/**
+ * Minimum interval between progress updates. Without it, a large layer would send thousands of lines that a terminal
+ * cannot display.
+ */
 const MIN_INTERVAL_MS = 100;
 
-export type Report = (progress: PullProgress) => void;
+export type ProgressCallback = (progress: PullProgress) => void;
 
-/** Progress of one layer in Docker's words: quick counts are thinned out, the last one always comes. */
+/**
+ * Reports the progress of one layer in Docker's format. Byte counts are throttled, but the final count is always sent.
+ */
 export class LayerProgress {
   readonly #id: string;
-  readonly #report: Report;
+  readonly #report: ProgressCallback;
   readonly #clock: Clock;
-  #next: Instant = Number.NEGATIVE_INFINITY;
+  #nextReportAt: Instant = Number.NEGATIVE_INFINITY;
 
-  constructor(id: string, report: Report, clock: Clock) {
+  constructor(id: string, report: ProgressCallback, clock: Clock) {
     this.#id = id;
     this.#report = report;
     this.#clock = clock;
   }
 
-  say(status: string): void {
+  reportStatus(status: string): void {
     this.#report({ id: this.#id, status, progressDetail: {} });
   }
 
-  count(status: string, current: number, total: number): void {
+  reportBytes(status: string, current: number, total: number): void {
     const now = this.#clock.now();
-    if (now < this.#next && current < total) return;
-    this.#next = now + MIN_INTERVAL_MS;
+    if (now < this.#nextReportAt && current < total) return;
+    this.#nextReportAt = now + MIN_INTERVAL_MS;
     this.#report({ id: this.#id, status, progressDetail: { current, total } });
   }
 }

@@ -10,49 +10,49 @@ import { type FetchedManifest, RepositoryClient } from '../registry/client.ts';
 import type { Credentials } from '../registry/credentials.ts';
 import type { RegistrySettings } from '../registry/settings.ts';
 import type { HttpTransport } from '../registry/transport.ts';
-import type { Content } from '../store/content.ts';
+import type { ContentStore } from '../store/content.ts';
 import type { Lease } from '../store/lease.ts';
-import { SharedWork } from '../store/single-flight.ts';
+import { SingleFlight } from '../store/single-flight.ts';
 import { nameKey, withNamedImage } from './find.ts';
-import { LayerProgress, type Report } from './progress.ts';
+import { LayerProgress, type ProgressCallback } from './progress.ts';
 
-/** Docker's default; more at once makes no single image come faster. */
+/** Docker's default. More concurrent downloads do not speed up a single image. */
 const PARALLEL_DOWNLOADS = 3;
-/** Unpacking is bound by one core each, and by the disk. */
+/** Each unpack is limited by one CPU core and by disk throughput. */
 const PARALLEL_UNPACKS = 2;
 
 export interface PullRequest {
   readonly reference: string;
   readonly platform: Platform;
   readonly credentials: Credentials;
-  readonly onProgress: Report;
+  readonly onProgress: ProgressCallback;
   readonly signal: AbortSignal;
 }
 
-export interface RegistryParts {
+export interface RegistryDeps {
   readonly settings: RegistrySettings;
   readonly transport: HttpTransport;
   readonly clock: Clock;
 }
 
-/** What a layer's download tells to all who wait for it. */
+/** Progress that a shared layer download reports to every pull that waits for it. */
 type DownloadProgress = { readonly bytes: number } | 'verifying';
 
-/** Brings images from registries into the store. */
+/** Pulls images from registries into the store. */
 export class Puller {
-  readonly #content: Content;
-  readonly #registry: RegistryParts;
-  readonly #downloads: SharedWork<void, DownloadProgress>;
+  readonly #content: ContentStore;
+  readonly #registry: RegistryDeps;
+  readonly #downloads: SingleFlight<void, DownloadProgress>;
   readonly #downloadSlots = new Semaphore(PARALLEL_DOWNLOADS);
   readonly #unpackSlots = new Semaphore(PARALLEL_UNPACKS);
 
-  constructor(content: Content, registry: RegistryParts) {
+  constructor(content: ContentStore, registry: RegistryDeps) {
     this.#content = content;
-    this.#downloads = new SharedWork(content.turns);
+    this.#downloads = new SingleFlight(content.locks);
     this.#registry = registry;
   }
 
-  /** The id of the image, which is named and durable on return. */
+  /** Pulls an image and returns its ID. The image and its names are durable when the promise resolves. */
   async pull(request: PullRequest): Promise<Digest> {
     const reference = withDefaultTag(parseReference(request.reference));
     const lease = this.#content.lease();
@@ -67,23 +67,24 @@ export class Puller {
     const { onProgress, signal, credentials } = request;
     const { client, fetched } = await RepositoryClient.connect(reference, { ...this.#registry, credentials, signal });
     onProgress({ status: `Pulling from ${reference.path}`, id: reference.digest ?? reference.tag ?? DEFAULT_TAG });
-    const { manifest } = await imageManifest(client, fetched, request);
+    const { manifest } = await resolveImageManifest(client, fetched, request);
     lease.pin(manifest.config.digest);
     const config = await this.#fetchConfig(client, manifest.config, signal);
     if (config.diffIds.length !== manifest.layers.length) {
-      const why = `it has ${config.diffIds.length} layers, its manifest ${manifest.layers.length}`;
-      throw imageError('image-document-invalid', { where: 'the image configuration', why });
+      const reason = `it lists ${config.diffIds.length} layers, but its manifest lists ${manifest.layers.length}`;
+      throw imageError('image-document-invalid', { where: 'the image configuration', reason });
     }
     await this.#fetchLayers(client, manifest.layers, config, { lease, signal, onProgress });
     const names = [...(reference.digest === undefined ? [reference] : []), { ...reference, digest: fetched.digest }];
-    let before: Digest | undefined;
+    let previousId: Digest | undefined;
     await this.#content.addImage(manifest.config.digest, (state) => {
-      before = state.names.get(nameKey(reference));
+      previousId = state.names.get(nameKey(reference));
       return withNamedImage(state, manifest.config.digest, names);
     });
     onProgress({ status: `Digest: ${fetched.digest}` });
-    // The name decides, not what had to be fetched: layers may be here of other images.
-    const outcome = before !== manifest.config.digest ? 'Downloaded newer image' : 'Image is up to date';
+    // The status depends on whether the name changed, not on what was downloaded, because other images may already have
+    // supplied the layers.
+    const outcome = previousId !== manifest.config.digest ? 'Downloaded newer image' : 'Image is up to date';
     onProgress({ status: `Status: ${outcome} for ${familiarName(reference)}` });
     return manifest.config.digest;
   }
@@ -98,7 +99,10 @@ export class Puller {
     return config;
   }
 
-  /** All layers at once, as far as the slots go. The first failure stops the others, and all have ended on return. */
+  /**
+   * Fetches the layers concurrently, up to the slot limits. The first failure cancels the others. Settles only after
+   * all fetches have finished.
+   */
   async #fetchLayers(
     client: RepositoryClient,
     layers: readonly Descriptor[],
@@ -106,12 +110,12 @@ export class Puller {
     { lease, signal, onProgress }: { lease: Lease; signal: AbortSignal; onProgress: (progress: PullProgress) => void },
   ): Promise<void> {
     const stop = new AbortController();
-    const either = AbortSignal.any([signal, stop.signal]);
+    const combinedSignal = AbortSignal.any([signal, stop.signal]);
     const outcomes = await Promise.allSettled(
       layers.map(async (layer, at) => {
         const progress = new LayerProgress(shortId(layer.digest), onProgress, this.#registry.clock);
         try {
-          await this.#fetchLayer(client, layer, config.diffIds[at], { lease, signal: either, progress });
+          await this.#fetchLayer(client, layer, config.diffIds[at], { lease, signal: combinedSignal, progress });
         } catch (error) {
           stop.abort(error);
           throw error;
@@ -131,16 +135,16 @@ export class Puller {
   ): Promise<void> {
     lease.pin(layer.digest);
     if (diffId !== undefined) lease.pin(diffId);
-    if (diffId !== undefined && this.#content.state.layers.has(diffId)) return progress.say('Already exists');
-    progress.say('Pulling fs layer');
+    if (diffId !== undefined && this.#content.state.layers.has(diffId)) return progress.reportStatus('Already exists');
+    progress.reportStatus('Pulling fs layer');
     await this.#download(client, layer, signal, progress);
-    progress.say('Download complete');
-    const onBytes = (current: number) => progress.count('Extracting', current, layer.sizeBytes);
+    progress.reportStatus('Download complete');
+    const onBytes = (current: number) => progress.reportBytes('Extracting', current, layer.sizeBytes);
     await this.#unpackSlots.run(
       () => this.#content.ensureLayer({ blob: layer.digest, diffId }, { lease, signal, onBytes }),
       signal,
     );
-    progress.say('Pull complete');
+    progress.reportStatus('Pull complete');
   }
 
   async #download(
@@ -151,10 +155,10 @@ export class Puller {
   ): Promise<void> {
     const { blobs } = this.#content;
     if (blobs.sizeOf(layer.digest) !== undefined) return;
-    const onProgress = (told: DownloadProgress) =>
-      told === 'verifying'
-        ? progress.say('Verifying Checksum')
-        : progress.count('Downloading', told.bytes, layer.sizeBytes);
+    const onProgress = (update: DownloadProgress) =>
+      update === 'verifying'
+        ? progress.reportStatus('Verifying Checksum')
+        : progress.reportBytes('Downloading', update.bytes, layer.sizeBytes);
     await this.#downloads.run(layer.digest, { signal, onProgress }, async (workSignal, report) => {
       await this.#downloadSlots.run(async () => {
         if (blobs.sizeOf(layer.digest) !== undefined) return;
@@ -168,8 +172,8 @@ export class Puller {
   }
 }
 
-/** The image that a name leads to on a platform, through an index if there is one. */
-async function imageManifest(
+/** Returns the image manifest for a platform. If the fetched manifest is an index, fetches the matching entry. */
+async function resolveImageManifest(
   client: RepositoryClient,
   fetched: FetchedManifest,
   { platform, signal }: { readonly platform: Platform; readonly signal: AbortSignal },
@@ -180,5 +184,5 @@ async function imageManifest(
       ? top
       : (await client.fetchManifest(choosePlatform(top.manifests, platform).digest, signal)).manifest;
   if (chosen.kind === 'image') return { manifest: chosen };
-  throw imageError('image-document-invalid', { where: 'the manifest', why: 'an index leads to another index' });
+  throw imageError('image-document-invalid', { where: 'the manifest', reason: 'nested indexes are not supported' });
 }

@@ -1,19 +1,22 @@
 import type { ContainerId } from '../../../../model/index.ts';
 import type { Digest } from '../digest.ts';
 
-/** Which containers stand on which images. In memory: the engine says it again after each start. */
-export class Holds {
+/**
+ * Tracks which containers use which images. The data is held in memory only, so the engine registers its containers
+ * again after each start.
+ */
+export class ImageReferences {
   readonly #images = new Map<ContainerId, Digest>();
   readonly #isRunning: (container: ContainerId) => boolean;
-  readonly #areAll: boolean;
+  readonly #isExclusive: boolean;
 
-  /** `areAll`: no other engine has containers on these images. */
-  constructor(isRunning: (container: ContainerId) => boolean, areAll = true) {
+  /** @param isExclusive True if no other engine has containers that use these images. */
+  constructor(isRunning: (container: ContainerId) => boolean, isExclusive = true) {
     this.#isRunning = isRunning;
-    this.#areAll = areAll;
+    this.#isExclusive = isExclusive;
   }
 
-  hold(image: Digest, container: ContainerId): void {
+  retain(image: Digest, container: ContainerId): void {
     this.#images.set(container, image);
   }
 
@@ -23,32 +26,35 @@ export class Holds {
     return image;
   }
 
-  isHeld(image: Digest): boolean {
-    return this.any(image) !== undefined;
+  isInUse(image: Digest): boolean {
+    return this.findContainer(image) !== undefined;
   }
 
-  /** Whether a container may stand on it, here or where nobody can look. */
-  mayBeHeld(image: Digest): boolean {
-    return !this.#areAll || this.isHeld(image);
+  /**
+   * Reports whether a container may be using the image. Always true for a shared store, because other engines'
+   * containers are not visible.
+   */
+  mayBeInUse(image: Digest): boolean {
+    return !this.#isExclusive || this.isInUse(image);
   }
 
-  /** How many containers there are of the image. */
+  /** Returns the number of containers that use the image. */
   count(image: Digest): number {
     let count = 0;
     for (const each of this.#images.values()) if (each === image) count++;
     return count;
   }
 
-  /** A container of the image, whatever its state. */
-  any(image: Digest): ContainerId | undefined {
+  /** Returns any container that uses the image, regardless of its state. */
+  findContainer(image: Digest): ContainerId | undefined {
     return this.#find(image, () => true);
   }
 
-  running(image: Digest): ContainerId | undefined {
+  findRunning(image: Digest): ContainerId | undefined {
     return this.#find(image, (container) => this.#isRunning(container));
   }
 
-  stopped(image: Digest): ContainerId | undefined {
+  findStopped(image: Digest): ContainerId | undefined {
     return this.#find(image, (container) => !this.#isRunning(container));
   }
 

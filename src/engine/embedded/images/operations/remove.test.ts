@@ -1,16 +1,21 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { archiveOf, member, savedByDocker } from '../../../../../test/support/engine/embedded/images/archive.ts';
-import { never, once, type TestStore, testStore } from '../../../../../test/support/engine/embedded/images/store.ts';
+import { buildArchive, dockerSaveArchive, member } from '../../../../../test/support/engine/embedded/images/archive.ts';
+import {
+  neverAborted,
+  singleChunk,
+  type TestStore,
+  testStore,
+} from '../../../../../test/support/engine/embedded/images/store.ts';
 import type { ContainerId } from '../../../../model/index.ts';
 import type { Images } from '../images.ts';
 import { DEFAULT_LAYER_LIMITS } from '../layers/limits.ts';
-import { Content } from '../store/content.ts';
-import { Holds } from './references.ts';
+import { ContentStore } from '../store/content.ts';
+import { ImageReferences } from './references.ts';
 import { removeImage } from './remove.ts';
 
-const quiet = { info: () => undefined, warn: () => undefined };
+const silentLogger = { info: () => undefined, warn: () => undefined };
 
 let store: TestStore;
 let images: Images;
@@ -25,13 +30,16 @@ afterEach(async () => {
 });
 
 async function importNamed(reference: string): Promise<string> {
-  return await images.import(once(archiveOf([{ name: 'file', body: reference }])), { reference, signal: never });
+  return await images.import(singleChunk(buildArchive([{ name: 'file', body: reference }])), {
+    reference,
+    signal: neverAborted,
+  });
 }
 
 describe('remove', () => {
   const container = 'c'.repeat(64) as ContainerId;
 
-  test('the last name takes the image and its files along', async () => {
+  test('deletes the image and its files when the last name is removed', async () => {
     const id = await importNamed('a:1');
     await images.tag('a:1', 'b:1');
     expect(await images.remove('a:1')).toEqual([{ Untagged: 'a:1' }]);
@@ -47,7 +55,7 @@ describe('remove', () => {
     await expect(images.remove('a:1')).rejects.toThrow('No such image: a:1');
   });
 
-  test('by id: one name goes along, several repositories need force', async () => {
+  test('removes a single name by ID, and requires force for multiple repositories', async () => {
     const id = await importNamed('a:1');
     await images.tag('a:1', 'b:1');
     await expect(images.remove(id)).rejects.toThrow(
@@ -57,20 +65,20 @@ describe('remove', () => {
     expect(await images.remove(id)).toMatchObject([{ Untagged: 'a:1' }, { Deleted: id }, {}]);
   });
 
-  test('a layer that two images share stays with the other', async () => {
-    const layers = [archiveOf([member('base')]), archiveOf([member('top')])];
-    const first = savedByDocker(['a:1'], layers);
-    const second = savedByDocker(['b:1'], layers.slice(0, 1));
-    await images.load(once(first.archive), { signal: never });
-    await images.load(once(second.archive), { signal: never });
+  test('preserves a layer that another image shares', async () => {
+    const layers = [buildArchive([member('base')]), buildArchive([member('top')])];
+    const first = dockerSaveArchive(['a:1'], layers);
+    const second = dockerSaveArchive(['b:1'], layers.slice(0, 1));
+    await images.load(singleChunk(first.archive), { signal: neverAborted });
+    await images.load(singleChunk(second.archive), { signal: neverAborted });
     expect(await images.remove('a:1')).toHaveLength(3);
-    const [left = ''] = (await images.resolve('b:1'))?.layers ?? [];
-    expect(await readdir(left)).toEqual(['base']);
+    const [remaining = ''] = (await images.resolve('b:1'))?.layers ?? [];
+    expect(await readdir(remaining)).toEqual(['base']);
   });
 
-  test('a stopped container refuses, force leaves it its layers until it is gone', async () => {
+  test('requires force for an image of a stopped container, and retains its layers until the container is removed', async () => {
     const id = await importNamed('a:1');
-    expect(images.hold(id, container)).toBe(true);
+    expect(images.retain(id, container)).toBe(true);
     await expect(images.remove('a:1')).rejects.toThrow(
       `conflict: unable to remove repository reference "a:1" (must force) - container cccccccccccc is using its referenced image ${id.slice(7, 19)}`,
     );
@@ -81,21 +89,21 @@ describe('remove', () => {
     expect(await images.remove(id, { force: true })).toEqual([{ Untagged: 'a:1' }, { Deleted: id }]);
     expect(await images.resolve(id)).toBeUndefined();
     expect(await readdir(layer)).toEqual(['file']);
-    // A restart forgets holds; until they are taken again nothing may go.
+    // References are lost on restart. No layer may be deleted before they are registered again.
     images = await store.open();
-    expect(images.hold(id, container)).toBe(true);
+    expect(images.retain(id, container)).toBe(true);
     await images.collectGarbage();
     expect(await readdir(layer)).toEqual(['file']);
     images.release(container);
     await images.collectGarbage();
     await expect(stat(layer)).rejects.toThrow('ENOENT');
-    expect(images.hold(id, container)).toBe(false);
+    expect(images.retain(id, container)).toBe(false);
   });
 
-  test('a running container refuses force too; a name can go', async () => {
+  test("cannot force the deletion of a running container's image, but can untag it", async () => {
     images = await store.open({ isRunning: () => true });
     const id = await importNamed('a:1');
-    images.hold(id, container);
+    images.retain(id, container);
     await expect(images.remove(id, { force: true })).rejects.toThrow(
       '(cannot be forced) - image is being used by running container cccccccccccc',
     );
@@ -103,11 +111,11 @@ describe('remove', () => {
     expect(images.list().map(({ Id, RepoTags }) => [Id, RepoTags])).toEqual([[id, []]]);
   });
 
-  test('prune takes dangling images, with dangling=false all that no container needs', async () => {
-    const dangling = await images.import(once(archiveOf([member('x')])), { signal: never });
-    const held = await importNamed('held:1');
+  test('prunes dangling images, or all unused images with dangling=false', async () => {
+    const dangling = await images.import(singleChunk(buildArchive([member('x')])), { signal: neverAborted });
+    const inUse = await importNamed('held:1');
     await importNamed('free:1');
-    images.hold(held, container);
+    images.retain(inUse, container);
     expect((await images.prune()).ImagesDeleted).toContainEqual({ Deleted: dangling });
     const { SpaceReclaimed } = await images.prune(new Map([['dangling', ['false']]]));
     expect(SpaceReclaimed).toBe('free:1'.length);
@@ -115,10 +123,10 @@ describe('remove', () => {
     expect(images.list().flatMap(({ RepoTags }) => RepoTags)).toEqual(['held:1']);
   });
 
-  test('a removal says the bytes of the files that went with it: what comes meanwhile is not set off against a prune', async () => {
+  test("reports the size of the deleted files, so that concurrent additions do not skew a prune's total", async () => {
     const small = await importNamed('small:1');
-    const content = await Content.open(store.directory, DEFAULT_LAYER_LIMITS, quiet);
-    const { removals, sizeBytes } = await removeImage(content, new Holds(() => false), 'small:1', true);
+    const content = await ContentStore.open(store.directory, DEFAULT_LAYER_LIMITS, silentLogger);
+    const { removals, sizeBytes } = await removeImage(content, new ImageReferences(() => false), 'small:1', true);
     expect(removals).toContainEqual({ Deleted: small });
     expect(sizeBytes).toBe('small:1'.length);
   });

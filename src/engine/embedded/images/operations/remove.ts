@@ -1,37 +1,44 @@
 import type { RucheError } from '../../../../base/index.ts';
 import { chainIds, type Digest, shortId } from '../digest.ts';
 import { imageError } from '../errors.ts';
-import { canonicalName, familiarName, parseReference, type Reference, repositoryOf } from '../reference.ts';
-import type { Content } from '../store/content.ts';
+import { canonicalName, familiarName, parseReference, type Reference, repositoryName } from '../reference.ts';
+import type { ContentStore } from '../store/content.ts';
 import type { StoreState } from '../store/metadata.ts';
-import { type Found, nameKey, namesOf, requireImage } from './find.ts';
-import type { Holds } from './references.ts';
+import { type ImageMatch, imageNames, nameKey, requireImage } from './find.ts';
+import type { ImageReferences } from './references.ts';
 
-/** One line of the answer to `DELETE /images/{name}`. */
+/** One item of the response to `DELETE /images/{name}`. */
 export type Removal = { readonly Untagged: string } | { readonly Deleted: string };
 
-export interface Removed {
+export interface RemoveResult {
   readonly removals: readonly Removal[];
-  /** Of the files that went. */
+  /** Size of the deleted files. */
   readonly sizeBytes: number;
 }
 
-interface Plan {
+interface RemovalPlan {
   readonly state: StoreState;
   readonly removals: readonly Removal[];
-  /** The image that goes, if it does. */
+  /** The ID of the image to delete. Undefined if the plan only removes names. */
   readonly deleted?: Digest;
 }
 
 /**
- * Removes a name, and the image with its last one. By id, an image goes with all its names if they are of one repository. Rules and
- * texts are Docker's; `force` overrules all but a running container.
+ * Removes an image name, and deletes the image if that was its last name.
+ *
+ * When given an ID, removes the image and all of its names, provided that they belong to one repository. The rules and
+ * messages match Docker's. `force` overrides every conflict except a running container.
  */
-export async function removeImage(content: Content, holds: Holds, text: string, force: boolean): Promise<Removed> {
-  let plan: Plan | undefined;
+export async function removeImage(
+  content: ContentStore,
+  references: ImageReferences,
+  text: string,
+  force: boolean,
+): Promise<RemoveResult> {
+  let plan: RemovalPlan | undefined;
   let chain: ReadonlyArray<readonly [Digest, Digest]> = [];
   await content.metadata.update((state) => {
-    plan = planRemoval(state, holds, text, force);
+    plan = planRemoval(state, references, text, force);
     if (plan.deleted !== undefined) {
       const { diffIds } = content.config(plan.deleted);
       chain = chainIds(diffIds).map((chainId, at) => [diffIds[at] ?? chainId, chainId] as const);
@@ -41,109 +48,124 @@ export async function removeImage(content: Content, holds: Holds, text: string, 
   const removals = [...(plan?.removals ?? [])];
   if (plan?.deleted === undefined) return { removals, sizeBytes: 0 };
   const collected = await content.collect();
-  const gone = new Set(collected.layers);
-  const layers = chain.toReversed().filter(([diffId]) => gone.has(diffId));
+  const deletedLayers = new Set(collected.layers);
+  const layers = chain.toReversed().filter(([diffId]) => deletedLayers.has(diffId));
   const { sizeBytes } = collected;
   return { removals: [...removals, ...layers.map(([, chainId]) => ({ Deleted: chainId }))], sizeBytes };
 }
 
-function planRemoval(state: StoreState, holds: Holds, text: string, force: boolean): Plan {
+function planRemoval(state: StoreState, references: ImageReferences, text: string, force: boolean): RemovalPlan {
   const found = requireImage(state, text);
   const names = allNames(state, found.id);
   if (found.name !== undefined)
-    return planByName(state, holds, { ...found, name: found.name, shownName: parseReference(text) }, force);
-  if (!isOneName(names)) {
-    const conflict = conflictOf(state, holds, found.id, force);
+    return planByName(state, references, { ...found, name: found.name, displayName: parseReference(text) }, force);
+  if (!isSingleReference(names)) {
+    const conflict = findConflict(state, references, found.id, force);
     if (conflict !== undefined) throw conflict;
-    return deletion(state, holds, found.id, []);
+    return planDeletion(state, references, found.id, []);
   }
-  const conflict = containerConflict(holds, found.id, force);
+  const conflict = containerConflict(references, found.id, force);
   if (conflict !== undefined) throw conflict;
   const removals = names.map((name) => ({ Untagged: familiarName(name) }));
-  return deletion(untagged(state, names), holds, found.id, removals);
+  return planDeletion(withoutNames(state, names), references, found.id, removals);
 }
 
-/** `shownName`: as the caller wrote it, without a tag when it had none. */
+/** `displayName` is the name as the caller wrote it, without a default tag added. */
 function planByName(
   state: StoreState,
-  holds: Holds,
-  { id, name, shownName }: Found & { readonly name: Reference; readonly shownName: Reference },
+  references: ImageReferences,
+  { id, name, displayName }: ImageMatch & { readonly name: Reference; readonly displayName: Reference },
   force: boolean,
-): Plan {
-  const container = holds.any(id);
-  if (!force && container !== undefined && isOneName(allNames(state, id))) {
+): RemovalPlan {
+  const container = references.findContainer(id);
+  if (!force && container !== undefined && isSingleReference(allNames(state, id))) {
     throw imageError('image-name-in-use', {
-      name: familiarName(shownName),
+      name: familiarName(displayName),
       container: shortId(container),
       image: shortId(id),
     });
   }
-  const gone = [name, ...orphanedDigests(state, id, name)];
-  const after = untagged(state, gone);
-  const removals = gone.map((each) => ({ Untagged: familiarName(each) }));
+  const removedNames = [name, ...orphanedDigests(state, id, name)];
+  const after = withoutNames(state, removedNames);
+  const removals = removedNames.map((each) => ({ Untagged: familiarName(each) }));
   if (allNames(after, id).length > 0) return { state: after, removals };
-  // The last name is gone. A container that needs the image keeps it, dangling; that is no error here.
-  if (conflictOf(after, holds, id, force) !== undefined) return { state: after, removals };
-  return deletion(after, holds, id, removals);
+  // The last name was removed. If a container still uses the image, it remains as a dangling image, which is not an
+  // error.
+  if (findConflict(after, references, id, force) !== undefined) return { state: after, removals };
+  return planDeletion(after, references, id, removals);
 }
 
-/** Digest names of a repository go with its last tag. */
+/** Returns the digest references to remove because `removed` was the image's last tag in that repository. */
 function orphanedDigests(state: StoreState, id: Digest, removed: Reference): Reference[] {
   if (removed.digest !== undefined) return [];
-  const repository = repositoryOf(removed);
-  const { tags, digests } = namesOf(state, id);
+  const repository = repositoryName(removed);
+  const { tags, digests } = imageNames(state, id);
   const hasOtherTag = tags.some(
-    (tag) => repositoryOf(tag) === repository && canonicalName(tag) !== canonicalName(removed),
+    (tag) => repositoryName(tag) === repository && canonicalName(tag) !== canonicalName(removed),
   );
-  return hasOtherTag ? [] : digests.filter((digest) => repositoryOf(digest) === repository);
+  return hasOtherTag ? [] : digests.filter((digest) => repositoryName(digest) === repository);
 }
 
-/** At most one tag, and digests only of its repository: removing all of them surprises nobody. */
-function isOneName(names: readonly Reference[]): boolean {
+/**
+ * Reports whether the names are at most one tag plus digests of the same repository, so that they can all be removed
+ * without force.
+ */
+function isSingleReference(names: readonly Reference[]): boolean {
   if (names.length <= 1) return true;
   const tags = names.filter(({ digest }) => digest === undefined);
-  return tags.length <= 1 && new Set(names.map(repositoryOf)).size === 1;
+  return tags.length <= 1 && new Set(names.map(repositoryName)).size === 1;
 }
 
-function conflictOf(state: StoreState, holds: Holds, id: Digest, force: boolean): RucheError | undefined {
-  const running = containerConflict(holds, id, true);
+function findConflict(
+  state: StoreState,
+  references: ImageReferences,
+  id: Digest,
+  force: boolean,
+): RucheError | undefined {
+  const running = containerConflict(references, id, true);
   if (running !== undefined || force) return running;
   if (allNames(state, id).length > 0)
     return conflict(id, 'must be forced', 'image is referenced in multiple repositories');
-  return containerConflict(holds, id, false);
+  return containerConflict(references, id, false);
 }
 
-function containerConflict(holds: Holds, id: Digest, force: boolean): RucheError | undefined {
-  const running = holds.running(id);
+function containerConflict(references: ImageReferences, id: Digest, force: boolean): RucheError | undefined {
+  const running = references.findRunning(id);
   if (running !== undefined)
     return conflict(id, 'cannot be forced', `image is being used by running container ${shortId(running)}`);
-  const stopped = force ? undefined : holds.stopped(id);
+  const stopped = force ? undefined : references.findStopped(id);
   return stopped && conflict(id, 'must be forced', `image is being used by stopped container ${shortId(stopped)}`);
 }
 
-function conflict(id: Digest, force: string, why: string): RucheError {
-  return imageError('image-delete-conflict', { image: shortId(id), force, why });
+function conflict(id: Digest, force: string, reason: string): RucheError {
+  return imageError('image-delete-conflict', { image: shortId(id), force, reason });
 }
 
-function deletion(state: StoreState, holds: Holds, id: Digest, removals: readonly Removal[]): Plan {
+function planDeletion(
+  state: StoreState,
+  references: ImageReferences,
+  id: Digest,
+  removals: readonly Removal[],
+): RemovalPlan {
   const named = allNames(state, id);
   const images = new Map(state.images);
-  // A stopped container still stands on the layers: they go with it, the image is gone for everybody else.
-  if (holds.mayBeHeld(id)) images.set(id, { isRemoved: true });
+  // A stopped container may still need the layers. In that case the image is only hidden, and its layers are deleted
+  // with the container.
+  if (references.mayBeInUse(id)) images.set(id, { isRemoved: true });
   else images.delete(id);
   return {
-    state: { ...untagged(state, named), images },
+    state: { ...withoutNames(state, named), images },
     removals: [...removals, ...named.map((name) => ({ Untagged: familiarName(name) })), { Deleted: id }],
     deleted: id,
   };
 }
 
-function untagged(state: StoreState, names: readonly Reference[]): StoreState {
-  const gone = new Set(names.map(nameKey));
-  return { ...state, names: new Map([...state.names].filter(([key]) => !gone.has(key))) };
+function withoutNames(state: StoreState, names: readonly Reference[]): StoreState {
+  const removedKeys = new Set(names.map(nameKey));
+  return { ...state, names: new Map([...state.names].filter(([key]) => !removedKeys.has(key))) };
 }
 
 function allNames(state: StoreState, id: Digest): Reference[] {
-  const { tags, digests } = namesOf(state, id);
+  const { tags, digests } = imageNames(state, id);
   return [...tags, ...digests];
 }

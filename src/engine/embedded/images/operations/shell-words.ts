@@ -1,9 +1,9 @@
-/** Values of variables by name, as an image's environment has them. */
+/** Environment variables of an image, by name. */
 export type Variables = ReadonlyMap<string, string>;
 
 /**
- * Splits a Dockerfile instruction's words at blanks, with quotes, backslashes and variables resolved: `a="b c" d\ e $F`.
- * Source: Dockerfile reference, "Environment replacement".
+ * Splits the arguments of a Dockerfile instruction on whitespace and resolves quotes, backslashes and variables: `a="b
+ * c" d\ e $F`. See "Environment replacement" in the Dockerfile reference.
  */
 export function splitWords(text: string, variables: Variables): string[] {
   const words: string[] = [];
@@ -12,15 +12,15 @@ export function splitWords(text: string, variables: Variables): string[] {
   return words;
 }
 
-/** The whole text as one word: blanks stay. */
+/** Resolves quotes, backslashes and variables without splitting on whitespace. */
 export function expand(text: string, variables: Variables): string {
-  return new WordReader(text, variables).whole();
+  return new WordReader(text, variables).readAll();
 }
 
 class WordReader {
   readonly #text: string;
   readonly #variables: Variables;
-  #at = 0;
+  #position = 0;
 
   constructor(text: string, variables: Variables) {
     this.#text = text;
@@ -28,68 +28,68 @@ class WordReader {
   }
 
   next(): string | undefined {
-    while (/\s/.test(this.#peek())) this.#at += 1;
-    return this.#at < this.#text.length ? this.#read((character) => /\s/.test(character)) : undefined;
+    while (/\s/.test(this.#peek())) this.#position += 1;
+    return this.#position < this.#text.length ? this.#read((character) => /\s/.test(character)) : undefined;
   }
 
-  whole(): string {
+  readAll(): string {
     return this.#read(() => false);
   }
 
   #peek(): string {
-    return this.#text.charAt(this.#at);
+    return this.#text.charAt(this.#position);
   }
 
-  #take(): string {
-    return this.#text.charAt(this.#at++);
+  #consume(): string {
+    return this.#text.charAt(this.#position++);
   }
 
   #read(isEnd: (character: string) => boolean): string {
     let word = '';
-    while (this.#at < this.#text.length && !isEnd(this.#peek())) {
-      const character = this.#take();
-      if (character === "'") word += this.#single();
-      else if (character === '"') word += this.#double();
-      else if (character === '\\') word += this.#take();
-      else if (character === '$') word += this.#variable();
+    while (this.#position < this.#text.length && !isEnd(this.#peek())) {
+      const character = this.#consume();
+      if (character === "'") word += this.#readSingleQuoted();
+      else if (character === '"') word += this.#readDoubleQuoted();
+      else if (character === '\\') word += this.#consume();
+      else if (character === '$') word += this.#readVariable();
       else word += character;
     }
     return word;
   }
 
-  #single(): string {
-    const end = this.#text.indexOf("'", this.#at);
+  #readSingleQuoted(): string {
+    const end = this.#text.indexOf("'", this.#position);
     if (end === -1) throw new Error('unexpected end of statement while looking for matching single-quote');
-    const inside = this.#text.slice(this.#at, end);
-    this.#at = end + 1;
+    const inside = this.#text.slice(this.#position, end);
+    this.#position = end + 1;
     return inside;
   }
 
-  #double(): string {
+  #readDoubleQuoted(): string {
     let inside = '';
-    while (this.#at < this.#text.length) {
-      const character = this.#take();
+    while (this.#position < this.#text.length) {
+      const character = this.#consume();
       if (character === '"') return inside;
-      if (character === '$') inside += this.#variable();
-      else if (character === '\\' && /["$\\]/.test(this.#peek())) inside += this.#take();
+      if (character === '$') inside += this.#readVariable();
+      else if (character === '\\' && /["$\\]/.test(this.#peek())) inside += this.#consume();
       else inside += character;
     }
     throw new Error('unexpected end of statement while looking for matching double-quote');
   }
 
-  #variable(): string {
-    const rest = this.#text.slice(this.#at);
+  #readVariable(): string {
+    const rest = this.#text.slice(this.#position);
     const plain = /^[A-Za-z_][A-Za-z0-9_]*/.exec(rest)?.[0];
     if (plain !== undefined) {
-      this.#at += plain.length;
+      this.#position += plain.length;
       return this.#variables.get(plain) ?? '';
     }
-    const [match, name = '', operator, other = ''] =
+    const [match, name = '', operator, alternative = ''] =
       /^\{([A-Za-z_][A-Za-z0-9_]*)(?::([-+])([^}]*))?\}/.exec(rest) ?? [];
     if (match === undefined) return '$';
-    this.#at += match.length;
+    this.#position += match.length;
     const value = this.#variables.get(name) ?? '';
-    if (operator === '-') return value === '' ? other : value;
-    return operator === '+' ? (value === '' ? '' : other) : value;
+    if (operator === '-') return value === '' ? alternative : value;
+    return operator === '+' ? (value === '' ? '' : alternative) : value;
   }
 }

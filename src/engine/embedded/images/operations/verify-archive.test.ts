@@ -1,36 +1,38 @@
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import {
-  archiveOf,
-  inPieces,
+  buildArchive,
+  dockerSaveArchive,
+  inChunks,
   member,
-  membersOf,
-  savedByDocker,
+  readMembers,
 } from '../../../../../test/support/engine/embedded/images/archive.ts';
-import { digestOf, hexOf } from '../digest.ts';
-import { onlyImage } from './verify-archive.ts';
+import { computeDigest, digestHex } from '../digest.ts';
+import { extractVerifiedImage } from './verify-archive.ts';
 
-const [lower, upper, forged] = ['lower', 'upper', 'other'].map((name) => archiveOf([member(name)])) as [
+const [lower, upper, forged] = ['lower', 'upper', 'other'].map((name) => buildArchive([member(name)])) as [
   Buffer,
   Buffer,
   Buffer,
 ];
-const config = JSON.stringify({ rootfs: { diff_ids: [lower, upper, lower].map(digestOf) } });
-const id = digestOf(config);
-const nameOf = (bytes: Buffer | string) => `blobs/sha256/${hexOf(digestOf(bytes))}`;
-const holding = (...bodies: ReadonlyArray<Buffer | string>) =>
-  archiveOf(bodies.map((body, at) => ({ name: `../${at}`, body })));
+const config = JSON.stringify({ rootfs: { diff_ids: [lower, upper, lower].map(computeDigest) } });
+const id = computeDigest(config);
+const pathFor = (bytes: Buffer | string) => `blobs/sha256/${digestHex(computeDigest(bytes))}`;
+const archiveWith = (...bodies: ReadonlyArray<Buffer | string>) =>
+  buildArchive(bodies.map((body, at) => ({ name: `../${at}`, body })));
 
-/** `second`: what is read the second time. */
-function ofArchive(first: Buffer, second = first): Promise<AsyncIterable<Buffer>> {
-  const readings = [second, first];
-  return onlyImage(id, () => inPieces(readings.pop() ?? expect.unreachable('a third reading')));
+/** Extracts the image from an archive that yields `first` on the first read and `second` on the second. */
+function extractFrom(first: Buffer, second = first): Promise<AsyncIterable<Buffer>> {
+  const reads = [second, first];
+  return extractVerifiedImage(id, () =>
+    inChunks(reads.pop() ?? expect.unreachable('the archive was read a third time')),
+  );
 }
 
-test('of all that an archive has the image is left, each layer once and unpacked, and no name', async () => {
-  const bait = JSON.stringify([{ Config: 'x', RepoTags: ['nginx:latest'], Layers: [] }]);
-  const archive = archiveOf([
-    { name: 'manifest.json', body: bait },
+test('outputs only the requested image, with each layer once and uncompressed, and no names', async () => {
+  const decoyManifest = JSON.stringify([{ Config: 'x', RepoTags: ['nginx:latest'], Layers: [] }]);
+  const archive = buildArchive([
+    { name: 'manifest.json', body: decoyManifest },
     member('etc -> /etc'),
     { name: 'etc/a', body: gzipSync(upper) },
     { name: 'b', body: forged },
@@ -38,50 +40,54 @@ test('of all that an archive has the image is left, each layer once and unpacked
     { name: 'd', body: lower },
     { name: 'e', body: lower },
   ]);
-  const members = await membersOf(await ofArchive(archive));
+  const members = await readMembers(await extractFrom(archive));
   expect(members.map(({ header, body }) => [header.name, body])).toEqual([
-    [nameOf(upper), upper.toString('latin1')],
-    [nameOf(lower), lower.toString('latin1')],
-    [nameOf(config), config],
-    ['manifest.json', JSON.stringify([{ Config: nameOf(config), Layers: [lower, upper, lower].map(nameOf) }])],
+    [pathFor(upper), upper.toString('latin1')],
+    [pathFor(lower), lower.toString('latin1')],
+    [pathFor(config), config],
+    ['manifest.json', JSON.stringify([{ Config: pathFor(config), Layers: [lower, upper, lower].map(pathFor) }])],
   ]);
 });
 
 test.each([
-  ['another image', savedByDocker(['a:1'], [lower, upper]).archive, `the image ${id} is not in it`],
-  ['another layer', holding(config, lower, forged), `the layer ${digestOf(upper)} is not in it`],
-  ['files without end', holding(...Array<string>(1_001).fill('')), 'more than 1000 files'],
-  ['a cut', holding(config, lower, upper).subarray(0, 2_000), 'unexpected EOF'],
-])('%s is refused before anything is given', async (_name, archive, why) => {
-  await expect(ofArchive(archive)).rejects.toThrow(why);
+  ['a different image', dockerSaveArchive(['a:1'], [lower, upper]).archive, `it does not contain image ${id}`],
+  ['a different layer', archiveWith(config, lower, forged), `it does not contain layer ${computeDigest(upper)}`],
+  ['too many files', archiveWith(...Array<string>(1_001).fill('')), 'more than 1000 files'],
+  ['truncated content', archiveWith(config, lower, upper).subarray(0, 2_000), 'unexpected EOF'],
+])('rejects an archive with %s before producing any output', async (_name, archive, message) => {
+  await expect(extractFrom(archive)).rejects.toThrow(message);
 });
 
 test.each([
-  ['another layer', holding(config, lower, forged), 'has changed'],
-  ['a bomb', holding(config, lower, gzipSync(Buffer.alloc(10_000_000))), 'larger than the image can be'],
-  ['fewer layers', holding(config, lower), 'layers have gone'],
-])('%s at the second reading gives no manifest, and no more bytes than the image has', async (_name, second, why) => {
-  const archive = await ofArchive(holding(config, lower, upper), second);
-  let given = '';
-  const reading = async () => {
-    for await (const piece of archive) given += piece.toString('latin1');
+  ['a different layer', archiveWith(config, lower, forged), 'changed after it was verified'],
+  [
+    'a decompression bomb',
+    archiveWith(config, lower, gzipSync(Buffer.alloc(10_000_000))),
+    'exceeds the maximum size for the image',
+  ],
+  ['fewer layers', archiveWith(config, lower), 'layers disappeared'],
+])('emits no manifest and no more bytes than the image has if the second read yields %s', async (_name, second, message) => {
+  const archive = await extractFrom(archiveWith(config, lower, upper), second);
+  let output = '';
+  const consume = async () => {
+    for await (const chunk of archive) output += chunk.toString('latin1');
   };
-  await expect(reading()).rejects.toThrow(why);
-  expect(given).not.toContain('manifest.json');
-  expect(given.length).toBeLessThanOrEqual(lower.length + upper.length + 2 * 512);
+  await expect(consume()).rejects.toThrow(message);
+  expect(output).not.toContain('manifest.json');
+  expect(output.length).toBeLessThanOrEqual(lower.length + upper.length + 2 * 512);
 });
 
-test('no piece is held on to: each may be a crumb of much more', async () => {
-  const archive = holding(config, lower, upper);
+test('does not retain input chunks, which may be slices of much larger buffers', async () => {
+  const archive = archiveWith(config, lower, upper);
   const [from, to] = [512 + 16, 512 + config.length - 1];
-  async function* spoiledAfterwards(): AsyncGenerator<Buffer> {
+  async function* overwrittenAfterRead(): AsyncGenerator<Buffer> {
     yield archive.subarray(0, from);
-    const crumbs = Buffer.from(archive.subarray(from, to));
-    yield* inPieces(crumbs, 1);
+    const sharedBuffer = Buffer.from(archive.subarray(from, to));
+    yield* inChunks(sharedBuffer, 1);
     yield archive.subarray(to, to + 1);
-    crumbs.fill(0);
+    sharedBuffer.fill(0);
     yield archive.subarray(to + 1);
   }
-  const members = await membersOf(await onlyImage(id, spoiledAfterwards));
+  const members = await readMembers(await extractVerifiedImage(id, overwrittenAfterRead));
   expect(members[2]?.body).toBe(config);
 });

@@ -8,116 +8,128 @@ import { DEFAULT_LAYER_LIMITS } from '../layers/limits.ts';
 import { END_OF_ARCHIVE, encodeHeader, padding } from '../tar/encode.ts';
 import { BARE_HEADER } from '../tar/header.ts';
 import { readTar } from '../tar/reader.ts';
-import { blobName, file } from './archive-writer.ts';
+import { blobPath, fileEntry } from './archive-writer.ts';
 
-/** Docker of old writes four for each layer. */
+/** Older Docker versions write four entries per layer. */
 const MAX_MEMBERS = 1_000;
 
-/** A file of an archive, unpacked where it was compressed. */
-interface Seen {
+/** The digest and size of an archive file after decompression. */
+interface FileDigest {
   readonly digest: Digest;
   readonly sizeBytes: number;
 }
 
-interface Survey {
+interface ScanResult {
   readonly config: Buffer;
   readonly diffIds: readonly Digest[];
-  /** Each once, by its place among the files. */
-  readonly layers: ReadonlyMap<number, Seen>;
+  /** The distinct layers, keyed by their file index in the archive. */
+  readonly layers: ReadonlyMap<number, FileDigest>;
 }
 
 /**
- * Makes an archive for `docker load` of one that nobody vouches for: the image with this id (`sha256:…`), without names, and nothing else. `read`
- * is called twice for the same bytes, first to hold them against the id, so that a liar gets no more onto a disk than the true image would take.
- * Rejects with `image-archive-invalid` where the image is not in it. So does the result where the second bytes are others, and before its
- * manifest, without which no engine unpacks anything.
+ * Verifies an untrusted archive and returns a `docker load` archive that contains only the image `id` (`sha256:…`),
+ * without names.
+ *
+ * `read` is called twice and must yield the same bytes. The first pass verifies the content against the ID, so that a
+ * malicious source cannot write more to disk than the real image would take. If the second pass yields different bytes,
+ * the returned stream fails before it emits the manifest. An engine unpacks nothing without a manifest.
+ *
+ * @throws {RucheError} `image-archive-invalid` if the archive does not contain the image.
  */
-export async function onlyImage(id: string, read: () => AsyncIterable<Buffer>): Promise<AsyncIterable<Buffer>> {
-  const digest = parseDigest(id, 'the id of the image');
-  return rewritten(digest, await surveyed(digest, read()), read);
+export async function extractVerifiedImage(
+  id: string,
+  read: () => AsyncIterable<Buffer>,
+): Promise<AsyncIterable<Buffer>> {
+  const digest = parseDigest(id, 'the image ID');
+  return rewriteArchive(digest, await scanArchive(digest, read()), read);
 }
 
-async function surveyed(id: Digest, archive: AsyncIterable<Buffer>): Promise<Survey> {
-  const files: Seen[] = [];
+async function scanArchive(id: Digest, archive: AsyncIterable<Buffer>): Promise<ScanResult> {
+  const files: FileDigest[] = [];
   let config: Buffer | undefined;
-  let leftBytes = DEFAULT_LAYER_LIMITS.maxBytes;
-  // Copied, for a piece of one byte may hold on to kilobytes.
-  const beginning = Buffer.allocUnsafe(MAX_CONFIG_BYTES);
-  for await (const pieces of plainFiles(archive)) {
-    const measure = new Measure(leftBytes);
-    for await (const piece of pieces) {
-      const end = measure.add(piece);
-      if (end <= MAX_CONFIG_BYTES) piece.copy(beginning, end - piece.length);
+  let remainingBytes = DEFAULT_LAYER_LIMITS.maxBytes;
+  // Chunks are copied into this buffer because a one-byte chunk may retain a much larger backing buffer.
+  const prefix = Buffer.allocUnsafe(MAX_CONFIG_BYTES);
+  for await (const chunks of decompressedFiles(archive)) {
+    const hasher = new BoundedHasher(remainingBytes);
+    for await (const chunk of chunks) {
+      const end = hasher.add(chunk);
+      if (end <= MAX_CONFIG_BYTES) chunk.copy(prefix, end - chunk.length);
     }
-    const seen = measure.end();
-    if (seen.digest === id && seen.sizeBytes <= MAX_CONFIG_BYTES)
-      config = Buffer.from(beginning.subarray(0, seen.sizeBytes));
-    leftBytes -= seen.sizeBytes;
-    files.push(seen);
+    const file = hasher.finish();
+    if (file.digest === id && file.sizeBytes <= MAX_CONFIG_BYTES)
+      config = Buffer.from(prefix.subarray(0, file.sizeBytes));
+    remainingBytes -= file.sizeBytes;
+    files.push(file);
   }
-  if (config === undefined) throw invalid(`the image ${id} is not in it`);
+  if (config === undefined) throw invalidArchive(`it does not contain image ${id}`);
   const { diffIds } = parseImageConfig(config);
   const layers = diffIds.map((diffId) => {
     const at = files.findIndex(({ digest }) => digest === diffId);
-    const seen = files[at];
-    if (seen === undefined) throw invalid(`the layer ${diffId} is not in it`);
-    return [at, seen] as const;
+    const file = files[at];
+    if (file === undefined) throw invalidArchive(`it does not contain layer ${diffId}`);
+    return [at, file] as const;
   });
   return { config, diffIds, layers: new Map(layers) };
 }
 
-async function* rewritten(id: Digest, survey: Survey, read: () => AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* rewriteArchive(
+  id: Digest,
+  scan: ScanResult,
+  read: () => AsyncIterable<Buffer>,
+): AsyncGenerator<Buffer> {
   let [at, written] = [0, 0];
-  for await (const pieces of plainFiles(read())) {
-    const layer = survey.layers.get(at++);
+  for await (const chunks of decompressedFiles(read())) {
+    const layer = scan.layers.get(at++);
     if (layer === undefined) continue;
-    const measure = new Measure(layer.sizeBytes);
-    yield encodeHeader({ ...BARE_HEADER, name: blobName(layer.digest), sizeBytes: layer.sizeBytes });
-    for await (const piece of pieces) {
-      measure.add(piece);
-      yield piece;
+    const hasher = new BoundedHasher(layer.sizeBytes);
+    yield encodeHeader({ ...BARE_HEADER, name: blobPath(layer.digest), sizeBytes: layer.sizeBytes });
+    for await (const chunk of chunks) {
+      hasher.add(chunk);
+      yield chunk;
     }
-    if (measure.end().digest !== layer.digest) throw invalid(`the layer ${layer.digest} has changed`);
+    if (hasher.finish().digest !== layer.digest)
+      throw invalidArchive(`layer ${layer.digest} changed after it was verified`);
     yield padding(layer.sizeBytes);
     written++;
   }
-  if (written < survey.layers.size) throw invalid('layers have gone from it');
-  yield* file(blobName(id), survey.config);
-  const manifest = [{ Config: blobName(id), Layers: survey.diffIds.map(blobName) }];
-  yield* file('manifest.json', Buffer.from(JSON.stringify(manifest)));
+  if (written < scan.layers.size) throw invalidArchive('layers disappeared after it was verified');
+  yield* fileEntry(blobPath(id), scan.config);
+  const manifest = [{ Config: blobPath(id), Layers: scan.diffIds.map(blobPath) }];
+  yield* fileEntry('manifest.json', Buffer.from(JSON.stringify(manifest)));
   yield END_OF_ARCHIVE;
 }
 
-async function* plainFiles(archive: AsyncIterable<Buffer>): AsyncGenerator<AsyncIterable<Buffer>> {
+async function* decompressedFiles(archive: AsyncIterable<Buffer>): AsyncGenerator<AsyncIterable<Buffer>> {
   let members = 0;
   for await (const { header, body } of readTar(archive)) {
-    if (++members > MAX_MEMBERS) throw invalid(`it has more than ${MAX_MEMBERS} files`);
+    if (++members > MAX_MEMBERS) throw invalidArchive(`it has more than ${MAX_MEMBERS} files`);
     if (header.kind === 'file') yield decompress(body());
   }
 }
 
-class Measure {
+class BoundedHasher {
   readonly #hash = createHash('sha256');
-  readonly #mostBytes: number;
+  readonly #maxBytes: number;
   #sizeBytes = 0;
 
-  constructor(mostBytes: number) {
-    this.#mostBytes = mostBytes;
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
   }
 
-  /** Gives the size so far. */
-  add(piece: Buffer): number {
-    this.#sizeBytes += piece.length;
-    if (this.#sizeBytes > this.#mostBytes) throw invalid('it is larger than the image can be');
-    this.#hash.update(piece);
+  /** Hashes a chunk and returns the total size so far. */
+  add(chunk: Buffer): number {
+    this.#sizeBytes += chunk.length;
+    if (this.#sizeBytes > this.#maxBytes) throw invalidArchive('it exceeds the maximum size for the image');
+    this.#hash.update(chunk);
     return this.#sizeBytes;
   }
 
-  end(): Seen {
+  finish(): FileDigest {
     return { digest: `sha256:${this.#hash.digest('hex')}` as Digest, sizeBytes: this.#sizeBytes };
   }
 }
 
-function invalid(why: string): RucheError {
-  return embeddedError('image-archive-invalid', { why });
+function invalidArchive(reason: string): RucheError {
+  return embeddedError('image-archive-invalid', { reason });
 }

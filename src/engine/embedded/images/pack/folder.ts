@@ -1,47 +1,49 @@
 import { lstat, readdir, readlink, stat } from 'node:fs/promises';
 import { imageError } from '../errors.ts';
 import { BARE_HEADER } from '../tar/header.ts';
-import { directory, type LayerFile, nameBytes, nameOf } from './layer.ts';
+import { directory, type LayerFile, nameBytes, toTarName } from './layer.ts';
 
 /**
- * All that is in a folder, as files of root's that everybody may read: whoever runs the image may be somebody else than who made the files.
- * `place`: the directory of the image that it becomes.
+ * Lists the contents of a folder as layer files. The files are owned by root and world-readable, because the image may
+ * run as a different user than the one who created them.
+ *
+ * @param destination The directory in the image that receives the folder's contents.
  */
-export async function folderFiles(folder: string, place: string): Promise<LayerFile[]> {
-  const found = await stat(folder).catch((cause: unknown) => {
-    throw imageError('pack-folder-unusable', { folder, why: 'it is not there', cause });
+export async function folderFiles(folder: string, destination: string): Promise<LayerFile[]> {
+  const stats = await stat(folder).catch((cause: unknown) => {
+    throw imageError('pack-folder-unusable', { folder, reason: 'it does not exist', cause });
   });
-  if (!found.isDirectory()) throw imageError('pack-folder-unusable', { folder, why: 'it is a file' });
-  const root = place
+  if (!stats.isDirectory()) throw imageError('pack-folder-unusable', { folder, reason: 'it is not a directory' });
+  const root = destination
     .split('/')
     .filter((part) => part !== '' && part !== '.')
     .map((part) => `${part}/`)
     .join('');
-  const files = await filesIn(nameOf(folder), nameOf(root));
-  return root === '' ? files : [directory(nameOf(root)), ...files];
+  const files = await listDirectory(toTarName(folder), toTarName(root));
+  return root === '' ? files : [directory(toTarName(root)), ...files];
 }
 
-/** `name` is empty or ends in a slash, `path` does not. */
-async function filesIn(path: string, name: string): Promise<LayerFile[]> {
+/** `name` must be empty or end in a slash. `path` must not end in a slash. */
+async function listDirectory(path: string, name: string): Promise<LayerFile[]> {
   const names = await readdir(nameBytes(path), 'latin1');
-  return (await Promise.all(names.map((each) => filesAt(`${path}/${each}`, name + each)))).flat();
+  return (await Promise.all(names.map((each) => listEntry(`${path}/${each}`, name + each)))).flat();
 }
 
-async function filesAt(path: string, name: string): Promise<LayerFile[]> {
-  const found = await lstat(nameBytes(path));
-  if (found.isDirectory()) return [directory(`${name}/`), ...(await filesIn(path, `${name}/`))];
-  if (found.isSymbolicLink()) {
+async function listEntry(path: string, name: string): Promise<LayerFile[]> {
+  const stats = await lstat(nameBytes(path));
+  if (stats.isDirectory()) return [directory(`${name}/`), ...(await listDirectory(path, `${name}/`))];
+  if (stats.isSymbolicLink()) {
     const linkName = await readlink(nameBytes(path), 'latin1');
     return [{ header: { ...BARE_HEADER, name, kind: 'symlink', mode: 0o777, linkName } }];
   }
-  if (!found.isFile()) throw imageError('pack-file-unfit', { path: String(nameBytes(path)) });
+  if (!stats.isFile()) throw imageError('pack-file-unsupported', { path: String(nameBytes(path)) });
   return [await regularFile(path, name)];
 }
 
-/** A file of this machine under its name in the image. */
+/** Creates the layer entry for the host file at `path`, which is called `name` in the image. */
 export async function regularFile(path: string, name: string): Promise<LayerFile> {
   const { mode, size: sizeBytes, mtimeMs } = await stat(nameBytes(path));
-  const isProgram = (mode & 0o100) !== 0;
+  const isExecutable = (mode & 0o100) !== 0;
   const modifiedAt = String(Math.max(0, Math.floor(mtimeMs / 1000)));
-  return { header: { ...BARE_HEADER, name, mode: isProgram ? 0o755 : 0o644, sizeBytes, modifiedAt }, body: path };
+  return { header: { ...BARE_HEADER, name, mode: isExecutable ? 0o755 : 0o644, sizeBytes, modifiedAt }, body: path };
 }

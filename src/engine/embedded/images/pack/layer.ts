@@ -9,32 +9,40 @@ import { BARE_HEADER, type TarHeader } from '../tar/header.ts';
 
 /** One file of a layer. */
 export interface LayerFile {
-  /** Its name has no slash ahead; that of a directory ends in one. */
+  /** The name has no leading slash. A directory name ends in a slash. */
   readonly header: TarHeader;
-  /** The bytes, or the file of this machine that has them. */
+  /** The content, or the path of the host file that contains it. */
   readonly body?: Buffer | string;
 }
 
-/** Names of files are bytes: kept as latin1, one character each, as archives have them. */
+/**
+ * Converts a tar name to bytes. File names are raw bytes, represented as latin1 strings with one character per byte.
+ */
 export const nameBytes = (name: string): Buffer => Buffer.from(name, 'latin1');
 
-/** The name that people write so. */
-export const nameOf = (text: string): string => Buffer.from(text).toString('latin1');
+/** Converts a Unicode string to a tar name: its UTF-8 bytes as a latin1 string. */
+export const toTarName = (text: string): string => Buffer.from(text).toString('latin1');
 
-/** A layer of these files; equal files make an equal layer. They are read twice: a digest comes ahead of its bytes. */
+/**
+ * Creates a reproducible layer from the files. The files are read twice, because the digest is needed before the
+ * content is written.
+ */
 export async function packLayer(files: readonly LayerFile[]): Promise<ArchiveBlob> {
-  const inOrder = withDirectories(files);
+  const sorted = withDirectories(files);
   const hash = createHash('sha256');
   let sizeBytes = 0;
-  for await (const piece of encodeLayer(inOrder)) {
-    hash.update(piece);
-    sizeBytes += piece.length;
+  for await (const chunk of encodeLayer(sorted)) {
+    hash.update(chunk);
+    sizeBytes += chunk.length;
   }
   const digest = `sha256:${hash.digest('hex')}` as Digest;
-  return { digest, sizeBytes, mediaType: MEDIA_TYPES.ociLayer, read: () => unchanged(encodeLayer(inOrder), digest) };
+  return { digest, sizeBytes, mediaType: MEDIA_TYPES.ociLayer, read: () => verifyDigest(encodeLayer(sorted), digest) };
 }
 
-/** By name, each directory ahead of what is in it: not all engines make those that an archive leaves out. */
+/**
+ * Adds missing parent directories and sorts by name, so that each directory precedes its contents. Not all engines
+ * create directories that an archive omits.
+ */
 function withDirectories(files: readonly LayerFile[]): LayerFile[] {
   const byName = new Map(files.map((file) => [file.header.name, file]));
   for (const { header } of files) {
@@ -46,7 +54,7 @@ function withDirectories(files: readonly LayerFile[]): LayerFile[] {
   return [...byName].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, file]) => file);
 }
 
-/** An empty directory; its name ends in a slash. */
+/** Creates a directory entry. `name` must end in a slash. */
 export function directory(name: string, mode = 0o755): LayerFile {
   return { header: { ...BARE_HEADER, name, kind: 'directory', mode } };
 }
@@ -54,31 +62,31 @@ export function directory(name: string, mode = 0o755): LayerFile {
 async function* encodeLayer(files: readonly LayerFile[]): AsyncGenerator<Buffer> {
   for (const { header, body } of files) {
     yield encodeHeader(header);
-    if (typeof body === 'string') yield* bytesOf(body, header.sizeBytes);
+    if (typeof body === 'string') yield* readFileChunks(body, header.sizeBytes);
     else if (body !== undefined) yield body;
     yield padding(header.sizeBytes);
   }
   yield END_OF_ARCHIVE;
 }
 
-async function* bytesOf(path: string, sizeBytes: number): AsyncGenerator<Buffer> {
+async function* readFileChunks(path: string, sizeBytes: number): AsyncGenerator<Buffer> {
   const file = await open(nameBytes(path));
-  let leftBytes = sizeBytes;
-  for await (const piece of file.createReadStream({ highWaterMark: PIECE_BYTES }) as AsyncIterable<Buffer>) {
-    leftBytes -= piece.length;
-    if (leftBytes < 0) break;
-    yield piece;
+  let remainingBytes = sizeBytes;
+  for await (const chunk of file.createReadStream({ highWaterMark: CHUNK_BYTES }) as AsyncIterable<Buffer>) {
+    remainingBytes -= chunk.length;
+    if (remainingBytes < 0) break;
+    yield chunk;
   }
-  if (leftBytes !== 0) throw imageError('pack-file-changed', { path: nameBytes(path).toString() });
+  if (remainingBytes !== 0) throw imageError('pack-file-changed', { path: nameBytes(path).toString() });
 }
 
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
-async function* unchanged(bytes: AsyncIterable<Buffer>, digest: Digest): AsyncGenerator<Buffer> {
+async function* verifyDigest(bytes: AsyncIterable<Buffer>, digest: Digest): AsyncGenerator<Buffer> {
   const hash = createHash('sha256');
-  for await (const piece of bytes) {
-    hash.update(piece);
-    yield piece;
+  for await (const chunk of bytes) {
+    hash.update(chunk);
+    yield chunk;
   }
   if (`sha256:${hash.digest('hex')}` !== digest) throw imageError('pack-file-changed', { path: 'a file' });
 }

@@ -1,4 +1,4 @@
-import { digestOf } from '../digest.ts';
+import { computeDigest } from '../digest.ts';
 import { encodeImageConfig } from '../documents/image-config.ts';
 import { MEDIA_TYPES } from '../documents/manifest.ts';
 import { hostPlatform } from '../documents/platform.ts';
@@ -10,59 +10,64 @@ import { folderFiles } from './folder.ts';
 import { directory, type LayerFile, packLayer } from './layer.ts';
 import { programFiles } from './programs.ts';
 
-/** What is in an image. */
+/** The files to put in an image. */
 export interface PackedFiles {
   readonly folder: string;
-  /** The directory of the image that the folder becomes. */
-  readonly place: string;
-  /** Programs of this machine that it needs, by name or path. */
+  /** The directory in the image that receives the folder's contents. */
+  readonly destination: string;
+  /** Host executables to include, by name or path. */
   readonly programs: readonly string[];
-  /** Where those are looked for, as PATH has it. */
+  /** The directories to search for the executables, in PATH format. */
   readonly searchPath: string;
 }
 
-/** How an image is called and run. */
+/** The names and runtime configuration of an image. */
 export interface PackedImage {
-  /** `name[:tag]`, any number of them. */
+  /** Zero or more names in the form `name[:tag]`. */
   readonly names: readonly string[];
-  /** Dockerfile instructions, as `docker import -c` takes them. */
+  /** Dockerfile instructions, as accepted by `docker import -c`. */
   readonly changes: readonly string[];
 }
 
 /**
- * Makes images of the same files without a base image: of a folder, and of programs of this machine with the libraries that they need. The
- * programs are a layer of their own, which others that need them have as well. The same files make the same images.
+ * Builds images without a base image, from a folder and from host executables with their shared libraries.
+ *
+ * All of the images contain the same files. The executables form a separate layer, which is shared by images that need
+ * the same ones. The build is reproducible: the same files produce the same images.
  */
 export async function packImages(from: PackedFiles, images: readonly PackedImage[]): Promise<readonly ArchiveImage[]> {
-  // Before any file is read: a wrong instruction must not cost a minute.
-  const wanted = images.map(({ names, changes }) => ({
+  // Parse names and instructions first, so that a mistake fails before the slow file reads.
+  const specs = images.map(({ names, changes }) => ({
     names: names.map((name) => withDefaultTag(parseReference(name))),
     run: applyChanges({}, changes),
   }));
   const programs = await Promise.all(from.programs.map((program) => programFiles(program, from.searchPath)));
-  const below = [...base, ...programs.flat()];
-  const folder = await folderFiles(from.folder, from.place);
-  const layers = [await packLayer(below), await packLayer(folder)];
-  const created = newest([...below, ...folder]);
+  const baseLayerFiles = [...BASE_FILES, ...programs.flat()];
+  const folder = await folderFiles(from.folder, from.destination);
+  const layers = [await packLayer(baseLayerFiles), await packLayer(folder)];
+  const created = latestModificationTime([...baseLayerFiles, ...folder]);
   const content = {
     ...hostPlatform(),
     created,
     diffIds: layers.map(({ digest }) => digest),
-    history: ['programs and their libraries', 'a folder'].map((createdBy) => ({
+    history: ['executables and their libraries', 'folder contents'].map((createdBy) => ({
       created,
       createdBy,
       isEmptyLayer: false,
     })),
   };
-  return wanted.map(({ names, run }) => ({
+  return specs.map(({ names, run }) => ({
     config: configBlob(encodeImageConfig({ ...content, run })),
     names,
     layers,
   }));
 }
 
-/** What programs expect of any machine: users, names of hosts before those of the network, a place for temporary files. */
-const base: readonly LayerFile[] = [
+/**
+ * Files that programs expect on any host: users and groups, a lookup order that checks /etc/hosts before DNS, and a
+ * temporary directory.
+ */
+const BASE_FILES: readonly LayerFile[] = [
   textFile('etc/passwd', 'root:x:0:0:root:/:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/false\n'),
   textFile('etc/group', 'root:x:0:\nnogroup:x:65534:\n'),
   textFile('etc/nsswitch.conf', 'hosts: files dns\n'),
@@ -74,8 +79,11 @@ function textFile(name: string, text: string): LayerFile {
   return { header: { ...BARE_HEADER, name, sizeBytes: body.length }, body };
 }
 
-/** When the last of the files was changed: with the time at which it is packed an image would be another one each time. */
-function newest(files: readonly LayerFile[]): string {
+/**
+ * Returns the latest modification time of the files. Using the current time instead would change the image ID on every
+ * build.
+ */
+function latestModificationTime(files: readonly LayerFile[]): string {
   const seconds = files.reduce((latest, { header }) => Math.max(latest, Number(header.modifiedAt)), 0);
   return new Date(seconds * 1000).toISOString();
 }
@@ -84,5 +92,5 @@ function configBlob(bytes: Buffer): ArchiveBlob {
   const read = async function* () {
     yield bytes;
   };
-  return { digest: digestOf(bytes), sizeBytes: bytes.length, mediaType: MEDIA_TYPES.ociConfig, read };
+  return { digest: computeDigest(bytes), sizeBytes: bytes.length, mediaType: MEDIA_TYPES.ociConfig, read };
 }

@@ -3,50 +3,53 @@ import { basename, delimiter, dirname, join } from 'node:path';
 import { runCommand } from '../../host/command.ts';
 import { imageError } from '../errors.ts';
 import { regularFile } from './folder.ts';
-import { type LayerFile, nameOf } from './layer.ts';
+import { type LayerFile, toTarName } from './layer.ts';
 
 const ELF = '\x7fELF';
 
-/** A program of this machine as `/bin/NAME` of an image, with the libraries that it needs. `searchPath`: as PATH has it. */
+/**
+ * Returns the layer files for a host executable, placed at `/bin/NAME`, and for its shared libraries. `searchPath` is
+ * in PATH format.
+ */
 export async function programFiles(program: string, searchPath: string): Promise<LayerFile[]> {
   const path = await findProgram(program, searchPath);
   const { stdout } = await runCommand('ldd', [path]);
   const { libraries, missing } = parseLibraries(stdout);
   if (missing.length > 0) throw imageError('pack-library-missing', { program, libraries: missing.join(', ') });
-  const places = [{ path, place: `/bin/${basename(program)}` }, ...libraries];
-  return Promise.all(places.map((each) => regularFile(nameOf(each.path), nameOf(each.place.slice(1)))));
+  const files = [{ path, destination: `/bin/${basename(program)}` }, ...libraries];
+  return Promise.all(files.map((each) => regularFile(toTarName(each.path), toTarName(each.destination.slice(1)))));
 }
 
 async function findProgram(program: string, searchPath: string): Promise<string> {
   const candidates = program.includes('/') ? [program] : searchPath.split(delimiter).map((each) => join(each, program));
   for (const candidate of candidates) {
-    const isProgram = await stat(candidate).then(
-      (found) => found.isFile() && (found.mode & 0o111) !== 0,
+    const isExecutable = await stat(candidate).then(
+      (stats) => stats.isFile() && (stats.mode & 0o111) !== 0,
       () => false,
     );
-    if (!isProgram) continue;
+    if (!isExecutable) continue;
     const path = await realpath(candidate);
-    if ((await startOf(path)) === ELF) return path;
+    if ((await readMagic(path)) === ELF) return path;
     throw imageError('pack-program-script', { program, path });
   }
   throw imageError('pack-program-unknown', { program });
 }
 
-async function startOf(path: string): Promise<string> {
+async function readMagic(path: string): Promise<string> {
   await using file = await open(path);
   const { buffer, bytesRead } = await file.read(Buffer.alloc(ELF.length), 0, ELF.length, 0);
   return buffer.toString('latin1', 0, bytesRead);
 }
 
-/** A library that a program needs: where it is here, and where an image must have it. */
+/** A shared library that an executable needs, with its path on the host and its destination in the image. */
 export interface Library {
   readonly path: string;
-  readonly place: string;
+  readonly destination: string;
 }
 
 /**
- * Reads what `ldd` says of a program. All libraries go where libc is, by the names that programs have for them: there the loader looks
- * without a list of other directories, which an image does not have.
+ * Parses the output of `ldd`. Libraries are placed in libc's directory under their sonames, because the image has no
+ * ld.so configuration and the loader searches that directory by default.
  */
 export function parseLibraries(output: string): {
   readonly libraries: readonly Library[];
@@ -60,12 +63,12 @@ export function parseLibraries(output: string): {
   const libc = named.find(({ name }) => name.startsWith('libc.'));
   const placed = named.map(({ name, path }) => ({
     path,
-    place: libc === undefined || name.includes('/') ? path : `${dirname(libc.path)}/${name}`,
+    destination: libc === undefined || name.includes('/') ? path : `${dirname(libc.path)}/${name}`,
   }));
-  // The loader itself, which programs name by its path.
+  // The dynamic loader keeps its path, because executables refer to it by absolute path.
   const loaders = lines.flatMap((line) => /^(\/\S+) \(0x[0-9a-f]+\)$/.exec(line)?.[1] ?? []);
   return {
-    libraries: [...placed, ...loaders.map((path) => ({ path, place: path }))],
+    libraries: [...placed, ...loaders.map((path) => ({ path, destination: path }))],
     missing: lines.flatMap((line) => /^(\S+) => not found$/.exec(line)?.[1] ?? []),
   };
 }

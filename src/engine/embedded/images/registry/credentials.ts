@@ -2,7 +2,7 @@ import type { Static } from 'typebox';
 import { parseDocument, struct, text } from '../documents/json.ts';
 import { imageError } from '../errors.ts';
 
-/** Longer ones are no credentials. */
+/** Maximum length of the X-Registry-Auth header. Real credentials are much shorter. */
 const MAX_HEADER_CHARACTERS = 64 * 1024;
 
 /** The Engine API's `AuthConfig`. */
@@ -15,28 +15,31 @@ export const authConfigSchema = struct({
   serveraddress: text,
 });
 
-/** What a client sent for a registry; at most one of the three is used. */
+/** Registry credentials from a client. At most one of password, identity token and registry token is used. */
 export interface Credentials {
   readonly username?: string;
   readonly password?: string;
-  /** Changed for an access token at the registry's token server. */
+  /** Exchanged for an access token at the registry's token server. */
   readonly identityToken?: string;
-  /** Sent as it is. */
+  /** Sent to the registry directly as a bearer token. */
   readonly registryToken?: string;
 }
 
-/** Reads the value of X-Registry-Auth: JSON in base64, of either alphabet. An empty one means none. */
+/**
+ * Parses the X-Registry-Auth header, which is JSON in standard or URL-safe base64. An empty header means no
+ * credentials.
+ */
 export function parseCredentials(header: string | undefined): Credentials {
   if (header === undefined || header === '') return {};
   if (header.length > MAX_HEADER_CHARACTERS)
-    throw imageError('registry-credentials-invalid', { why: 'they are too long' });
+    throw imageError('registry-credentials-invalid', { reason: 'they are too long' });
   const json = Buffer.from(header, 'base64').toString('utf8');
   if (json.trim() === '') return {};
-  return credentialsIn(parseDocument(authConfigSchema, json, 'X-Registry-Auth'));
+  return credentialsFromAuthConfig(parseDocument(authConfigSchema, json, 'X-Registry-Auth'));
 }
 
-/** The credentials in a document of the Engine API's type AuthConfig; empty fields mean none. */
-export function credentialsIn(fields: Static<typeof authConfigSchema>): Credentials {
+/** Extracts the credentials from an Engine API `AuthConfig`. Empty fields are treated as absent. */
+export function credentialsFromAuthConfig(fields: Static<typeof authConfigSchema>): Credentials {
   const username = fields.username || undefined;
   const password = fields.password || undefined;
   const identityToken = fields.identitytoken || undefined;
@@ -52,19 +55,19 @@ export function credentialsIn(fields: Static<typeof authConfigSchema>): Credenti
   };
 }
 
-/** Whether nothing shows who asks; a name without a password does not. */
+/** Reports whether there are no usable credentials. A username without a password is anonymous. */
 export function isAnonymous(credentials: Credentials): boolean {
   const { identityToken, registryToken } = credentials;
   return basicAuthorization(credentials) === undefined && identityToken === undefined && registryToken === undefined;
 }
 
-/** The header of basic authentication, if there are a name and a password. */
+/** Returns the Authorization header for basic authentication, or undefined if the username or password is missing. */
 export function basicAuthorization({ username, password }: Credentials): string | undefined {
   if (username === undefined || password === undefined) return undefined;
   return `Basic ${Buffer.from(`${username}:${password}`).toString('base64')}`;
 }
 
-/** `auth` in Docker's own files: base64 of name:password. */
+/** Decodes the `auth` field of Docker's config files, which is `username:password` in base64. */
 function splitAuth(auth: string | undefined): [string?, string?] {
   const text = auth ? Buffer.from(auth, 'base64').toString('utf8') : '';
   const colon = text.indexOf(':');

@@ -1,66 +1,84 @@
 import type { RucheError } from '../../../../base/index.ts';
 import { imageError } from '../errors.ts';
 import { familiarName, familiarRepository, type Reference } from '../reference.ts';
-import { type HttpAnswer, shownUrl, smallBody } from './transport.ts';
+import { type HttpResponse, readSmallBody, redactUrl } from './transport.ts';
 
-/** A refusal that is longer is no text for people. */
-const MAX_WORDS_CHARACTERS = 1000;
+/** Maximum length of a registry error message to pass on to the user. */
+const MAX_MESSAGE_CHARACTERS = 1000;
 
-/** Docker's words for who may not, where the registry has none of its own. */
+/** Docker's access-denied message, used when the registry does not provide one. */
 const ACCESS_DENIED = 'requested access to the resource is denied';
 
-/** The error behind an answer that is none of success, with the registry's own words. */
-export async function errorOf(answer: HttpAnswer, url: string, reference: Reference): Promise<RucheError> {
-  const why = registryWords(await smallBody(answer, url));
-  const { status } = answer;
-  if (status === 429) return imageError('registry-rate-limited', { why: rateLimit(why, answer) });
+/** Converts an unsuccessful response to an error that includes the registry's message. */
+export async function errorFromResponse(
+  response: HttpResponse,
+  url: string,
+  reference: Reference,
+): Promise<RucheError> {
+  const reason = formatErrorDetail(await readSmallBody(response, url));
+  const { status } = response;
+  if (status === 429) return imageError('registry-rate-limited', { reason: rateLimitMessage(reason, response) });
   if (status === 401) {
-    // A registry that knows who asks and keeps it to itself says so in the header alone (RFC 6750, 3.1).
-    const isKnown = /\berror="insufficient_scope"/.test(answer.headers.get('www-authenticate') ?? '');
-    return denied(reference, isKnown ? `denied: ${ACCESS_DENIED}` : why || 'unauthorized: authentication required');
+    // A registry reports an authenticated client without access only in this header (RFC 6750, section 3.1).
+    const isInsufficientScope = /\berror="insufficient_scope"/.test(response.headers.get('www-authenticate') ?? '');
+    return accessDeniedError(
+      reference,
+      isInsufficientScope ? `denied: ${ACCESS_DENIED}` : reason || 'unauthorized: authentication required',
+    );
   }
-  if (status === 403) return denied(reference, why || `denied: ${ACCESS_DENIED}`);
+  if (status === 403) return accessDeniedError(reference, reason || `denied: ${ACCESS_DENIED}`);
   if (status === 404) {
-    if (/NAME_UNKNOWN/i.test(why) || /^name unknown/i.test(why)) return denied(reference, why, 404);
-    return imageError('registry-manifest-unknown', { name: familiarName(reference), why: why || 'manifest unknown' });
+    if (/NAME_UNKNOWN/i.test(reason) || /^name unknown/i.test(reason)) return accessDeniedError(reference, reason, 404);
+    return imageError('registry-manifest-unknown', {
+      name: familiarName(reference),
+      reason: reason || 'manifest unknown',
+    });
   }
-  return imageError('registry-failed', { url: shownUrl(url), status, why: why || 'no reason given' });
+  return imageError('registry-failed', { url: redactUrl(url), status, reason: reason || 'no reason given' });
 }
 
 /**
- * The error behind a token server's refusal of a repository. Of one who gave no credentials none can be wrong: that the repository
- * may need some is said without status 401, at which clients ask for a password, in scripts too.
+ * Converts a token server's denial of access to a repository to an error.
+ *
+ * An anonymous client has no credentials that could be wrong, so it gets "access denied" instead of status 401. A 401
+ * would make clients prompt for a password, even in scripts.
  */
-export function errorOfTokenRefusal(
-  { status, words }: { readonly status: 401 | 403; readonly words: RegistryWords },
+export function errorFromTokenDenial(
+  { status, detail }: { readonly status: 401 | 403; readonly detail: RegistryErrorDetail },
   { reference, isAnonymous }: { readonly reference: Reference; readonly isAnonymous: boolean },
 ): RucheError {
-  const message = words.message.slice(0, MAX_WORDS_CHARACTERS);
+  const message = detail.message.slice(0, MAX_MESSAGE_CHARACTERS);
   if (status === 401 && !isAnonymous) {
-    return imageError('registry-unauthorized', { why: message || 'incorrect username or password' });
+    return imageError('registry-unauthorized', { reason: message || 'incorrect username or password' });
   }
-  return denied(reference, `denied: ${status === 403 && message !== '' ? message : ACCESS_DENIED}`);
+  return accessDeniedError(reference, `denied: ${status === 403 && message !== '' ? message : ACCESS_DENIED}`);
 }
 
-/** `status`: what the registry meant, for those who only ask: may not, or is not there. */
-function denied(reference: Reference, why: string, status: 403 | 404 = 403): RucheError {
-  return imageError('registry-denied', { repository: familiarRepository(reference), why, status });
+/**
+ * `status` records whether the registry meant forbidden or not found. `inspectDistribution` uses it to distinguish the
+ * two.
+ */
+function accessDeniedError(reference: Reference, reason: string, status: 403 | 404 = 403): RucheError {
+  return imageError('registry-denied', { repository: familiarRepository(reference), reason, status });
 }
 
-/** Why a registry or its token server refuses, in its own words; empty where it says nothing. */
-export interface RegistryWords {
-  /** As in the distribution specification: `DENIED`, `UNAUTHORIZED`, …; empty where there is none. */
+/** An error reported by a registry or its token server. The fields are empty if the response did not include them. */
+export interface RegistryErrorDetail {
+  /** An error code from the distribution specification, such as `DENIED` or `UNAUTHORIZED`. */
   readonly code: string;
   readonly message: string;
 }
 
-/** The first error of an answer's body. Token servers also write their words into `details`; proxies and stores send pages. */
-export function wordsOf(body: string): RegistryWords {
+/**
+ * Parses the first error in a response body. Token servers may use `details` instead, and proxies and blob storage may
+ * send HTML.
+ */
+export function parseErrorDetail(body: string): RegistryErrorDetail {
   let document: unknown;
   try {
     document = JSON.parse(body);
   } catch {
-    // Of pages and plain text the first line serves.
+    // For HTML or plain text, use the first line.
     return { code: '', message: body.trim().split('\n')[0]?.slice(0, 200) ?? '' };
   }
   if (typeof document !== 'object' || document === null) return { code: '', message: '' };
@@ -73,17 +91,17 @@ export function wordsOf(body: string): RegistryWords {
   };
 }
 
-/** `code: message`, as Docker's client writes it; the code's words in lower case. */
-function registryWords(body: string): string {
-  const { code, message } = wordsOf(body);
+/** Formats the error as `code: message` with the code in lowercase, as the Docker client does. */
+function formatErrorDetail(body: string): string {
+  const { code, message } = parseErrorDetail(body);
   return [code.toLowerCase().replaceAll('_', ' '), message]
     .filter((part) => part !== '')
     .join(': ')
-    .slice(0, MAX_WORDS_CHARACTERS);
+    .slice(0, MAX_MESSAGE_CHARACTERS);
 }
 
-function rateLimit(why: string, answer: HttpAnswer): string {
-  const text = why.replace(/^too ?many ?requests: /, '') || 'too many requests';
-  const after = answer.headers.get('retry-after');
-  return after !== undefined && /^\d{1,6}$/.test(after) ? `${text} (the registry asks to wait ${after} s)` : text;
+function rateLimitMessage(reason: string, response: HttpResponse): string {
+  const text = reason.replace(/^too ?many ?requests: /, '') || 'too many requests';
+  const retryAfter = response.headers.get('retry-after');
+  return retryAfter !== undefined && /^\d{1,6}$/.test(retryAfter) ? `${text} (retry after ${retryAfter} s)` : text;
 }

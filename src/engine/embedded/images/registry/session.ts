@@ -1,62 +1,62 @@
 import type { Clock, Instant } from '../../../../base/index.ts';
 import type { Reference } from '../reference.ts';
 import { basicAuthorization, type Credentials, isAnonymous } from './credentials.ts';
-import { errorOfTokenRefusal } from './response-errors.ts';
+import { errorFromTokenDenial } from './response-errors.ts';
 import type { Endpoint } from './settings.ts';
 import { type Challenge, fetchToken, parseChallenge } from './token.ts';
-import { discard, type HttpAnswer, type HttpRequest, type HttpTransport } from './transport.ts';
+import { discard, type HttpRequest, type HttpResponse, type HttpTransport } from './transport.ts';
 
-/** A token is renewed this long before its end, so that none ends on its way. */
+/** A token is renewed this long before it expires, so that it does not expire while a request is in flight. */
 const TOKEN_MARGIN_MS = 10_000;
 
 export type RegistryRequest = Pick<HttpRequest, 'method' | 'signal'> & {
-  /** Below the endpoint: `/v2/library/busybox/manifests/latest`. */
+  /** The path relative to the endpoint, such as `/v2/library/busybox/manifests/latest`. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
 };
 
-/** Requests to one repository at one endpoint, with the authorization that it asks for. */
+/** Sends requests for one repository to one endpoint and handles its authentication challenges. */
 export class RegistrySession {
   readonly endpoint: Endpoint;
   readonly #transport: HttpTransport;
   readonly #credentials: Credentials;
   readonly #reference: Reference;
   readonly #clock: Clock;
-  #authorization: { readonly value: string; readonly until: Instant } | undefined;
+  #authorization: { readonly value: string; readonly expiresAt: Instant } | undefined;
 
   constructor(
     endpoint: Endpoint,
     reference: Reference,
-    parts: { readonly transport: HttpTransport; readonly credentials: Credentials; readonly clock: Clock },
+    deps: { readonly transport: HttpTransport; readonly credentials: Credentials; readonly clock: Clock },
   ) {
     this.endpoint = endpoint;
     this.#reference = reference;
-    this.#transport = parts.transport;
-    this.#credentials = parts.credentials;
-    this.#clock = parts.clock;
-    const { registryToken } = parts.credentials;
+    this.#transport = deps.transport;
+    this.#credentials = deps.credentials;
+    this.#clock = deps.clock;
+    const { registryToken } = deps.credentials;
     if (registryToken !== undefined)
-      this.#authorization = { value: `Bearer ${registryToken}`, until: Number.POSITIVE_INFINITY };
+      this.#authorization = { value: `Bearer ${registryToken}`, expiresAt: Number.POSITIVE_INFINITY };
   }
 
-  /** The answer, whatever its status; a 401 is answered once with credentials. */
-  async send(request: RegistryRequest): Promise<HttpAnswer> {
-    const answer = await this.#sendAs(request, this.#current());
-    if (answer.status !== 401) return answer;
-    const challenge = parseChallenge(answer.headers.get('www-authenticate'));
-    if (challenge === undefined) return answer;
+  /** Sends a request and returns the response, whatever its status. After a 401, authenticates and retries once. */
+  async send(request: RegistryRequest): Promise<HttpResponse> {
+    const response = await this.#sendWithAuthorization(request, this.#cachedAuthorization());
+    if (response.status !== 401) return response;
+    const challenge = parseChallenge(response.headers.get('www-authenticate'));
+    if (challenge === undefined) return response;
     const authorization = await this.#authorize(challenge, request.signal);
-    if (authorization === undefined) return answer;
-    await discard(answer);
-    return await this.#sendAs(request, authorization);
+    if (authorization === undefined) return response;
+    await discard(response);
+    return await this.#sendWithAuthorization(request, authorization);
   }
 
-  #current(): string | undefined {
-    const known = this.#authorization;
-    return known !== undefined && known.until > this.#clock.now() ? known.value : undefined;
+  #cachedAuthorization(): string | undefined {
+    const cached = this.#authorization;
+    return cached !== undefined && cached.expiresAt > this.#clock.now() ? cached.value : undefined;
   }
 
-  async #sendAs(request: RegistryRequest, authorization: string | undefined): Promise<HttpAnswer> {
+  async #sendWithAuthorization(request: RegistryRequest, authorization: string | undefined): Promise<HttpResponse> {
     return await this.#transport.send({
       method: request.method,
       url: this.endpoint.base + request.path,
@@ -70,22 +70,22 @@ export class RegistrySession {
     const credentials = this.#credentials;
     if (challenge.scheme === 'basic') {
       const value = basicAuthorization(credentials);
-      if (value !== undefined) this.#authorization = { value, until: Number.POSITIVE_INFINITY };
+      if (value !== undefined) this.#authorization = { value, expiresAt: Number.POSITIVE_INFINITY };
       return value;
     }
     const scope = challenge.scope ?? `repository:${this.#reference.path}:pull`;
-    const answer = await fetchToken(this.#transport, {
+    const response = await fetchToken(this.#transport, {
       endpoint: this.endpoint,
       challenge,
       scope,
       credentials,
       signal,
     });
-    if (answer.kind === 'refused') {
-      throw errorOfTokenRefusal(answer, { reference: this.#reference, isAnonymous: isAnonymous(credentials) });
+    if (response.kind === 'denied') {
+      throw errorFromTokenDenial(response, { reference: this.#reference, isAnonymous: isAnonymous(credentials) });
     }
-    const value = `Bearer ${answer.token}`;
-    this.#authorization = { value, until: this.#clock.now() + answer.seconds * 1000 - TOKEN_MARGIN_MS };
+    const value = `Bearer ${response.token}`;
+    this.#authorization = { value, expiresAt: this.#clock.now() + response.expiresInSeconds * 1000 - TOKEN_MARGIN_MS };
     return value;
   }
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { parseCredentials } from './credentials.ts';
-import { endpointsOf, proxyFor, type RegistrySettings } from './settings.ts';
+import { proxyFor, type RegistrySettings, resolveEndpoints } from './settings.ts';
 import { parseChallenge } from './token.ts';
 
 const settings: RegistrySettings = {
@@ -21,11 +21,11 @@ test.each<[string, string[]]>([
   ['10.2.2.3', ['https://10.2.2.3']],
   ['[fd00::1]:5000', ['https://[fd00::1]:5000', 'http://[fd00::1]:5000']],
   ['127.evil.example', ['https://127.evil.example']],
-])('%s is asked at', (domain, bases) => {
-  expect(endpointsOf(domain, settings).map(({ base }) => base)).toEqual(bases);
+])('resolves the endpoints of %s', (domain, bases) => {
+  expect(resolveEndpoints(domain, settings).map(({ base }) => base)).toEqual(bases);
 });
 
-describe('a proxy', () => {
+describe('proxy selection', () => {
   const proxy = {
     https: 'proxy:3128',
     http: 'http://plain-proxy',
@@ -43,17 +43,17 @@ describe('a proxy', () => {
     ['https://10.9.8.7/', undefined],
     ['https://host:8443/', undefined],
     ['https://host/', 'http://proxy:3128'],
-  ])('for %s', (url, expected) => {
+  ])('selects the expected proxy for %s', (url, expected) => {
     expect(proxyFor(new URL(url), proxy)).toBe(expected);
   });
 
-  test('is not used at all with *, or when none is set', () => {
+  test('uses no proxy if NO_PROXY is * or none is configured', () => {
     expect(proxyFor(new URL('https://a.example'), { ...proxy, no: '*' })).toBeUndefined();
     expect(proxyFor(new URL('https://a.example'), {})).toBeUndefined();
   });
 });
 
-describe('a challenge', () => {
+describe('parseChallenge', () => {
   test.each<[string | undefined, object | undefined]>([
     [
       'Bearer realm="https://auth.example/token",service="registry",scope="repository:a/b:pull"',
@@ -73,7 +73,7 @@ describe('a challenge', () => {
 describe('credentials', () => {
   const encoded = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
 
-  test('are read in every form that clients send', () => {
+  test('are parsed in every form that clients send', () => {
     expect(parseCredentials(undefined)).toEqual({});
     expect(parseCredentials('')).toEqual({});
     expect(parseCredentials(encoded({}))).toEqual({});
@@ -89,8 +89,8 @@ describe('credentials', () => {
     expect(parseCredentials(encoded({ registrytoken: 'r' }))).toEqual({ registryToken: 'r' });
   });
 
-  test('that are none are refused', () => {
-    expect(() => parseCredentials('e30x!!garbage')).toThrow("X-Registry-Auth can't be used");
+  test('are rejected if they are malformed or too long', () => {
+    expect(() => parseCredentials('e30x!!garbage')).toThrow('X-Registry-Auth is invalid');
     expect(() => parseCredentials('a'.repeat(100_000))).toThrow('they are too long');
   });
 });

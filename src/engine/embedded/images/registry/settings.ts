@@ -2,38 +2,44 @@ import { isIP } from 'node:net';
 import { parseAddress, parsePrefix, prefixContains } from '../../../../model/index.ts';
 import { DEFAULT_DOMAIN } from '../reference.ts';
 
-/** How registries are reached. Hosts are written as in image names: `registry.local:5000`. */
+/** Settings for connecting to registries. Hosts are written as in image names, such as `registry.local:5000`. */
 export interface RegistrySettings {
-  /** Hosts or networks (10.0.0.0/8) whose certificates are not checked, and that may speak plain HTTP. Loopback always may. */
+  /**
+   * Hosts or CIDR ranges that skip certificate verification and may use plain HTTP. Loopback addresses are always
+   * treated as insecure.
+   */
   readonly insecureRegistries: readonly string[];
-  /** Base addresses asked before Docker Hub, in order: `https://mirror.local`. */
+  /** Base URLs of mirrors to try in order before Docker Hub, such as `https://mirror.local`. */
   readonly mirrors: readonly string[];
-  /** Holds `<host>/*.crt` (authorities) and `<host>/*.cert` with `*.key` (client certificates), as /etc/docker/certs.d. */
+  /**
+   * A directory laid out like /etc/docker/certs.d: `<host>/*.crt` are CA certificates, and `<host>/*.cert` with `*.key`
+   * are client certificates.
+   */
   readonly certificatesDirectory: string;
   readonly proxy: ProxySettings;
 }
 
-/** As the environment has them: HTTP_PROXY, HTTPS_PROXY, NO_PROXY. */
+/** The values of the HTTP_PROXY, HTTPS_PROXY and NO_PROXY environment variables. */
 export interface ProxySettings {
   readonly http?: string;
   readonly https?: string;
   readonly no?: string;
 }
 
-/** One address at which a registry may answer. */
+/** A URL at which a registry may be reachable. */
 export interface Endpoint {
-  /** Without a slash at its end. */
+  /** The base URL, without a trailing slash. */
   readonly base: string;
-  /** Certificates are not checked and credentials may travel without TLS. */
+  /** If true, certificates are not verified and credentials may be sent without TLS. */
   readonly isInsecure: boolean;
   readonly isMirror: boolean;
 }
 
-/** Where Docker Hub's names really live. */
+/** The registry URL that serves `docker.io` images. */
 const DOCKER_HUB = 'https://registry-1.docker.io';
 
-/** The addresses to try for a domain, in order. */
-export function endpointsOf(domain: string, settings: RegistrySettings): Endpoint[] {
+/** Returns the endpoints to try for a domain, in order. */
+export function resolveEndpoints(domain: string, settings: RegistrySettings): Endpoint[] {
   if (domain === DEFAULT_DOMAIN) {
     const mirrors = settings.mirrors.map((mirror) => ({
       base: mirror.replace(/\/+$/, ''),
@@ -46,16 +52,18 @@ export function endpointsOf(domain: string, settings: RegistrySettings): Endpoin
   return secure.isInsecure ? [secure, { ...secure, base: `http://${domain}` }] : [secure];
 }
 
-/** The proxy for an address, if it goes through one. Loopback never does, as in Go. */
+/**
+ * Returns the proxy for a URL, or undefined for a direct connection. As in Go, loopback addresses never use a proxy.
+ */
 export function proxyFor(url: URL, proxy: ProxySettings): string | undefined {
   const chosen = url.protocol === 'https:' ? proxy.https : proxy.http;
   if (chosen === undefined || chosen === '' || isLoopback(url.hostname)) return undefined;
   const exceptions = (proxy.no ?? '').split(',').map((each) => each.trim().toLowerCase());
-  if (exceptions.some((exception) => exempts(exception, url))) return undefined;
+  if (exceptions.some((exception) => matchesNoProxy(exception, url))) return undefined;
   return /^[a-z]+:\/\//.test(chosen) ? chosen : `http://${chosen}`;
 }
 
-/** The settings that the environment holds, in either spelling. */
+/** Reads the proxy settings from the environment, accepting uppercase and lowercase variable names. */
 export function proxyFromEnvironment(env: Readonly<Record<string, string | undefined>>): ProxySettings {
   const http = env.HTTP_PROXY ?? env.http_proxy;
   const https = env.HTTPS_PROXY ?? env.https_proxy;
@@ -82,14 +90,14 @@ function isInNetwork(name: string, network: string): boolean {
   return prefixContains(parsePrefix(network), parseAddress(name.replace(/^\[|\]$/g, '')));
 }
 
-function exempts(exception: string, url: URL): boolean {
+function matchesNoProxy(exception: string, url: URL): boolean {
   if (exception === '') return false;
   if (exception === '*') return true;
   const host = url.hostname.toLowerCase();
   const port = url.port || (url.protocol === 'https:' ? '443' : '80');
   if (isInNetwork(host, exception)) return true;
-  const [, name = '', wantedPort] = /^(.*?)(?::(\d+))?$/.exec(exception) ?? [];
-  if (wantedPort !== undefined && wantedPort !== port) return false;
+  const [, name = '', exceptionPort] = /^(.*?)(?::(\d+))?$/.exec(exception) ?? [];
+  if (exceptionPort !== undefined && exceptionPort !== port) return false;
   const suffix = name.replace(/^\*?\.?/, '.');
   return host.endsWith(suffix) || (!name.startsWith('.') && host === name);
 }

@@ -1,65 +1,65 @@
 import { integer, invalidDocument, parseDocument, struct, text } from '../documents/json.ts';
 import { imageError } from '../errors.ts';
 import { basicAuthorization, type Credentials } from './credentials.ts';
-import { type RegistryWords, wordsOf } from './response-errors.ts';
+import { parseErrorDetail, type RegistryErrorDetail } from './response-errors.ts';
 import type { Endpoint } from './settings.ts';
-import { type HttpRequest, type HttpTransport, shownUrl, smallBody } from './transport.ts';
+import { type HttpRequest, type HttpTransport, readSmallBody, redactUrl } from './transport.ts';
 
-/** Tokens without a stated life live this long, says the token specification. */
+/** Lifetime of a token without `expires_in`, as defined by the token specification. */
 const DEFAULT_TOKEN_SECONDS = 60;
 
-/** Token servers keep apart what they gave to whom by this. */
+/** Identifies this client to token servers, which use it to track the tokens they issue. */
 const CLIENT_ID = 'ruche';
 
-/** What is asked of the token server that a registry names. Source: Docker's token authentication specification. */
-export interface TokenQuestion {
+/** A request to the token server named in a registry's challenge. See Docker's token authentication specification. */
+export interface TokenRequest {
   readonly endpoint: Endpoint;
   readonly challenge: Challenge & { readonly scheme: 'bearer' };
-  /** What the token is for, parted by spaces; without it the token says no more than who asks. */
+  /** Space-separated scopes. A token without a scope only proves the client's identity. */
   readonly scope?: string;
   readonly credentials: Credentials;
-  /** Asks for an identity token too, which stands for the password from then on. */
-  readonly wantsIdentity?: boolean;
+  /** Whether to also request an identity token, which replaces the password in later requests. */
+  readonly requestIdentityToken?: boolean;
   readonly signal: AbortSignal;
 }
 
-/** A token, or why there is none: 401 for credentials that are wrong or missing, 403 for those that may not. */
-export type TokenAnswer =
+/** A token, or a denial with status 401 for wrong or missing credentials and 403 for insufficient permissions. */
+export type TokenResponse =
   | {
       readonly kind: 'granted';
       readonly token: string;
-      readonly seconds: number;
-      /** Given by few token servers, and only to those who ask. */
+      readonly expiresInSeconds: number;
+      /** Only some token servers issue identity tokens, and only on request. */
       readonly identityToken: string | undefined;
     }
-  | { readonly kind: 'refused'; readonly status: 401 | 403; readonly words: RegistryWords };
+  | { readonly kind: 'denied'; readonly status: 401 | 403; readonly detail: RegistryErrorDetail };
 
-/** Asks for a token. Throws where there is no answer, or one that is neither a token nor a refusal. */
-export async function fetchToken(transport: HttpTransport, question: TokenQuestion): Promise<TokenAnswer> {
-  const { endpoint, challenge, signal } = question;
+/** Requests a token. Throws if the token server is unreachable, or if its response is neither a token nor a denial. */
+export async function fetchToken(transport: HttpTransport, tokenRequest: TokenRequest): Promise<TokenResponse> {
+  const { endpoint, challenge, signal } = tokenRequest;
   const realm = new URL(challenge.realm);
   const isPlain = realm.protocol !== 'https:';
   if (isPlain && !(realm.protocol === 'http:' && endpoint.isInsecure)) {
-    throw imageError('registry-answer-invalid', {
+    throw imageError('registry-response-invalid', {
       url: endpoint.base,
-      why: 'its token server is not reached by https',
+      reason: 'its token server does not use HTTPS',
     });
   }
-  const request = requestOf(realm, question);
+  const request = buildRequest(realm, tokenRequest);
   const isInsecure = endpoint.isInsecure && realm.hostname === new URL(endpoint.base).hostname;
   const { status, body } = await transport
     .send({ ...request, isInsecure: isInsecure || isPlain, signal })
-    .then(async (answer) => ({ status: answer.status, body: await smallBody(answer, request.url) }));
-  if (status === 401 || status === 403) return { kind: 'refused', status, words: wordsOf(body) };
+    .then(async (response) => ({ status: response.status, body: await readSmallBody(response, request.url) }));
+  if (status === 401 || status === 403) return { kind: 'denied', status, detail: parseErrorDetail(body) };
   if (status !== 200) {
-    throw imageError('registry-failed', { url: shownUrl(request.url), status, why: body.slice(0, 200) });
+    throw imageError('registry-failed', { url: redactUrl(request.url), status, reason: body.slice(0, 200) });
   }
   return parseToken(body);
 }
 
-function requestOf(
+function buildRequest(
   realm: URL,
-  { challenge, scope, credentials, wantsIdentity = false }: TokenQuestion,
+  { challenge, scope, credentials, requestIdentityToken = false }: TokenRequest,
 ): Pick<HttpRequest, 'method' | 'url' | 'headers' | 'body'> {
   const { identityToken, username } = credentials;
   if (identityToken !== undefined) {
@@ -75,7 +75,7 @@ function requestOf(
   }
   if (challenge.service !== undefined) realm.searchParams.set('service', challenge.service);
   for (const each of scope?.split(' ') ?? []) realm.searchParams.append('scope', each);
-  if (wantsIdentity) {
+  if (requestIdentityToken) {
     realm.searchParams.set('offline_token', 'true');
     realm.searchParams.set('client_id', CLIENT_ID);
   }
@@ -86,26 +86,27 @@ function requestOf(
 
 const tokenSchema = struct({ token: text, access_token: text, expires_in: integer, refresh_token: text });
 
-function parseToken(body: string): TokenAnswer {
-  const where = "the token server's answer";
+function parseToken(body: string): TokenResponse {
+  const where = "the token server's response";
   const fields = parseDocument(tokenSchema, body, where);
   const token = fields.token || fields.access_token;
   if (!token) throw invalidDocument(where, 'it has no token');
   return {
     kind: 'granted',
     token,
-    seconds: fields.expires_in || DEFAULT_TOKEN_SECONDS,
+    expiresInSeconds: fields.expires_in || DEFAULT_TOKEN_SECONDS,
     identityToken: fields.refresh_token || undefined,
   };
 }
 
-/** What a registry asks for in WWW-Authenticate. */
+/** An authentication challenge from a registry's WWW-Authenticate header. */
 export type Challenge =
   | { readonly scheme: 'basic' }
   | { readonly scheme: 'bearer'; readonly realm: string; readonly service?: string; readonly scope?: string };
 
 /**
- * The challenge that can be met, bearer before basic. Source: RFC 9110, 11.6.1; Docker's token authentication specification.
+ * Parses a supported challenge, preferring bearer over basic. See RFC 9110, section 11.6.1, and Docker's token
+ * authentication specification.
  */
 export function parseChallenge(header: string | undefined): Challenge | undefined {
   if (header === undefined) return undefined;

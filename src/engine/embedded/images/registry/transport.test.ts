@@ -1,4 +1,4 @@
-// The certificate library's container of classes reads metadata; it must come before it.
+// The certificate library's dependency injection container needs reflection metadata, so the import order matters.
 import 'reflect-metadata';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
@@ -9,11 +9,11 @@ import * as x509 from '@peculiar/x509';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
   NO_REGISTRIES,
-  never,
+  neverAborted,
   type TestStore,
   testStore,
 } from '../../../../../test/support/engine/embedded/images/store.ts';
-import { DEFAULT_TIMEOUTS, HttpTransport, loadCertificates, smallBody } from './transport.ts';
+import { DEFAULT_TIMEOUTS, HttpTransport, loadCertificates, readSmallBody } from './transport.ts';
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 let store: TestStore;
@@ -33,7 +33,7 @@ afterEach(async () => {
   await store.remove();
 });
 
-/** A certificate for a name that signs itself: its own authority. */
+/** Creates a self-signed certificate for a host name. The certificate is its own CA. */
 async function certificateFor(name: string): Promise<{ readonly cert: string; readonly key: string }> {
   const keys = await crypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
@@ -56,14 +56,14 @@ async function listen(server: Server): Promise<number> {
   return typeof address === 'object' && address !== null ? address.port : 0;
 }
 
-/** A proxy that leads every host to one port of this machine, and says what it was asked for. */
-async function proxyTo(port: number, asked: string[]): Promise<string> {
+/** Starts a proxy that tunnels every host to one local port and records each request in `requests`. */
+async function proxyTo(port: number, requests: string[]): Promise<string> {
   const proxy = createServer((request, response) => {
-    asked.push(`${request.method} ${request.url}`);
+    requests.push(`${request.method} ${request.url}`);
     response.end('through the proxy');
   });
   proxy.on('connect', (request: IncomingMessage, client: Socket) => {
-    asked.push(`CONNECT ${request.url}`);
+    requests.push(`CONNECT ${request.url}`);
     const upstream = connect(port, '127.0.0.1', () => {
       client.write('HTTP/1.1 200 Connection established\r\n\r\n');
       upstream.pipe(client).pipe(upstream);
@@ -75,37 +75,37 @@ async function proxyTo(port: number, asked: string[]): Promise<string> {
 }
 
 const get = async (url: string, isInsecure = false) => {
-  const answer = await transport.send({ method: 'GET', url, headers: {}, isInsecure, signal: never });
-  return await smallBody(answer, url);
+  const response = await transport.send({ method: 'GET', url, headers: {}, isInsecure, signal: neverAborted });
+  return await readSmallBody(response, url);
 };
 
-describe('a registry with a certificate of its own', () => {
-  let asked: string[];
+describe('a registry with a self-signed certificate', () => {
+  let requests: string[];
 
   beforeEach(async () => {
     const tls = await certificateFor('registry.test');
     const port = await listen(
       createTlsServer(tls, (_request, response) => response.end('over TLS')) as unknown as Server,
-    ); // an https server has all of http's methods
-    asked = [];
+    ); // An HTTPS server has all the methods of an HTTP server.
+    requests = [];
     await mkdir(join(store.directory, 'registry.test'));
     await writeFile(join(store.directory, 'registry.test', 'ca.crt'), tls.cert);
     await writeFile(join(store.directory, 'registry.test', 'client.cert'), tls.cert);
     await writeFile(join(store.directory, 'registry.test', 'client.key'), tls.key);
-    const proxy = await proxyTo(port, asked);
+    const proxy = await proxyTo(port, requests);
     const settings = { ...NO_REGISTRIES, certificatesDirectory: store.directory, proxy: { http: proxy, https: proxy } };
     transport = new HttpTransport(settings, DEFAULT_TIMEOUTS);
   });
 
-  test('is trusted by the authority in its folder, through the proxy', async () => {
+  test('is trusted through the CA in its certificate directory, also behind a proxy', async () => {
     expect(await get('https://registry.test/v2/')).toBe('over TLS');
-    expect(asked).toEqual(['CONNECT registry.test:443']);
+    expect(requests).toEqual(['CONNECT registry.test:443']);
     const files = await loadCertificates(store.directory, 'registry.test');
     expect(files.ca.length).toBeGreaterThan(10);
     expect(files.key).toContain('PRIVATE KEY');
   });
 
-  test('is refused under another name, unless that one is listed as insecure', async () => {
+  test('is rejected under a different name unless it is marked insecure', async () => {
     await expect(get('https://other.test/v2/')).rejects.toMatchObject({
       code: 'registry-unreachable',
       message: expect.stringContaining('tls: failed to verify certificate'),
@@ -113,14 +113,14 @@ describe('a registry with a certificate of its own', () => {
     expect(await get('https://other.test/v2/', true)).toBe('over TLS');
   });
 
-  test('plain HTTP goes through the proxy as a whole request', async () => {
+  test('sends plain HTTP requests to the proxy without a tunnel', async () => {
     expect(await get('http://plain.test/v2/')).toBe('through the proxy');
-    expect(asked).toEqual(['GET http://plain.test/v2/']);
+    expect(requests).toEqual(['GET http://plain.test/v2/']);
   });
 });
 
 describe('redirects', () => {
-  test('in a circle end, those from https to http are refused', async () => {
+  test('rejects redirect loops, non-HTTP targets and downgrades from HTTPS to HTTP', async () => {
     transport = new HttpTransport(NO_REGISTRIES, DEFAULT_TIMEOUTS);
     const port = await listen(
       createServer((request, response) => {
@@ -134,7 +134,7 @@ describe('redirects', () => {
     const secure = await listen(
       createTlsServer(tls, (_request, response) =>
         response.writeHead(302, { location: `http://127.0.0.1:${port}/` }).end(),
-      ) as unknown as Server, // as above
+      ) as unknown as Server, // An HTTPS server has all the methods of an HTTP server.
     );
     await mkdir(join(store.directory, `localhost:${secure}`));
     await writeFile(join(store.directory, `localhost:${secure}`, 'ca.crt'), tls.cert);

@@ -6,24 +6,27 @@ import { messageOf, RucheError } from '../../../../base/index.ts';
 import { imageError } from '../errors.ts';
 import { proxyFor, type RegistrySettings } from './settings.ts';
 
-/** Registries send a blob's reader on to a store of theirs; more hops than this are a loop. */
+/** Registries redirect blob downloads to their storage backend. More redirects than this are treated as a loop. */
 const MAX_REDIRECTS = 5;
 const REDIRECTS: readonly number[] = [301, 302, 303, 307, 308];
-/** Hosts whose connections are kept: registry, token server and store of a few registries. */
+/**
+ * Maximum number of origins with pooled connections. This covers the API, token server and blob storage of several
+ * registries.
+ */
 const MAX_DISPATCHERS = 32;
-/** Error bodies and tokens; the rest of a longer one is not read. */
+/** Size limit for error bodies and token responses. */
 const MAX_SMALL_BODY_BYTES = 64 * 1024;
 
 export interface Timeouts {
-  /** Until the connection, with TLS, stands. */
+  /** Time to establish a connection, including the TLS handshake. */
   readonly connectMs: number;
-  /** From the request to the answer's first line. */
+  /** Time from sending the request to receiving the response headers. */
   readonly headersMs: number;
-  /** Between two pieces of a body. */
+  /** Maximum time between two chunks of a response body. */
   readonly idleMs: number;
 }
 
-/** Slow registries answer within these; Docker waits about as long. */
+/** These values are long enough for slow registries and similar to Docker's. */
 export const DEFAULT_TIMEOUTS: Timeouts = { connectMs: 15_000, headersMs: 30_000, idleMs: 60_000 };
 
 export interface HttpRequest {
@@ -31,20 +34,23 @@ export interface HttpRequest {
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string;
-  /** Certificates are not checked, plain HTTP is no downgrade. */
+  /** If true, certificates are not verified and redirects to plain HTTP are allowed. */
   readonly isInsecure: boolean;
   readonly signal: AbortSignal;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
-  /** First value of each header, names in lower case. */
+  /** The first value of each header, keyed by lowercase name. */
   readonly headers: ReadonlyMap<string, string>;
-  /** Must be read, destroyed or given to `discard`. */
+  /** The caller must read the body, destroy it, or call `discard`. */
   readonly body: Dispatcher.ResponseData['body'];
 }
 
-/** HTTP to registries: proxies, own authorities, timeouts, and redirects that don't carry credentials to another host. */
+/**
+ * HTTP client for registries, with support for proxies, custom CAs and timeouts. It follows redirects without
+ * forwarding credentials to other origins.
+ */
 export class HttpTransport {
   readonly #settings: RegistrySettings;
   readonly #timeouts: Timeouts;
@@ -55,18 +61,18 @@ export class HttpTransport {
     this.#timeouts = timeouts;
   }
 
-  async send(first: HttpRequest): Promise<HttpAnswer> {
+  async send(first: HttpRequest): Promise<HttpResponse> {
     let current = first;
     for (let hop = 0; hop <= MAX_REDIRECTS; hop++) {
-      const answer = await this.#sendOnce(current);
-      const location = answer.headers.get('location');
-      if (!REDIRECTS.includes(answer.status) || location === undefined) return answer;
-      await discard(answer);
-      current = redirected(current, location);
+      const response = await this.#sendOnce(current);
+      const location = response.headers.get('location');
+      if (!REDIRECTS.includes(response.status) || location === undefined) return response;
+      await discard(response);
+      current = redirectRequest(current, location);
     }
-    throw imageError('registry-answer-invalid', {
-      url: shownUrl(first.url),
-      why: `more than ${MAX_REDIRECTS} redirects`,
+    throw imageError('registry-response-invalid', {
+      url: redactUrl(first.url),
+      reason: `more than ${MAX_REDIRECTS} redirects`,
     });
   }
 
@@ -78,47 +84,47 @@ export class HttpTransport {
     );
   }
 
-  async #sendOnce(sent: HttpRequest): Promise<HttpAnswer> {
+  async #sendOnce(request: HttpRequest): Promise<HttpResponse> {
     try {
-      const url = new URL(sent.url);
-      const dispatcher = await this.#dispatcherFor(url, sent.isInsecure);
-      const answer = await dispatcher.request({
+      const url = new URL(request.url);
+      const dispatcher = await this.#dispatcherFor(url, request.isInsecure);
+      const response = await dispatcher.request({
         origin: url.origin,
         path: url.pathname + url.search,
-        method: sent.method,
-        headers: { ...sent.headers, 'user-agent': 'ruche' },
-        body: sent.body ?? null,
-        signal: sent.signal,
+        method: request.method,
+        headers: { ...request.headers, 'user-agent': 'ruche' },
+        body: request.body ?? null,
+        signal: request.signal,
         headersTimeout: this.#timeouts.headersMs,
         bodyTimeout: this.#timeouts.idleMs,
       });
       const headers = new Map<string, string>();
-      for (const [name, value] of Object.entries(answer.headers)) {
+      for (const [name, value] of Object.entries(response.headers)) {
         const text = Array.isArray(value) ? value[0] : value;
         if (text !== undefined) headers.set(name.toLowerCase(), text);
       }
-      // A body ended without a reader must not bring the process down; those who read hear of errors by reading.
-      answer.body.on('error', () => undefined);
-      return { status: answer.statusCode, headers, body: answer.body };
+      // An error on an unread body must not crash the process. Readers still receive the error when they read.
+      response.body.on('error', () => undefined);
+      return { status: response.statusCode, headers, body: response.body };
     } catch (error) {
-      sent.signal.throwIfAborted();
-      throw unreachableRegistry(sent, error);
+      request.signal.throwIfAborted();
+      throw unreachableRegistry(request, error);
     }
   }
 
   async #dispatcherFor(url: URL, isInsecure: boolean): Promise<Dispatcher> {
     const key = `${url.origin} ${isInsecure}`;
-    const known = this.#dispatchers.get(key);
-    if (known !== undefined) return await known;
-    await this.#makeRoom();
-    const made = this.#makeDispatcher(url, isInsecure);
-    this.#dispatchers.set(key, made);
-    // Unreadable certificates must not be remembered: the next pull reads them again.
-    made.catch(() => this.#dispatchers.delete(key));
-    return await made;
+    const cached = this.#dispatchers.get(key);
+    if (cached !== undefined) return await cached;
+    await this.#evictOldestDispatcher();
+    const created = this.#createDispatcher(url, isInsecure);
+    this.#dispatchers.set(key, created);
+    // Do not cache a failure to load certificates, so that the next pull retries.
+    created.catch(() => this.#dispatchers.delete(key));
+    return await created;
   }
 
-  async #makeDispatcher(url: URL, isInsecure: boolean): Promise<Dispatcher> {
+  async #createDispatcher(url: URL, isInsecure: boolean): Promise<Dispatcher> {
     const tls = { ...(await this.#secureContextFor(url)), rejectUnauthorized: !isInsecure };
     const proxy = proxyFor(url, this.#settings.proxy);
     const { Agent, ProxyAgent } = await loadClient();
@@ -131,81 +137,87 @@ export class HttpTransport {
     });
   }
 
-  /** Made once for all connections to a host: to read some hundred authorities takes 20 ms of the processor. */
+  /**
+   * The context is shared by all connections to a host, because parsing hundreds of CA certificates takes 20 ms of CPU
+   * time.
+   */
   async #secureContextFor(url: URL): Promise<{ readonly secureContext?: SecureContext }> {
     if (url.protocol !== 'https:') return {};
-    const { ca, ...own } = await loadCertificates(this.#settings.certificatesDirectory, url.host);
-    return { secureContext: createSecureContext({ ...own, ca: [...ca] }) };
+    const { ca, ...clientCertificate } = await loadCertificates(this.#settings.certificatesDirectory, url.host);
+    return { secureContext: createSecureContext({ ...clientCertificate, ca: [...ca] }) };
   }
 
-  async #makeRoom(): Promise<void> {
+  async #evictOldestDispatcher(): Promise<void> {
     if (this.#dispatchers.size < MAX_DISPATCHERS) return;
     const [oldest] = this.#dispatchers;
     if (oldest === undefined) return;
     this.#dispatchers.delete(oldest[0]);
     const dispatcher = await oldest[1];
-    // Requests under way finish; nobody waits for them here.
+    // Let in-flight requests finish in the background.
     void dispatcher.close().catch(() => dispatcher.destroy());
   }
 }
 
-/** Loaded with the first request: a daemon starts without it in less time. The bundle holds these parts alone: see tools/undici.mjs. */
+/**
+ * Loads undici on the first request to speed up daemon startup. The bundle contains only these exports (see
+ * tools/undici.mjs).
+ */
 function loadClient(): Promise<Pick<typeof import('undici'), 'Agent' | 'ProxyAgent'>> {
   return import('undici');
 }
 
-/** Throws a body away, the small ones by reading them, so that the connection serves the next request too. */
-export async function discard(answer: HttpAnswer): Promise<void> {
+/** Discards a response body. A small body is drained so that the connection can be reused. */
+export async function discard(response: HttpResponse): Promise<void> {
   try {
-    await answer.body.dump({ limit: MAX_SMALL_BODY_BYTES });
+    await response.body.dump({ limit: MAX_SMALL_BODY_BYTES });
   } catch {
-    // The connection broke after an answer that nobody wants to read: the next request makes another.
-    answer.body.destroy();
+    // The connection broke while draining. The next request opens a new one.
+    response.body.destroy();
   }
 }
 
-/** A body that is small when all is well: at most 64 KiB of it. */
-export async function smallBody(answer: HttpAnswer, url: string): Promise<string> {
-  return (await boundedBody(answer, MAX_SMALL_BODY_BYTES, url)).toString('utf8');
+/** Reads a body that is expected to be small as a string. Throws if it exceeds 64 KiB. */
+export async function readSmallBody(response: HttpResponse, url: string): Promise<string> {
+  return (await readBoundedBody(response, MAX_SMALL_BODY_BYTES, url)).toString('utf8');
 }
 
-/** A whole body; one longer than `maxBytes` is refused. */
-export async function boundedBody(answer: HttpAnswer, maxBytes: number, url: string): Promise<Buffer> {
-  const pieces: Buffer[] = [];
+/** Reads an entire body. Throws if it exceeds `maxBytes`. */
+export async function readBoundedBody(response: HttpResponse, maxBytes: number, url: string): Promise<Buffer> {
+  const chunks: Buffer[] = [];
   let size = 0;
   try {
-    for await (const piece of answer.body as AsyncIterable<Buffer>) {
-      size += piece.length;
+    for await (const chunk of response.body as AsyncIterable<Buffer>) {
+      size += chunk.length;
       if (size > maxBytes)
-        throw imageError('registry-answer-invalid', {
-          url: shownUrl(url),
-          why: `it is larger than ${maxBytes} bytes`,
+        throw imageError('registry-response-invalid', {
+          url: redactUrl(url),
+          reason: `it is larger than ${maxBytes} bytes`,
         });
-      pieces.push(piece);
+      chunks.push(chunk);
     }
   } catch (error) {
     if (error instanceof RucheError) throw error;
     throw imageError('registry-unreachable', {
       method: 'Get',
-      url: shownUrl(url),
-      why: reasonOf(error),
+      url: redactUrl(url),
+      reason: describeNetworkError(error),
       cause: error,
     });
   } finally {
-    answer.body.destroy();
+    response.body.destroy();
   }
-  return Buffer.concat(pieces);
+  return Buffer.concat(chunks);
 }
 
-/** An address without what may be secret in it: signatures of stores stand in the query. */
-export function shownUrl(url: string): string {
+/** Removes credentials and the query from a URL, because blob storage URLs carry secret signatures in the query. */
+export function redactUrl(url: string): string {
   const parsed = new URL(url);
   return `${parsed.origin}${parsed.pathname}`;
 }
 
-function redirected(from: HttpRequest, location: string): HttpRequest {
-  const invalid = (why: string) => imageError('registry-answer-invalid', { url: shownUrl(from.url), why });
-  if (!URL.canParse(location, from.url)) throw invalid('it redirects to no address');
+function redirectRequest(from: HttpRequest, location: string): HttpRequest {
+  const invalid = (reason: string) => imageError('registry-response-invalid', { url: redactUrl(from.url), reason });
+  if (!URL.canParse(location, from.url)) throw invalid('it redirects to an invalid URL');
   const target = new URL(location, from.url);
   if (target.protocol !== 'https:' && target.protocol !== 'http:') throw invalid(`it redirects to ${target.protocol}`);
   const source = new URL(from.url);
@@ -214,7 +226,7 @@ function redirected(from: HttpRequest, location: string): HttpRequest {
   }
   if (target.origin === source.origin) return { ...from, url: target.href };
   const headers = Object.fromEntries(Object.entries(from.headers).filter(([name]) => name !== 'authorization'));
-  // What holds for an insecure registry holds for its own host only.
+  // The insecure setting applies only to the registry's own host.
   return { ...from, url: target.href, headers, isInsecure: from.isInsecure && target.hostname === source.hostname };
 }
 
@@ -222,8 +234,8 @@ function unreachableRegistry({ method, url }: HttpRequest, error: unknown): Ruch
   const verb = method.charAt(0) + method.slice(1).toLowerCase();
   return imageError('registry-unreachable', {
     method: verb,
-    url: shownUrl(url),
-    why: reasonOf(error),
+    url: redactUrl(url),
+    reason: describeNetworkError(error),
     cause: error,
   });
 }
@@ -240,41 +252,41 @@ const REASONS: Readonly<Record<string, (error: NodeJS.ErrnoException) => string>
   ERR_SSL_WRONG_VERSION_NUMBER: () => 'http: server gave HTTP response to HTTPS client',
   UND_ERR_CONNECT_TIMEOUT: () => 'dial tcp: i/o timeout',
   UND_ERR_HEADERS_TIMEOUT: () => 'timeout awaiting response headers',
-  UND_ERR_BODY_TIMEOUT: () => 'timeout while reading the answer',
+  UND_ERR_BODY_TIMEOUT: () => 'timeout while reading the response body',
   UND_ERR_SOCKET: () => 'unexpected EOF',
 };
 
-/** What went wrong on the wire, in the words that Docker's users know. */
-export function reasonOf(error: unknown): string {
-  // Several addresses tried: the first failure says as much as all.
-  if (error instanceof AggregateError && error.errors.length > 0) return reasonOf(error.errors[0]);
+/** Describes a network error with the Go wording that Docker users recognize. */
+export function describeNetworkError(error: unknown): string {
+  // If several addresses were tried, report only the first failure.
+  if (error instanceof AggregateError && error.errors.length > 0) return describeNetworkError(error.errors[0]);
   const code = error instanceof Error && 'code' in error ? String(error.code) : '';
-  const known = REASONS[code];
-  if (known !== undefined && error instanceof Error) return known(error);
+  const format = REASONS[code];
+  if (format !== undefined && error instanceof Error) return format(error);
   const isTls = /CERT|SELF_SIGNED|UNABLE_TO|ERR_TLS|ERR_SSL/.test(code);
   return isTls ? `tls: failed to verify certificate: ${messageOf(error)}` : messageOf(error);
 }
 
 function addressOf(error: NodeJS.ErrnoException): string {
-  const { address, port } = error as { address?: string; port?: number }; // Node sets both on errors of connect
+  const { address, port } = error as { address?: string; port?: number }; // Node.js sets both fields on connect errors.
   return address === undefined ? '' : `${address.includes(':') ? `[${address}]` : address}:${port}`;
 }
 
 export interface TlsFiles {
-  /** Certificates of authorities, PEM: the system's and those given for this host. */
+  /** CA certificates in PEM format: the system's and those configured for this host. */
   readonly ca: readonly string[];
   readonly cert?: string;
   readonly key?: string;
 }
 
-/** What `<directory>/<host>` holds for TLS; a host without a folder has the system's authorities only. */
+/** Loads the TLS files in `<directory>/<host>`. A host without such a directory uses only the system CAs. */
 export async function loadCertificates(directory: string, host: string): Promise<TlsFiles> {
   const folder = join(directory, host);
-  const names = await listOf(folder);
-  const own = await Promise.all(
+  const names = await listDirectory(folder);
+  const hostCas = await Promise.all(
     names.filter((name) => name.endsWith('.crt')).map((name) => readFile(join(folder, name), 'utf8')),
   );
-  const ca = [...new Set([...getCACertificates('default'), ...getCACertificates('system'), ...own])];
+  const ca = [...new Set([...getCACertificates('default'), ...getCACertificates('system'), ...hostCas])];
   const cert = names.find((name) => name.endsWith('.cert') && names.includes(name.replace(/\.cert$/, '.key')));
   if (cert === undefined) return { ca };
   return {
@@ -284,7 +296,7 @@ export async function loadCertificates(directory: string, host: string): Promise
   };
 }
 
-async function listOf(folder: string): Promise<readonly string[]> {
+async function listDirectory(folder: string): Promise<readonly string[]> {
   try {
     return (await readdir(folder)).sort();
   } catch (error) {

@@ -4,7 +4,7 @@ import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promis
 import { join } from 'node:path';
 import { assert } from '../../../../base/index.ts';
 import { syncDirectory } from '../../../../os/index.ts';
-import { type Digest, digestOf, hexOf, isDigest } from '../digest.ts';
+import { computeDigest, type Digest, digestHex, isDigest } from '../digest.ts';
 import { imageError } from '../errors.ts';
 import { explainDiskFull } from './files.ts';
 
@@ -15,15 +15,15 @@ export interface IngestOptions {
 }
 
 /**
- * Content by digest, in the layout of an OCI image directory: `blobs/sha256/<hex>`. A file is there under its digest only when it
- * is whole, right and on disk.
+ * Content-addressed storage in the OCI image layout, `blobs/sha256/<hex>`. A blob appears under its digest only after
+ * it is complete, verified and synced to disk.
  */
 export class BlobStore {
   readonly directory: string;
   readonly #temporary: string;
   readonly #sizes = new Map<Digest, number>();
   readonly #isShared: boolean;
-  #next = 0;
+  #nextTemporaryId = 0;
 
   private constructor(directory: string, temporary: string, isShared: boolean) {
     this.directory = directory;
@@ -31,7 +31,12 @@ export class BlobStore {
     this.#isShared = isShared;
   }
 
-  /** `temporary` is an empty directory on the same file system, of this process alone. `isShared`: others add blobs as well. */
+  /**
+   * Opens the store under `root`.
+   *
+   * @param temporary An empty directory on the same file system, used only by this process.
+   * @param isShared True if other processes also add blobs.
+   */
   static async open(root: string, temporary: string, isShared = false): Promise<BlobStore> {
     const store = new BlobStore(join(root, 'blobs', 'sha256'), temporary, isShared);
     await mkdir(store.directory, { recursive: true, mode: 0o700 });
@@ -42,65 +47,69 @@ export class BlobStore {
     return store;
   }
 
-  /** The blob's size in bytes, or undefined when it isn't here. */
+  /** Returns the blob's size in bytes, or undefined if it is not in the store. */
   sizeOf(digest: Digest): number | undefined {
-    return this.#sizes.get(digest) ?? (this.#isShared ? this.#look(digest) : undefined);
+    return this.#sizes.get(digest) ?? (this.#isShared ? this.#statBlob(digest) : undefined);
   }
 
-  /** For one that another process has brought. */
-  #look(digest: Digest): number | undefined {
+  /** Checks the disk for a blob that another process has added. */
+  #statBlob(digest: Digest): number | undefined {
     const size = statSync(this.pathOf(digest), { throwIfNoEntry: false })?.size;
     if (size !== undefined) this.#sizes.set(digest, size);
     return size;
   }
 
   pathOf(digest: Digest): string {
-    return join(this.directory, hexOf(digest));
+    return join(this.directory, digestHex(digest));
   }
 
   list(): readonly Digest[] {
     return [...this.#sizes.keys()];
   }
 
-  /** A new path below the store for a file or directory in the making; what is left there is swept at the next start. */
+  /** Returns a new temporary path inside the store. Leftover temporary files are deleted at the next start. */
   temporaryPath(): string {
-    return join(this.#temporary, String(this.#next++));
+    return join(this.#temporary, String(this.#nextTemporaryId++));
   }
 
-  /** A document of at most `maxBytes`. */
+  /** Reads a blob into memory. Throws if it is missing or larger than `maxBytes`. */
   async read(digest: Digest, maxBytes: number): Promise<Buffer> {
     const size = this.sizeOf(digest);
-    if (size === undefined) throw imageError('image-document-invalid', { where: digest, why: 'it is not here' });
+    if (size === undefined)
+      throw imageError('image-document-invalid', { where: digest, reason: 'it is not in the store' });
     if (size > maxBytes)
-      throw imageError('image-document-invalid', { where: digest, why: `it is larger than ${maxBytes} bytes` });
+      throw imageError('image-document-invalid', { where: digest, reason: `it is larger than ${maxBytes} bytes` });
     return await readFile(this.pathOf(digest));
   }
 
   async put(bytes: Uint8Array): Promise<Digest> {
-    const digest = digestOf(bytes);
+    const digest = computeDigest(bytes);
     if (this.sizeOf(digest) !== undefined) return digest;
     const path = this.temporaryPath();
-    await this.#guard(path, async () => {
+    await this.#cleanUpOnError(path, async () => {
       const handle = await open(path, 'wx', 0o600);
       await handle.writeFile(bytes).finally(() => handle.close());
-      await this.adopt(path, digest, bytes.byteLength);
+      await this.commit(path, digest, bytes.byteLength);
     });
     return digest;
   }
 
-  /** Writes a stream to a temporary file and says what it was; the caller adopts or removes it. */
+  /**
+   * Writes a stream to a temporary file and returns its path, size and digest. The caller must commit or delete the
+   * file.
+   */
   async spool(source: AsyncIterable<Uint8Array>, options: IngestOptions): Promise<SpooledFile> {
     const path = this.temporaryPath();
-    return await this.#guard(path, async () => {
+    return await this.#cleanUpOnError(path, async () => {
       const handle = await open(path, 'wx', 0o600);
       const hash = createHash('sha256');
       let sizeBytes = 0;
       try {
-        for await (const piece of source) {
+        for await (const chunk of source) {
           options.signal.throwIfAborted();
-          hash.update(piece);
-          await handle.writeFile(piece);
-          sizeBytes += piece.byteLength;
+          hash.update(chunk);
+          await handle.writeFile(chunk);
+          sizeBytes += chunk.byteLength;
           options.onBytes?.(sizeBytes);
         }
       } finally {
@@ -110,10 +119,10 @@ export class BlobStore {
     });
   }
 
-  /** Takes a finished temporary file over under its digest, which the caller has verified. */
-  async adopt(path: string, digest: Digest, sizeBytes: number): Promise<void> {
+  /** Moves a complete temporary file into the store. The caller must have verified the digest. */
+  async commit(path: string, digest: Digest, sizeBytes: number): Promise<void> {
     if (this.sizeOf(digest) !== undefined) return await rm(path, { force: true });
-    await this.#guard(path, async () => {
+    await this.#cleanUpOnError(path, async () => {
       const handle = await open(path, 'r+');
       await handle.sync().finally(() => handle.close());
       await rename(path, this.pathOf(digest));
@@ -123,17 +132,17 @@ export class BlobStore {
   }
 
   /**
-   * Takes a blob out of the store, within this call: who looks or adopts afterwards can't be hit by a removal decided before.
-   * The file itself goes later; give the returned path to `rm`.
+   * Moves a blob out of the store and returns its temporary path, which the caller must delete. The move is
+   * synchronous, so that a later lookup or commit cannot race with the removal.
    */
   detach(digest: Digest): string {
-    assert(this.#sizes.delete(digest), 'only a stored blob can be removed', { digest });
+    assert(this.#sizes.delete(digest), 'cannot detach a blob that is not in the store', { digest });
     const path = this.temporaryPath();
     renameSync(this.pathOf(digest), path);
     return path;
   }
 
-  async #guard<T>(path: string, work: () => Promise<T>): Promise<T> {
+  async #cleanUpOnError<T>(path: string, work: () => Promise<T>): Promise<T> {
     try {
       return await work();
     } catch (error) {

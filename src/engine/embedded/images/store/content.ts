@@ -9,80 +9,86 @@ import type { LayerLimits } from '../layers/limits.ts';
 import { type UnpackedLayer, unpackLayer } from '../layers/unpack.ts';
 import { BlobStore } from './blobs.ts';
 import { emptyDirectory, explainDiskFull, syncFilesystem } from './files.ts';
-import { alone, type Turns, turnsIn } from './keyed-lock.ts';
+import { createFileLock, type KeyedLock, noopLock } from './keyed-lock.ts';
 import { Lease, Pins } from './lease.ts';
 import { type LayerRecord, Metadata, type StoreState } from './metadata.ts';
-import { SharedWork } from './single-flight.ts';
+import { SingleFlight } from './single-flight.ts';
 
-/** Events with fields, as the daemon's log takes them. */
-export interface ImageLog {
+/** The subset of the daemon's structured logger that the image store uses. */
+export interface ImageLogger {
   info(fields: object, event: string): void;
   warn(fields: object, event: string): void;
 }
 
-/** Where a layer comes from: a stored blob. */
+/** The stored blob from which a layer is unpacked. */
 export interface LayerSource {
   readonly blob: Digest;
-  /** What its plain archive must have; undefined where nobody said (import). */
+  /** The expected digest of the uncompressed archive. Undefined for an import, where it is not known in advance. */
   readonly diffId: Digest | undefined;
 }
 
 export interface EnsureOptions {
   readonly lease: Lease;
   readonly signal: AbortSignal;
-  /** Compressed bytes unpacked so far. */
+  /** Called with the number of compressed bytes unpacked so far. */
   readonly onBytes: (sizeBytes: number) => void;
 }
 
-// <root>/images.json      list of images, layers, names
-// <root>/blobs/sha256/…   configurations and layer archives
-// <root>/l/<n>            unpacked layers, short names: overlayfs takes all paths of an image in one page
-// <root>/empty            lower directory of an image without layers
-// <root>/tmp              what is in the making; emptied at start. In a shared store a directory for each process
-// <root>/turns            locks of a shared store
+// <root>/images.json: metadata for images, layers and names
+// <root>/blobs/sha256/…: image configs and layer archives
+// <root>/l/<n>: unpacked layers, with short names because overlayfs mount options must fit in one page
+// <root>/empty: the lower directory for an image without layers
+// <root>/tmp: temporary files, emptied at startup; a shared store has one subdirectory per process
+// <root>/locks: lock files of a shared store
 /**
- * Blobs, unpacked layers and the list of images. What the list names is on disk and whole; what it doesn't name goes at the next
- * start or collection, unless a lease holds it.
+ * Stores blobs, unpacked layers and image metadata.
  *
- * Several daemons of a machine may share a store: each adds what it brings, finds at once what others brought, and unpacks nothing that
- * another unpacks. None knows what the others need, so that nothing is collected: what they share goes as a whole.
+ * Everything that the metadata references is complete on disk. Anything else is deleted at the next startup or garbage
+ * collection, unless a lease pins it.
+ *
+ * Several daemons on one host may share a store. Each sees the others' additions immediately, and a layer is unpacked
+ * only once. No daemon knows what the others use, so a shared store is never garbage collected and can only be deleted
+ * as a whole.
  */
-export class Content {
+export class ContentStore {
   readonly root: string;
   readonly blobs: BlobStore;
   readonly metadata: Metadata;
   readonly #limits: LayerLimits;
   readonly #configs = new Map<Digest, ImageConfig>();
-  /** With the processes that share the store. */
-  readonly turns: Turns;
-  readonly #unpacking: SharedWork<Digest, number>;
+  /** Coordinates with other processes that share the store. */
+  readonly locks: KeyedLock;
+  readonly #unpacking: SingleFlight<Digest, number>;
   readonly #pins = new Pins();
 
-  private constructor(parts: Pick<Content, 'root' | 'blobs' | 'metadata' | 'turns'>, limits: LayerLimits) {
-    this.root = parts.root;
-    this.blobs = parts.blobs;
-    this.metadata = parts.metadata;
-    this.turns = parts.turns;
-    this.#unpacking = new SharedWork(parts.turns);
+  private constructor(deps: Pick<ContentStore, 'root' | 'blobs' | 'metadata' | 'locks'>, limits: LayerLimits) {
+    this.root = deps.root;
+    this.blobs = deps.blobs;
+    this.metadata = deps.metadata;
+    this.locks = deps.locks;
+    this.#unpacking = new SingleFlight(deps.locks);
     this.#limits = limits;
   }
 
-  /** `sharedAs`: a name of this daemon's own among those that share the store. */
-  static async open(root: string, limits: LayerLimits, log: ImageLog, sharedAs?: string): Promise<Content> {
+  /** Opens or creates the store. To share it with other daemons, pass a unique name for this daemon as `sharedAs`. */
+  static async open(root: string, limits: LayerLimits, log: ImageLogger, sharedAs?: string): Promise<ContentStore> {
     if (/[:,\\]/.test(root))
-      throw imageError('image-store-unreadable', { path: root, why: 'overlayfs takes no path with : , or \\' });
+      throw imageError('image-store-unreadable', {
+        path: root,
+        reason: 'overlayfs does not support paths that contain a colon, comma or backslash',
+      });
     await mkdir(join(root, 'l'), { recursive: true, mode: 0o700 });
     await mkdir(join(root, 'empty'), { recursive: true });
-    // Layers hold setuid files and devices: whoever made the directory, nobody but its owner gets in.
+    // Layers contain setuid files and devices, so restrict access to the owner even if the directory already existed.
     await chmod(root, 0o700);
     await chmod(join(root, 'empty'), 0o755);
     const temporary = join(root, 'tmp', sharedAs ?? '');
     await emptyDirectory(temporary);
-    const turns = sharedAs === undefined ? alone : turnsIn(join(root, 'turns'));
-    const metadata = await Metadata.open(join(root, 'images.json'), turns);
+    const locks = sharedAs === undefined ? noopLock : createFileLock(join(root, 'locks'));
+    const metadata = await Metadata.open(join(root, 'images.json'), locks);
     const blobs = await BlobStore.open(root, temporary, sharedAs !== undefined);
-    const content = new Content({ root, blobs, metadata, turns }, limits);
-    // What looks left over may be in the making elsewhere.
+    const content = new ContentStore({ root, blobs, metadata, locks }, limits);
+    // Skip the cleanup, because files that look orphaned may belong to another daemon's work in progress.
     if (content.isShared) return content;
     await content.#loadImages(log);
     await content.#sweepLayers();
@@ -95,22 +101,22 @@ export class Content {
   }
 
   get isShared(): boolean {
-    return this.turns !== alone;
+    return this.locks !== noopLock;
   }
 
-  /** What a lease names is not collected until it is released. */
+  /** Creates a lease. Digests that it pins are not garbage collected until it is released. */
   lease(): Lease {
     return new Lease(this.#pins);
   }
 
-  /** The configuration of a stored image. */
+  /** Returns the config of a stored image. */
   config(id: Digest): ImageConfig {
     const config = this.#configs.get(id) ?? (this.isShared ? this.#readConfig(id) : undefined);
-    assert(config !== undefined, 'every image in the list has its configuration in memory', { id });
+    assert(config !== undefined, 'the config of a stored image is not loaded', { id });
     return config;
   }
 
-  /** Of an image that another process has brought. */
+  /** Reads the config of an image that another process has added. */
   #readConfig(id: Digest): ImageConfig {
     const config = parseImageConfig(readFileSync(this.blobs.pathOf(id)));
     this.#configs.set(id, config);
@@ -119,69 +125,74 @@ export class Content {
 
   layer(diffId: Digest): LayerRecord {
     const layer = this.state.layers.get(diffId);
-    assert(layer !== undefined, 'every layer of an image in the list is in the list', { diffId });
+    assert(layer !== undefined, 'a layer of a stored image is missing from the metadata', { diffId });
     return layer;
   }
 
-  /** Lower directories for overlayfs, topmost first. */
+  /** Returns the lower directories for overlayfs, topmost first. */
   lowerDirectories(config: ImageConfig): string[] {
     const paths: string[] = [];
     for (const diffId of config.diffIds.toReversed()) {
       const layer = this.layer(diffId);
       const path = join(this.root, 'l', layer.directory);
-      // overlayfs refuses a directory given twice; the upper occurrence hides all that the lower one could show.
+      // overlayfs rejects duplicate directories. The upper occurrence hides everything in the lower one anyway.
       if (!paths.includes(path)) paths.push(path);
-      if (layer.hidesBelow) break;
+      if (layer.isOpaque) break;
     }
     return paths.length === 0 ? [join(this.root, 'empty')] : paths;
   }
 
-  /** Unpacks a stored blob unless its layer is here already; whoever wants the same blob at the same time shares the work. */
+  /**
+   * Unpacks a stored blob unless its layer already exists, and returns the diff ID. Concurrent calls for the same blob
+   * share one unpack.
+   */
   async ensureLayer(source: LayerSource, options: EnsureOptions): Promise<Digest> {
-    if (source.diffId !== undefined && this.#holdsLayer(source.diffId, options.lease)) return source.diffId;
+    if (source.diffId !== undefined && this.#pinAndCheckLayer(source.diffId, options.lease)) return source.diffId;
     for (;;) {
       const diffId = await this.#unpacking.run(
         source.blob,
         { signal: options.signal, onProgress: options.onBytes },
         (signal, report) => this.#unpack(source, signal, report),
       );
-      if (source.diffId !== undefined && source.diffId !== diffId) throw wrongLayer(source.diffId, diffId);
-      if (this.#holdsLayer(diffId, options.lease)) return diffId;
+      if (source.diffId !== undefined && source.diffId !== diffId) throw layerDigestError(source.diffId, diffId);
+      if (this.#pinAndCheckLayer(diffId, options.lease)) return diffId;
     }
   }
 
-  /** Adds an image whose blobs and layers are here and leased; on return it survives a power cut. */
+  /**
+   * Adds an image whose blobs and layers are already stored and leased. The image is durable when the promise resolves.
+   */
   async addImage(id: Digest, change: (state: StoreState) => StoreState): Promise<void> {
     const config = parseImageConfig(await this.blobs.read(id, MAX_CONFIG_BYTES));
     await syncFilesystem(this.root);
     await this.metadata.update((state) => {
       for (const diffId of config.diffIds)
-        assert(state.layers.has(diffId), 'layers come before their image', { id, diffId });
+        assert(state.layers.has(diffId), 'layers must be stored before their image', { id, diffId });
       this.#configs.set(id, config);
       return change(state);
     });
   }
 
-  /** Takes out layers and blobs that no image needs and no lease holds. Says which layers went and the bytes of files given back. */
+  /** Deletes layers and blobs that no image uses and no lease pins. Returns the deleted layers and their total size. */
   async collect(): Promise<{ readonly layers: readonly Digest[]; readonly sizeBytes: number }> {
     if (this.isShared) return { layers: [], sizeBytes: 0 };
-    const gone: Array<readonly [Digest, LayerRecord]> = [];
+    const unusedLayers: Array<readonly [Digest, LayerRecord]> = [];
     await this.metadata.update((state) => {
       const live = this.#liveLayers(state);
-      gone.push(...[...state.layers].filter(([diffId]) => !live.has(diffId) && !this.#pins.has(diffId)));
-      if (gone.length === 0) return state;
-      const dead = new Set(gone.map(([diffId]) => diffId));
-      return { ...state, layers: new Map([...state.layers].filter(([diffId]) => !dead.has(diffId))) };
+      unusedLayers.push(...[...state.layers].filter(([diffId]) => !live.has(diffId) && !this.#pins.has(diffId)));
+      if (unusedLayers.length === 0) return state;
+      const unused = new Set(unusedLayers.map(([diffId]) => diffId));
+      return { ...state, layers: new Map([...state.layers].filter(([diffId]) => !unused.has(diffId))) };
     });
-    const trash = [...gone.map(([, layer]) => this.#detachLayer(layer)), ...this.#detachBlobs()];
+    const trash = [...unusedLayers.map(([, layer]) => this.#detachLayer(layer)), ...this.#detachBlobs()];
     for (const path of trash) await rm(path, { recursive: true, force: true });
     return {
-      layers: gone.map(([diffId]) => diffId),
-      sizeBytes: gone.reduce((sum, [, { sizeBytes }]) => sum + sizeBytes, 0),
+      layers: unusedLayers.map(([diffId]) => diffId),
+      sizeBytes: unusedLayers.reduce((sum, [, { sizeBytes }]) => sum + sizeBytes, 0),
     };
   }
 
-  #holdsLayer(diffId: Digest, lease: Lease): boolean {
+  #pinAndCheckLayer(diffId: Digest, lease: Lease): boolean {
     lease.pin(diffId);
     return this.state.layers.has(diffId);
   }
@@ -193,7 +204,7 @@ export class Content {
       const options = { limits: this.#limits, signal, onBytes: report };
       const unpacked = await unpackLayer(this.blobs.pathOf(source.blob), directory, options);
       if (source.diffId === undefined || source.diffId === unpacked.diffId)
-        await this.#keep(directory, source, unpacked);
+        await this.#commitLayer(directory, source, unpacked);
       return unpacked.diffId;
     } catch (error) {
       throw explainDiskFull(error, this.root);
@@ -202,19 +213,19 @@ export class Content {
     }
   }
 
-  async #keep(
+  async #commitLayer(
     from: string,
     source: LayerSource,
-    { diffId, sizeBytes, hidesBelow, compression }: UnpackedLayer,
+    { diffId, sizeBytes, isOpaque, compression }: UnpackedLayer,
   ): Promise<void> {
     await this.metadata.update((state) => {
       if (state.layers.has(diffId)) return state;
       const directory = state.nextLayer.toString(36);
       const path = join(this.root, 'l', directory);
-      // Left by a list that could not be written: nobody knows it.
+      // The directory may be left over from a failed metadata write. Nothing references it.
       rmSync(path, { recursive: true, force: true });
       renameSync(from, path);
-      const record: LayerRecord = { directory, sizeBytes, hidesBelow, blob: source.blob, compression };
+      const record: LayerRecord = { directory, sizeBytes, isOpaque, blob: source.blob, compression };
       return { ...state, nextLayer: state.nextLayer + 1, layers: new Map([...state.layers, [diffId, record]]) };
     });
   }
@@ -223,7 +234,7 @@ export class Content {
     return new Set([...state.images.keys()].flatMap((id) => this.config(id).diffIds));
   }
 
-  /** Within one call, as for blobs: a directory that is looked for afterwards is gone. */
+  /** Moves the layer synchronously, like `BlobStore.detach`, so that a later lookup cannot race with the removal. */
   #detachLayer(layer: LayerRecord): string {
     const path = this.blobs.temporaryPath();
     renameSync(join(this.root, 'l', layer.directory), path);
@@ -236,47 +247,50 @@ export class Content {
       ...[...this.state.layers.values()].map(({ blob }) => blob),
     ]);
     for (const id of this.#configs.keys()) if (!this.state.images.has(id)) this.#configs.delete(id);
-    const dead = this.blobs.list().filter((digest) => !live.has(digest) && !this.#pins.has(digest));
-    return dead.map((digest) => this.blobs.detach(digest));
+    const unused = this.blobs.list().filter((digest) => !live.has(digest) && !this.#pins.has(digest));
+    return unused.map((digest) => this.blobs.detach(digest));
   }
 
-  /** Images whose configuration or layers are gone or broken leave the list: they are pulled again when wanted. */
-  async #loadImages(log: ImageLog): Promise<void> {
+  /**
+   * Loads the image configs and drops images whose config or layers are missing or corrupt. They are pulled again when
+   * needed.
+   */
+  async #loadImages(log: ImageLogger): Promise<void> {
     const { images, layers } = this.state;
-    const whole = new Set<Digest>();
+    const intactLayers = new Set<Digest>();
     for (const [diffId, layer] of layers) {
-      const found = await stat(join(this.root, 'l', layer.directory)).catch(() => undefined);
-      if (found?.isDirectory() === true && this.blobs.sizeOf(layer.blob) !== undefined) whole.add(diffId);
+      const stats = await stat(join(this.root, 'l', layer.directory)).catch(() => undefined);
+      if (stats?.isDirectory() === true && this.blobs.sizeOf(layer.blob) !== undefined) intactLayers.add(diffId);
     }
     const broken = new Set<Digest>();
     for (const id of images.keys()) {
       try {
         const config = parseImageConfig(await this.blobs.read(id, MAX_CONFIG_BYTES));
-        const missing = config.diffIds.find((diffId) => !whole.has(diffId));
+        const missing = config.diffIds.find((diffId) => !intactLayers.has(diffId));
         if (missing !== undefined) throw new Error(`its layer ${missing} is missing`);
         this.#configs.set(id, config);
       } catch (error) {
         broken.add(id);
-        log.warn({ image: id, why: messageOf(error) }, 'damaged image dropped');
+        log.warn({ image: id, reason: messageOf(error) }, 'dropped a corrupt image');
       }
     }
-    if (broken.size === 0 && whole.size === layers.size) return;
+    if (broken.size === 0 && intactLayers.size === layers.size) return;
     await this.metadata.update((state) => ({
       ...state,
-      layers: new Map([...state.layers].filter(([diffId]) => whole.has(diffId))),
+      layers: new Map([...state.layers].filter(([diffId]) => intactLayers.has(diffId))),
       images: new Map([...state.images].filter(([id]) => !broken.has(id))),
       names: new Map([...state.names].filter(([, id]) => !broken.has(id))),
     }));
   }
 
   async #sweepLayers(): Promise<void> {
-    const known = new Set([...this.state.layers.values()].map(({ directory }) => directory));
+    const referenced = new Set([...this.state.layers.values()].map(({ directory }) => directory));
     for (const name of await readdir(join(this.root, 'l'))) {
-      if (!known.has(name)) await rm(join(this.root, 'l', name), { recursive: true, force: true });
+      if (!referenced.has(name)) await rm(join(this.root, 'l', name), { recursive: true, force: true });
     }
   }
 }
 
-function wrongLayer(expected: Digest, actual: Digest): RucheError {
-  return imageError('image-digest-wrong', { what: 'layer content', expected, actual });
+function layerDigestError(expected: Digest, actual: Digest): RucheError {
+  return imageError('image-digest-mismatch', { what: 'layer content', expected, actual });
 }

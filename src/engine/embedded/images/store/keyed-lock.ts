@@ -2,18 +2,21 @@ import { mkdir, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { waitForLock } from '../../../../os/index.ts';
 
-/** Lets one at a time do what concerns a key. */
-export interface Turns {
-  take<T>(key: string, signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T>;
+/** Provides mutual exclusion per key. */
+export interface KeyedLock {
+  withLock<T>(key: string, signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T>;
 }
 
-/** For a store of one process, which keeps its own order. */
-export const alone: Turns = { take: (_key, _signal, work) => work() };
+/** A no-op lock for an unshared store, whose single process already serializes its own work. */
+export const noopLock: KeyedLock = { withLock: (_key, _signal, work) => work() };
 
-/** Between processes that share a directory. The kernel keeps the locks, with open files: whoever ends gives up its turn. */
-export function turnsIn(directory: string): Turns {
+/**
+ * Creates a lock for processes that share a directory. It uses file locks, which the kernel releases when a process
+ * exits.
+ */
+export function createFileLock(directory: string): KeyedLock {
   return {
-    take: async (key, signal, work) => {
+    withLock: async (key, signal, work) => {
       await mkdir(directory, { recursive: true, mode: 0o700 });
       const file = await open(join(directory, key.replaceAll(/[^a-z0-9]/g, '-')), 'w', 0o600);
       try {

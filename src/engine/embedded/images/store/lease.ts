@@ -1,6 +1,6 @@
 import type { Digest } from '../digest.ts';
 
-/** How many leases hold each digest, of a blob or of a layer. */
+/** Counts the leases that pin each blob or layer digest. */
 export class Pins {
   readonly #counts = new Map<Digest, number>();
 
@@ -19,23 +19,26 @@ export class Pins {
   }
 }
 
-/** What an operation on its way needs and no image names yet. Pin first, then look: what is found after that stays. */
+/**
+ * Protects content that a running operation needs, and that no image references yet, from garbage collection. Pin a
+ * digest before checking that it exists, so that it cannot be collected after the check.
+ */
 export class Lease {
   readonly #pins: Pins;
-  readonly #held = new Set<Digest>();
+  readonly #pinned = new Set<Digest>();
 
   constructor(pins: Pins) {
     this.#pins = pins;
   }
 
   pin(digest: Digest): void {
-    if (this.#held.has(digest)) return;
-    this.#held.add(digest);
+    if (this.#pinned.has(digest)) return;
+    this.#pinned.add(digest);
     this.#pins.add(digest);
   }
 
   release(): void {
-    for (const digest of this.#held) this.#pins.remove(digest);
-    this.#held.clear();
+    for (const digest of this.#pinned) this.#pins.remove(digest);
+    this.#pinned.clear();
   }
 }

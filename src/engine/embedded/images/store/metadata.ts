@@ -7,84 +7,93 @@ import { type Digest, isDigest } from '../digest.ts';
 import { imageError } from '../errors.ts';
 import type { Compression } from '../layers/decompress.ts';
 import { explainDiskFull } from './files.ts';
-import { alone, type Turns } from './keyed-lock.ts';
+import { type KeyedLock, noopLock } from './keyed-lock.ts';
 
-/** Written first in the file; a reader takes this version only, as there was none before. */
+/** Version of the file format. There are no earlier versions, so readers accept only this one. */
 const FORMAT_VERSION = 1;
 
 /** An unpacked layer. */
 export interface LayerRecord {
-  /** Its directory's name below `l/`; short, as overlayfs takes all paths of an image in one page of memory. */
+  /**
+   * The directory name under `l/`. It is short because the overlayfs mount options for an image must fit in one page.
+   */
   readonly directory: string;
-  /** Bytes of its files. */
+  /** Total size of the layer's files. */
   readonly sizeBytes: number;
-  /** Its root is opaque. */
-  readonly hidesBelow: boolean;
-  /** The archive that it came from, as it came (perhaps compressed). */
+  /** Whether the layer root is opaque, which hides all lower layers. */
+  readonly isOpaque: boolean;
+  /** Digest of the original layer archive, which may be compressed. */
   readonly blob: Digest;
   readonly compression: Compression;
 }
 
 export interface ImageRecord {
-  /** RFC 3339; when it was last given a name here. */
+  /** When the image was last tagged on this host, in RFC 3339 format. */
   readonly taggedAt?: string;
-  /** Removed by force while a container still stands on it: without names, hidden, its layers kept until the container is gone. */
+  /**
+   * Set if the image was removed while a container may still use it. The image is hidden and has no names, and its
+   * layers remain until the container is removed.
+   */
   readonly isRemoved?: true;
 }
 
 export interface StoreState {
-  /** Number of the next layer's directory; never used twice. */
+  /** The number of the next layer directory. Numbers are never reused. */
   readonly nextLayer: number;
-  /** By digest of the layer's plain archive. */
+  /** Keyed by diff ID, the digest of the uncompressed layer archive. */
   readonly layers: ReadonlyMap<Digest, LayerRecord>;
-  /** By id: the digest of the configuration, which stands among the blobs. */
+  /** Keyed by image ID, the digest of the config blob. */
   readonly images: ReadonlyMap<Digest, ImageRecord>;
-  /** Ids by canonical name, with a tag or with a digest (of the manifest that the image was pulled by). */
+  /** Image IDs keyed by canonical name. A name has either a tag or the digest of the pulled manifest. */
   readonly names: ReadonlyMap<string, Digest>;
 }
 
 const EMPTY: StoreState = { nextLayer: 0, layers: new Map(), images: new Map(), names: new Map() };
 
 /**
- * The store's list of images, layers and names. Changes are made one after the other, each by replacing the file in one step. A
- * change is seen by readers at once, and taken back should its write fail; its promise resolves when it is on disk. Where processes
- * share the file, each reads what it says now: a look at whether it was replaced costs 3 µs.
+ * The persistent index of images, layers and names.
+ *
+ * Updates are serialized, and each one replaces the file atomically. Readers see an update immediately, and it is
+ * rolled back if the write fails. Its promise resolves when it is on disk. If the file is shared between processes,
+ * every read checks whether the file was replaced, which takes about 3 µs.
  */
 export class Metadata {
   readonly #path: string;
   #state: StoreState;
   readonly #mutex = new Semaphore(1);
-  readonly #turns: Turns;
-  /** Which file was read last, where there are other writers. */
-  #seen = '';
+  readonly #locks: KeyedLock;
+  /** Inode and modification time of the file that was last read. Used only when the file is shared. */
+  #fileVersion = '';
 
-  private constructor(path: string, state: StoreState, turns: Turns) {
+  private constructor(path: string, state: StoreState, locks: KeyedLock) {
     this.#path = path;
     this.#state = state;
-    this.#turns = turns;
+    this.#locks = locks;
   }
 
-  /** `turns`: with other processes that write this file. */
-  static async open(path: string, turns: Turns = alone): Promise<Metadata> {
-    return new Metadata(path, await readState(path), turns);
+  /** Loads the metadata. `locks` coordinates with other processes that write the same file. */
+  static async open(path: string, locks: KeyedLock = noopLock): Promise<Metadata> {
+    return new Metadata(path, await readState(path), locks);
   }
 
   get state(): StoreState {
-    if (this.#turns !== alone) this.#lookAgain();
+    if (this.#locks !== noopLock) this.#reloadIfChanged();
     return this.#state;
   }
 
-  #lookAgain(): void {
+  #reloadIfChanged(): void {
     const file = statSync(this.#path, { bigint: true, throwIfNoEntry: false });
-    const found = file === undefined ? '' : `${file.ino} ${file.mtimeNs}`;
-    if (found === this.#seen) return;
+    const version = file === undefined ? '' : `${file.ino} ${file.mtimeNs}`;
+    if (version === this.#fileVersion) return;
     this.#state = parseState(this.#path, readFileSync(this.#path, 'utf8'));
-    this.#seen = found;
+    this.#fileVersion = version;
   }
 
-  /** Runs `change` on the newest state, after all changes asked for before. Returning the same state writes nothing. */
+  /**
+   * Applies `change` to the latest state after all earlier updates. Nothing is written if it returns the same state.
+   */
   async update(change: (state: StoreState) => StoreState): Promise<void> {
-    await this.#mutex.run(() => this.#turns.take('list', undefined, () => this.#apply(change)));
+    await this.#mutex.run(() => this.#locks.withLock('list', undefined, () => this.#apply(change)));
   }
 
   async #apply(change: (state: StoreState) => StoreState): Promise<void> {
@@ -117,7 +126,7 @@ async function readState(path: string): Promise<StoreState> {
     text = await readFile(path, 'utf8');
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return EMPTY;
-    throw imageError('image-store-unreadable', { path, why: messageOf(error), cause: error });
+    throw imageError('image-store-unreadable', { path, reason: messageOf(error), cause: error });
   }
   return parseState(path, text);
 }
@@ -126,68 +135,68 @@ function parseState(path: string, text: string): StoreState {
   try {
     return decodeState(JSON.parse(text));
   } catch (error) {
-    const why = `${messageOf(error)}; without it the store is empty: remove it while no container runs, then pull or load the images again`;
-    throw imageError('image-store-unreadable', { path, why, cause: error });
+    const reason = `${messageOf(error)}; to reset the image store, delete this file while no containers are running, then pull or load the images again`;
+    throw imageError('image-store-unreadable', { path, reason, cause: error });
   }
 }
 
 function decodeState(document: unknown): StoreState {
-  const file = fields(document, 'the file');
+  const file = decodeObject(document, 'the file');
   if (file.version !== FORMAT_VERSION) throw new Error(`its version is ${String(file.version)}, not ${FORMAT_VERSION}`);
   const { nextLayer } = file;
   if (typeof nextLayer !== 'number' || !Number.isSafeInteger(nextLayer)) throw new Error('nextLayer is not a number');
   return {
     nextLayer,
-    layers: mapOf(file.layers, digest, decodeLayer),
-    images: mapOf(file.images, digest, decodeImage),
-    names: mapOf(file.names, text, digest),
+    layers: decodeMap(file.layers, digest, decodeLayer),
+    images: decodeMap(file.images, digest, decodeImage),
+    names: decodeMap(file.names, text, digest),
   };
 }
 
 function decodeLayer(value: unknown): LayerRecord {
-  const layer = fields(value, 'a layer');
-  const { sizeBytes, hidesBelow } = layer;
-  if (typeof sizeBytes !== 'number' || typeof hidesBelow !== 'boolean') throw new Error('a layer lacks a field');
+  const layer = decodeObject(value, 'a layer');
+  const { sizeBytes, isOpaque } = layer;
+  if (typeof sizeBytes !== 'number' || typeof isOpaque !== 'boolean') throw new Error('a layer is missing a field');
   const directory = text(layer.directory);
-  if (!/^[0-9a-z]+$/.test(directory)) throw new Error('a layer has a strange directory');
+  if (!/^[0-9a-z]+$/.test(directory)) throw new Error('a layer has an invalid directory name');
   return {
     directory,
     sizeBytes,
-    hidesBelow,
+    isOpaque,
     blob: digest(layer.blob),
-    compression: compressionName(text(layer.compression)),
+    compression: decodeCompression(text(layer.compression)),
   };
 }
 
-function compressionName(name: string): Compression {
+function decodeCompression(name: string): Compression {
   if (name === 'none' || name === 'gzip' || name === 'zstd') return name;
-  throw new Error(`the compression ${name} is not known`);
+  throw new Error(`unknown compression ${name}`);
 }
 
 function decodeImage(value: unknown): ImageRecord {
-  const { taggedAt, isRemoved } = fields(value, 'an image');
+  const { taggedAt, isRemoved } = decodeObject(value, 'an image');
   return {
     ...(typeof taggedAt === 'string' ? { taggedAt } : {}),
     ...(isRemoved === true ? { isRemoved } : {}),
   };
 }
 
-function mapOf<K, V>(value: unknown, key: (value: unknown) => K, item: (value: unknown) => V): Map<K, V> {
-  return new Map(Object.entries(fields(value, 'a table')).map(([name, entry]) => [key(name), item(entry)]));
+function decodeMap<K, V>(value: unknown, key: (value: unknown) => K, item: (value: unknown) => V): Map<K, V> {
+  return new Map(Object.entries(decodeObject(value, 'a map')).map(([name, entry]) => [key(name), item(entry)]));
 }
 
-function fields(value: unknown, what: string): Record<string, unknown> {
+function decodeObject(value: unknown, what: string): Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new Error(`${what} is not an object`);
   return { ...value };
 }
 
 function text(value: unknown): string {
-  if (typeof value !== 'string') throw new Error('a text is missing');
+  if (typeof value !== 'string') throw new Error('expected a string');
   return value;
 }
 
 function digest(value: unknown): Digest {
-  const written = text(value);
-  if (!isDigest(written)) throw new Error(`${written} is not a digest`);
-  return written;
+  const encoded = text(value);
+  if (!isDigest(encoded)) throw new Error(`${encoded} is not a digest`);
+  return encoded;
 }

@@ -1,40 +1,44 @@
 import { describe, expect, test } from 'vitest';
-import { SharedWork } from './single-flight.ts';
+import { SingleFlight } from './single-flight.ts';
 
 const never = new AbortController().signal;
 
-describe('work for the same key', () => {
-  test('is done once; all get the result and hear the progress, latecomers the last of it', async () => {
-    const shared = new SharedWork<string, number>();
-    const heard: Array<[string, number]> = [];
-    const gate = Promise.withResolvers<void>();
+describe('SingleFlight', () => {
+  test('runs the work once, gives every waiter the result and progress, and replays the latest progress to late joiners', async () => {
+    const singleFlight = new SingleFlight<string, number>();
+    const updates: Array<[string, number]> = [];
+    const blocker = Promise.withResolvers<void>();
     let runs = 0;
     const work = async (_signal: AbortSignal, report: (progress: number) => void) => {
       runs += 1;
       report(1);
-      await gate.promise;
+      await blocker.promise;
       report(2);
       return 'done';
     };
-    const first = shared.run('k', { signal: never, onProgress: (value) => heard.push(['first', value]) }, work);
+    const first = singleFlight.run('k', { signal: never, onProgress: (value) => updates.push(['first', value]) }, work);
     await Promise.resolve();
     await Promise.resolve();
-    const second = shared.run('k', { signal: never, onProgress: (value) => heard.push(['second', value]) }, work);
-    gate.resolve();
+    const second = singleFlight.run(
+      'k',
+      { signal: never, onProgress: (value) => updates.push(['second', value]) },
+      work,
+    );
+    blocker.resolve();
     expect(await Promise.all([first, second])).toEqual(['done', 'done']);
     expect(runs).toBe(1);
-    expect(heard).toEqual([
+    expect(updates).toEqual([
       ['first', 1],
       ['second', 1],
       ['first', 2],
       ['second', 2],
     ]);
-    await shared.run('k', { signal: never, onProgress: () => undefined }, work);
+    await singleFlight.run('k', { signal: never, onProgress: () => undefined }, work);
     expect(runs).toBe(2);
   });
 
-  test('goes on while one still waits, and is stopped and awaited when the last gives up', async () => {
-    const shared = new SharedWork<string, never>();
+  test('continues while a waiter remains, and cancels and awaits the work when the last one aborts', async () => {
+    const singleFlight = new SingleFlight<string, never>();
     const [one, two] = [new AbortController(), new AbortController()];
     let hasEnded = false;
     const work = (signal: AbortSignal) =>
@@ -46,24 +50,27 @@ describe('work for the same key', () => {
           }),
         );
       });
-    const first = shared.run('k', { signal: one.signal, onProgress: () => undefined }, work);
-    const second = shared.run('k', { signal: two.signal, onProgress: () => undefined }, work);
-    one.abort(new Error('first gone'));
-    await expect(first).rejects.toThrow('first gone');
+    const first = singleFlight.run('k', { signal: one.signal, onProgress: () => undefined }, work);
+    const second = singleFlight.run('k', { signal: two.signal, onProgress: () => undefined }, work);
+    one.abort(new Error('first aborted'));
+    await expect(first).rejects.toThrow('first aborted');
     expect(hasEnded).toBe(false);
-    two.abort(new Error('second gone'));
-    await expect(second).rejects.toThrow('second gone');
+    two.abort(new Error('second aborted'));
+    await expect(second).rejects.toThrow('second aborted');
     expect(hasEnded).toBe(true);
   });
 
-  test('that fails fails for all, and the next one begins anew', async () => {
-    const shared = new SharedWork<string, never>();
+  test('fails all waiters when the work fails, and runs it again on the next call', async () => {
+    const singleFlight = new SingleFlight<string, never>();
     const wait = { signal: never, onProgress: () => undefined };
     const failing = async () => {
       throw new Error('broken');
     };
-    const outcomes = await Promise.allSettled([shared.run('k', wait, failing), shared.run('k', wait, failing)]);
+    const outcomes = await Promise.allSettled([
+      singleFlight.run('k', wait, failing),
+      singleFlight.run('k', wait, failing),
+    ]);
     expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'rejected']);
-    expect(await shared.run('k', wait, async () => 'fine')).toBe('fine');
+    expect(await singleFlight.run('k', wait, async () => 'fine')).toBe('fine');
   });
 });

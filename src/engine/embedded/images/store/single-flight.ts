@@ -1,11 +1,11 @@
-import { alone, type Turns } from './keyed-lock.ts';
+import { type KeyedLock, noopLock } from './keyed-lock.ts';
 
-/** One running piece of work and those who wait for it. */
-interface Shared<T, P> {
+/** An in-flight operation and its waiters. */
+interface Flight<T, P> {
   readonly result: Promise<T>;
   readonly stop: AbortController;
   readonly listeners: Set<(progress: P) => void>;
-  waiting: number;
+  waiterCount: number;
   lastProgress: { readonly value: P } | undefined;
 }
 
@@ -15,15 +15,18 @@ export interface WaitOptions<P> {
 }
 
 /**
- * Does work for the same key once for all who ask while it runs. All hear its progress; it is stopped when the last of them has
- * given up. A result is not kept: who asks later starts anew, and finds what the work has left. So do other processes, after their turn.
+ * Deduplicates concurrent work for the same key, like Go's singleflight.
+ *
+ * Every waiter receives progress updates, and the work is canceled when the last waiter aborts. Results are not cached,
+ * so a later call runs the work again and finds whatever the earlier run stored. The same applies to other processes,
+ * which first wait for the key's lock.
  */
-export class SharedWork<T, P> {
-  readonly #running = new Map<string, Shared<T, P>>();
-  readonly #turns: Turns;
+export class SingleFlight<T, P> {
+  readonly #running = new Map<string, Flight<T, P>>();
+  readonly #locks: KeyedLock;
 
-  constructor(turns: Turns = alone) {
-    this.#turns = turns;
+  constructor(locks: KeyedLock = noopLock) {
+    this.#locks = locks;
   }
 
   async run(
@@ -32,48 +35,51 @@ export class SharedWork<T, P> {
     work: (signal: AbortSignal, report: (progress: P) => void) => Promise<T>,
   ): Promise<T> {
     options.signal.throwIfAborted();
-    const shared = this.#join(key, work);
-    shared.waiting += 1;
-    shared.listeners.add(options.onProgress);
-    if (shared.lastProgress !== undefined) options.onProgress(shared.lastProgress.value);
+    const flight = this.#join(key, work);
+    flight.waiterCount += 1;
+    flight.listeners.add(options.onProgress);
+    if (flight.lastProgress !== undefined) options.onProgress(flight.lastProgress.value);
     const { promise: abandoned, reject } = Promise.withResolvers<never>();
-    const giveUp = () => reject(options.signal.reason);
-    options.signal.addEventListener('abort', giveUp, { once: true });
+    const onAbort = () => reject(options.signal.reason);
+    options.signal.addEventListener('abort', onAbort, { once: true });
     try {
-      return await Promise.race([shared.result, abandoned]);
+      return await Promise.race([flight.result, abandoned]);
     } finally {
-      options.signal.removeEventListener('abort', giveUp);
-      shared.listeners.delete(options.onProgress);
-      shared.waiting -= 1;
-      await this.#stopIfAlone(key, shared, options.signal);
+      options.signal.removeEventListener('abort', onAbort);
+      flight.listeners.delete(options.onProgress);
+      flight.waiterCount -= 1;
+      await this.#cancelIfAbandoned(key, flight, options.signal);
     }
   }
 
-  #join(key: string, work: (signal: AbortSignal, report: (progress: P) => void) => Promise<T>): Shared<T, P> {
+  #join(key: string, work: (signal: AbortSignal, report: (progress: P) => void) => Promise<T>): Flight<T, P> {
     const running = this.#running.get(key);
     if (running !== undefined && !running.stop.signal.aborted) return running;
     const stop = new AbortController();
     const listeners = new Set<(progress: P) => void>();
     const report = (progress: P) => {
-      shared.lastProgress = { value: progress };
+      flight.lastProgress = { value: progress };
       for (const listener of listeners) listener(progress);
     };
-    // After a stopped predecessor only: two must not write in the same place.
-    const before = running?.result.catch(() => undefined) ?? Promise.resolve(undefined);
-    const result = before.then(() => this.#turns.take(key, stop.signal, () => work(stop.signal, report)));
-    const shared: Shared<T, P> = { result, stop, listeners, waiting: 0, lastProgress: undefined };
-    this.#running.set(key, shared);
+    // Wait for a canceled predecessor to finish, so that two runs never write to the same location.
+    const predecessor = running?.result.catch(() => undefined) ?? Promise.resolve(undefined);
+    const result = predecessor.then(() => this.#locks.withLock(key, stop.signal, () => work(stop.signal, report)));
+    const flight: Flight<T, P> = { result, stop, listeners, waiterCount: 0, lastProgress: undefined };
+    this.#running.set(key, flight);
     const forget = () => {
-      if (this.#running.get(key) === shared) this.#running.delete(key);
+      if (this.#running.get(key) === flight) this.#running.delete(key);
     };
     result.then(forget, forget);
-    return shared;
+    return flight;
   }
 
-  /** The last one to give up waits for the work's end, so that nothing runs on behind its back. */
-  async #stopIfAlone(key: string, shared: Shared<T, P>, signal: AbortSignal): Promise<void> {
-    if (!signal.aborted || shared.waiting > 0 || this.#running.get(key) !== shared) return;
-    shared.stop.abort(signal.reason);
-    await shared.result.catch(() => undefined);
+  /**
+   * Cancels the work when its last waiter has aborted, and waits for it to finish so that nothing continues in the
+   * background.
+   */
+  async #cancelIfAbandoned(key: string, flight: Flight<T, P>, signal: AbortSignal): Promise<void> {
+    if (!signal.aborted || flight.waiterCount > 0 || this.#running.get(key) !== flight) return;
+    flight.stop.abort(signal.reason);
+    await flight.result.catch(() => undefined);
   }
 }

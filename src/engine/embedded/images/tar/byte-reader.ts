@@ -1,54 +1,57 @@
-/** Takes bytes in asked-for amounts from a source that comes in pieces of any size. Holds no more than one amount asked for. */
+/**
+ * Reads requested numbers of bytes from a source that yields chunks of any size. It buffers only what the current read
+ * needs.
+ */
 export class ByteReader {
   readonly #source: AsyncIterator<Buffer>;
-  #held: Buffer = Buffer.alloc(0);
+  #buffer: Buffer = Buffer.alloc(0);
   #ended = false;
 
   constructor(source: AsyncIterable<Buffer>) {
     this.#source = source[Symbol.asyncIterator]();
   }
 
-  /** Exactly `length` bytes, or all that are left if the source ends before. */
-  async take(length: number): Promise<Buffer> {
-    if (this.#held.length < length) await this.#gather(length);
-    return this.#cut(length);
+  /** Reads exactly `length` bytes, or all remaining bytes if the source ends first. */
+  async read(length: number): Promise<Buffer> {
+    if (this.#buffer.length < length) await this.#fill(length);
+    return this.#consume(length);
   }
 
-  /** One to `length` bytes as they come, without copying; none at the end of the source. */
-  async some(length: number): Promise<Buffer> {
-    if (this.#held.length === 0) await this.#gather(1);
-    return this.#cut(length);
+  /** Reads between 1 and `length` bytes without copying. Returns an empty buffer at the end of the source. */
+  async readSome(length: number): Promise<Buffer> {
+    if (this.#buffer.length === 0) await this.#fill(1);
+    return this.#consume(length);
   }
 
-  /** Reads to the end and throws away; whoever counts or hashes upstream needs to see it all. */
+  /** Reads and discards the rest of the source, so that upstream stages that count or hash see all of it. */
   async drain(): Promise<void> {
-    this.#held = Buffer.alloc(0);
+    this.#buffer = Buffer.alloc(0);
     while (!this.#ended) this.#ended = (await this.#source.next()).done === true;
   }
 
-  /** Tells the source that no more is wanted. */
+  /** Closes the source iterator. */
   async close(): Promise<void> {
     await this.#source.return?.();
   }
 
-  #cut(length: number): Buffer {
-    const part = this.#held.subarray(0, length);
-    this.#held = this.#held.subarray(part.length);
-    return part;
+  #consume(length: number): Buffer {
+    const chunk = this.#buffer.subarray(0, length);
+    this.#buffer = this.#buffer.subarray(chunk.length);
+    return chunk;
   }
 
-  async #gather(length: number): Promise<void> {
-    const parts = this.#held.length === 0 ? [] : [this.#held];
-    let size = this.#held.length;
+  async #fill(length: number): Promise<void> {
+    const chunks = this.#buffer.length === 0 ? [] : [this.#buffer];
+    let size = this.#buffer.length;
     while (size < length && !this.#ended) {
       const next = await this.#source.next();
       if (next.done === true) {
         this.#ended = true;
       } else if (next.value.length > 0) {
-        parts.push(next.value);
+        chunks.push(next.value);
         size += next.value.length;
       }
     }
-    this.#held = parts.length === 1 ? (parts[0] ?? this.#held) : Buffer.concat(parts);
+    this.#buffer = chunks.length === 1 ? (chunks[0] ?? this.#buffer) : Buffer.concat(chunks);
   }
 }

@@ -1,21 +1,24 @@
 import { embeddedError } from '../../errors.ts';
 
-/** Tar works in blocks of this many bytes. */
+/** The tar block size. */
 export const BLOCK_BYTES = 512;
 
 export type TarKind = 'file' | 'hardLink' | 'symlink' | 'characterDevice' | 'blockDevice' | 'directory' | 'fifo';
 
-/** One member of an archive. All texts are latin1, one character per byte, so that names and attributes survive unchanged. */
+/**
+ * The header of one archive entry. Strings are latin1, with one character per byte, so that names and attributes are
+ * preserved exactly.
+ */
 export interface TarHeader {
   readonly name: string;
   readonly kind: TarKind;
-  /** Permission bits with setuid, setgid and sticky: 0 … 0o7777. */
+  /** Permission bits including setuid, setgid and sticky, from 0 to 0o7777. */
   readonly mode: number;
   readonly uid: number;
   readonly gid: number;
-  /** Bytes that follow; 0 for all but files. */
+  /** Size of the body. It is 0 for everything except regular files. */
   readonly sizeBytes: number;
-  /** Seconds since 1970 as decimal text, with a fraction if the archive has one. */
+  /** Unix time in seconds as a decimal string, with a fraction if the archive has one. */
   readonly modifiedAt: string;
   readonly linkName: string;
   readonly deviceMajor: number;
@@ -24,7 +27,7 @@ export interface TarHeader {
   readonly xattrs: ReadonlyMap<string, string>;
 }
 
-/** An empty file of root's, to begin a header from. */
+/** Default header values: an empty file owned by root. */
 export const BARE_HEADER: TarHeader = {
   name: '',
   kind: 'file',
@@ -39,7 +42,7 @@ export const BARE_HEADER: TarHeader = {
   xattrs: new Map(),
 };
 
-/** A header block as it stands, before the records ahead of it are applied. */
+/** A decoded header block, before any preceding extended headers are applied. */
 export interface RawHeader {
   readonly name: string;
   readonly type: string;
@@ -53,35 +56,36 @@ export interface RawHeader {
   readonly deviceMinor: number;
 }
 
-// block: | name 100 | mode 8 | uid 8 | gid 8 | size 12 | mtime 12 | checksum 8 | type 1 | linkname 100 | magic 8 |
-//        | uname 32 | gname 32 | devmajor 8 | devminor 8 | prefix 155 |     POSIX.1-1988 ustar; GNU and v7 differ after linkname
+// POSIX.1-1988 ustar header layout, with sizes in bytes. The GNU and v7 formats differ after linkname.
+// | name 100 | mode 8 | uid 8 | gid 8 | size 12 | mtime 12 | checksum 8 | type 1 | linkname 100 | magic 8 |
+// | uname 32 | gname 32 | devmajor 8 | devminor 8 | prefix 155 |
 const CHECKSUM_OFFSET = 148;
 const CHECKSUM_BYTES = 8;
 
-/** Reads one block; `undefined` for a block of zeros, which ends an archive. */
+/** Decodes one header block. Returns `undefined` for a block of zeros, which marks the end of the archive. */
 export function decodeHeader(block: Buffer): RawHeader | undefined {
   if (isZero(block)) return undefined;
   if (!hasValidChecksum(block))
     throw embeddedError('image-archive-invalid', {
-      why: 'it is no tar archive, or a damaged one: a header has a wrong checksum',
+      reason: 'it is not a tar archive or is corrupt: a header has the wrong checksum',
     });
   const magic = block.toString('latin1', 257, 263);
   const isUstar = magic === 'ustar\0';
   const hasDevices = isUstar || magic === 'ustar ';
   const isStar = isUstar && block.toString('latin1', 508, 512) === 'tar\0';
-  const prefix = isUstar ? text(block, 345, isStar ? 131 : 155) : '';
-  const name = text(block, 0, 100);
+  const prefix = isUstar ? readString(block, 345, isStar ? 131 : 155) : '';
+  const name = readString(block, 0, 100);
   return {
     name: prefix === '' ? name : `${prefix}/${name}`,
     type: block.toString('latin1', 156, 157),
-    mode: number(block, 100, 8) & 0o7777,
-    uid: natural(block, 108, 8),
-    gid: natural(block, 116, 8),
-    sizeBytes: natural(block, 124, 12),
-    modifiedAt: number(block, 136, 12),
-    linkName: text(block, 157, 100),
-    deviceMajor: hasDevices ? natural(block, 329, 8) : 0,
-    deviceMinor: hasDevices ? natural(block, 337, 8) : 0,
+    mode: readNumber(block, 100, 8) & 0o7777,
+    uid: readUnsigned(block, 108, 8),
+    gid: readUnsigned(block, 116, 8),
+    sizeBytes: readUnsigned(block, 124, 12),
+    modifiedAt: readNumber(block, 136, 12),
+    linkName: readString(block, 157, 100),
+    deviceMajor: hasDevices ? readUnsigned(block, 329, 8) : 0,
+    deviceMinor: hasDevices ? readUnsigned(block, 337, 8) : 0,
   };
 }
 
@@ -89,11 +93,14 @@ function isZero(block: Buffer): boolean {
   return block.every((byte) => byte === 0);
 }
 
-/** The sum over the block with the field itself as spaces; some old writers added bytes as signed. */
+/**
+ * The checksum is the sum of all bytes, with the checksum field counted as spaces. Some old implementations summed
+ * signed bytes.
+ */
 function hasValidChecksum(block: Buffer): boolean {
-  // What is no archive at all has other things there than a number.
-  if (!/^[0-7]+$/.test(digitsIn(block, CHECKSUM_OFFSET, CHECKSUM_BYTES))) return false;
-  const stated = number(block, CHECKSUM_OFFSET, CHECKSUM_BYTES);
+  // In data that is not a tar archive, this field is usually not a number.
+  if (!/^[0-7]+$/.test(readDigits(block, CHECKSUM_OFFSET, CHECKSUM_BYTES))) return false;
+  const expected = readNumber(block, CHECKSUM_OFFSET, CHECKSUM_BYTES);
   let unsigned = 0;
   let signed = 0;
   for (let at = 0; at < BLOCK_BYTES; at++) {
@@ -102,33 +109,33 @@ function hasValidChecksum(block: Buffer): boolean {
     unsigned += byte;
     signed += byte > 127 ? byte - 256 : byte;
   }
-  return stated === unsigned || stated === signed;
+  return expected === unsigned || expected === signed;
 }
 
-function text(block: Buffer, start: number, length: number): string {
+function readString(block: Buffer, start: number, length: number): string {
   const end = block.indexOf(0, start);
   return block.toString('latin1', start, end === -1 || end > start + length ? start + length : end);
 }
 
-function natural(block: Buffer, start: number, length: number): number {
-  const value = number(block, start, length);
-  if (value < 0) throw embeddedError('image-archive-invalid', { why: 'a tar header has a negative number' });
+function readUnsigned(block: Buffer, start: number, length: number): number {
+  const value = readNumber(block, start, length);
+  if (value < 0) throw embeddedError('image-archive-invalid', { reason: 'a tar header has a negative number' });
   return value;
 }
 
-/** What stands between the spaces and zeros of a field. */
-function digitsIn(block: Buffer, start: number, length: number): string {
+/** Returns a field's content without its space and NUL padding. */
+function readDigits(block: Buffer, start: number, length: number): string {
   return block.toString('latin1', start, start + length).replace(/^[ \0]+|[ \0].*$/gs, '');
 }
 
-/** Octal digits, or GNU's base 256 when the first bit is set. */
-function number(block: Buffer, start: number, length: number): number {
+/** Parses a numeric field: octal digits, or GNU base-256 if the high bit is set. */
+function readNumber(block: Buffer, start: number, length: number): number {
   const first = block[start] ?? 0;
   if ((first & 0x80) !== 0) return base256(block, start, length);
-  const digits = digitsIn(block, start, length);
+  const digits = readDigits(block, start, length);
   if (digits === '') return 0;
   if (!/^[0-7]+$/.test(digits))
-    throw embeddedError('image-archive-invalid', { why: 'a tar header has a broken number' });
+    throw embeddedError('image-archive-invalid', { reason: 'a tar header has an invalid number' });
   return Number.parseInt(digits, 8);
 }
 
@@ -141,16 +148,19 @@ function base256(block: Buffer, start: number, length: number): number {
   }
   const result = Number(value);
   if (!Number.isSafeInteger(result))
-    throw embeddedError('image-archive-invalid', { why: 'a tar header has a number too large' });
+    throw embeddedError('image-archive-invalid', { reason: 'a tar header has a number that is too large' });
   return result;
 }
 
-/** Prefix of the records that carry extended attributes, written by all tars since star. */
+/**
+ * Prefix of the pax records that hold extended attributes. It was introduced by star and is used by other tar
+ * implementations too.
+ */
 export const XATTR_PREFIX = 'SCHILY.xattr.';
 
 /**
- * Reads the records of a pax extended header, `length key=value\n` each, where length counts the whole record. Texts are latin1.
- * Source: POSIX.1-2017, pax, "pax Extended Header".
+ * Decodes the records of a pax extended header. Each record is `length key=value` followed by a newline, and `length`
+ * includes the entire record. Strings are latin1. See "pax Extended Header" in POSIX.1-2017.
  */
 export function decodePax(bytes: Buffer): Map<string, string> {
   const records = new Map<string, string>();
@@ -162,7 +172,7 @@ export function decodePax(bytes: Buffer): Map<string, string> {
     const end = at + length;
     const equals = bytes.indexOf(0x3d, space);
     if (length === 0 || end > bytes.length || bytes[end - 1] !== 0x0a || equals === -1 || equals >= end) {
-      throw embeddedError('image-archive-invalid', { why: 'a pax header has a broken record' });
+      throw embeddedError('image-archive-invalid', { reason: 'a pax header has an invalid record' });
     }
     records.set(bytes.toString('latin1', space + 1, equals), bytes.toString('latin1', equals + 1, end - 1));
     at = end;
@@ -170,12 +180,12 @@ export function decodePax(bytes: Buffer): Map<string, string> {
   return records;
 }
 
-/** Writes records in the same form. */
+/** Encodes records in the format that `decodePax` reads. */
 export function encodePax(records: ReadonlyMap<string, string>): Buffer {
-  return Buffer.from([...records].map(([key, value]) => record(key, value)).join(''), 'latin1');
+  return Buffer.from([...records].map(([key, value]) => encodeRecord(key, value)).join(''), 'latin1');
 }
 
-function record(key: string, value: string): string {
+function encodeRecord(key: string, value: string): string {
   const rest = ` ${key}=${value}\n`;
   let length = rest.length + String(rest.length).length;
   if (String(length).length > String(rest.length).length) length = rest.length + String(length).length;

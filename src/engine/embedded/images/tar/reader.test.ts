@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import fc from 'fast-check';
 import { pack } from 'tar-stream';
 import { describe, expect, test } from 'vitest';
-import { archiveOf, inPieces, membersOf } from '../../../../../test/support/engine/embedded/images/archive.ts';
+import { buildArchive, inChunks, readMembers } from '../../../../../test/support/engine/embedded/images/archive.ts';
 import { BLOCK_BYTES } from './header.ts';
 
 const bytes = (max: number) => fc.stringMatching(new RegExp(`^[\\x01-\\xff]{1,${max}}$`));
@@ -18,11 +18,11 @@ const header = fc.record({
   body: fc.string({ maxLength: 2000 }),
 });
 
-test('what was written is read, whatever the bytes of names and attributes', async () => {
+test('round-trips entries with arbitrary bytes in names and attributes', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(header, { maxLength: 5 }), fc.integer({ min: 1, max: 3000 }), async (members, size) => {
       const files = members.map((member) => ({ ...member, name: member.name.replace(/\/+$/, '') || 'f' }));
-      const read = await membersOf(inPieces(archiveOf(files), size));
+      const read = await readMembers(inChunks(buildArchive(files), size));
       expect(read.map(({ header: { sizeBytes: _, ...rest }, body }) => ({ ...rest, body }))).toEqual(
         files.map((file) => ({
           ...file,
@@ -38,7 +38,7 @@ test('what was written is read, whatever the bytes of names and attributes', asy
   );
 });
 
-test('archives of another writer are read', async () => {
+test('reads archives from another tar implementation', async () => {
   const other = pack();
   const long = `${'d'.repeat(120)}/${'f'.repeat(120)}`;
   other.entry({ name: 'dir', type: 'directory', mode: 0o700 });
@@ -46,7 +46,7 @@ test('archives of another writer are read', async () => {
   other.entry({ name: 'link', type: 'symlink', linkname: long });
   other.entry({ name: 'null', type: 'character-device', devmajor: 1, devminor: 3 });
   other.finalize();
-  const read = await membersOf(Readable.from(other));
+  const read = await readMembers(Readable.from(other));
   expect(
     read.map(({ header: { name, kind, mode, linkName, deviceMajor, deviceMinor } }) => [
       name,
@@ -65,19 +65,19 @@ test('archives of another writer are read', async () => {
   expect(read[1]?.body).toBe('body');
 });
 
-test('a body that an old writer gave to a directory is passed over', async () => {
-  const read = await membersOf(inPieces(archiveOf([{ name: 'dir/', body: 'x'.repeat(600) }, { name: 'after' }])));
+test('skips a body that an old implementation stored for a directory', async () => {
+  const read = await readMembers(inChunks(buildArchive([{ name: 'dir/', body: 'x'.repeat(600) }, { name: 'after' }])));
   expect(read.map(({ header: { name, kind, sizeBytes } }) => [name, kind, sizeBytes])).toEqual([
     ['dir/', 'directory', 0],
     ['after', 'file', 0],
   ]);
 });
 
-describe('a broken archive is refused', () => {
-  const good = archiveOf([{ name: 'a', body: 'x'.repeat(600) }]);
-  const read = (archive: Buffer) => membersOf(inPieces(archive));
+describe('rejects an invalid archive', () => {
+  const good = buildArchive([{ name: 'a', body: 'x'.repeat(600) }]);
+  const read = (archive: Buffer) => readMembers(inChunks(archive));
 
-  test('cut in its header or body', async () => {
+  test('that is truncated in a header or body', async () => {
     for (const length of [100, BLOCK_BYTES, BLOCK_BYTES + 599]) {
       await expect(read(good.subarray(0, length))).rejects.toThrow('invalid archive: unexpected EOF');
     }
@@ -87,26 +87,26 @@ describe('a broken archive is refused', () => {
     broken[0] = 0x62;
     await expect(read(broken)).rejects.toThrow('wrong checksum');
   });
-  test('for what it is when it is none at all', async () => {
+  test('that is not a tar archive, with a clear message', async () => {
     await expect(read(Buffer.from('root:x:0:0:root:/root:/bin/bash\n'.repeat(40)))).rejects.toThrow(
-      'it is no tar archive',
+      'it is not a tar archive',
     );
   });
-  test('with a pax record that claims more than there is', async () => {
-    const pax = archiveOf([{ name: 'n'.repeat(150) }]);
+  test('with a pax record whose length exceeds the data', async () => {
+    const pax = buildArchive([{ name: 'n'.repeat(150) }]);
     pax.write('999', BLOCK_BYTES, 'latin1');
-    await expect(read(pax)).rejects.toThrow('broken record');
+    await expect(read(pax)).rejects.toThrow('invalid record');
   });
-  test('with an endless row of extended headers', async () => {
-    const one = archiveOf([{ name: 'n'.repeat(150) }]).subarray(0, 2 * BLOCK_BYTES);
+  test('with too many consecutive extended headers', async () => {
+    const one = buildArchive([{ name: 'n'.repeat(150) }]).subarray(0, 2 * BLOCK_BYTES);
     await expect(read(Buffer.concat(Array.from({ length: 50 }, () => one)))).rejects.toThrow(
       'too many extended headers',
     );
   });
 });
 
-test('random damage is either read or refused, and never hangs', async () => {
-  const good = archiveOf([
+test('reads or rejects a randomly corrupted archive without hanging', async () => {
+  const good = buildArchive([
     { name: 'n'.repeat(150), xattrs: new Map([['user.a', 'b']]), body: 'body' },
     { name: 'link', kind: 'symlink', linkName: 'l'.repeat(150) },
     { name: 'dir/', kind: 'directory' },
@@ -119,7 +119,7 @@ test('random damage is either read or refused, and never hangs', async () => {
     fc.asyncProperty(damage, fc.nat(good.length), async (changes, length) => {
       const damaged = Buffer.from(good.subarray(0, length));
       for (const [at, value] of changes) if (at < damaged.length) damaged[at] = value;
-      const outcome = await membersOf(inPieces(damaged)).catch((error: unknown) => error);
+      const outcome = await readMembers(inChunks(damaged)).catch((error: unknown) => error);
       if (!Array.isArray(outcome)) expect(outcome).toMatchObject({ code: 'image-archive-invalid' });
     }),
     { numRuns: 300 },

@@ -1,28 +1,31 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { assert } from '../../../../../src/base/index.ts';
-import { type Digest, digestOf } from '../../../../../src/engine/embedded/images/digest.ts';
+import { computeDigest, type Digest } from '../../../../../src/engine/embedded/images/digest.ts';
 
-/** What a test does to a request instead of the ordinary answer; `false` leaves it to the registry. */
-export type Interference = (request: IncomingMessage, response: ServerResponse) => boolean;
+/**
+ * A hook that lets a test override the registry's response. Returning `false` passes the request to the default
+ * handler.
+ */
+export type RequestInterceptor = (request: IncomingMessage, response: ServerResponse) => boolean;
 
-export interface SentRequest {
+export interface RecordedRequest {
   readonly method: string;
   readonly path: string;
   readonly authorization: string | undefined;
   readonly range: string | undefined;
 }
 
-/** A registry on a port of its own that speaks the distribution API, with its content in memory. */
+/** An in-memory registry that serves the OCI distribution API on an ephemeral port. */
 export class TestRegistry {
-  readonly requests: SentRequest[] = [];
-  interfere: Interference = () => false;
+  readonly requests: RecordedRequest[] = [];
+  intercept: RequestInterceptor = () => false;
   readonly #server: Server;
   readonly #blobs = new Map<string, Buffer>();
   readonly #manifests = new Map<string, { readonly type: string; readonly bytes: Buffer }>();
 
   private constructor() {
-    this.#server = createServer((request, response) => this.#answer(request, response));
+    this.#server = createServer((request, response) => this.#handleRequest(request, response));
   }
 
   static async start(): Promise<TestRegistry> {
@@ -33,7 +36,7 @@ export class TestRegistry {
 
   get host(): string {
     const address: AddressInfo | string | null = this.#server.address();
-    assert(address !== null && typeof address === 'object', 'the test registry listens', {});
+    assert(address !== null && typeof address === 'object', 'the test registry must be listening on a TCP port', {});
     return `127.0.0.1:${address.port}`;
   }
 
@@ -43,12 +46,15 @@ export class TestRegistry {
   }
 
   addBlob(bytes: Buffer): Digest {
-    const digest = digestOf(bytes);
+    const digest = computeDigest(bytes);
     this.#blobs.set(digest, bytes);
     return digest;
   }
 
-  /** Adds an image of these layers under a tag; its manifest's and its configuration's digest. */
+  /**
+   * Adds a tagged image with these layers. Returns the image ID (the configuration digest), the manifest digest and the
+   * manifest.
+   */
   addImage(
     tag: string,
     layers: ReadonlyArray<{ readonly blob: Buffer; readonly plain: Buffer }>,
@@ -59,7 +65,7 @@ export class TestRegistry {
         ...platform,
         created: '2024-05-06T07:08:09Z',
         config: { Cmd: ['sh'], Env: ['PATH=/bin'] },
-        rootfs: { type: 'layers', diff_ids: layers.map(({ plain }) => digestOf(plain)) },
+        rootfs: { type: 'layers', diff_ids: layers.map(({ plain }) => computeDigest(plain)) },
         history: layers.map((_, at) => ({ created: '2024-05-06T07:08:09Z', created_by: `step ${at}` })),
       }),
     );
@@ -77,37 +83,37 @@ export class TestRegistry {
         size: blob.length,
       })),
     };
-    return { id: digestOf(config), digest: this.addManifest(tag, manifest), manifest };
+    return { id: computeDigest(config), digest: this.addManifest(tag, manifest), manifest };
   }
 
   addManifest(tag: string, manifest: { readonly mediaType: string }): Digest {
     const bytes = Buffer.from(JSON.stringify(manifest));
-    const digest = digestOf(bytes);
+    const digest = computeDigest(bytes);
     for (const name of [tag, digest]) this.#manifests.set(name, { type: manifest.mediaType, bytes });
     return digest;
   }
 
-  #answer(request: IncomingMessage, response: ServerResponse): void {
+  #handleRequest(request: IncomingMessage, response: ServerResponse): void {
     const path = request.url ?? '';
     const { authorization, range } = request.headers;
     this.requests.push({ method: request.method ?? '', path, authorization, range });
-    if (this.interfere(request, response)) return;
+    if (this.intercept(request, response)) return;
     const [, kind, name = ''] = /^\/v2\/.+\/(manifests|blobs)\/([^/?]+)(?:\?.*)?$/.exec(path) ?? [];
     const manifest = kind === 'manifests' ? this.#manifests.get(name) : undefined;
     const blob = kind === 'blobs' ? this.#blobs.get(name) : undefined;
     if (manifest !== undefined) {
       response.setHeader('content-type', manifest.type);
-      response.setHeader('docker-content-digest', digestOf(manifest.bytes));
+      response.setHeader('docker-content-digest', computeDigest(manifest.bytes));
       response.end(manifest.bytes);
     } else if (blob !== undefined) sendBlob(blob, range, response);
-    else refuse(response, 404, kind === 'blobs' ? 'BLOB_UNKNOWN' : 'MANIFEST_UNKNOWN', 'manifest unknown');
+    else sendRegistryError(response, 404, kind === 'blobs' ? 'BLOB_UNKNOWN' : 'MANIFEST_UNKNOWN', 'manifest unknown');
   }
 }
 
 export const LINUX = { os: 'linux', architecture: 'amd64' } as const;
 
-/** An error in the registry's form. */
-export function refuse(response: ServerResponse, status: number, code: string, message: string): true {
+/** Sends an error response in the distribution API's format. */
+export function sendRegistryError(response: ServerResponse, status: number, code: string, message: string): true {
   response.writeHead(status, { 'content-type': 'application/json' });
   response.end(JSON.stringify({ errors: [{ code, message }] }));
   return true;

@@ -8,10 +8,10 @@ import { type Images, openImages } from '../../../../../src/engine/embedded/imag
 import type { ImagesOptions } from '../../../../../src/engine/embedded/images/options.ts';
 import type { RegistrySettings } from '../../../../../src/engine/embedded/images/registry/settings.ts';
 import { ManualClock } from '../../../base/manual-clock.ts';
-import { archiveOf, type Member } from './archive.ts';
+import { buildArchive, type Member } from './archive.ts';
 
-/** A clock on which every wait is over at once, and is remembered. */
-export class HastyClock implements Clock {
+/** A clock whose timers fire immediately. It records each requested delay in `waits`. */
+export class InstantClock implements Clock {
   readonly waits: number[] = [];
   readonly #inner = new ManualClock(Date.UTC(2026, 0, 1));
 
@@ -19,11 +19,11 @@ export class HastyClock implements Clock {
     return this.#inner.now();
   }
 
-  after(delayMs: number, wake: () => void): Cancel {
+  after(delayMs: number, callback: () => void): Cancel {
     this.waits.push(delayMs);
     const timer = setImmediate(() => {
       this.#inner.advance(delayMs);
-      wake();
+      callback();
     });
     return () => clearImmediate(timer);
   }
@@ -36,19 +36,19 @@ export const NO_REGISTRIES: RegistrySettings = {
   proxy: {},
 };
 
-/** A store in a directory of its own. */
+/** An image store in its own temporary directory. */
 export interface TestStore {
   readonly directory: string;
-  readonly clock: HastyClock;
+  readonly clock: InstantClock;
   readonly warnings: object[];
-  /** Opens it (again). */
+  /** Opens the store. Call it again to simulate a restart. */
   open(options?: Partial<ImagesOptions>): Promise<Images>;
   remove(): Promise<void>;
 }
 
 export async function testStore(): Promise<TestStore> {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-images-'));
-  const clock = new HastyClock();
+  const clock = new InstantClock();
   const warnings: object[] = [];
   const log = { info: () => undefined, warn: (fields: object) => void warnings.push(fields) };
   return {
@@ -61,19 +61,19 @@ export async function testStore(): Promise<TestStore> {
   };
 }
 
-/** A layer as registries have it, gzipped. */
-export function layerOf(members: readonly Member[]): { readonly plain: Buffer; readonly blob: Buffer } {
-  const plain = archiveOf(members);
+/** Builds a layer and returns both the plain tar and the gzipped blob that a registry serves. */
+export function buildLayer(members: readonly Member[]): { readonly plain: Buffer; readonly blob: Buffer } {
+  const plain = buildArchive(members);
   return { plain, blob: gzipSync(plain) };
 }
 
-/** A layer that compression makes no smaller. */
+/** Builds a layer of incompressible random data. */
 export function largeLayer(sizeBytes: number): { readonly plain: Buffer; readonly blob: Buffer } {
-  return layerOf([{ name: 'data', body: randomBytes(sizeBytes) }]);
+  return buildLayer([{ name: 'data', body: randomBytes(sizeBytes) }]);
 }
 
-export async function* once(bytes: Buffer): AsyncGenerator<Buffer> {
+export async function* singleChunk(bytes: Buffer): AsyncGenerator<Buffer> {
   yield bytes;
 }
 
-export const never: AbortSignal = new AbortController().signal;
+export const neverAborted: AbortSignal = new AbortController().signal;

@@ -1,0 +1,101 @@
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Clock, type Random, Semaphore } from '../../base/index.ts';
+import { AutoRemover } from './containers/auto-remove.ts';
+import { Journal } from './containers/journal.ts';
+import { ContainerTable } from './containers/table.ts';
+import type { EngineContext, EngineLogger } from './context.ts';
+import { EventHub } from './events/event-hub.ts';
+import { FileWorker } from './host/file-worker.ts';
+import { type HostInfo, readHostInfo } from './host/host-info.ts';
+import { Launcher } from './host/launcher.ts';
+import type { ImageSource } from './image-source.ts';
+import { Cgroups } from './runtime/cgroups.ts';
+import { ExitDirectory } from './runtime/exit-directory.ts';
+import { MONITOR_OOM_SCORE } from './runtime/monitor.ts';
+import { Runc } from './runtime/runc.ts';
+import { Volumes } from './volumes/volumes.ts';
+
+/**
+ * Concurrent container starts per CPU. On two CPUs, a start costs 62 ms sequentially and 36 ms with 4 in parallel. With
+ * 8 in parallel on a busy host it costs 47 ms, and each start waits three times as long.
+ */
+const STARTS_PER_CPU = 2;
+export interface EmbeddedEngineOptions {
+  /** Persistent storage for containers, volumes and exit codes. Created with mode 0700. */
+  readonly stateDirectory: string;
+  /** Storage for runc's state and for execs. Its contents are invalid after a reboot. */
+  readonly runDirectory: string;
+  readonly images: ImageSource;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: EngineLogger;
+  /** The Ruche version, which is reported as the engine version. */
+  readonly version: string;
+  /** Engine labels for the node description, each as `key=value`. */
+  readonly labels?: readonly string[];
+  /** The daemon's API socket, for containers that mount the Docker socket. */
+  readonly apiSocket?: string;
+  /** The parent cgroup of all containers. Each engine on a host needs its own. */
+  readonly cgroupParent?: string;
+  /** Overrides the boot ID on a host that shares its kernel with other hosts. See `readBoot`. */
+  readonly bootIdFile?: string;
+}
+
+/** Returns the number of containers that this host should start concurrently. */
+export function maxConcurrentStarts(host: Pick<HostInfo, 'cpus'>): number {
+  return host.cpus * STARTS_PER_CPU;
+}
+
+/** Inspects the host, creates the engine's directories, and kills launchers left over from a previous daemon. */
+export async function createContext(options: EmbeddedEngineOptions): Promise<EngineContext> {
+  const { stateDirectory, runDirectory, clock } = options;
+  const directories = {
+    containers: join(stateDirectory, 'containers'),
+    exits: join(stateDirectory, 'exit'),
+    runc: join(runDirectory, 'runc'),
+  };
+  await mkdir(stateDirectory, { recursive: true, mode: 0o700 });
+  await mkdir(runDirectory, { recursive: true, mode: 0o700 });
+  const host = await readHostInfo(runDirectory, options.bootIdFile);
+  const cgroups = new Cgroups({
+    version: host.cgroupVersion,
+    mounts: host.cgroupMounts,
+    parent: options.cgroupParent ?? 'ruche',
+  });
+  const files = new FileWorker();
+  // Monitors must outlive the daemon and its system service, so they start in separate cgroups.
+  const launcher = new Launcher(`launcher-of=${runDirectory}`, {
+    groups: () => cgroups.monitorGroups(),
+    ...(host.capabilities.has('CAP_SYS_RESOURCE') && { oomScore: MONITOR_OOM_SCORE }),
+  });
+  await launcher.killStale();
+  for (const path of Object.values(directories)) await mkdir(path, { recursive: true, mode: 0o700 });
+  return {
+    clock,
+    random: options.random,
+    log: options.log,
+    host,
+    runDirectory,
+    ...(options.apiSocket !== undefined && { apiSocket: options.apiSocket }),
+    files,
+    journal: new Journal(directories.containers, files),
+    containers: new ContainerTable(),
+    volumes: new Volumes({
+      directory: join(stateDirectory, 'volumes'),
+      clock,
+      random: options.random,
+      launcher,
+      log: options.log,
+    }),
+    images: options.images,
+    runc: new Runc({ path: host.runcPath, root: directories.runc, launcher }),
+    launcher,
+    cgroups,
+    exits: new ExitDirectory(directories.exits, directories.runc),
+    events: new EventHub(clock, options.log),
+    startLimiter: new Semaphore(maxConcurrentStarts(host)),
+    autoRemover: new AutoRemover(),
+    accounts: new Map(),
+  };
+}
