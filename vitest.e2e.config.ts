@@ -5,7 +5,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 const SLOWEST = [
   'chaos/daemon-kill',
   'demos/demo-updates',
-  'conformance/cli-walk',
+  'conformance/cli-commands',
   'chaos/manager-faults',
   'chaos/random-swarm',
   'services/lifecycle',

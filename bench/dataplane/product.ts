@@ -83,7 +83,7 @@ export class RucheNetwork {
   async measureRepair(command: string): Promise<number> {
     const stop = await this.#nodes.watchForDrift(SERVER);
     try {
-      await succeed('nsenter', [`--net=/run/netns/${this.serverNamespaces.hostNamespace}`, ...command.split(' ')]);
+      await succeed('nsenter', [`--net=/run/netns/${this.serverNamespaces.machine}`, ...command.split(' ')]);
       const brokenAt = performance.now();
       await waitForServer(this.paths.meshLocal, 0.03);
       return performance.now() - brokenAt;

@@ -175,7 +175,7 @@ export class FailoverCluster {
   }
 
   async #runningTasks(manager: Host | undefined): Promise<readonly TaskView[]> {
-    const filter = { service: { [SERVICE]: true }, 'desired-state': { runningTasks: true } };
+    const filter = { service: { [SERVICE]: true }, 'desired-state': { running: true } };
     const filters = encodeURIComponent(JSON.stringify(filter));
     const tasks = await this.#clientFor(manager).call<readonly TaskView[]>('GET', `/tasks?filters=${filters}`);
     return tasks.filter(({ Status }) => Status.State === 'running');

@@ -61,7 +61,7 @@ export class Workload {
    * the measured work.
    */
   async runningTasks(service: string): Promise<readonly TaskView[]> {
-    const filter = { service: { [service]: true }, 'desired-state': { runningTasks: true } };
+    const filter = { service: { [service]: true }, 'desired-state': { running: true } };
     const filters = encodeURIComponent(JSON.stringify(filter));
     const tasks = await this.#client.call<TaskView[]>('GET', `/tasks?filters=${filters}`);
     return tasks.filter((task) => task.Status.State === 'running');

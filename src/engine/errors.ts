@@ -5,13 +5,6 @@ import { type CodeOf, defineErrors } from '../base/index.ts';
  * Docker Engine.
  */
 export const engineError = defineErrors({
-  /** An error that a test or the simulator injects into the simulated engine. */
-  'simulated-error': { kind: 'internal', message: ({ text }: { text: string }) => text },
-  'simulated-outage': {
-    kind: 'unavailable',
-    retryable: true,
-    message: () => 'Cannot connect to the container engine. Is it running?',
-  },
   'container-name-taken': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>

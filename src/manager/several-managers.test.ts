@@ -34,17 +34,11 @@ interface StartOptions {
   readonly clockOffsetMs?: number;
   readonly wal?: MemoryWal;
   readonly onRemoved?: () => void;
-  readonly isSurvivor?: boolean;
+  readonly forceNewCluster?: boolean;
 }
 
 function start(network: TestNetwork, nodeId: string, options: StartOptions = {}): Promise<Manager> {
-  const {
-    isBootstrap = false,
-    clockOffsetMs = 0,
-    wal = new MemoryWal(),
-    onRemoved,
-    isSurvivor: forceNewCluster = false,
-  } = options;
+  const { isBootstrap = false, clockOffsetMs = 0, wal = new MemoryWal(), onRemoved, forceNewCluster = false } = options;
   const skewedClock: Clock = {
     now: () => clock.now() + clockOffsetMs,
     after: (delayMs, callback) => clock.after(delayMs, callback),
@@ -233,7 +227,7 @@ test('force-new-cluster keeps the state, starts a new epoch, and demotes the oth
     await runUntilSettled(settle(1));
   await runUntilSettled(Promise.all([first.stop(), second.stop()]));
 
-  const recoveredManager = await runUntilSettled(start(new TestNetwork(), 'second', { wal, isSurvivor: true }));
+  const recoveredManager = await runUntilSettled(start(new TestNetwork(), 'second', { wal, forceNewCluster: true }));
   expect(recoveredManager.leader()).toBe('second');
   expect(recoveredManager.view().get('service', 'web')).toBeDefined();
   const epoch = recoveredManager.view().cluster()?.Internal.Epoch;

@@ -64,7 +64,11 @@ export const swarmDifferences: readonly Difference[] = [
   ...['secret', 'config'].map((kind) => ({
     group: `${kind}s`,
     calls: [`${kind} create: templating other`, `${kind} list`],
-    ours: ['status: expected 201 got 400', /^message: .*unknown templating driver/, ': 9 items expected, got 8'],
+    expectedMismatches: [
+      'status: expected 201 got 400',
+      /^message: .*unknown templating driver/,
+      ': 9 items expected, got 8',
+    ],
     reason:
       'improvement: Docker accepts a nonexistent templating driver; Ruche rejects it, so the list has one item fewer',
   })),

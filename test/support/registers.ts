@@ -133,8 +133,8 @@ export class Registers {
 }
 
 /** Every error except `outcome-unknown` guarantees that nothing was changed. */
-function outcomeOf(response: ApiResponse | undefined): 'done' | 'refused' | 'unknown' {
+function outcomeOf(response: ApiResponse | undefined): 'done' | 'rejected' | 'unknown' {
   if (response === undefined || JSON.stringify(response.body).includes('the outcome of the change is unknown'))
     return 'unknown';
-  return response.status < 300 ? 'done' : 'refused';
+  return response.status < 300 ? 'done' : 'rejected';
 }

@@ -1,8 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { silentLog } from '../../../test/support/agent/world.ts';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { simulatedError } from '../../../test/support/engine/simulated/errors.ts';
 import { SimulatedEngine } from '../../../test/support/engine/simulated/index.ts';
-import { type Engine, type EngineImage, engineError, type PullOptions } from '../../engine/index.ts';
+import type { Engine, EngineImage, PullOptions } from '../../engine/index.ts';
 import { nodeError } from '../../node/index.ts';
 import { WorkQueue } from '../task/work-queue.ts';
 import {
@@ -88,14 +89,14 @@ describe('an image that exists locally', () => {
     const { clock, pulls, ensure, warnings } = createPuller(pulled);
     const waiting = [ensure(), ensure(), ensure()];
     await settled();
-    pulls[0]?.reject(engineError('simulated-outage'));
+    pulls[0]?.reject(simulatedError('simulated-outage'));
     await settled();
     expect(waiting.map(({ outcome }) => outcome)).toEqual(['available', 'available', 'available']);
     expect(warnings).toEqual(['pull failed']);
     clock.advance(FAILED_PULL_TTL_MS);
     ensure();
     await settled();
-    pulls[1]?.reject(engineError('simulated-outage'));
+    pulls[1]?.reject(simulatedError('simulated-outage'));
     await settled();
     expect(warnings).toHaveLength(2);
   });
@@ -135,7 +136,7 @@ describe('an image that does not exist locally', () => {
     const { pulls, ensure } = createPuller();
     const wait = ensure();
     await settled();
-    pulls[0]?.reject(engineError('simulated-outage'));
+    pulls[0]?.reject(simulatedError('simulated-outage'));
     await settled();
     expect(wait.outcome).toMatch(/^No such image: app:1 \(pull: Cannot connect/);
   });
@@ -167,7 +168,7 @@ describe('fetching a missing image from another node', () => {
   test.each([
     [
       'returns an error',
-      (pull: PromiseWithResolvers<EngineImage> | undefined) => pull?.reject(engineError('simulated-outage')),
+      (pull: PromiseWithResolvers<EngineImage> | undefined) => pull?.reject(simulatedError('simulated-outage')),
     ],
     ['does not respond', () => undefined],
   ])('shares one fetch between tasks when the registry %s', async (_how, respond) => {

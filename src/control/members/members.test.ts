@@ -26,7 +26,7 @@ function view(
   return { nodes: found, list: () => found, get: (_table: string, id: string) => found.find(({ ID }) => ID === id) };
 }
 
-const raftMembers = (voters: string, { learners = '', silent: unreachable = '' } = {}): MembershipView => ({
+const raftMembers = (voters: string, { learners = '', unreachable = '' } = {}): MembershipView => ({
   leader: 'a',
   voters: [...voters],
   learners: [...learners],

@@ -312,7 +312,7 @@ function logQuery(options: ContainerLogOptions): Readonly<Record<string, string>
     ...(options.stderr && { stderr: '1' }),
     ...(options.follow && { follow: '1' }),
     ...(options.since !== undefined && { since: unixSeconds(options.since) }),
-    ...(options.until !== undefined && { aliveSignal: unixSeconds(options.until) }),
+    ...(options.until !== undefined && { until: unixSeconds(options.until) }),
     ...(options.tail !== undefined && { tail: String(options.tail) }),
   };
 }

@@ -7,7 +7,7 @@ import { type AuthorizationState, nodeAuthorizer } from './peer-authorization.ts
 interface StoreScenario {
   readonly listsCertificate: boolean;
   readonly isCurrent: boolean;
-  readonly isSettling?: boolean;
+  readonly isInExpiryGrace?: boolean;
   /**
    * If set, the store lists an older certificate, and the cluster was recovered this many days after the newer one was
    * issued.
@@ -29,7 +29,7 @@ async function authorize(role: NodeRole, days: number, scenario: StoreScenario |
   const nodes = new Map<NodeId, Node>(hasNode ? [[listed.ID, listed]] : []);
   const store = { cluster: () => cluster, get: (_table: 'node', id: NodeId) => nodes.get(id) };
   const getState = (): AuthorizationState | undefined =>
-    scenario && { store, isCurrent: scenario.isCurrent, isInExpiryGrace: scenario.isSettling === true };
+    scenario && { store, isCurrent: scenario.isCurrent, isInExpiryGrace: scenario.isInExpiryGrace === true };
   const now = issuedAt + days * DAY;
   const info = parseNodeCertificate(other.credentials.certificate) ?? expect.unreachable('no certificate');
   const isTrusted = now <= info.validUntil;
@@ -86,10 +86,12 @@ test('managers accept each other after all were offline for longer than their ce
   expect(await authorize('manager', 100, { listsCertificate: true, isCurrent: false })).toBe('manager');
   expect(await authorize('manager', 100, { listsCertificate: true, isCurrent: true })).toBe('expired');
   // A leader was just elected. It would lose quorum if it rejected the managers before they renewed.
-  expect(await authorize('manager', 100, { listsCertificate: true, isCurrent: true, isSettling: true })).toBe(
+  expect(await authorize('manager', 100, { listsCertificate: true, isCurrent: true, isInExpiryGrace: true })).toBe(
     'manager',
   );
-  expect(await authorize('worker', 100, { listsCertificate: true, isCurrent: true, isSettling: true })).toBe('expired');
+  expect(await authorize('worker', 100, { listsCertificate: true, isCurrent: true, isInExpiryGrace: true })).toBe(
+    'expired',
+  );
 });
 
 test('accepts certificates newer than a recovered store until they would have expired', async () => {

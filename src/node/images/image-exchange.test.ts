@@ -1,9 +1,10 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { simulatedError } from '../../../test/support/engine/simulated/errors.ts';
 import { SimulatedEngine } from '../../../test/support/engine/simulated/index.ts';
 import { idOf, tlsCluster } from '../../../test/support/rpc/tls-cluster.ts';
 import { createLog } from '../../daemon/log.ts';
 import { systemClock } from '../../daemon/system.ts';
-import { engineError, type PeerFetchResult } from '../../engine/index.ts';
+import type { PeerFetchResult } from '../../engine/index.ts';
 import type { Task, TaskTemplate } from '../../model/index.ts';
 import { fetchImage, serveImages, type TaskSource } from './image-exchange.ts';
 import { transferFailure } from './image-search.ts';
@@ -72,7 +73,7 @@ test("rejects a request for an image that none of the worker's tasks uses", asyn
 });
 
 test('reports a local load error as a failure, not as a missing image', async () => {
-  const outage = engineError('simulated-outage');
+  const outage = simulatedError('simulated-outage');
   const failingLoad = async (archive: AsyncIterable<Uint8Array>) => {
     await Array.fromAsync(archive);
     throw outage;

@@ -48,7 +48,7 @@ export interface EntryMessage {
 /** What WAL recovery found after the latest snapshot. */
 export interface RecoveryStats {
   readonly records: number;
-  readonly cutBytes: number;
+  readonly truncatedBytes: number;
 }
 
 export type ServerMessage =

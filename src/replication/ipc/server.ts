@@ -87,7 +87,7 @@ export class RaftServer {
   async #open(first: Keepalive, recovered: RecoveredState): Promise<RaftDriver | undefined> {
     const { channel, ...options } = this.#options;
     const latest = () => this.#keepalive ?? first;
-    const recovery = { records: recovered.records.length, cutBytes: recovered.truncatedBytes };
+    const recovery = { records: recovered.records.length, truncatedBytes: recovered.truncatedBytes };
     try {
       const log = await RaftDriver.open({
         ...options,

@@ -44,7 +44,7 @@ const samples: ReadonlyArray<readonly [string, Codec<unknown>, unknown]> = [
     taskLogs.request,
     { nodeId: 'n' as NodeId, taskId: 't' as TaskId, options: { stdout: true, stderr: false, follow: true } },
   ],
-  ['logs', taskLogs.down, { records: [{ stream: 'stdout', offset: '2026-01-02T03:04:05Z', bytes: Buffer.of(1) }] }],
+  ['logs', taskLogs.down, { records: [{ stream: 'stdout', at: '2026-01-02T03:04:05Z', bytes: Buffer.of(1) }] }],
   ['a network change', networksSync.request, { index: 7, networks: ['n' as NetworkId] }],
   ['a certificate', certificateRenew.response, { certificate: 'pem', rootCertificates: ['a', 'b'] }],
 ];

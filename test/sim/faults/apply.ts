@@ -1,5 +1,5 @@
 import { unreachable } from '../../../src/base/index.ts';
-import { engineError } from '../../../src/engine/index.ts';
+import { simulatedError } from '../../support/engine/simulated/errors.ts';
 import type { Fault } from '../plan/fault.ts';
 import { type Micros, ms, type Process, randomStream, withProbability } from '../virtual/index.ts';
 import { describeHardware } from '../world/hardware.ts';
@@ -222,7 +222,7 @@ function losePower(world: World, host: Host): (() => void) | undefined {
 function failNext({ engine }: Host, fault: Extract<Fault, { kind: 'engineFails' }>): void {
   const text = `simulated failure of ${fault.operation}`;
   for (let count = 0; count < fault.count; count++) {
-    const error = fault.isOutage ? engineError('simulated-outage') : engineError('simulated-error', { text });
+    const error = fault.isOutage ? simulatedError('simulated-outage') : simulatedError('simulated-error', { text });
     engine.failNext(fault.operation, error);
   }
 }

@@ -9,9 +9,8 @@ const schemas = new Map<string, (typeof faultSchema.anyOf)[number]>(
   faultSchema.anyOf.map((schema) => [schema.properties.kind.const, schema]),
 );
 
-/** Random stream labels that differ from the fault kind. Changing a label changes the run that each seed replays. */ const streamLabels: Readonly<
-  Record<string, string>
-> = {
+/** Random stream labels that differ from the fault kind. Changing a label changes the run that each seed replays. */
+const streamLabels: Readonly<Record<string, string>> = {
   managerPartition: 'unheard',
   duplicate: 'double',
   delay: 'late',

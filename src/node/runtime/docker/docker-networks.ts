@@ -14,7 +14,7 @@ import { EngineNetworks } from './engine-networks.ts';
 import { retryMissedStarts } from './missed-starts.ts';
 import { StandaloneContainers } from './standalone-containers.ts';
 
-export interface DockerNetworksOptions extends Omit<OpenNetworksOptions, 'left' | 'list'> {
+export interface DockerNetworksOptions extends Omit<OpenNetworksOptions, 'loadAllocations' | 'list'> {
   readonly engine: Pick<Engine, 'inspectContainer' | 'listContainers'>;
   readonly connection: EngineConnection;
   /** The driver plugin, already listening. It is closed together with the networks. */

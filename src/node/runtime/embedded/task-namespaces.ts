@@ -13,7 +13,7 @@ import {
 } from '../task-containers.ts';
 import type { ConfigNetworks } from './config-networks.ts';
 
-export interface TaskNamespacesOptions extends Omit<OpenNetworksOptions, 'left'> {
+export interface TaskNamespacesOptions extends Omit<OpenNetworksOptions, 'loadAllocations'> {
   readonly engine: Containers;
   readonly configNetworks: Pick<ConfigNetworks, 'settingsOf'>;
   readonly bridges: Pick<NodeBridges, 'addBridgeRecords' | 'confirm' | 'flush'>;
@@ -35,11 +35,11 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
     if (tasks.length === 0) return { defaultBridgeAddresses: new Map(), ...ports, recoveredAddresses };
     const existing = new Set(tasks);
     // Merge both sources: a link may have been destroyed since, and a task may have a link before it has a container.
-    const alone = new Map([
+    const defaultBridgeAddresses = new Map([
       ...[...recoveredAddresses].filter(([id]) => existing.has(id)),
       ...recoverDefaultBridgeAddresses(await kernel.readHost(), tasks),
     ]);
-    return { alone, ...ports, promised: recoveredAddresses };
+    return { defaultBridgeAddresses, ...ports, recoveredAddresses };
   };
   const { networks, nameServer, status, kernel, run, list } = openNetworks({
     ...options,
@@ -65,16 +65,16 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
         if (Driver === undefined) continue;
         const { ConfigFrom, Name: driver } = Driver;
         const settings = ConfigFrom === undefined ? Driver : configNetworks.settingsOf(ConfigFrom);
-        const isWayOut = !hasDefaultRoute && !Internal;
+        const providesDefaultRoute = !hasDefaultRoute && !Internal;
         await deviceLinks.connect({
           namespace: prefix + taskId,
           interface: index,
           network,
           driver,
           settings,
-          hasDefaultRoute: isWayOut,
+          hasDefaultRoute: providesDefaultRoute,
         });
-        hasDefaultRoute ||= isWayOut;
+        hasDefaultRoute ||= providesDefaultRoute;
       }
       return sandbox;
     },

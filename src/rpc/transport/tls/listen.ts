@@ -23,7 +23,7 @@ const MAX_CONNECTIONS = 25_000;
 /** The length of the kernel's accept queue. */
 const BACKLOG = 4096;
 
-interface ConnectionHandler extends Pick<Peers, 'noteRefused'> {
+interface ConnectionHandler extends Pick<Peers, 'recordRejection'> {
   /** The connection counts as unauthenticated, and times out, unless `onAuthenticated` is called. */
   handleConnection(peerLink: PeerLink, onAuthenticated: () => void): void;
 }

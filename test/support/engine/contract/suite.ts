@@ -323,7 +323,7 @@ type OptionalFeature = NonNullable<EngineSuite['unsupportedFeatures']>[number];
 
 /** The reason for skipping each feature's tests on an engine that does not run real processes. */
 const skipReasons: Readonly<Record<OptionalFeature, string>> = {
-  logTests: 'its containers produce no output',
+  logs: 'its containers produce no output',
   oom: 'its containers use no memory',
   ownSignal: 'its containers have no processes that could handle signals',
   checks: 'its containers cannot run health checks',

@@ -11,6 +11,7 @@ import type {
 import type { CreateOptions, Engine, EngineImage, PullOptions } from '../../../../src/engine/port/engine.ts';
 import type { ContainerId, NodeDescription } from '../../../../src/model/index.ts';
 import { type ContainerBehavior, SimulatedContainer } from './container.ts';
+import { simulatedError } from './errors.ts';
 import { EventQueue } from './watch.ts';
 
 export type EngineOperation =
@@ -154,9 +155,9 @@ export class SimulatedEngine implements Engine, ImageArchives {
   async pullImage(reference: string, options: PullOptions): Promise<EngineImage> {
     if (this.registry === 'hangs') await this.#rejectOnAbort(options.signal);
     return this.#call('pull', reference, options.signal, () => {
-      if (this.registry === 'down') throw engineError('simulated-outage');
+      if (this.registry === 'down') throw simulatedError('simulated-outage');
       if (!this.registryImages.has(reference))
-        throw engineError('simulated-error', { text: `manifest for ${reference} not found: manifest unknown` });
+        throw simulatedError('simulated-error', { text: `manifest for ${reference} not found: manifest unknown` });
       options.onProgress?.({ status: `Pulling from ${reference}` });
       this.addImage(reference, { fromRegistry: true });
       return this.#requireImage(reference);
@@ -178,7 +179,7 @@ export class SimulatedEngine implements Engine, ImageArchives {
       if (this.container(name) !== undefined) throw engineError('container-name-taken', { name });
       this.#requireImage(create.Image);
       const behavior = this.#behaviorFor(create, name);
-      if (behavior.createError !== undefined) throw engineError('simulated-error', { text: behavior.createError });
+      if (behavior.createError !== undefined) throw simulatedError('simulated-error', { text: behavior.createError });
       const id = (++this.#count).toString(16).padStart(64, '0') as ContainerId;
       const container = new SimulatedContainer({ id, name, create }, behavior, this.#clock, this.#emit);
       this.#containers.set(id, container);
@@ -192,7 +193,7 @@ export class SimulatedEngine implements Engine, ImageArchives {
     return this.#call('start', id, signal, () => {
       const container = this.#requireContainer(id);
       const { startError } = container.behavior;
-      if (startError !== undefined) throw engineError('simulated-error', { text: startError });
+      if (startError !== undefined) throw simulatedError('simulated-error', { text: startError });
       container.start(1000 + ++this.#count);
     });
   }
@@ -234,7 +235,7 @@ export class SimulatedEngine implements Engine, ImageArchives {
 
   async *watch(signal: AbortSignal): AsyncGenerator<'listening' | ContainerEvent> {
     if (this.#availability === 'hangs') await this.#rejectOnAbort(signal);
-    if (this.#availability === 'down') throw engineError('simulated-outage');
+    if (this.#availability === 'down') throw simulatedError('simulated-outage');
     const queue = new EventQueue();
     const end = () => queue.close();
     this.#watchers.add(queue);
@@ -269,13 +270,13 @@ export class SimulatedEngine implements Engine, ImageArchives {
 
   #requireContainer(id: ContainerId): SimulatedContainer {
     const container = this.#containers.get(id);
-    if (container === undefined) throw engineError('simulated-error', { text: `No such container: ${id}` });
+    if (container === undefined) throw simulatedError('simulated-error', { text: `No such container: ${id}` });
     return container;
   }
 
   #requireImage(reference: string): EngineImage {
     const image = this.#images.get(reference);
-    if (image === undefined) throw engineError('simulated-error', { text: `No such image: ${reference}` });
+    if (image === undefined) throw simulatedError('simulated-error', { text: `No such image: ${reference}` });
     return image;
   }
 
@@ -287,13 +288,13 @@ export class SimulatedEngine implements Engine, ImageArchives {
     effect: () => T | Promise<T>,
   ): Promise<T> {
     signal.throwIfAborted();
-    if (this.#availability === 'down') throw engineError('simulated-outage');
+    if (this.#availability === 'down') throw simulatedError('simulated-outage');
     if (this.#availability === 'hangs') await this.#rejectOnAbort(signal);
     this.calls.push({ operation, target, at: this.#clock.now() });
     const failure = this.#failures.get(operation)?.shift();
     const work = new Promise<T>((resolve, reject) => {
       this.#clock.after(this.#times[operation], () => {
-        if (this.#availability !== 'up') reject(engineError('simulated-outage'));
+        if (this.#availability !== 'up') reject(simulatedError('simulated-outage'));
         else if (failure !== undefined) reject(failure);
         else Promise.resolve().then(effect).then(resolve, reject);
       });

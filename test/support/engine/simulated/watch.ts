@@ -1,6 +1,6 @@
 import type { RucheError } from '../../../../src/base/index.ts';
-import { engineError } from '../../../../src/engine/errors.ts';
 import type { ContainerEvent } from '../../../../src/engine/port/container.ts';
+import { simulatedError } from './errors.ts';
 
 type Item = 'listening' | ContainerEvent;
 
@@ -25,7 +25,7 @@ export class EventQueue implements AsyncIterable<Item> {
 
   /** Fails the watch as an engine outage would. Queued events are lost. */
   fail(): void {
-    this.#failure = engineError('simulated-outage');
+    this.#failure = simulatedError('simulated-outage');
     this.#wake?.();
   }
 
