@@ -11,12 +11,12 @@ export function reconnectDelay(random: Random, attempt: number): number {
   return 1 + random.below(backoffDelay({ initialMs: 200, maxMs: 8_100 }, attempt) - 100);
 }
 
-/** Like `withTimeout`, but reports an abort of `signal` as the retryable `step-cancelled`, so that it does not fail the task. */
+/** Like `withTimeout`, but reports an abort of `signal` as the retryable `step-canceled`, so that it does not fail the task. */
 export function withDeadline<T>(
   clock: Clock,
   limit: { readonly what: string; readonly timeoutMs: number; readonly signal: AbortSignal },
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const abortError = (cause: unknown) => agentError('step-cancelled', { what: limit.what, cause });
+  const abortError = (cause: unknown) => agentError('step-canceled', { what: limit.what, cause });
   return withTimeout(clock, { ...limit, abortError }, work);
 }

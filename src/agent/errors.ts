@@ -84,7 +84,7 @@ export const agentError = defineErrors({
     message: ({ reason }: { reason: string }) => `resyncing containers with the engine: ${reason}`,
   },
   'agent-stopped': { kind: 'unavailable', retryable: true, message: () => 'the agent is stopping' },
-  'step-cancelled': {
+  'step-canceled': {
     kind: 'unavailable',
     retryable: true,
     message: ({ what }: { what: string }) => `${what} was canceled because it is no longer needed`,

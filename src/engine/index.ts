@@ -9,7 +9,7 @@
 export { embeddedError } from './embedded/errors.ts';
 export { imageError } from './embedded/images/errors.ts';
 export { engineError } from './errors.ts';
-export { type ImageArchives, type PeerFetchResult, parseImageId } from './port/archives.ts';
+export { type ImageArchives, type PeerFetchResult, parseImageId } from './interface/archives.ts';
 export type {
   ContainerCreate,
   ContainerEvent,
@@ -19,7 +19,7 @@ export type {
   ContainerLogRecord,
   ContainerState,
   HostConfig,
-} from './port/container.ts';
+} from './interface/container.ts';
 export type {
   ContainerEndpoint,
   CreateOptions,
@@ -28,7 +28,7 @@ export type {
   JoinedNetwork,
   PullOptions,
   PullProgress,
-} from './port/engine.ts';
+} from './interface/engine.ts';
 export type {
   ExecCreate,
   ExecEngine,
@@ -37,7 +37,7 @@ export type {
   ExecStream,
   OutputFrame,
   ProcessStream,
-} from './port/exec.ts';
+} from './interface/exec.ts';
 export type {
   AttachOptions,
   ContainerFilters,
@@ -47,5 +47,5 @@ export type {
   PathStat,
   UnpackOptions,
   WaitCondition,
-} from './port/local.ts';
-export type { EngineFilters, LocalVolume, LocalVolumes, VolumeCreate, VolumeMessage } from './port/volumes.ts';
+} from './interface/local.ts';
+export type { EngineFilters, LocalVolume, LocalVolumes, VolumeCreate, VolumeMessage } from './interface/volumes.ts';

@@ -98,7 +98,7 @@ export class EngineWatcher {
     } catch (error) {
       return messageOf(error);
     } finally {
-      connection.abort(agentError('step-cancelled', { what: 'watching the engine' }));
+      connection.abort(agentError('step-canceled', { what: 'watching the engine' }));
       signal.removeEventListener('abort', stop);
     }
   }

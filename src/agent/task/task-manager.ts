@@ -318,7 +318,7 @@ export class TaskManager {
         this.#run(entry, effect.step, effect.token);
         return;
       case 'cancel':
-        entry.stepAbort?.abort(agentError('step-cancelled', { what: 'a step' }));
+        entry.stepAbort?.abort(agentError('step-canceled', { what: 'a step' }));
         return;
       case 'report':
         if (!entry.machine.isRemoved) this.#reports.report(entry.task.ID, entry.machine.status, entry.isRestored);

@@ -43,7 +43,7 @@ test('skips an operation that is canceled while waiting and runs the next one', 
   const second = add('create', 'second', controller.signal);
   const third = add('create', 'third');
   controller.abort(new Error('canceled'));
-  await expect(second).rejects.toMatchObject({ code: 'step-cancelled' });
+  await expect(second).rejects.toMatchObject({ code: 'step-canceled' });
   await finish('first');
   await finish('third');
   await Promise.all([first, third]);

@@ -69,7 +69,7 @@ export class WorkQueue {
   /**
    * Runs `work` when a slot is free.
    *
-   * @throws {RucheError} `step-cancelled` if `signal` aborts while waiting. In that case `work` never runs.
+   * @throws {RucheError} `step-canceled` if `signal` aborts while waiting. In that case `work` never runs.
    */
   async run<T>(kind: WorkKind, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const pool = this.#poolFor(kind);
@@ -117,7 +117,7 @@ export class WorkQueue {
       const queue = kind === 'start' ? pool.urgent : pool.normal;
       const onAbort = () => {
         queue.delete(waiter);
-        reject(agentError('step-cancelled', { what: kind, cause: signal.reason }));
+        reject(agentError('step-canceled', { what: kind, cause: signal.reason }));
       };
       const waiter: Waiter = {
         start: () => {

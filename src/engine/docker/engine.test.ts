@@ -6,7 +6,7 @@ import {
   sendJson,
 } from '../../../test/support/engine/docker/stub-engine.ts';
 import type { ContainerId } from '../../model/index.ts';
-import type { ContainerEvent } from '../port/container.ts';
+import type { ContainerEvent } from '../interface/container.ts';
 import { EngineConnection, MAX_REQUESTS_IN_FLIGHT } from './connection.ts';
 import type { Deadlines } from './engine.ts';
 import { DockerEngine } from './engine.ts';

@@ -2,15 +2,15 @@ import { Readable } from 'node:stream';
 import { messageOf, RucheError } from '../../base/index.ts';
 import type { ContainerId, NodeDescription } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
-import type { ImageArchives } from '../port/archives.ts';
+import type { ImageArchives } from '../interface/archives.ts';
 import type {
   ContainerCreate,
   ContainerEvent,
   ContainerInspect,
   ContainerLogOptions,
   ContainerLogRecord,
-} from '../port/container.ts';
-import type { ContainerEndpoint, CreateOptions, Engine, EngineImage, PullOptions } from '../port/engine.ts';
+} from '../interface/container.ts';
+import type { ContainerEndpoint, CreateOptions, Engine, EngineImage, PullOptions } from '../interface/engine.ts';
 import { type EngineConnection, type EngineStream, encodePathSegment } from './connection.ts';
 import { toConnectionError } from './connection-errors.ts';
 import { describeEngine, type EngineInfo } from './describe.ts';

@@ -1,7 +1,7 @@
 import { RucheError } from '../../base/index.ts';
 import type { ContainerId } from '../../model/index.ts';
-import type { ContainerInspect } from '../port/container.ts';
-import type { Engine } from '../port/engine.ts';
+import type { ContainerInspect } from '../interface/container.ts';
+import type { Engine } from '../interface/engine.ts';
 import { inspectFromListEntry, type ListedContainer } from './listed-container.ts';
 
 /** The number of concurrent inspect requests. The engine normally responds to each in less than a millisecond. */

@@ -1,5 +1,5 @@
 import { type ContainerId, timestamp, zeroTimestamp } from '../../model/index.ts';
-import type { ContainerHealth, ContainerInspect, ContainerState } from '../port/container.ts';
+import type { ContainerHealth, ContainerInspect, ContainerState } from '../interface/container.ts';
 
 /** The fields of a `GET /containers/json` entry that Ruche reads. */
 export interface ListedContainer {

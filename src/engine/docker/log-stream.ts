@@ -1,6 +1,6 @@
 import type { RucheError } from '../../base/index.ts';
 import { engineError } from '../errors.ts';
-import type { ContainerLogRecord } from '../port/container.ts';
+import type { ContainerLogRecord } from '../interface/container.ts';
 
 /**
  * The output of a container without a TTY is multiplexed into frames, one per line or partial line:

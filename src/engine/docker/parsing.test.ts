@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { ContainerLogRecord } from '../port/container.ts';
+import type { ContainerLogRecord } from '../interface/container.ts';
 import { formatEngineAddress, parseEngineAddress } from './address.ts';
 import { describeEngine } from './describe.ts';
 import { withDefaultTag } from './engine.ts';

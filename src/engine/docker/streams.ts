@@ -1,8 +1,8 @@
 import { messageOf, type RucheError } from '../../base/index.ts';
 import type { ContainerId } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
-import type { ContainerEvent } from '../port/container.ts';
-import type { PullProgress } from '../port/engine.ts';
+import type { ContainerEvent } from '../interface/container.ts';
+import type { PullProgress } from '../interface/engine.ts';
 import { parseExact } from './exact-json.ts';
 
 /** The maximum size of one message. It fits an event for a container with thousands of labels, or a long pull error. */

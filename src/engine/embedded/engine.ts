@@ -7,9 +7,9 @@ import type {
   ContainerInspect,
   ContainerLogOptions,
   ContainerLogRecord,
-} from '../port/container.ts';
-import type { CreateOptions, EngineImage, PullOptions } from '../port/engine.ts';
-import type { ExecCreate, ExecId, ExecInspect, ExecStream, ProcessStream } from '../port/exec.ts';
+} from '../interface/container.ts';
+import type { CreateOptions, EngineImage, PullOptions } from '../interface/engine.ts';
+import type { ExecCreate, ExecId, ExecInspect, ExecStream, ProcessStream } from '../interface/exec.ts';
 import type {
   AttachOptions,
   ContainerListOptions,
@@ -19,8 +19,8 @@ import type {
   PathStat,
   UnpackOptions,
   WaitCondition,
-} from '../port/local.ts';
-import type { EngineFilters, LocalVolumes, VolumeMessage } from '../port/volumes.ts';
+} from '../interface/local.ts';
+import type { EngineFilters, LocalVolumes, VolumeMessage } from '../interface/volumes.ts';
 import { exportFiles, readPath, statPath, writePath } from './archive/copy.ts';
 import type { Container } from './containers/container.ts';
 import { createContainer, renameContainer } from './containers/create.ts';

@@ -1,5 +1,5 @@
 import type { ContainerId } from '../../model/index.ts';
-import type { PullOptions } from '../port/engine.ts';
+import type { PullOptions } from '../interface/engine.ts';
 
 /** The runtime defaults in an OCI image configuration. An absent field and an empty field are equivalent. */
 export interface ImageRunConfig {

@@ -2,7 +2,7 @@ import type { Stats } from 'node:fs';
 import { readlink } from 'node:fs/promises';
 import { basename, dirname, join, normalize } from 'node:path/posix';
 import { timestamp } from '../../../model/index.ts';
-import type { PathStat, UnpackOptions } from '../../port/local.ts';
+import type { PathStat, UnpackOptions } from '../../interface/local.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { readIfExists } from '../../../os/index.ts';
-import type { ContainerCreate } from '../../port/container.ts';
+import type { ContainerCreate } from '../../interface/container.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';

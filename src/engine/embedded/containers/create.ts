@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
 import { engineError } from '../../errors.ts';
-import type { ContainerCreate, HostConfig } from '../../port/container.ts';
-import type { CreateOptions } from '../../port/engine.ts';
+import type { ContainerCreate, HostConfig } from '../../interface/container.ts';
+import type { CreateOptions } from '../../interface/engine.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';

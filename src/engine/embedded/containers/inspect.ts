@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { parseTimestamp, zeroTimestamp } from '../../../model/index.ts';
-import type { ContainerInspect, ContainerState } from '../../port/container.ts';
+import type { ContainerInspect, ContainerState } from '../../interface/container.ts';
 import { effectiveHealthcheck } from '../health/health.ts';
 import { maskedPaths, readonlyPaths } from '../security/paths.ts';
 import { inspectEnvironment } from '../spec/environment.ts';

@@ -1,5 +1,5 @@
 import type { ContainerId } from '../../../model/index.ts';
-import type { EngineFilters } from '../../port/volumes.ts';
+import type { EngineFilters } from '../../interface/volumes.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { hasLabel, parseUntilSeconds } from '../filters.ts';

@@ -1,7 +1,7 @@
 import { type ContainerId, TASK_ID_LABEL } from '../../../model/index.ts';
 import type { ProcessIdentity } from '../../../os/index.ts';
-import type { ContainerCreate } from '../../port/container.ts';
-import type { JoinedNetwork } from '../../port/engine.ts';
+import type { ContainerCreate } from '../../interface/container.ts';
+import type { JoinedNetwork } from '../../interface/engine.ts';
 import { corruptRecordError, isObject, parseRecord } from '../host/parse-record.ts';
 import type { ImageRunConfig } from '../image-source.ts';
 import type { ResolvedUser } from '../spec/user.ts';

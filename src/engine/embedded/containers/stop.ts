@@ -1,5 +1,5 @@
 import { sendSignal } from '../../../os/index.ts';
-import type { WaitCondition } from '../../port/local.ts';
+import type { WaitCondition } from '../../interface/local.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { parseSignal } from '../spec/signals.ts';

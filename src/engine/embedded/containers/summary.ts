@@ -1,6 +1,6 @@
 import type { Instant } from '../../../base/index.ts';
 import { compareTimestamps } from '../../../model/index.ts';
-import type { ContainerFilters, ContainerListOptions } from '../../port/local.ts';
+import type { ContainerFilters, ContainerListOptions } from '../../interface/local.ts';
 import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
 import { mountPoint, toContainerState, toUnixSeconds } from './inspect.ts';

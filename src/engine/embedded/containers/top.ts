@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readIfExists } from '../../../os/index.ts';
-import type { ContainerTop } from '../../port/local.ts';
+import type { ContainerTop } from '../../interface/local.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/index.ts';
 import { timestampFromNanos } from '../../../model/index.ts';
-import type { ContainerEvent } from '../../port/container.ts';
-import type { EngineMessage } from '../../port/local.ts';
+import type { ContainerEvent } from '../../interface/container.ts';
+import type { EngineMessage } from '../../interface/local.ts';
 import type { ContainerRecord } from '../containers/record.ts';
 import type { EngineLogger } from '../context.ts';
 import { embeddedError } from '../errors.ts';

@@ -1,8 +1,8 @@
 import { constants } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { OutputFrame, ProcessStream } from '../../port/exec.ts';
-import type { AttachOptions } from '../../port/local.ts';
+import type { OutputFrame, ProcessStream } from '../../interface/exec.ts';
+import type { AttachOptions } from '../../interface/local.ts';
 import type { Container } from '../containers/container.ts';
 import { embeddedError } from '../errors.ts';
 import { findLogEnd, type LogPosition } from '../logs/files.ts';

@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
 import { type ChildProcessByStdio, spawn } from '../../../os/index.ts';
-import type { OutputFrame } from '../../port/exec.ts';
+import type { OutputFrame } from '../../interface/exec.ts';
 import type { Container } from '../containers/container.ts';
 import { embeddedError } from '../errors.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';

@@ -4,7 +4,7 @@ import { RucheError } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import { killNow, readIfExists } from '../../../os/index.ts';
 import { engineError } from '../../errors.ts';
-import type { ExecCreate, ExecId, ExecInspect, ExecStream } from '../../port/exec.ts';
+import type { ExecCreate, ExecId, ExecInspect, ExecStream } from '../../interface/exec.ts';
 import { readAccounts } from '../containers/accounts.ts';
 import { workingDirectory } from '../containers/bundle-files.ts';
 import type { Container } from '../containers/container.ts';

@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream';
-import type { OutputFrame } from '../../port/exec.ts';
+import type { OutputFrame } from '../../interface/exec.ts';
 
 export interface OutputSource {
   readonly stream: OutputFrame['stream'];

@@ -2,7 +2,7 @@ import { type FSWatcher, watch } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../../base/index.ts';
 import { type ChildProcess, identify, killNow, type ProcessIdentity, readIfExists, spawn } from '../../../os/index.ts';
-import type { ExecStream, OutputFrame } from '../../port/exec.ts';
+import type { ExecStream, OutputFrame } from '../../interface/exec.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
 import { runcMessage } from '../runtime/runc.ts';

@@ -1,5 +1,5 @@
 import type { Healthcheck } from '../../../model/index.ts';
-import type { ContainerCreate } from '../../port/container.ts';
+import type { ContainerCreate } from '../../interface/container.ts';
 import type { ImageRunConfig } from '../image-source.ts';
 
 export type HealthStatus = 'starting' | 'healthy' | 'unhealthy';

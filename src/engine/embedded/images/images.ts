@@ -1,6 +1,6 @@
 import { RucheError } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import type { PullOptions } from '../../port/engine.ts';
+import type { PullOptions } from '../../interface/engine.ts';
 import type { ImageSource, ResolvedImage } from '../image-source.ts';
 import { type Digest, isDigest, shortId } from './digest.ts';
 import { hostPlatform, type Platform, parsePlatform, platformName, platformRank } from './documents/platform.ts';

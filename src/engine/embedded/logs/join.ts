@@ -1,6 +1,6 @@
 import { timestampFromNanos } from '../../../model/index.ts';
-import type { ContainerLogRecord } from '../../port/container.ts';
-import type { OutputFrame } from '../../port/exec.ts';
+import type { ContainerLogRecord } from '../../interface/container.ts';
+import type { OutputFrame } from '../../interface/exec.ts';
 import type { LogLine } from './line.ts';
 
 /** Maximum record size. Longer lines are split into several records, as Docker does at 16 KiB. */

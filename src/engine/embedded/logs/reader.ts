@@ -1,8 +1,8 @@
 import { type FSWatcher, watch } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { parseTimestamp, parseUnixNanos } from '../../../model/index.ts';
-import type { ContainerLogOptions, ContainerLogRecord } from '../../port/container.ts';
-import type { OutputFrame } from '../../port/exec.ts';
+import type { ContainerLogOptions, ContainerLogRecord } from '../../interface/container.ts';
+import type { OutputFrame } from '../../interface/exec.ts';
 import { embeddedError } from '../errors.ts';
 import {
   findLogEnd,

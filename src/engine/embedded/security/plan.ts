@@ -1,4 +1,4 @@
-import type { ContainerCreate } from '../../port/container.ts';
+import type { ContainerCreate } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
 import type { HostInfo } from '../host/host-info.ts';
 import type { ContainerPlan } from '../spec/build.ts';

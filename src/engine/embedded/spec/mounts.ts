@@ -1,5 +1,5 @@
 import type { Mount } from '../../../model/index.ts';
-import type { ContainerCreate } from '../../port/container.ts';
+import type { ContainerCreate } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
 import { checkDriverOptions } from '../volumes/driver-options.ts';
 import { checkVolumeName } from '../volumes/volume-record.ts';

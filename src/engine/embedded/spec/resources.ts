@@ -1,4 +1,4 @@
-import type { HostConfig } from '../../port/container.ts';
+import type { HostConfig } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
 import { deviceRules } from '../security/paths.ts';
 import type { OciResources } from './oci.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { ContainerCreate } from '../../port/container.ts';
+import type { ContainerCreate } from '../../interface/container.ts';
 import { commandLine, logSettings } from '../containers/create.ts';
 import { parseTimeNs } from '../logs/reader.ts';
 import { defaultCapabilities } from '../security/capabilities.ts';

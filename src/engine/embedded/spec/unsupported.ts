@@ -1,4 +1,4 @@
-import type { ContainerCreate, HostConfig } from '../../port/container.ts';
+import type { ContainerCreate, HostConfig } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
 
 /** The `HostConfig` fields that the engine supports. */

@@ -1,4 +1,4 @@
-import type { EngineFilters } from '../../port/volumes.ts';
+import type { EngineFilters } from '../../interface/volumes.ts';
 import { hasLabel, parseFlagValues } from '../filters.ts';
 import { volumeError } from './errors.ts';
 import { ANONYMOUS_LABEL, needsMount, type VolumeRecord } from './volume-record.ts';

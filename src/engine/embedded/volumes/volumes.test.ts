@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import type { VolumeMessage } from '../../port/volumes.ts';
+import type { VolumeMessage } from '../../interface/volumes.ts';
 import { runCommand } from '../host/command.ts';
 import type { ResolvedMount } from './volume-record.ts';
 import { ANONYMOUS_LABEL } from './volume-record.ts';

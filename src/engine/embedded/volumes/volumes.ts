@@ -1,6 +1,6 @@
 import type { Clock, Random } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import type { EngineFilters, LocalVolume, LocalVolumes, VolumeCreate, VolumeMessage } from '../../port/volumes.ts';
+import type { EngineFilters, LocalVolume, LocalVolumes, VolumeCreate, VolumeMessage } from '../../interface/volumes.ts';
 import type { EngineLogger } from '../context.ts';
 import { Listeners } from '../events/event-hub.ts';
 import type { Launcher } from '../host/launcher.ts';

@@ -5,8 +5,8 @@ import type {
   ContainerInspect,
   ContainerLogOptions,
   ContainerLogRecord,
-} from '../../../../src/engine/port/container.ts';
-import type { Engine } from '../../../../src/engine/port/engine.ts';
+} from '../../../../src/engine/interface/container.ts';
+import type { Engine } from '../../../../src/engine/interface/engine.ts';
 import type { ContainerId, Healthcheck } from '../../../../src/model/index.ts';
 
 /**

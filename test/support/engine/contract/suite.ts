@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, type TestOptions, test } from 'vitest';
 import { messageOf } from '../../../../src/base/index.ts';
-import type { ContainerLogOptions } from '../../../../src/engine/port/container.ts';
+import type { ContainerLogOptions } from '../../../../src/engine/interface/container.ts';
 import { type ContainerId, compareTimestamps } from '../../../../src/model/index.ts';
 import { skipUnless } from '../../skip.ts';
 import { CALL_TIMEOUT_MS, EngineHarness, type EngineSuite, logText, shell } from './harness.ts';

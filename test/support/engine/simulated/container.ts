@@ -5,7 +5,7 @@ import type {
   ContainerInspect,
   ContainerLogRecord,
   ContainerState,
-} from '../../../../src/engine/port/container.ts';
+} from '../../../../src/engine/interface/container.ts';
 import type { ContainerId } from '../../../../src/model/index.ts';
 
 /** Scripts the behavior of a simulated container. Times are in milliseconds after its start. */

@@ -1,14 +1,14 @@
 import type { Clock } from '../../../../src/base/index.ts';
 import { engineError } from '../../../../src/engine/errors.ts';
-import type { ImageArchives } from '../../../../src/engine/port/archives.ts';
+import type { ImageArchives } from '../../../../src/engine/interface/archives.ts';
 import type {
   ContainerCreate,
   ContainerEvent,
   ContainerInspect,
   ContainerLogOptions,
   ContainerLogRecord,
-} from '../../../../src/engine/port/container.ts';
-import type { CreateOptions, Engine, EngineImage, PullOptions } from '../../../../src/engine/port/engine.ts';
+} from '../../../../src/engine/interface/container.ts';
+import type { CreateOptions, Engine, EngineImage, PullOptions } from '../../../../src/engine/interface/engine.ts';
 import type { ContainerId, NodeDescription } from '../../../../src/model/index.ts';
 import { type ContainerBehavior, SimulatedContainer } from './container.ts';
 import { simulatedError } from './errors.ts';

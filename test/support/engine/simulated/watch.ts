@@ -1,5 +1,5 @@
 import type { RucheError } from '../../../../src/base/index.ts';
-import type { ContainerEvent } from '../../../../src/engine/port/container.ts';
+import type { ContainerEvent } from '../../../../src/engine/interface/container.ts';
 import { simulatedError } from './errors.ts';
 
 type Item = 'listening' | ContainerEvent;

@@ -1,5 +1,5 @@
 import type { Clock, Instant } from '../../../../base/index.ts';
-import type { PullProgress } from '../../../port/engine.ts';
+import type { PullProgress } from '../../../interface/engine.ts';
 
 /**
  * Minimum interval between progress updates. Without it, a large layer would send thousands of lines that a terminal

@@ -1,5 +1,5 @@
 import { type Clock, Semaphore } from '../../../../base/index.ts';
-import type { PullProgress } from '../../../port/engine.ts';
+import type { PullProgress } from '../../../interface/engine.ts';
 import { type Digest, shortId } from '../digest.ts';
 import { type ImageConfig, MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { choosePlatform, type Descriptor, type Manifest } from '../documents/manifest.ts';

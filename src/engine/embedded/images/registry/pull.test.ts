@@ -13,7 +13,7 @@ import {
   type TestStore,
   testStore,
 } from '../../../../../test/support/engine/embedded/images/store.ts';
-import type { PullProgress } from '../../../port/engine.ts';
+import type { PullProgress } from '../../../interface/engine.ts';
 import { computeDigest } from '../digest.ts';
 import type { Images } from '../images.ts';
 
