@@ -1,0 +1,60 @@
+import type { Command, Option } from 'commander';
+import { expect, test } from 'vitest';
+import { createProgram } from '../../src/cli/program.ts';
+
+const INTRODUCTION = `# The \`ruche\` command
+
+<!-- Generated from src/cli. To update it, run: npm run unit -- test/tidy/cli-reference.test.ts --update -->
+
+\`ruche\` runs the daemon and provides the tools that Docker does not have. Use the \`docker\` CLI to manage nodes, services
+and stacks. Every command accepts \`--help\`. [Configuration](configuration.md) lists the defaults of the daemon's options.
+\`ruche backup FILE\` is short for \`ruche backup create FILE\`.`;
+
+test('docs/reference/cli.md matches the command definitions', async () => {
+  const commands = leafCommands(createProgram());
+  const index = commands.map((command) => {
+    const name = fullName(command);
+    return [`[\`${name}\`](#${name.replaceAll(' ', '-')})`, toMarkdown(command.description())];
+  });
+  const blocks = [INTRODUCTION, table(['Command', 'Description'], index), ...commands.flatMap(section)];
+  await expect(`${blocks.join('\n\n')}\n`).toMatchFileSnapshot('../../docs/reference/cli.md');
+});
+
+/** Returns the commands that can be run, without the groups that only contain other commands. */
+function leafCommands(command: Command): Command[] {
+  return command.commands.length === 0 ? [command] : command.commands.flatMap(leafCommands);
+}
+
+function fullName(command: Command): string {
+  return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
+}
+
+function section(command: Command): string[] {
+  const name = fullName(command);
+  const hasOptions = command.options.length > 0;
+  const usage = hasOptions ? command.usage() : command.usage().replace('[options]', '');
+  return [
+    `## ${name}`,
+    `${toMarkdown(command.description())}.`,
+    ['```text', `${name} ${usage}`.trim(), '```'].join('\n'),
+    ...(hasOptions ? [table(['Option', 'Description'], command.options.map(optionRow))] : []),
+  ];
+}
+
+function optionRow({ flags, description, defaultValue, mandatory }: Option): string[] {
+  const fallback = typeof defaultValue === 'string' ? ` (default: \`${defaultValue}\`)` : '';
+  return [`\`${flags}\``, `${toMarkdown(description)}${fallback}${mandatory ? ' (required)' : ''}`];
+}
+
+/** Formats the commands, flags, paths, environment variables and placeholders in a help text as code. */
+function toMarkdown(text: string): string {
+  return text.replace(
+    /(?<=^|\s)(?:--engine docker|docker (?:import --change|load)|--[a-z-]+|-(?=\s)|\/[\w./-]*\w|[A-Z]+_[A-Z]+|<[^\s)]+)/g,
+    '`$&`',
+  );
+}
+
+function table(header: readonly string[], rows: readonly string[][]): string {
+  const line = (cells: readonly string[]) => `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
+  return [line(header), `|${'---|'.repeat(header.length)}`, ...rows.map(line)].join('\n');
+}
