@@ -102,14 +102,14 @@ function setUp(tunnels: readonly LocalTunnel[] = [], lacksNft = false) {
   const networks = new NodeNetworks({ ...options, ...fakes, loadAllocations, tunnelKeys, clock, log });
   const setRecords = (...records: readonly EndpointRecord[]) =>
     networks.setRecords(new Map(records.map((record) => [endpointRecordKey(record), record])), nodeId);
-  return { clock, applied, warnings, kernel, networks, know: setRecords, promisedPorts: recoveredPorts };
+  return { clock, applied, warnings, kernel, networks, setRecords, recoveredPorts };
 }
 
 const { signal } = new AbortController();
 const settle = () => new Promise<void>((resolve) => setImmediate(resolve));
 
 test('leaves the kernel alone until there is a task, and starts a task without connectivity if another daemon manages the host', async () => {
-  const { kernel, know: setRecords, applied, networks, warnings } = setUp();
+  const { kernel, setRecords, applied, networks, warnings } = setUp();
   setRecords();
   kernel.ownsHost = false;
   expect(await networks.prepare(web, [], [], signal)).toEqual({
@@ -124,7 +124,7 @@ test('leaves the kernel alone until there is a task, and starts a task without c
 });
 
 test('links tasks without networks in one pass and keeps the host configured after they are released', async () => {
-  const { clock, know: setRecords, applied, networks } = setUp();
+  const { clock, setRecords, applied, networks } = setUp();
   const ids = ['web1', 'web2', 'web3'].map((id) => id as TaskId);
   setRecords();
   await settle();
@@ -139,7 +139,7 @@ test('links tasks without networks in one pass and keeps the host configured aft
 });
 
 test('keeps existing sandboxes and logs a fix when nft is missing, until the node leaves', async () => {
-  const { clock, kernel, know: setRecords, applied, networks, warnings } = setUp([], true);
+  const { clock, kernel, setRecords, applied, networks, warnings } = setUp([], true);
   kernel.hasLeftovers = true;
   setRecords(network, node, task);
   await expect(networks.waitForJoin(web, [], signal)).rejects.toMatchObject({ code: 'nft-missing' });
@@ -154,7 +154,7 @@ test('keeps existing sandboxes and logs a fix when nft is missing, until the nod
 });
 
 test('rejects only the excluded task and resyncs after 30 seconds', async () => {
-  const { clock, kernel, know: setRecords, applied, networks, warnings } = setUp();
+  const { clock, kernel, setRecords, applied, networks, warnings } = setUp();
   setRecords(network, node, task, { ...task, ID: 'web2' as TaskId, Addresses: ['10.0.1.4/24'] });
   kernel.excluded.add('r-web1');
   const joined = networks.waitForJoin('web2' as TaskId, [Network], signal);
@@ -169,7 +169,7 @@ test('rejects only the excluded task and resyncs after 30 seconds', async () => 
 });
 
 test('resyncs on schedule even when changes are frequent', async () => {
-  const { clock, kernel, know: setRecords, applied } = setUp();
+  const { clock, kernel, setRecords, applied } = setUp();
   /** Counts the resyncs during this many changes, which are 5 seconds apart. */
   const countResyncs = async (changes: number) => {
     applied.splice(0);
@@ -188,7 +188,7 @@ test('resyncs on schedule even when changes are frequent', async () => {
 });
 
 test('links a task that has a host port but no network to the host until it is released', async () => {
-  const { clock, know: setRecords, applied, networks } = setUp();
+  const { clock, setRecords, applied, networks } = setUp();
   setRecords();
   await settle();
   clock.advance(50);
@@ -205,7 +205,7 @@ test('links a task that has a host port but no network to the host until it is r
 });
 
 test("waits until the node has joined the task's networks, and batches changes", async () => {
-  const { clock, know: setRecords, applied, networks } = setUp();
+  const { clock, setRecords, applied, networks } = setUp();
   let path: string | undefined;
   void networks.prepare(web, [Network], [], signal).then((sandbox) => {
     path = sandbox.path;
@@ -231,7 +231,7 @@ test("waits until the node has joined the task's networks, and batches changes",
 });
 
 test('stops waiting for networks when the signal aborts', async () => {
-  const { know: setRecords, networks } = setUp();
+  const { setRecords, networks } = setUp();
   const controller = new AbortController();
   const sandbox = networks.prepare(web, [Network], [], controller.signal);
   setRecords(network, task);
@@ -242,7 +242,7 @@ test('stops waiting for networks when the signal aborts', async () => {
 });
 
 test('reports a kernel error to the task and retries', async () => {
-  const { clock, kernel, know: setRecords, applied, networks, warnings } = setUp();
+  const { clock, kernel, setRecords, applied, networks, warnings } = setUp();
   kernel.failure = 'nft not found';
   setRecords(network, task, node);
   await settle();
@@ -260,7 +260,7 @@ test('reports a kernel error to the task and retries', async () => {
 });
 
 test('removes networks left by an earlier daemon even if the node has none now', async () => {
-  const { kernel, know: setRecords, applied } = setUp();
+  const { kernel, setRecords, applied } = setUp();
   kernel.hasLeftovers = true;
   setRecords();
   await settle();
@@ -268,7 +268,7 @@ test('removes networks left by an earlier daemon even if the node has none now',
 });
 
 test('changes nothing that an earlier daemon set up until the first records arrive', async () => {
-  const { kernel, know: setRecords, applied, networks } = setUp();
+  const { kernel, setRecords, applied, networks } = setUp();
   kernel.hasLeftovers = true;
   const plans = () => applied.filter(([first]) => first !== 'resync');
   networks.setContainers(new Map([['10.0.1.3', { namespace: 'r-c-1', interface: 0 }]]));
@@ -281,8 +281,8 @@ test('changes nothing that an earlier daemon set up until the first records arri
 });
 
 test('forwards the host ports of a container that an earlier daemon started once it runs', async () => {
-  const { clock, kernel, know: setRecords, networks, promisedPorts } = setUp();
-  promisedPorts.set(web, [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 40_123 }]);
+  const { clock, kernel, setRecords, networks, recoveredPorts } = setUp();
+  recoveredPorts.set(web, [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 40_123 }]);
   setRecords(network, node, task);
   await settle();
   expect(kernel.hostPlan).not.toContain('40123');
@@ -300,7 +300,7 @@ test("removes an earlier daemon's networks when leaving before any records arriv
 });
 
 test('removes all networks when leaving the cluster', async () => {
-  const { clock, know: setRecords, applied, networks } = setUp();
+  const { clock, setRecords, applied, networks } = setUp();
   setRecords(network, node);
   await settle();
   const leaving = networks.leave();
@@ -320,7 +320,7 @@ test('removes all networks when leaving the cluster', async () => {
 });
 
 test('waits for the next pass to remove all networks when leaving during a pass', async () => {
-  const { clock, kernel, know: setRecords, applied, networks } = setUp();
+  const { clock, kernel, setRecords, applied, networks } = setUp();
   const { promise, resolve: finish } = Promise.withResolvers<void>();
   kernel.busy = promise;
   setRecords(network, node);
@@ -334,7 +334,7 @@ test('waits for the next pass to remove all networks when leaving during a pass'
 });
 
 test('resolves applied() only after a pass succeeds', async () => {
-  const { clock, kernel, know: setRecords, networks } = setUp();
+  const { clock, kernel, setRecords, networks } = setUp();
   kernel.failure = 'nft not found';
   setRecords(network, node);
   let isApplied = false;
@@ -380,14 +380,14 @@ describe('rejects only tasks on encrypted networks when there is no tunnel', () 
 
   test('when the host has no WireGuard', async () => {
     const world = setUp();
-    world.know(...records);
+    world.setRecords(...records);
     expect(await encryptedTaskError(world)).toContain('encrypted networks require WireGuard');
   });
 
   test('while another process is using the WireGuard port', async () => {
     const world = setUp([tunnel]);
     world.kernel.isPortInUse = true;
-    world.know(...records);
+    world.setRecords(...records);
     expect(await encryptedTaskError(world)).toContain('port is in use');
     world.kernel.isPortInUse = false;
     const joined = world.networks.prepare(other, [secret], [], signal);

@@ -125,7 +125,7 @@ export const networkDifferences: readonly Difference[] = [
     calls: ['network connect: not attachable'],
     expectedMismatches: [
       'status: expected 404 got 501',
-      /^message: expected "No such container: nosuch" got "(connecting containers|networks of one machine|managing local networks)/,
+      /^message: expected "No such container: nosuch" got "(manually connecting containers|managing local networks)/,
     ],
     reason: 'the embedded engine cannot connect containers to networks manually yet',
     mayMatch: true,

@@ -3,7 +3,7 @@ import { succeed } from './command.ts';
 
 /**
  * Returns the network state of a host's kernel as sorted lines of the form `NAMESPACE KIND …`. It uses only system
- * tools and no daemon code. The host's own namespace is labeled `hostNamespace`, and the others by their name without the
+ * tools and no daemon code. The host's own namespace is labeled `host`, and the others by their name without the
  * owner prefix.
  */
 export async function dumpKernelState(hostNamespace: string, owner: string): Promise<readonly string[]> {
@@ -11,7 +11,7 @@ export async function dumpKernelState(hostNamespace: string, owner: string): Pro
   const lines: string[] = [];
   for (const namespace of [hostNamespace, ...ownedNamespaces]) {
     const text = await succeed('nsenter', [`--net=/run/netns/${namespace}`, 'sh', '-c', SCRIPT]);
-    const name = namespace === hostNamespace ? 'machine' : namespace.slice(owner.length + 1);
+    const name = namespace === hostNamespace ? 'host' : namespace.slice(owner.length + 1);
     lines.push(...['namespace', ...parseOutput(text)].map((line) => `${name} ${line}`));
   }
   return lines.sort();
@@ -58,7 +58,7 @@ function parseOutput(text: string): readonly string[] {
     ...entries(routes)
       .filter(({ protocol }) => protocol !== 'kernel')
       .map(({ dst, gateway = 'nobody', dev, table }) => `route ${dst} via ${gateway} dev ${dev} table ${table}`),
-    ...entries(neighbors).map(({ dst, dev, lladdr }) => `neighbour ${dev} ${dst} ${lladdr}`),
+    ...entries(neighbors).map(({ dst, dev, lladdr }) => `neighbor ${dev} ${dst} ${lladdr}`),
     ...entries(rules).map((rule) => `policy ${JSON.stringify(rule)}`),
     ...entries(forwarding).flatMap(({ ifname, mac, dst, state }) => {
       if (dst !== undefined) return `forwarding ${mac} to ${dst}`;

@@ -51,11 +51,11 @@ export interface ConvergedSwarm {
  */
 const PREDICTABLE_PATTERNS = [
   /^\S+ (namespace|forwarding|backend|peer)\b/,
-  /^(?!net-tunnels|machine link eth0)\S+ link /,
+  /^(?!net-tunnels|host link eth0)\S+ link /,
   /^\S+ address (br0|eth\d+) (?!198\.18\.|169\.254\.)/,
-  /^\S+ neighbour (vx0|br0) /,
+  /^\S+ neighbor (vx0|br0) /,
   /^\S+ element \w+ (tasks|published|services[46]|members4) /,
-  /^machine element inet host_ports /,
+  /^host element inet host_ports /,
 ];
 
 /**
@@ -80,9 +80,9 @@ export function expectedKernelState(swarm: ConvergedSwarm, host: SwarmHost): rea
   const tasks = swarm.tasks.filter(({ NodeID }) => NodeID === host.nodeId);
   const members = new Set(networks.flatMap((network) => peersOf(swarm, host, network)));
   return [
-    'machine namespace',
-    ...[...members].map(({ address }) => `machine element inet members4 ${address}`),
-    ...swarm.services.flatMap(meshPorts).map((port) => `machine element inet published ${portKey(port)}`),
+    'host namespace',
+    ...[...members].map(({ address }) => `host element inet members4 ${address}`),
+    ...swarm.services.flatMap(meshPorts).map((port) => `host element inet published ${portKey(port)}`),
     ...networks.flatMap((network) => sandboxLines(swarm, host, network)),
     ...(peers.size > 0 ? ['net-tunnels namespace'] : []),
     ...others.map(({ address }) => `net-tunnels peer ${address}:4790`),
@@ -119,10 +119,10 @@ function sandboxLines(swarm: ConvergedSwarm, host: SwarmHost, network: ApiNetwor
         ...[gateway, ...taskAddresses].flatMap((addresses) => [
           `forwarding ${deriveMac(addresses)} to ${isEncrypted(network) ? 'a tunnel' : other.address}`,
           `forwarding ${deriveMac(addresses)} behind vx0`,
-          ...addresses.map((address) => `neighbour vx0 ${stripPrefixLength(address)} ${deriveMac(addresses)}`),
+          ...addresses.map((address) => `neighbor vx0 ${stripPrefixLength(address)} ${deriveMac(addresses)}`),
         ]),
         ...(network.Ingress ? [gateway, ...taskAddresses].flat() : []).map(
-          (address) => `neighbour br0 ${stripPrefixLength(address)} ${deriveMac(gateway)}`,
+          (address) => `neighbor br0 ${stripPrefixLength(address)} ${deriveMac(gateway)}`,
         ),
       ];
     });
@@ -137,7 +137,7 @@ function sandboxLines(swarm: ConvergedSwarm, host: SwarmHost, network: ApiNetwor
     ...remote,
     ...(network.Ingress ? meshLines(swarm, network) : balancerLines(swarm, network.Id)),
   ];
-  return [`machine link ${linkName(`ruche.${network.Id}`)}`, ...lines.map((line) => `net-${network.Id} ${line}`)];
+  return [`host link ${linkName(`ruche.${network.Id}`)}`, ...lines.map((line) => `net-${network.Id} ${line}`)];
 }
 
 /**
@@ -188,8 +188,8 @@ function taskLines(swarm: ConvergedSwarm, { ID, NetworksAttachments = [], Status
   ]);
   return [
     ...['namespace', ...lines].map((line) => `${ID} ${line}`),
-    ...(NetworksAttachments.length === 0 ? [`${ID} link eth0`, `machine link ${linkName(`ruche._${ID}`)}`] : []),
-    ...(Status.PortStatus?.Ports ?? []).map((port) => `machine element inet host_ports ${portKey(port)}`),
+    ...(NetworksAttachments.length === 0 ? [`${ID} link eth0`, `host link ${linkName(`ruche._${ID}`)}`] : []),
+    ...(Status.PortStatus?.Ports ?? []).map((port) => `host element inet host_ports ${portKey(port)}`),
   ];
 }
 

@@ -21,10 +21,10 @@ afterEach(() => rm(directory, { recursive: true }));
 async function runSetup(npm: { readonly ci: string; readonly rebuild: string }): Promise<string[]> {
   await mkdir(join(directory, 'bin'));
   const cases = `case $1 in ci) ${npm.ci};; rebuild) ${npm.rebuild};; esac`;
-  await writeFile(join(directory, 'bin/npm'), `#!/bin/sh\necho "$1" >> asked\n${cases}\n`, { mode: 0o755 });
+  await writeFile(join(directory, 'bin/npm'), `#!/bin/sh\necho "$1" >> calls\n${cases}\n`, { mode: 0o755 });
   const env = { ...process.env, PATH: `${directory}/bin:${process.env.PATH}` };
   await run(process.execPath, [resolve('tools/setup.mjs'), '--for', 'build'], { cwd: directory, env });
-  return (await readFile(join(directory, 'asked'), 'utf8')).trim().split('\n');
+  return (await readFile(join(directory, 'calls'), 'utf8')).trim().split('\n');
 }
 
 test('runs npm rebuild when npm ci does not leave the Node.js binary linked', async () => {

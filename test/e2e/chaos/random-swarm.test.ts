@@ -98,9 +98,9 @@ const withoutHandles = (lines: readonly string[]) => lines.filter((line) => !isH
  * a new daemon does not recreate them.
  */
 function expectedAfterRestart(lines: readonly string[]): readonly string[] {
-  const isIdle = lines.every((line) => line.startsWith('machine '));
+  const isIdle = lines.every((line) => line.startsWith('host '));
   return isIdle
-    ? lines.filter((line) => !/^machine (table|handle|chain|rule|element) /.test(line))
+    ? lines.filter((line) => !/^host (table|handle|chain|rule|element) /.test(line))
     : withoutHandles(lines);
 }
 

@@ -100,7 +100,7 @@ describe('a lab', () => {
 
   test('kills a host as a power loss would, and restarts it with its persistent state', async () => {
     const id = await exec('node3', 'docker', 'run', '-d', '--network', 'host', 'busybox', 'sleep', '1000');
-    await exec('node3', 'nft', 'add', 'table', 'ip', 'by_hand');
+    await exec('node3', 'nft', 'add', 'table', 'ip', 'manual');
     await labOk(['kill', '--lab', name, 'node3']);
     expect(await reaches('hub', 'node3', 1)).toBe(false);
     expect((await run('pgrep', ['-f', id])).stdout).toBe('');
@@ -113,7 +113,7 @@ describe('a lab', () => {
     expect(await exec('node3', 'docker', 'inspect', '--format', '{{.State.Error}}', id)).toBe(
       'the host was restarted while the container was running',
     );
-    expect(await exec('node3', 'nft', 'list', 'tables')).not.toContain('by_hand');
+    expect(await exec('node3', 'nft', 'list', 'tables')).not.toContain('manual');
   });
 
   test('reaches external networks through NAT on the outer host', async () => {
@@ -131,7 +131,7 @@ describe('a lab', () => {
   });
 
   test("forwards published ports from the outer host's loopback, unless the port is already in use there", async () => {
-    const hostServer = createServer((connection) => connection.end('the machine')).listen(0, '127.0.0.1');
+    const hostServer = createServer((connection) => connection.end('from the host')).listen(0, '127.0.0.1');
     await once(hostServer, 'listening');
     const taken = (hostServer.address() as AddressInfo).port;
     const free = taken < 40_000 ? taken + 1 : taken - 1;
@@ -142,7 +142,7 @@ describe('a lab', () => {
     const readPort = async (port: number) =>
       (await run('busybox', ['nc', '127.0.0.1', String(port)], { input: '' })).stdout;
     await waitFor('the port is forwarded to the lab', async () => (await readPort(free)) === 'the lab\n');
-    expect(await readPort(taken)).toBe('the machine');
+    expect(await readPort(taken)).toBe('from the host');
     hostServer.close();
   });
 

@@ -338,7 +338,7 @@ describe('health', () => {
     const MS = 1_000_000;
     const id = await startLongRunning(engine, {
       Healthcheck: {
-        Test: ['CMD-SHELL', 'echo looked; until test -e /asked; do sleep 0.02; done; test -e /fine'],
+        Test: ['CMD-SHELL', 'echo checked; until test -e /proceed; do sleep 0.02; done; test -e /healthy'],
         Interval: 50 * MS,
         Timeout: 5000 * MS,
         Retries: 2,
@@ -356,15 +356,15 @@ describe('health', () => {
       engine.startExecDetached(await engine.createExec(id, { Cmd: ['touch', path] }, stepTimeout()), stepTimeout());
     expect((await engine.inspectContainer(id, stepTimeout()))?.State.Health?.Status).toBe('starting');
     const unhealthy = waitForHealthStatus('unhealthy');
-    await touch('/asked');
+    await touch('/proceed');
     await unhealthy;
     const healthy = waitForHealthStatus('healthy');
-    await touch('/fine');
+    await touch('/healthy');
     await healthy;
     expect((await engine.inspectContainer(id, stepTimeout()))?.State.Health).toMatchObject({
       Status: 'healthy',
       FailingStreak: 0,
-      Log: expect.arrayContaining([expect.objectContaining({ ExitCode: 0, Output: 'looked\n' })]),
+      Log: expect.arrayContaining([expect.objectContaining({ ExitCode: 0, Output: 'checked\n' })]),
     });
     expect(engine.listContainerSummaries({ all: false, filters: { health: ['healthy'] } })).toMatchObject([{ Id: id }]);
     await engine.removeContainer(id, stepTimeout());

@@ -44,7 +44,7 @@ describe('non-root daemons with access to a Docker Engine', requiresDockerd, () 
       manager.dockerOk([
         ...['service', 'create', '-q', '-d', '--no-resolve-image', '--constraint', 'node.hostname==node1'],
         ...['--name', name, ...flags, 'busybox', 'sh', '-c'],
-        `trap 'exit 0' TERM; nc -ll -p 80 -e sh -c 'read x; echo ${name} heard $x' & wait`,
+        `trap 'exit 0' TERM; nc -ll -p 80 -e sh -c 'read x; echo ${name} received $x' & wait`,
       ]);
     const request = async (host: string) => {
       const [program = '', ...nsenterArgs] = networks.at(-1)?.nsenterPrefix ?? [];
@@ -54,7 +54,7 @@ describe('non-root daemons with access to a Docker Engine', requiresDockerd, () 
     await create('web', '-p', '8080:80', '-p', '81:80');
     await waitForReplicas(manager, 'web');
     for (const host of ['198.51.100.1', '198.51.100.2'])
-      await waitFor(`${host} responds`, async () => (await request(host)) === 'web heard hello\n');
+      await waitFor(`${host} responds`, async () => (await request(host)) === 'web received hello\n');
     const errors = (name: string) => manager.dockerOk(['service', 'ps', '--no-trunc', '--format', '{{.Error}}', name]);
     await waitFor('the task reports the port that cannot be published', async () =>
       /81\/tcp is closed on node\d and 1 more/.test(await errors('web')),
@@ -67,8 +67,8 @@ describe('non-root daemons with access to a Docker Engine', requiresDockerd, () 
     );
 
     await manager.kill();
-    expect(await request('198.51.100.1')).toBe('web heard hello\n');
-    expect(await request('198.51.100.2')).toBe('web heard hello\n');
+    expect(await request('198.51.100.1')).toBe('web received hello\n');
+    expect(await request('198.51.100.2')).toBe('web received hello\n');
     await manager.launch();
   });
 });

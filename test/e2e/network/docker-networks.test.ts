@@ -277,11 +277,11 @@ describe(
       ];
       await cluster.node('node2').dockerOk([...standaloneArgs, '--stop-signal', 'KILL', 'busybox', 'sleep', '9999']);
       const request = async (script: string) => docker('exec', await innerTask(), 'sh', '-c', script);
-      await request('ping -i 0.1 10.88.0.78 > /heard 2>&1 &');
+      await request('ping -i 0.1 10.88.0.78 > /replies 2>&1 &');
       await restart(true);
       // Use the sequence numbers instead of ping's summary, which counts a request that is in flight at exit as lost.
       const readReplySequence = async () =>
-        [...(await request('cat /heard')).matchAll(/seq=(\d+)/g)].map(([, sequence]) => Number(sequence));
+        [...(await request('cat /replies')).matchAll(/seq=(\d+)/g)].map(([, sequence]) => Number(sequence));
       const repliesBeforeRestart = (await readReplySequence()).length;
       await waitFor(
         'ping gets replies after the restart',

@@ -109,8 +109,8 @@ test('source hashing sends a client to the same task through every node', async 
 test('a client reaches a task through two nodes concurrently from the same source port', async () => {
   for (const host of HOSTS) await nodes.apply(host, desiredNetworks(host, nodes, [3]));
   const script = [
-    'ask() { (sleep $2; echo x; sleep 1) | socat -t1 - TCP4:$1:8080,sourceport=20000,reuseaddr 2>&1; }',
-    'ask $0 1 & sleep 0.3; ask $1 0; wait',
+    'request() { (sleep $2; echo x; sleep 1) | socat -t1 - TCP4:$1:8080,sourceport=20000,reuseaddr 2>&1; }',
+    'request $0 1 & sleep 0.3; request $1 0; wait',
   ].join('\n');
   const { stdout } = await nodes.outside('bash', '-c', script, nodeAddress(1), nodeAddress(2));
   expect(stdout).toBe(`task3 ${OUTSIDER}\n`.repeat(2));

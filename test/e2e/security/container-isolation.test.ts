@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { EmbeddedEngine } from '../../../src/engine/embedded/index.ts';
@@ -83,10 +84,8 @@ describe('container restrictions', () => {
   });
 
   test("cannot see the host's file system", async () => {
-    const { stdout } = await runShell(
-      engine,
-      'rm -rf /etc/../lnk; test -e /work || test -e /var/lib || echo only its own root',
-    );
+    const checkout = join(import.meta.dirname, '../../..');
+    const { stdout } = await runShell(engine, `test -e '${checkout}' || test -e /var/lib || echo only its own root`);
     expect(stdout).toBe('only its own root\n');
   });
 });

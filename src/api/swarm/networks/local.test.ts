@@ -7,13 +7,13 @@ import { networkRoutes } from './routes.ts';
  */
 async function call(method: string, path: string, id: string, body = '') {
   const requests: { method: string; path: string; body: string | undefined }[] = [];
-  const askNetworks = async ({ method, path, body }: (typeof requests)[number]) => {
+  const requestNetworks = async ({ method, path, body }: (typeof requests)[number]) => {
     requests.push({ method, path, body });
     return {};
   };
   const ports = {
     swarm: { manager: () => undefined, membership: () => ({ kind: 'inactive' }) },
-    engine: { askNetworks },
+    engine: { requestNetworks },
   };
   const exchange = {
     apiMinor: 41,
