@@ -11,7 +11,7 @@ export interface NetworkStateOptions {
   readonly owner: string;
   readonly publishAddresses: readonly string[];
   /** Without nftables, each task has only a link to the host, and netd proxies its ports. */
-  readonly lacksNft?: boolean;
+  readonly isNftMissing?: boolean;
   /** Reads the addresses and ports that an earlier daemon allocated to tasks that still exist. */
   readonly loadAllocations: () => Promise<RecoveredAllocations>;
 }
@@ -75,8 +75,8 @@ export class NetworkState {
 
   /** Builds the desired state from the current inputs. */
   desired(tunnels?: readonly LocalTunnel[]): DesiredNetworks {
-    const { lacksNft, owner, publishAddresses } = this.#options;
+    const { isNftMissing, owner, publishAddresses } = this.#options;
     const self = { owner, nodeId: this.nodeId, tunnels, containers: this.#containers, publishAddresses };
-    return (lacksNft ? desiredStateWithoutNft : buildDesiredState)(this.records.values(), self, this.allocations);
+    return (isNftMissing ? desiredStateWithoutNft : buildDesiredState)(this.records.values(), self, this.allocations);
   }
 }

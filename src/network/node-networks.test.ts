@@ -48,7 +48,7 @@ const task: EndpointRecord = {
 };
 
 /** Creates a node with a fake kernel that records the namespaces of each plan and fails while `failure` is set. */
-function setUp(tunnels: readonly LocalTunnel[] = [], lacksNft = false) {
+function setUp(tunnels: readonly LocalTunnel[] = [], isNftMissing = false) {
   const clock = new ManualClock();
   const applied: string[][] = [];
   const warnings: string[] = [];
@@ -98,7 +98,7 @@ function setUp(tunnels: readonly LocalTunnel[] = [], lacksNft = false) {
   const loadAllocations = async () => ({ defaultBridgeAddresses: new Map(), hostPorts: new Map(), recoveredPorts });
   const tunnelKeys = { rotate: async () => tunnels, advertise: () => undefined };
   const fakes = { namespaces, kernel, hostLock, watch, firewall, netd, hostRoutes: () => [] };
-  const options = { owner: 'r', publishAddresses: [], hasTproxy: async () => true, lacksNft };
+  const options = { owner: 'r', publishAddresses: [], hasTproxy: async () => true, isNftMissing };
   const networks = new NodeNetworks({ ...options, ...fakes, loadAllocations, tunnelKeys, clock, log });
   const setRecords = (...records: readonly EndpointRecord[]) =>
     networks.setRecords(new Map(records.map((record) => [endpointRecordKey(record), record])), nodeId);

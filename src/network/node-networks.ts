@@ -96,13 +96,13 @@ export class NodeNetworks {
     requestedPorts: readonly PortConfig[],
     signal: AbortSignal,
   ): Promise<TaskSandbox> {
-    const { hostLock, kernel, lacksNft, log, namespaces, owner } = this.#options;
+    const { hostLock, kernel, isNftMissing, log, namespaces, owner } = this.#options;
     await this.#state.restore();
     const ports = await this.#state.allocations.allocatePorts(taskId, requestedPorts);
     const name = taskNamespace(owner, taskId);
     const path = await namespaces.create(name, AbortSignal.timeout(NAMESPACE_TIMEOUT_MS));
     kernel.markCreated(name);
-    if (networks.length === 0 || lacksNft) {
+    if (networks.length === 0 || isNftMissing) {
       // A task without networks or ports can start even if another daemon manages the host's networks.
       if (networks.length + ports.length === 0 && !(await hostLock.tryAcquire())) {
         log.warn({ taskId }, 'task has no external connectivity because another daemon manages networks on this host');

@@ -182,9 +182,9 @@ export class NetworkReconciler {
 
   /** Returns the state that was applied. */
   async #reconcile(): Promise<DesiredNetworks> {
-    const { firewall, hostLock, netd, kernel, lacksNft, watch } = this.#options;
+    const { firewall, hostLock, netd, kernel, isNftMissing, watch } = this.#options;
     // A plan without nftables has no sandboxes, so applying it would disconnect the tasks that still use them.
-    if (lacksNft && !this.#isLeaving && (await kernel.hasSandboxes())) throw networkError('nft-missing');
+    if (isNftMissing && !this.#isLeaving && (await kernel.hasSandboxes())) throw networkError('nft-missing');
     const desired = await this.#desiredState();
     this.#hasHadNetworks ||=
       hasNetworks(desired) || netd.mayBeRunning || hostLock.ownsForwarding || (await kernel.hasSandboxes());
@@ -246,11 +246,11 @@ export class NetworkReconciler {
   }
 
   async #apply(desired: DesiredNetworks): Promise<void> {
-    const { firewall, hasTproxy, kernel, lacksNft, hostRoutes, watch } = this.#options;
+    const { firewall, hasTproxy, kernel, isNftMissing, hostRoutes, watch } = this.#options;
     const servesIngress = desired.networks.some(({ published, tasks }) => published !== undefined && tasks.length > 0);
-    const lacksTproxy = servesIngress && !(await hasTproxy());
-    const host = { isolatedLinks: this.#closedLinks, hasFirewall: firewall.isPresent, lacksTproxy };
-    const plan = lacksNft ? planWithoutNft(desired) : planNode({ ...desired, ...host, hostRoutes: hostRoutes() });
+    const isTproxyMissing = servesIngress && !(await hasTproxy());
+    const host = { isolatedLinks: this.#isolatedLinks, hasFirewall: firewall.isPresent, isTproxyMissing };
+    const plan = isNftMissing ? planWithoutNft(desired) : planNode({ ...desired, ...host, hostRoutes: hostRoutes() });
     if (this.#needsRules(desired)) watch.expect(watchedPlan(plan, desired));
     else watch.close();
     await kernel.reconcile(plan);
@@ -260,10 +260,10 @@ export class NetworkReconciler {
 
   /** Rules are needed even without networks for as long as IP forwarding is enabled on Ruche's behalf. */
   #needsRules(desired: DesiredNetworks): boolean {
-    return hasNetworks(desired) || this.#closedLinks.length > 0;
+    return hasNetworks(desired) || this.#isolatedLinks.length > 0;
   }
 
-  get #closedLinks(): readonly string[] {
+  get #isolatedLinks(): readonly string[] {
     return this.#isLeaving ? [] : this.#options.hostLock.isolatedLinks;
   }
 
@@ -273,11 +273,11 @@ export class NetworkReconciler {
   }
 
   #netdConfig(): NetdConfig {
-    const { lacksNft, publishAddresses: addresses } = this.#options;
+    const { isNftMissing, publishAddresses: addresses } = this.#options;
     const { records, nodeId, ports } = this.#state;
     const isLinked = this.#applied !== undefined && hasLinks(this.#applied);
     // The relay follows the desired state, because the netd of an earlier daemon is configured before anything is applied.
-    const relay = lacksNft ? relayWithHostPorts(this.#state.desired()) : undefined;
+    const relay = isNftMissing ? relayWithHostPorts(this.#state.desired()) : undefined;
     return { records, nodeId, ports: ports.owners, addresses, isLinked, relay };
   }
 

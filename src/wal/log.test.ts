@@ -170,7 +170,7 @@ describe('corruption', () => {
     for (const offset of [3, 20, 60]) {
       const disk = await diskWithRecords(30, 'x'.repeat(500));
       disk.corruptByte(segmentName(2), offset);
-      await expect(open(disk)).rejects.toMatchObject({ code: /log-corrupt|log-wrong-key/ });
+      await expect(open(disk)).rejects.toMatchObject({ code: expect.stringMatching(/log-corrupt|log-wrong-key/) });
     }
   });
 

@@ -10,12 +10,12 @@ describe('overlayfs', () => {
 
   test.each(['', '.xz', '.zst', '.gz'])('is available as a module that is not loaded yet (.ko%s)', (extension) => {
     const modules = `kernel/fs/fuse/fuse.ko${extension}:\nkernel/fs/overlayfs/overlay.ko${extension}: kernel/x.ko\n`;
-    expect(overlayFinding(without, modules)).toMatchObject({ state: 'ok', detail: /module/ });
+    expect(overlayFinding(without, modules)).toMatchObject({ state: 'ok', detail: expect.stringMatching(/module/) });
   });
 
   test('is missing if it is neither built in nor a module', () => {
     const other = 'kernel/fs/myoverlay.ko:\nkernel/fs/fuse/fuse.ko: kernel/fs/overlayfs/overlay.ko\n';
-    expect(overlayFinding(without, other)).toMatchObject({ state: 'missing', fix: /kernel/ });
+    expect(overlayFinding(without, other)).toMatchObject({ state: 'missing', fix: expect.stringMatching(/kernel/) });
   });
 });
 

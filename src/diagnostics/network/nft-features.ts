@@ -32,7 +32,7 @@ const ISOLATED_NFT = ['unshare', '--net', 'nft'];
  * is valid for its hook.
  */
 function acceptsChain(run: Run, family: string, chain: string): Promise<boolean> {
-  return run([...ISOLATED_NFT, '-f', '-'], `table ${family} tried { chain tried { ${chain} }; }\n`).then(
+  return run([...ISOLATED_NFT, '-f', '-'], `table ${family} probe { chain probe { ${chain} }; }\n`).then(
     () => true,
     () => false,
   );

@@ -3,14 +3,14 @@ import type { KnownFirewall } from './remediation.ts';
 import { findBlockingRules } from './trace.ts';
 
 /** Output captured from nft 1.0.6. */
-const trace = `trace id f6e60fe6 inet ruche_doctor arriving packet: iif "e0" ip saddr 192.0.2.1 ip daddr 192.0.2.2 udp sport 41865 udp dport 4789 udp length 10
-trace id f6e60fe6 inet ruche_doctor arriving rule udp dport 4789 meta nftrace set 1 (verdict continue)
-trace id f6e60fe6 inet ruche_doctor arriving policy accept
+const trace = `trace id f6e60fe6 inet ruche_doctor trace_prerouting packet: iif "e0" ip saddr 192.0.2.1 ip daddr 192.0.2.2 udp sport 41865 udp dport 4789 udp length 10
+trace id f6e60fe6 inet ruche_doctor trace_prerouting rule udp dport 4789 meta nftrace set 1 (verdict continue)
+trace id f6e60fe6 inet ruche_doctor trace_prerouting policy accept
 trace id f6e60fe6 inet firewall input rule udp dport 4789 counter packets 0 bytes 0 drop comment "no tunnels" (verdict drop)
-trace id 10ffb18f inet ruche_doctor arriving packet: iif "ruche.demo" ip saddr 10.0.1.3 ip daddr 198.51.100.1 icmp type echo-request
+trace id 10ffb18f inet ruche_doctor trace_prerouting packet: iif "ruche.demo" ip saddr 10.0.1.3 ip daddr 198.51.100.1 icmp type echo-request
 trace id 10ffb18f ip filter FORWARD policy drop
 trace id 20ffb18f ip filter FORWARD policy drop
-trace id 30ffb18f inet ruche_networks way_in rule ct state new drop (verdict drop)
+trace id 30ffb18f inet ruche_networks forward_filter rule ct state new drop (verdict drop)
 `;
 
 test('reports each blocking rule with a fix, and ignores drops by Ruche’s own rules', () => {
@@ -37,7 +37,7 @@ const packets = {
   fromTask: 'iif "ruche.demo" ip saddr 10.0.0.5 ip daddr 192.0.2.2 tcp sport 38381 tcp dport 9 tcp flags == syn',
 };
 const fixesFor = (firewall: KnownFirewall, packet: keyof typeof packets, ...steps: readonly string[]) => {
-  const lines = [`inet ruche_doctor arriving packet: ${packets[packet]}`, ...steps];
+  const lines = [`inet ruche_doctor trace_prerouting packet: ${packets[packet]}`, ...steps];
   return findBlockingRules(lines.map((line) => `trace id 34debb8f ${line}`).join('\n'), 4789, [firewall]).map(
     ({ fix }) => fix,
   );

@@ -22,12 +22,12 @@ const RATE = 'limit rate 50/second';
  */
 export function enableTracingScript(port: number): string {
   return `table ${DOCTOR_TABLE} {
-  chain arriving {
+  chain trace_prerouting {
     type filter hook prerouting priority -400;
     udp dport ${port} ${RATE} meta nftrace set 1
     iifname "ruche.*" ${RATE} meta nftrace set 1
   }
-  chain leaving {
+  chain trace_output {
     type filter hook output priority -400;
     udp dport ${port} ${RATE} meta nftrace set 1
     ip saddr ${NAME_SERVER} ${RATE} meta nftrace set 1

@@ -34,11 +34,11 @@ export function resolverBatches(lab: Lab, host: Host, { loopback, upstream }: Re
   const namespace = hostNamespace(lab, host);
   const dnsQueryMatch = `ip daddr ${loopback} meta l4proto { tcp, udp } th dport 53`;
   const table = `table ip ${labTable(lab)} {
-  chain ask_upstream {
+  chain dns_redirect {
     type nat hook output priority -100;
     ${dnsQueryMatch} dnat to ${upstream}
   }
-  chain as_host {
+  chain snat_to_host {
     type nat hook postrouting priority srcnat;
     ip saddr 127.0.0.0/8 oifname "eth0" masquerade
   }

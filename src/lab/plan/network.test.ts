@@ -43,10 +43,10 @@ test('replaces the previous partition atomically and empties the set when healed
   const [first, second] = lab.hosts;
   if (first === undefined || second === undefined) throw new Error('expected the lab to have two hosts');
   expect(formatBatch(partitionBatch(lab, [[first, second]]))).toBe(
-    'nft in ruche-lab3:\nflush set bridge ruche_lab3 parted\n' +
-      'add element bridge ruche_lab3 parted { 198.18.3.11 . 198.18.3.12 }\n',
+    'nft in ruche-lab3:\nflush set bridge ruche_lab3 blocked_pairs\n' +
+      'add element bridge ruche_lab3 blocked_pairs { 198.18.3.11 . 198.18.3.12 }\n',
   );
-  expect(partitionBatch(lab, []).text).toBe('flush set bridge ruche_lab3 parted\n');
+  expect(partitionBatch(lab, []).text).toBe('flush set bridge ruche_lab3 blocked_pairs\n');
   expect(formatBatch(linkStateBatch(lab, second, 'down'))).toBe('ip in ruche-lab3:\nlink set dev host2 down\n');
 });
 

@@ -105,7 +105,7 @@ function hostLinkCommands(lab: Lab, host: Host): string[] {
  */
 function natTable(lab: Lab): string {
   return `table ip ${labTable(lab)} {
-${publishedChains(lab)}  chain way_out {
+${publishedChains(lab)}  chain source_nat {
     type nat hook postrouting priority srcnat;
     ip saddr ${labSubnet(lab)} oifname != "${labNamespace(lab)}" masquerade
     ip saddr 127.0.0.0/8 oifname "${labNamespace(lab)}" masquerade
@@ -117,10 +117,10 @@ ${publishedChains(lab)}  chain way_out {
 /** Silently drops packets between the source and destination pairs in the set, as a broken link would. */
 function partitionTable(lab: Lab): string {
   return `table bridge ${labTable(lab)} {
-  set parted { type ipv4_addr . ipv4_addr; }
+  set blocked_pairs { type ipv4_addr . ipv4_addr; }
   chain between_hosts {
     type filter hook forward priority 0;
-    ip saddr . ip daddr @parted drop
+    ip saddr . ip daddr @blocked_pairs drop
   }
 }
 `;
@@ -128,7 +128,7 @@ function partitionTable(lab: Lab): string {
 
 /** Atomically replaces the set of blocked (sender, receiver) pairs. */
 export function partitionBatch(lab: Lab, pairs: readonly (readonly [Host, Host])[]): Batch {
-  const set = `set bridge ${labTable(lab)} parted`;
+  const set = `set bridge ${labTable(lab)} blocked_pairs`;
   const elements = pairs.map(([from, to]) => `${labHostAddress(lab, from)} . ${labHostAddress(lab, to)}`);
   const add = elements.length === 0 ? [] : [`add element ${set.slice('set '.length)} { ${elements.join(', ')} }`];
   return { program: 'nft', namespace: labNamespace(lab), text: `${[`flush ${set}`, ...add].join('\n')}\n` };

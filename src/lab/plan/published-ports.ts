@@ -48,7 +48,7 @@ export function publishedChains(lab: LabRef): string {
     type nat hook output priority -100;
     ip daddr 127.0.0.1 dnat ip to meta l4proto . th dport map @published
   }
-  chain keep_loopback {
+  chain protect_loopback {
     type filter hook prerouting priority raw;
     iifname "${labNamespace(lab)}" ip daddr 127.0.0.0/8 drop
   }

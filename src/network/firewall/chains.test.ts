@@ -13,8 +13,8 @@ test('finds every foreign chain that can drop input or forwarded packets', () =>
     chain('ip filter', 'INPUT', { hook: 'input', type: 'filter' }),
     chain('inet firewalld', 'filter_FORWARD'),
     chain('ip6 filter', 'FORWARD'),
-    chain('inet ruche_networks', 'way_in'),
-    chain('inet ruche-user', 'asked'),
+    chain('inet ruche_networks', 'forward_filter'),
+    chain('inet ruche-user', 'published_ipv4'),
     chain('inet ruche_doctor', 'any'),
   ];
   expect(foreignChains(JSON.stringify({ nftables }))).toEqual([

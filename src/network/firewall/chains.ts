@@ -20,11 +20,15 @@ const MARK = 'comment "ruche"';
  */
 const entryChains = [
   {
-    name: 'asked',
+    name: 'published_ipv4',
     hook: 'forward priority filter - 2',
     match: `ct state new ct status dnat oifname "${LINK_PREFIX}*"`,
   },
-  { name: 'asked6', hook: 'input priority 101', match: `meta mark & ${PUBLISHED_PORT_MARK} != 0 meta nfproto ipv6` },
+  {
+    name: 'published_ipv6',
+    hook: 'input priority 101',
+    match: `meta mark & ${PUBLISHED_PORT_MARK} != 0 meta nfproto ipv6`,
+  },
 ];
 
 /**

@@ -2,7 +2,7 @@ import type { DesiredNetworks } from './desired-state.ts';
 import { isIpv4, LINK_PREFIX } from './names.ts';
 
 /** The chain for forwarded packets whose destination is the data path port. */
-export const DATA_PATH_FORWARD_CHAIN = 'passed_to_data_path';
+export const DATA_PATH_FORWARD_CHAIN = 'data_path_forward';
 
 /** The names that Docker Engine gives its bridges. */
 const DOCKER_BRIDGES = ['"docker0"', '"br-*"'];
@@ -48,41 +48,41 @@ export function dataPathRules({ dataPath, members, hasFirewall }: DataPath): Dat
   // Packets that are bridged within one bridge have no input interface here.
   const fromContainers = [`"${LINK_PREFIX}*"`, ...DOCKER_BRIDGES].map(
     (link) =>
-      `meta l4proto udp iifname ${link} oifname != "${LINK_PREFIX}*" ${ip} saddr != ${nodes} jump from_other_ports`,
+      `meta l4proto udp iifname ${link} oifname != "${LINK_PREFIX}*" ${ip} saddr != ${nodes} jump remap_source_port`,
   );
   return {
-    prerouting: ['meta l4proto udp goto datagrams'],
+    prerouting: ['meta l4proto udp goto udp_prerouting'],
     output: isTracked || address === '' ? [] : [`udp dport ${port} ip saddr ${address} notrack accept`],
     chains: [
-      ['datagrams', [`udp dport ${port} goto from_nodes`, `udp sport ${port} jump not_forged`]],
+      ['udp_prerouting', [`udp dport ${port} goto from_nodes`, `udp sport ${port} jump drop_spoofed`]],
       ['from_nodes', [...admitted, 'fib daddr type { local, broadcast, multicast, anycast } drop']],
       // The reply to a packet with a spoofed node address and this source port would look like VXLAN traffic on that
       // node.
-      ['not_forged', dropSpoofed()],
+      ['drop_spoofed', dropSpoofed()],
       // Handles packets that other rules translate or route to the port. A NAT chain sees only first packets, so other
       // traffic is unaffected.
       [
-        'led_to_data_path',
+        'data_path_input',
         ['type nat hook input priority 100;', `udp dport ${port} jump from_nodes`, `udp dport ${port} drop`],
       ],
       // If a masqueraded container used a data path port as its source, a node's reply would look like VXLAN traffic.
-      ['containers_leaving', ['type nat hook postrouting priority srcnat - 1;', ...fromContainers]],
+      ['container_egress', ['type nat hook postrouting priority srcnat - 1;', ...fromContainers]],
       [
-        'from_other_ports',
+        'remap_source_port',
         [`${ip} daddr ${nodes}`, `udp sport ${port}-${port + 2}`].map(
           (match) => `meta l4proto udp ${match} masquerade to :${MASQUERADE_PORTS}`,
         ),
       ],
       [
         DATA_PATH_FORWARD_CHAIN,
-        [`${ip} daddr ${nodes} jump passed_to_nodes`, `iifname "${LINK_PREFIX}*" ct state new drop`],
+        [`${ip} daddr ${nodes} jump forward_to_nodes`, `iifname "${LINK_PREFIX}*" ct state new drop`],
       ],
       [
-        'passed_to_nodes',
+        'forward_to_nodes',
         [
           // Drop replies too, because the client may have chosen that source port.
           `iifname "${LINK_PREFIX}*" drop`,
-          'jump not_forged',
+          'jump drop_spoofed',
           // Nodes may themselves be containers on one bridge. The bridge's name proves nothing, because the host's
           // uplink may have a similar name.
           ...DOCKER_BRIDGES.map(

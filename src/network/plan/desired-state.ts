@@ -30,7 +30,7 @@ export interface DesiredNetworks {
   /** Whether another firewall filters the host's own traffic. Its rules may depend on connection tracking. */
   readonly hasFirewall?: boolean;
   /** Whether the kernel has no tproxy support. */
-  readonly lacksTproxy?: boolean;
+  readonly isTproxyMissing?: boolean;
   /** The backends of the ingress ports. Set only on a host without nft. */
   readonly relay?: RelayConfig;
 }

@@ -14,7 +14,7 @@ export const DNS_PORT = 10_053;
 export const PUBLISHED_PORT_MARK = '0x4000000';
 
 /** Restricts forwarding to Ruche's networks on a host that did not forward before. */
-const DROP_BETWEEN_ISOLATED_LINKS = 'iifname @closed_links oifname @closed_links drop';
+const DROP_BETWEEN_ISOLATED_LINKS = 'iifname @isolated_links oifname @isolated_links drop';
 
 /**
  * Returns the rules for the host namespace. They accept VXLAN packets only from cluster nodes, masquerade outbound
@@ -53,8 +53,8 @@ export function hostRules({
       ],
       ['subnets', set('ipv4_addr; flags interval', subnets)],
       ['encrypted', set('ipv4_addr; flags interval', encrypted.filter(isIpv4))],
-      ['closed_links', linkSet(isolatedLinks)],
-      ['askers', set(`ipv4_addr; flags dynamic, timeout; timeout 10s; size ${DEFAULT_BRIDGE_SIZE}`, [])],
+      ['isolated_links', linkSet(isolatedLinks)],
+      ['dns_clients', set(`ipv4_addr; flags dynamic, timeout; timeout 10s; size ${DEFAULT_BRIDGE_SIZE}`, [])],
       ['published', set('inet_proto . inet_service', published)],
       ['relayed', set('inet_proto . inet_service', [...new Set([...published, ...hostPorts.map(keyOf)])])],
       ['host_ports', map('inet_proto . inet_service : verdict', toHostPorts)],
@@ -62,10 +62,10 @@ export function hostRules({
     chains: new Map([
       ...chains,
       [
-        'way_in',
+        'forward_filter',
         [
           'type filter hook forward priority filter - 1;',
-          'jump never_in_the_clear',
+          'jump drop_unencrypted',
           `udp dport ${dataPath.port} jump ${DATA_PATH_FORWARD_CHAIN}`,
           // Most packets belong to established connections and skip the remaining rules.
           'ct state established accept',
@@ -78,33 +78,42 @@ export function hostRules({
         ],
       ],
       [
-        'never_in_the_clear',
+        'drop_unencrypted',
         // If the route into an encrypted network is missing, its traffic must not take another route.
         encrypted.length === 0
           ? []
           : [`iifname "${LINK_PREFIX}*" oifname != "${LINK_PREFIX}*" ip daddr @encrypted drop`],
       ],
-      ['way_out', ['type nat hook postrouting priority srcnat;', ...sourceNatRules(mesh)]],
+      ['source_nat', ['type nat hook postrouting priority srcnat;', ...sourceNatRules(mesh)]],
       // Every packet on the host traverses `prerouting` and `output`. Unrelated traffic costs only two comparisons.
       [
-        'arriving',
+        'raw_prerouting',
         ['type filter hook prerouting priority raw;', `iifname "${LINK_PREFIX}*" jump from_networks`, ...prerouting],
       ],
       [
         'from_networks',
         [
-          `iifname "${DEFAULT_BRIDGE_PREFIX}*" jump from_alone`,
-          `ip daddr ${NAME_SERVER} goto questions`,
+          `iifname "${DEFAULT_BRIDGE_PREFIX}*" jump from_default_bridge`,
+          `ip daddr ${NAME_SERVER} goto dns_queries`,
           // These links have `route_localnet` enabled for clients on the host. Tasks must not use it to reach the
           // host's loopback.
           'ip daddr 127.0.0.0/8 drop',
         ],
       ],
-      ['from_alone', defaultBridgeFilter],
-      ['leaving', ['type filter hook output priority raw;', ...output, `ip saddr ${NAME_SERVER} goto answers`]],
+      ['from_default_bridge', defaultBridgeFilter],
+      [
+        'raw_output',
+        ['type filter hook output priority raw;', ...output, `ip saddr ${NAME_SERVER} goto dns_responses`],
+      ],
       // DNS traffic is not tracked, because 30 seconds of queries could fill the host's conntrack table.
-      ['questions', ['udp', 'tcp'].map((protocol) => `${protocol} dport 53 ${protocol} dport set ${DNS_PORT} notrack`)],
-      ['answers', ['udp', 'tcp'].map((protocol) => `${protocol} sport ${DNS_PORT} ${protocol} sport set 53 notrack`)],
+      [
+        'dns_queries',
+        ['udp', 'tcp'].map((protocol) => `${protocol} dport 53 ${protocol} dport set ${DNS_PORT} notrack`),
+      ],
+      [
+        'dns_responses',
+        ['udp', 'tcp'].map((protocol) => `${protocol} sport ${DNS_PORT} ${protocol} sport set 53 notrack`),
+      ],
       ...publishedChains(mesh, publishAddresses),
       ...hostPorts.map((port) => [hostPortChainName(port), hostPortRules(port)] as const),
     ]),
@@ -112,11 +121,13 @@ export function hostRules({
 }
 
 /** Returns the rules that remain while there are no networks but IP forwarding is still enabled on Ruche's behalf. */
-export function idleHostRules(closedLinks: readonly string[]): RuleSet {
+export function idleHostRules(isolatedLinks: readonly string[]): RuleSet {
   return {
     family: 'inet',
-    sets: new Map([['closed_links', linkSet(closedLinks)]]),
-    chains: new Map([['way_in', ['type filter hook forward priority filter - 1;', DROP_BETWEEN_ISOLATED_LINKS]]]),
+    sets: new Map([['isolated_links', linkSet(isolatedLinks)]]),
+    chains: new Map([
+      ['forward_filter', ['type filter hook forward priority filter - 1;', DROP_BETWEEN_ISOLATED_LINKS]],
+    ]),
   };
 }
 
@@ -130,7 +141,7 @@ const defaultBridgeFilter = [
   'meta nfproto ipv6 drop',
   // `rp_filter` is not enough, because a loose setting for `all` overrides the setting of each link.
   'fib saddr . iif oif missing drop',
-  `ip daddr ${NAME_SERVER} update @askers { ip saddr ${DNS_RATE_LIMIT} } drop`,
+  `ip daddr ${NAME_SERVER} update @dns_clients { ip saddr ${DNS_RATE_LIMIT} } drop`,
 ];
 
 /** Returns the chains that forward connections to published ports, from both remote and local clients. */
@@ -146,8 +157,8 @@ function publishedChains(
     `${localPortMatch} vmap @host_ports`,
   ];
   return [
-    ['published_to_others', ['type nat hook prerouting priority dstnat;', ...externalClientGuards, ...rules]],
-    ['published_to_this', ['type nat hook output priority -100;', ...rules]],
+    ['published_prerouting', ['type nat hook prerouting priority dstnat;', ...externalClientGuards, ...rules]],
+    ['published_output', ['type nat hook output priority -100;', ...rules]],
     [
       'published_over_ipv6',
       [

@@ -47,9 +47,9 @@ export function fallbackRules(network: DesiredNetwork): RuleSet {
     [network],
     [
       // Traffic that leaves the network or comes from the host is neither balanced nor tracked.
-      ['within_alone', ['type filter hook prerouting priority raw;', ...within, 'notrack']],
+      ['skip_conntrack', ['type filter hook prerouting priority raw;', ...within, 'notrack']],
       ['to_services', ['type nat hook prerouting priority dstnat;', ...toServices]],
-      ['as_this_node', ['type nat hook postrouting priority srcnat;', ...network.nodeAddresses.map(snatRule)]],
+      ['snat_to_node', ['type nat hook postrouting priority srcnat;', ...network.nodeAddresses.map(snatRule)]],
     ],
   );
 }

@@ -66,7 +66,7 @@ export function meshRules(network: DesiredNetwork): readonly RuleSet[] {
     ]),
     chains: new Map([
       [
-        'apart_by_node',
+        'zone_by_node',
         [
           'type filter hook prerouting priority raw;',
           // A client may reach a task from the same port through two nodes. Separate zones make these two connections,
@@ -76,7 +76,7 @@ export function meshRules(network: DesiredNetwork): readonly RuleSet[] {
         ],
       ],
       [
-        'through_whom',
+        'mark_ingress_node',
         [
           'type filter hook forward priority filter;',
           'ct direction reply meta mark set ct mark accept',
@@ -96,7 +96,7 @@ export function meshRules(network: DesiredNetwork): readonly RuleSet[] {
         ],
       ],
       [
-        'as_this_node',
+        'snat_to_node',
         [
           'type nat hook postrouting priority srcnat;',
           `oifname "br0" ip saddr ${uplinkAddresses(network).host} snat ip to ${address}`,
@@ -120,7 +120,7 @@ function returnPathRules(nodes: readonly (readonly string[])[]): RuleSet {
     sets: new Map([['nodes', preallocated({ kind: 'map', type: 'mark : verdict', elements })]]),
     chains: new Map<string, readonly string[]>([
       [
-        'way_back',
+        'return_path',
         [
           'type filter hook egress device "gw" priority 0;',
           `meta mark & ${hex(REMOTE_NODE_MARK)} == 0 accept`,
@@ -158,7 +158,7 @@ export function withTimeWaitReuse(rules: RuleSet, { subnets }: DesiredNetwork, i
   const tproxyRules = subnets
     .filter(isIpv4)
     .map((subnet) => `${first}tcp flags syn / syn,ack ip daddr ${subnet} tproxy ip to ip daddr`);
-  return { ...rules, chains: new Map([...rules.chains, ['fresh_starts', [`type ${hook};`, ...tproxyRules]]]) };
+  return { ...rules, chains: new Map([...rules.chains, ['time_wait_reuse', [`type ${hook};`, ...tproxyRules]]]) };
 }
 
 function portChainName({ protocol, published }: PublishedPort): string {

@@ -14,8 +14,8 @@ test('plans a sandbox with static forwarding entries for a network with a local 
       "machine": [
         "setting ipv4/ip_forward = 1",
         "table inet ruche_networks {
-      set askers { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
-      set closed_links { type ifname; }
+      set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
+      set isolated_links { type ifname; }
       set encrypted { type ipv4_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : verdict; }
       set members4 { type ipv4_addr; size 256; elements = { 192.0.2.1, 192.0.2.2 }; }
@@ -23,33 +23,33 @@ test('plans a sandbox with static forwarding entries for a network with a local 
       set published { type inet_proto . inet_service; }
       set relayed { type inet_proto . inet_service; }
       set subnets { type ipv4_addr; flags interval; elements = { 10.0.1.0/24, 169.254.0.0/17 }; }
-      chain answers {
+      chain dns_responses {
         udp sport 10053 udp sport set 53 notrack
         tcp sport 10053 tcp sport set 53 notrack
       }
-      chain arriving {
+      chain raw_prerouting {
         type filter hook prerouting priority raw;
         iifname "ruche.*" jump from_networks
-        meta l4proto udp goto datagrams
+        meta l4proto udp goto udp_prerouting
       }
-      chain containers_leaving {
+      chain container_egress {
         type nat hook postrouting priority srcnat - 1;
-        meta l4proto udp iifname "ruche.*" oifname != "ruche.*" ip saddr != @members4 jump from_other_ports
-        meta l4proto udp iifname "docker0" oifname != "ruche.*" ip saddr != @members4 jump from_other_ports
-        meta l4proto udp iifname "br-*" oifname != "ruche.*" ip saddr != @members4 jump from_other_ports
+        meta l4proto udp iifname "ruche.*" oifname != "ruche.*" ip saddr != @members4 jump remap_source_port
+        meta l4proto udp iifname "docker0" oifname != "ruche.*" ip saddr != @members4 jump remap_source_port
+        meta l4proto udp iifname "br-*" oifname != "ruche.*" ip saddr != @members4 jump remap_source_port
       }
-      chain datagrams {
+      chain udp_prerouting {
         udp dport 4789 goto from_nodes
-        udp sport 4789 jump not_forged
+        udp sport 4789 jump drop_spoofed
       }
-      chain from_alone {
+      chain from_default_bridge {
         meta nfproto ipv6 drop
         fib saddr . iif oif missing drop
-        ip daddr 169.254.255.53 update @askers { ip saddr limit rate over 5000/second burst 250 packets } drop
+        ip daddr 169.254.255.53 update @dns_clients { ip saddr limit rate over 5000/second burst 250 packets } drop
       }
       chain from_networks {
-        iifname "ruche._*" jump from_alone
-        ip daddr 169.254.255.53 goto questions
+        iifname "ruche._*" jump from_default_bridge
+        ip daddr 169.254.255.53 goto dns_queries
         ip daddr 127.0.0.0/8 drop
       }
       chain from_nodes {
@@ -58,33 +58,33 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         ip daddr 192.0.2.1 ip saddr @members4 notrack accept
         fib daddr type { local, broadcast, multicast, anycast } drop
       }
-      chain from_other_ports {
+      chain remap_source_port {
         meta l4proto udp ip daddr @members4 masquerade to :49408-65535
         meta l4proto udp udp sport 4789-4791 masquerade to :49408-65535
       }
-      chain leaving {
+      chain raw_output {
         type filter hook output priority raw;
         udp dport 4789 ip saddr 192.0.2.1 notrack accept
-        ip saddr 169.254.255.53 goto answers
+        ip saddr 169.254.255.53 goto dns_responses
       }
-      chain led_to_data_path {
+      chain data_path_input {
         type nat hook input priority 100;
         udp dport 4789 jump from_nodes
         udp dport 4789 drop
       }
-      chain never_in_the_clear {
+      chain drop_unencrypted {
       }
-      chain not_forged {
+      chain drop_spoofed {
         iifname "docker0" fib saddr . iif oif missing drop
         iifname "br-*" fib saddr . iif oif missing drop
       }
-      chain passed_to_data_path {
-        ip daddr @members4 jump passed_to_nodes
+      chain data_path_forward {
+        ip daddr @members4 jump forward_to_nodes
         iifname "ruche.*" ct state new drop
       }
-      chain passed_to_nodes {
+      chain forward_to_nodes {
         iifname "ruche.*" drop
-        jump not_forged
+        jump drop_spoofed
         iifname "docker0" ip saddr != @members4 fib daddr . iif oif missing drop
         iifname "br-*" ip saddr != @members4 fib daddr . iif oif missing drop
       }
@@ -92,31 +92,31 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         type nat hook input priority 100;
         meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @relayed meta mark set meta mark | 0x4000000
       }
-      chain published_to_others {
+      chain published_prerouting {
         type nat hook prerouting priority dstnat;
         ip daddr 169.254.255.53 drop
         ip daddr 127.0.0.0/8 accept
         meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
       }
-      chain published_to_this {
+      chain published_output {
         type nat hook output priority -100;
         meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
       }
-      chain questions {
+      chain dns_queries {
         udp dport 53 udp dport set 10053 notrack
         tcp dport 53 tcp dport set 10053 notrack
       }
-      chain way_in {
+      chain forward_filter {
         type filter hook forward priority filter - 1;
-        jump never_in_the_clear
-        udp dport 4789 jump passed_to_data_path
+        jump drop_unencrypted
+        udp dport 4789 jump data_path_forward
         ct state established accept
-        iifname @closed_links oifname @closed_links drop
+        iifname @isolated_links oifname @isolated_links drop
         ct status dnat accept
         oifname "ruche.*" ct state new,invalid,untracked drop
         iifname "ruche.*" ct state invalid drop
       }
-      chain way_out {
+      chain source_nat {
         type nat hook postrouting priority srcnat;
         ip saddr 127.0.0.0/8 oifname "ruche.*" masquerade
         ip saddr @subnets masquerade
@@ -166,7 +166,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "table inet ruche_networks {
       map services4 { type ipv4_addr : verdict; elements = { 10.0.1.9 : goto to_demo_web_4 }; }
       map services6 { type ipv6_addr : verdict; }
-      chain as_this_node {
+      chain snat_to_node {
         type nat hook postrouting priority srcnat;
         meta nfproto ipv4 ct status dnat snat ip to 10.0.1.2
       }
@@ -178,7 +178,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         meta l4proto { tcp, udp, sctp } ip daddr vmap @services4
         meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6
       }
-      chain within_alone {
+      chain skip_conntrack {
         type filter hook prerouting priority raw;
         iifname "br0" ip daddr 10.0.1.0/24 accept
         notrack
@@ -235,8 +235,8 @@ test('forwards a host port to a task without networks', () => {
       "machine": [
         "setting ipv4/ip_forward = 1",
         "table inet ruche_networks {
-      set askers { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
-      set closed_links { type ifname; }
+      set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
+      set isolated_links { type ifname; }
       set encrypted { type ipv4_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : verdict; elements = { tcp . 8080 : goto host_tcp_8080 }; }
       set members4 { type ipv4_addr; size 256; }
@@ -244,64 +244,64 @@ test('forwards a host port to a task without networks', () => {
       set published { type inet_proto . inet_service; }
       set relayed { type inet_proto . inet_service; elements = { tcp . 8080 }; }
       set subnets { type ipv4_addr; flags interval; elements = { 169.254.0.0/17 }; }
-      chain answers {
+      chain dns_responses {
         udp sport 10053 udp sport set 53 notrack
         tcp sport 10053 tcp sport set 53 notrack
       }
-      chain arriving {
+      chain raw_prerouting {
         type filter hook prerouting priority raw;
         iifname "ruche.*" jump from_networks
       }
-      chain from_alone {
+      chain from_default_bridge {
         meta nfproto ipv6 drop
         fib saddr . iif oif missing drop
-        ip daddr 169.254.255.53 update @askers { ip saddr limit rate over 5000/second burst 250 packets } drop
+        ip daddr 169.254.255.53 update @dns_clients { ip saddr limit rate over 5000/second burst 250 packets } drop
       }
       chain from_networks {
-        iifname "ruche._*" jump from_alone
-        ip daddr 169.254.255.53 goto questions
+        iifname "ruche._*" jump from_default_bridge
+        ip daddr 169.254.255.53 goto dns_queries
         ip daddr 127.0.0.0/8 drop
       }
       chain host_tcp_8080 {
         meta l4proto tcp dnat ip to 169.254.0.1:80
       }
-      chain leaving {
+      chain raw_output {
         type filter hook output priority raw;
-        ip saddr 169.254.255.53 goto answers
+        ip saddr 169.254.255.53 goto dns_responses
       }
-      chain never_in_the_clear {
+      chain drop_unencrypted {
       }
-      chain passed_to_data_path {
+      chain data_path_forward {
       }
       chain published_over_ipv6 {
         type nat hook input priority 100;
         meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @relayed meta mark set meta mark | 0x4000000
       }
-      chain published_to_others {
+      chain published_prerouting {
         type nat hook prerouting priority dstnat;
         ip daddr 169.254.255.53 drop
         ip daddr 127.0.0.0/8 accept
         meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
       }
-      chain published_to_this {
+      chain published_output {
         type nat hook output priority -100;
         meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
       }
-      chain questions {
+      chain dns_queries {
         udp dport 53 udp dport set 10053 notrack
         tcp dport 53 tcp dport set 10053 notrack
       }
-      chain way_in {
+      chain forward_filter {
         type filter hook forward priority filter - 1;
-        jump never_in_the_clear
-        udp dport 4789 jump passed_to_data_path
+        jump drop_unencrypted
+        udp dport 4789 jump data_path_forward
         ct state established accept
-        iifname @closed_links oifname @closed_links drop
+        iifname @isolated_links oifname @isolated_links drop
         ct status dnat accept
         oifname "ruche.*" ct state new,invalid,untracked drop
         iifname "ruche.*" ct state invalid drop
       }
-      chain way_out {
+      chain source_nat {
         type nat hook postrouting priority srcnat;
         ip saddr 127.0.0.0/8 oifname "ruche.*" masquerade
         ip saddr @subnets masquerade
@@ -334,7 +334,7 @@ test('publishes ports only on the configured addresses and loopback', () => {
 
 test('uses tproxy for an ingress task only if the kernel supports it, and needs no connection tracking', () => {
   const desired = demoDesiredState(demoNetwork({ published: [] }));
-  const rulesOf = (lacksTproxy: boolean) => textsOf(planNode({ ...desired, lacksTproxy }))['r-web1']?.at(-1);
+  const rulesOf = (isTproxyMissing: boolean) => textsOf(planNode({ ...desired, isTproxyMissing }))['r-web1']?.at(-1);
   expect(rulesOf(false)).toContain('tproxy');
   expect(rulesOf(false)).not.toMatch(/\b(ct|dnat)\b/);
   expect(rulesOf(true)).toMatch(/^table (?![\s\S]*tproxy)/);

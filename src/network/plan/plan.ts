@@ -81,12 +81,12 @@ export function planNode(desired: DesiredNetworks): NodePlan {
 function taskRules(
   networks: readonly DesiredNetwork[],
   dnsRules: readonly string[],
-  { lacksTproxy }: DesiredNetworks,
+  { isTproxyMissing }: DesiredNetworks,
 ): RuleSet {
   const mesh = networks.find(({ published }) => published !== undefined);
   const others = networks.filter((network) => network !== mesh);
   const rules = clientRules(others, dnsRules);
-  return mesh === undefined || lacksTproxy === true ? rules : withTimeWaitReuse(rules, mesh, others.length > 0);
+  return mesh === undefined || isTproxyMissing === true ? rules : withTimeWaitReuse(rules, mesh, others.length > 0);
 }
 
 /** Returns the networks of each task namespace. */

@@ -98,14 +98,14 @@ export function openNetworks({
   const onDrift = (namespaceNames?: readonly string[]) => networks.resync(namespaceNames);
   const sysctls = kernelSysctls(followProcess);
   const watch = new KernelWatch({ follow: followProcess, sysctls, run: runWithInput, clock, log, onDrift });
-  const lacksNft = unsupportedReason !== undefined;
+  const isNftMissing = unsupportedReason !== undefined;
   const markerPath = join(runDirectory, `${owner}-forwards`);
-  const hostLock = new HostLock({ run: runWithInput, owner, ...(!lacksNft && { markerPath }) });
-  const firewall = lacksNft
+  const hostLock = new HostLock({ run: runWithInput, owner, ...(!isNftMissing && { markerPath }) });
+  const firewall = isNftMissing
     ? noopFirewall
     : new Firewall({ run: runWithInput, clock, log, onChange: () => onDrift([]) });
   const hasTproxy = tproxyProbe({ run: (command, input = '') => runWithInput(command, input), clock, log });
-  const dependencies = { namespaces, kernel, hostLock, watch, firewall, netd, hasTproxy, lacksNft };
+  const dependencies = { namespaces, kernel, hostLock, watch, firewall, netd, hasTproxy, isNftMissing };
   const networks = new NodeNetworks({
     owner,
     publishAddresses,
@@ -117,7 +117,7 @@ export function openNetworks({
     log,
   });
   const status: NetworkStatus = {
-    supportsOverlay: !lacksNft,
+    supportsOverlay: !isNftMissing,
     nodeEndpoints: () => networks.nodeEndpoints(),
     tunnelKeys: () => tunnelKeys?.advertised,
     portConflicts: () => networks.portConflicts,

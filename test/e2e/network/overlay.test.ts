@@ -175,7 +175,7 @@ describe('a service VIP', () => {
     await nodes.apply(1, desiredStateFor(1, nodes, [2]));
     // A load balancer that was updated in place is recognized again only after a full rewrite, because nft lists it
     // differently.
-    const isBalancer = (text: string) => text === 'unknown rules inet' || text.includes('chain within_alone');
+    const isBalancer = (text: string) => text === 'unknown rules inet' || text.includes('chain skip_conntrack');
     for (const { actual, planned } of await nodes.compare(1, desiredStateFor(1, nodes, [2])))
       expect(actual.filter((text) => !isBalancer(text))).toEqual(planned.filter((text) => !isBalancer(text)));
     const { stdout } = await nodes.in(sandboxName(nodes.owner(1), DEMO), ['nft', 'list table inet ruche_networks']);
@@ -201,7 +201,7 @@ test('repairs external changes to the kernel state automatically', async () => {
       [nodes.namespace(1), 'ip route delete default'],
     ],
     [[nodes.namespace(1), 'nft flush ruleset']],
-    [[nodes.hostNamespace(1), 'nft flush chain inet ruche_networks way_out']],
+    [[nodes.hostNamespace(1), 'nft flush chain inet ruche_networks source_nat']],
   ];
   const isRepaired = async () => {
     const compared = await nodes.compare(1);
@@ -479,7 +479,7 @@ describe('a task on the default bridge', () => {
 
   test('has its DNS queries rate-limited, and the limiter state does not count as drift', async () => {
     expect(await countPacketsOnHost(1, 'udp dport 10053', datagramSender(namespace, `${NAME_SERVER}:53`))).toBe(1);
-    const { stdout } = await nodes.onHost(1, 'nft', 'list set inet ruche_networks askers');
+    const { stdout } = await nodes.onHost(1, 'nft', 'list set inet ruche_networks dns_clients');
     expect(stdout).toContain(`${address} limit rate over 5000/second`);
     const [hostState] = await nodes.compare(1, desired);
     expect(hostState?.actual).toEqual(hostState?.planned);
