@@ -1,7 +1,4 @@
-/**
- * The result of one diagnostic check. `fix` is a command or instruction, and is present if the operator should take
- * action.
- */
+/** The result of one diagnostic check. `fix` is a command or instruction for the operator, if action is needed. */
 export interface Finding {
   readonly name: string;
   readonly state: 'ok' | 'note' | 'missing';

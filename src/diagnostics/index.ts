@@ -1,4 +1,4 @@
-/** Read-only checks behind `ruche doctor` (`host`) and `ruche network doctor` (`network`), and the probes that a running node reuses. */
+/** The read-only checks of `ruche doctor` and `ruche network doctor`, and the probes that a running node reuses. */
 
 export { type Finding, formatFindings } from './findings.ts';
 export { checkHost, engineRestartFinding } from './host/checks.ts';

@@ -1,13 +1,10 @@
 import { readFile, writeFile } from 'node:fs/promises';
+import { errorCode } from '../os/index.ts';
 import { runBatch, runCommand } from './command.ts';
 import type { Lab } from './plan/lab.ts';
 import { labNamespace, labTable } from './plan/names.ts';
-import { errorCode } from './state.ts';
 
-/**
- * The global forwarding sysctl. If other software such as Docker has enabled it, that software still needs forwarding
- * after the lab is removed.
- */
+/** If other software such as Docker has enabled this sysctl, it still needs forwarding after the lab is removed. */
 const GLOBAL_FORWARDING_SYSCTL = '/proc/sys/net/ipv4/ip_forward';
 const forwardingSysctl = (name: string): string => `/proc/sys/net/ipv4/conf/${name}/forwarding`;
 /**

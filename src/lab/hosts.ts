@@ -12,7 +12,6 @@ import { hostPaths } from './plan/names.ts';
 const START_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 20;
 
-/** Describes how to launch lab daemons. */
 export interface DaemonLaunchOptions {
   /** The command that runs the current Ruche binary, without arguments. */
   readonly program: readonly string[];
@@ -76,10 +75,7 @@ export async function isUp(socket: string): Promise<boolean> {
   return response?.ok === true;
 }
 
-/**
- * Returns the most relevant final line of a daemon's log. Errors include it because the log is deleted when a failed
- * lab is removed.
- */
+/** Returns the last relevant line of a daemon's log. Errors include it because a failed lab's logs are deleted. */
 async function lastLogLine(log: string): Promise<string> {
   const lines = (await readFile(log, 'utf8')).trim().split('\n');
   return lines.findLast((line) => !line.startsWith('{')) ?? lines.at(-1) ?? 'no log output';

@@ -12,7 +12,6 @@
 export { labError } from './errors.ts';
 export type { DaemonLaunchOptions } from './hosts.ts';
 export {
-  type BuildOptions,
   ensureLab,
   getHostStates,
   type HostState,
@@ -25,7 +24,7 @@ export {
 } from './lab.ts';
 export { hostCommand } from './plan/daemon.ts';
 export { findHost, type Host, type Lab, type LabSpec, parseSize, planHosts, requireName } from './plan/lab.ts';
-export { hostPaths, labHostAddress, labRecordFile, RETAINED_IMAGES_DIRECTORY } from './plan/names.ts';
+export { hostPaths, labHostAddress, RETAINED_IMAGES_DIRECTORY } from './plan/names.ts';
 export { parseGroups } from './plan/partition.ts';
 export { checkPrerequisites } from './prerequisites.ts';
 export { powerOff } from './processes.ts';

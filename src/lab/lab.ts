@@ -68,10 +68,7 @@ async function buildLab(spec: LabSpec, options: BuildOptions): Promise<Lab> {
   }
 }
 
-/**
- * Starts all daemons concurrently, initializes the swarm on the first manager, and joins the other hosts. One failure
- * aborts all hosts.
- */
+/** Starts all daemons concurrently and forms the swarm around the first manager. One failure aborts all hosts. */
 async function startHosts(lab: Lab, options: BuildOptions): Promise<void> {
   const failed = new AbortController();
   const signal = AbortSignal.any([options.signal, failed.signal]);
@@ -158,10 +155,7 @@ export async function restartHosts(
   return down;
 }
 
-/**
- * Restarts the daemons one at a time with the current Ruche binary, waiting for each to rejoin the swarm. Containers
- * keep running.
- */
+/** Restarts the daemons with the current binary, waiting for each to rejoin in turn. Containers keep running. */
 export async function upgradeHosts(lab: Lab, hosts: readonly Host[], launch: DaemonLaunchOptions): Promise<void> {
   for (const host of hosts) {
     await stopDaemon(lab, host);

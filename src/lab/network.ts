@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
+import { readIfExists } from '../os/index.ts';
 import { runBatch, runCommand } from './command.ts';
 import { enableForwarding, restoreForwarding } from './forwarding.ts';
 import { findStubResolver, type Resolver, resolverBatches } from './plan/dns.ts';
@@ -8,7 +9,7 @@ import { isLabNamespace, labNamespace } from './plan/names.ts';
 import { hostResetPlan, namespaceRemoval, networkPlan, removalPlan } from './plan/network.ts';
 import { isOnPath } from './prerequisites.ts';
 import { ownerPrefixes } from './processes.ts';
-import { emptyIfMissing, errorCode } from './state.ts';
+import { emptyIfMissing } from './state.ts';
 
 /** Creates the lab's namespaces, links and NAT rules, and gives its hosts DNS and outbound connectivity. */
 export async function createNetwork(lab: Lab): Promise<void> {
@@ -28,11 +29,7 @@ async function redirectDns(lab: Lab, hosts: readonly Host[]): Promise<void> {
 const UPSTREAM_RESOLV_CONFS = ['/run/systemd/resolve/resolv.conf', '/run/NetworkManager/no-stub-resolv.conf'];
 
 async function detectStubResolver(): Promise<Resolver | undefined> {
-  const read = async (path: string): Promise<string> =>
-    await readFile(path, 'utf8').catch((error: unknown) => {
-      if (errorCode(error) === 'ENOENT') return '';
-      throw error;
-    });
+  const read = async (path: string) => (await readIfExists(path)) ?? '';
   return findStubResolver(await read('/etc/resolv.conf'), await Promise.all(UPSTREAM_RESOLV_CONFS.map(read)));
 }
 
@@ -82,14 +79,14 @@ const acceptRules = (link: string): readonly (readonly string[])[] => [
  * firewall setups, including those that do not use iptables, are not changed.
  */
 async function addFirewallRules(link: string): Promise<void> {
-  if (!(await isOnPath('iptables'))) return;
+  if (!isOnPath('iptables')) return;
   if (!(await forwardRules()).includes('-P FORWARD DROP')) return;
   for (const rule of acceptRules(link)) await runCommand(['iptables', '-w', '-I', 'FORWARD', ...rule]);
 }
 
 /** Removes the FORWARD rules that refer to the lab's link. */
 async function removeFirewallRules(link: string): Promise<void> {
-  if (!(await isOnPath('iptables'))) return;
+  if (!isOnPath('iptables')) return;
   const labRules = (await forwardRules()).filter((rule) => rule.split(' ').includes(link));
   for (const rule of labRules) await runCommand(['iptables', '-w', ...rule.replace('-A', '-D').split(' ')]);
 }

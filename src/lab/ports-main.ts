@@ -7,17 +7,14 @@ import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { callApi } from '../client/index.ts';
-import { helperArguments, notifyReady } from '../os/index.ts';
+import { errorCode, helperArguments, notifyReady } from '../os/index.ts';
 import { runBatch } from './command.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { hostPaths, labHostAddress, labRecordFile } from './plan/names.ts';
 import { type ApiServicePorts, type PublishedPort, publishedBatch, publishedPorts } from './plan/published-ports.ts';
-import { errorCode, listLabs } from './state.ts';
+import { listLabs } from './state.ts';
 
-/**
- * The interval for polling services. A port becomes available on loopback up to this long after it is published on the
- * nodes.
- */
+/** The interval for polling services. A published port takes up to this long to become available on loopback. */
 const POLL_INTERVAL_MS = 1_000;
 const LOOPBACK = '127.0.0.1';
 

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ownerName } from '../node/index.ts';
 import {
+  errorCode,
   findHelperProcesses,
   helperProgram,
   killNow,
@@ -14,7 +15,6 @@ import {
 import { labError } from './errors.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { hostNamespace, hostPaths, labDirectory, labRecordFile } from './plan/names.ts';
-import { errorCode } from './state.ts';
 
 const CGROUPS = '/sys/fs/cgroup';
 /** Killed processes are not children of this process, so their exit is detected by polling. */
@@ -75,7 +75,7 @@ function readCmdline(pid: number): readonly string[] {
   return (ignoreMissing(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '').split('\0');
 }
 
-/** Starts the process that forwards the lab's published ports, unless it is already running. It exits when the lab is removed. */
+/** Starts the process that forwards the lab's published ports, unless it is running. It exits with the lab. */
 export async function startPortForwarder(lab: Lab): Promise<void> {
   if ((await findHelperProcesses('lab-ports', labRecordFile(lab))).length > 0) return;
   const log = await open(`${labDirectory(lab)}/ports.log`, 'a', 0o600);
@@ -158,9 +158,7 @@ function subdirectories(directory: string): string[] {
   return entries.filter((entry) => entry.isDirectory()).map(({ name }) => join(directory, name));
 }
 
-/**
- * Runs an operation on a process or cgroup that may disappear at any time. Returns `undefined` if it no longer exists.
- */
+/** Runs an operation on a process or cgroup. Returns `undefined` if it no longer exists. */
 function ignoreMissing<T>(operation: () => T, extraIgnoredCodes: readonly string[] = []): T | undefined {
   try {
     return operation();

@@ -1,7 +1,7 @@
 import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { replaceFile } from '../os/index.ts';
+import { errorCode, replaceFile } from '../os/index.ts';
 import { runCommand } from './command.ts';
 import { labError } from './errors.ts';
 import { decodeLab, encodeLab, type Host, type Lab, type LabSpec, MAX_LABS } from './plan/lab.ts';
@@ -72,10 +72,7 @@ export async function claimLab(spec: LabSpec): Promise<Lab> {
   }
 }
 
-/**
- * Renames the draft to `directory` if that is missing or empty. The rename is atomic, so only one concurrent caller
- * succeeds.
- */
+/** Atomically renames the draft to `directory` if that is missing or empty. Only one concurrent caller succeeds. */
 async function tryRename(draft: string, directory: string): Promise<boolean> {
   try {
     await rename(draft, directory);
@@ -132,10 +129,7 @@ export async function removeLabFiles(lab: Lab): Promise<void> {
   });
 }
 
-/**
- * Unmounts everything under a directory. Secrets have their own mount, and runc may leave mounts behind when a host is
- * powered off.
- */
+/** Unmounts everything under a directory: the secrets, and any mounts that runc left behind at power-off. */
 export async function unmountBelow(directory: string): Promise<void> {
   const mounts = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n').map((line) => line.split(' ')[4] ?? '');
   const remaining = mounts.filter((path) => path.startsWith(`${directory}/`));
@@ -145,8 +139,4 @@ export async function unmountBelow(directory: string): Promise<void> {
 export function emptyIfMissing(error: unknown): string[] {
   if (errorCode(error) === 'ENOENT') return [];
   throw error;
-}
-
-export function errorCode(error: unknown): unknown {
-  return error instanceof Error && 'code' in error ? error.code : undefined;
 }

@@ -1,3 +1,4 @@
+import { Semaphore } from '../base/index.ts';
 import type { NetworkId, NetworkSettings } from '../model/index.ts';
 import type { NetworkKernel, RunWithInput } from './kernel/kernel.ts';
 import { deviceLinkStages, deviceOptions, freeAddress, gatewayOf } from './plan/device-link.ts';
@@ -27,13 +28,10 @@ export interface DeviceLinkRequest {
  */
 export class DeviceLinks {
   readonly #options: DeviceLinksOptions;
-  /**
-   * The last address allocated from each pool. Allocation continues after it, so that a released address is reused
-   * last.
-   */
+  /** The last address allocated from each pool. Allocation continues after it, to delay the reuse of addresses. */
   readonly #lastAllocated = new Map<string, string>();
   /** Serializes `connect` calls, because concurrent calls would allocate the same address. */
-  #queue: Promise<void> = Promise.resolve();
+  readonly #mutex = new Semaphore(1);
 
   constructor(options: DeviceLinksOptions) {
     this.#options = options;
@@ -41,20 +39,12 @@ export class DeviceLinks {
 
   /** Resolves when the link exists. Rejects if it cannot be created on this node. */
   connect(request: DeviceLinkRequest): Promise<void> {
-    const result = this.#queue.then(() => this.#connect(request));
-    this.#queue = result.catch(() => undefined); // The caller receives the error.
-    return result;
+    return this.#mutex.run(() => this.#connect(request));
   }
 
-  async #connect({
-    namespace,
-    interface: number,
-    network,
-    driver,
-    settings,
-    hasDefaultRoute,
-  }: DeviceLinkRequest): Promise<void> {
-    const name = `eth${number}`;
+  async #connect(request: DeviceLinkRequest): Promise<void> {
+    const { namespace, network, driver, settings, hasDefaultRoute } = request;
+    const name = `eth${request.interface}`;
     const options = deviceOptions(driver, settings);
     const inUse = await this.#addressesInUse();
     if (inUse.some((entry) => entry.namespace === namespace && entry.device === name)) return;

@@ -13,15 +13,14 @@ export { Firewall } from './firewall/firewall.ts';
 export { followProcess } from './kernel/follow.ts';
 export { HostLock } from './kernel/host-lock.ts';
 export { hostRanges, mtuAt } from './kernel/host-network.ts';
-export { type KernelOptions, NetworkKernel, type RunWithInput } from './kernel/kernel.ts';
-export { NetworkNamespaces, type RunCommand } from './kernel/namespaces.ts';
+export { NetworkKernel, type RunWithInput } from './kernel/kernel.ts';
+export { NetworkNamespaces } from './kernel/namespaces.ts';
 export { parseJsonList } from './kernel/read-state.ts';
 export { kernelSysctls } from './kernel/sysctls.ts';
 export { type Follow, KernelWatch } from './kernel/watch.ts';
 export { NetdSupervisor } from './netd/supervisor.ts';
 export { NodeBridges } from './node-bridges.ts';
-export type { NodeNetworksOptions } from './node-networks.ts';
-export { NodeNetworks } from './node-networks.ts';
+export { NodeNetworks, type NodeNetworksOptions } from './node-networks.ts';
 export type { ContainerInterface } from './plan/build-desired-state.ts';
 export { flushStaleConnections } from './plan/conntrack.ts';
 export { recoverDefaultBridgeAddresses } from './plan/default-bridge.ts';
@@ -29,10 +28,7 @@ export type {
   DesiredNetwork,
   DesiredNetworks,
   DesiredService,
-  LocalAllocations,
-  LocalTask,
   PublishedPort,
-  RemoteEndpoint,
 } from './plan/desired-state.ts';
 export { LINK_PREFIX, sandboxName } from './plan/names.ts';
 export { type NodePlan, planNode } from './plan/plan.ts';

@@ -16,7 +16,7 @@ export interface NetworkStateOptions {
   readonly loadAllocations: () => Promise<RecoveredAllocations>;
 }
 
-/** The inputs of a node's desired network state: records from the managers, container locations and node-local allocations. */
+/** The inputs of a node's desired network state: the managers' records, container locations and local allocations. */
 export class NetworkState {
   readonly #options: NetworkStateOptions;
   /** A live map of the managers' records. */
@@ -52,7 +52,7 @@ export class NetworkState {
     return this.#containers.has(address);
   }
 
-  /** Replaces the container locations. Returns the namespaces of new or moved containers, and the networks that they are attached to. */
+  /** Replaces the container locations. Returns the namespaces and networks of new or moved containers. */
   setContainers(containers: ReadonlyMap<string, ContainerInterface>): { namespaces: string[]; networks: NetworkId[] } {
     const moved = new Map(
       [...containers].filter(([address, { namespace }]) => this.#containers.get(address)?.namespace !== namespace),
@@ -73,7 +73,6 @@ export class NetworkState {
       if (Addresses.some((address) => this.hasContainer(stripPrefixLength(address)))) this.allocations.markRunning(ID);
   }
 
-  /** Builds the desired state from the current inputs. */
   desired(tunnels?: readonly LocalTunnel[]): DesiredNetworks {
     const { isNftMissing, owner, publishAddresses } = this.#options;
     const self = { owner, nodeId: this.nodeId, tunnels, containers: this.#containers, publishAddresses };

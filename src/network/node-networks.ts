@@ -53,9 +53,7 @@ export class NodeNetworks {
     this.#reconciler.update();
   }
 
-  /**
-   * Ingress ports, such as `tcp/22`, that this node cannot publish because another process on the host is using them.
-   */
+  /** Ingress ports, such as `tcp/22`, that this node cannot publish because another process is using them. */
   get portConflicts(): readonly string[] {
     return this.#reconciler.portConflicts;
   }
@@ -65,10 +63,7 @@ export class NodeNetworks {
     this.#onPortConflicts = listener;
   }
 
-  /**
-   * Resolves when all records that were set before this call are applied to the kernel, however many attempts that
-   * takes.
-   */
+  /** Resolves when all records set before this call are applied to the kernel, however many attempts that takes. */
   applied(): Promise<void> {
     return this.#reconciler.applied();
   }
@@ -134,10 +129,7 @@ export class NodeNetworks {
     if (this.#state.allocations.release(taskId)) this.#reconciler.trigger();
   }
 
-  /**
-   * Resolves when the networks are set up on this node and the task is attached to them. Rejects if the setup fails or
-   * `signal` aborts.
-   */
+  /** Resolves when the task is attached to the networks. Rejects if the setup fails or `signal` aborts. */
   waitForJoin(taskId: TaskId, networks: readonly NetworkId[], signal: AbortSignal): Promise<void> {
     return this.#reconciler.join(taskId, networks, signal);
   }
@@ -175,17 +167,12 @@ export class NodeNetworks {
     return link;
   }
 
-  /**
-   * Returns the nft script for the namespace of a container with these addresses. It is used before the engine has
-   * reported the container.
-   */
+  /** Returns the nft script for a container with these addresses that the engine has not reported yet. */
   rulesFor(addresses: readonly string[]): string {
     return rulesFor(this.#state.desired(), addresses);
   }
 
-  /**
-   * Records which namespace the engine has created for each task address. From then on, those links are reconciled too.
-   */
+  /** Records the namespace that the engine created for each task address, so that those links are reconciled too. */
   setContainers(containers: ReadonlyMap<string, ContainerInterface>): void {
     const { owner } = this.#options;
     const { namespaces, networks } = this.#state.setContainers(containers);

@@ -49,7 +49,6 @@ export class PendingJoins {
     for (const { reject } of tasks) reject(reason);
   }
 
-  /** Rejects the pending joins that match the predicate. */
   rejectWhere(predicate: (task: PendingJoin) => boolean, reason: unknown): void {
     this.reject(this.#waiting.filter(predicate), reason);
   }

@@ -21,7 +21,7 @@ import type { TunnelKeys } from './wireguard/keys.ts';
 /** Retry interval for a port that another process on the host is using. */
 const PORT_CONFLICT_RETRY_MS = 5_000;
 
-/** Interval of the full resync that finds drift for which the kernel sent no event. A resync costs 10 ms of CPU per task. */
+/** Interval of the full resync, which finds drift that caused no kernel event. It costs 10 ms of CPU per task. */
 const RESYNC_MS = 120_000;
 
 /** Resync interval while a task is excluded because its own changes to its namespace break the plan. */
@@ -52,7 +52,7 @@ export interface ReconcilerOptions extends Omit<NetworkStateOptions, 'loadAlloca
   readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
 }
 
-/** Brings the kernel, the firewall and netd in line with a `NetworkState`, and notifies the tasks that wait for their networks. */
+/** Applies a `NetworkState` to the kernel, the firewall and netd, and notifies the tasks that wait for networks. */
 export class NetworkReconciler {
   readonly #options: ReconcilerOptions;
   readonly #state: NetworkState;
@@ -63,7 +63,7 @@ export class NetworkReconciler {
   /** The kernel is left alone until this daemon or an earlier one has had a network. */
   #hasHadNetworks = false;
   #isLeaving = false;
-  /** What was last logged, so that retries do not repeat it. The kernel replaces the set whenever it retries those namespaces. */
+  /** What was last logged, so that retries do not repeat it. `NetworkKernel` replaces the set when it retries. */
   #loggedExclusions: ReadonlySet<string> = new Set();
   #loggedError: string | undefined;
 
@@ -195,7 +195,7 @@ export class NetworkReconciler {
       return desired;
     }
     await hostLock.acquire();
-    // netd and the firewall rules go before the sandboxes, because after a crash the sandboxes tell the next daemon to clean up.
+    // Remove the sandboxes last, because after a crash they signal the next daemon to clean up.
     if (!hasNetworks(desired)) await Promise.all([netd.stop(), firewall.remove()]);
     const applied = await this.#applyWithTunnelFallback(desired);
     if (!this.#needsRules(desired) || this.#loop.isClosed) {
@@ -208,7 +208,7 @@ export class NetworkReconciler {
     return applied;
   }
 
-  /** Rotates the WireGuard keys if due, reserves the ingress ports, and returns the desired state without conflicting ports. */
+  /** Rotates the WireGuard keys if due, reserves the ingress ports, and returns the state without conflicting ports. */
   async #desiredState(): Promise<DesiredNetworks> {
     const state = this.#state;
     await state.restore();

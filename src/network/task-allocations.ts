@@ -14,10 +14,7 @@ export interface RecoveredAllocations extends LocalAllocations {
    * currently have no link, for example after a reboot.
    */
   readonly recoveredAddresses?: ReadonlyMap<TaskId, string>;
-  /**
-   * Host ports of containers that exist but are not running. These ports are not reserved, because most such tasks have
-   * stopped for good.
-   */
+  /** Host ports of stopped containers. They are not reserved, because most such tasks never start again. */
   readonly recoveredPorts?: ReadonlyMap<TaskId, readonly PortConfig[]>;
 }
 
@@ -28,7 +25,7 @@ export interface RecoveredAllocations extends LocalAllocations {
 export class TaskAllocator implements LocalAllocations {
   readonly defaultBridgeAddresses = new Map<TaskId, string>();
   readonly hostPorts = new Map<TaskId, readonly PortConfig[]>();
-  readonly #claims: Pick<PortReservations, 'reserve' | 'restore' | 'release'>;
+  readonly #reservations: Pick<PortReservations, 'reserve' | 'restore' | 'release'>;
   readonly #findFreePort: (protocol: string) => Promise<number>;
   readonly #usedAddresses = new Set<string>();
   /** Addresses set aside for tasks that may start again. They count as in use. */
@@ -38,16 +35,12 @@ export class TaskAllocator implements LocalAllocations {
   keepHostConfigured = false;
   #lastAddress = 0;
 
-  /** @param findFreePort Finds a free port. */
-  constructor(claims: Pick<PortReservations, 'reserve' | 'restore' | 'release'>, findFreePort = freePort) {
-    this.#claims = claims;
+  constructor(reservations: Pick<PortReservations, 'reserve' | 'restore' | 'release'>, findFreePort = freePort) {
+    this.#reservations = reservations;
     this.#findFreePort = findFreePort;
   }
 
-  /**
-   * Restores an earlier daemon's allocations. A port is forwarded to its task even if another process has bound it in
-   * the meantime.
-   */
+  /** Restores an earlier daemon's allocations. A port is forwarded even if another process has since bound it. */
   restore({ defaultBridgeAddresses, hostPorts, recoveredAddresses, recoveredPorts }: RecoveredAllocations): void {
     for (const [id, address] of defaultBridgeAddresses) this.#assignAddress(id, address);
     for (const [id, address] of recoveredAddresses ?? []) {
@@ -59,10 +52,7 @@ export class TaskAllocator implements LocalAllocations {
     this.#recoveredPorts = new Map(recoveredPorts);
   }
 
-  /**
-   * Reserves the ports of a running container. If an earlier daemon started the container, `allocatePorts` is never
-   * called for it.
-   */
+  /** Reserves the ports of a container that an earlier daemon started, for which `allocatePorts` is never called. */
   markRunning(id: TaskId): void {
     const ports = this.#recoveredPorts.get(id);
     if (ports !== undefined) this.#restorePorts(id, ports);
@@ -89,7 +79,7 @@ export class TaskAllocator implements LocalAllocations {
     try {
       for (const port of this.#recoveredPorts.get(id) ?? requested) allocated.push(await this.#allocatePort(id, port));
     } catch (error) {
-      this.#claims.release(allocated.map(portKey));
+      this.#reservations.release(allocated.map(portKey));
       throw error;
     }
     this.hostPorts.set(id, allocated);
@@ -98,7 +88,7 @@ export class TaskAllocator implements LocalAllocations {
 
   /** Releases the task's allocations and returns whether it had any. */
   release(id: TaskId): boolean {
-    this.#claims.release((this.hostPorts.get(id) ?? []).map(portKey));
+    this.#reservations.release((this.hostPorts.get(id) ?? []).map(portKey));
     this.#usedAddresses.delete(this.defaultBridgeAddresses.get(id) ?? this.#recoveredAddresses.get(id) ?? '');
     this.#recoveredAddresses.delete(id);
     this.#recoveredPorts.delete(id);
@@ -113,7 +103,7 @@ export class TaskAllocator implements LocalAllocations {
 
   #restorePorts(id: TaskId, ports: readonly PortConfig[]): void {
     this.hostPorts.set(id, ports);
-    for (const port of ports) this.#claims.restore(id, portKey(port));
+    for (const port of ports) this.#reservations.restore(id, portKey(port));
   }
 
   #freeAddress(): string {
@@ -134,7 +124,7 @@ export class TaskAllocator implements LocalAllocations {
     // Retry, because another process may bind the chosen port first.
     for (let attemptsLeft = PublishedPort === 0 ? MAX_ATTEMPTS : 1; attemptsLeft > 0; attemptsLeft--) {
       const allocated = { ...port, Protocol, PublishedPort: PublishedPort || (await this.#findFreePort(Protocol)) };
-      if ((await this.#claims.reserve(id, [portKey(allocated)])).size === 0) return allocated;
+      if ((await this.#reservations.reserve(id, [portKey(allocated)])).size === 0) return allocated;
     }
     throw networkError('host-port-in-use', { port: PublishedPort, protocol: Protocol });
   }

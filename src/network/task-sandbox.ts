@@ -11,7 +11,6 @@ import { stripPrefixLength } from './plan/names.ts';
 /** A task's attachment to a network, as shown to users. */
 export interface AttachedNetwork {
   readonly id: NetworkId;
-  /** The network's name. */
   readonly network: string;
   /** The task's addresses on the network, in CIDR notation. */
   readonly addresses: readonly string[];

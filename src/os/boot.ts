@@ -1,4 +1,5 @@
 import { readFile, stat } from 'node:fs/promises';
+import { errorCode } from './processes.ts';
 
 /** Identifies one boot of the host. */
 export interface Boot {
@@ -31,7 +32,7 @@ async function readBootIdFile(path: string): Promise<Boot | undefined> {
     const [text, { mtimeMs }] = await Promise.all([readFile(path, 'utf8'), stat(path)]);
     return { id: text.trim(), atMs: Math.floor(mtimeMs) };
   } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
+    if (errorCode(error) === 'ENOENT') return undefined;
     throw error;
   }
 }

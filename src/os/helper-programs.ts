@@ -24,7 +24,7 @@ export type BundledHelpers = Readonly<Record<HelperName, { readonly id: string; 
 /** Defined by the bundler. Undefined when Ruche runs from source. */
 declare const BUNDLED_HELPERS: BundledHelpers | undefined;
 
-/** Everything needed to start a helper. It is plain JSON, so a daemon can ask an older helper to start its replacement. */
+/** Everything needed to start a helper. It is plain JSON, so that an older helper can start its replacement. */
 export interface HelperProgram {
   readonly name: HelperName;
   /** Changes whenever the code or the Node.js version changes. */
@@ -37,7 +37,7 @@ export interface HelperProgram {
   readonly text?: string;
 }
 
-/** Returns the version of a helper that belongs to the running code, even if the bundle on disk has since been replaced. */
+/** Returns the helper that belongs to the running code, even if the bundle on disk has since been replaced. */
 export function helperProgram(name: HelperName): HelperProgram {
   const node = process.execPath;
   if (typeof BUNDLED_HELPERS === 'undefined')

@@ -35,9 +35,11 @@ export {
 export { HelperSupervisor, serveRequests } from './helper-supervisor.ts';
 export { tryLock, waitForLock } from './lock.ts';
 export {
+  errorCode,
   findByArgument,
   findByArguments,
   identify,
+  ifExists,
   isAlive,
   killNow,
   type ProcessIdentity,

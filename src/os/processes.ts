@@ -8,10 +8,7 @@ export interface ProcessIdentity {
   readonly startTicks: string;
 }
 
-/**
- * Reads a small file. Returns `undefined` if the file does not exist or, under /proc, if the process exits during the
- * read.
- */
+/** Reads a small file. Returns `undefined` if it does not exist or, under /proc, if its process has exited. */
 export async function readIfExists(path: string): Promise<string | undefined> {
   return readFile(path, 'utf8').catch(undefinedIfNotFound);
 }
@@ -25,8 +22,13 @@ export function ifExists<T>(read: () => T): T | undefined {
   }
 }
 
+/** Returns the code of a system error, such as `ENOENT`. */
+export function errorCode(error: unknown): unknown {
+  return error instanceof Error && 'code' in error ? error.code : undefined;
+}
+
 function undefinedIfNotFound(cause: unknown): undefined {
-  const code = cause instanceof Error && 'code' in cause ? cause.code : undefined;
+  const code = errorCode(cause);
   if (code === 'ENOENT' || code === 'ESRCH' || code === 'ENOTDIR') return undefined;
   throw cause;
 }
@@ -58,10 +60,7 @@ export async function identify(pid: number): Promise<ProcessIdentity | undefined
   return stat && { pid, startTicks: stat.startTicks };
 }
 
-/**
- * Returns the kernel's name for a process (`comm`, at most 15 characters), or `undefined` if there is none or it is a
- * zombie.
- */
+/** Returns a process's name (`comm`, at most 15 characters), or `undefined` if it has exited or is a zombie. */
 export async function processName(pid: number): Promise<string | undefined> {
   return (await readStat(pid))?.name;
 }

@@ -1,4 +1,5 @@
-import { access, readdir, readFile, statfs } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { readdir, readFile, statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { messageOf } from '../../base/index.ts';
 import type { Finding } from '../findings.ts';
@@ -29,12 +30,8 @@ const LOW_DISK_BYTES = 2 * 1024 ** 3;
 /** On cgroup v2, the monitor process of each container uses one inotify instance. */
 const MIN_INOTIFY_INSTANCES = 1024;
 
-const binaryPaths = (name: string) => [
-  `/usr/sbin/${name}`,
-  `/usr/bin/${name}`,
-  `/usr/local/sbin/${name}`,
-  `/usr/local/bin/${name}`,
-];
+const binaryPaths = (name: string) =>
+  ['/usr/sbin', '/usr/bin', '/usr/local/sbin', '/usr/local/bin'].map((directory) => `${directory}/${name}`);
 
 /** The programs and files that the embedded engine and the data plane need. */
 export const programs: readonly Program[] = [
@@ -101,7 +98,7 @@ const root: Check = async ({ engine }) => {
 const program =
   (required: Program): Check =>
   async () =>
-    programFinding(required, await firstExisting(required.files));
+    programFinding(required, firstExisting(required.files));
 
 /** Returns the finding for a program. `found` is its path, or `undefined` if it is not installed. */
 export function programFinding(
@@ -119,13 +116,9 @@ const wireguard: Check = async () => {
     readFile(`${directory}/${name}`, 'utf8').catch(() => ''),
   );
   const modules = (await Promise.all(lists)).join('').replaceAll(/:.*/g, '');
-  const loaded = await firstExisting(['/sys/module/wireguard']);
-  const tool = await firstExisting(binaryPaths('wg'));
-  return wireguardFinding(
-    tool !== undefined,
-    `${modules}${loaded ?? ''}`,
-    await firstExisting(binaryPaths('wireguard-go')),
-  );
+  const loaded = firstExisting(['/sys/module/wireguard']);
+  const tool = firstExisting(binaryPaths('wg'));
+  return wireguardFinding(tool !== undefined, `${modules}${loaded ?? ''}`, firstExisting(binaryPaths('wireguard-go')));
 };
 
 const netfilter: Check = async () =>
@@ -159,7 +152,7 @@ const appArmor: Check = async () => {
   const enabled = await readFile('/sys/module/apparmor/parameters/enabled', 'utf8').catch(() => 'N');
   return appArmorFinding(
     enabled.startsWith('Y'),
-    await firstExisting([...binaryPaths('apparmor_parser'), '/sbin/apparmor_parser']),
+    firstExisting([...binaryPaths('apparmor_parser'), '/sbin/apparmor_parser']),
   );
 };
 
@@ -175,7 +168,7 @@ const inotify: Check = async () => {
 };
 
 const disk: Check = async ({ stateDirectory }) => {
-  const existingPath = await firstExisting([stateDirectory, '/var/lib', '/']);
+  const existingPath = firstExisting([stateDirectory, '/var/lib', '/']);
   const { bavail, bsize } = await statfs(existingPath ?? '/');
   const freeBytes = bavail * bsize;
   const detail = `${(freeBytes / 1024 ** 3).toFixed(1)} GiB free for ${stateDirectory}`;
@@ -188,10 +181,7 @@ const disk: Check = async ({ stateDirectory }) => {
   };
 };
 
-/**
- * Checks that the socket's group exists. Without the default group, only root can use the socket. Any other group is
- * required.
- */
+/** Checks that the socket's group exists. Only the default group may be missing, which limits the socket to root. */
 export function groupFinding(group: string, groups: string): Finding {
   const name = 'group';
   const exists = groups.split('\n').some((line) => line.startsWith(`${group}:`));
@@ -208,7 +198,7 @@ export function groupFinding(group: string, groups: string): Finding {
 const group: Check = async (configuration) => groupFinding(configuration.group, await readFile('/etc/group', 'utf8'));
 
 const dockerEngine: Check = async ({ dockerSocket }) => {
-  const found = await firstExisting([dockerSocket]);
+  const found = firstExisting([dockerSocket]);
   return found !== undefined
     ? { name: 'Docker Engine', state: 'ok', detail: `socket found at ${dockerSocket}` }
     : {
@@ -239,15 +229,8 @@ export async function runCheck(check: Check, configuration: HostSettings): Promi
   }
 }
 
-async function firstExisting(files: readonly string[]): Promise<string | undefined> {
-  for (const file of files) {
-    const exists = await access(file).then(
-      () => true,
-      () => false,
-    );
-    if (exists) return file;
-  }
-  return undefined;
+function firstExisting(files: readonly string[]): string | undefined {
+  return files.find((file) => existsSync(file));
 }
 
 /**

@@ -52,10 +52,7 @@ async function detectFirewalls(run: Run): Promise<readonly KnownFirewall[]> {
   return parseFirewalls(chains, hasFirewalld ? await run(['nft', '--terse', `list table ${FIREWALLD_TABLE}`]) : '');
 }
 
-/**
- * Runs the probes with nftables tracing enabled. Returns their findings and one finding for each rule that dropped
- * packets.
- */
+/** Runs the probes with nftables tracing enabled, and adds a finding for each rule that dropped packets. */
 async function withTracing(
   run: Run,
   port: number,
@@ -120,10 +117,7 @@ async function checkForwarding(): Promise<Finding> {
   return failed('forwarding', 'IP forwarding is disabled on this host', 'sysctl -w net.ipv4.ip_forward=1');
 }
 
-/**
- * Probes a peer node directly, through the overlay networks that both nodes share, and with packets of the maximum
- * size.
- */
+/** Probes a peer node directly, through the shared overlay networks, and with packets of the maximum size. */
 async function checkPeer(
   run: Run,
   node: string,

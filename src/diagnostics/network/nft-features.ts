@@ -27,10 +27,7 @@ export const NO_TPROXY_IMPACT =
 
 const ISOLATED_NFT = ['unshare', '--net', 'nft'];
 
-/**
- * Loads a chain in a temporary network namespace. `nft --check` is not enough, because it does not verify that a rule
- * is valid for its hook.
- */
+/** Loads a chain in a temporary namespace, because `nft --check` does not verify that rules suit their hook. */
 function acceptsChain(run: Run, family: string, chain: string): Promise<boolean> {
   return run([...ISOLATED_NFT, '-f', '-'], `table ${family} probe { chain probe { ${chain} }; }\n`).then(
     () => true,

@@ -10,16 +10,10 @@ export interface BlockingRule {
   readonly fix: string;
 }
 
-/**
- * Limits tracing so that it does not slow down a busy node. A sample is enough, because a blocking rule affects all
- * packets.
- */
+/** Keeps tracing from slowing down a busy node. A sample is enough, because a blocking rule affects all packets. */
 const RATE = 'limit rate 50/second';
 
-/**
- * Returns the nft script that enables tracing for traffic between nodes, outbound traffic from tasks, and DNS responses
- * to tasks.
- */
+/** Returns the nft script that traces traffic between nodes, outbound traffic from tasks, and DNS responses. */
 export function enableTracingScript(port: number): string {
   return `table ${DOCTOR_TABLE} {
   chain trace_prerouting {

@@ -4,10 +4,7 @@ import { hostNamespace, hostPaths, imagesDirectory } from './names.ts';
 /** A shell script that sets the hostname of its UTS namespace and then execs the remaining arguments. */
 const SET_HOSTNAME_SCRIPT = 'echo "$0" > /proc/sys/kernel/hostname && exec "$@"';
 
-/**
- * Wraps a command so that it runs in a host's network namespace with the host's hostname. The wrappers exec the
- * command, so it keeps their PID.
- */
+/** Wraps a command to run with a host's network namespace and hostname. The command keeps the wrapper's PID. */
 export function hostCommand(lab: Lab, host: Host, command: readonly string[]): readonly string[] {
   const network = `--net=/run/netns/${hostNamespace(lab, host)}`;
   return ['nsenter', network, 'unshare', '--uts', 'sh', '-c', SET_HOSTNAME_SCRIPT, host.name, ...command];

@@ -2,10 +2,7 @@ import type { Host, Lab } from './lab.ts';
 import { hostNamespace, labTable } from './names.ts';
 import type { Batch } from './network.ts';
 
-/**
- * A stub resolver on the machine's loopback address, which lab hosts cannot reach, and the upstream server that it
- * forwards to.
- */
+/** A stub resolver on the machine's loopback address, which lab hosts cannot reach, and its upstream server. */
 export interface Resolver {
   readonly loopback: string;
   readonly upstream: string;

@@ -25,10 +25,7 @@ export interface LabSpec {
   readonly keepsImages?: boolean;
 }
 
-/**
- * The persisted record of a lab. Every resource that the lab creates is derived from it, so the lab can always be
- * removed completely.
- */
+/** The persisted record of a lab. All resources are derived from it, so a lab can always be removed completely. */
 export interface Lab extends LabSpec {
   /** Determines the lab's subnet and the names of its namespaces and links. */
   readonly number: number;

@@ -5,16 +5,12 @@ export const LABS_DIRECTORY = '/var/lib/ruche-lab';
 
 export type LabRef = Pick<Lab, 'number'>;
 
-/**
- * The name of the namespace that contains the lab's bridge, and of the lab's link to the machine. Link names are
- * limited to 15 characters.
- */
+/** The name of the namespace with the lab's bridge, and of its link to the machine (at most 15 characters). */
 export const labNamespace = ({ number }: LabRef): string => `ruche-lab${number}`;
 
 /** The name of the lab's nftables tables. nft does not allow hyphens in names. */
 export const labTable = ({ number }: LabRef): string => `ruche_lab${number}`;
 
-/** The name of a host's network namespace. */
 export const hostNamespace = (lab: LabRef, { name }: Pick<Host, 'name'>): string => `${labNamespace(lab)}-${name}`;
 
 /**
@@ -24,10 +20,7 @@ export const hostNamespace = (lab: LabRef, { name }: Pick<Host, 'name'>): string
 export const isLabNamespace = (lab: LabRef, name: string): boolean =>
   name === labNamespace(lab) || name.startsWith(`${labNamespace(lab)}-`);
 
-/**
- * This range is reserved for network benchmarks (RFC 2544), so it does not collide with the machine's or the swarm's
- * networks.
- */
+/** This range is reserved for benchmarks (RFC 2544), so it does not collide with the machine's or swarm's networks. */
 const subnetPrefix = ({ number }: LabRef): string => `198.18.${number}`;
 export const labSubnet = (lab: LabRef): string => `${subnetPrefix(lab)}.0/24`;
 export const labGateway = (lab: LabRef): string => `${subnetPrefix(lab)}.1`;
@@ -54,7 +47,6 @@ export const RETAINED_IMAGES_DIRECTORY = '/var/cache/ruche-lab';
 export const imagesDirectory = (lab: Pick<Lab, 'number' | 'keepsImages'>): string =>
   lab.keepsImages === true ? RETAINED_IMAGES_DIRECTORY : `${labDirectory(lab)}/_images`;
 
-/** The paths of a host's files. */
 export interface HostPaths {
   readonly directory: string;
   readonly configuration: string;

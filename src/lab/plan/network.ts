@@ -2,20 +2,14 @@ import type { Host, Lab } from './lab.ts';
 import { bridgePort, hostNamespace, labGateway, labHostAddress, labNamespace, labSubnet, labTable } from './names.ts';
 import { publishedChains } from './published-ports.ts';
 
-/**
- * A script that is passed to one program on stdin. It runs in `namespace`, or in the machine's network namespace by
- * default.
- */
+/** A script that is passed to one program on stdin. It runs in `namespace`, by default the machine's. */
 export interface Batch {
   readonly program: 'ip' | 'nft' | 'sh';
   readonly namespace?: string;
   readonly text: string;
 }
 
-/**
- * When br_netfilter is loaded, bridged packets also traverse the IP rules. That costs 40% of the throughput, and the
- * lab does not need it.
- */
+/** With br_netfilter loaded, bridged packets needlessly traverse the IP rules, which costs 40% of the throughput. */
 const DISABLE_BRIDGE_NETFILTER = 'f=/proc/sys/net/bridge/bridge-nf-call-iptables; [ ! -e $f ] || echo 0 > $f\n';
 
 /**
@@ -66,10 +60,7 @@ export function hostResetPlan(lab: Lab, host: Host): readonly Batch[] {
   ];
 }
 
-/**
- * Creates a host's veth pair. The MAC address is derived from the IP address, so neighbors' ARP entries stay valid
- * across restarts.
- */
+/** Creates a host's veth pair. The MAC address is derived from the IP address, so ARP entries survive restarts. */
 function vethCommand(lab: Lab, host: Host): string {
   const bytes = labHostAddress(lab, host).split('.');
   const mac = ['02', '00', ...bytes.map((byte) => Number(byte).toString(16).padStart(2, '0'))].join(':');
@@ -99,10 +90,7 @@ function hostLinkCommands(lab: Lab, host: Host): string[] {
   ];
 }
 
-/**
- * Masquerades the hosts' outbound traffic behind the machine's address, and forwards published ports from the machine's
- * 127.0.0.1.
- */
+/** Masquerades the hosts' outbound traffic, and forwards published ports from the machine's 127.0.0.1. */
 function natTable(lab: Lab): string {
   return `table ip ${labTable(lab)} {
 ${publishedChains(lab)}  chain source_nat {

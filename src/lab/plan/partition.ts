@@ -17,10 +17,7 @@ export function parseGroups(lab: Lab, words: readonly string[]): readonly (reado
   return groups.map((group) => group.map((name) => findHost(lab, name)));
 }
 
-/**
- * Returns the blocked (sender, receiver) pairs. A one-way partition drops only the traffic from a group to the groups
- * listed after it.
- */
+/** Returns the blocked (sender, receiver) pairs. A one-way partition drops only traffic to later groups. */
 export function blockedPairs(groups: readonly (readonly Host[])[], isOneWay: boolean): (readonly [Host, Host])[] {
   return groups.flatMap((group, at) =>
     groups

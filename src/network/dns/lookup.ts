@@ -31,10 +31,7 @@ export function lookup(recordStore: DnsRecords, networks: readonly Zone[], query
   return name.charCodeAt(name.length - ID_LENGTH - 1) === ID_LENGTH ? nxDomain : undefined;
 }
 
-/**
- * Answers an SRV query such as `_http._tcp.web` with the target of a published port. The first label is the port's name
- * or published number.
- */
+/** Answers an SRV query such as `_http._tcp.web`, whose first label is a port's name or published number. */
 function lookupSrv(recordStore: DnsRecords, networks: readonly Zone[], { name, type }: Query): Answer | undefined {
   const [port = '', protocol = '', ...host] = labelsOf(name);
   const matches = ({ Name, Protocol, PublishedPort }: PublishedPortRecord) =>
@@ -58,10 +55,7 @@ interface Target {
   readonly target: string;
 }
 
-/**
- * Returns the service itself if it has a VIP, or else each task that the name resolves to. Returns `undefined` if the
- * name is not in the zone.
- */
+/** Returns the service if it has a VIP, or else its tasks. Returns `undefined` if the name is not in the zone. */
 function srvTargets(network: Zone, host: string): readonly Target[] | undefined {
   const name = wireName(host);
   const taskTargets = (tasks: Iterable<ZoneTask>): readonly Target[] =>
@@ -83,10 +77,7 @@ function srvData(port: number, target: string): Buffer {
   return Buffer.concat([head, nameData(target)]);
 }
 
-/**
- * Answers a reverse query such as `4.3.2.1.in-addr.arpa`. Queries for addresses in the task's networks are never
- * forwarded.
- */
+/** Answers a reverse query such as `4.3.2.1.in-addr.arpa`. Queries about the task's networks are never forwarded. */
 function lookupPtr(networks: readonly Zone[], { name, type }: Query): Answer | undefined {
   const text = addressFromReverseName(labelsOf(name));
   const address = parsePrefix(`${text}/${text.includes(':') ? 128 : 32}`);

@@ -11,7 +11,6 @@ const HEADER_BYTES = 12;
 const MAX_LABEL_BYTES = 63;
 const MAX_NAME_BYTES = 255;
 
-/** The supported record types. */
 export const types = { A: 1, PTR: 12, AAAA: 28, SRV: 33 } as const;
 const OPT = 41;
 const CLASS_IN = 1;
@@ -19,12 +18,9 @@ const CLASS_IN = 1;
 /** DNS response codes (RCODE). */
 export const codes = { noError: 0, formatError: 1, serverFailure: 2, nxDomain: 3, notImplemented: 4 } as const;
 
-/**
- * The UDP payload limit for clients without EDNS, and the upper limit for all clients, which avoids IP fragmentation.
- */
+/** The UDP payload limit for clients without EDNS, and the limit for all clients, which avoids IP fragmentation. */
 const DEFAULT_UDP_BYTES = 512;
 const MAX_UDP_BYTES = 1_232;
-/** The message size limit over TCP. */
 export const MAX_TCP_BYTES = 0xffff;
 
 /** The TTL is short because tasks are replaced frequently. */
@@ -84,9 +80,7 @@ export function readQuery(message: Buffer): Query | undefined {
 
 export interface ResponseOptions {
   readonly maxBytes: number;
-  /**
-   * A counter that selects the first record. Clients use the first address, so rotating the records spreads the load.
-   */
+  /** A counter that selects the first record. Clients use the first address, so rotation spreads the load. */
   readonly rotation: number;
 }
 
@@ -149,10 +143,7 @@ export function writeErrorResponse(message: Buffer): Buffer | undefined {
   return response;
 }
 
-/**
- * Converts a name to lowercase wire format (length-prefixed labels) without the terminating zero. This form is the
- * lookup key.
- */
+/** Converts a name to its lookup key: lowercase wire format (length-prefixed labels) without the final zero. */
 export function wireName(name: string): string {
   return name
     .split('.')

@@ -10,10 +10,7 @@ export class Quota {
     this.#maxPerOwner = maxPerOwner;
   }
 
-  /**
-   * Acquires one unit and returns a release function that must be called once. Returns `undefined` if a limit is
-   * reached.
-   */
+  /** Acquires one unit and returns a function to call once to release it, or `undefined` if a limit is reached. */
   tryAcquire(owner: string): (() => void) | undefined {
     const used = this.#usedByOwner.get(owner) ?? 0;
     if (this.#total >= this.#maxTotal || used >= this.#maxPerOwner) return undefined;

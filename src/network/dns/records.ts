@@ -14,10 +14,7 @@ import { Zone } from './zone.ts';
 /** A task's endpoints, sorted by interface index. */
 type Endpoints = readonly TaskInNetwork[];
 
-/**
- * The DNS records for a node's tasks. A task can resolve only the services and tasks on the networks that it is
- * attached to.
- */
+/** The DNS records for a node's tasks. A task can resolve only the services and tasks on its own networks. */
 export class DnsRecords {
   readonly #nodeId: NodeId;
   readonly #records = new Map<string, EndpointRecord>();

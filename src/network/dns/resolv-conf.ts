@@ -1,6 +1,5 @@
-import { readFile } from 'node:fs/promises';
+import { readIfExists } from '../../os/index.ts';
 
-/** The address of a DNS server. */
 export interface ServerAddress {
   readonly address: string;
   readonly port: number;
@@ -11,14 +10,9 @@ const PORT = 53;
 /** Resolver libraries also ignore all servers after the first three. */
 const MAX_SERVERS = 3;
 
-/**
- * Returns the host's current DNS servers. The file is read on every call, because systems differ in how they update it.
- */
+/** Returns the host's DNS servers. The file is read on every call, because systems differ in how they update it. */
 export async function hostNameServers(file = FILE): Promise<readonly ServerAddress[]> {
-  const text = await readFile(file, 'utf8').catch((error: unknown) => {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return '';
-    throw error;
-  });
+  const text = (await readIfExists(file)) ?? '';
   return toServerAddresses(text.split('\n').flatMap((line) => /^\s*nameserver\s+(\S+)/.exec(line)?.[1] ?? []));
 }
 

@@ -12,10 +12,7 @@ import type { Zone } from './zone.ts';
 
 /** The timeout for upstream servers. Clients give up after 5 seconds and should receive an error before that. */
 const FORWARD_TIMEOUT_MS = 4_500;
-/**
- * The timeout for a single-label name. It could be a host on the local network, but is more likely a service that does
- * not exist yet.
- */
+/** The timeout for a single-label name, which is more often a service that does not exist yet than a LAN host. */
 const SINGLE_LABEL_TIMEOUT_MS = 300;
 
 /** The zones of a task without networks, which can resolve only external names. */

@@ -28,10 +28,7 @@ export interface DnsServerOptions {
 
 type ClientAddress = Pick<RemoteInfo, 'address' | 'port'>;
 
-/**
- * A forwarded query that is still in flight. It is passed to the next netd on an upgrade, so the format must stay
- * compatible.
- */
+/** An in-flight forwarded query. It is passed to the next netd on an upgrade, so the format must stay compatible. */
 interface PendingQuery extends ClientAddress {
   /** The query, encoded as base64. */
   readonly message: string;

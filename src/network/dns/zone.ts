@@ -143,10 +143,7 @@ export class Zone {
     return this.#byName.get(name);
   }
 
-  /**
-   * Returns the tasks that a name resolves to. The name may be `tasks.SERVICE`, a task name, a standalone container's
-   * name, or a container ID.
-   */
+  /** Resolves `tasks.SERVICE`, a task name, a standalone container's name, or a container ID to tasks. */
   tasks(name: string): readonly ZoneTask[] | undefined {
     if (name.startsWith(TASKS_PREFIX)) {
       const services = this.#byName.get(name.slice(TASKS_PREFIX.length));
@@ -179,10 +176,7 @@ export class Zone {
   }
 }
 
-/**
- * Returns a task's DNS name, or `undefined` if its service record or its standalone container's name has not arrived
- * yet.
- */
+/** Returns a task's DNS name, or `undefined` if its service record or container name has not arrived yet. */
 export function taskDnsName({ record: { ID, Slot, NodeID, Names }, service }: ZoneTask): string | undefined {
   const [ServiceName] = service.record?.Names ?? [];
   return ServiceName === undefined ? Names?.[0] : taskDisplayName({ ID, Slot, NodeID, ServiceName });

@@ -67,10 +67,7 @@ interface ListedChain {
   };
 }
 
-/**
- * Returns other firewalls' filter chains on the input and forward hooks. Any one of them can drop a packet that all the
- * others accept.
- */
+/** Returns other firewalls' input and forward filter chains. Each can drop a packet that all the others accept. */
 export function foreignChains(json: string): readonly string[] {
   return foreignFilterChains(['forward', 'input'], json);
 }
@@ -107,10 +104,7 @@ const syntax: RuleSyntax = {
   neverAccepts: new RegExp(`(?:^| )(?:${DROP}|${NON_TERMINAL}${COMMENT})`),
 };
 
-/**
- * Returns the chain that the last foreign rule jumps to unconditionally, if any. `acceptCommands` needs that chain's
- * listing too.
- */
+/** Returns the chain, if any, that the last foreign rule always jumps to. `acceptCommands` needs its listing too. */
 export function lastJumpTarget(chain: string, listing: string): string | undefined {
   const last = parseRules(listing).findLast((rule) => !isManaged(rule));
   const name = syntax.jump.exec(last?.text ?? '')?.[1];
@@ -148,9 +142,7 @@ export function removeAcceptCommands(chain: string, listing: string): readonly s
 }
 
 const FORWARD_MATCHES = ['iifname', 'oifname'].map((match) => `${match} "${LINK_PREFIX}*"`);
-/**
- * The only host service that tasks need is the DNS server. Ruche's own rules allow only DNS traffic to that address.
- */
+/** Tasks need only the host's DNS server. Ruche's own rules allow only DNS traffic to that address. */
 const DNS_MATCHES = [`iifname "${LINK_PREFIX}*" ip daddr ${NAME_SERVER}`];
 
 interface ListedRule {

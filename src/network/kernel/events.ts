@@ -16,10 +16,7 @@ export interface KernelEvent extends KernelChange {
   readonly namespaceId?: number;
 }
 
-/**
- * Returns the events that leave an item in its planned state. The list is empty if `ip monitor` does not report such
- * items.
- */
+/** Returns the events that leave an item in its planned state, or none if `ip monitor` does not report such items. */
 export function expectedChanges(item: Item): readonly KernelChange[] {
   switch (item.kind) {
     case 'link':

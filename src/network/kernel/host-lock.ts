@@ -2,7 +2,7 @@ import { closeSync, existsSync, openSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { isRetryable, RucheError } from '../../base/index.ts';
-import { replaceFile, tryLock } from '../../os/index.ts';
+import { readIfExists, replaceFile, tryLock } from '../../os/index.ts';
 import { networkError } from '../errors.ts';
 import { isOwnNamespace, LINK_PREFIX } from '../plan/names.ts';
 import type { RunWithInput } from './kernel.ts';
@@ -55,10 +55,7 @@ export class HostLock {
     return markerPath !== undefined && existsSync(markerPath);
   }
 
-  /**
-   * Acquires the lock. Call this before changing anything. Rejects with `host-network-locked` or
-   * `network-setup-failed`.
-   */
+  /** Acquires the lock, which must precede any change. Rejects with `host-network-locked` or `network-setup-failed`. */
   acquire(): Promise<void> {
     this.#acquiring ??= this.#acquire().finally(() => {
       this.#acquiring = undefined;
@@ -105,7 +102,7 @@ export class HostLock {
     if (markerPath === undefined) return;
     if ((await readFile(this.#forwardingPath, 'latin1')).trim() === '0')
       await replaceFile(markerPath, hostLinks().join('\n'));
-    this.isolatedLinks = (await readOrEmpty(markerPath)).split('\n').filter((name) => name !== '');
+    this.isolatedLinks = ((await readIfExists(markerPath)) ?? '').split('\n').filter((name) => name !== '');
   }
 
   /** Releases the lock for the next daemon. */
@@ -123,9 +120,7 @@ export class HostLock {
     await rm(markerPath);
   }
 
-  /**
-   * Docker, virtual machines and labs have nft tables or bridges, and may rely on forwarding that they found enabled.
-   */
+  /** Docker, VMs and labs have nft tables or bridges, and may rely on forwarding that they found enabled. */
   async #othersNeedForwarding(): Promise<boolean> {
     const { run } = this.#options;
     return (
@@ -138,13 +133,4 @@ export class HostLock {
 /** Returns the host's links that have addresses, except for loopback and names that are unsafe to pass to nft. */
 function hostLinks(): readonly string[] {
   return Object.keys(networkInterfaces()).filter((name) => name !== 'lo' && /^[\w.@-]+$/.test(name));
-}
-
-async function readOrEmpty(path: string): Promise<string> {
-  try {
-    return await readFile(path, 'latin1');
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return '';
-    throw error;
-  }
 }

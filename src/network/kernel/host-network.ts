@@ -1,6 +1,7 @@
 import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import type { NodeRange } from '../../model/index.ts';
+import { ifExists } from '../../os/index.ts';
 import { parseRanges } from './ranges.ts';
 
 /**
@@ -17,18 +18,10 @@ export function hostRanges(): readonly NodeRange[] {
   return parseRanges({ addresses, routes4: readHead('/proc/net/route'), routes6: readHead('/proc/net/ipv6_route') });
 }
 
-/**
- * Returns the first complete lines of a file, or an empty string if it does not exist, for example when IPv6 is
- * disabled.
- */
+/** Returns the first complete lines of a file, or an empty string if it does not exist (IPv6 may be disabled). */
 function readHead(path: string): string {
-  let file: number;
-  try {
-    file = openSync(path, 'r');
-  } catch (cause) {
-    if (cause instanceof Error && 'code' in cause && cause.code === 'ENOENT') return '';
-    throw cause;
-  }
+  const file = ifExists(() => openSync(path, 'r'));
+  if (file === undefined) return '';
   try {
     const buffer = Buffer.allocUnsafe(MAX_TABLE_BYTES);
     let length = 0;
@@ -47,12 +40,7 @@ export function mtuAt(address: string): number | undefined {
   const [name] =
     Object.entries(networkInterfaces()).find(([, all = []]) => all.some((entry) => entry.address === address)) ?? [];
   if (name === undefined) return undefined;
-  try {
-    // This is the only way to read the MTU in the current network namespace without starting a process.
-    return Number(readFileSync(`/proc/sys/net/ipv6/conf/${name}/mtu`, 'latin1'));
-  } catch (cause) {
-    // The file does not exist if IPv6 is disabled.
-    if (cause instanceof Error && 'code' in cause && cause.code === 'ENOENT') return undefined;
-    throw cause;
-  }
+  // This is the only way to read the MTU in the current network namespace without starting a process. The file does not
+  // exist if IPv6 is disabled.
+  return ifExists(() => Number(readFileSync(`/proc/sys/net/ipv6/conf/${name}/mtu`, 'latin1')));
 }

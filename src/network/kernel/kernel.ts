@@ -48,9 +48,7 @@ export class NetworkKernel {
   #excluded: ReadonlySet<string> = new Set();
   /** The last error, if any, before a task's namespace was excluded. */
   exclusionCause: unknown;
-  /**
-   * The last applied rules and their nft listing, by family and namespace. The listing is filled in by the next read.
-   */
+  /** The last applied rules and their nft listing, by family and namespace. The next read fills in the listing. */
   readonly #rules = new Map<string, { readonly rules: RuleSet; listing?: string }>();
 
   constructor(options: KernelOptions) {
@@ -122,10 +120,7 @@ export class NetworkKernel {
     return (await this.#options.list()).some(this.#options.isSandbox);
   }
 
-  /**
-   * Marks these namespaces (by default, all) as possibly changed by another process, so that the next `reconcile` reads
-   * them.
-   */
+  /** Makes the next `reconcile` read these namespaces (by default, all), which another process may have changed. */
   invalidate(namespaces?: readonly string[]): void {
     if (namespaces === undefined) this.#invalidated = 'all';
     else if (this.#invalidated !== 'all') this.#invalidated = new Set([...this.#invalidated, ...namespaces]);
@@ -140,10 +135,7 @@ export class NetworkKernel {
     this.#applied = applied;
   }
 
-  /**
-   * Returns the actual state. Invalidated namespaces are read from the kernel, and the others are taken from the last
-   * applied plan.
-   */
+  /** Returns the actual state: invalidated namespaces from the kernel, and the others from the last applied plan. */
   async #observe(
     plan: NodePlan,
     applied: NodePlan | undefined,
@@ -157,10 +149,7 @@ export class NetworkKernel {
     return { state: new Map([...without(cached, unreadable), ...state]), unreadable };
   }
 
-  /**
-   * Reads the planned namespaces and all other sandboxes from the kernel. `only` restricts the read to those
-   * namespaces.
-   */
+  /** Reads the planned namespaces and all other sandboxes from the kernel, or just those that are in `only`. */
   async read(plan: NodePlan, only?: ReadonlySet<string>): Promise<ObservedState> {
     const { list, isSandbox } = this.#options;
     const existing = (await list()).filter((name) => plan.has(name) || isSandbox(name));
@@ -235,9 +224,7 @@ export class NetworkKernel {
     if (failures.length > 0) throw failures[0];
   }
 
-  /**
-   * Stops after the first stage that has a failure. With `isForced`, continues with the remaining commands and stages.
-   */
+  /** Stops after the first stage that has a failure. With `isForced`, runs all commands and stages regardless. */
   async #run(
     stages: readonly (readonly Batch[])[],
     isForced: boolean,
@@ -291,10 +278,7 @@ function without(items: NodeState, namespaces: ReadonlySet<string>): NodeState {
   return namespaces.size === 0 ? items : new Map([...items].filter(([name]) => !namespaces.has(name)));
 }
 
-/**
- * Returns what remains of the applied plan. Removing a namespace removes all links into it, and a new namespace is
- * empty.
- */
+/** Returns what remains of the applied plan. Links vanish with their namespace, and a new namespace is empty. */
 function remainingState(applied: NodePlan, plan: NodePlan, existing: ReadonlySet<string>): NodeState {
   const isRemaining = (link: Link) =>
     linkedNamespaces(link).every((namespace) => applied.has(namespace) && existing.has(namespace));
@@ -312,9 +296,7 @@ function newNamespaces(applied: NodePlan, plan: NodePlan, existing: ReadonlySet<
   return new Set([...plan].flatMap(([name, items]) => (isNew(name) || items.some(linksToNew) ? name : [])));
 }
 
-/**
- * Returns the command line that reads a batch from stdin. With `isForced`, the command continues after a line fails.
- */
+/** Returns the command line that reads a batch from stdin. With `isForced`, it continues after a line fails. */
 export function commandLine({ program, namespace }: Omit<Batch, 'text'>, isForced = false): readonly string[] {
   const inside = namespace === undefined ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
   switch (program) {

@@ -1,10 +1,9 @@
 import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { messageOf } from '../../base/index.ts';
+import { errorCode } from '../../os/index.ts';
 import { networkError } from '../errors.ts';
 
-/**
- * The directory in which `ip netns` keeps named namespaces. It is a shared mount, so a removal propagates to every
- * mount namespace.
- */
+/** The directory of `ip netns`. It is a shared mount, so a removal propagates to every mount namespace. */
 const NAMESPACE_DIRECTORY = '/run/netns';
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$/;
 
@@ -20,10 +19,6 @@ interface Call {
   readonly signal: AbortSignal;
 }
 
-function errorCode(cause: unknown): unknown {
-  return cause instanceof Error && 'code' in cause ? cause.code : undefined;
-}
-
 async function exists(path: string): Promise<boolean> {
   try {
     await stat(path);
@@ -34,9 +29,7 @@ async function exists(path: string): Promise<boolean> {
   }
 }
 
-/**
- * Creates and removes named network namespaces that are compatible with `ip netns`. Each has its loopback interface up.
- */
+/** Creates and removes named network namespaces that are compatible with `ip netns` and have loopback up. */
 export class NetworkNamespaces {
   readonly #run: RunCommand;
   readonly #directory: string;
@@ -124,7 +117,7 @@ export class NetworkNamespaces {
       reason = stderr.trim();
     } catch (failure) {
       cause = failure;
-      reason = failure instanceof Error ? failure.message : String(failure);
+      reason = messageOf(failure);
     }
     throw networkError('network-namespace-failed', { name, reason, cause });
   }

@@ -1,9 +1,6 @@
 import { SIGNATURE, tableName } from '../plan/rules.ts';
 
-/**
- * Constants from linux/netlink.h and linux/netfilter, for monitoring nftables in all namespaces that have an ID on the
- * host.
- */
+/** Constants from linux/netlink.h and linux/netfilter. */
 const [NETLINK, RAW, NETFILTER, OPTIONS] = [16, 3, 12, 270];
 const SUBSYSTEM = 10;
 const [NEW_CHAIN, NEW_GENERATION] = [3, 15].map((message) => (SUBSYSTEM << 8) | message);

@@ -5,10 +5,7 @@ import { LINK_PREFIX } from '../plan/names.ts';
 /** The maximum number of ranges that a node reports. The narrowest ranges are dropped first. */
 export const MAX_RANGES = 128;
 
-/**
- * Routes with a shorter prefix are treated as default routes. VPNs split the default route into two or four such
- * routes.
- */
+/** Routes with a shorter prefix count as default routes, which VPNs split into two or four parts. */
 const MIN_PREFIX_LENGTH = 3;
 
 /** Ranges that every host has and that a cluster would never choose for a network. */
@@ -63,7 +60,6 @@ function lines(text: string): readonly string[] {
   return text.split('\n').filter((line) => line !== '');
 }
 
-/** Whether the link is the loopback interface or one of Ruche's. */
 function isLoopbackOrManaged(link: string): boolean {
   return link === 'lo' || link.startsWith(LINK_PREFIX);
 }

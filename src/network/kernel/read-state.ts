@@ -97,10 +97,7 @@ export interface ParseStateOptions {
   readonly knownRules: (family: TableFamily, listing: string) => RuleSet | undefined;
 }
 
-/**
- * Parses the state of a namespace, omitting objects that the kernel creates automatically. Throws if the output is
- * malformed.
- */
+/** Parses a namespace's state, omitting objects that the kernel creates itself. Throws on malformed output. */
 export function parseState({ text, planned, isManaged, knownRules }: ParseStateOptions): readonly Item[] {
   const [devices = '', routes4 = '', neighbors = '', routes6 = '', ...rest] = text.split('\n');
   const [forwarding = '', values = '', ...tables] = rest;
@@ -136,12 +133,10 @@ function withoutMeters(listing: string): string {
   );
 }
 
-/** Returns the sysctls among these items. */
 export function sysctlItems(planned: readonly Item[]): readonly Sysctl[] {
   return planned.filter((item) => item.kind === 'setting');
 }
 
-/** Returns the WireGuard links among these items. */
 export function tunnelLinks(planned: readonly Item[]): readonly Wireguard[] {
   return planned.filter((item) => item.kind === 'link').filter((link) => link.type === 'wireguard');
 }
@@ -171,10 +166,7 @@ function parseLink(
   }
 }
 
-/**
- * Parses a tunnel's peers. WireGuard updates a peer's endpoint when the peer roams, so the planned endpoint is used
- * instead of the current one.
- */
+/** Parses a tunnel's peers. The planned endpoints are used, because WireGuard updates them when peers roam. */
 function parsePeers(device: string, line: string, planned: readonly Item[]): readonly Item[] {
   const endpoints = new Map(
     planned.flatMap((item) =>

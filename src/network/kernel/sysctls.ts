@@ -1,11 +1,9 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs';
+import { ifExists } from '../../os/index.ts';
 import { HOST_NAMESPACE } from '../plan/names.ts';
 import type { Follow } from './watch.ts';
 
-/**
- * An open file under /proc/sys/net. It stays bound to the namespace in which it was opened, but does not keep that
- * namespace alive.
- */
+/** An open file under /proc/sys/net. It stays bound to its original namespace but does not keep it alive. */
 export interface OpenSysctl {
   /** Returns `undefined` if the device or namespace has been removed. Throws on other errors. */
   read(): string | undefined;
@@ -14,9 +12,7 @@ export interface OpenSysctl {
 
 /** Access to the sysctls of any namespace. Names are paths relative to /proc/sys/net. */
 export interface Sysctls {
-  /**
-   * Whether a directory such as `bridge` currently exists. Some directories appear only when a kernel module is loaded.
-   */
+  /** Whether a directory such as `bridge` exists. Some directories appear only when a kernel module is loaded. */
   has(directory: string): boolean;
   /** Opens the sysctls that exist. Rejects if the namespace does not exist. */
   open(namespace: string, names: readonly string[]): Promise<ReadonlyMap<string, OpenSysctl>>;
@@ -40,7 +36,7 @@ export function kernelSysctls(follow: Follow): Sysctls {
           const chunk = names.slice(index, index + DESCRIPTORS.length);
           await withProcess(follow, openSysctlsCommand(namespace, chunk), (pid) => {
             for (const [index, name] of chunk.entries()) {
-              const descriptor = ignoreMissing(() => openSync(`/proc/${pid}/fd/${DESCRIPTORS[index]}`, 'r'));
+              const descriptor = ifExists(() => openSync(`/proc/${pid}/fd/${DESCRIPTORS[index]}`, 'r'));
               if (descriptor !== undefined) opened.set(name, sysctlFromDescriptor(descriptor));
             }
           });
@@ -80,18 +76,9 @@ const readBuffer = Buffer.alloc(16);
 function sysctlFromDescriptor(descriptor: number): OpenSysctl {
   return {
     read: () =>
-      ignoreMissing(() =>
+      ifExists(() =>
         readBuffer.toString('latin1', 0, readSync(descriptor, readBuffer, 0, readBuffer.length, 0)).trim(),
       ),
     close: () => closeSync(descriptor),
   };
-}
-
-function ignoreMissing<T>(use: () => T): T | undefined {
-  try {
-    return use();
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-    throw error;
-  }
 }

@@ -17,10 +17,7 @@ export type Follow = (
   handlers: { readonly data: (chunk: Buffer) => void; readonly end: (reason: string) => void },
 ) => Cancel;
 
-/**
- * The delay between the first sign of drift and the report. Manual changes and Ruche's own changes both take several
- * steps.
- */
+/** The delay between the first sign of drift and the report. Both manual and Ruche's changes take several steps. */
 const SETTLE_MS = 250;
 /** The minimum time between two reports, so that a process that keeps undoing the plan cannot saturate a CPU. */
 const MIN_REPORT_INTERVAL_MS = 1_000;
@@ -55,10 +52,7 @@ export class KernelWatch {
   #namespaces: ReadonlyMap<number, string> = new Map();
   /** The subjects that differ from the plan, by namespace. */
   readonly #drifted = new Map<string, Set<string>>();
-  /**
-   * Set when nft rules were changed in an unknown namespace. The shared namespaces are checked first, and then all
-   * namespaces.
-   */
+  /** Set when nft rules changed in an unknown namespace. The shared namespaces are checked first, and then all. */
   #lostRules: 'shared' | 'everywhere' | undefined;
   #isChanging = false;
   readonly #monitors = new Map<readonly string[], Cancel>();

@@ -28,9 +28,7 @@ export interface UpdateRecords {
 export interface BindPorts {
   readonly kind: 'bind-ports';
   readonly ports: readonly string[];
-  /**
-   * The host addresses or subnets on which the ports are published, in addition to loopback. Empty means all addresses.
-   */
+  /** The host addresses or subnets on which the ports are published, besides loopback. Empty means all addresses. */
   readonly addresses: readonly string[];
   /** Absent if the kernel forwards the ports. */
   readonly relay?: RelayConfig | undefined;
@@ -53,9 +51,7 @@ export type NetdReply =
   | { readonly kind: 'done'; readonly error?: string; readonly portsInUse?: readonly string[] }
   | { readonly kind: 'log'; readonly fields: Readonly<Record<string, unknown>>; readonly message: string };
 
-/**
- * Wraps a socket in a channel of JSON lines. Messages are not validated, because both ends are trusted local processes.
- */
+/** Wraps a socket in a channel of JSON lines. Messages are not validated, because both ends are trusted. */
 export function socketChannel<Out, In>(socket: Socket): Channel<Out, In> {
   return {
     post: (message) => void socket.write(`${JSON.stringify(message)}\n`),

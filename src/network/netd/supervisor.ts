@@ -82,10 +82,7 @@ export class NetdSupervisor {
     }
   }
 
-  /**
-   * Like `configure`, but does not start the DNS server, whose address may not exist yet. Returns the ports that other
-   * processes are using.
-   */
+  /** Like `configure`, but does not start DNS, whose address may not exist yet. Returns the ports that are in use. */
   bindPorts(config: NetdConfig): Promise<readonly string[]> {
     this.#config = config;
     return this.#mutex.run(async () => (await this.#sendConfig())?.portsInUse ?? []);
@@ -148,10 +145,7 @@ export class NetdSupervisor {
     return found;
   }
 
-  /**
-   * Connects to the netd of an earlier daemon and upgrades it if necessary. Returns `undefined` if there is no usable
-   * netd.
-   */
+  /** Connects to an earlier daemon's netd and upgrades it if necessary. Returns `undefined` if none is usable. */
   async #connectToExisting(): Promise<NetdConnection | undefined> {
     try {
       const existing = await this.#open();
@@ -210,7 +204,7 @@ export class NetdSupervisor {
   }
 }
 
-/** Kills every netd for the socket `path`, even one that hangs or whose socket was removed. Resolves when its ports are free. */
+/** Kills every netd for `path`, even one that hangs or has lost its socket. Resolves when its ports are free. */
 async function killNetd(path: string, clock: Clock): Promise<void> {
   for (let polls = 0; ; polls++) {
     const pids = await findHelperProcesses('netd', path);

@@ -11,26 +11,13 @@ import { NAME_SERVER } from './uplink.ts';
 export function bridgeFilterRules({ tasks, remote, published }: DesiredNetwork): RuleSet {
   const isIsolated = published !== undefined;
   const nodes = remote.filter(({ gateway }) => gateway === undefined).flatMap(({ addresses }) => addresses);
+  const ports = tasks.map(({ id }) => `"${bridgePortName(id)}" : goto ${taskChainName(id)}`);
+  const sets = new Map([['tasks', preallocated({ kind: 'map', type: 'ifname : verdict', elements: ports })]]);
+  if (isIsolated)
+    sets.set('nodes', { kind: 'set', type: 'ipv4_addr', elements: nodes.filter(isIpv4).map(stripPrefixLength) });
   return {
     family: 'bridge',
-    sets: new Map([
-      [
-        'tasks',
-        preallocated({
-          kind: 'map',
-          type: 'ifname : verdict',
-          elements: tasks.map(({ id }) => `"${bridgePortName(id)}" : goto ${taskChainName(id)}`),
-        }),
-      ],
-      ...(isIsolated
-        ? [
-            [
-              'nodes',
-              { kind: 'set', type: 'ipv4_addr', elements: nodes.filter(isIpv4).map(stripPrefixLength) },
-            ] as const,
-          ]
-        : []),
-    ]),
+    sets,
     chains: new Map([
       [
         'from_tasks',

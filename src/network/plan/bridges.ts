@@ -31,10 +31,7 @@ export interface BridgeLease {
   readonly mtu: number;
   /** Each task has one address from each pool. */
   readonly tasks: Readonly<Record<TaskId, readonly string[]>>;
-  /**
-   * The last address allocated from each pool. Allocation continues after it, so that a released address is reused
-   * last.
-   */
+  /** The last address allocated from each pool. Allocation continues after it, to delay the reuse of addresses. */
   readonly last: readonly string[];
 }
 

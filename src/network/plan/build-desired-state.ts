@@ -42,7 +42,6 @@ export interface LocalNode {
 /** The namespace and interface of a container's endpoint. */
 export type ContainerInterface = Pick<LocalTask, 'namespace' | 'interface' | 'otherNameServers'>;
 
-/** The records of one network, grouped by kind. */
 interface GroupedRecords {
   network: NetworkRecord | undefined;
   readonly nodes: NodeInNetwork[];
@@ -50,7 +49,6 @@ interface GroupedRecords {
   readonly services: ServiceInNetwork[];
 }
 
-/** Returns the name of a task's network namespace. */
 export function taskNamespace(owner: string, taskId: string): string {
   return `${owner}-${taskId}`;
 }
@@ -91,10 +89,7 @@ function containerInterface(
   return containers?.get(stripPrefixLength(first)) ?? { namespace: taskNamespace(owner, ID), interface: Interface };
 }
 
-/**
- * Builds a node's desired state from the managers' records and its local allocations. The cost is linear in the number
- * of records.
- */
+/** Builds a node's desired state from the managers' records and its local allocations, in linear time. */
 export function buildDesiredState(
   records: Iterable<EndpointRecord>,
   self: LocalNode,

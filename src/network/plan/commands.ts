@@ -172,10 +172,7 @@ function routeTarget({ to, family }: Route): string {
   return to === 'default' && family === 6 ? '::/0' : to;
 }
 
-/**
- * Returns the commands for both FDB entries. The VXLAN device's entry selects the node, and the bridge's entry selects
- * the VXLAN device.
- */
+/** Returns the commands for both FDB entries. The bridge's selects the VXLAN device, and the device's the node. */
 function fdbCommands(
   { mac, device, node, only }: Forwarding,
   verb: string,

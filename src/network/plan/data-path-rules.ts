@@ -14,7 +14,7 @@ type DataPath = Pick<DesiredNetworks, 'dataPath' | 'members' | 'hasFirewall'>;
 
 /** The host rules that protect the data path. */
 export interface DataPathRules {
-  /** The rules for the raw prerouting chain and, below, the raw output chain. */
+  /** The rules for the raw prerouting chain and the raw output chain. */
   readonly prerouting: readonly string[];
   readonly output: readonly string[];
   readonly chains: ReadonlyArray<readonly [string, readonly string[]]>;

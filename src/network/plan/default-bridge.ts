@@ -4,10 +4,7 @@ import type { Item } from './items.ts';
 import { defaultBridgeLinkName, singleAddressItem, subnetContains } from './names.ts';
 import { defaultUplinkAddresses, NAME_SERVER, pointToPointItems, routeLocalnetItem, UPLINK_MTU } from './uplink.ts';
 
-/**
- * The subnet for tasks without networks. It is link-local, so routers do not forward it and it cannot conflict with
- * other networks.
- */
+/** The subnet for tasks without networks. It is link-local, so it is not routed and conflicts with no other network. */
 export const DEFAULT_BRIDGE_SUBNET = '169.254.0.0/17';
 /** The number of allocatable addresses. Indexes start at 0. */
 export const DEFAULT_BRIDGE_SIZE = 2 ** 15 - 2;
@@ -25,9 +22,9 @@ export function recoverDefaultBridgeAddresses(
   const byDevice = new Map(tasks.map((id) => [defaultBridgeLinkName(id), id]));
   return new Map(
     host.flatMap((item) => {
-      const id =
-        item.kind === 'route' && subnetContains(DEFAULT_BRIDGE_SUBNET, item.to) ? byDevice.get(item.device) : undefined;
-      return id === undefined || item.kind !== 'route' ? [] : [[id, item.to]];
+      if (item.kind !== 'route' || !subnetContains(DEFAULT_BRIDGE_SUBNET, item.to)) return [];
+      const id = byDevice.get(item.device);
+      return id === undefined ? [] : [[id, item.to]];
     }),
   );
 }

@@ -129,10 +129,7 @@ export interface LocalTask {
   readonly hasDefaultRoute: boolean;
   /** Whether the task has no default route and reaches the DNS server through this network. */
   readonly hasDnsRoute: boolean;
-  /**
-   * For a container that was created before it joined a Ruche network: the DNS servers that it queries instead of the
-   * node.
-   */
+  /** The DNS servers that a container queries instead of the node, if it was created before it joined the network. */
   readonly otherNameServers?: readonly string[];
 }
 
@@ -157,9 +154,7 @@ export interface PublishedPort extends BackendPool {
   readonly protocol: Protocol;
   readonly published: number;
   readonly target: number;
-  /**
-   * Whether tasks see the client's address. Otherwise they see the address of the node that received the connection.
-   */
+  /** Whether tasks see the client's address instead of the address of the node that received the connection. */
   readonly preservesClientIp: boolean;
 }
 

@@ -15,10 +15,7 @@ import { HOST_NAMESPACE } from './names.ts';
 import type { NodePlan } from './plan.ts';
 import { ruleLines } from './rules.ts';
 
-/**
- * The actual state of the objects that Ruche manages, in the same form as a plan. A namespace that does not exist has
- * no key.
- */
+/** The actual state of Ruche's objects, in the same form as a plan. A namespace that does not exist has no key. */
 export type NodeState = ReadonlyMap<string, readonly Item[]>;
 
 /** The changes to apply in one namespace. */
@@ -55,6 +52,7 @@ export function diffPlan(
   const missing = missingSandboxes(plan, state, isSandbox);
   const changes = diffNamespaces(plan, state, isSandbox);
   const late = lateEnds(changes);
+  const deleteLink = (name: string) => `link delete ${name}`;
   const batchFor = (program: Batch['program']) => (change: Changes) =>
     batch(
       program,
@@ -66,13 +64,7 @@ export function diffPlan(
       ...removed.map((name) => `netns delete ${name}`),
       ...missing.map((name) => `netns add ${name}`),
     ]),
-    changes.flatMap((change) =>
-      batch(
-        'ip',
-        change.namespace,
-        change.removedLinks.map((name) => `link delete ${name}`),
-      ),
-    ),
+    changes.flatMap(({ namespace, removedLinks }) => batch('ip', namespace, removedLinks.map(deleteLink))),
     createLinkBatches(changes),
     // The host's rules restrict who may send packets, so they must be in place as soon as the links are.
     changes.flatMap((change) => [
@@ -95,10 +87,7 @@ export function diffPlan(
   ].filter((stage) => stage.length > 0);
 }
 
-/**
- * Returns the task namespaces that differ from the plan. A container with CAP_NET_ADMIN may have made a conflicting
- * change.
- */
+/** Returns the task namespaces that differ from the plan, possibly because a container used CAP_NET_ADMIN. */
 export function unconvergedTaskNamespaces(
   plan: NodePlan,
   state: NodeState,
@@ -154,15 +143,10 @@ function createLinkBatches(changes: readonly Changes[]): readonly Batch[] {
       })),
     ),
   );
-  return [...Map.groupBy(all, ({ program, createdIn }) => `${program} ${createdIn}`).values()].flatMap((group) =>
-    group[0] === undefined
-      ? []
-      : batch(
-          group[0].program,
-          group[0].createdIn,
-          group.map(({ line }) => line),
-        ),
-  );
+  return [...Map.groupBy(all, ({ program, createdIn }) => `${program} ${createdIn}`).values()].flatMap((group) => {
+    const lines = group.map(({ line }) => line);
+    return group[0] === undefined ? [] : batch(group[0].program, group[0].createdIn, lines);
+  });
 }
 
 /**

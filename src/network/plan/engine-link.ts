@@ -5,10 +5,7 @@ import { HOST_NAMESPACE, sandboxName, stripPrefixLength } from './names.ts';
 import { ruleLines } from './rules.ts';
 import { portItem, taskItems } from './sandbox.ts';
 
-/**
- * A task's link for an engine that creates container namespaces itself. The gateway and routes come from the task's
- * plan.
- */
+/** A task's link for an engine that creates container namespaces itself. The routes come from the task's plan. */
 export interface EngineLink {
   /** The stages that create the link, with the task's end in the host namespace. */
   readonly stages: readonly (readonly Batch[])[];
@@ -21,10 +18,7 @@ interface TaskEndpoint {
   readonly task: LocalTask;
 }
 
-/**
- * Returns the link for the task with this address, or `undefined` if there is no such task. `device` names the task's
- * end.
- */
+/** Returns the link for the task with this address, if there is one. `device` names the task's end. */
 export function engineLink(desired: DesiredNetworks, address: string, device: string): EngineLink | undefined {
   const found = find(desired, address);
   if (found === undefined) return undefined;

@@ -20,16 +20,10 @@ const DROP_BETWEEN_ISOLATED_LINKS = 'iifname @isolated_links oifname @isolated_l
  * Returns the rules for the host namespace. They accept VXLAN packets only from cluster nodes, masquerade outbound
  * traffic, and allow inbound connections only through published ports.
  */
-export function hostRules({
-  dataPath,
-  members,
-  networks,
-  hostPorts,
-  publishAddresses = [],
-  isolatedLinks = [],
-  hasFirewall = false,
-}: DesiredNetworks): RuleSet {
-  const { prerouting, output, chains } = dataPathRules({ dataPath, members, hasFirewall });
+export function hostRules(desired: DesiredNetworks): RuleSet {
+  const { dataPath, members, networks, hostPorts, publishAddresses = [], isolatedLinks = [] } = desired;
+  const members6 = members.filter((address) => !isIpv4(address));
+  const { prerouting, output, chains } = dataPathRules(desired);
   const external = networks.filter(({ isInternal, nodeAddresses }) => !isInternal && nodeAddresses.length > 0);
   const subnets = [DEFAULT_BRIDGE_SUBNET, ...external.flatMap((network) => network.subnets).filter(isIpv4)];
   const encrypted = networks.filter(isEncrypted).flatMap((network) => network.subnets);
@@ -42,15 +36,7 @@ export function hostRules({
     family: 'inet',
     sets: new Map([
       ['members4', preallocated(set('ipv4_addr', members.filter(isIpv4)))],
-      [
-        'members6',
-        preallocated(
-          set(
-            'ipv6_addr',
-            members.filter((address) => !isIpv4(address)),
-          ),
-        ),
-      ],
+      ['members6', preallocated(set('ipv6_addr', members6))],
       ['subnets', set('ipv4_addr; flags interval', subnets)],
       ['encrypted', set('ipv4_addr; flags interval', encrypted.filter(isIpv4))],
       ['isolated_links', linkSet(isolatedLinks)],
@@ -85,7 +71,7 @@ export function hostRules({
           : [`iifname "${LINK_PREFIX}*" oifname != "${LINK_PREFIX}*" ip daddr @encrypted drop`],
       ],
       ['source_nat', ['type nat hook postrouting priority srcnat;', ...sourceNatRules(mesh)]],
-      // Every packet on the host traverses `prerouting` and `output`. Unrelated traffic costs only two comparisons.
+      // Every packet on the host traverses `raw_prerouting` and `raw_output`. Unrelated traffic costs two comparisons.
       [
         'raw_prerouting',
         ['type filter hook prerouting priority raw;', `iifname "${LINK_PREFIX}*" jump from_networks`, ...prerouting],

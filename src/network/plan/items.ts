@@ -96,7 +96,6 @@ export interface Rules {
   readonly rules: RuleSet | undefined;
 }
 
-/** A WireGuard peer. */
 export interface Peer {
   readonly kind: 'peer';
   readonly device: string;
@@ -129,10 +128,7 @@ export function keyOf(item: Item): string {
   }
 }
 
-/**
- * Returns a comparable description of an item. It includes only what can be read from the kernel, so it omits a link's
- * veth peer.
- */
+/** Returns a comparable description of an item. It omits a link's veth peer, which cannot be read from the kernel. */
 export function textOf(item: Item): string {
   switch (item.kind) {
     case 'link':
@@ -165,9 +161,7 @@ function linkText(link: Link): string {
   return parts.join(' ');
 }
 
-/**
- * Returns the device whose removal also removes the item, or `undefined` if the item belongs to the whole namespace.
- */
+/** Returns the device whose removal also removes the item, or `undefined` if the item belongs to the namespace. */
 export function deviceOf(item: Item): string | undefined {
   switch (item.kind) {
     case 'link':

@@ -67,10 +67,7 @@ const toServices = FAMILIES.map(
   ({ family, name }) => `meta l4proto { tcp, udp, sctp } ${name} daddr vmap @services${family}`,
 );
 
-/**
- * Builds a rule set with one chain per service and address family, the VIP maps that select them, and the given base
- * chains.
- */
+/** Builds a rule set with the base chains, one chain per service and address family, and the VIP maps. */
 function loadBalancerRules(
   networks: readonly DesiredNetwork[],
   baseChains: ReadonlyArray<readonly [string, readonly string[]]>,
@@ -98,9 +95,7 @@ function serviceChainName({ id }: DesiredNetwork, service: DesiredService, famil
   return `to_${id}_${service.id}_${family}`;
 }
 
-/**
- * Without backends, the packet reaches the VIP itself. Nothing listens there, so the client is rejected immediately.
- */
+/** Without backends, the packet reaches the VIP itself, where nothing listens, so the client is rejected. */
 function dnatRules(service: DesiredService, family: 4 | 6, name: string): readonly string[] {
   const target = backendExpression(service, family);
   return target === undefined ? [] : [`dnat ${name} to ${target}`];

@@ -46,23 +46,13 @@ export function meshRules(network: DesiredNetwork): readonly RuleSet[] {
   const nodes = network.remote.filter(({ gateway }) => gateway === undefined).map(({ addresses }) => addresses);
   const map = (type: string, elements: readonly string[]): NftSet => ({ kind: 'map', type, elements });
   const address = stripPrefixLength(nodeAddresses.find(isIpv4) ?? '');
+  const marks = nodes.map((node) => `${deriveMac(node)} : ${hex(nodeMark(node))}`);
+  const ports = published.map((port) => `${port.protocol} . ${port.published} : goto ${portChainName(port)}`);
   const packets: RuleSet = {
     family: 'inet',
     sets: new Map([
-      [
-        'nodes',
-        map(
-          'ether_addr : mark',
-          nodes.map((node) => `${deriveMac(node)} : ${hex(nodeMark(node))}`),
-        ),
-      ],
-      [
-        'published',
-        map(
-          'inet_proto . inet_service : verdict',
-          published.map((port) => `${port.protocol} . ${port.published} : goto ${portChainName(port)}`),
-        ),
-      ],
+      ['nodes', map('ether_addr : mark', marks)],
+      ['published', map('inet_proto . inet_service : verdict', ports)],
     ]),
     chains: new Map([
       [

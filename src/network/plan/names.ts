@@ -16,15 +16,11 @@ export const PORT_PREFIX = 't';
 /** The kernel limits link names to 15 characters. */
 const LINK_NAME_LENGTH = 15;
 
-/** Returns the name of a network's sandbox namespace. */
 export function sandboxName(owner: string, network: NetworkId): string {
   return `${owner}-net-${network}`;
 }
 
-/**
- * Whether a namespace belongs to this daemon. A prefix test is not enough, because another daemon's name may start with
- * this one's.
- */
+/** Whether a namespace belongs to this daemon. Another daemon's name may start with this one's. */
 export function isOwnNamespace(owner: string, namespace: string): boolean {
   return namespace.replace(/(-net)?-[^-]+$/, '') === owner;
 }
@@ -62,12 +58,10 @@ export function singleAddressItem(device: string, address: string): Address {
   return { kind: 'address', device, address: `${stripPrefixLength(address)}/${isIpv4(address) ? 32 : 128}` };
 }
 
-/** Whether a subnet contains an address. */
 export function subnetContains(subnet: string, address: string): boolean {
   return rangesOverlap(subnet, `${stripPrefixLength(address)}/${isIpv4(address) ? 32 : 128}`);
 }
 
-/** Whether two CIDR ranges overlap. */
 export function rangesOverlap(one: string, other: string): boolean {
   const [first, second] = [parsePrefix(one), parsePrefix(other)];
   return first !== undefined && second !== undefined && overlaps(first, second);

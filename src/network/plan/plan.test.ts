@@ -15,32 +15,58 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "setting ipv4/ip_forward = 1",
         "table inet ruche_networks {
       set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
-      set isolated_links { type ifname; }
       set encrypted { type ipv4_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : verdict; }
+      set isolated_links { type ifname; }
       set members4 { type ipv4_addr; size 256; elements = { 192.0.2.1, 192.0.2.2 }; }
       set members6 { type ipv6_addr; size 256; }
       set published { type inet_proto . inet_service; }
       set relayed { type inet_proto . inet_service; }
       set subnets { type ipv4_addr; flags interval; elements = { 10.0.1.0/24, 169.254.0.0/17 }; }
-      chain dns_responses {
-        udp sport 10053 udp sport set 53 notrack
-        tcp sport 10053 tcp sport set 53 notrack
-      }
-      chain raw_prerouting {
-        type filter hook prerouting priority raw;
-        iifname "ruche.*" jump from_networks
-        meta l4proto udp goto udp_prerouting
-      }
       chain container_egress {
         type nat hook postrouting priority srcnat - 1;
         meta l4proto udp iifname "ruche.*" oifname != "ruche.*" ip saddr != @members4 jump remap_source_port
         meta l4proto udp iifname "docker0" oifname != "ruche.*" ip saddr != @members4 jump remap_source_port
         meta l4proto udp iifname "br-*" oifname != "ruche.*" ip saddr != @members4 jump remap_source_port
       }
-      chain udp_prerouting {
-        udp dport 4789 goto from_nodes
-        udp sport 4789 jump drop_spoofed
+      chain data_path_forward {
+        ip daddr @members4 jump forward_to_nodes
+        iifname "ruche.*" ct state new drop
+      }
+      chain data_path_input {
+        type nat hook input priority 100;
+        udp dport 4789 jump from_nodes
+        udp dport 4789 drop
+      }
+      chain dns_queries {
+        udp dport 53 udp dport set 10053 notrack
+        tcp dport 53 tcp dport set 10053 notrack
+      }
+      chain dns_responses {
+        udp sport 10053 udp sport set 53 notrack
+        tcp sport 10053 tcp sport set 53 notrack
+      }
+      chain drop_spoofed {
+        iifname "docker0" fib saddr . iif oif missing drop
+        iifname "br-*" fib saddr . iif oif missing drop
+      }
+      chain drop_unencrypted {
+      }
+      chain forward_filter {
+        type filter hook forward priority filter - 1;
+        jump drop_unencrypted
+        udp dport 4789 jump data_path_forward
+        ct state established accept
+        iifname @isolated_links oifname @isolated_links drop
+        ct status dnat accept
+        oifname "ruche.*" ct state new,invalid,untracked drop
+        iifname "ruche.*" ct state invalid drop
+      }
+      chain forward_to_nodes {
+        iifname "ruche.*" drop
+        jump drop_spoofed
+        iifname "docker0" ip saddr != @members4 fib daddr . iif oif missing drop
+        iifname "br-*" ip saddr != @members4 fib daddr . iif oif missing drop
       }
       chain from_default_bridge {
         meta nfproto ipv6 drop
@@ -58,35 +84,9 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         ip daddr 192.0.2.1 ip saddr @members4 notrack accept
         fib daddr type { local, broadcast, multicast, anycast } drop
       }
-      chain remap_source_port {
-        meta l4proto udp ip daddr @members4 masquerade to :49408-65535
-        meta l4proto udp udp sport 4789-4791 masquerade to :49408-65535
-      }
-      chain raw_output {
-        type filter hook output priority raw;
-        udp dport 4789 ip saddr 192.0.2.1 notrack accept
-        ip saddr 169.254.255.53 goto dns_responses
-      }
-      chain data_path_input {
-        type nat hook input priority 100;
-        udp dport 4789 jump from_nodes
-        udp dport 4789 drop
-      }
-      chain drop_unencrypted {
-      }
-      chain drop_spoofed {
-        iifname "docker0" fib saddr . iif oif missing drop
-        iifname "br-*" fib saddr . iif oif missing drop
-      }
-      chain data_path_forward {
-        ip daddr @members4 jump forward_to_nodes
-        iifname "ruche.*" ct state new drop
-      }
-      chain forward_to_nodes {
-        iifname "ruche.*" drop
-        jump drop_spoofed
-        iifname "docker0" ip saddr != @members4 fib daddr . iif oif missing drop
-        iifname "br-*" ip saddr != @members4 fib daddr . iif oif missing drop
+      chain published_output {
+        type nat hook output priority -100;
+        meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
       }
       chain published_over_ipv6 {
         type nat hook input priority 100;
@@ -98,28 +98,28 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         ip daddr 127.0.0.0/8 accept
         meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
       }
-      chain published_output {
-        type nat hook output priority -100;
-        meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
+      chain raw_output {
+        type filter hook output priority raw;
+        udp dport 4789 ip saddr 192.0.2.1 notrack accept
+        ip saddr 169.254.255.53 goto dns_responses
       }
-      chain dns_queries {
-        udp dport 53 udp dport set 10053 notrack
-        tcp dport 53 tcp dport set 10053 notrack
+      chain raw_prerouting {
+        type filter hook prerouting priority raw;
+        iifname "ruche.*" jump from_networks
+        meta l4proto udp goto udp_prerouting
       }
-      chain forward_filter {
-        type filter hook forward priority filter - 1;
-        jump drop_unencrypted
-        udp dport 4789 jump data_path_forward
-        ct state established accept
-        iifname @isolated_links oifname @isolated_links drop
-        ct status dnat accept
-        oifname "ruche.*" ct state new,invalid,untracked drop
-        iifname "ruche.*" ct state invalid drop
+      chain remap_source_port {
+        meta l4proto udp ip daddr @members4 masquerade to :49408-65535
+        meta l4proto udp udp sport 4789-4791 masquerade to :49408-65535
       }
       chain source_nat {
         type nat hook postrouting priority srcnat;
         ip saddr 127.0.0.0/8 oifname "ruche.*" masquerade
         ip saddr @subnets masquerade
+      }
+      chain udp_prerouting {
+        udp dport 4789 goto from_nodes
+        udp sport 4789 jump drop_spoofed
       }
     }",
         "link ruche.demo veth mtu 1500 mac 02:42:a9:fe:ff:01",
@@ -166,6 +166,11 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "table inet ruche_networks {
       map services4 { type ipv4_addr : verdict; elements = { 10.0.1.9 : goto to_demo_web_4 }; }
       map services6 { type ipv6_addr : verdict; }
+      chain skip_conntrack {
+        type filter hook prerouting priority raw;
+        iifname "br0" ip daddr 10.0.1.0/24 accept
+        notrack
+      }
       chain snat_to_node {
         type nat hook postrouting priority srcnat;
         meta nfproto ipv4 ct status dnat snat ip to 10.0.1.2
@@ -177,11 +182,6 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         type nat hook prerouting priority dstnat;
         meta l4proto { tcp, udp, sctp } ip daddr vmap @services4
         meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6
-      }
-      chain skip_conntrack {
-        type filter hook prerouting priority raw;
-        iifname "br0" ip daddr 10.0.1.0/24 accept
-        notrack
       }
     }",
       ],
@@ -211,7 +211,7 @@ test('routes only DNS queries out of an internal network', () => {
   expect(plan['r-net-demo']?.filter((text) => text.startsWith('route'))).toEqual([
     'route 4 169.254.255.53 via 169.254.255.1 dev gw',
   ]);
-  expect(plan.host?.join('\n')).toContain('elements = { 169.254.0.0/17 }');
+  expect(plan.machine?.join('\n')).toContain('elements = { 169.254.0.0/17 }');
 });
 
 test('produces the same plan regardless of input order', () => {
@@ -223,7 +223,7 @@ test('produces the same plan regardless of input order', () => {
 
 test('skips a network until the node has an address on it, and plans nothing without networks', () => {
   expect([...planNode(demoDesiredState(demoNetwork({ nodeAddresses: [] }))).keys()]).toEqual(['']);
-  expect(textsOf(planNode(demoDesiredState()))).toEqual({ host: [] });
+  expect(textsOf(planNode(demoDesiredState()))).toEqual({ machine: [] });
 });
 
 test('forwards a host port to a task without networks', () => {
@@ -236,21 +236,35 @@ test('forwards a host port to a task without networks', () => {
         "setting ipv4/ip_forward = 1",
         "table inet ruche_networks {
       set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
-      set isolated_links { type ifname; }
       set encrypted { type ipv4_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : verdict; elements = { tcp . 8080 : goto host_tcp_8080 }; }
+      set isolated_links { type ifname; }
       set members4 { type ipv4_addr; size 256; }
       set members6 { type ipv6_addr; size 256; }
       set published { type inet_proto . inet_service; }
       set relayed { type inet_proto . inet_service; elements = { tcp . 8080 }; }
       set subnets { type ipv4_addr; flags interval; elements = { 169.254.0.0/17 }; }
+      chain data_path_forward {
+      }
+      chain dns_queries {
+        udp dport 53 udp dport set 10053 notrack
+        tcp dport 53 tcp dport set 10053 notrack
+      }
       chain dns_responses {
         udp sport 10053 udp sport set 53 notrack
         tcp sport 10053 tcp sport set 53 notrack
       }
-      chain raw_prerouting {
-        type filter hook prerouting priority raw;
-        iifname "ruche.*" jump from_networks
+      chain drop_unencrypted {
+      }
+      chain forward_filter {
+        type filter hook forward priority filter - 1;
+        jump drop_unencrypted
+        udp dport 4789 jump data_path_forward
+        ct state established accept
+        iifname @isolated_links oifname @isolated_links drop
+        ct status dnat accept
+        oifname "ruche.*" ct state new,invalid,untracked drop
+        iifname "ruche.*" ct state invalid drop
       }
       chain from_default_bridge {
         meta nfproto ipv6 drop
@@ -265,13 +279,9 @@ test('forwards a host port to a task without networks', () => {
       chain host_tcp_8080 {
         meta l4proto tcp dnat ip to 169.254.0.1:80
       }
-      chain raw_output {
-        type filter hook output priority raw;
-        ip saddr 169.254.255.53 goto dns_responses
-      }
-      chain drop_unencrypted {
-      }
-      chain data_path_forward {
+      chain published_output {
+        type nat hook output priority -100;
+        meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
       }
       chain published_over_ipv6 {
         type nat hook input priority 100;
@@ -283,23 +293,13 @@ test('forwards a host port to a task without networks', () => {
         ip daddr 127.0.0.0/8 accept
         meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
       }
-      chain published_output {
-        type nat hook output priority -100;
-        meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
+      chain raw_output {
+        type filter hook output priority raw;
+        ip saddr 169.254.255.53 goto dns_responses
       }
-      chain dns_queries {
-        udp dport 53 udp dport set 10053 notrack
-        tcp dport 53 tcp dport set 10053 notrack
-      }
-      chain forward_filter {
-        type filter hook forward priority filter - 1;
-        jump drop_unencrypted
-        udp dport 4789 jump data_path_forward
-        ct state established accept
-        iifname @isolated_links oifname @isolated_links drop
-        ct status dnat accept
-        oifname "ruche.*" ct state new,invalid,untracked drop
-        iifname "ruche.*" ct state invalid drop
+      chain raw_prerouting {
+        type filter hook prerouting priority raw;
+        iifname "ruche.*" jump from_networks
       }
       chain source_nat {
         type nat hook postrouting priority srcnat;
@@ -327,9 +327,9 @@ test('forwards a host port to a task without networks', () => {
 test('publishes ports only on the configured addresses and loopback', () => {
   const hostPorts = [{ protocol: 'tcp', published: 8080, address: '10.0.1.3', target: 80 }] as const;
   const publishAddresses = ['192.0.2.1', '10.0.0.0/8', '2001:db8::1'];
-  const { host } = textsOf(planNode({ ...demoDesiredState(demoNetwork()), hostPorts, publishAddresses }));
+  const { machine } = textsOf(planNode({ ...demoDesiredState(demoNetwork()), hostPorts, publishAddresses }));
   const where = 'fib daddr type local ip daddr { 127.0.0.0/8, 192.0.2.1, 10.0.0.0/8 } meta l4proto . th dport';
-  expect(host?.join('\n')).toContain(`${where} vmap @host_ports`);
+  expect(machine?.join('\n')).toContain(`${where} vmap @host_ports`);
 });
 
 test('uses tproxy for an ingress task only if the kernel supports it, and needs no connection tracking', () => {

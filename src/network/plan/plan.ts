@@ -11,16 +11,10 @@ import { sandboxItems, taskItems } from './sandbox.ts';
 import { hostUplinkItems } from './uplink.ts';
 import { isEncrypted, tunnelItems, tunnelNamespace } from './wireguard.ts';
 
-/**
- * The items that a node's kernel should have, by namespace name. The `HOST_NAMESPACE` entry has only the host's items
- * that Ruche manages.
- */
+/** The items that a node's kernel should have, by namespace. For the host, only Ruche's own items are listed. */
 export type NodePlan = ReadonlyMap<string, readonly Item[]>;
 
-/**
- * Returns the plan without the namespaces of tasks that have no networks. Changes there affect only the task itself, so
- * they are not watched.
- */
+/** Omits the namespaces of tasks without networks from the plan, because changes there affect only that task. */
 export function watchedPlan(
   plan: NodePlan,
   { defaultBridgeTasks }: Pick<DesiredNetworks, 'defaultBridgeTasks'>,
@@ -75,9 +69,7 @@ export function planNode(desired: DesiredNetworks): NodePlan {
   return plan;
 }
 
-/**
- * Returns the rules for a task's namespace. The ingress network is inbound only, so its services are not load-balanced.
- */
+/** Returns the rules for a task's namespace. The ingress network is inbound only, so it is not load-balanced. */
 function taskRules(
   networks: readonly DesiredNetwork[],
   dnsRules: readonly string[],
@@ -89,7 +81,6 @@ function taskRules(
   return mesh === undefined || isTproxyMissing === true ? rules : withTimeWaitReuse(rules, mesh, others.length > 0);
 }
 
-/** Returns the networks of each task namespace. */
 function networksByTaskNamespace({ networks }: DesiredNetworks): ReadonlyMap<string, readonly DesiredNetwork[]> {
   const clients = new Map<string, DesiredNetwork[]>();
   for (const network of [...networks].sort(byId))

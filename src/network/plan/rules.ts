@@ -10,7 +10,6 @@ export interface RuleSet {
   readonly chains: ReadonlyMap<string, readonly string[]>;
 }
 
-/** An nft set or map. */
 export interface NftSet {
   /** The keyword of the nft declaration. */
   readonly kind: 'set' | 'map';
@@ -38,10 +37,7 @@ export function tableName(family: TableFamily): string {
 /** This table exists while `ruche network doctor` traces packets. */
 export const DOCTOR_TABLE = 'inet ruche_doctor';
 
-/**
- * An empty chain that every transaction of Ruche adds. It distinguishes those transactions from changes by other
- * processes.
- */
+/** An empty chain that Ruche adds in every transaction, to distinguish its changes from those of other processes. */
 export const SIGNATURE = 'by_ruche';
 
 /** Renders a table for `nft -f`. Equal rule sets produce equal text. */

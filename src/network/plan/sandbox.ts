@@ -12,10 +12,7 @@ import { bridgePortName, familyOf, isIpv4, singleAddressItem, stripPrefixLength,
 import { NAME_SERVER, sandboxUplinkItems } from './uplink.ts';
 import { tunnelNamespace } from './wireguard.ts';
 
-/**
- * A sandbox routes between its tasks and the outside. Bridge netfilter is disabled, because it reduces throughput by
- * about 40%.
- */
+/** A sandbox routes between its tasks and the outside. Bridge netfilter is off, because it costs 40% of throughput. */
 const sandboxSysctls: readonly Item[] = [
   { kind: 'setting', name: 'ipv4/ip_forward', value: '1' },
   { kind: 'setting', name: 'bridge/bridge-nf-call-iptables', value: '0' },

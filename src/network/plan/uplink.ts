@@ -27,10 +27,7 @@ export function uplinkAddresses({ published }: Pick<DesiredNetwork, 'published'>
 /** The address of the embedded DNS server. The host has this address while any network exists. */
 export const NAME_SERVER = '169.254.255.53';
 
-/**
- * Returns the sandbox's end of the uplink. It carries all traffic that leaves the network, which for an internal
- * network is only DNS queries.
- */
+/** Returns the sandbox's end of the uplink. For an internal network, it carries only DNS queries. */
 export function sandboxUplinkItems(network: DesiredNetwork): readonly Item[] {
   const { host, sandbox } = uplinkAddresses(network);
   const peer = { namespace: HOST_NAMESPACE, name: uplinkName(network.id) };

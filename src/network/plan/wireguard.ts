@@ -27,10 +27,7 @@ export function isEncrypted({ peers }: Pick<DesiredNetwork, 'peers'>): boolean {
   return peers !== undefined;
 }
 
-/**
- * Returns the items of the tunnel namespace: this node's WireGuard devices, and a peer for each node that shares an
- * encrypted network with it.
- */
+/** Returns this node's WireGuard devices, with a peer for each node that shares an encrypted network with it. */
 export function tunnelItems({ dataPath, networks, tunnels = [] }: DesiredNetworks): readonly Item[] {
   const encrypted = networks.filter(isEncrypted);
   // The kernel removes IPv6 addresses from a device whose MTU is below the IPv6 minimum.
@@ -64,10 +61,7 @@ export function tunnelAddress(publicKey: string): string {
   return formatAddress({ family: 6, value: BigInt(`0xfd${keyPrefixHex(publicKey, 15)}`) });
 }
 
-/**
- * The name is derived from the key, because wireguard-go keeps the control sockets of all daemons on a host in one
- * directory.
- */
+/** The name is derived from the key, because wireguard-go keeps all of a host's control sockets in one directory. */
 function tunnelDeviceName({ publicKey }: LocalTunnel): string {
   return `${LINK_PREFIX}${keyPrefixHex(publicKey, 4)}`;
 }
@@ -87,9 +81,7 @@ function peerItem(device: string, { publicKey, node }: TunnelPeer, port: number)
   return { kind: 'peer', device, publicKey, address: tunnelAddress(publicKey), endpoint };
 }
 
-/**
- * Returns rules that accept a network's VXLAN packets only from the nodes on that network, and drop everything else.
- */
+/** Returns rules that accept a network's VXLAN packets only from its nodes, and drop everything else. */
 function admissionRules({ dataPath, networks }: Pick<DesiredNetworks, 'dataPath' | 'networks'>): RuleSet {
   const sets = networks.map(({ id, peers = [] }): readonly [string, NftSet] => [
     `nodes_${id}`,

@@ -14,11 +14,11 @@ import type { NodePlan } from './plan.ts';
 export function desiredStateWithoutNft(
   records: Iterable<EndpointRecord>,
   self: LocalNode,
-  own: LocalAllocations,
+  allocations: LocalAllocations,
 ): DesiredNetworks {
   return {
-    ...buildDesiredState([], self, own),
-    relay: buildRelayConfig(records, self.nodeId, ({ ID }) => own.defaultBridgeAddresses.get(ID)),
+    ...buildDesiredState([], self, allocations),
+    relay: buildRelayConfig(records, self.nodeId, ({ ID }) => allocations.defaultBridgeAddresses.get(ID)),
   };
 }
 
@@ -46,14 +46,11 @@ function isolationSysctls({ id }: DefaultBridgeTask): readonly Item[] {
   ];
 }
 
-/**
- * Returns every port that netd relays. A task's host-mode port takes precedence over an ingress port with the same
- * number.
- */
+/** Returns every port that netd relays. A host-mode port takes precedence over the same ingress port. */
 export function relayWithHostPorts({ relay, hostPorts }: DesiredNetworks): RelayConfig | undefined {
-  const hostModePorts = hostPorts.map(({ protocol, published, address: host, target: port }) => [
-    `${protocol}/${published}`,
-    { own: [{ host, port }], others: [] },
-  ]);
-  return relay && { ...relay, ports: { ...relay.ports, ...Object.fromEntries(hostModePorts) } };
+  if (relay === undefined) return undefined;
+  const ports = { ...relay.ports };
+  for (const { protocol, published, address: host, target: port } of hostPorts)
+    ports[`${protocol}/${published}`] = { local: [{ host, port }], remote: [] };
+  return { ...relay, ports };
 }

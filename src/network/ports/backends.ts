@@ -5,10 +5,7 @@ export interface Backend {
   readonly port: number;
 }
 
-/**
- * The backends of a published port on a node that relays connections in userspace because its kernel cannot forward
- * them.
- */
+/** The backends of a published port on a node that relays connections because its kernel cannot forward them. */
 export interface PortBackends {
   /** Tasks on this node. */
   readonly local: readonly Backend[];
@@ -20,10 +17,7 @@ export interface PortBackends {
 export interface RelayConfig {
   /** Keyed by port name, such as `tcp/8080`. */
   readonly ports: Readonly<Record<string, PortBackends>>;
-  /**
-   * The addresses of the other nodes. A connection from one of them was already relayed once, so it goes to a local
-   * task if there is one.
-   */
+  /** The addresses of the other nodes. Their connections were already relayed once, so local tasks are preferred. */
   readonly nodes: readonly string[];
 }
 
@@ -42,10 +36,10 @@ export function buildRelayConfig(
   const addresses = new Map(otherNodes.map(({ ID, DataPathAddr }) => [ID, DataPathAddr]));
   const tasks = Map.groupBy(servingTasks(all), ({ ServiceID }): ServiceId => ServiceID);
   const ports: Record<string, PortBackends> = {};
-  for (const service of all)
-    for (const { Protocol, PublishedPort, TargetPort, Mode } of service.Kind === 'service' ? service.Ports : []) {
+  for (const service of all.filter((record) => record.Kind === 'service'))
+    for (const { Protocol, PublishedPort, TargetPort, Mode } of service.Ports) {
       // Node.js has no SCTP sockets.
-      if (service.Kind !== 'service' || Protocol === 'sctp') continue;
+      if (Protocol === 'sctp') continue;
       const serving = tasks.get(service.ID) ?? [];
       const backends = (port: number, hostOf: (task: TaskInNetwork) => string | undefined) =>
         serving.flatMap((task) => {
@@ -65,10 +59,7 @@ function servingTasks(records: readonly EndpointRecord[]): readonly TaskInNetwor
   return records.filter((record) => record.Kind === 'task').filter(({ IsServing }) => IsServing);
 }
 
-/**
- * Returns the backends to try for a connection, in order. `rotation` selects the first one, which gives round-robin
- * load balancing.
- */
+/** Returns the backends to try for a connection, in order. `rotation` selects the first one (round robin). */
 export function orderedBackends(
   { local, remote }: PortBackends,
   isAlreadyRelayed: boolean,

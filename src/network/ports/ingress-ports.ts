@@ -3,10 +3,7 @@ import type { PortReservations } from './reservations.ts';
 
 const OWNER = 'the cluster';
 
-/**
- * Reserves the ingress ports on this node. A port on which a host process already listens stays with that process and
- * is not published here.
- */
+/** Reserves the ingress ports on this node. A port on which a host process already listens is not published here. */
 export class IngressPorts {
   readonly #reservations: Pick<PortReservations, 'reserve' | 'release'>;
   readonly #onConflictsChanged: (added: readonly string[]) => void;

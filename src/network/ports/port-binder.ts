@@ -2,7 +2,7 @@ import { createSocket, Socket as Datagrams } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import type { Clock } from '../../base/index.ts';
-import { readIfExists } from '../../os/index.ts';
+import { errorCode, readIfExists } from '../../os/index.ts';
 import type { HandoffSocket, NetdService } from '../netd/handoff.ts';
 import { isIpv4, subnetContains } from '../plan/names.ts';
 import { type Backend, orderedBackends, type RelayConfig } from './backends.ts';
@@ -35,10 +35,7 @@ interface Binding {
 export class PortBinder implements NetdService {
   readonly #clock: Clock;
   readonly #sctpEndpointsPath: string;
-  /**
-   * Keyed by port name, such as `tcp/8080`. The names must be stable across versions, because netd hands off its
-   * sockets by name.
-   */
+  /** Keyed by port name, such as `tcp/8080`. netd hands off sockets by name, so the names must never change. */
   readonly #bindings = new Map<string, Binding>();
   #addresses: readonly string[] = [];
   #relay: RelayConfig | undefined;
@@ -205,8 +202,4 @@ function isSctp(name: string): boolean {
 
 function portOf(name: string): number {
   return Number(name.slice(name.indexOf('/') + 1));
-}
-
-function errorCode(cause: unknown): unknown {
-  return cause instanceof Error && 'code' in cause ? cause.code : undefined;
 }

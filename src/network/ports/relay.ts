@@ -46,9 +46,7 @@ async function connectToFirst(backends: readonly Backend[], stream: Socket): Pro
   return undefined;
 }
 
-/**
- * The limit on concurrent UDP clients. Datagrams from further clients are dropped, as they would be by a full queue.
- */
+/** The limit on concurrent UDP clients. Datagrams from further clients are dropped. */
 const MAX_UDP_CLIENTS = 1_000;
 /** A UDP session expires after this long without traffic in either direction. */
 const UDP_IDLE_TIMEOUT_MS = 30_000;

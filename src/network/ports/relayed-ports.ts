@@ -15,13 +15,10 @@ export interface RelayedPortsOptions {
   readonly addressOf: (container: string) => Promise<string | undefined>;
   readonly publishAddresses: readonly string[];
   readonly clock: Clock;
-  readonly log: { warn(records: Readonly<Record<string, unknown>>, event: string): void };
+  readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
 }
 
-/**
- * Publishes ports through netd's userspace relay on a node whose kernel cannot forward them. Tasks see the node as the
- * client address.
- */
+/** Publishes ports through netd's relay if the kernel cannot forward them. Tasks see the node as their client. */
 export class RelayedPorts {
   readonly #options: RelayedPortsOptions;
   #records: ReadonlyMap<string, EndpointRecord> = new Map();
@@ -51,9 +48,7 @@ export class RelayedPorts {
     this.#conflictListener = listener;
   }
 
-  /**
-   * Sets the endpoint records and schedules a reconcile pass. The map is not copied, so the pass sees later changes.
-   */
+  /** Sets the endpoint records and schedules a pass. The map is not copied, so the pass sees later changes. */
   update(records: ReadonlyMap<string, EndpointRecord>, nodeId: NodeId): void {
     this.#records = records;
     this.#nodeId = nodeId;

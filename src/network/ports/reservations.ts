@@ -1,9 +1,7 @@
 /** Binds these ports (such as `tcp/8080`) and releases all others. Returns the ports that host processes are using. */
 export type BindPortsCallback = (ports: ReadonlyMap<string, string>) => Promise<readonly string[]>;
 
-/**
- * Tracks the owner of each published host port. The callback binds the ports so that no other process can take them.
- */
+/** Tracks the owner of each published host port. The callback binds the ports to keep other processes off them. */
 export class PortReservations {
   readonly #owners = new Map<string, string>();
   readonly #bind: BindPortsCallback;
@@ -37,10 +35,7 @@ export class PortReservations {
     return conflicts;
   }
 
-  /**
-   * Restores a reservation that an earlier daemon made for a task that still exists. The port is bound with the next
-   * new reservation.
-   */
+  /** Restores an earlier daemon's reservation for a task. The port is bound with the next new reservation. */
   restore(owner: string, port: string): void {
     this.#owners.set(port, owner);
   }

@@ -1,16 +1,14 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
-import { readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { rename, rm, stat, writeFile } from 'node:fs/promises';
 import type { Clock, Instant } from '../../base/index.ts';
 import type { TunnelKey } from '../../model/index.ts';
+import { readIfExists } from '../../os/index.ts';
 import type { RunWithInput } from '../kernel/kernel.ts';
 import type { LocalTunnel } from '../plan/desired-state.ts';
 
 /** How long a key is used before its successor is generated. This matches Swarm's key rotation interval. */
 export const KEY_LIFETIME_MS = 12 * 60 * 60_000;
-/**
- * How long each rotation step waits for nodes that are briefly disconnected. Connected nodes learn a new key within a
- * second.
- */
+/** How long each rotation step waits for briefly disconnected nodes. Connected nodes learn a key within a second. */
 export const KEY_OVERLAP_MS = 5 * 60_000;
 
 export interface LocalKey extends TunnelKey {
@@ -127,13 +125,8 @@ function keyFilePath({ path }: TunnelKeysOptions, slot: TunnelKey['Slot']): stri
 }
 
 async function loadKey(file: string, Slot: TunnelKey['Slot']): Promise<readonly LocalKey[]> {
-  let text: string;
-  try {
-    text = await readFile(file, 'utf8');
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return [];
-    throw error;
-  }
+  const text = await readIfExists(file);
+  if (text === undefined) return [];
   const key = Buffer.concat([PKCS8_PREFIX, Buffer.from(text, 'base64')]);
   const PublicKey = encodePublicKey(createPublicKey(createPrivateKey({ key, format: 'der', type: 'pkcs8' })));
   return [{ Slot, PublicKey, createdAt: (await stat(file)).mtimeMs }];
