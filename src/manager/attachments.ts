@@ -39,10 +39,7 @@ export class Attachments {
     return [toAttachableNetwork(network)];
   }
 
-  /**
-   * Creates an attachment and resolves with the container's addresses once they are allocated. If allocation fails, the
-   * attachment is removed.
-   */
+  /** Creates an attachment and resolves with its addresses. If allocation fails, the attachment is removed. */
   async attach(
     request: AttachmentRequest,
   ): Promise<{ readonly taskId: TaskId; readonly addresses: readonly string[] }> {

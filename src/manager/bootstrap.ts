@@ -49,10 +49,7 @@ export interface BootstrapInput {
   readonly description?: NodeDescription;
 }
 
-/**
- * Builds the first transaction of `swarm init`. It creates the cluster object, this node as the only manager, and the
- * ingress network.
- */
+/** Builds the first transaction of `swarm init`, which creates the cluster, this node and the ingress network. */
 export function bootstrap(input: BootstrapInput): Transaction {
   const { ingressId } = input;
   return {
@@ -72,10 +69,7 @@ function ingressChange(ID: NetworkId): Change {
   return { kind: 'put', table: 'network', object: ingressNetwork(ID), newVersion: true };
 }
 
-/**
- * Returns the ingress network as Docker Swarm creates it. It is allocated first, so it gets the first subnet of the
- * address pools that no node uses.
- */
+/** Returns the ingress network as Docker Swarm creates it. It gets the first pool subnet that no node uses. */
 export function ingressNetwork(ID: NetworkId): Network {
   return {
     ...UNSET_METADATA,
@@ -155,13 +149,13 @@ export function forceNewCluster(view: View, managerId: NodeId, Epoch: number): T
     { kind: 'put', table: 'cluster', object: { ...cluster, Internal: { ...Internal, Epoch } } },
   ];
   for (const node of view.list('node')) {
-    if (node.ID === managerId) changes.push(...roleChanges(node, 'manager'));
-    else if (affectsMembership(node)) changes.push(...roleChanges(node, 'worker'));
+    if (node.ID === managerId) changes.push(roleChange(node, 'manager'));
+    else if (affectsMembership(node)) changes.push(roleChange(node, 'worker'));
   }
   return { preconditions: [], changes };
 }
 
-function roleChanges(node: Node, Role: 'manager' | 'worker'): Change[] {
+function roleChange(node: Node, Role: 'manager' | 'worker'): Change {
   const { ManagerStatus, ...rest } = node;
   const object = {
     ...rest,
@@ -169,5 +163,5 @@ function roleChanges(node: Node, Role: 'manager' | 'worker'): Change[] {
     Internal: { ...node.Internal, Role },
     ...(Role === 'manager' && ManagerStatus && { ManagerStatus }),
   };
-  return [{ kind: 'put', table: 'node', object, ...(node.Spec.Role !== Role && { newVersion: true }) }];
+  return { kind: 'put', table: 'node', object, ...(node.Spec.Role !== Role && { newVersion: true }) };
 }

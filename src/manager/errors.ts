@@ -66,10 +66,7 @@ export const managerError = defineErrors({
     message: ({ nodeId, other }: { nodeId: string; other: string }) =>
       `the certificate of this connection belongs to node ${nodeId}, not to ${other}`,
   },
-  /**
-   * SwarmKit's message, followed by the most common cause: two daemons with the same identity keep replacing each
-   * other's session.
-   */
+  /** SwarmKit's message, followed by the most common cause: two daemons that share one identity. */
   'sessions-too-many': {
     kind: 'unavailable',
     retryable: true,

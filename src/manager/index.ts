@@ -7,10 +7,9 @@
  * - No step blocks the event loop for more than 20 ms. Every queue is bounded and rejects work when it is full.
  */
 export { Attachments } from './attachments.ts';
-export { type BootstrapInput, bootstrap, type ClusterAuthority, managerNode, nextEpoch } from './bootstrap.ts';
-export { type Peer, type QueryManager, recordsForNetwork, subscribedNetworks } from './dispatcher/index.ts';
+export { bootstrap, managerNode, nextEpoch } from './bootstrap.ts';
+export { type QueryManager, recordsForNetwork, subscribedNetworks } from './dispatcher/index.ts';
 export { managerError } from './errors.ts';
-export type { ManagerOptions, ManagerStats } from './manager.ts';
+export type { ManagerStats } from './manager.ts';
 export { Manager, startManager } from './manager.ts';
 export type { NewCertificate } from './membership/index.ts';
-export { RaftMembers } from './membership/raft-members.ts';

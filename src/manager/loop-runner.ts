@@ -17,9 +17,7 @@ import type { Proposer } from './proposer.ts';
 /** The backoff before a loop that threw is restarted. */
 const RESTART_BACKOFF = { initialMs: 1_000, maxMs: 60_000 };
 
-/**
- * The delay before retrying after proposals were rejected, for example because the disk is full or there is no leader.
- */
+/** The delay before retrying rejected proposals, for example when the disk is full or there is no leader. */
 const RETRY_DELAY_MS = 1_000;
 
 /**
@@ -30,10 +28,7 @@ const RETRY_DELAY_MS = 1_000;
 const MAX_IDLE_PASSES = 1_000;
 const TASKS_PER_IDLE_PASS = 250;
 
-/**
- * A pass with at least this many changes yields to the event loop before they are encoded. Encoding 100 changes takes 1
- * ms.
- */
+/** A pass with at least this many changes yields to the event loop before encoding them, which takes 1 ms per 100. */
 const LARGE_CHANGES = 100;
 
 /** The maximum sleep before a deadline is checked again. Store time can run faster than the clock while it slews. */
@@ -212,10 +207,7 @@ export class LoopRunner {
     }
   }
 
-  /**
-   * Tells the loop that these transactions were not applied, by marking their objects again with the state in the
-   * store.
-   */
+  /** Marks the objects of transactions that were not applied again, with their state in the store. */
   #markAgain(dropped: readonly Transaction[]): void {
     const { loop, view } = this.#options;
     const changes = dropped.flatMap((transaction) => revertedChanges(transaction, view));
@@ -266,10 +258,7 @@ export class LoopRunner {
     this.#backoffUntil = this.#options.clock.now() + ms;
   }
 
-  /**
-   * Loops quarantine errors that are specific to one object. If a loop still throws, its state cannot be trusted, so it
-   * is restarted after a backoff.
-   */
+  /** Loops quarantine per-object errors. A loop that still throws cannot be trusted and restarts after a backoff. */
   #guard(run: () => void): void {
     try {
       run();
@@ -303,7 +292,7 @@ function isOutcomeUnknown(result: PromiseSettledResult<Outcome>): boolean {
   );
 }
 
-/** Whether the transaction itself is at fault, not the log or the moment. */
+/** Whether the transaction itself is invalid, so that a retry cannot succeed. */
 function isPermanentError(reason: unknown): boolean {
   return (
     reason instanceof RucheError && (reason.code === 'transaction-too-large' || reason.code === 'entry-inapplicable')

@@ -35,15 +35,7 @@ import {
   StoreStateMachine,
 } from '../replication/index.ts';
 import type { ManagerConnection } from '../rpc/index.ts';
-import {
-  type Commit,
-  type Outcome,
-  Store,
-  type Transaction,
-  type View,
-  type Watch,
-  type WatchOptions,
-} from '../store/index.ts';
+import { type Commit, type Outcome, Store, type Transaction, type View } from '../store/index.ts';
 import { forceNewCluster } from './bootstrap.ts';
 import { Dispatcher, NO_CONTACT, type Peer, type QueryManager, UnownedNodes } from './dispatcher/index.ts';
 import { managerError } from './errors.ts';
@@ -61,10 +53,7 @@ export interface ManagerOptions extends SnapshotHooks {
   readonly channel: ClientChannel;
   /** The first transaction of a new swarm. It is ignored if a cluster already exists. */
   readonly bootstrap?: Transaction;
-  /**
-   * Forces a new cluster after quorum is permanently lost. This manager continues alone from its local state, in this
-   * epoch (see `nextEpoch`).
-   */
+  /** After quorum is permanently lost, makes this manager continue alone in this epoch (see `nextEpoch`). */
   readonly forceNewClusterEpoch?: number;
   /** The Ruche version of this manager. Tests override it. */
   readonly runs?: RucheVersion;
@@ -86,10 +75,7 @@ export interface ManagerOptions extends SnapshotHooks {
    * The Raft log may be deleted only after that.
    */
   readonly onRemoved?: () => void;
-  /**
-   * Called when a snapshot has replaced the contents of `view`, which means that commit listeners have missed some
-   * commits.
-   */
+  /** Called when a snapshot has replaced the contents of `view`, so commit listeners have missed some commits. */
   readonly onRestored?: () => void;
   readonly nextTurn?: NextTurn;
   /** Queries another manager about whether its nodes have applied a change. Absent if there are no other managers. */
@@ -241,9 +227,7 @@ export class Manager {
     });
   }
 
-  /**
-   * Writes the bootstrap entry if the store is empty and starts following leadership changes. Called by `startManager`.
-   */
+  /** Writes the bootstrap entry if the store is empty and starts following leadership. `startManager` calls it. */
   async start(bootstrap: Transaction | undefined, forceNewClusterEpoch?: number): Promise<void> {
     // A sole voter becomes the leader immediately. With other voters, the state is replicated from them and no
     // bootstrap is needed.
@@ -322,10 +306,7 @@ export class Manager {
     return this.#storeClock.now();
   }
 
-  /**
-   * Resolves when `view()` includes everything that was committed before this call. Rejects with `no-leader` as soon as
-   * no leader can be expected.
-   */
+  /** Resolves when `view()` includes all earlier commits. Rejects with `no-leader` as soon as quorum is lost. */
   async readBarrier(signal?: AbortSignal): Promise<void> {
     signal?.throwIfAborted();
     if (this.#stopping !== undefined) throw replicationError('manager-stopping');
@@ -352,11 +333,6 @@ export class Manager {
         this.#logger.error({ index: commit.index, error: messageOf(error) }, 'watcher failed');
       }
     });
-  }
-
-  /** Returns a watch of all future commits, which the reader can consume at its own rate. */
-  watchBatches(options?: WatchOptions): Watch {
-    return this.#store.watch(options);
   }
 
   leadership(): Leadership {
@@ -411,10 +387,7 @@ export class Manager {
     }
   }
 
-  /**
-   * Requests the demotion of a manager, as `docker node demote` does. Does nothing if the node is already a worker or
-   * does not exist.
-   */
+  /** Demotes a manager, as `docker node demote` does. Does nothing if the node is a worker or does not exist. */
   async demote(nodeId: NodeId, signal: AbortSignal): Promise<void> {
     while (this.#store.get('node', nodeId)?.Spec.Role === 'manager') {
       await this.readBarrier(signal);
@@ -422,10 +395,7 @@ export class Manager {
     }
   }
 
-  /**
-   * Closes sessions, stops the loops, flushes in-flight writes and closes the Raft log. Agents keep running their
-   * tasks.
-   */
+  /** Closes sessions, stops the loops, flushes writes and closes the Raft log. Agents keep running their tasks. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;

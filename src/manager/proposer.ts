@@ -39,10 +39,7 @@ export const MAX_REQUEST_BYTES = MAX_TRANSACTION_BYTES - 100_000;
  */
 export const MAX_ENTRY_CHANGES = 256;
 
-/**
- * How long an entry may take to commit before its proposals fail with `outcome-unknown`. This matches Docker Swarm's
- * request timeout.
- */
+/** The commit timeout, after which proposals fail with `outcome-unknown`. It matches Swarm's request timeout. */
 export const PROPOSE_TIMEOUT_MS = 20_000;
 
 export interface ProposerOptions {
@@ -102,10 +99,7 @@ export class Proposer {
     return this.submit(build(this.#options.view, this.#options.storeNow()), 'request', signal);
   }
 
-  /**
-   * Submits a transaction. Rejects with `transaction-too-large` if it does not fit in an entry, or if a client request
-   * exceeds `MAX_REQUEST_BYTES`.
-   */
+  /** Rejects with `transaction-too-large` above the entry size limit, or above `MAX_REQUEST_BYTES` for a client. */
   async submit(transaction: Transaction, kind: ProposalKind, signal?: AbortSignal): Promise<Outcome> {
     const queue = this.#queues[kind];
     const bytes = encodeTransaction(transaction);
@@ -153,10 +147,7 @@ export class Proposer {
     return Promise.all(submitted);
   }
 
-  /**
-   * Rejects queued control loop proposals when leadership ends. They must not be committed under the next leader, which
-   * makes its own decisions.
-   */
+  /** Rejects queued control loop proposals when leadership ends, because the next leader makes its own decisions. */
   dropControlProposals(): void {
     this.#rejectQueued(raftError('not-leader'), ['control']);
   }
@@ -224,8 +215,8 @@ export class Proposer {
 
   /**
    * Keeps callers from blocking on an unresponsive Raft log. On timeout, in-flight proposals fail with
-   * `outcome-unknown`, and queued ones, which were never sent, fail with `deadline-passed`. The timer repeats while the
-   * log hangs, to release later callers.
+   * `outcome-unknown`, and queued ones, which were never sent, fail with `deadline-exceeded`. The timer repeats while
+   * the log hangs, to release later callers.
    */
   #startTimer(batch: readonly Proposal[]): Cancel {
     const wait = (): Cancel =>
@@ -246,10 +237,7 @@ export class Proposer {
     }
   }
 
-  /**
-   * Builds the next entry by taking transactions from the queues round-robin, in FIFO order within each queue, until a
-   * limit is reached.
-   */
+  /** Builds the next entry by taking transactions from the FIFO queues round-robin until a limit is reached. */
   #takeBatch(): readonly Proposal[] {
     const batch: Proposal[] = [];
     const taken: Record<ProposalKind, number> = { request: 0, control: 0, status: 0 };
@@ -296,10 +284,7 @@ function settle(item: Proposal, complete: () => void): void {
   complete();
 }
 
-/**
- * Rejects the proposal when the signal is aborted. A queued proposal is canceled, but the outcome of an in-flight
- * proposal is unknown.
- */
+/** On abort, a queued proposal is canceled, but the outcome of an in-flight proposal is unknown. */
 function rejectOnAbort(signal: AbortSignal, item: Proposal, isQueued: () => boolean): void {
   const onAbort = () => {
     settle(item, () => item.reject(replicationError(isQueued() ? 'request-canceled' : 'outcome-unknown')));

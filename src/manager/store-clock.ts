@@ -1,15 +1,9 @@
 import type { Cancel, Clock, Instant } from '../base/index.ts';
 
-/**
- * The interval at which the leader samples its clock. Time beyond `MAX_STEP_MS` between two samples is caught up
- * gradually.
- */
+/** The interval at which the leader samples its clock. Time beyond `MAX_STEP_MS` is caught up gradually. */
 const SAMPLE_MS = 1_000;
 
-/**
- * The most that one sample can advance store time. A larger step means that the host was suspended or its clock was
- * set.
- */
+/** The most that one sample advances store time. A larger step means that the host was suspended or its clock set. */
 const MAX_STEP_MS = 5_000;
 
 /**

@@ -39,10 +39,7 @@ function stepDownAfterRemoval(member: Member, leaderState: LeaderState): void {
 
 const NO_ENTRIES: readonly Entry[] = [];
 
-/**
- * Returns the next committed entries for the state machine, up to the `unappliedBytes` limit. Returns none while a
- * snapshot is being restored.
- */
+/** Returns the next committed entries, up to the `unappliedBytes` limit, or none while a snapshot is restored. */
 export function nextCommittedEntries(member: Member): readonly Entry[] {
   const { delivered, installation, log, settings, unappliedBytes } = member;
   const isBusy = unappliedBytes >= settings.unappliedBytes || installation?.isRestoring === true;

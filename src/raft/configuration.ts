@@ -10,10 +10,7 @@ export interface Configuration {
   readonly voters: readonly MemberId[];
   /** The members that receive the log but do not vote. */
   readonly learners: readonly MemberId[];
-  /**
-   * The old voters of a joint configuration (thesis, 4.3). While this list is not empty, a quorum of it is also
-   * required.
-   */
+  /** The old voters of a joint configuration (thesis, 4.3). If there are any, a quorum of them is also required. */
   readonly outgoingVoters: readonly MemberId[];
 }
 
@@ -46,10 +43,7 @@ export function encodeConfiguration({ voters, learners, outgoingVoters }: Config
   return new TextEncoder().encode(JSON.stringify({ version: FORMAT_VERSION, voters, learners, outgoingVoters }));
 }
 
-/**
- * Decodes a configuration entry. The bytes come from a leader and an intact log, so any other shape is a bug and
- * throws.
- */
+/** The bytes come from a leader and an intact log, so any other shape is a bug and throws. */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const decoded: Partial<Configuration> & { readonly version?: unknown } = JSON.parse(new TextDecoder().decode(bytes));
   const { version, voters, learners, outgoingVoters } = decoded;

@@ -12,9 +12,7 @@ export interface Effects {
   /** Batches to write in order. Writes may be pipelined. Call `persisted` when they are durable. */
   readonly persist: readonly PersistBatch[];
   readonly messages: readonly Message[];
-  /**
-   * True if a follower has not been sent the latest commit index because the caller of `takeEffects` asked to delay it.
-   */
+  /** True if the caller of `takeEffects` delayed sending the latest commit index to a follower. */
   readonly isCommitNoticeDelayed: boolean;
   /** Entries to apply in order, after those of earlier effects. Call `applied` afterward. */
   readonly committed: readonly Entry[];

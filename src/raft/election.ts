@@ -73,10 +73,7 @@ function otherVoters({ id, log }: Member): string[] {
   return membersOf(log.configuration).filter((other) => other !== id && isVoter(log.configuration, other));
 }
 
-/**
- * Responds to a pre-vote request. Learners respond too, because a promoted learner's vote may be needed before it
- * learns of its promotion.
- */
+/** Learners also respond to pre-votes, because a learner's vote may be needed before it learns of its promotion. */
 export function handlePreVoteRequest(member: Member, request: PreVoteRequest): void {
   const { id, log, term } = member;
   const { from, lastIndex, lastTerm } = request;

@@ -34,17 +34,11 @@ export interface HardState {
   readonly term: number;
   /** The member that it voted for in this term, or '' if it has not voted. */
   readonly vote: MemberId;
-  /**
-   * The commit index at the time of the write. It may be stale, but allows a restarted member to apply entries without
-   * waiting for a leader.
-   */
+  /** The commit index when written. It may be stale, but lets a restarted member apply entries without a leader. */
   readonly commit: number;
 }
 
-/**
- * Metadata of a snapshot: the last entry that it includes and the configuration at that entry. A snapshot replaces the
- * log up to `index`.
- */
+/** The last entry that a snapshot includes and the configuration at that entry. It replaces the log up to `index`. */
 export interface Snapshot extends Position {
   readonly configuration: Configuration;
 }

@@ -16,10 +16,7 @@ export function recordLeaderContact(member: Member, from: MemberId): void {
   if (member.lastLeader?.id !== from) member.lastLeader = { id: from, elapsedTicks: 0 };
 }
 
-/**
- * Appends the leader's entries if the logs match at `previousIndex`. Otherwise rejects them with a hint of where the
- * logs may match.
- */
+/** Appends the entries if the logs match at `previousIndex`. Otherwise responds with a hint of where they may match. */
 export function handleAppend(member: Member, request: AppendRequest): void {
   const { id, log, persistence, term } = member;
   const { from, previousIndex, previousTerm, entries } = request;
@@ -46,9 +43,7 @@ export function handleAppend(member: Member, request: AppendRequest): void {
   });
 }
 
-/**
- * Responds immediately, without waiting for the disk, so that a slow disk causes neither an election nor a step-down.
- */
+/** Responds without waiting for the disk, so that a slow disk causes neither an election nor a step-down. */
 export function handleHeartbeat(member: Member, { from, commit, round }: Heartbeat): void {
   // The leader's commit index assumes that this member still has what it acknowledged. After a disk loss, it has less.
   if (!member.installation?.isRestoring) member.log.commitTo(Math.min(commit, member.log.lastIndex));

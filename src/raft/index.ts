@@ -16,15 +16,15 @@
  */
 
 export { singleMemberBootstrap } from './bootstrap.ts';
-export { type Configuration, isMember } from './configuration.ts';
+export { isMember } from './configuration.ts';
 export type { Effects } from './effects.ts';
-export type { Entry, EntryKind, HardState, MemberId, Persisted, Position, Snapshot } from './entry.ts';
+export type { Entry, EntryKind, MemberId, Persisted, Position, Snapshot } from './entry.ts';
 export { raftError } from './errors.ts';
 export type { MemberChange } from './membership.ts';
 export type { ChunkMessage, Message } from './messages.ts';
 export type { PersistBatch } from './persistence.ts';
-export { Raft, type RaftOptions } from './raft.ts';
+export { Raft } from './raft.ts';
 export type { ReadyRead } from './reads.ts';
-export { DEFAULT_SETTINGS, type Settings } from './settings.ts';
+export type { Settings } from './settings.ts';
 export type { ChunkRequest } from './snapshots.ts';
 export type { MemberStatus, Status } from './status.ts';

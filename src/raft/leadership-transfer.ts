@@ -30,9 +30,7 @@ export function chooseSuccessor(member: Member, leaderState: LeaderState): Membe
   return best;
 }
 
-/**
- * Sends `timeout-now` to the transfer target once it has the complete log. It could not win an election before that.
- */
+/** Sends `timeout-now` to the transfer target once it has the complete log, which it needs to win the election. */
 export function maybeSendTimeoutNow(member: Member, { transfer, progress }: LeaderState): void {
   if (transfer === undefined || transfer.isTimeoutNowSent) return;
   if (progress.get(transfer.to)?.match !== member.log.lastIndex) return;

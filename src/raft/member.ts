@@ -52,7 +52,7 @@ export interface Member {
   /** The members that have sent a message since the last pre-vote started, while there was no leader. */
   readonly reachable: Set<MemberId>;
   /**
-   * The last leader that this member followed, and the ticks since its last message. A new leader uses this to judge
+   * The last leader that this member followed, and the ticks since its last message. A new leader uses this to decide
    * whether its predecessor is active.
    */
   lastLeader: { readonly id: MemberId; elapsedTicks: number } | undefined;
@@ -129,9 +129,7 @@ export function startRetryTimer(member: Member): void {
   member.electionTimeoutTicks = retryTicks + member.random.below(retryTicks + 1);
 }
 
-/**
- * Returns whether the leader was in contact so recently that an election would be disruptive (thesis, 4.2.3 and 6.4.1).
- */
+/** Whether the leader was in contact so recently that an election would be disruptive (thesis, 4.2.3 and 6.4.1). */
 export function hasLiveLeader(member: Member): boolean {
   return (
     member.role === 'leader' || (member.leader !== undefined && member.elapsedTicks < member.settings.electionTicks)

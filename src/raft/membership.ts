@@ -51,10 +51,7 @@ function isSame(a: Configuration, b: Configuration): boolean {
   return String(a.voters) === String(b.voters) && String(a.learners) === String(b.learners);
 }
 
-/**
- * Rejects a configuration that has no voters, promotes a lagging member, or lacks a quorum of members that are
- * reachable and persisting entries.
- */
+/** Rejects a configuration that has no voters, promotes a lagging member, or lacks a quorum of healthy members. */
 function validateConfiguration(member: Member, leaderState: LeaderState, next: Configuration): void {
   const { log, settings } = member;
   if (next.voters.length === 0) throw raftError('voters-none');

@@ -1,9 +1,6 @@
 import type { Entry, MemberId, Snapshot } from './entry.ts';
 
-/**
- * Fields common to all messages. The driver authenticates `from`. Messages may be lost, duplicated, delayed or
- * reordered.
- */
+/** The driver authenticates `from`. Messages may be lost, duplicated, delayed or reordered. */
 interface Envelope {
   readonly from: MemberId;
   readonly to: MemberId;
@@ -11,10 +8,7 @@ interface Envelope {
   readonly term: number;
 }
 
-/**
- * Asks whether the receiver would grant a vote, without changing any term or vote (thesis, 9.6). `term` is the term
- * that the election would start.
- */
+/** Asks whether the receiver would grant a vote in the future `term`. It changes no term or vote (thesis, 9.6). */
 export interface PreVoteRequest extends Envelope {
   readonly kind: 'pre-vote';
   readonly lastIndex: number;
@@ -63,10 +57,7 @@ export interface AppendResponse extends Envelope {
 export interface AppendRejection extends Envelope {
   readonly kind: 'append-rejection';
   readonly previousIndex: number;
-  /**
-   * Where the logs may match: the sender's last entry at or below `previousIndex` whose term is at most the requested
-   * term.
-   */
+  /** The sender's last entry at or below `previousIndex` whose term is at most the requested term. */
   readonly hintIndex: number;
   readonly hintTerm: number;
 }
@@ -103,9 +94,7 @@ export interface TimeoutNowRequest extends Envelope {
   readonly kind: 'timeout-now';
 }
 
-/**
- * One chunk of a snapshot, numbered from 0. It is sent over the bulk connection so that it does not delay heartbeats.
- */
+/** One chunk of a snapshot, numbered from 0. It uses the bulk connection so that it does not delay heartbeats. */
 export interface ChunkMessage extends Envelope {
   readonly kind: 'chunk';
   readonly snapshot: Snapshot;

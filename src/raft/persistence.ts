@@ -3,10 +3,7 @@ import type { Entry, HardState, MemberId } from './entry.ts';
 import type { RaftLog } from './log.ts';
 import type { Message } from './messages.ts';
 
-/**
- * Limit on the entry bytes in one write, unless a single entry is larger. The WAL accepts this much at once, and a disk
- * writes it within a tick.
- */
+/** Limit on the bytes in one write, unless one entry is larger. The WAL accepts this much and writes it in a tick. */
 const MAX_BATCH_BYTES = 4 * 1024 * 1024;
 
 /** Entries and hard state to persist atomically. */

@@ -31,10 +31,7 @@ export class Progress {
   next: number;
   /** The highest commit index that was sent. */
   sentCommit = 0;
-  /**
-   * In `probe`, whether the probe was sent. It is repeated without entries if the member responds to heartbeats but not
-   * to the probe.
-   */
+  /** Whether the probe was sent. It is repeated without entries if the member responds only to heartbeats. */
   isProbeSent = false;
   /** Whether sent entries may have been lost. An empty append checks this. */
   isLossSuspected = false;
@@ -107,9 +104,7 @@ export class Progress {
     this.transfer = { snapshot, stored: 0, sent: 0, elapsedTicks: 0, timeoutTicks, shouldResend: false };
   }
 
-  /**
-   * Returns to `probe` after the snapshot was installed or abandoned. The next response determines where to continue.
-   */
+  /** Returns to `probe` after the snapshot was installed or abandoned. The next response sets where to continue. */
   endSnapshot(): void {
     this.#enter('probe', this.match + 1);
   }
@@ -131,17 +126,11 @@ export class Progress {
   }
 }
 
-/**
- * The window of unacknowledged appends to one follower, limited by count and by bytes, so that a slow or dead follower
- * is not flooded.
- */
+/** The window of unacknowledged appends to one follower. Its limits keep a slow follower from being flooded. */
 export class Inflights {
   readonly #maxMessages: number;
   readonly #maxBytes: number;
-  /**
-   * The last index and size of each message, in send order. These are ring buffers because every entry passes through
-   * them.
-   */
+  /** The last index and size of each message, in send order. They are ring buffers because this is a hot path. */
   readonly #lastIndexes: number[] = [];
   readonly #bytes: number[] = [];
   #start = 0;

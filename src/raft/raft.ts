@@ -26,10 +26,7 @@ export interface RaftOptions {
   readonly settings?: Partial<Settings>;
 }
 
-/**
- * One member of a Raft cluster. Inputs change its state, and `takeEffects` returns the resulting work. See index.ts for
- * the driver's loop.
- */
+/** One member of a Raft cluster. Inputs change its state, and `takeEffects` returns the work to do (see index.ts). */
 export class Raft {
   readonly #member: Member;
 
@@ -76,10 +73,7 @@ export class Raft {
     if (voters.length === 1 && voters[0] === id && outgoingVoters.length === 0) preCampaign(this.#member);
   }
 
-  /**
-   * Advances the logical clock by one tick. After a process pause, call it only once, and after delivering the messages
-   * that arrived meanwhile.
-   */
+  /** Advances the logical clock. After a process pause, deliver the pending messages first and tick only once. */
   tick(): void {
     tick(this.#member);
   }
@@ -183,18 +177,12 @@ export class Raft {
     compactLog(this.#member, snapshot, keepEntries);
   }
 
-  /**
-   * Reports that a chunk from `chunksToStore` is durable. For the last chunk, the state machine must have restored the
-   * snapshot.
-   */
+  /** Reports that a chunk is durable. For the last chunk, the state machine must have restored the snapshot. */
   chunkStored(chunk: ChunkMessage): void {
     handleChunkStored(this.#member, chunk);
   }
 
-  /**
-   * Reports that a chunk could not be stored or the snapshot was incomplete. The leader restarts the transfer after a
-   * timeout.
-   */
+  /** Reports that a snapshot could not be stored completely. The leader restarts the transfer after a timeout. */
   snapshotInstallFailed(): void {
     this.#member.installation = undefined;
   }

@@ -26,9 +26,7 @@ export class LocalReads {
   #ready: ReadyRead[] = [];
   readonly #retryTicks: number;
 
-  /**
-   * Request IDs start at a random value, so that a delayed response from before a restart cannot match a new request.
-   */
+  /** IDs start at a random value, so that a delayed response from before a restart cannot match a new request. */
   constructor(random: Random, retryTicks: number) {
     this.#nextRequestId = random.below(2 ** 32) * 2 ** 20 + 1;
     this.#retryTicks = retryTicks;

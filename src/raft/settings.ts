@@ -23,34 +23,22 @@ export interface Settings {
    */
   readonly retryTicks: number;
 
-  /**
-   * Limit on the entry bytes in one append, unless a single entry is larger. A heartbeat can queue behind it, for 20 ms
-   * on a 100 Mbit/s link.
-   */
+  /** Limit on one append, unless a single entry is larger. It delays a heartbeat by 20 ms on a 100 Mbit/s link. */
   readonly appendBytes: number;
   /** Limit on unacknowledged appends per follower. */
   readonly inFlightMessages: number;
   /** Limit on unacknowledged entry bytes per follower, which bounds the data sent in one round trip. */
   readonly inFlightBytes: number;
-  /**
-   * Limit on uncommitted entry bytes. Further proposals are rejected, but one is always accepted when there is no
-   * backlog.
-   */
+  /** Limit on uncommitted entry bytes. Further proposals are rejected, unless there is no backlog at all. */
   readonly uncommittedBytes: number;
-  /**
-   * Limit on bytes that were delivered to the state machine and not applied yet. At least one entry is always
-   * delivered.
-   */
+  /** Limit on bytes delivered to the state machine but not applied yet. At least one entry is always delivered. */
   readonly unappliedBytes: number;
 
   /** Limit on unacknowledged snapshot chunks per follower. */
   readonly chunksInFlight: number;
   /** Limit on concurrent snapshot transfers. Other followers wait. */
   readonly snapshotsInFlight: number;
-  /**
-   * Limit on the entry bytes retained before the latest snapshot, so that slow followers can catch up without a
-   * snapshot.
-   */
+  /** Limit on the entry bytes retained before the latest snapshot, so that slow followers can catch up without it. */
   readonly retainedBytes: number;
 }
 

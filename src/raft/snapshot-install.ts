@@ -2,10 +2,7 @@ import type { Snapshot } from './entry.ts';
 import { type Member, send } from './member.ts';
 import type { ChunkMessage } from './messages.ts';
 
-/**
- * A snapshot that is being received. Another leader may split chunks differently, so the transfer restarts in each
- * term.
- */
+/** A snapshot that is being received. The transfer restarts in each term, because leaders may chunk it differently. */
 export interface Installation {
   readonly snapshot: Snapshot;
   readonly term: number;
@@ -45,9 +42,7 @@ export function handleChunk(member: Member, chunk: ChunkMessage): void {
   member.chunks.push(chunk);
 }
 
-/**
- * Acknowledges a stored chunk. After the last one, the snapshot is durable and restored, and the log is reset to it.
- */
+/** Acknowledges a stored chunk. After the last one, the snapshot is durable and restored, and it replaces the log. */
 export function handleChunkStored(member: Member, chunk: ChunkMessage): void {
   const { installation, log, persistence } = member;
   const { snapshot, term } = chunk;

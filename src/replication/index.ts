@@ -2,7 +2,8 @@
  * Runs Raft for a manager and applies the committed entries to its store.
  * - `driver/` connects the pure Raft core to the WAL, the network and the clock.
  * - `ipc/` is the protocol between the driver and the store, which run on different threads.
- * - `thread/` hosts the driver and the node's cluster port on a worker thread, so that a busy store does not delay heartbeats.
+ * - `thread/` hosts the driver and the node's cluster port on a worker thread, so that a busy store does not delay
+ *   heartbeats.
  */
 export { isStalled, TICK_MS } from './driver/raft-driver.ts';
 export type { MemberChannel, MemberListener, MemberTransport } from './driver/transport.ts';

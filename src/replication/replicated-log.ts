@@ -18,10 +18,7 @@ export interface SnapshotMetadata {
 export interface StateMachine {
   /** Replaces all state with the snapshot. */
   restore(metadata: SnapshotMetadata, chunks: AsyncIterable<Uint8Array>): Promise<void>;
-  /**
-   * Throws a `RucheError` if the bytes could not be applied. It is called before proposing, because an appended entry
-   * cannot be withdrawn.
-   */
+  /** Throws a `RucheError` if the bytes cannot be applied. It runs before proposing, which cannot be undone. */
   check(bytes: Uint8Array): void;
   /** Applies the entries in order, synchronously. An exception stops the daemon. */
   apply(entries: readonly CommittedEntry[]): void;
@@ -100,10 +97,7 @@ export interface ReplicatedLog {
 
 /** A replicated log with membership operations. */
 export interface MemberLog extends ReplicatedLog {
-  /**
-   * Returns this member's Raft status. On the leader, the status of the other members is refreshed five times per
-   * second.
-   */
+  /** Returns this member's Raft status. The leader refreshes the other members' status five times per second. */
   status(): Status;
   /** Starts a membership change. Rejects if the change is not possible now. */
   changeMembers(changes: readonly MemberChange[]): Promise<void>;

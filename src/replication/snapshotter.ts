@@ -6,10 +6,7 @@ import { toWalSnapshot } from './driver/records.ts';
 import type { StateMachine } from './replicated-log.ts';
 import type { ManagerLog } from './runtime.ts';
 
-/**
- * Entries of this total size trigger a snapshot before the interval does. A restart replays this much in about a
- * second.
- */
+/** Entries of this total size trigger an early snapshot. A restart replays this much in about a second. */
 export const SNAPSHOT_BYTES = 64 * 1024 * 1024;
 
 /** After a snapshot fails on a full disk, it is retried after the snapshot interval divided by this number. */
@@ -42,10 +39,7 @@ export interface SnapshotterOptions extends SnapshotPolicy {
   readonly log: ManagerLog;
 }
 
-/**
- * Takes a snapshot when enough entries have been applied since the last one. It writes one snapshot at a time and never
- * blocks appends.
- */
+/** Takes a snapshot when enough entries have been applied. It writes one at a time and never blocks appends. */
 export class Snapshotter {
   readonly #options: SnapshotterOptions;
   #entries: number;

@@ -9,10 +9,7 @@ import type { NextTurn } from './runtime.ts';
 /** The number of entries whose outcomes are retained. Proposers collect them right after the entry is applied. */
 const MAX_RETAINED_OUTCOMES = 64;
 
-/**
- * Applies the Raft log to the store. Every manager, including the proposer, applies the decoded bytes, so that all
- * stores are identical.
- */
+/** Applies the Raft log to the store. Even the proposer applies the decoded bytes, so that all stores are identical. */
 export class StoreStateMachine implements StateMachine {
   readonly #store: Store;
   readonly #nextTurn: NextTurn;
@@ -35,9 +32,7 @@ export class StoreStateMachine implements StateMachine {
     this.#nextTurn = nextTurn;
   }
 
-  /**
-   * Sets the single listener that is called after a snapshot replaces the state. No commit events report those changes.
-   */
+  /** Sets the single listener for when a snapshot replaces the state. No commit events report those changes. */
   onRestored(listener: () => void): void {
     this.#onRestored = listener;
   }
@@ -74,10 +69,7 @@ export class StoreStateMachine implements StateMachine {
     this.#checked.set(bytes, entry);
   }
 
-  /**
-   * Throws `entry-not-applied` for an entry that this version cannot apply, because skipping it would diverge from the
-   * other managers.
-   */
+  /** Throws `entry-not-applied` instead of skipping an entry, which would diverge from the other managers. */
   apply(entries: readonly CommittedEntry[]): void {
     for (const entry of entries) {
       const { index, term } = entry;
@@ -85,12 +77,9 @@ export class StoreStateMachine implements StateMachine {
       this.term = term;
       this.#outcomes.set(index, outcomes);
       // An outcome this old has no waiting proposer on this manager.
-      if (this.#outcomes.size > MAX_RETAINED_OUTCOMES) {
-        for (const oldest of this.#outcomes.keys()) {
-          this.#outcomes.delete(oldest);
-          break;
-        }
-      }
+      if (this.#outcomes.size <= MAX_RETAINED_OUTCOMES) continue;
+      const [oldest = index] = this.#outcomes.keys();
+      this.#outcomes.delete(oldest);
     }
   }
 

@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors } from '../base/index.ts';
+import { type CodeOf, defineErrors, type RucheError } from '../base/index.ts';
 
 export const rpcError = defineErrors({
   'message-too-large': {
@@ -113,6 +113,10 @@ export const rpcError = defineErrors({
     message: ({ address }: { address: string }) => `failed to connect to a manager at ${address}`,
   },
 });
+
+export function protocolError(problem: string): RucheError {
+  return rpcError('protocol-violation', { problem });
+}
 
 declare module '../base/index.ts' {
   interface ErrorCodes {

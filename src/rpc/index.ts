@@ -29,14 +29,13 @@ export {
   type TaskLogsRequest,
   taskLogs,
 } from './protocol/cluster-methods.ts';
-export { type Codec, nothing, opaque, packed } from './protocol/codec.ts';
+export { nothing, opaque } from './protocol/codec.ts';
 export {
   decodeAgentMessage,
   decodeManagerMessage,
   encodeAgentMessage,
   encodeManagerMessage,
   MAX_DESCRIPTION_BYTES,
-  MAX_MESSAGE_BYTES,
 } from './protocol/message-codec.ts';
 export type {
   AgentMessage,
@@ -51,37 +50,15 @@ export type {
   Trust,
 } from './protocol/messages.ts';
 export { isSameAssignment } from './protocol/messages.ts';
-export type { Caller, CallerInfo, CallMethod, Method, StreamMethod } from './protocol/method.ts';
-export {
-  MAX_QUEUED_MESSAGES,
-  type MemoryPair,
-  memoryPair,
-  memoryTransport,
-  type Schedule,
-} from './transport/agent/memory-transport.ts';
-export {
-  type AgentTransportOptions,
-  agentTransport,
-  type JoinTransportOptions,
-  joinTransport,
-  serveAgentStreams,
-} from './transport/agent/stream-transport.ts';
+export type { CallMethod, StreamMethod } from './protocol/method.ts';
+export { memoryPair, memoryTransport, type Schedule } from './transport/agent/memory-transport.ts';
+export { agentTransport, joinTransport, serveAgentStreams } from './transport/agent/stream-transport.ts';
 export type { AgentConnection, Connection, ManagerConnection, Transport } from './transport/agent/transport.ts';
-export { type Hello, localVersions, type Versions } from './transport/framing/hello.ts';
 export type { Link, LinkListener } from './transport/link.ts';
-export type { Target } from './transport/peers/connections.ts';
-export type {
-  Authorizer,
-  CertificateInfo,
-  Network,
-  PeerCertificate,
-  PeerLink,
-  Remote,
-} from './transport/peers/network.ts';
+export type { Authorizer, PeerLink, Remote } from './transport/peers/network.ts';
 export { Peers, type PeersOptions } from './transport/peers/peers.ts';
 export { type RejectionEvent, RejectionLog } from './transport/peers/rejection-log.ts';
-export type { CallContext, CallOptions } from './transport/streams/calls.ts';
 export type { Stream } from './transport/streams/message-stream.ts';
 export type { CertificateReader, TlsCredentials } from './transport/tls/credentials.ts';
-export { type ListenOptions, listenTls, type TlsListener } from './transport/tls/listen.ts';
+export { listenTls, type TlsListener } from './transport/tls/listen.ts';
 export { tlsNetwork } from './transport/tls/network.ts';

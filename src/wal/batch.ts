@@ -17,10 +17,7 @@ export function recordBytes(record: LogRecord): number {
   return RECORD_HEADER_BYTES + record.bytes.length;
 }
 
-/**
- * Encodes a batch into one buffer for encryption. Copying is cheaper than allocating a buffer and calling the cipher
- * for each record.
- */
+/** Encodes a batch into one buffer, because copying is cheaper than an allocation and a cipher call per record. */
 export function encodeBatch({ records, hardState }: Batch): Uint8Array {
   const vote = hardState === undefined ? undefined : Buffer.from(hardState.vote, 'utf8');
   let size = 1 + (vote === undefined ? 0 : 18 + vote.length) + 4;
@@ -46,9 +43,7 @@ export function encodeBatch({ records, hardState }: Batch): Uint8Array {
   return bytes;
 }
 
-/**
- * Decodes the output of `encodeBatch`. The input has been authenticated, so malformed data indicates a bug and throws.
- */
+/** Decodes the output of `encodeBatch`. The input is authenticated, so malformed data indicates a bug and throws. */
 export function decodeBatch(plaintext: Uint8Array): Batch {
   const bytes = Buffer.from(plaintext.buffer, plaintext.byteOffset, plaintext.byteLength);
   let offset = 1;

@@ -17,10 +17,7 @@ export interface Disk {
 
 export interface OpenFileOptions {
   readonly create: boolean;
-  /**
-   * Makes each `write` durable when it resolves, as if a sync with this label had followed it. This takes one disk
-   * operation instead of two.
-   */
+  /** Makes each `write` durable, as if a sync with this label had followed it, in one disk operation instead of two. */
   readonly syncWrites?: SyncPoint;
 }
 
@@ -34,10 +31,7 @@ export interface DiskFile {
    */
   write(offset: number, bytes: Uint8Array): Promise<void>;
   truncate(sizeBytes: number): Promise<void>;
-  /**
-   * Fills the file with zeros up to `sizeBytes`, so that later writes need no block allocation. This speeds up syncs
-   * but guarantees nothing.
-   */
+  /** Fills the file with zeros up to `sizeBytes`. This speeds up syncs by allocating blocks, but guarantees nothing. */
   preallocate(sizeBytes: number): Promise<void>;
   /** Makes all previous writes durable. A failure is fatal: the caller must neither continue nor retry. */
   sync(point: SyncPoint): Promise<void>;
@@ -57,10 +51,7 @@ export type SyncPoint =
   | 'snapshot-name'
   | 'removed-names';
 
-/**
- * Opens a file returned by `list`. Returns `undefined` if the file has since been removed, for example because a newer
- * snapshot replaced it.
- */
+/** Opens a file returned by `list`, or returns `undefined` if it has since been removed. */
 export async function openIfExists(disk: Disk, name: string): Promise<DiskFile | undefined> {
   try {
     return await disk.open(name, { create: false });
@@ -70,9 +61,7 @@ export async function openIfExists(disk: Disk, name: string): Promise<DiskFile |
   }
 }
 
-/**
- * The disk is out of space. This is the only recoverable disk failure: the log rejects writes until space is available.
- */
+/** A full disk is the only recoverable disk failure: the log rejects writes until space is available. */
 export class DiskFullError extends Error {
   constructor(cause?: unknown) {
     super('no space left on the disk that holds the write-ahead log', cause === undefined ? undefined : { cause });

@@ -2,9 +2,7 @@ import { createCipheriv, createDecipheriv, createHash, createSecretKey, hkdfSync
 
 /** Size of the AES-256 data key in bytes. */
 export const DATA_KEY_BYTES = 32;
-/**
- * Size of a file's random seed in bytes. The seed gives each file its own key, so a counter can be used as the nonce.
- */
+/** A random seed gives each file its own key, so a counter can be used as the nonce. */
 export const SEED_BYTES = 32;
 /** Size of the GCM authentication tag in bytes. The tag also chains each frame to the next. */
 export const TAG_BYTES = 16;
@@ -29,9 +27,7 @@ export function findKey(keys: readonly Uint8Array[], id: Uint8Array): Uint8Array
  * are detected.
  */
 export class FrameCipher {
-  /**
-   * Created once, because building a cipher from raw key bytes takes four times as long (an extra 0.15 ms per frame).
-   */
+  /** Created once, because a cipher from raw key bytes takes four times as long (an extra 0.15 ms per frame). */
   readonly #key: KeyObject;
 
   constructor(dataKey: Uint8Array, seed: Uint8Array, purpose: 'log' | 'snapshot') {

@@ -94,10 +94,7 @@ export function frameHeaderAt(
   return header.subarray(16, 24).equals(headerChecksum(seed, number, length)) ? { number, length } : undefined;
 }
 
-/**
- * Scans the rest of the file for an intact frame header after `offset`. Returns the offset of the first one, or
- * `undefined`.
- */
+/** Returns the offset of the first intact frame header after `offset`, if there is one. */
 export function findLaterFrame(file: Uint8Array, offset: number, seed: Uint8Array): number | undefined {
   const start = Math.ceil((offset + 1) / FRAME_ALIGNMENT_BYTES) * FRAME_ALIGNMENT_BYTES;
   for (let at = start; at + FRAME_HEADER_BYTES <= file.length; at += FRAME_ALIGNMENT_BYTES) {
@@ -108,10 +105,7 @@ export function findLaterFrame(file: Uint8Array, offset: number, seed: Uint8Arra
 
 const zeros = Buffer.alloc(64 * 1024);
 
-/**
- * Returns the offset just past the last nonzero byte. Files end in megabytes of zeros, so they are compared one block
- * at a time.
- */
+/** Returns the offset just past the last nonzero byte. Files end in megabytes of zeros, so it compares whole blocks. */
 export function endOfContent(file: Uint8Array): number {
   let end = file.length;
   while (end >= zeros.length && zeros.equals(file.subarray(end - zeros.length, end))) end -= zeros.length;

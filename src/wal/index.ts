@@ -8,10 +8,10 @@
  * - A full disk rejects writes without losing data. Writing resumes when space is available.
  * - Record contents are opaque to this package.
  */
-export { type Disk, type DiskFile, DiskFullError, type OpenFileOptions, type SyncPoint } from './disk.ts';
+export type { Disk, DiskFile, OpenFileOptions, SyncPoint } from './disk.ts';
 export { DATA_KEY_BYTES } from './encryption.ts';
 export { walError } from './errors.ts';
 export type { EncryptedLog, HardState, LogRecord, RecoveredState, SnapshotMark, WriteAheadLog } from './log.ts';
 export { openNodeDisk } from './node-disk.ts';
-export { type OpenOptions, openLog } from './open.ts';
+export { openLog } from './open.ts';
 export { isLogFileName } from './segmented-log.ts';

@@ -4,10 +4,7 @@ import { join } from 'node:path';
 import { syncDirectory } from '../os/index.ts';
 import { type Disk, type DiskFile, DiskFullError, type OpenFileOptions } from './disk.ts';
 
-/**
- * Zeros are written in chunks of this size. The kernel caches each chunk as a unit and processes all of it for every
- * later small write.
- */
+/** Zeros are written in small chunks, because the kernel processes a whole cached chunk for every later small write. */
 const ZERO_CHUNK = Buffer.alloc(64 * 1024);
 
 /** A write of up to this many bytes takes barely longer than its sync. */
@@ -113,10 +110,7 @@ class NodeFile implements DiskFile {
   }
 }
 
-/**
- * Uses the callback API, because the `FileHandle` promise overhead dominates a small write (see the `lifecycle`
- * benchmark).
- */
+/** Uses the callback API, because `FileHandle` promise overhead dominates a small write (`lifecycle` benchmark). */
 function writeAll(descriptor: number, bytes: Uint8Array, offset: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const writeFrom = (at: number): void =>

@@ -14,17 +14,11 @@ export interface OpenOptions {
   readonly olderDataKeys?: readonly Uint8Array[];
   /** The segment size in bytes. Defaults to `SEGMENT_BYTES`; tests use smaller segments. */
   readonly segmentBytes?: number;
-  /**
-   * Generates the seeds of new files. Seeds must never repeat under one data key, so use the system's random source
-   * outside simulations.
-   */
+  /** Generates file seeds. They must never repeat under one data key, so use system randomness outside simulations. */
   readonly randomBytes: (length: number) => Uint8Array;
   /** Times each batch write, including its sync. */
   readonly timeSync?: Stopwatch;
-  /**
-   * Called once when the disk fails. The process must exit: acknowledged writes are safe, but no further write can be
-   * made durable.
-   */
+  /** Called once when the disk fails. The process must exit, but acknowledged writes are safe. */
   readonly onFatal: (error: Error) => void;
 }
 

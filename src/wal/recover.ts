@@ -99,10 +99,7 @@ function contiguousTail(sequences: number[]): number[] {
   return sorted.slice(Math.max(0, start));
 }
 
-/**
- * Applies Raft's conflict rule: a record replaces the record at its index and all later ones. A `NO_TERM` record only
- * truncates the log.
- */
+/** A record replaces the one at its index and all later ones (Raft's conflict rule). `NO_TERM` only truncates. */
 function applyRecord(records: LogRecord[], record: LogRecord, context: { file: string; snapshotIndex: number }): void {
   const last = records.at(-1);
   const first = records[0];

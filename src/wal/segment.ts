@@ -18,10 +18,7 @@ export function segmentSequence(name: string): number | undefined {
 /** A preallocated, zero-filled file that will become the next segment. */
 const SPARE_NAME = 'spare.tmp';
 
-/**
- * Preallocates the spare while the current segment is in use, so that starting the next segment does not require
- * writing megabytes.
- */
+/** Preallocates the spare in advance, so that starting the next segment does not require writing megabytes. */
 export async function prepareSpare(disk: Disk, segmentBytes: number): Promise<void> {
   const file = await disk.open(SPARE_NAME, { create: true });
   try {
@@ -33,10 +30,7 @@ export async function prepareSpare(disk: Disk, segmentBytes: number): Promise<vo
 
 const READ_BYTES = 1024 * 1024;
 
-/**
- * Reports whether `name` is a full-size spare that contains only zeros. After a power loss, the file may contain
- * arbitrary data.
- */
+/** Whether `name` is a full-size spare that contains only zeros. After a power loss, it may contain arbitrary data. */
 export async function isSpare(disk: Disk, name: string, segmentBytes: number): Promise<boolean> {
   if (name !== SPARE_NAME) return false;
   const file = await disk.open(name, { create: false });
@@ -120,10 +114,7 @@ export class SegmentWriter {
     return this.#frames === 0 || this.#offset + frameBytes(plaintextBytes + TAG_BYTES) <= this.#segmentBytes;
   }
 
-  /**
-   * Writes one frame durably. After a failure, the segment must not be written again, because that would reuse the
-   * frame number as a nonce.
-   */
+  /** Writes one frame durably. After a failure, the segment must not be written again, which would reuse the nonce. */
   async append(plaintext: Uint8Array, lastIndex: number): Promise<void> {
     const number = this.#frames + 1;
     const encrypted = this.#cipher.encrypt(number, this.#link, plaintext);

@@ -19,14 +19,9 @@ import {
 
 /** Maximum size in bytes of the records that share one sync. This keeps a batch well below the frame size limit. */
 const MAX_BATCH_BYTES = 4 * 1024 * 1024;
-/**
- * Extra bytes reserved for hard states and the caller's internal entries, which may be written between a reservation
- * and its append.
- */
+/** Extra space for hard states and internal entries, which may be written between a reservation and its append. */
 const RESERVATION_MARGIN_BYTES = 64 * 1024;
-/**
- * Maximum size of one append in bytes. An append is never split across frames, and the reader rejects oversized frames.
- */
+/** An append is never split across frames, and the reader rejects oversized frames. */
 const MAX_APPEND_BYTES = MAX_FRAME_BYTES - 64 * 1024;
 
 interface PendingAppend {
@@ -37,10 +32,7 @@ interface PendingAppend {
   readonly reject: (error: Error) => void;
 }
 
-/**
- * A write-ahead log stored as segment files. It writes and syncs one batch at a time. Appends that arrive meanwhile
- * form the next batch.
- */
+/** A write-ahead log stored as segment files. Appends that arrive while a batch is written form the next batch. */
 export class SegmentedLog implements EncryptedLog {
   readonly #options: OpenOptions;
   #dataKey: Uint8Array;
@@ -188,10 +180,7 @@ export class SegmentedLog implements EncryptedLog {
     }
   }
 
-  /**
-   * Abandons a segment after a failed write, because the frame's nonce must not be reused. Writing resumes in a new
-   * segment once space is available.
-   */
+  /** Abandons a segment after a failed write, because the nonce must not be reused. Writing resumes in a new one. */
   async #abandonSegment(segment: SegmentWriter): Promise<void> {
     await segment.truncateAndClose();
     this.#olderSegments.push({ sequence: segment.sequence, lastIndex: segment.lastIndex });
@@ -302,10 +291,7 @@ export class SegmentedLog implements EncryptedLog {
   }
 }
 
-/**
- * Reports whether any log file is encrypted with a key other than `dataKey`, or could be after a crash. Reads only the
- * file headers.
- */
+/** Reads the file headers and reports whether any file needs a key other than `dataKey`, or could after a crash. */
 async function anyFileNeedsOlderKey(disk: Disk, dataKey: Uint8Array): Promise<boolean> {
   const id = keyId(dataKey);
   for (const name of await disk.list()) {

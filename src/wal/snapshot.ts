@@ -93,9 +93,7 @@ class FrameWriter {
   }
 }
 
-/**
- * Returns the mark of the newest snapshot, if any. Reads only the first frame; `readSnapshotFile` verifies the rest.
- */
+/** Returns the mark of the newest snapshot, if any. Reads only the first frame; `readSnapshotFile` checks the rest. */
 export async function newestSnapshot(disk: Disk, keys: readonly Uint8Array[]): Promise<SnapshotMark | undefined> {
   const indexes = (await disk.list()).flatMap((name) => snapshotIndex(name) ?? []);
   if (indexes.length === 0) return undefined;

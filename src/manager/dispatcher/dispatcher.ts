@@ -13,7 +13,7 @@ import { SessionManager } from './sessions/session-manager.ts';
 import { SessionTable } from './sessions/session-table.ts';
 import { StatusUpdater } from './sessions/status-updates.ts';
 
-/** The manager's side of agent sessions. It starts and stops its components together and passes store changes to them. */
+/** The manager's side of agent sessions. It starts and stops its components and passes store changes to them. */
 export class Dispatcher {
   readonly #options: DispatcherOptions;
   readonly #sessions = new SessionTable();
@@ -106,7 +106,7 @@ export class Dispatcher {
       try {
         this.#onChange(changed);
       } catch (error) {
-        // An error that escaped here would be fatal for the state machine, and the remaining changes would not be dispatched.
+        // An uncaught error would be fatal for the state machine and would skip the remaining changes.
         const { table, id } = changed;
         this.#options.log.error(
           { index: commit.index, table, id, error: messageOf(error) },
@@ -140,7 +140,7 @@ export class Dispatcher {
     return this.#sessions.get(nodeId)?.applied;
   }
 
-  /** Streams a task's logs from the agent on its node. Rejects with `node-logs-unavailable` if the agent is unreachable. */
+  /** Streams a task's logs from its node. Rejects with `node-logs-unavailable` if the agent is unreachable. */
   taskLogs(nodeId: NodeId, taskId: TaskId, options: LogOptions, signal: AbortSignal): AsyncGenerator<LogRecord> {
     const isDown = (this.#options.view.get('node', nodeId)?.Status.State ?? 'down') === 'down';
     return taskLogs(this.#sessions, { nodeId, taskId, isDown }, options, signal);

@@ -16,5 +16,5 @@ export { Dispatcher } from './dispatcher.ts';
 export type { QueryManager } from './endpoints/drain-round.ts';
 export { recordsForNetwork, subscribedNetworks } from './endpoints/records.ts';
 export { UnownedNodes } from './liveness/unowned-nodes.ts';
-export type { DispatcherOptions, Peer } from './options.ts';
+export type { Peer } from './options.ts';
 export { NO_CONTACT } from './sessions/acceptor.ts';

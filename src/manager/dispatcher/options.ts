@@ -34,10 +34,7 @@ export interface DispatcherOptions {
   readonly admission: Pick<Admission, 'trust' | 'join' | 'rejections'>;
   /** Returns the managers that agents may connect to. It returns the same array until the set changes. */
   readonly managers: () => readonly RemoteManager[];
-  /**
-   * Queries another manager about whether its nodes have applied a change. Absent if other managers cannot be
-   * contacted.
-   */
+  /** Absent if other managers cannot be contacted. */
   readonly queryManager?: QueryManager;
   /** The maximum number of tasks per assignments message. Defaults to `MAX_CHUNK_TASKS`; tests use smaller values. */
   readonly maxChunkTasks?: number;

@@ -61,10 +61,7 @@ export class Admission {
     this.rejections.stop();
   }
 
-  /**
-   * Returns the root certificate. A joining node checks it against the fingerprint in its token before it sends the
-   * token.
-   */
+  /** Returns the root certificate. A joining node checks it against its token's fingerprint before it joins. */
   trust(): ManagerMessage {
     return { kind: 'trust', version: 1, rootCertificate: this.#options.view.cluster()?.Internal.RootCACert ?? '' };
   }

@@ -14,16 +14,10 @@ import { storeError, type Transaction, type View } from '../../store/index.ts';
 import { managerError } from '../errors.ts';
 import type { Proposer } from '../proposer.ts';
 
-/**
- * The limit on write attempts. A heartbeat that changes the node's state also updates the node object, which causes a
- * retry.
- */
+/** The limit on write attempts. A heartbeat that changes the node's state conflicts with the write. */
 const MAX_ATTEMPTS = 10;
 
-/**
- * The rate limit on renewals per node, because each one is a Raft write. The burst allows for several role changes or
- * CA rotations in a row.
- */
+/** Limits renewals per node, because each is a Raft write. The burst allows for several role or CA changes. */
 const RENEWAL_RATE: Rate = { burst: 20, intervalMs: 60_000 };
 
 export interface CertificateIssuerOptions {
@@ -43,9 +37,7 @@ export interface NewCertificate {
   readonly rootCertificates: readonly string[];
 }
 
-/**
- * Renews the certificates of existing nodes. Any manager can sign, and the store records which certificates are valid.
- */
+/** Renews the certificates of existing nodes. Any manager can sign, and the store records which ones are valid. */
 export class CertificateIssuer {
   readonly #options: CertificateIssuerOptions;
   readonly #renewals = new RateLimit(RENEWAL_RATE);
@@ -59,7 +51,7 @@ export class CertificateIssuer {
    * valid until the node first presents the new one.
    *
    * @throws `renewals-too-many` if the node is rate-limited, `peer-removed` if the node does not exist,
-   *   `certificate-refused` if `peerCertificate` has been replaced, or the error of a failed Raft write.
+   *   `certificate-rejected` if `peerCertificate` has been replaced, or the error of a failed Raft write.
    */
   async renew(nodeId: NodeId, request: string, peerCertificate: CertificateInfo): Promise<NewCertificate> {
     const { clock, wall, log, caughtUp } = this.#options;
@@ -85,10 +77,7 @@ export class CertificateIssuer {
     throw storeError('concurrent-update', { object: `node ${nodeId}` });
   }
 
-  /**
-   * Records that a node presented this certificate, which revokes its older ones. A failed write is retried the next
-   * time the node presents it.
-   */
+  /** Revokes a node's older certificates when it presents this one. A failed write is retried on the next use. */
   recordSeen(peerCertificate: CertificateInfo): void {
     const { view, log } = this.#options;
     const node = view.get('node', peerCertificate.nodeId);

@@ -1,8 +1,6 @@
-/**
- * Cluster membership: joining nodes, renewing their certificates, and keeping the Raft members in line with node roles.
- */
+/** Cluster membership: joining nodes, renewing their certificates, and matching Raft members to node roles. */
 
-export { Admission, type AdmissionOptions } from './admission.ts';
+export { Admission } from './admission.ts';
 export { CertificateIssuer, type NewCertificate } from './certificates.ts';
 export { MemberReconciler } from './member-reconciler.ts';
 export { RaftMembers } from './raft-members.ts';

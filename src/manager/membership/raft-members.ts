@@ -32,10 +32,7 @@ export class RaftMembers {
     return { leader: this.#id, voters, learners, reachable: this.#activeMembers((other) => !isStalled(other)) };
   }
 
-  /**
-   * Returns the reachable members plus those whose disks have stalled. A stalled member still reports on the nodes
-   * whose sessions it owns.
-   */
+  /** Returns the reachable members plus those with stalled disks, which still report on the nodes they own. */
   activeMembers(): ReadonlySet<MemberId> {
     return this.#activeMembers(() => true);
   }

@@ -1,4 +1,5 @@
-import { Type } from 'typebox';
+// A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
+import * as Type from 'typebox';
 import type { NetworkId } from '../ids.ts';
 import { toApiObject } from '../json/api-form.ts';
 import { always, bool, int, list, map, since, string, struct, time } from '../json/schema.ts';

@@ -8,10 +8,7 @@ const BATCH_BYTES = 250_000;
 export interface ApplierOptions {
   readonly machine: StateMachine;
   readonly nextTurn: NextTurn;
-  /**
-   * Whether a proposer is waiting for this entry. If so, the applier yields after it, so that the outcome is read
-   * before it is evicted.
-   */
+  /** Whether a proposer awaits this entry. The applier then yields, so that the outcome is read before eviction. */
   readonly isAwaited: (entry: Entry) => boolean;
   readonly onApplied: (entries: readonly Entry[]) => void;
   readonly onFailed: (error: unknown) => void;

@@ -17,8 +17,9 @@ export interface LeadershipTrackerOptions {
 }
 
 /**
- * Derives the leadership that the manager sees from the state of the Raft core. A member that wins an election is reported as a candidate
- * until it has applied every entry of the earlier terms, so that a leader never decides on stale state.
+ * Derives the leadership that the manager sees from the state of the Raft core. A member that wins an election is
+ * reported as a candidate until it has applied every entry of the earlier terms, so that a leader never decides on
+ * stale state.
  */
 export class LeadershipTracker {
   readonly #options: LeadershipTrackerOptions;
@@ -64,7 +65,7 @@ export class LeadershipTracker {
     this.#options.runner.request((raft) => raft.transferLeadership());
   }
 
-  /** Transfers leadership and waits until this member has lost it or the timeout expires. A failed transfer is only logged. */
+  /** Transfers leadership and waits until it is lost or the timeout expires. A failed transfer is only logged. */
   async stepDown(): Promise<void> {
     const { id, clock, log } = this.#options;
     const logFailure = (reason: string) => log.info({ reason }, 'failed to transfer leadership');

@@ -7,9 +7,7 @@ import { kindFromNumber, kindNumber } from './records.ts';
 /** A message between members: a Raft message, or a forwarded proposal or its response. */
 export type MemberMessage =
   | Message
-  /**
-   * `incarnation` identifies one run of the sender's process. Together with the request ID, it identifies the proposal.
-   */
+  /** `incarnation` identifies one run of the sender's process. With the request ID, it identifies the proposal. */
   | { readonly kind: 'propose'; readonly incarnation: number; readonly requestId: number; readonly command: Uint8Array }
   | ({ readonly kind: 'proposed'; readonly incarnation: number; readonly requestId: number } & Position)
   | { readonly kind: 'rejected'; readonly incarnation: number; readonly requestId: number; readonly error: RucheError };

@@ -32,8 +32,8 @@ export interface ProposalTrackerOptions {
 }
 
 /**
- * Appends proposals on the leader, forwards them from a follower, and tracks each one until it is applied. A proposal whose outcome can no
- * longer be determined is rejected with `outcome-unknown` and is never retried.
+ * Appends proposals on the leader, forwards them from a follower, and tracks each one until it is applied. A proposal
+ * whose outcome can no longer be determined is rejected with `outcome-unknown` and is never retried.
  */
 export class ProposalTracker {
   readonly #options: ProposalTrackerOptions;
@@ -58,7 +58,7 @@ export class ProposalTracker {
       throw baseError('queue-full', { what: 'the Raft log', limit: MAX_PENDING });
   }
 
-  /** Resolves when the command is applied on this member. Throws synchronously if the command cannot be appended or forwarded. */
+  /** Resolves when the command is applied locally. Throws synchronously if it cannot be appended or forwarded. */
   propose(command: Uint8Array, asLeader: boolean): Promise<CommittedEntry> {
     const { id, runner, router, machine } = this.#options;
     this.checkCapacity();
@@ -136,7 +136,7 @@ export class ProposalTracker {
     if (last?.incarnation === incarnation && requestId <= last.requestId) return;
     this.#lastRequests.set(from, { incarnation, requestId });
     try {
-      // The response is sent before the entry is replicated, so the follower knows the index by the time it applies the entry.
+      // The response is sent before replication, so the follower knows the index by the time it applies the entry.
       router.send(from, { kind: 'proposed', incarnation, requestId, ...this.#appendForwarded(from, command) });
     } catch (error) {
       if (!(error instanceof RucheError)) throw error;

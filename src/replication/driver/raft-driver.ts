@@ -35,7 +35,7 @@ export const TICK_MS = 100;
 /** A disk that completes no write for this many milliseconds is considered full or hung rather than slow. */
 export const DISK_STALL_MS = 5_000;
 
-/** Whether a member's disk is stalled. Such a member can neither vote nor count toward a commit, even if it is reachable. */
+/** A member whose disk is stalled can neither vote nor count toward a commit, even if it is reachable. */
 export function isStalled({ stalledTicks }: MemberStatus): boolean {
   return stalledTicks * TICK_MS >= DISK_STALL_MS;
 }
@@ -46,7 +46,7 @@ export interface RaftDriverOptions extends SnapshotPolicy, EpochFence {
   readonly recovered: RecoveredState;
   readonly machine: StateMachine;
   readonly transport: MemberTransport;
-  /** Whether to bootstrap a single-member cluster if the log is empty. Otherwise the member waits for a leader to contact it. */
+  /** Whether to bootstrap a single-member cluster if the log is empty. Otherwise the member waits for a leader. */
   readonly shouldBootstrap: boolean;
   /** Whether to force a new single-member cluster from the local log, whatever members that log lists. */
   readonly forceNewCluster?: boolean;
@@ -61,11 +61,11 @@ export interface RaftDriverOptions extends SnapshotPolicy, EpochFence {
   readonly log: ManagerLog;
   /** Called once if the log or the state can no longer be trusted. The process must exit. */
   readonly onFatal: (error: Error) => void;
-  /** Called once when this member is removed from the cluster. It ignores Raft messages from then on, so its log may be deleted. */
+  /** Called once when this member is removed. It then ignores Raft messages, so its log may be deleted. */
   readonly onRemoved?: () => void;
 }
 
-/** Runs one member of the Raft cluster. It drives the clock and routes the core's effects to the components that perform them. */
+/** Runs one Raft member. It drives the clock and routes the core's effects to the components that perform them. */
 export class RaftDriver implements ReplicatedLog {
   readonly #options: Omit<RaftDriverOptions, 'recovered'>;
   readonly #runner: RaftRunner;
@@ -102,7 +102,8 @@ export class RaftDriver implements ReplicatedLog {
       await wal.append([], recovered.hardState);
     }
     const driver = new RaftDriver(options, persisted);
-    await driver.#finishRecovery();
+    await driver.#applier.settled();
+    driver.#checkOpen();
     return driver;
   }
 
@@ -165,7 +166,8 @@ export class RaftDriver implements ReplicatedLog {
   }
 
   async propose(bytes: Uint8Array, asLeader = false): Promise<CommittedEntry> {
-    // An appended entry cannot be withdrawn. With other voters it can commit without this disk, but a sole voter must reserve the space first.
+    // An appended entry cannot be withdrawn. With other voters it can commit without this disk, but a sole voter must
+    // reserve the space first.
     if (this.#isSoleVoter()) await this.#options.wal.reserve(bytes.length);
     this.#checkOpen();
     return await this.#proposals.propose(bytes, asLeader);
@@ -227,11 +229,6 @@ export class RaftDriver implements ReplicatedLog {
     await written;
     await this.#snapshotter.settled();
     await this.#options.wal.close();
-  }
-
-  async #finishRecovery(): Promise<void> {
-    await this.#applier.settled();
-    this.#checkOpen();
   }
 
   #checkOpen(): void {

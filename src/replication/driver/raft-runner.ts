@@ -5,8 +5,8 @@ import { replicationError } from '../errors.ts';
 /**
  * How long the leader may delay telling followers about a new commit index, in milliseconds.
  *
- * Under load, the next append carries the commit index. A separate message would cost the leader one more write for every entry (see the
- * `raft` benchmark).
+ * Under load, the next append carries the commit index. A separate message would cost the leader one more write for
+ * every entry (see the `raft` benchmark).
  */
 const COMMIT_NOTICE_DELAY_MS = 5;
 
@@ -21,8 +21,8 @@ export interface RaftRunnerOptions {
 }
 
 /**
- * Owns the pure Raft core and feeds it inputs. An input changes the core immediately. The resulting effects are collected in a later
- * microtask, so that inputs that arrive together share their disk writes and messages.
+ * Owns the pure Raft core and feeds it inputs. An input changes the core immediately. The resulting effects are
+ * collected in a later microtask, so that inputs that arrive together share their disk writes and messages.
  */
 export class RaftRunner {
   readonly #options: RaftRunnerOptions;
@@ -51,7 +51,7 @@ export class RaftRunner {
     return this.#failure;
   }
 
-  /** Runs an operation that the core may reject. A rejection is thrown to the caller. Any other error is fatal for this member. */
+  /** Runs an operation that the core may reject. A rejection is thrown to the caller, and other errors are fatal. */
   request<T>(operation: (raft: Raft) => T): T {
     if (this.#isStopped) throw this.#failure ?? replicationError('manager-stopping');
     this.#scheduleFlush();

@@ -2,9 +2,7 @@ import type { Cancel, Clock } from '../../base/index.ts';
 import type { ReadyRead } from '../../raft/index.ts';
 import { storeError } from '../../store/index.ts';
 
-/**
- * How long a read waits for a leader and a quorum to confirm it, in milliseconds. This allows for several elections.
- */
+/** How long a read waits for a leader and a quorum to confirm it. This allows for several elections. */
 const READ_TIMEOUT_MS = 10_000;
 
 interface Barrier {

@@ -72,9 +72,7 @@ class IncomingSnapshot {
   }
 }
 
-/**
- * Receives a leader's snapshot. It streams the chunks to disk, replaces the log, and then restores the state machine.
- */
+/** Receives a leader's snapshot. It streams the chunks to disk, replaces the log, and restores the state machine. */
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #incoming: IncomingSnapshot | undefined;

@@ -13,20 +13,14 @@ export interface MemberListener {
   disconnected(id: MemberId): void;
 }
 
-/**
- * The network between members. Messages may be lost, delayed or duplicated. Sending never blocks: a message that cannot
- * be sent is dropped.
- */
+/** The network between members. Messages may be lost, delayed or duplicated. Sending drops rather than blocks. */
 export interface MemberTransport {
   send(to: MemberId, channel: MemberChannel, message: Uint8Array): void;
   /** Sets the single listener, until canceled. */
   listen(listener: MemberListener): Cancel;
 }
 
-/**
- * Limit on messages buffered per member and channel while connecting, so that vote requests are not lost for lack of a
- * connection.
- */
+/** Limit on messages buffered per member and channel while connecting, so that vote requests are not lost. */
 const MAX_BUFFERED_MESSAGES = 64;
 
 const methods = { control: raftMessages, bulk: raftSnapshot };

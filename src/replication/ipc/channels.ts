@@ -44,10 +44,7 @@ class LocalChannelEnd<Out, In> implements Channel<Out, In> {
   }
 }
 
-/**
- * Creates both ends of an in-process channel. A message is delivered in a later event loop iteration, using the
- * receiving end's scheduler.
- */
+/** Creates both ends of an in-process channel. The receiving end's scheduler delivers each message in a later turn. */
 export function localChannel<Up, Down>(
   nearTurn: NextTurn,
   farTurn: NextTurn = nearTurn,

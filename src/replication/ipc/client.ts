@@ -9,7 +9,7 @@ import {
   type StateMachine,
 } from '../replicated-log.ts';
 import type { NextTurn } from '../runtime.ts';
-import type { ClientChannel, Keepalive, RaftRequest, RecoveryStats, ServerMessage } from './messages.ts';
+import type { ClientChannel, EntryMessage, Keepalive, RaftRequest, RecoveryStats, ServerMessage } from './messages.ts';
 import { ChunkReader, ChunkSource } from './snapshot-chunks.ts';
 
 /** The keepalive interval, in milliseconds. The server considers the store stuck after 5 s without a message. */
@@ -18,9 +18,7 @@ const KEEPALIVE_INTERVAL_MS = 1_000;
 /** Bytes of entries to apply before yielding to the event loop. This is about 80 tasks and takes 2 ms. */
 const BATCH_BYTES = 32_000;
 
-/**
- * Applied bytes are reported in batches of this size, because a report per entry would wake the Raft thread needlessly.
- */
+/** Applied bytes are reported in batches, because a report per entry would wake the Raft thread needlessly. */
 const APPLIED_REPORT_BYTES = 256 * 1024;
 
 export interface RaftClientOptions {
@@ -278,18 +276,13 @@ export class RaftClient implements MemberLog {
     }
   }
 
-  async #applyAfterBackpressure(entries: Extract<ServerMessage, { kind: 'apply' }>['entries']): Promise<void> {
+  async #applyAfterBackpressure(entries: readonly EntryMessage[]): Promise<void> {
     const { machine } = this.#options;
-    for (
-      let backpressure = machine.backpressure?.();
-      backpressure !== undefined;
-      backpressure = machine.backpressure?.()
-    )
-      await backpressure;
+    for (let wait = machine.backpressure?.(); wait !== undefined; wait = machine.backpressure?.()) await wait;
     await this.#apply(entries);
   }
 
-  #apply(entries: Extract<ServerMessage, { kind: 'apply' }>['entries']): Promise<void> | undefined {
+  #apply(entries: readonly EntryMessage[]): Promise<void> | undefined {
     const { machine, nextTurn } = this.#options;
     if (this.#failure !== undefined) return undefined;
     let hasResolvedProposal = false;

@@ -12,10 +12,7 @@ export type RaftRequest =
   | { readonly operation: 'transfer-leadership' }
   | { readonly operation: 'close' };
 
-/**
- * The store state that the Raft server needs. It is sent periodically, which also shows that the store's thread is
- * responsive.
- */
+/** The store state that the Raft server needs. Sending it periodically also shows that the store is responsive. */
 export interface Keepalive {
   readonly storeTime: Instant;
   readonly snapshotInterval: number;

@@ -39,10 +39,7 @@ export class RemoteStateMachine implements StateMachine {
     this.#requestIds.set(bytes, requestId);
   }
 
-  /**
-   * Unregisters a local proposal. Returns false if its entry was already sent to the store, which serves as the
-   * response.
-   */
+  /** Returns false if the proposal's entry was already sent to the store, which serves as the response. */
   untrackProposal(bytes: Uint8Array): boolean {
     return this.#requestIds.delete(bytes);
   }

@@ -59,10 +59,7 @@ export class RaftServer {
     options.channel.listen((message) => this.#receive(message));
   }
 
-  /**
-   * Whether this member follows a known leader. In that case only the leader waits for its messages, and can make
-   * progress without them.
-   */
+  /** Whether this member follows a known leader. Then only the leader waits for it, and can progress without it. */
   get isFollowing(): boolean {
     const { role, leader } = this.#driver?.leadership() ?? {};
     return role === 'follower' && leader !== undefined;
@@ -187,8 +184,7 @@ export class RaftServer {
       this.#silentChecks++;
       const status = log.status();
       const hasOthers = status.others.length > 0;
-      // The leader acts on member reachability, so it gets every update. Other members need the status only for
-      // display.
+      // The leader acts on member reachability, so it gets every update. Other members only display the status.
       if (hasOthers || this.#checks % CHECKS_PER_SECOND === 0) this.#options.channel.post({ kind: 'status', status });
       if (!hasOthers) return;
       if (this.#silentChecks % STUCK_AFTER_CHECKS === 0) this.#stepDown(log, 'the store is not responding');

@@ -4,16 +4,10 @@ import type { RemoteManager } from '../../rpc/index.ts';
 import type { Commit, View } from '../../store/index.ts';
 import type { PeerState } from './messages.ts';
 
-/**
- * Whether the Raft thread needs this node: it is or should be a Raft member, or it may still have a manager
- * certificate.
- */
+/** The Raft thread needs the nodes that are or should be Raft members, or may still have a manager certificate. */
 const isRelevant = (node: Node): boolean => affectsMembership(node) || node.Internal.ManagerCertExpiry !== undefined;
 
-/**
- * Publishes the data for authorizing other managers whenever it changes. It scans all nodes only at startup and after a
- * snapshot is restored.
- */
+/** Publishes changes to the data for authorizing other managers. It scans all nodes only at startup and on restore. */
 export class PeerTracker {
   readonly #view: View;
   readonly #publish: (peerState: PeerState) => void;

@@ -105,10 +105,7 @@ export class RaftThread implements RekeyableLog, Pick<Peers, 'disconnect' | 'dis
     return isNeeded;
   }
 
-  /**
-   * Stops accepting connections and terminates the thread once the last one has closed. The caller must close the
-   * relayed connections.
-   */
+  /** Stops listening and terminates the thread after the last connection closes. The caller closes relayed ones. */
   async close(): Promise<void> {
     await this.#sendRequest({ kind: 'close-listener' });
     await this.#terminate();

@@ -13,6 +13,7 @@ import { type CertificateReader, listenTls, type Peers, type TlsListener } from 
 import { type EncryptedLog, openLog, openNodeDisk, walError } from '../../wal/index.ts';
 import { peerTransport } from '../driver/transport.ts';
 import { portChannel } from '../ipc/channels.ts';
+import type { ServerChannel } from '../ipc/messages.ts';
 import { RaftServer } from '../ipc/server.ts';
 import { type ManagerLog, nextTurn } from '../runtime.ts';
 import type { Credentials, FromThread, LogLevel, PeerState, RaftThreadData, ToThread } from './messages.ts';
@@ -53,9 +54,7 @@ export interface RaftThreadEnvironment {
   readonly syncStopwatch: (memory: SharedArrayBuffer) => () => () => void;
 }
 
-/**
- * A WAL write that takes longer than this, in milliseconds, marks the disk as slow. It is half the heartbeat interval.
- */
+/** A WAL write that takes longer than this marks the disk as slow. It is half the heartbeat interval. */
 const SLOW_WRITE_MS = 50;
 
 /** How long the disk counts as slow after a slow write, in milliseconds. */
@@ -147,7 +146,7 @@ class RaftWorker {
     this.#control.post({ kind: 'listening' });
     const onForbidden = (by: string) => this.#control.post({ kind: 'forbidden', by: by as NodeId });
     const transport = peerTransport(this.#peers, onForbidden);
-    const channel: ConstructorParameters<typeof RaftServer>[0]['channel'] = portChannel(ports.log);
+    const channel: ServerChannel = portChannel(ports.log);
     try {
       const { log: wal, recovered } = await this.#openLog();
       this.#wal = wal;

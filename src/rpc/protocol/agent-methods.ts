@@ -1,4 +1,4 @@
-import type { Static, TSchema } from 'typebox';
+import type { TSchema } from 'typebox';
 import { rpcError } from '../errors.ts';
 import { type Codec, nothing, packed } from './codec.ts';
 import {
@@ -16,7 +16,7 @@ import { nonEmpty, object } from './schema.ts';
 /** An item on a stream that represents an agent connection: a message or, at the end, the close reason. */
 export type Envelope<Message extends object> = Message | { readonly closed: string };
 
-// envelope: a message from codec.ts, which starts with its format version, or | u8 0 | close reason, UTF-8 |
+// envelope: a message from message-codec.ts, which starts with its format version, or | u8 0 | close reason, UTF-8 |
 const CLOSED = 0;
 /** Longer close reasons are truncated. */
 const MAX_REASON_CHARACTERS = 1_000;
@@ -44,10 +44,7 @@ function envelopeCodec<Message extends { readonly kind: string }>(
   };
 }
 
-/**
- * Join requests. Nodes may also call this method, because a removed node rejoins with the certificate that it still
- * has.
- */
+/** Join requests. Nodes may also call this method, because a removed node rejoins with its old certificate. */
 export const agentJoin = streamMethod({
   name: 'agent.join',
   callers: ['anonymous', 'expired', 'removed', 'worker', 'manager'],
@@ -64,10 +61,8 @@ export const agentJoin = streamMethod({
   limits: { windowBytes: 64 * 1024, messageBytes: MAX_DESCRIPTION_BYTES, queueBytes: 2 * MAX_DESCRIPTION_BYTES },
 });
 
-const linkSchema = object({ link: nonEmpty });
 /** A random ID, chosen by the agent, that associates the streams of one session. */
-export type SessionLink = Static<typeof linkSchema>;
-const sessionLink = packed(linkSchema);
+const sessionLink = packed(object({ link: nonEmpty }));
 
 /** An agent's session. A removed node may call this method and learns of its removal from the first response. */
 export const agentSession = streamMethod({

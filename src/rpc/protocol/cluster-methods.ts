@@ -9,10 +9,7 @@ import { bool, count, list, nonEmpty, object, text } from './schema.ts';
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/**
- * Raft messages from the caller, encoded by the replication layer. Delivery is best effort: `trySend` drops them when
- * the queue is full.
- */
+/** Raft messages, encoded by the replication layer. They are dropped when the queue is full. */
 export const raftMessages = streamMethod({
   name: 'raft.messages',
   callers: ['manager'],
@@ -44,10 +41,7 @@ export const taskLogs = streamMethod({
   limits: { windowBytes: 256 * KIB, messageBytes: 8 * MIB, queueBytes: 256 * KIB },
 });
 
-/**
- * Streams an image that no registry has from a manager's engine to a node that needs it. The archive is in `docker
- * save` format.
- */
+/** Streams an image that no registry has from a manager's engine to a node, in `docker save` format. */
 export const imageArchive = streamMethod({
   name: 'image.archive',
   callers: ['worker', 'manager'],
@@ -76,8 +70,7 @@ export const imageFetch: typeof imageArchive = { ...imageArchive, name: 'image.f
 /** Issues a new certificate for the calling node in its current role. All values are in PEM format. */
 export const certificateRenew = callMethod({
   name: 'certificate.renew',
-  // A node whose certificate expired while it was offline may also renew, because the handshake proved that it has the
-  // key.
+  // A node whose certificate expired while it was offline may renew, because the handshake proved it has the key.
   callers: ['worker', 'manager', 'expired'],
   channel: 'control',
   maxConcurrent: 1,
@@ -168,10 +161,7 @@ export const managerResign = callMethod({
   timeoutMs: 10_000,
 });
 
-/**
- * Returns whether the caller is a manager. The read is linearizable, so that a node never deletes its Raft log because
- * of stale data.
- */
+/** Returns whether the caller is a manager. It is linearizable, so stale data never causes a log to be deleted. */
 export const nodeRole = callMethod({
   name: 'node.role',
   callers: ['manager', 'worker', 'expired'],

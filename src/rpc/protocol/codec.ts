@@ -8,7 +8,7 @@ import { findViolation } from '../../model/index.ts';
 import { rpcError } from '../errors.ts';
 import { bytes as binary, isRecord } from './schema.ts';
 
-/** Encodes and decodes one type of payload. For any input, `decode` either returns a valid value or throws a coded error. */
+/** Encodes and decodes one type of payload. `decode` always either returns a valid value or throws a coded error. */
 export interface Codec<Value> {
   /** Describes the decoded value. */
   readonly schema: TSchema;
@@ -18,11 +18,11 @@ export interface Codec<Value> {
 
 const FORMAT_VERSION = 1;
 
-// Records, an extension of msgpackr, would make a message depend on earlier ones. Fields that are `undefined` are omitted.
+// The records extension of msgpackr would make a message depend on earlier ones. Undefined fields are omitted.
 const packOptions = { useRecords: false, encodeUndefinedAsNil: false, skipValues: [undefined] };
 const packr = new Packr(packOptions);
 
-// Structured cloning would let a few bytes reference one value many times, which makes validation take exponential time.
+// Structured cloning lets a few bytes reference one value many times, which makes validation take exponential time.
 const unpackr = new Unpackr({ useRecords: false, copyBuffers: true, structuredClone: false });
 // msgpackr compiles a function for each record definition, which costs one CPU second for half a megabyte of them.
 Object.assign(unpackr, { structures: Object.freeze([]) });
@@ -63,7 +63,7 @@ export function decodePayload(bytes: Uint8Array): Readonly<Record<string, unknow
   return value;
 }
 
-/** Returns the value if it matches the schema. Otherwise throws `message-malformed` with a path that starts with `name`. */
+/** Returns the value if it matches the schema. Otherwise throws `message-malformed` with a path under `name`. */
 export function validated<Schema extends TSchema>(schema: Schema, value: unknown, name: string): Static<Schema> {
   const violation = findViolation(schema, value);
   if (violation === undefined) return value as Static<Schema>;

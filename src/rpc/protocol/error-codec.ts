@@ -10,7 +10,7 @@ const MAX_ERROR_BYTES = 16 * 1024;
 
 const packr = new Packr({ useRecords: false });
 
-/** Encodes an error for the peer. Anything but a `RucheError` is a bug on this node, so the peer learns only that the call failed. */
+/** Encodes an error. Anything but a `RucheError` is a local bug, so the peer learns only that the call failed. */
 export function encodeError(error: unknown): Uint8Array {
   return packr.pack(errorToWire(error instanceof RucheError ? error : rpcError('call-failed')));
 }

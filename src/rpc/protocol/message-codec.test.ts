@@ -263,6 +263,18 @@ describe('invalid messages are rejected', () => {
     const join = { kind: 'join', version: 1, token: 't', request: 'pem', availability: 'pause', description: {} };
     expect(codeOf(encode(1, { ...join, [field]: 'x'.repeat(20_000) }))).toBe('message-malformed');
   });
+  test('a network record with a malformed driver', () => {
+    const network = { Kind: 'network', Network: net, Name: 'lan', VxlanID: 0, DataPathPort: 4789, Subnets: [] };
+    const empty = { kind: 'complete', fence, tasks: [], removedTasks: [], templates: [], removedTemplates: [] };
+    const decodeWith = (Driver: unknown) => () => {
+      const records = [{ ...network, Internal: false, Ingress: false, Driver }];
+      return decodeManagerMessage(encode(1, { kind: 'assignments', assignments: { ...empty, records } }));
+    };
+    const IPAM = { Config: [{ Subnet: '192.0.2.0/24' }] };
+    expect(decodeWith({ Name: 'macvlan', EnableIPv6: true, IPAM, Options: { parent: 'eth0' } })).not.toThrow();
+    expect(decodeWith({ Name: 'macvlan', ConfigFrom: 'settings' })).not.toThrow();
+    expect(decodeWith({ Name: 5 })).toThrow('malformed message');
+  });
   test('a description that is too large for a Raft log entry', () => {
     const description = { Hostname: 'x'.repeat(MAX_DESCRIPTION_BYTES) };
     expect(codeOf(encode(1, { ...opening, description }))).toBe('message-too-large');

@@ -3,10 +3,7 @@ import { rpcError } from '../errors.ts';
 import { decodePayload, encodePayload, validated } from './codec.ts';
 import { type AgentMessage, agentMessageSchemas, type ManagerMessage, managerMessageSchemas } from './messages.ts';
 
-/**
- * The size limit of one message, which fits about 8,000 assigned tasks. Heartbeats queue behind it, and 8 MiB take 0.7
- * s on a 100 Mbit/s link.
- */
+/** One message fits about 8,000 assigned tasks. It delays heartbeats by up to 0.7 s on a 100 Mbit/s link. */
 export const MAX_MESSAGE_BYTES = 8 * 1024 * 1024;
 
 /** A node description must fit in one Raft log entry, which is written whenever the description changes. */

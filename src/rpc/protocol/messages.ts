@@ -31,7 +31,7 @@ import {
 export const MAX_ROOT_CERTIFICATES = 16;
 
 const fence = object({ epoch: count, term: count, index: count });
-/** The position in the cluster's history at which something was computed. An agent rejects anything older than what it has applied. */
+/** A position in the cluster's history. An agent rejects anything computed at an older position than it has applied. */
 export type Fence = Static<typeof fence>;
 
 const assignedTask = object(
@@ -53,7 +53,7 @@ const assignedTask = object(
 /** The fields of a task that its node needs to run it. */
 export type AssignedTask = Static<typeof assignedTask>;
 
-/** Whether two assignments of a task require the same from its node. The status is ignored, because the node reported it. */
+/** Whether two assignments require the same from a node. The status is ignored, because the node reported it. */
 export function isSameAssignment(a: AssignedTask, b: AssignedTask): boolean {
   return (
     a.DesiredState === b.DesiredState &&
@@ -78,8 +78,8 @@ const assignments = object(
   },
   {
     /**
-     * Incremental only: the fence that the change builds on. An agent at a different fence requests a complete set. If a change is split across
-     * messages, this equals `fence` in all but the last one.
+     * Incremental only: the fence that the change builds on. An agent at a different fence requests a complete set. If
+     * a change is split across messages, this equals `fence` in all but the last one.
      */
     appliesTo: fence,
     /** Complete only: numbers the complete sets of a session, from 1. The agent ignores chunks of an older set. */
@@ -158,12 +158,9 @@ export type MessageOf<Table extends Readonly<Record<string, TSchema>>> = {
   [Kind in keyof Table]: Flatten<{ readonly kind: Kind } & Static<Table[Kind]>>;
 }[keyof Table];
 
-/**
- * Messages from an agent to a manager. A connection starts with `openSession`, or with `trustRequest` and `join` if the
- * node is joining.
- */
+/** Messages from an agent to a manager. A connection starts with `openSession`, or with `trustRequest` and `join`. */
 export const agentMessageSchemas = {
-  /** Requests the cluster's root certificate, so that the node can verify the manager before it sends the join token. */
+  /** Requests the root certificate, so that the node can verify the manager before it sends the join token. */
   trustRequest: object({ version }),
   join: object(
     {
@@ -191,7 +188,7 @@ export const agentMessageSchemas = {
     },
   ),
   heartbeat: object({ sessionId }),
-  /** Ends the session because the daemon is stopping. Its tasks keep running, and the node gets a longer grace period than a silent one. */
+  /** The daemon is stopping. Its tasks keep running, and the node gets a longer grace period than a silent one. */
   stopping: object({ sessionId }),
   description: object({ sessionId, description: nodeDescription }),
   /** The assignments up to this fence are durable, and their networks are programmed into the kernel. */
@@ -246,8 +243,8 @@ export const managerMessageSchemas = {
   /** The batch is committed, so the agent can discard it. */
   statusesAck: object({ batch: count }),
   /**
-   * The agent opens a new session unless the node was `removed`. In that case `fence` identifies the cluster state that lacks the node, and the agent
-   * ignores the removal if it has already applied a newer state.
+   * The agent opens a new session unless the node was `removed`. In that case `fence` identifies the cluster state that
+   * lacks the node, and the agent ignores the removal if it has already applied a newer state.
    */
   sessionEnded: object({ reason: text, removed: bool }, { fence }),
   /** Requests a task's logs and grants credit for `batches` batches. Streams are numbered from 1 in each session. */

@@ -9,6 +9,7 @@ import {
   meshModes,
   type NetworkId,
   type NodeDescription,
+  type NodeDriver,
   type NodeId,
   nodeDescriptionSchema,
   type Payload,
@@ -121,6 +122,16 @@ const publishedPort = object(
   { Name: text },
 );
 
+const nodeDriver = object(
+  { Name: text },
+  {
+    ConfigFrom: text,
+    EnableIPv6: bool,
+    IPAM: plainObject<NonNullable<NodeDriver['IPAM']>>(),
+    Options: plainObject<NonNullable<NodeDriver['Options']>>(),
+  },
+);
+
 export const endpointRecord = typed<EndpointRecord>(
   union(
     'a valid network, node, task or service record',
@@ -135,7 +146,7 @@ export const endpointRecord = typed<EndpointRecord>(
         Internal: bool,
         Ingress: bool,
       },
-      { MTU: count, DataPathMTU: count, Encrypted: oneOf(true) },
+      { MTU: count, DataPathMTU: count, Encrypted: oneOf(true), Driver: nodeDriver },
     ),
     object(
       { Kind: oneOf('node'), Network: networkId, ID: nodeId, Addresses: list(cidr), DataPathAddr: nonEmpty },

@@ -37,7 +37,7 @@ export function object<R extends Fields, O extends Fields = Record<never, never>
   return Unsafe<NoInfer<ObjectOf<R, O>>>({ type: 'object', required: Object.keys(required), properties });
 }
 
-/** Gives a schema the type that the model declares for it. Compilation fails if the schema does not guarantee that type. */
+/** Gives a schema the model's type. Compilation fails if the schema does not guarantee that type. */
 export const typed = <T>(schema: TUnsafe<T>): TUnsafe<T> => schema;
 
 /** A string in a format that JSON Schema cannot express. */
@@ -49,8 +49,9 @@ export const plainObject = <T extends object>(schema: TSchema = { type: 'object'
   refined<T>({ ...schema, description: 'an object of plain data' }, (value) => isRecord(value) && isPlain(value, 0));
 
 /**
- * Data that a node sends and managers store unchanged. It must be plain and match the model's schema, because invalid data would otherwise
- * fail on every manager that applies the log entry. `extra` describes fields that the model's schema does not have.
+ * Data that a node sends and managers store unchanged. It must be plain and match the model's schema, because invalid
+ * data would otherwise fail on every manager that applies the log entry. `extra` describes fields that the model's
+ * schema does not have.
  */
 export const modelObject = <T extends object>(model: TSchema, extra: TSchema = { type: 'object' }) =>
   refined<T>(

@@ -1,4 +1,6 @@
-import { type TSchema, Type } from 'typebox';
+import type { TSchema } from 'typebox';
+// A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
+import * as Type from 'typebox';
 import type { RucheError } from '../../base/index.ts';
 import { findViolation, kindNames, kinds, nameOf } from '../../model/index.ts';
 import { type Change, type Entry, type Precondition, usedTables } from '../change.ts';

@@ -16,10 +16,7 @@ const kinds = [
   'removedRecords',
 ] as const;
 
-/**
- * A full chunk is about 0.5 MB and takes 10 ms each to encode on the manager and to apply on the agent. Heartbeats can
- * pass between chunks.
- */
+/** A full chunk is about 0.5 MB and takes 10 ms to encode and 10 ms to apply. Heartbeats can pass between chunks. */
 export const MAX_CHUNK_TASKS = 500;
 const MAX_CHUNK_TEMPLATES = 50;
 /** A full chunk of endpoint records is about 0.2 MB. */

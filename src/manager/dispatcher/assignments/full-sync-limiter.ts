@@ -1,10 +1,7 @@
 import type { Cancel, Clock } from '../../../base/index.ts';
 import type { Session } from '../sessions/session.ts';
 
-/**
- * The minimum interval between two full syncs that an agent requests. The cost of a full sync is proportional to
- * everything that the node runs.
- */
+/** The minimum interval between an agent's full syncs, whose cost grows with everything that the node runs. */
 const COOLDOWN_MS = 1000;
 
 export interface FullSyncLimiterOptions {
@@ -31,10 +28,7 @@ export class FullSyncLimiter {
     this.#options = options;
   }
 
-  /**
-   * Responds immediately, or once for all requests that arrive during the cooldown. Ignores a request ID that it has
-   * already seen.
-   */
+  /** Responds immediately, or once for all requests that arrive during the cooldown. Ignores repeated IDs. */
   onRequest(session: Session, requestId: number): void {
     const state = this.#states.get(session) ?? { requestId: 0, isPending: false, cancelCooldown: undefined };
     if (requestId <= state.requestId) return;

@@ -12,7 +12,7 @@ export interface AssignmentPublisherOptions extends DispatcherOptions {
   readonly onFailed: (session: Session, reason: string) => void;
 }
 
-/** Maps store changes to the sessions that they affect, and keeps the tasks, templates and network records of each agent up to date. */
+/** Maps store changes to the sessions that they affect, to update each agent's tasks, templates and records. */
 export class AssignmentPublisher {
   readonly #sessions: SessionTable;
   readonly #sender: AssignmentSender;

@@ -32,30 +32,23 @@ export class AssignmentQueue {
    * the set's sequence number within the session.
    */
   sendComplete(content: AssignmentContent, fence: Fence, set: number): void {
-    this.#transfer = { kind: 'complete', fence, appliesTo: undefined, set, chunks: this.#split(content), sent: 0 };
+    const chunks = splitIntoChunks(content, this.#maxChunkTasks);
+    this.#transfer = { kind: 'complete', fence, appliesTo: undefined, set, chunks, sent: 0 };
     this.sendNext();
   }
 
-  /**
-   * Starts sending an incremental update. The previous transfer must have finished. The first chunk is sent
-   * immediately.
-   */
+  /** Sends the first chunk of an incremental update. The previous transfer must have finished. */
   sendIncrement(content: AssignmentContent, fence: Fence, appliesTo: Fence): void {
-    this.#transfer = { kind: 'incremental', fence, appliesTo, set: undefined, chunks: this.#split(content), sent: 0 };
+    const chunks = splitIntoChunks(content, this.#maxChunkTasks);
+    this.#transfer = { kind: 'incremental', fence, appliesTo, set: undefined, chunks, sent: 0 };
     this.sendNext();
   }
 
-  /**
-   * Sends the next chunk, if any, and splits it if it is too large. Rethrows the error from `send` if the chunk cannot
-   * be split further.
-   */
+  /** Sends the next chunk, if any. An oversized chunk is split, and the error is rethrown if that is impossible. */
   sendNext(): void {
     const transfer = this.#transfer;
-    for (
-      let chunk = transfer?.chunks.shift();
-      transfer !== undefined && chunk !== undefined;
-      chunk = transfer.chunks.shift()
-    ) {
+    if (transfer === undefined) return;
+    for (let chunk = transfer.chunks.shift(); chunk !== undefined; chunk = transfer.chunks.shift()) {
       try {
         this.#send(buildMessage(transfer, chunk));
         transfer.sent += 1;
@@ -67,10 +60,6 @@ export class AssignmentQueue {
         transfer.chunks.unshift(...halves);
       }
     }
-  }
-
-  #split(content: AssignmentContent): AssignmentContent[] {
-    return splitIntoChunks(content, this.#maxChunkTasks);
   }
 }
 

@@ -6,10 +6,7 @@ import type { View } from '../../../store/index.ts';
 import type { Session } from '../sessions/session.ts';
 import { FullSyncLimiter } from './full-sync-limiter.ts';
 
-/**
- * The number of sessions that are flushed per event loop turn. Each takes about 100 µs, including the write to the
- * connection.
- */
+/** The number of sessions flushed per event loop turn. Each takes about 100 µs, including the write. */
 const SESSIONS_PER_TURN = 32;
 
 export interface AssignmentSenderOptions {
@@ -22,10 +19,7 @@ export interface AssignmentSenderOptions {
   readonly onFailed: (session: Session, reason: string) => void;
 }
 
-/**
- * Sends assignment changes to sessions. All entries that are applied in one event loop turn form one incremental
- * update.
- */
+/** Sends assignment changes to sessions. All entries applied in one event loop turn form one incremental update. */
 export class AssignmentSender {
   readonly #options: AssignmentSenderOptions;
   readonly #dirty = new Set<Session>();

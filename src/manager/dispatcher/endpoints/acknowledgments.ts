@@ -36,9 +36,7 @@ interface Waiter {
 export class AckTracker {
   readonly #options: AckTrackerOptions;
   readonly #waiters = new Set<Waiter>();
-  /**
-   * Nodes whose last session was with this manager. They remain here until the store shows a different session owner.
-   */
+  /** Nodes whose last session was with this manager, until the store shows a different session owner. */
   readonly #disconnected = new Set<NodeId>();
   readonly #timedOut = new Set<NodeId>();
 
@@ -46,10 +44,7 @@ export class AckTracker {
     this.#options = options;
   }
 
-  /**
-   * Resolves when all of this manager's nodes have acknowledged the change or timed out. Returns the store index at
-   * that time.
-   */
+  /** Resolves with the store index once all of this manager's nodes have acknowledged the change or timed out. */
   waitForAll(change: NetworksChange): Promise<number> {
     return new Promise((resolve, reject) => {
       const cancelTimer = this.#options.clock.after(ACK_TIMEOUT_MS, () => this.#onTimeout(waiter));
@@ -104,10 +99,7 @@ export class AckTracker {
     this.#resolveIfComplete(waiter);
   }
 
-  /**
-   * Returns the nodes on the changed networks that have not acknowledged, including disconnected nodes that will
-   * receive the change when they return.
-   */
+  /** Returns the nodes on the changed networks that have not acknowledged, including disconnected ones. */
   #findMissing({ index, networks }: NetworksChange): Set<NodeId> {
     const { view } = this.#options;
     const isAttached = (id: NodeId) =>

@@ -10,10 +10,7 @@ const ROUND_TIMEOUT_MS = 12_000;
 /** The delay before retrying a query to an unreachable manager. */
 const RETRY_MS = 250;
 
-/**
- * Resolves when all nodes of that manager have acknowledged the change or timed out. Returns that manager's store index
- * at that time.
- */
+/** Resolves with that manager's store index once all of its nodes have acknowledged the change or timed out. */
 export type QueryManager = (manager: NodeId, change: NetworksChange, signal: AbortSignal) => Promise<number>;
 
 export interface DrainRoundOptions {

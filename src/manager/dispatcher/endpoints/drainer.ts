@@ -72,10 +72,7 @@ export class EndpointDrainer {
     }
   }
 
-  /**
-   * Handles a manager's drain query. Resolves with the current store index once all of this manager's nodes have
-   * acknowledged the change or timed out.
-   */
+  /** Handles a manager's drain query. See `AckTracker.waitForAll`. */
   waitForAcks(change: NetworksChange): Promise<number> {
     return this.#acks.waitForAll(change);
   }
@@ -157,8 +154,8 @@ export class EndpointDrainer {
 
   /** Updates the rounds that wait for a node. `hasMoved` is true if the node's session owner has changed. */
   #trackNode(id: NodeId, node: Node | undefined, hasMoved: boolean): void {
-    const Holder = node?.Internal.SessionOwner;
-    const isOwned = Holder !== undefined && this.#managers.has(Holder);
+    const owner = node?.Internal.SessionOwner;
+    const isOwned = owner !== undefined && this.#managers.has(owner);
     const isUnowned = node !== undefined && !isOwned && node.Status.State !== 'down';
     if (!isUnowned) this.#unownedSince.delete(id);
     else if (!this.#unownedSince.has(id)) this.#unownedSince.set(id, this.#options.clock.now());
@@ -167,7 +164,7 @@ export class EndpointDrainer {
       if (node === undefined || !hasMoved || !round.affects(node)) continue;
       if (isUnowned) round.waitForNode(id);
       // The new owner may have responded before the node moved to it, so query it again.
-      if (isOwned) round.query(Holder);
+      if (isOwned) round.query(owner);
     }
   }
 

@@ -16,10 +16,7 @@ export class PublishedHosts {
     this.#view = view;
   }
 
-  /**
-   * Rebuilds the set by scanning the tasks of the ingress network. Also call it when that network is created or
-   * removed.
-   */
+  /** Rebuilds the set from the ingress network's tasks. Also call it when that network is created or removed. */
   start(): void {
     this.#ingress = findIngressId(this.#view);
     this.#hosts.clear();

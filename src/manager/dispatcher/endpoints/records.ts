@@ -59,10 +59,7 @@ function nodeDriver({ Driver: Name = '', ConfigFrom, EnableIPv6, IPAM, Options }
   return { Name, ...(EnableIPv6 && { EnableIPv6 }), ...(IPAM && { IPAM }), ...(Options && { Options }) };
 }
 
-/**
- * Returns one record for each network that the node is attached to. Records for encrypted networks include the node's
- * tunnel keys.
- */
+/** Returns one record for each of the node's networks. Records for encrypted networks include its tunnel keys. */
 export function nodeRecords(view: View, { ID, Status, Internal, Description }: Node): readonly EndpointRecord[] {
   const { Address: DataPathAddr = Status.Addr, MTU: DataPathMTU } = Description?.Internal?.DataPath ?? {};
   if (DataPathAddr === undefined || DataPathAddr === '') return [];

@@ -77,10 +77,7 @@ export class EndpointUpdates {
     for (const [id, network] of networks) if (!session.networks.has(id)) this.#join(session, network);
   }
 
-  /**
-   * Subscribes all nodes to the ingress network when the first port is published, and unsubscribes them when the last
-   * one is removed.
-   */
+  /** Keeps all nodes subscribed to the ingress network for as long as any port is published. */
   #checkPublishedPorts(): void {
     const hasPublished = hasPublishedPorts(this.#view);
     if (hasPublished === this.#hasPublishedPorts) return;

@@ -6,10 +6,7 @@ export const TIMEOUT_PERIODS = 3;
 
 export interface HeartbeatDeadlinesOptions {
   readonly clock: Clock;
-  /**
-   * Returns the process uptime, which excludes suspensions. Heartbeats that arrive during a suspension are read only
-   * after the process resumes.
-   */
+  /** Returns the process uptime. It excludes suspensions, during which heartbeats cannot be read. */
   readonly uptimeNow: () => Instant;
   /**
    * Called when a node's deadline expires. `missingNodes` counts the nodes, including this one, whose deadlines have

@@ -16,10 +16,7 @@ export interface NodeWriterOptions {
   readonly desiredNode: (node: Node) => Node | undefined;
 }
 
-/**
- * Writes the dispatcher's view of nodes to the store. It has at most one write in flight per node, and it skips writes
- * that change nothing.
- */
+/** Writes node changes to the store, with at most one write in flight per node. It skips no-op writes. */
 export class NodeWriter {
   readonly #options: NodeWriterOptions;
   /** Nodes with a write in progress. The value is true if the node must be checked again afterward. */
@@ -41,12 +38,9 @@ export class NodeWriter {
 
   /** Writes the node, unless the store is already up to date. */
   sync(nodeId: NodeId): void {
-    if (this.#writing.has(nodeId)) {
-      this.#writing.set(nodeId, true);
-      return;
-    }
+    const isWriting = this.#writing.has(nodeId);
     this.#writing.set(nodeId, true);
-    this.#write(nodeId);
+    if (!isWriting) this.#write(nodeId);
   }
 
   /** Resolves when the write attempts that are currently in flight have finished. */
@@ -54,10 +48,7 @@ export class NodeWriter {
     await Promise.all(this.#attempts);
   }
 
-  /**
-   * Stops the writer and makes one concurrent attempt to write each node, without retries. This is used during
-   * shutdown.
-   */
+  /** Stops the writer for shutdown and makes one concurrent attempt to write each node, without retries. */
   async writeOnce(nodeIds: readonly NodeId[]): Promise<void> {
     this.#isStopped = true;
     const { view, desiredNode } = this.#options;

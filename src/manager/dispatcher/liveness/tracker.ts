@@ -6,26 +6,26 @@ import { HeartbeatDeadlines, TIMEOUT_PERIODS } from './heartbeat-deadlines.ts';
 import { HEARTBEAT_FAILURE, LEADERSHIP_CHANGED, markedDown, withoutSession } from './node-states.ts';
 import { NodeWriter } from './node-writer.ts';
 
-/** Heartbeat periods are shortened by a random fraction up to this value, so that agents that connect together drift apart. */
+/** Heartbeat periods are shortened by up to this random fraction, so that agents that connect together drift apart. */
 const HEARTBEAT_JITTER = 0.1;
 
 const FINDING_NEW_MANAGER = 'node is currently trying to find new manager';
 const DAEMON_STOPPED = "the node's daemon was stopped; its tasks keep running while the cluster waits for it to return";
 
-/** Why a node no longer has a session with this manager. `missingNodes` counts the nodes that timed out together, including this one. */
+/** Why a node has no session here. `missingNodes` counts the nodes that timed out together, including this one. */
 type Absence =
   | { readonly reason: 'dispatcher-restarted' | 'disconnected' | 'daemon-stopped' }
   | { readonly reason: 'heartbeat-timeout'; readonly missingNodes: number };
 
 export interface LivenessTrackerOptions extends DispatcherOptions {
   readonly sessions: SessionTable;
-  /** Called when a node has missed its heartbeats, before the node is marked as down. It must end the node's session. */
+  /** Called when a node has missed its heartbeats, before it is marked down. It must end the node's session. */
   readonly onTimeout: (nodeId: NodeId) => void;
 }
 
 /**
- * Tracks the heartbeats of the nodes that this manager owns and writes their status to the store. A manager owns a node from the moment
- * it opens a session until the node is marked as absent or opens a session with another manager.
+ * Tracks the heartbeats of the nodes that this manager owns and writes their status to the store. A manager owns a node
+ * from the moment it opens a session until the node is marked as absent or opens a session with another manager.
  */
 export class LivenessTracker {
   readonly #options: LivenessTrackerOptions;
@@ -43,7 +43,7 @@ export class LivenessTracker {
     this.#writer = new NodeWriter({ ...options, desiredNode: (node) => this.#desiredNode(node) });
   }
 
-  /** Releases the nodes that this manager owned before it stopped, so that the leader tracks them. This takes 10 ms for 10,000 nodes. */
+  /** Releases the nodes that this manager owned before it stopped to the leader. It takes 10 ms for 10,000 nodes. */
   start(): void {
     const { view, nodeId } = this.#options;
     this.#writer.start();

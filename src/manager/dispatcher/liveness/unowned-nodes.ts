@@ -30,10 +30,7 @@ export interface UnownedNodesOptions
   extends Pick<DispatcherOptions, 'nodeId' | 'view' | 'proposer' | 'clock' | 'storeNow' | 'uptimeNow' | 'log'> {
   /** Returns the managers that are active Raft members from this leader's view, including itself. */
   readonly managers: () => ReadonlySet<string>;
-  /**
-   * Returns the time in milliseconds since this leader, or the followers of the previous leader, last had contact with
-   * a manager.
-   */
+  /** Returns the milliseconds since this leader, or the previous leader's followers, last heard from a manager. */
   readonly silentMs: (manager: NodeId) => number;
 }
 
@@ -50,10 +47,7 @@ export class UnownedNodes {
   /** Owned nodes, grouped by session owner. */
   readonly #nodesByOwner = new Map<NodeId, Set<NodeId>>();
   readonly #reconnectDeadlines: HeartbeatDeadlines;
-  /**
-   * Deadlines for the nodes of unreachable managers. They get no grace period, because the agent runs in the same
-   * process as the manager.
-   */
+  /** Deadlines for the nodes of unreachable managers. Their agents share that process, so there is no grace period. */
   readonly #managerNodeDeadlines: HeartbeatDeadlines;
   /** Nodes whose deadline has expired, each with the number of nodes that were missing at that time. */
   readonly #expired = new Map<NodeId, number>();
@@ -72,9 +66,7 @@ export class UnownedNodes {
     this.#managerNodeDeadlines = new HeartbeatDeadlines(shared);
   }
 
-  /**
-   * Starts tracking when this manager becomes the leader. It scans all nodes once, which takes 10 ms for 10,000 nodes.
-   */
+  /** Starts tracking when this manager becomes the leader. Scanning 10,000 nodes takes 10 ms. */
   start(): void {
     this.#writer.start();
     for (const node of this.#options.view.list('node')) this.#track(node);

@@ -2,15 +2,10 @@ import type { NodeId, TaskId } from '../../../model/index.ts';
 import type { AgentMessage, LogOptions, LogRecord, ManagerMessage } from '../../../rpc/index.ts';
 import { managerError } from '../../errors.ts';
 
-/**
- * The number of batches that an agent may send ahead of the reader: one is read while the next is in flight. A batch is
- * about 64 KiB.
- */
+/** The number of batches (about 64 KiB each) that an agent may send ahead: one is read while the next is in flight. */
 const INITIAL_CREDIT = 2;
 
-/**
- * The limit on open log streams per session. A client that merges the logs of a service's tasks opens 128 at a time.
- */
+/** The limit on open log streams per session. A client that merges a service's logs opens 128 at a time. */
 const MAX_STREAMS = 1024;
 
 export interface LogStreamsOptions {
@@ -20,10 +15,7 @@ export interface LogStreamsOptions {
 
 type LogMessage = Extract<AgentMessage, { kind: 'logs' | 'logsEnded' }>;
 
-/**
- * Multiplexes task log streams over one agent session. Credit-based flow control limits the agent to the speed of the
- * reader.
- */
+/** Multiplexes task log streams over one session. Credit-based flow control limits the agent to the reader's speed. */
 export class LogStreams {
   readonly #options: LogStreamsOptions;
   readonly #streams = new Map<number, StreamBuffer>();
@@ -34,10 +26,7 @@ export class LogStreams {
     this.#options = options;
   }
 
-  /**
-   * Yields the log records of one task, oldest first. Throws a user-facing error if the agent cannot deliver all of
-   * them.
-   */
+  /** Yields a task's log records, oldest first. Throws a user-facing error if the agent cannot deliver them all. */
   async *read(taskId: TaskId, options: LogOptions, signal: AbortSignal): AsyncGenerator<LogRecord> {
     const { nodeId, send } = this.#options;
     if (this.#isClosed) throw managerError('node-logs-unavailable', { nodeId });
@@ -60,10 +49,7 @@ export class LogStreams {
     }
   }
 
-  /**
-   * Handles a log message from the agent. Returns false if the agent exceeded its credit. Messages for closed streams
-   * are dropped.
-   */
+  /** Returns false if the agent exceeded its credit. Messages for closed streams are dropped. */
   receive(message: LogMessage): boolean {
     const buffer = this.#streams.get(message.stream);
     if (buffer === undefined) return true;
@@ -103,10 +89,7 @@ class StreamBuffer {
     return true;
   }
 
-  /**
-   * Replenishes the credit after a batch was read, and returns the number of additional batches that the agent may
-   * send.
-   */
+  /** Replenishes the credit after a batch was read, and returns the number of batches granted. */
   grant(): number {
     this.#credit++;
     return 1;

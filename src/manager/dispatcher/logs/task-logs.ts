@@ -36,17 +36,11 @@ export async function* taskLogs(
   }
 }
 
-/**
- * Tracks the read position in a task's log: the last timestamp, and the number of records that were read with that
- * timestamp.
- */
+/** Tracks the read position in a task's log: the last timestamp, and how many records were read with it. */
 class LogCursor {
   #lastTimestamp: string | undefined;
   #countAtLastTimestamp = 0;
-  /**
-   * The number of records with the last timestamp that must be skipped after resuming, because they were already
-   * delivered.
-   */
+  /** The number of already delivered records with the last timestamp, which must be skipped after resuming. */
   #duplicatesToSkip = 0;
 
   /** Returns the options that request the remaining records, starting at the last timestamp that was read. */

@@ -12,13 +12,13 @@ export const MAX_CONNECTIONS = 12_000;
 /** How long a connection may take to open its session, in milliseconds. */
 export const OPEN_TIMEOUT_MS = 10_000;
 
-/** The limit on messages that arrive while a session is being opened. Agents wait for the response, but the network may duplicate a message. */
+/** The limit on messages that arrive while a session opens. Agents wait, but the network may duplicate a message. */
 const MAX_EARLY_MESSAGES = 8;
 
 /** The longest boot ID that is stored. The kernel's boot ID has 36 characters. */
 const MAX_BOOT_ID_LENGTH = 64;
 
-/** A node may open this many sessions in quick succession, as in Swarm. The limit keeps a flapping node from filling the Raft log. */
+/** The limit on sessions in quick succession, as in Swarm. It keeps a flapping node from filling the Raft log. */
 const MAX_REGISTRATIONS = 3;
 
 /** A node's registration count is reset once it has opened no session for this many milliseconds. */
@@ -44,7 +44,7 @@ export interface ConnectionAcceptorOptions extends DispatcherOptions {
   readonly isRunning: () => boolean;
 }
 
-/** Handles a connection until it has a session. It enforces limits, authorizes the node, and serves the requests of joining nodes. */
+/** Handles a connection until it has a session. It enforces limits, authorizes the node and serves join requests. */
 export class ConnectionAcceptor {
   readonly #options: ConnectionAcceptorOptions;
   readonly #registrations = new Map<NodeId, { count: number; openedAt: Instant }>();
@@ -93,7 +93,7 @@ export class ConnectionAcceptor {
     }
   }
 
-  /** Handles a message on a connection without a session. A node that has joined opens its session on a new connection. */
+  /** Handles a message before a session exists. A node that has joined opens its session on a new connection. */
   #onRequest(client: Client, message: AgentMessage): void {
     const { admission, log } = this.#options;
     const { connection, peer } = client;
@@ -188,7 +188,7 @@ export class ConnectionAcceptor {
   }
 }
 
-/** Closes a connection with a reason. With a `fence`, it also tells the agent that its node was removed from the cluster. */
+/** Closes a connection with a reason. A `fence` also informs the agent that its node was removed. */
 function reject(connection: ManagerConnection, reason: string, fence?: Fence): undefined {
   const removed = fence !== undefined;
   connection.send({ kind: 'sessionEnded', reason, removed, ...(fence === undefined ? {} : { fence }) });

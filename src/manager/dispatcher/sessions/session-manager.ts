@@ -103,7 +103,7 @@ export class SessionManager {
         session.isRegistered = true;
         return;
       }
-      // A session is superseded only by one that was registered after it. Otherwise the writer did not know about this session.
+      // Only a session that was registered later supersedes this one. Any other writer did not know about it.
       if (SessionID === undefined || !session.isRegistered) {
         liveness.sync(node.ID);
         return;

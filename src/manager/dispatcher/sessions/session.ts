@@ -45,10 +45,7 @@ export class Session {
   #applied: Fence | undefined;
   /** The Raft index of the newest entry that changed the endpoint records for this node. */
   #networkIndex = 0;
-  /**
-   * The heartbeat period last sent to the agent, in milliseconds. The agent learns of a new period with its next
-   * heartbeat.
-   */
+  /** The heartbeat period last sent to the agent, which learns of a new period with its next heartbeat. */
   heartbeatPeriodMs = 0;
   isClosed = false;
   /** Whether the store has recorded this session as the node's session. */
@@ -147,10 +144,7 @@ export class Session {
     return true;
   }
 
-  /**
-   * Sends the node's full assignment set, regardless of what was sent before. `sendChanges` sends the chunks that do
-   * not fit in the first message.
-   */
+  /** Sends the node's full assignment set. `sendChanges` sends the chunks that do not fit in the first message. */
   sendComplete(view: View, fence: Fence): void {
     this.#sent.clear();
     this.#templates.clear();
@@ -213,8 +207,7 @@ export class Session {
       }
       if (before !== undefined) dropped.push(before);
     }
-    // Release the old templates after counting the new references, so that a template that is still in use is not
-    // removed.
+    // Release the old templates after counting the new references, so that none is removed while still in use.
     const removedTemplates = dropped.flatMap((task) => this.#releaseTemplate(task));
     if (this.#hasDirtyTemplates) this.#refreshTemplates(view, templates);
     const content = {

@@ -18,10 +18,7 @@ export const MAX_BATCH_STATUSES = 5_000;
 /** The limit on unacknowledged batches per session. */
 export const MAX_PENDING_BATCHES = 16;
 
-/**
- * The limit on reports in one proposal, which keeps the event loop responsive. Writing and acknowledging 200 reports
- * takes 10 ms.
- */
+/** The limit on reports in one proposal. Writing and acknowledging 200 reports blocks the event loop for 10 ms. */
 const MAX_REPORTS_PER_PROPOSAL = 200;
 
 /** The delay before retrying a failed write (for example, disk full or no leader), in milliseconds. */
@@ -102,9 +99,7 @@ export class StatusUpdater {
     this.#isWriting = false;
   }
 
-  /**
-   * Dequeues the first batch and as many more as fit in one proposal. Thousands of agents may report at the same time.
-   */
+  /** Dequeues the first batch and as many more as fit in one proposal. Thousands of agents may report together. */
   #takeBatches(): readonly StatusBatch[] {
     let count = 0;
     let reports = 0;
@@ -216,10 +211,7 @@ function isSuperseded(view: View, { id, isClosed, isRegistered, nodeId }: Sessio
   return isClosed && isRegistered && view.get('node', nodeId)?.Internal.SessionID !== id;
 }
 
-/**
- * Whether a reported status should be stored. The observed state never moves backward, and agents may not report
- * `remove` or `orphaned`.
- */
+/** The observed state never moves backward, and agents may not report `remove` or `orphaned`. */
 function shouldStore(task: Task, status: TaskStatus): boolean {
   // The task is bound to the node but not yet assigned. The agent can only know it from state that a restore rolled
   // back, and the task has no addresses allocated.

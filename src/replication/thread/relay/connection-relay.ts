@@ -29,10 +29,7 @@ export type ToRelay =
   /** `authenticated` means that the peer is a cluster node, so its connection may stay open. */
   | { readonly kind: 'end' | 'destroy' | 'authenticated'; readonly id: number };
 
-/**
- * Bytes in one direction of a connection between two flow control messages. Acknowledging every chunk would cost more
- * than relaying it.
- */
+/** The bytes between two flow control messages. Acknowledging every chunk would cost more than relaying it. */
 export const ACK_INTERVAL_BYTES = 256 * 1024;
 
 /** Reading from the network pauses when this many bytes of one connection are waiting for the other thread. */

@@ -9,16 +9,10 @@ import {
 import type { AgentMessage, ManagerMessage } from '../../protocol/messages.ts';
 import type { AgentConnection, Connection, ManagerConnection, Transport } from './transport.ts';
 
-/**
- * The limit of queued messages in one direction. A receiver that falls this far behind is disconnected, as it would be
- * on a socket.
- */
+/** The limit of queued messages in one direction. A receiver that exceeds it is disconnected, as on a socket. */
 export const MAX_QUEUED_MESSAGES = 4096;
 
-/**
- * Runs `deliver` asynchronously. The simulator uses this to delay and order deliveries. The default is the next
- * microtask.
- */
+/** Runs `deliver` asynchronously. The simulator uses this to delay and order deliveries. */
 export type Schedule = (deliver: () => void) => void;
 
 export interface MemoryPair {
@@ -26,10 +20,7 @@ export interface MemoryPair {
   readonly manager: ManagerConnection;
 }
 
-/**
- * Delivers in the next microtask, so the order does not depend on a clock. Production code passes a schedule that
- * yields to the event loop.
- */
+/** The default schedule, whose order does not depend on a clock. Production code yields to the event loop instead. */
 export const nextMicrotask: Schedule = (deliver) => {
   Promise.resolve().then(deliver);
 };

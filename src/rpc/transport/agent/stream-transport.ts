@@ -41,10 +41,7 @@ export function agentTransport({ peers, clock, random, manager }: AgentTransport
 export interface JoinTransportOptions extends Omit<PeersOptions, 'network' | 'addressOf' | 'nodeId'> {
   /** Host and port of the manager. */
   readonly address: string;
-  /**
-   * Creates a network that has no client certificate and trusts these roots (PEM). `authorize` must verify peers by the
-   * root alone.
-   */
+  /** Creates a network with no client certificate that trusts these PEM roots. `authorize` must use only them. */
   readonly network: (rootCertificates: readonly string[]) => Network;
 }
 

@@ -11,15 +11,9 @@ export interface Connection<Send, Receive> {
    * that never queue omit this method.
    */
   backlog?(): Promise<void> | undefined;
-  /**
-   * Returns the bytes received so far, including those of an incomplete message. Transports that deliver messages in
-   * one step omit this method.
-   */
+  /** Returns the bytes received so far, including an incomplete message. Absent if messages arrive in one step. */
   receivedBytes?(): number;
-  /**
-   * Sets the listener and delivers any earlier messages. Call it once, in the event loop iteration that created the
-   * connection.
-   */
+  /** Sets the listener and delivers earlier messages. Call it once, in the turn that created the connection. */
   onMessage(listener: (message: Receive) => void): void;
   onClose(listener: (reason: string) => void): void;
   close(reason: string): void;

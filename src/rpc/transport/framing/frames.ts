@@ -1,4 +1,4 @@
-import { rpcError } from '../../errors.ts';
+import { protocolError } from '../../errors.ts';
 
 // frame: | u32 length | u8 kind | u8 flags | u32 stream | body |
 // Integers are big-endian. The length excludes the length field itself.
@@ -95,9 +95,7 @@ export class FrameWriter {
   }
 }
 
-/**
- * Receives one frame and may retain the body. It takes separate arguments to avoid allocating an object for each frame.
- */
+/** Receives one frame and may retain the body. Separate arguments avoid allocating an object for each frame. */
 export type FrameHandler = (kind: number, flags: number, stream: number, body: Buffer) => void;
 
 /**
@@ -171,7 +169,7 @@ export class FrameReader {
   /** Validates a length field and returns the total size of the frame. */
   #frameBytes(length: number): number {
     if (length < FIXED_BYTES || length > FIXED_BYTES + this.limitBytes)
-      throw rpcError('protocol-violation', { problem: `invalid frame length ${length}` });
+      throw protocolError(`invalid frame length ${length}`);
     return LENGTH_BYTES + length;
   }
 

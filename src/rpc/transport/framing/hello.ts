@@ -1,11 +1,10 @@
 import type { Instant, RucheError } from '../../../base/index.ts';
 import { featureLevels } from '../../../model/index.ts';
-import { rpcError } from '../../errors.ts';
+import { protocolError, rpcError } from '../../errors.ts';
 
-// hello: | "ruche" | u8 channel | u16 newest protocol | u16 oldest | u16 newest feature level | u16 oldest | f64 time |
-// 8 bytes instance |
-// The fields are big-endian, and this layout never changes. Later versions may append fields, which older readers
-// ignore.
+// hello: | "ruche" | u8 channel | u16 newest protocol | u16 oldest | u16 newest feature level | u16 oldest |
+//        | f64 time | 8 bytes instance |
+// The fields are big-endian. This layout never changes, but later versions may append fields that older ones ignore.
 
 const MAGIC = Buffer.from('ruche');
 export const HELLO_BYTES = 30;
@@ -13,10 +12,7 @@ export const HELLO_BYTES = 30;
 /** The size limit of a hello frame, which leaves space for fields of later versions. */
 export const MAX_HELLO_BYTES = 256;
 
-/**
- * Each peer has two connections. `control` carries small, urgent messages. `bulk` carries snapshots, task logs, exec
- * streams and forwarded requests.
- */
+/** `control` carries small, urgent messages. `bulk` carries snapshots, task logs, exec and forwarded requests. */
 export type ChannelKind = 'control' | 'bulk';
 export const channelKinds: readonly ChannelKind[] = ['control', 'bulk'];
 
@@ -29,10 +25,7 @@ export interface VersionRange {
 export interface Versions {
   /** The version of the framing and the methods. */
   readonly protocol: VersionRange;
-  /**
-   * The supported cluster feature levels. The store records the active level, which rises once every manager supports a
-   * higher one.
-   */
+  /** The supported feature levels. The active level in the store rises once every manager supports a higher one. */
   readonly featureLevel: VersionRange;
 }
 
@@ -41,10 +34,7 @@ export interface Hello extends Versions {
   readonly channel: ChannelKind;
   /** The sender's wall clock time. Certificate validation requires the two clocks to agree. */
   readonly time: Instant;
-  /**
-   * A random hex ID, generated at each daemon start. It distinguishes a reconnecting daemon from another host with the
-   * same identity.
-   */
+  /** A random hex ID for each daemon start. It distinguishes a reconnect from another host with the same identity. */
   readonly instance: string;
 }
 
@@ -71,10 +61,9 @@ export function encodeHello({ channel, protocol, featureLevel, time, instance }:
 export function decodeHello(bytes: Buffer): Hello {
   const channel = channelKinds[bytes[5] ?? channelKinds.length];
   if (bytes.length < HELLO_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC) || channel === undefined)
-    throw rpcError('protocol-violation', { problem: 'invalid hello frame' });
+    throw protocolError('invalid hello frame');
   const time = bytes.readDoubleBE(14);
-  if (Number.isNaN(new Date(time).getTime()))
-    throw rpcError('protocol-violation', { problem: 'invalid time in hello frame' });
+  if (Number.isNaN(new Date(time).getTime())) throw protocolError('invalid time in hello frame');
   return {
     channel,
     protocol: { newest: bytes.readUInt16BE(6), oldest: bytes.readUInt16BE(8) },

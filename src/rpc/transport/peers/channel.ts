@@ -2,7 +2,7 @@ import { backoffDelay, type Clock, type Random, type RucheError, sleep } from '.
 import { rpcError } from '../../errors.ts';
 import type { Session } from '../streams/session.ts';
 
-/** The backoff between dials. Each delay is drawn from the upper half of its range, so that nodes do not all reconnect together. */
+/** Each delay is drawn from the upper half of its range, so that nodes do not all reconnect together. */
 const DIAL_BACKOFF = { initialMs: 50, maxMs: 2_000 };
 /** A connection that lasts this long, in milliseconds, resets the backoff. */
 const BACKOFF_RESET_MS = 10_000;
@@ -12,10 +12,7 @@ const DIAL_BACK_TIMEOUT_MS = 10_000;
 export interface PeerChannelOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /**
-   * Returns a function that connects and exchanges hellos. Returns `undefined` if this side has no usable address, so
-   * the peer must dial.
-   */
+  /** Returns a function that connects and exchanges hellos, or `undefined` if this side has no usable address. */
   readonly dialer: () => ((signal: AbortSignal) => Promise<Session>) | undefined;
   /** Asks the peer to open the connection. Throws if the request cannot be sent. */
   readonly requestDialBack: () => void;
@@ -23,10 +20,7 @@ export interface PeerChannelOptions {
   readonly prefersDialed: boolean;
 }
 
-/**
- * The control or bulk channel to one node. It has one connection, or temporarily two if both sides dialed
- * simultaneously.
- */
+/** The control or bulk channel to one node. It has one connection, or briefly two if both sides dialed together. */
 export class PeerChannel {
   readonly #options: PeerChannelOptions;
   #dialed: Session | undefined;
@@ -44,11 +38,6 @@ export class PeerChannel {
   get session(): Session | undefined {
     if (this.#dialed === undefined) return this.#accepted;
     return this.#accepted === undefined || this.#options.prefersDialed ? this.#dialed : this.#accepted;
-  }
-
-  /** The connection that the peer opened. */
-  get accepted(): Session | undefined {
-    return this.#accepted;
   }
 
   get sessions(): readonly Session[] {

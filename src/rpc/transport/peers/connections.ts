@@ -11,10 +11,7 @@ import { PeerChannel } from './channel.ts';
 import type { Network, PeerLink, Remote } from './network.ts';
 
 const MIB = 1024 * 1024;
-/**
- * The limits of one connection to a manager. The send buffer fits a slow agent's assignments, which are up to eight
- * maximum-size messages.
- */
+/** The limits of a connection to a manager. The send buffer fits full assignments: eight maximum-size messages. */
 const MANAGER_LIMITS: SessionLimits = {
   maxConcurrent: 4096,
   maxRequestsPerSecond: Number.POSITIVE_INFINITY,
@@ -73,10 +70,7 @@ interface ConnectionState {
 
 type Peer = Readonly<Record<ChannelKind, PeerChannel>>;
 
-/**
- * Manages all of a node's connections. It dials on demand, accepts incoming connections and closes those whose peer
- * stops responding.
- */
+/** Manages a node's connections. It dials on demand, accepts incoming connections and closes unresponsive ones. */
 export class Connections {
   readonly #options: ConnectionsOptions;
   readonly #instance: string;
@@ -263,10 +257,7 @@ export class Connections {
     });
   }
 
-  /**
-   * Whether the node's only control connection is an incoming one from an unexpected address, which suggests that the
-   * node has moved.
-   */
+  /** A node may have moved if its only control connection is an incoming one from an unexpected address. */
   #mayHaveMoved(target: Target, address: string): boolean {
     const [only, second] = this.#peers.get(keyOf(target))?.control.sessions ?? [];
     if (only === undefined || only.isDialer || second !== undefined) return false;

@@ -22,9 +22,7 @@ export interface PeersOptions {
   readonly network: Network;
   readonly clock: Clock;
   readonly random: Random;
-  /**
-   * Defers a callback until the pending I/O of the current event loop iteration has been handled, like `setImmediate`.
-   */
+  /** Defers a callback until the pending I/O of this event loop iteration has been handled, like `setImmediate`. */
   readonly soon: Schedule;
   /** Returns the current role of a certificate's owner. It runs for each call, so it must be cheap. */
   readonly authorize: Authorizer;
@@ -90,10 +88,7 @@ export class Peers {
     this.#services.add({ method, handle });
   }
 
-  /**
-   * Registers the handler of a streaming method. If the handler rejects, the stream is reset. If it returns, the stream
-   * stays open.
-   */
+  /** Registers the handler of a streaming method. The stream is reset if it rejects, and stays open if it returns. */
   handleStream<Request, Up, Down>(
     method: StreamMethod<Request, Up, Down>,
     handle: (stream: Stream<Down, Up>, request: Request, context: CallContext) => void | Promise<void>,
@@ -123,10 +118,7 @@ export class Peers {
     return this.#connectAndCall(target, method, request, options);
   }
 
-  /**
-   * Opens a stream to the target. Rejects like `call` if the target is unreachable. Errors from the target are reported
-   * on the stream.
-   */
+  /** Opens a stream. Rejects like `call` if the target is unreachable. The target's errors arrive on the stream. */
   async open<Request, Up, Down>(
     target: Target,
     method: StreamMethod<Request, Up, Down>,
@@ -152,7 +144,8 @@ export class Peers {
    */
   handleConnection(peerLink: PeerLink, onAuthenticated: () => void): void {
     const add = (): void => {
-      if (this.#isClusterNode(peerLink.remote)) onAuthenticated();
+      const role = this.#services.authorize(peerLink.remote);
+      if (role === 'manager' || role === 'worker') onAuthenticated();
       this.addConnection(peerLink);
     };
     const catchingUp = this.catchUpIfStale(peerLink.remote);
@@ -170,10 +163,7 @@ export class Peers {
     this.#rejections.record({ address }, error);
   }
 
-  /**
-   * Immediately closes all connections to a node, with their calls and streams. If the node reconnects, it is
-   * authorized again.
-   */
+  /** Immediately closes all connections to a node, with their calls and streams. A reconnect is authorized again. */
   disconnect(nodeId: NodeId, reason: string): void {
     this.#connections.disconnect(nodeId, rpcError('peer-disconnected', { reason }));
   }
@@ -192,10 +182,7 @@ export class Peers {
     );
   }
 
-  /**
-   * Closes connections so that they reopen with this node's new certificate. Their calls and streams fail as on any
-   * lost connection.
-   */
+  /** Closes connections so that they reopen with this node's new certificate. Their calls and streams fail. */
   renew(): void {
     this.#connections.renew(rpcError('peer-disconnected', { reason: 'the node renewed its certificate' }));
   }
@@ -219,11 +206,6 @@ export class Peers {
   close(reason: string): void {
     this.#connections.close(rpcError('peer-disconnected', { reason }));
     this.#rejections.stop();
-  }
-
-  #isClusterNode(remote: Remote): boolean {
-    const role = this.#services.authorize(remote);
-    return role === 'manager' || role === 'worker';
   }
 
   async #connectAndCall<Request, Response>(

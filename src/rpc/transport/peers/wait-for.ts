@@ -1,10 +1,7 @@
 import { type Clock, messageOf, withTimeout } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
 
-/**
- * Waits for `promise` with a timeout, and reports an abort as `call-canceled`. The operation itself continues for other
- * callers.
- */
+/** Waits for `promise` with a timeout, and reports an abort as `call-canceled`. The operation itself continues. */
 export function waitFor<T>(
   promise: Promise<T>,
   { clock, ...options }: { clock: Clock; timeoutMs: number; what: string; signal: AbortSignal | undefined },

@@ -1,5 +1,5 @@
 import { baseError, type Cancel, type Clock, type Instant, messageOf, type RucheError } from '../../../base/index.ts';
-import { rpcError } from '../../errors.ts';
+import { protocolError, rpcError } from '../../errors.ts';
 import type { CallerInfo, CallMethod } from '../../protocol/method.ts';
 import { END_MESSAGE, END_STREAM, frameKinds, MAX_BODY_BYTES } from '../framing/frames.ts';
 import type { Multiplexer, StreamHandler } from './stream-handler.ts';
@@ -53,8 +53,7 @@ export class PendingCall<Response> implements StreamHandler {
   };
 
   handleData(flags: number, body: Buffer): void {
-    if (flags !== (END_MESSAGE | END_STREAM))
-      throw rpcError('protocol-violation', { problem: 'a response spans several frames' });
+    if (flags !== (END_MESSAGE | END_STREAM)) throw protocolError('a response spans several frames');
     this.#mux.release(this.#id);
     this.#signal?.removeEventListener('abort', this.#onAbort);
     try {
@@ -152,7 +151,7 @@ export class IncomingCall implements StreamHandler, CallContext {
   }
 
   handleData(): void {
-    throw rpcError('protocol-violation', { problem: 'more than one request in a call' });
+    throw protocolError('more than one request in a call');
   }
 
   fail(reason: RucheError): void {
@@ -174,10 +173,7 @@ export function checkSize(kind: string, bytes: Uint8Array): void {
   if (bytes.length > limitBytes) throw rpcError('message-too-large', { kind, sizeBytes: bytes.length, limitBytes });
 }
 
-/**
- * Uses one timer for all calls on a connection. Most calls finish long before their deadline, and a timer for each
- * would add a third to their cost.
- */
+/** Uses one timer for all calls on a connection. Few calls expire, and a timer each would add a third to their cost. */
 export class Deadlines {
   readonly #clock: Clock;
   readonly #handlers: ReadonlyMap<number, StreamHandler>;

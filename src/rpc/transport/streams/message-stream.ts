@@ -1,5 +1,5 @@
 import { baseError, RucheError } from '../../../base/index.ts';
-import { rpcError } from '../../errors.ts';
+import { protocolError, rpcError } from '../../errors.ts';
 import type { Codec } from '../../protocol/codec.ts';
 import { END_MESSAGE, END_STREAM, frameKinds } from '../framing/frames.ts';
 import type { ByteBudget } from './byte-budget.ts';
@@ -7,10 +7,7 @@ import type { ChunkSource, Multiplexer, StreamHandler } from './stream-handler.t
 
 /** The maximum size of a message chunk. Streams are served round-robin, one chunk at a time. */
 export const CHUNK_BYTES = 16 * 1024;
-/**
- * Only the last chunk of a message may be smaller than this, because many tiny chunks use far more memory than their
- * contents.
- */
+/** Only the last chunk of a message may be smaller, because tiny chunks use far more memory than their contents. */
 export const MIN_CHUNK_BYTES = 1024;
 /** The overhead charged for each chunk or queued message, so that a flood of empty ones is also bounded. */
 export const CHUNK_OVERHEAD_BYTES = 64;
@@ -26,9 +23,7 @@ export interface Stream<Send, Receive> {
    * if the stream is closed, and with `queue-full` if the caller did not await the previous send.
    */
   send(message: Send): Promise<void>;
-  /**
-   * Like `send`, but does not wait. Returns false and drops the message if the queue is full or the stream has failed.
-   */
+  /** Like `send`, but does not wait. Drops the message and returns false if the queue is full or the stream failed. */
   trySend(message: Send): boolean;
   /** Returns a promise while messages are queued. It resolves when the queue is empty or the stream fails. */
   backlog(): Promise<void> | undefined;
@@ -36,18 +31,12 @@ export interface Stream<Send, Receive> {
   readonly receivedBytes: number;
   /** Ends the sending direction. Queued messages are still delivered. */
   end(): void;
-  /**
-   * Returns the next message, or `undefined` once the peer has ended its direction. Rejects if the stream was reset.
-   * Calls must not overlap.
-   */
+  /** Returns the next message, or `undefined` once the peer has ended. Rejects on a reset. Calls must not overlap. */
   receive(): Promise<Receive | undefined>;
   [Symbol.asyncIterator](): AsyncGenerator<Receive, void, undefined>;
   /** Aborts both directions and sends the reason to the peer. Does nothing if the stream is already closed. */
   reset(reason: RucheError): void;
-  /**
-   * Resolves with the error if the stream was reset or its connection was lost, or with `undefined` once both sides
-   * have ended it.
-   */
+  /** Resolves with the error after a reset or a lost connection, or with `undefined` once both sides have ended. */
   readonly closed: Promise<RucheError | undefined>;
 }
 
@@ -67,9 +56,7 @@ export interface StreamOptions<Send, Receive> {
   readonly sendCodec: Codec<Send>;
   readonly receiveCodec: Codec<Receive>;
   readonly limits: StreamLimits;
-  /**
-   * A shared budget for incomplete incoming messages. It is set for peers that are not trusted with the full `limits`.
-   */
+  /** A shared budget for incomplete incoming messages from peers that are not trusted with the full `limits`. */
   readonly reassemblyBudget?: ByteBudget | undefined;
 }
 
@@ -394,8 +381,4 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Stre
 /** Copies bytes out of a much larger receive buffer, so that queuing them does not retain the whole buffer. */
 function detach(body: Buffer): Uint8Array {
   return body.buffer.byteLength > 2 * body.length ? new Uint8Array(body) : body;
-}
-
-function protocolError(problem: string): RucheError {
-  return rpcError('protocol-violation', { problem });
 }

@@ -29,10 +29,7 @@ export class SendQueue {
   #isFlushScheduled = false;
   #isClosed = false;
 
-  /**
-   * `soon` schedules one flush for all writes of an event loop iteration. `onWritten` then receives the number of
-   * unsent bytes.
-   */
+  /** `soon` schedules one flush per event loop iteration. `onWritten` then receives the number of unsent bytes. */
   constructor({ link, soon, windowBytes, onWritten }: SendQueueOptions) {
     this.#link = link;
     this.#soon = soon;

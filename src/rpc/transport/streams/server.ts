@@ -32,10 +32,7 @@ export interface SessionServerOptions {
   readonly onFailed: (method: string, error: unknown) => void;
 }
 
-/**
- * Runs the incoming calls and streams of one connection. Each counts toward the limits until its handler finishes, even
- * if it was canceled.
- */
+/** Runs a connection's incoming calls and streams. Even a canceled one counts toward the limits until it finishes. */
 export class SessionServer {
   readonly #options: SessionServerOptions;
   readonly #open = new Map<Method, number>();

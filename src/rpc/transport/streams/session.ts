@@ -1,5 +1,5 @@
 import { assert, baseError, type Cancel, type Clock, RucheError } from '../../../base/index.ts';
-import { rpcError } from '../../errors.ts';
+import { protocolError, rpcError } from '../../errors.ts';
 import { decodeError, encodeError } from '../../protocol/error-codec.ts';
 import type { CallerInfo, CallMethod, Method, StreamMethod } from '../../protocol/method.ts';
 import type { Schedule } from '../agent/memory-transport.ts';
@@ -146,9 +146,7 @@ export class Session implements Multiplexer {
     }
   }
 
-  /**
-   * Opens a stream. Throws in the cases where `call` rejects locally. Errors from the peer are reported on the stream.
-   */
+  /** Opens a stream. Throws where `call` rejects locally. Errors from the peer are reported on the stream. */
   open<Request, Up, Down>(method: StreamMethod<Request, Up, Down>, request: Request): Stream<Up, Down> {
     const id = this.#sendOpen(method, method.request.encode(request), 0);
     const { name, limits, up, down } = method;
@@ -163,10 +161,7 @@ export class Session implements Multiplexer {
     this.scheduleFlush();
   }
 
-  /**
-   * Detects a dead peer. Call it once per second. It counts ticks instead of elapsed time, so that a stall of this
-   * process is not blamed on the peer.
-   */
+  /** Detects a dead peer. Call it once per second. Counting ticks avoids blaming the peer for a local stall. */
   tick(): void {
     this.#requestsThisTick = 0;
     this.#silentTicks++;
@@ -389,10 +384,6 @@ export class Session implements Multiplexer {
     for (const handler of handlers) handler.fail(cause.code === 'connection-lost' ? cause : lost);
     this.#options.host.onClosed(this, cause);
   }
-}
-
-function protocolError(problem: string): RucheError {
-  return rpcError('protocol-violation', { problem });
 }
 
 /** The resources that a peer may use. Unauthenticated peers get far less than nodes. */

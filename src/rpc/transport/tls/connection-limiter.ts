@@ -4,10 +4,7 @@ import { rateLimitKey } from '../../../model/index.ts';
 
 /** The timeout for completing the TLS handshake, in milliseconds. */
 export const HANDSHAKE_TIMEOUT_MS = 10_000;
-/**
- * How long an unauthenticated connection may stay open, in milliseconds. It only needs time to join or to renew its
- * certificate.
- */
+/** How long an unauthenticated connection may stay open. It only needs time to join or to renew its certificate. */
 export const UNAUTHENTICATED_TIMEOUT_MS = 60_000;
 /**
  * How long a connection is protected from eviction after its handshake starts, in milliseconds. A node needs only a few
@@ -16,10 +13,7 @@ export const UNAUTHENTICATED_TIMEOUT_MS = 60_000;
 const HANDSHAKE_PROTECTION_MS = 1_000;
 
 export interface ConnectionLimits {
-  /**
-   * The limit of unauthenticated connections. Each uses 40 KB once its handshake has started, and thousands of nodes
-   * may reconnect at the same time.
-   */
+  /** Each unauthenticated connection uses 40 KB during its handshake, and thousands of nodes may reconnect together. */
   readonly maxUnauthenticated: number;
   /** The limit for one source address. It is high because many nodes may be behind one NAT. */
   readonly maxPerSource: number;
@@ -129,9 +123,7 @@ export class ConnectionLimiter {
     }
   }
 
-  /**
-   * Returns the connections of the source that has the most, preferring the newest source on a tie. Scans all sources.
-   */
+  /** Scans all sources and returns the connections of the one that has the most. The newest source wins a tie. */
   #largestGroup(): ReadonlySet<TrackedConnection> {
     let largestGroup: ReadonlySet<TrackedConnection> = new Set();
     for (const group of this.#bySource.values()) if (group.size >= largestGroup.size) largestGroup = group;
@@ -168,10 +160,7 @@ export function keyOf({ remoteAddress, remotePort, localAddress }: SocketAddress
   return `${remoteAddress} ${remotePort} ${localAddress}`;
 }
 
-/**
- * Returns the source address without a port. An IPv4-mapped address from a dual-stack listener is converted to plain
- * IPv4.
- */
+/** Returns the source address without a port. An IPv4-mapped address is converted to plain IPv4. */
 export function sourceAddressOf({ remoteAddress = '' }: SocketAddresses): string {
   return remoteAddress.replace(/^::ffff:/, '');
 }

@@ -15,10 +15,7 @@ import {
 import { type CertificateReader, remoteOf, strictTlsOptions } from './credentials.ts';
 import { TlsLink } from './link.ts';
 
-/**
- * Connections beyond this total are closed immediately. It allows for 12,000 agents with two connections each, at 30 KB
- * per connection.
- */
+/** Further connections are closed immediately. This allows for 12,000 agents with two 30 KB connections each. */
 const MAX_CONNECTIONS = 25_000;
 /** The length of the kernel's accept queue. */
 const BACKLOG = 4096;
