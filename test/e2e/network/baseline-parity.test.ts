@@ -84,7 +84,7 @@ test('adds only the expected filter chains and rules to the baseline, which has 
   const [hostNamespace, sandbox, task] = await listAllFilterChains(product);
   expect({ hostNamespace, sandbox, task }).toMatchInlineSnapshot(`
     {
-      "machine": [
+      "hostNamespace": [
         "inet forward: 7",
         "inet output: 2",
         "inet prerouting: 2",
