@@ -204,6 +204,12 @@ test('allowed requests reach the Docker Engine, and middleware sees the status o
   expect(dockerEngine.endpointCalls()).toHaveLength(3);
 });
 
+test('routes that return cluster credentials have the verb export', () => {
+  start(backends.docker());
+  const exported = spy.routes.filter(({ resource, verb }) => resource === 'cluster' && verb === 'export');
+  expect(exported.map(({ path }) => path)).toEqual(['/swarm', '/swarm/unlockkey', '/ruche/backup']);
+});
+
 test('a body that middleware has read still reaches the Docker Engine', async () => {
   const bodies: string[] = [];
   start(backends.docker(), async (exchange, next) => {

@@ -25,7 +25,7 @@ export type Verb =
   | 'delete'
   /** Runs or attaches to a process in a container, or accesses the container's files. */
   | 'exec'
-  /** Releases confidential content: the files of an image, a backup or the unlock key. */
+  /** Releases confidential content: the files of an image, a backup, the join tokens or the unlock key. */
   | 'export'
   /** Builds an image. BuildKit sessions are tunnels whose content the daemon cannot inspect. */
   | 'build'
@@ -41,10 +41,7 @@ export type Handler = (exchange: Exchange) => ApiResponse | Promise<ApiResponse>
 
 export interface RouteHandlers {
   readonly handle: Handler;
-  /**
-   * Handles a request with an `Upgrade` header, and may return an `upgrade` response. If it is absent, the header is ignored and
-   * `handle` is called.
-   */
+  /** Handles a request with an `Upgrade` header. If it is absent, the header is ignored and `handle` is called. */
   readonly upgrade?: (exchange: Exchange, body: Buffer) => Promise<ApiResponse>;
 }
 
@@ -76,7 +73,6 @@ export function unboundedRoute(endpoint: Endpoint, resource: Resource, verb: Ver
   return { ...route(endpoint, resource, verb, handle), deadline: 'unbounded' };
 }
 
-/** Returns a handler that always fails with the error that `createError` returns. */
 export function failWith(createError: () => unknown): () => never {
   return () => {
     throw createError();

@@ -2,6 +2,7 @@ import {
   acceptSwarmSpec,
   backupRequestSchema,
   type Cluster,
+  presentSwarm,
   type SwarmSpec,
   type SwarmUnlockRequest,
   swarmSpecSchema,
@@ -16,7 +17,6 @@ import { type ApiResponse, empty, json } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
 import { commit, consistentView, requireManager } from '../manager-access.ts';
-import { toApiSwarm } from '../representation.ts';
 import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
 
 /** Routes for `docker swarm`, plus the backup endpoint. */
@@ -25,7 +25,8 @@ export function swarmRoutes(ports: ApiPorts): readonly Route[] {
     route('POST /swarm/init', 'cluster', 'create', (exchange) => initSwarm(ports, exchange)),
     route('POST /swarm/join', 'cluster', 'update', (exchange) => joinSwarm(ports, exchange)),
     route('POST /swarm/leave', 'cluster', 'update', (exchange) => leaveSwarm(ports, exchange)),
-    route('GET /swarm', 'cluster', 'read', (exchange) => inspectSwarm(ports, exchange)),
+    // The response includes the join tokens, with which the caller could add a manager.
+    route('GET /swarm', 'cluster', 'export', (exchange) => inspectSwarm(ports, exchange)),
     route('POST /swarm/update', 'cluster', 'update', (exchange) => updateSwarm(ports, exchange)),
     route('GET /swarm/unlockkey', 'cluster', 'export', (exchange) => unlockKey(ports, exchange)),
     route('POST /swarm/unlock', 'cluster', 'update', (exchange) => unlock(ports, exchange)),
@@ -35,7 +36,7 @@ export function swarmRoutes(ports: ApiPorts): readonly Route[] {
 
 async function inspectSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const view = await consistentView(ports.swarm, exchange.signal);
-  return json(toApiSwarm(requireCluster(view), exchange.apiMinor));
+  return json(presentSwarm(requireCluster(view), exchange.apiMinor));
 }
 
 async function updateSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
