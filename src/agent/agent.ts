@@ -26,10 +26,7 @@ import { TaskManager } from './task/task-manager.ts';
 import { WorkQueue } from './task/work-queue.ts';
 
 const DESCRIBE_TIMEOUT_MS = 5000;
-/**
- * How long `leave` waits for tasks to stop before it force-removes their containers, in milliseconds. Docker Swarm
- * waits 15 s in total.
- */
+/** How long `leave` waits for tasks to stop before it force-removes their containers. Swarm waits 15 s in total. */
 const LEAVE_TIMEOUT_MS = 60_000;
 const FORCED_REMOVE_TIMEOUT_MS = 30_000;
 const REMOVE_NETWORKS_TIMEOUT_MS = 30_000;
@@ -48,9 +45,7 @@ export interface AgentOptions {
   readonly state: AgentStateStorage;
   readonly files: TaskFiles;
   readonly network?: AgentNetwork;
-  /**
-   * Returns fields that the engine does not know, such as TLSInfo. They override the engine's description of the node.
-   */
+  /** Returns fields that the engine does not know, such as TLSInfo. They override the engine's node description. */
   readonly extendDescription?: (engineDescription: NodeDescription) => Partial<NodeDescription>;
   readonly hostPathExists?: (path: string) => Promise<boolean>;
   /** Never contact a registry for an image that is available locally. */
@@ -71,9 +66,7 @@ export interface AgentOptions {
 
 /** The component of a node that runs tasks. */
 export interface Agent {
-  /**
-   * Restores the persisted state and starts the agent. Does not need a manager. Rejects if the state file is corrupt.
-   */
+  /** Restores the persisted state and starts the agent, even without a manager. Rejects if the state is corrupt. */
   start(): Promise<void>;
   /** Stops the agent. Containers keep running, and the next `start` finds them again. */
   stop(): Promise<void>;
@@ -83,10 +76,7 @@ export interface Agent {
   logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord>;
   /** The reason that the node has no session with a manager, or `undefined` if it has one. */
   readonly sessionProblem: string | undefined;
-  /**
-   * Sends a changed node description immediately instead of at the next poll. Call this when the result of
-   * `extendDescription` changes.
-   */
+  /** Sends a changed node description before the next poll. Call it when the result of `extendDescription` changes. */
   checkDescription(): void;
   statuses(): ReadonlyMap<TaskId, TaskStatus>;
 }
@@ -107,10 +97,10 @@ class NodeAgent implements Agent {
   readonly #engineWatcher: EngineWatcher;
   readonly #runner: StepRunner;
   readonly #images: ImagePuller;
-  readonly #running: Promise<void>[] = [];
+  #watching: Promise<void> = Promise.resolve();
   #sessionLoop: Promise<void> = Promise.resolve();
   #isLeaving = false;
-  #sessionManager: SessionLoop | undefined;
+  #sessions: SessionLoop | undefined;
   #description: NodeDescription | undefined;
 
   constructor(options: AgentOptions) {
@@ -176,7 +166,7 @@ class NodeAgent implements Agent {
     if (record !== undefined && record.nodeId === nodeId) this.#taskManager.restore(record);
     else if (record !== undefined)
       log.warn({ nodeId, stateNodeId: record.nodeId }, 'ignoring agent state that belongs to another node');
-    this.#running.push(this.#engineWatcher.run(this.#stopping.signal));
+    this.#watching = this.#engineWatcher.run(this.#stopping.signal);
     this.#sessionLoop = this.#openSessions();
   }
 
@@ -184,7 +174,7 @@ class NodeAgent implements Agent {
     this.#stopSessions.abort(agentError('agent-stopped'));
     this.#stopping.abort(agentError('agent-stopped'));
     this.#taskManager.stop();
-    await Promise.all([...this.#running, this.#sessionLoop, this.#images.close()]);
+    await Promise.all([this.#watching, this.#sessionLoop, this.#images.close()]);
     this.#options.network?.dataPlane?.close();
     await this.#saver.close();
   }
@@ -229,11 +219,11 @@ class NodeAgent implements Agent {
   }
 
   checkDescription(): void {
-    this.#sessionManager?.checkDescription();
+    this.#sessions?.checkDescription();
   }
 
   get sessionProblem(): string | undefined {
-    return this.#sessionManager === undefined ? 'the agent has not started' : this.#sessionManager.problem;
+    return this.#sessions === undefined ? 'the agent has not started' : this.#sessions.problem;
   }
 
   statuses(): ReadonlyMap<TaskId, TaskStatus> {
@@ -273,7 +263,7 @@ class NodeAgent implements Agent {
       onLost: () => this.#taskManager.sessionLost(),
       onRemoved: (reason) => onRemoved?.(reason),
     });
-    this.#sessionManager = sessions;
+    this.#sessions = sessions;
     return sessions.run(this.#stopSessions.signal);
   }
 
@@ -297,10 +287,7 @@ class NodeAgent implements Agent {
     }
   }
 
-  /**
-   * Falls back to the last description while the engine is unavailable, so that an engine outage does not end the
-   * session.
-   */
+  /** Falls back to the last description, so that an engine outage does not end the session. */
   async #describeWithFallback(signal: AbortSignal): Promise<NodeDescription> {
     try {
       return await this.#describe(signal);

@@ -42,13 +42,14 @@ export interface TaskDns {
   readonly mode: DnsMode;
 }
 
-/** Sets up and removes the networking of individual tasks. All calls are idempotent, and the agent retries a call that fails. */
+/** Sets up and removes the networking of tasks. All calls are idempotent, and the agent retries failed calls. */
 export interface TaskNetwork {
   /** `undefined` if tasks use the engine's DNS configuration. */
   readonly dns: TaskDns | undefined;
   /**
-   * Creates the task's sandbox unless it exists. Resolves when the task is attached to its networks and `ports` are published, or will be once
-   * `linked` resolves. Rejects if a port is in use, and soon after `signal` aborts; anything created so far remains until `release`.
+   * Creates the task's sandbox unless it exists. Resolves when the task is attached to its networks and `ports` are
+   * published, or will be once `linked` resolves. Rejects if a port is in use, and soon after `signal` aborts; anything
+   * created so far remains until `release`.
    *
    * @returns The same sandbox on every call, or `undefined` if the engine provides the task's network and ports.
    */
@@ -58,7 +59,7 @@ export interface TaskNetwork {
     ports: readonly PortConfig[],
     signal: AbortSignal,
   ): Promise<TaskSandbox | undefined>;
-  /** The endpoints that the engine must connect the container to. Empty if the container joins a prepared namespace instead. */
+  /** The endpoints that the engine must connect the container to. Empty if it joins a prepared namespace instead. */
   endpoints(task: Pick<AssignedTask, 'ServiceID' | 'NetworksAttachments'>): readonly ContainerEndpoint[];
   /** Removes the task's sandbox, if it has one. */
   release(taskId: TaskId): Promise<void>;
@@ -68,7 +69,7 @@ export interface TaskNetwork {
 
 /** Programs the cluster's networks and load balancers into this node's kernel. */
 export interface DataPlane {
-  /** Sets the desired state. The agent calls this with the first assignments and after every change. The map is live, not a copy. */
+  /** Sets the desired state, for the first assignments and after every change. The map is live, not a copy. */
   update(records: ReadonlyMap<string, EndpointRecord>, nodeId: NodeId): void;
   /** Resolves when the kernel reflects every earlier call to `update`. */
   applied(): Promise<void>;
@@ -149,10 +150,7 @@ export interface TaskFiles {
 export interface AgentStateStorage {
   /** Returns the content, or `undefined` if the file does not exist. */
   read(): Promise<Uint8Array | undefined>;
-  /**
-   * Replaces the content durably and atomically. After a crash, `read` returns either the complete old content or the
-   * complete new content.
-   */
+  /** Replaces the content durably and atomically, so a crash leaves either the old or the new content. */
   replace(chunks: Iterable<Uint8Array>): Promise<void>;
   /**
    * Appends to the content durably. After a crash or an error, arbitrary bytes may follow the previous content, so the

@@ -26,4 +26,4 @@ export {
 } from './dependencies.ts';
 export { agentError } from './errors.ts';
 export type { SessionClusterInfo } from './session/session.ts';
-export { fileStateStorage, memoryStateStorage } from './state/storage.ts';
+export { fileStateStorage } from './state/storage.ts';

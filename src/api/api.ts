@@ -9,9 +9,7 @@ import type { ApiPorts } from './ports.ts';
 import { routeTable } from './routes.ts';
 import { EventJournal } from './swarm/events/journal.ts';
 
-/**
- * Time that in-flight responses get to finish when the API stops, in milliseconds. Their connections are then closed.
- */
+/** When the API stops, in-flight responses get this long to finish before their connections are closed. */
 const STOP_GRACE_MS = 5_000;
 
 /** This node's Docker Engine API server. */
@@ -22,9 +20,7 @@ export interface Api {
    * @throws {RucheError} If the listener would be insecure or its address is in use.
    */
   listen(listener: ApiListener): Promise<string>;
-  /**
-   * Stops listening, ends streams, and waits up to `graceMs` for in-flight responses before closing their connections.
-   */
+  /** Stops listening, ends streams, and closes all connections after giving responses `graceMs` to finish. */
   close(graceMs?: number): Promise<void>;
 }
 

@@ -20,7 +20,7 @@ export interface EngineEndpointInfo {
   readonly response?: 'stream' | 'upgrade';
 }
 
-/** The endpoints that the container engine serves. Both backends use this table, so they cannot disagree on a resource or verb. */
+/** The container engine's endpoints. Both backends use this table, so they agree on each resource and verb. */
 const endpoints = {
   'GET /containers/json': { resource: 'container', verb: 'list' },
   'POST /containers/create': { resource: 'container', verb: 'create' },
@@ -92,7 +92,7 @@ export type EngineEndpoint = keyof typeof endpoints;
 
 export type EngineHandlers = Readonly<Partial<Record<EngineEndpoint, Handler>>>;
 
-/** Binds the engine endpoints to a backend. They have no deadline, because a pull or a stop can take any amount of time. */
+/** Binds the engine endpoints to a backend. They have no deadline, because a pull or a stop can take very long. */
 export function engineRoutes(backend: EngineBackend | undefined): readonly Route[] {
   return (Object.entries(endpoints) as Array<[EngineEndpoint, EngineEndpointInfo]>).map(([endpoint, info]) => {
     const what = `the ${endpoint.includes(' /exec/') ? 'exec' : info.resource} API on this engine`;

@@ -5,14 +5,11 @@
  *   endpoints.
  * - Every body, queue and wait is bounded. Unsupported Docker features fail with 501 and are never ignored.
  */
-export { type Api, createApi } from './api.ts';
+export { createApi } from './api.ts';
 export { apiError } from './errors.ts';
 export { type ApiListener, checkListener, secureListener } from './http/listeners.ts';
-export { MAX_API_MINOR, MAX_API_VERSION, MIN_API_MINOR, MIN_API_VERSION } from './http/path.ts';
-export { frame, streamContentType } from './http/raw-stream.ts';
 export type {
   ApiEvent,
-  ApiLog,
   ApiPorts,
   BackupPort,
   EngineBackend,
@@ -24,7 +21,6 @@ export type {
   NodeAddresses,
   ResolvedInit,
   ResolvedJoin,
-  ServerVersion,
   SwarmControl,
   SwarmMembership,
 } from './ports.ts';

@@ -19,9 +19,7 @@ import type { RouteHandlers } from './http/route.ts';
 export interface ManagerPort {
   /** Returns a view of the local store, valid until the next `await`. */
   view(): View;
-  /**
-   * Resolves when `view()` includes everything committed before this call, which makes subsequent reads linearizable.
-   */
+  /** Resolves when `view()` includes all earlier commits, which makes subsequent reads linearizable. */
   readBarrier(signal: AbortSignal): Promise<void>;
   /**
    * Calls `build` with the current view and store time, and proposes the transaction. Resolves when the transaction is
@@ -30,9 +28,7 @@ export interface ManagerPort {
    * @throws {RucheError} A retryable error if there is no leader or the outcome is unknown.
    */
   update(build: (view: View, now: Instant) => Transaction, signal: AbortSignal): Promise<Outcome>;
-  /**
-   * Calls `listener` synchronously for every future commit, in Raft log order. The listener must not throw or block.
-   */
+  /** Calls `listener` synchronously for each future commit, in order. The listener must not throw or block. */
   watch(listener: (commit: Commit) => void): Cancel;
   /** Returns the current leader as seen by this node. */
   leader(): NodeId | undefined;
@@ -86,10 +82,7 @@ export interface ResolvedInit {
   readonly caConfig?: SwarmSpec['CAConfig'];
 }
 
-/**
- * A `SwarmJoinRequest` with its addresses resolved on this host. If `advertise` is absent, the managers detect the
- * address.
- */
+/** A `SwarmJoinRequest` with its addresses resolved. If `advertise` is absent, the managers detect the address. */
 export interface ResolvedJoin {
   readonly request: SwarmJoinRequest;
   readonly listen: HostPort;
@@ -104,9 +97,7 @@ export interface SwarmControl {
   manager(): ManagerPort | undefined;
   /** Creates a swarm with this node as its only manager. Resolves with the node ID once the manager is serving. */
   init(init: ResolvedInit, signal: AbortSignal): Promise<NodeId>;
-  /**
-   * Makes this node the only manager of its swarm, preserving its copy of the cluster state. Resolves with the node ID.
-   */
+  /** Makes this node the only manager, keeping its copy of the cluster state. Resolves with the node ID. */
   forceNewCluster(init: ResolvedInit, signal: AbortSignal): Promise<NodeId>;
   /**
    * Returns whether this node cannot reach any manager and `token` belongs to its swarm. If so, `join` reconnects it
@@ -123,10 +114,7 @@ export interface SwarmControl {
    * @param config The configuration as sent by the client, including the key of a user-supplied root CA.
    */
   changeRoot(cluster: Cluster, config: SwarmSpec['CAConfig']): Promise<Cluster>;
-  /**
-   * Adds, removes or rotates the unlock key to match the cluster's settings. Returns the same object if nothing
-   * changes.
-   */
+  /** Updates the unlock key to match the cluster's settings. Returns the same object if nothing changes. */
   changeUnlockKey(cluster: Cluster, isRotated: boolean): Cluster;
   /** Unlocks and starts a locked manager. If the key is wrong, the call fails and the manager stays locked. */
   unlock(unlockKey: string, signal: AbortSignal): Promise<void>;
@@ -134,9 +122,7 @@ export interface SwarmControl {
   newJoinToken(role: NodeRole): string;
   /** Returns the addresses of the host's interfaces, to resolve requests that name an interface or omit the address. */
   interfaces(): ReadonlyArray<{ readonly name: string; readonly address: string; readonly isLoopback: boolean }>;
-  /**
-   * Calls `listener` for every commit while this node is a manager. The subscription survives leaving and rejoining.
-   */
+  /** Calls `listener` for every commit while this node is a manager, even after it leaves and rejoins. */
   watchCommits(listener: (commit: Commit) => void): Cancel;
 }
 
@@ -158,10 +144,7 @@ export interface EngineInfoPort {
   info(signal: AbortSignal): Promise<EngineInfo>;
   /** Returns the data for `GET /version`. */
   version(): ServerVersion;
-  /**
-   * Subscribes to engine events, such as container and image events, in Engine API format. Absent if the engine emits
-   * none.
-   */
+  /** Subscribes to the engine's events, in Engine API format. Absent if the engine emits none. */
   watchEvents?(listener: (event: ApiEvent) => void): Cancel;
 }
 
@@ -205,10 +188,7 @@ export interface ApiEvent {
 export interface EngineBackend {
   /** Called once per endpoint when the route table is built. An endpoint without handlers responds with 501. */
   handlersFor(endpoint: EngineEndpoint, info: EngineEndpointInfo): RouteHandlers | undefined;
-  /**
-   * Handles a request for the engine's local networks. Resolves with the Engine API response body, or rejects with the
-   * engine's error.
-   */
+  /** Serves the engine's local networks. Resolves with the response body, or rejects with the engine's error. */
   requestNetworks?(request: LocalNetworkRequest): Promise<unknown>;
 }
 
@@ -225,7 +205,6 @@ export interface LocalNetworkRequest {
   readonly signal: AbortSignal;
 }
 
-/** The logger that the daemon provides to the API. */
 export interface ApiLog {
   warn(fields: Readonly<Record<string, unknown>>, event: string): void;
   error(fields: Readonly<Record<string, unknown>>, event: string): void;

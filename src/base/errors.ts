@@ -1,8 +1,8 @@
 /**
  * Coded errors and assertions.
  *
- * Every expected failure is a `RucheError`. Each package lists its own codes in an `errors.ts` file with `defineErrors`. A violated
- * invariant is a bug, and `assert` reports it as `AssertionFailed`.
+ * Every expected failure is a `RucheError`. Each package lists its own codes in an `errors.ts` file with
+ * `defineErrors`. A violated invariant is a bug, and `assert` reports it as `AssertionFailed`.
  */
 
 const ERROR_KINDS = [
@@ -16,10 +16,10 @@ const ERROR_KINDS = [
   'internal',
 ] as const;
 
-/** The category of an error, which determines its HTTP status. Some client errors are `internal` because Docker returns 500 for them. */
+/** Determines an error's HTTP status. Some client errors are `internal` because Docker returns 500 for them. */
 export type ErrorKind = (typeof ERROR_KINDS)[number];
 
-/** The gRPC status that Swarm includes in a message as `rpc error: code = ... desc = ...`. Scripts match on this prefix. */
+/** The gRPC status in Swarm's message prefix, `rpc error: code = ... desc = ...`. Scripts match on this prefix. */
 export type RpcCode =
   | 'InvalidArgument'
   | 'NotFound'
@@ -42,7 +42,7 @@ export interface ErrorDefinition<Params = never> {
   readonly message: (params: Params) => string;
 }
 
-/** Each `errors.ts` file adds its codes to this interface, so that the compiler checks comparisons with `RucheError.code`. */
+/** Each `errors.ts` file adds its codes here, so that the compiler checks comparisons with `RucheError.code`. */
 export interface ErrorCodes {
   base: CodeOf<typeof baseError>;
 }
@@ -52,7 +52,7 @@ export type ErrorCode = ErrorCodes[keyof ErrorCodes];
 /** The codes that a factory from `defineErrors` accepts. */
 export type CodeOf<Factory extends { readonly definitions: object }> = keyof Factory['definitions'];
 
-/** The part of a `RucheError` that is sent to other threads and nodes. The receiver does not need the error's definition. */
+/** The part of a `RucheError` that is sent to other threads and nodes, which do not need the error's definition. */
 export interface ErrorFields {
   readonly code: ErrorCode;
   readonly kind: ErrorKind;
@@ -60,14 +60,14 @@ export interface ErrorFields {
   readonly message: string;
 }
 
-/** An expected failure with a stable code. Create it with the factory in the `errors.ts` file of the package that owns the code. */
+/** An expected failure with a stable code. Create it with the factory in the owning package's `errors.ts`. */
 export class RucheError extends Error implements ErrorFields {
   readonly code: ErrorCode;
   readonly kind: ErrorKind;
   /**
-   * True if the failure is transient, so that the same operation may succeed later without any action by the user. It is independent of
-   * `kind`: `not-a-manager` has status 503 but is permanent, and `no-leader` has status 500 but is transient. A retryable failure does not
-   * imply that the operation had no effect (see `outcome-unknown`).
+   * True if the failure is transient, so that the same operation may succeed later without any action by the user. It
+   * is independent of `kind`: `not-a-manager` has status 503 but is permanent, and `no-leader` has status 500 but is
+   * transient. A retryable failure does not imply that the operation had no effect (see `outcome-unknown`).
    */
   readonly retryable: boolean;
   /** The values that the message was formatted from. They are empty for an error from another thread or node. */
@@ -157,7 +157,7 @@ export const baseError = defineErrors({
   },
 });
 
-/** Messages that travel between nodes are truncated to this length, so that a peer cannot flood a log or an API response. */
+/** Messages between nodes are truncated to this length, so that a peer cannot flood a log or an API response. */
 const MAX_MESSAGE_CHARACTERS = 4_096;
 
 /** Returns the fields to send to another node. The parameters, the cause and the stack stay on this node. */
@@ -168,8 +168,8 @@ export function errorToWire({ code, kind, retryable, message }: RucheError): Err
 /**
  * Validates an error that another node sent. Returns `undefined` if it is malformed.
  *
- * The peer chooses every field, so the result only describes the outcome of the call to that peer. A code that this version does not know
- * is preserved, because the peer may run a newer version.
+ * The peer chooses every field, so the result only describes the outcome of the call to that peer. A code that this
+ * version does not know is preserved, because the peer may run a newer version.
  */
 export function errorFromWire(value: unknown): RucheError | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
@@ -212,7 +212,7 @@ export function deserializeError({ message, systemCode, fields, cause }: Seriali
   return systemCode === undefined ? error : Object.assign(error, { code: systemCode });
 }
 
-/** A violated invariant. In Raft, the WAL and the state machine it stops the daemon. In a control loop it quarantines the object. */
+/** A violated invariant. It stops the daemon, except in a control loop, where it quarantines the object. */
 export class AssertionFailed extends Error {
   readonly params: ErrorParams;
 

@@ -24,10 +24,7 @@ const CHUNK_SLOTS = 1 << CHUNK_BITS;
 class EntryList<K, V> {
   /** Number of slots used, including those of deleted entries. */
   length = 0;
-  /**
-   * Set after compaction, so that active iterators can continue: the new list, and the new position of each old
-   * position.
-   */
+  /** After compaction, this gives active iterators the new list and the new position of each old position. */
   moved: { readonly to: EntryList<K, V>; readonly positions: Int32Array } | undefined;
   readonly #chunks: (K | V | undefined)[][] = [];
 
@@ -175,10 +172,7 @@ export class IdMap<K extends string, V> {
     return values;
   }
 
-  /**
-   * Returns the key's bucket in the shard index, or the free bucket where it would go. A shard always has a free
-   * bucket.
-   */
+  /** Returns the key's bucket in the shard index, or the free bucket where it would go. One is always free. */
   #find(index: Int32Array, key: K, hash: number): number {
     const list = this.#list;
     const last = index.length - 2;
@@ -190,10 +184,7 @@ export class IdMap<K extends string, V> {
     }
   }
 
-  /**
-   * Removes the gaps left by deleted entries, once they outnumber the live ones. This takes 50 ms for half a million
-   * entries.
-   */
+  /** Removes the gaps left by deleted entries. This takes 50 ms for half a million entries. */
   #compact(): void {
     const list = this.#list;
     const positions = new Int32Array(list.length + 2);
@@ -222,18 +213,13 @@ function hashOf(key: string): number {
 const FREE = 0;
 const MIN_BUCKETS = 8;
 
-/**
- * Range of load factors at which shards grow. Each shard has a different one, so that they do not all resize at about
- * the same time.
- */
+/** Each shard grows at a different load factor in this range, so that they do not all resize at the same time. */
 const MIN_LOAD_FACTOR = 0.5;
 const MAX_LOAD_FACTOR = 0.75;
 
 /** One shard of the index: a hash table with open addressing and linear probing. */
 class Shard {
-  /**
-   * Pairs of a hash and the key's position in the entry list. They are adjacent so that one memory access fetches both.
-   */
+  /** Pairs of a hash and the key's position in the entry list, adjacent so that one memory access fetches both. */
   index = new Int32Array(2 * MIN_BUCKETS);
   readonly #loadFactor: number;
   #size = 0;

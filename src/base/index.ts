@@ -1,6 +1,4 @@
-/**
- * Primitives for every package: clocks, randomness, errors and async helpers. It imports nothing and performs no I/O.
- */
+/** Clocks, randomness, errors and async helpers. This package imports nothing and performs no I/O. */
 export { Backoff, type BackoffPolicy, backoffDelay } from './async/backoff.ts';
 export { Semaphore } from './async/semaphore.ts';
 export { sleep } from './async/sleep.ts';

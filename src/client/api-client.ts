@@ -43,7 +43,7 @@ export async function callApi(
   }
 }
 
-/** Posts `body` as JSON and writes the response to `file` with mode 0600. The file appears only after it is complete. */
+/** Posts `body` as JSON and writes the response to `file` with mode 0600. The file appears only when complete. */
 export async function downloadTo(file: string, socketPath: string, path: string, body: unknown): Promise<void> {
   const response = await send(socketPath, { path, ...postJson }, (req) => void req.end(JSON.stringify(body)));
   if (response.statusCode !== 200) throw new Error(errorMessage(await text(response)));
@@ -65,7 +65,7 @@ interface ProgressLine {
   readonly errorDetail?: { readonly message: string };
 }
 
-/** Posts a tar archive and returns the daemon's progress output. Also rejects if the progress stream reports an error. */
+/** Posts a tar archive and returns the daemon's progress output. Rejects if that output reports an error. */
 export async function uploadTo(socketPath: string, path: string, archive: AsyncIterable<Buffer>): Promise<string> {
   const options = { path, method: 'POST', headers: { 'content-type': 'application/x-tar' } };
   const response = await send(socketPath, options, (req) => pipeline(archive, req));
@@ -80,7 +80,7 @@ export async function uploadTo(socketPath: string, path: string, archive: AsyncI
   return lines.map(({ stream = '' }) => stream).join('');
 }
 
-/** Resolves when the response headers arrive. A later failure of `writeBody` is ignored, because the response explains it. */
+/** Resolves when the response headers arrive. A later `writeBody` failure is ignored, as the response explains it. */
 function send(
   socketPath: string,
   options: RequestOptions,
@@ -100,7 +100,6 @@ function unreachable(socketPath: string, cause: unknown): Error {
   );
 }
 
-/** Extracts the message from an error response. */
 function errorMessage(received: string): string {
   const body: unknown = received === '' ? undefined : JSON.parse(received);
   return typeof body === 'object' && body !== null && 'message' in body ? String(body.message) : received;

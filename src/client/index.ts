@@ -1,2 +1,2 @@
 /** A minimal client for the daemon's API socket, used by the CLI and the lab. */
-export { type ApiRequestOptions, type ApiResponse, callApi, downloadTo, uploadTo } from './api-client.ts';
+export { type ApiResponse, callApi, downloadTo, uploadTo } from './api-client.ts';

@@ -14,10 +14,7 @@ export interface ContainerIndexOptions {
   readonly onRemoved: (taskId: TaskId) => void;
 }
 
-/**
- * Indexes this node's containers by task, based on the last container list and later changes. Also removes containers
- * that have no task.
- */
+/** Indexes this node's containers by task, and removes containers that have no task. */
 export class ContainerIndex {
   readonly #options: ContainerIndexOptions;
   #byTask: Map<TaskId, ContainerInspect> | undefined;
@@ -52,10 +49,7 @@ export class ContainerIndex {
     this.#byTask?.delete(taskId);
   }
 
-  /**
-   * Removes all containers of unknown tasks. This scans every container, so call it only after a container list or a
-   * complete assignment set.
-   */
+  /** Removes the containers of unknown tasks. It scans them all, so call it only after a listing or a full sync. */
   removeStrays(isKnown: (taskId: TaskId) => boolean): void {
     for (const [taskId, { Id }] of this.#byTask ?? []) if (!isKnown(taskId)) this.removeStray(taskId, Id);
   }

@@ -1,10 +1,7 @@
 import type { HostConfig } from '../../engine/index.ts';
 import { hasNameServerInSubnets, isLoopbackAddress } from '../../model/index.ts';
 
-/**
- * How containers reach the embedded DNS server: the engine's resolver forwards their queries, or they query it
- * directly.
- */
+/** Whether the engine's resolver forwards queries to the embedded DNS server, or containers query it directly. */
 export type DnsMode = 'forwarded' | 'direct';
 
 /**
@@ -32,10 +29,7 @@ export function withServiceDiscovery(
   };
 }
 
-/**
- * Adds `ndots:0` unless ndots is already set, as Docker does, so that a name without a dot is queried before search
- * domains are tried.
- */
+/** Defaults to `ndots:0`, as Docker does, so that a name without a dot is queried before search domains are tried. */
 function withDefaultNdots(options: readonly string[]): readonly string[] {
   return options.some(isNdotsOption) ? options : [...options, 'ndots:0'];
 }

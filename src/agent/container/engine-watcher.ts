@@ -7,15 +7,9 @@ import { agentError } from '../errors.ts';
 /** An engine that takes longer than this many milliseconds to open its event stream is considered hung. */
 const LISTEN_TIMEOUT_MS = 15_000;
 const LIST_TIMEOUT_MS = 30_000;
-/**
- * Interval between liveness checks, in milliseconds. They are needed because a hung engine does not close its event
- * stream.
- */
+/** Interval between liveness checks. They are needed because a hung engine does not close its event stream. */
 const CHECK_PERIOD_MS = 30_000;
-/**
- * An outage is reported only after this many milliseconds, so that a quick engine restart does not change the status of
- * every task.
- */
+/** An outage is reported only after this time, so that a quick engine restart does not change every task's status. */
 const OUTAGE_REPORT_DELAY_MS = 2000;
 
 export interface EngineWatcherOptions {

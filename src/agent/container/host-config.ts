@@ -66,10 +66,7 @@ export function networkMode(task: TaskSpec): string | undefined {
   );
 }
 
-/**
- * Converts a service's `IP hostname [alias ...]` entry to the engine's `hostname:IP`. Like Docker Swarm, it uses only
- * the first name.
- */
+/** Converts `IP hostname [alias ...]` to the engine's `hostname:IP`. Like Swarm, it ignores the aliases. */
 function extraHost(entry: string): readonly string[] {
   const [address, name] = entry.trim().split(/\s+/);
   return address === undefined || name === undefined ? [] : [`${name}:${address}`];

@@ -6,10 +6,7 @@ export function hostPorts(spec: EndpointSpec | undefined): readonly PortConfig[]
   return (spec?.Ports ?? []).filter(({ PublishMode }) => PublishMode === 'host');
 }
 
-/**
- * Adds host port bindings to a container. An engine that publishes the ports itself picks a number for those that have
- * none.
- */
+/** Adds host port bindings. An engine that publishes the ports itself picks a number for those that have none. */
 export function withPorts(create: ContainerCreate, ports: readonly PortConfig[]): ContainerCreate {
   // A container on the host network listens on host ports directly.
   if (ports.length === 0 || create.HostConfig?.NetworkMode === 'host') return create;
@@ -22,10 +19,7 @@ export function withPorts(create: ContainerCreate, ports: readonly PortConfig[])
   return { ...create, ExposedPorts, HostConfig: { ...create.HostConfig, PortBindings: bindings } };
 }
 
-/**
- * Copies the port bindings into a label. For a hung or corrupt container, Docker Engine returns only the fields of its
- * container list.
- */
+/** Copies the port bindings to a label, because Docker Engine lists the labels even of a hung or corrupt container. */
 export function withPortsLabel(create: ContainerCreate): ContainerCreate {
   const { HostConfig, Labels } = create;
   if (HostConfig?.PortBindings === undefined) return create;
@@ -38,10 +32,7 @@ export function publishedPorts(container: ContainerInspect): readonly PortConfig
   return byEngine.length > 0 ? byEngine : portsPublishedByNode(container);
 }
 
-/**
- * Returns the ports of a running container that the node publishes instead of the engine. This applies to containers on
- * cluster networks.
- */
+/** Returns the ports that the node publishes instead of the engine, for a running container on cluster networks. */
 export function portsPublishedByNode(container: ContainerInspect): readonly PortConfig[] {
   const { State, NetworkSettings } = container;
   return State.Running && toPortConfigs(NetworkSettings?.Ports).length === 0 ? configuredPorts(container) : [];

@@ -13,10 +13,7 @@ export interface ContainerInspectorOptions {
   readonly relist: (reason: string) => void;
 }
 
-/**
- * Inspects containers after events. Each task has at most one inspection in flight. Events that arrive during it
- * trigger one more.
- */
+/** Inspects containers after events, one at a time per task. Events that arrive meanwhile trigger one more. */
 export class ContainerInspector {
   readonly #options: ContainerInspectorOptions;
   readonly #inFlight = new Map<TaskId, { shouldRepeat: boolean }>();

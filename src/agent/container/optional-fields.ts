@@ -1,20 +1,15 @@
 import type { Integer } from '../../model/index.ts';
 
-/**
- * Returns `{ [name]: value }`, or `{}` if the value is undefined. The engine distinguishes an absent field from an
- * empty one.
- */
+/** Returns `{ [name]: value }`, or `{}` for `undefined`. The engine distinguishes absent fields from empty ones. */
 export function optionalField<N extends string, V>(name: N, value: V | undefined): { readonly [K in N]?: V } {
   // TypeScript widens a computed key to string, but the only key is `name`.
   return value === undefined ? {} : ({ [name]: value } as { readonly [K in N]?: V });
 }
 
-/** Returns the list, or `undefined` if it is empty. */
 export function nonEmpty<T>(items: readonly T[] | undefined): readonly T[] | undefined {
   return items === undefined || items.length === 0 ? undefined : items;
 }
 
-/** Returns the string, or `undefined` if it is empty. */
 export function nonEmptyString(text: string | undefined): string | undefined {
   return text === '' ? undefined : text;
 }

@@ -63,10 +63,7 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
   return { name, create, files: payloadFiles(spec), context };
 }
 
-/**
- * Returns the name of both the container and the task: `<service>.<slot>.<task ID>`. A global task uses its node ID as
- * the slot.
- */
+/** Returns the container and task name, `<service>.<slot>.<task ID>`. A global task uses its node ID as the slot. */
 function containerName(task: AssignedTask, template: TaskTemplate): string {
   const { ID, Slot, NodeID } = task;
   return taskDisplayName({ ID, Slot, NodeID, ServiceName: template.ServiceName });

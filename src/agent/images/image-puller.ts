@@ -10,10 +10,7 @@ import type { WorkQueue } from '../task/work-queue.ts';
 export const PULL_STALL_MS = 120_000;
 /** Maximum duration of a pull, in milliseconds. This allows for 10 GB at 3 MB/s. */
 const PULL_TIMEOUT_MS = 3_600_000;
-/**
- * How long a task waits for the registry's first response before it uses a previously pulled local image, in
- * milliseconds.
- */
+/** How long a task waits for the registry's first response before it uses a previously pulled local image. */
 export const REGISTRY_TIMEOUT_MS = 2000;
 /** The same timeout for an image that has no registry digest because it was built, loaded or imported locally. */
 export const LOCAL_BUILD_TIMEOUT_MS = 250;
@@ -35,10 +32,7 @@ export interface ImagePullerOptions {
   readonly clock: Clock;
   readonly queue: WorkQueue;
   readonly log: AgentLog;
-  /**
-   * Never contact a registry for an image that is available locally. Equivalent to Docker's
-   * DOCKER_SERVICE_PREFER_OFFLINE_IMAGE.
-   */
+  /** Never contact a registry for a local image. Equivalent to Docker's DOCKER_SERVICE_PREFER_OFFLINE_IMAGE. */
   readonly prefersLocalImages: boolean;
   /** Fetches an image from another node instead of a registry. */
   readonly fetch?: FetchImage | undefined;
@@ -144,11 +138,7 @@ export class ImagePuller {
     const existing = this.#finds.get(reference);
     if (existing !== undefined) return existing;
     const { clock, engine } = this.#options;
-    const limit = {
-      what: `looking up image ${reference}`,
-      timeoutMs: FIND_TIMEOUT_MS,
-      signal: this.#closing.signal,
-    };
+    const limit = { what: `looking up image ${reference}`, timeoutMs: FIND_TIMEOUT_MS, signal: this.#closing.signal };
     const find = withDeadline(clock, limit, (inner) => engine.findImage(reference, inner));
     this.#finds.set(reference, find);
     const forget = () => void this.#finds.delete(reference);
@@ -187,9 +177,7 @@ export class ImagePuller {
     const done = this.#pullWithStallTimeout(reference, credentials, response.resolve);
     const pull = { done, firstResponse: response.promise };
     this.#pulls.set(key, pull);
-    const forget = () => {
-      this.#pulls.delete(key);
-    };
+    const forget = () => void this.#pulls.delete(key);
     done.then(forget, forget);
     return pull;
   }
@@ -231,7 +219,6 @@ export class ImagePuller {
     }
   }
 
-  /** Fetches the image from another node. */
   async #fetchFromPeer(reference: string, signal: AbortSignal): Promise<FetchOutcome> {
     const { clock } = this.#options;
     const limit = { what: `fetching ${reference}`, timeoutMs: PULL_TIMEOUT_MS, signal };

@@ -5,9 +5,7 @@ import type { ManagerMessage } from '../../rpc/index.ts';
 
 /** A batch is sent when it reaches this size. */
 const BATCH_BYTES = 64 * 1024;
-/**
- * A smaller batch is sent this many milliseconds after its first record. The delay is too short for a user to notice.
- */
+/** A smaller batch is sent this long after its first record. The delay is too short for a user to notice. */
 const BATCH_WAIT_MS = 10;
 /** The overhead counted for each record, in addition to its content. */
 const RECORD_OVERHEAD_BYTES = 64;

@@ -86,10 +86,7 @@ export class AssignmentCache implements AppliedAssignments {
     return decision;
   }
 
-  /**
-   * Applies endpoint record changes. The last chunk of a complete set also removes the records that the set did not
-   * include.
-   */
+  /** Applies endpoint record changes. The last chunk of a complete set also removes the records that the set omits. */
   #applyRecords({ kind, chunk, records = [], removedRecords = [] }: Assignments, isLast: boolean): void {
     for (const record of records) {
       const key = endpointRecordKey(record);
@@ -97,7 +94,7 @@ export class AssignmentCache implements AppliedAssignments {
       this.#endpointRecords.set(key, record);
       this.#markRecordChanged(key);
     }
-    for (const key of removedRecords) this.#removeRecords([key]);
+    this.#removeRecords(removedRecords);
     // Removing a network also removes all records on that network.
     const networks = new Set(removedRecords);
     if (removedRecords.some((key) => !key.includes(' ')))
@@ -133,21 +130,14 @@ export class AssignmentCache implements AppliedAssignments {
     return this.#templates.get(templateKey(task));
   }
 
-  /** Returns the templates that tasks refer to. Scans all tasks. */
-  #referencedTemplates(): ReadonlyMap<string, TaskTemplate> {
+  /** Drops unreferenced templates. In a new session, the manager assumes that the agent has no templates. */
+  dropUnusedTemplates(): void {
     const referenced = new Map<string, TaskTemplate>();
     for (const task of this.#tasks.values()) {
       const template = this.templateOf(task);
       if (template !== undefined) referenced.set(templateKey(task), template);
     }
-    return referenced;
-  }
-
-  /**
-   * Drops the templates that no task refers to. In a new session, the manager assumes that the agent has no templates.
-   */
-  dropUnusedTemplates(): void {
-    this.#templates = new Map(this.#referencedTemplates());
+    this.#templates = referenced;
   }
 
   #putTask(task: AssignedTask): void {

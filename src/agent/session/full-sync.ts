@@ -1,10 +1,7 @@
 import type { Cancel, Clock } from '../../base/index.ts';
 import type { Assignments } from '../../rpc/index.ts';
 
-/**
- * A complete set that was requested but has not arrived, or that has stalled, is requested again after this many
- * milliseconds.
- */
+/** A complete set that has not arrived, or that has stalled, is requested again after this time. */
 const RETRY_TIMEOUT_MS = 10_000;
 
 /**
@@ -65,15 +62,11 @@ export class FullSyncTracker {
     this.cancelRetry();
   }
 
-  /**
-   * Requests a complete set because the assignments do not match the cache. Does nothing if a request is outstanding
-   * and none of its response has arrived.
-   */
+  /** Requests a complete set, unless a request is outstanding and none of its response has arrived. */
   requestSync(): void {
     if (this.#requestedAtSet === undefined || this.#requestedAtSet < this.#set) this.#sendRequest();
   }
 
-  /** Cancels the retry timer. */
   cancelRetry(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;

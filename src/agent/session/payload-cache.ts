@@ -2,10 +2,7 @@ import type { Payload, PayloadFile } from '../../model/index.ts';
 import type { Assignments } from '../../rpc/index.ts';
 import { agentError } from '../errors.ts';
 
-/**
- * The secrets and configs of this node's tasks. They are kept only in memory, so a manager must resend them after every
- * restart.
- */
+/** The secrets and configs of this node's tasks. They are never stored, so a manager resends them after a restart. */
 export class PayloadCache {
   readonly #payloads = new Map<string, Payload>();
   /** The cached payloads that the complete set in progress has not included yet. */

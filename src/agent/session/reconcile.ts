@@ -29,14 +29,8 @@ export type ReconcileResult =
   | { readonly kind: 'needComplete' };
 
 /** Returns a template's key in the format that the store and `removedTemplates` use. */
-export function templateKey({
-  ServiceID,
-  SpecVersion,
-}: {
-  readonly ServiceID: string;
-  readonly SpecVersion: number;
-}): string {
-  return `${ServiceID}.${SpecVersion}`;
+export function templateKey(ref: { readonly ServiceID: string; readonly SpecVersion: number }): string {
+  return `${ref.ServiceID}.${ref.SpecVersion}`;
 }
 
 /** Compares fences by epoch, then term, then index. The result is negative if `a` is older. */

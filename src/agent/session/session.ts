@@ -218,19 +218,13 @@ export class Session {
     this.#timers.set('description', DESCRIPTION_CHECK_MS, () => this.checkDescription());
   }
 
-  /**
-   * Returns whether `fence` is older than the applied assignments. A removal notice based on such stale cluster state
-   * is ignored.
-   */
+  /** Returns whether `fence` is older than the applied assignments. A removal notice with such a fence is ignored. */
   #isStale(fence: Fence | undefined): boolean {
     const applied = this.#options.fence();
     return fence !== undefined && applied !== undefined && compareFences(fence, applied) < 0;
   }
 
-  /**
-   * Sends a heartbeat. The first follows the session opening immediately, and each acknowledgment sets the time of the
-   * next.
-   */
+  /** The first heartbeat is sent when the session opens, and each acknowledgment sets the time of the next. */
   #sendHeartbeat(): void {
     if (this.#id === undefined) return;
     this.#connection.send({ kind: 'heartbeat', sessionId: this.#id });
@@ -348,10 +342,7 @@ export class Session {
     );
   }
 
-  /**
-   * Runs `work`. An error ends only this session instead of crashing the daemon, and the next session starts from a
-   * clean state.
-   */
+  /** Runs `work`. An error ends only this session instead of crashing the daemon, and the next session starts clean. */
   #runGuarded(what: string, work: () => void): void {
     try {
       work();

@@ -15,9 +15,7 @@ export interface StatusReporterOptions {
   readonly isAssigned: (taskId: TaskId) => boolean;
 }
 
-/**
- * Decides when to report a status. A terminal status is reported once it is durable, and any other status immediately.
- */
+/** Reports a terminal status once it is durable, and any other status immediately. */
 export class StatusReporter {
   readonly #options: StatusReporterOptions;
   /**
@@ -62,9 +60,7 @@ export class StatusReporter {
     this.#deferred?.set(taskId, status);
   }
 
-  /**
-   * Reports the deferred statuses. Call this once the engine has listed its containers or is found to be unavailable.
-   */
+  /** Reports the deferred statuses. Call it once the engine has listed its containers or is known to be down. */
   flushDeferred(): void {
     const deferred = this.#deferred;
     this.#deferred = undefined;

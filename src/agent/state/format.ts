@@ -15,23 +15,18 @@ const FORMAT_VERSION = 2;
 export const SEED_BYTES = 16;
 const FILE_HEADER_BYTES = MAGIC.length + 1 + SEED_BYTES;
 const FRAME_HEADER_BYTES = 16;
-/**
- * How far ahead of the expected batch a valid frame can be. No file has more batches than this between two snapshots.
- */
+/** How far ahead of the expected batch a valid frame can be. No file has more batches between two snapshots. */
 const MAX_BATCHES_AHEAD = 10_000_000;
 
 const packr = new Packr({ useRecords: false, copyBuffers: true });
 
-/** The decoded content of a state file. */
 export interface DecodedState {
   readonly record: AgentRecord;
   /** The size of a final batch that a crash left incomplete. That batch was never acknowledged. */
   readonly truncatedBytes: number;
 }
 
-/**
- * Encodes the file header. `seed` must be random, so that user data in a task can never pass as a frame of this file.
- */
+/** Encodes the file header. `seed` must be random, so that user data in a task can never pass as a frame. */
 export function encodeStateHeader(seed: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(FILE_HEADER_BYTES);
   bytes.set(MAGIC);

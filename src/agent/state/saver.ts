@@ -63,10 +63,7 @@ export class StateSaver {
     this.save().catch((error: unknown) => log.error({ reason: messageOf(error) }, 'failed to write agent state'));
   }
 
-  /**
-   * Flushes any scheduled save and closes the storage. If that write fails, the previous state remains, as it would
-   * after a crash.
-   */
+  /** Flushes any scheduled save and closes the storage. If that write fails, the previous state remains. */
   async close(): Promise<void> {
     this.#cancelLazy?.();
     if (this.#cancelLazy !== undefined) this.#saveInBackground();

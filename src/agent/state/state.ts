@@ -24,10 +24,7 @@ export interface StateHead {
   readonly fence?: Fence;
 }
 
-/**
- * The state that the agent persists across restarts. It excludes registry credentials, so that no secret is written to
- * the file.
- */
+/** The state that the agent persists across restarts. Registry credentials are never written to the file. */
 export interface AgentRecord extends StateHead {
   readonly tasks: readonly TaskRecord[];
   readonly templates: readonly TaskTemplate[];

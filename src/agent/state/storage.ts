@@ -32,18 +32,3 @@ export function fileStateStorage(path: string): AgentStateStorage {
     close,
   };
 }
-
-/** In-memory storage for tests and the simulator. */
-export function memoryStateStorage(): AgentStateStorage {
-  let content: Uint8Array | undefined;
-  return {
-    read: async () => content,
-    replace: async (chunks) => {
-      content = Buffer.concat([...chunks]);
-    },
-    append: async (chunks) => {
-      content = Buffer.concat([content ?? new Uint8Array(), ...chunks]);
-    },
-    close: async () => undefined,
-  };
-}

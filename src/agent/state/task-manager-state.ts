@@ -74,14 +74,9 @@ export class TaskManagerState implements StateSource {
 export interface TaskEntry {
   /** The assignment that the container was, or is being, created from. */
   readonly task: AssignedTask;
-  /**
-   * Whether the task was restored from the state file. The previous process may have reported a later state than it
-   * persisted.
-   */
+  /** Whether the task came from the state file. The previous process may have reported a later state than it saved. */
   readonly isRestored: boolean;
-  /**
-   * Also stored here, because managers remove the template before a removed task has stopped, and stopping needs it.
-   */
+  /** Stopping a task needs its template, which managers remove before a removed task has stopped. */
   template: TaskTemplate | undefined;
   machine: TaskMachine;
   /** Aborts the step in flight. */

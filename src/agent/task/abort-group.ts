@@ -11,10 +11,7 @@ export class AbortGroup {
     return this.#stopped !== undefined;
   }
 
-  /**
-   * Runs `work` with a signal that aborts when the group is stopped. If the group is already stopped, the signal is
-   * already aborted.
-   */
+  /** Runs `work` with a signal that aborts when the group stops, or is already aborted if the group has stopped. */
   async run<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const controller = new AbortController();
     if (this.#stopped !== undefined) controller.abort(this.#stopped.reason);

@@ -24,7 +24,6 @@ export interface ContainerInfo extends HealthInfo {
   readonly finishedAt?: Timestamp;
 }
 
-/** Extracts the agent's view of a container from an inspect result. */
 export function toContainerInfo(inspect: ContainerInspect): ContainerInfo {
   const { State } = inspect;
   const ports = publishedPorts(inspect);
@@ -85,7 +84,6 @@ function isSet(time: string): boolean {
  */
 export const MAX_ERROR_CHARACTERS = 2_000;
 
-/** Truncates an error message to `MAX_ERROR_CHARACTERS`. */
 export function truncateError(text: string): string {
   return text.length <= MAX_ERROR_CHARACTERS ? text : `${text.slice(0, MAX_ERROR_CHARACTERS - 1)}…`;
 }

@@ -2,10 +2,7 @@ import type { Instant } from '../../base/index.ts';
 import type { DesiredState, TaskStatus } from '../../model/index.ts';
 import type { ContainerInfo } from './container-info.ts';
 
-/**
- * An engine operation. A state machine runs at most one step at a time. `inspect` determines what a failed step left
- * behind.
- */
+/** An engine operation. Only one runs per task at a time. `inspect` determines what a failed step left behind. */
 export type StepKind = 'pull' | 'create' | 'start' | 'stop' | 'remove' | 'inspect';
 
 /** An input to the task state machine. */
@@ -44,10 +41,7 @@ export type TaskEffect =
 
 /** The settings from a task's template that affect its state machine. */
 export interface TaskPolicy {
-  /**
-   * Whether the node restarts the task after a reboot when no manager is reachable. Job tasks are never restarted this
-   * way.
-   */
+  /** Whether the node restarts the task after a reboot when no manager is reachable. This never applies to jobs. */
   readonly restartsOffline: boolean;
   /** Whether the task receives traffic through load balancers, so that its endpoint must be drained before it stops. */
   readonly isLoadBalanced: boolean;
@@ -79,10 +73,7 @@ export interface TaskMachine {
   /** Why the container is being stopped even though the task should be running. */
   readonly stopCause: string | undefined;
   readonly healthDeadline: Instant | undefined;
-  /**
-   * Progress of the endpoint drain before a stop. The drain lasts until the managers confirm it or the `until` deadline
-   * passes.
-   */
+  /** The endpoint drain before a stop. It lasts until the managers confirm it or the `until` deadline passes. */
   readonly drain: { readonly until: Instant } | 'complete' | undefined;
   /** Whether the container appears to have exited because the host went down. */
   readonly killedByReboot: boolean;

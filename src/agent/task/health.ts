@@ -5,10 +5,7 @@ import { formatDuration, type Healthcheck, type Integer, msToNanos, nanosToMs } 
 export interface HealthInfo {
   /** `none` if the container has no health check. */
   readonly health: 'none' | 'starting' | 'healthy' | 'unhealthy';
-  /**
-   * Time after the start by which the engine should have reported healthy or unhealthy, in milliseconds. Absent without
-   * a health check.
-   */
+  /** Time after the start by which the engine should report a health result. Absent without a health check. */
   readonly healthTimeoutMs?: number;
   /** A description of the latest check for users. Present only if that check failed. */
   readonly healthReport?: string;
@@ -28,7 +25,6 @@ const HEALTH_TIMEOUT_MARGIN_MS = 30_000;
 /** Maximum length of check output in a task status, in characters. The status is sent to the managers. */
 const MAX_OUTPUT_CHARACTERS = 300;
 
-/** Extracts the health state from an inspect result. */
 export function toHealthInfo({ Config, State }: Pick<ContainerInspect, 'Config' | 'State'>): HealthInfo {
   const { Health } = State;
   if (Health === undefined || Health.Status === 'none') return { health: 'none' };

@@ -12,10 +12,7 @@ import { type ContainerInfo, containerStatus } from './container-info.ts';
 import type { TaskMachine } from './events.ts';
 import { HEALTH_PENDING_MESSAGE, healthTimeoutError, UNHEALTHY } from './health.ts';
 
-/**
- * Replaces Swarm's status message when a reboot killed the container. A later agent process in the same boot uses it to
- * recognize the cause.
- */
+/** The status message after a reboot killed the container. A later agent process uses it to recognize the cause. */
 export const HOST_RESTARTED = 'the host restarted';
 const STARTED_AGAIN = 'started again after the host restarted';
 
@@ -32,10 +29,7 @@ export function isToBeRemoved({ isRemoved, desired }: TaskMachine): boolean {
   return isRemoved || desired === 'remove';
 }
 
-/**
- * Returns whether load balancers may be sending connections to the task. An unassigned task is not in any load
- * balancer.
- */
+/** Returns whether load balancers may be sending connections to the task. They never do for an unassigned task. */
 export function isServing({ policy, status, container, isRemoved }: TaskMachine): boolean {
   return policy.isLoadBalanced && status.State === 'running' && container?.phase === 'running' && !isRemoved;
 }
@@ -156,17 +150,12 @@ function observeExit(machine: TaskMachine, now: Instant): TaskMachine | undefine
   return transition(machine, 'failed', { message: statusMessage, error: exitError(machine, container), at });
 }
 
-/**
- * Returns why the agent stopped the container. A container that exited while unhealthy may have been stopped by a
- * previous agent process.
- */
+/** Returns why the agent stopped the container. A previous agent process may have stopped an unhealthy one. */
 function stopCauseOf({ stopCause }: TaskMachine, { health }: ContainerInfo): string | undefined {
   return stopCause ?? (health === 'unhealthy' ? UNHEALTHY : undefined);
 }
 
-/**
- * Formats Swarm's exit error, which clients match: `task: non-zero exit (N)`, followed by the cause if there is one.
- */
+/** Formats Swarm's exit error, which clients match: `task: non-zero exit (N)`, followed by any cause. */
 function exitError(machine: TaskMachine, container: ContainerInfo): string {
   const { exitCode, error, oomKilled } = container;
   if (exitCode === 0 && machine.killedByReboot) return 'the container exited when the host shut down';

@@ -22,10 +22,7 @@ import {
 
 /** The backoff after a failed step. Swarm always waits 1 s. */
 export const STEP_BACKOFF = { initialMs: 1_000, maxMs: 30_000 };
-/**
- * Maximum time that a stopping task waits for its endpoint drain, in milliseconds. The managers stop waiting for slow
- * nodes sooner.
- */
+/** Maximum time that a stopping task waits for its endpoint drain. The managers stop waiting for slow nodes sooner. */
 export const DRAIN_TIMEOUT_MS = 14_000;
 /** How long a task killed by a reboot waits for a manager before the node restarts it on its own, in milliseconds. */
 export const OFFLINE_RESTART_DELAY_MS = 15_000;
@@ -226,10 +223,7 @@ function mergeContainer(machine: TaskMachine, observed: ContainerInfo | undefine
   return observed === undefined ? undefined : mergeContainerInfo(machine.container, observed);
 }
 
-/**
- * Derives the state machine's policy from a task and its template. A task without a template can only be stopped and
- * removed.
- */
+/** Derives the state machine's policy. A task without a template can only be stopped and removed. */
 export function taskPolicy(
   { NetworksAttachments = [] }: AssignedTask,
   template: TaskTemplate | undefined,

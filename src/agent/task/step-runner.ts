@@ -61,10 +61,7 @@ type SandboxRequest = readonly [networks: readonly NetworkId[], ports: readonly 
  */
 export class StepRunner {
   readonly #options: StepRunnerOptions;
-  /**
-   * Tasks whose network namespace this process has prepared, each with the promise that its container must await before
-   * starting.
-   */
+  /** Tasks whose namespace this process has prepared, each with the promise to await before its container starts. */
   readonly #prepared = new Map<TaskId, TaskSandbox['linked']>();
   /** Network preparations in flight. They continue even if their step is canceled. */
   readonly #preparing = new Map<TaskId, Promise<TaskSandbox | undefined>>();
@@ -113,9 +110,7 @@ export class StepRunner {
     return release;
   }
 
-  /**
-   * Removes namespaces that no task needs, which a crashed agent process left behind. Returns the IDs of their tasks.
-   */
+  /** Removes the unneeded namespaces that a crashed agent process left behind. Returns the IDs of their tasks. */
   async sweepNetworks(isNeeded: (taskId: TaskId) => boolean, signal: AbortSignal): Promise<readonly TaskId[]> {
     const { clock, network } = this.#options;
     const deadline = { what: 'listing task networks', timeoutMs: NETWORK_TIMEOUT_MS, signal };
@@ -142,7 +137,6 @@ export class StepRunner {
     });
   }
 
-  /** Inspects a container by ID or name. */
   inspect(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
     return this.#options.queue.run('inspect', signal, () => this.#inspectNow(idOrName, signal));
   }
@@ -173,17 +167,15 @@ export class StepRunner {
       const bound = withPorts(mounted, sandbox?.ports ?? hostPorts(template.EndpointSpec));
       const isEngineNamespace = sandbox !== undefined && sandbox.path === undefined;
       const create = isEngineNamespace ? withPortsLabel(bound) : bound;
-      return this.#createInSandbox(target, { name: plan.name, create, sandbox }, signal);
+      return this.#createInSandbox(target, plan.name, create, sandbox, signal);
     });
   }
 
   async #createInSandbox(
     target: StepTarget,
-    {
-      name,
-      create,
-      sandbox,
-    }: { readonly name: string; readonly create: ContainerCreate; readonly sandbox: TaskSandbox | undefined },
+    name: string,
+    create: ContainerCreate,
+    sandbox: TaskSandbox | undefined,
     signal: AbortSignal,
   ): Promise<ContainerInfo> {
     const { clock, engine, network } = this.#options;
@@ -202,8 +194,7 @@ export class StepRunner {
       return createdContainerInfo(id);
     } catch (error) {
       if (!(error instanceof RucheError) || error.code !== 'container-name-taken') throw error;
-      // Container names are never reused, so a container with this name was created by an earlier attempt for this
-      // task.
+      // Container names are never reused, so an earlier attempt for this task created that container.
       const found = await this.#findContainer(target, signal, name);
       if (found === undefined) throw error;
       return found;
@@ -266,10 +257,7 @@ export class StepRunner {
     return inspect === undefined ? undefined : toContainerInfo(inspect);
   }
 
-  /**
-   * Inspects a container. A `RucheError` is always made retryable, because a failed inspect does not mean that the
-   * preceding step failed.
-   */
+  /** Makes every `RucheError` retryable, because a failed inspect does not mean that the preceding step failed. */
   async #inspectNow(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
     const { clock, engine } = this.#options;
     const deadline = { what: `inspecting container ${idOrName}`, timeoutMs: INSPECT_TIMEOUT_MS, signal };
@@ -321,13 +309,13 @@ export class StepRunner {
   }
 
   #trackPreparation(taskId: TaskId, ...request: SandboxRequest): Promise<TaskSandbox | undefined> {
-    const trackPreparation = this.#prepareAfterRelease(taskId, ...request);
-    this.#preparing.set(taskId, trackPreparation);
+    const preparation = this.#prepareAfterRelease(taskId, ...request);
+    this.#preparing.set(taskId, preparation);
     const untrack = () => {
-      if (this.#preparing.get(taskId) === trackPreparation) this.#preparing.delete(taskId);
+      if (this.#preparing.get(taskId) === preparation) this.#preparing.delete(taskId);
     };
-    trackPreparation.then(untrack, untrack);
-    return trackPreparation;
+    preparation.then(untrack, untrack);
+    return preparation;
   }
 
   async #prepareAfterRelease(taskId: TaskId, ...request: SandboxRequest): Promise<TaskSandbox | undefined> {

@@ -88,8 +88,7 @@ export class TaskManager {
     this.#assignments = new AssignmentCache(options.marks);
     this.state = new TaskManagerState({
       nodeId: options.nodeId,
-      // Keep the old boot ID until the first listing, because containers killed by the reboot have not been reported
-      // yet.
+      // Keep the old boot ID until the first listing, which reports the containers that the reboot killed.
       bootId: () => (this.#containers.isListed ? options.bootId : this.#savedBootId),
       assignments: this.#assignments,
       getEntry: (id) => this.#entries.get(id),
@@ -134,9 +133,7 @@ export class TaskManager {
     return this.#durability.waitForSave(signal);
   }
 
-  /**
-   * Returns the ID of a task's container, if it has one. The persisted ID is used until the first container listing.
-   */
+  /** Returns the ID of a task's container, if any. The persisted ID is used until the first container listing. */
   containerOf(taskId: TaskId): ContainerId | undefined {
     const machine = this.#entries.get(taskId)?.machine;
     const remembered = this.#containers.isListed ? undefined : machine?.status.ContainerStatus?.ContainerID;
@@ -340,8 +337,7 @@ export class TaskManager {
     const { container } = machine;
     const subject: StepTarget = { task, template, container, isToBeRemoved: isToBeRemoved(machine) };
     const { signal } = controller;
-    // Persist the task before creating its container. Otherwise, the next agent process would remove the container as
-    // stale.
+    // Persist the task first. Otherwise, the next agent process would remove the new container as stale.
     const isReady = step === 'create' ? this.#durability.waitForSave(signal) : undefined;
     const work =
       isReady === undefined ? runner.run(step, subject, signal) : isReady.then(() => runner.run(step, subject, signal));

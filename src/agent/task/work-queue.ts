@@ -16,10 +16,7 @@ const MAX_CONCURRENT_PULLS = 3;
  * half, stops would be delayed by the grace periods of others.
  */
 const STOPS_PER_START = 4;
-/**
- * Time after which a stop releases its slot, in milliseconds. By then it is only waiting out the grace period and puts
- * no load on the engine.
- */
+/** A stop releases its slot after this time, because waiting out the grace period puts no load on the engine. */
 const STOP_SLOT_TIMEOUT_MS = 500;
 /**
  * Maximum operations in flight per pool, with or without a slot. This is half of the limit on concurrent Docker Engine

@@ -1,8 +1,9 @@
 import type { LocalEngine, PathStat } from '../../engine/index.ts';
+import { encodeJson } from '../../model/index.ts';
 import type { EngineHandlers } from '../engine-routes.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { flag } from '../http/query.ts';
-import { type ApiResponse, empty, encodeJson, prefetchFirst, type ResponseHeaders } from '../http/response.ts';
+import { type ApiResponse, empty, prefetchFirst, type ResponseHeaders } from '../http/response.ts';
 
 /** Handlers for `docker cp` and `docker export` on the embedded engine. */
 export function archiveHandlers(engine: LocalEngine): EngineHandlers {
@@ -48,10 +49,9 @@ async function read(engine: LocalEngine, exchange: Exchange): Promise<ApiRespons
 async function write(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const { query } = exchange;
   const id = engine.findContainer(exchange.param('id'));
-  const isEnabled = (name: string): boolean => flag(query, name);
   const options = {
-    noOverwriteDirNonDir: isEnabled('noOverwriteDirNonDir'),
-    chownToContainerUser: isEnabled('copyUIDGID'),
+    noOverwriteDirNonDir: flag(query, 'noOverwriteDirNonDir'),
+    chownToContainerUser: flag(query, 'copyUIDGID'),
   };
   await engine.writePath(id, pathParam(exchange), exchange.bodyStream(), options);
   return empty();

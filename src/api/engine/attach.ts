@@ -6,10 +6,7 @@ import { streamContentType } from '../http/raw-stream.ts';
 import type { ApiResponse } from '../http/response.ts';
 import { hijack, processOutput } from './hijack.ts';
 
-/**
- * Attaches to a container with the options in the query. Like Docker, it validates the detach keys before looking up
- * the container.
- */
+/** Attaches to a container. Like Docker, it validates the detach keys before looking up the container. */
 async function attach(
   engine: LocalEngine,
   exchange: Exchange,

@@ -1,5 +1,11 @@
 import { type ContainerInspect, type ContainerLogRecord, engineError, type LocalEngine } from '../../engine/index.ts';
-import { type ContainerId, containerCreateSchema, SERVICE_NAME_LABEL, TASK_ID_LABEL } from '../../model/index.ts';
+import {
+  type ContainerId,
+  containerCreateSchema,
+  encodeJson,
+  SERVICE_NAME_LABEL,
+  TASK_ID_LABEL,
+} from '../../model/index.ts';
 import type { EngineHandlers } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
@@ -7,7 +13,7 @@ import type { Exchange } from '../http/exchange.ts';
 import { parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
 import { frame, streamContentType } from '../http/raw-stream.ts';
-import { type ApiResponse, empty, encodeJson, json } from '../http/response.ts';
+import { type ApiResponse, empty, json } from '../http/response.ts';
 import { fixedNanoseconds } from '../swarm/logs/log-frames.ts';
 import { parseLogRequest } from '../swarm/logs/log-options.ts';
 import { ContainerSizes } from './container-sizes.ts';
@@ -15,14 +21,11 @@ import type { LocalImages } from './local-images.ts';
 
 /** Docker's default stop timeout, in seconds. */
 const DEFAULT_STOP_TIMEOUT_S = 10;
-/**
- * Extra time for a stop after the grace period, in milliseconds. SIGKILL takes effect immediately, so anything slower
- * is stuck.
- */
+/** Extra time for a stop after the grace period. SIGKILL takes effect immediately, so a slower stop is stuck. */
 const STOP_TIMEOUT_MS = 60_000;
 /** The longest delay that Node.js timers support. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
-/** One year, which is used as an unlimited grace period. */
+/** One year. A negative stop timeout means no limit and selects this grace period. */
 const UNLIMITED_GRACE_MS = 365 * 24 * 3_600_000;
 
 /** Handlers for the container endpoints of the embedded engine, except attach and exec. */
@@ -167,28 +170,20 @@ async function stop(engine: LocalEngine, exchange: Exchange): Promise<boolean> {
 }
 
 function stopGraceMs({ Config }: ContainerInspect, { query }: Exchange): number {
-  return toGraceMs(integerParam(query, 't') ?? Config.StopTimeout ?? DEFAULT_STOP_TIMEOUT_S);
+  const seconds = integerParam(query, 't') ?? Config.StopTimeout ?? DEFAULT_STOP_TIMEOUT_S;
+  return seconds < 0 ? UNLIMITED_GRACE_MS : seconds * 1000;
 }
 
-/**
- * Returns the deadline for a stop. The stop continues if the client disconnects, because the container has already been
- * signaled.
- */
+/** A stop continues if the client disconnects, because the container has already been signaled. */
 function stopDeadline(graceMs: number): AbortSignal {
   return AbortSignal.timeout(Math.min(graceMs + STOP_TIMEOUT_MS, MAX_TIMER_MS));
 }
 
-/** Parses an integer query parameter. Returns `undefined` if it is absent. */
 function integerParam(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name) ?? '';
   if (text === '') return undefined;
   if (!/^-?\d+$/.test(text)) throw apiError('api-invalid-number', { name, value: text });
   return Number(text);
-}
-
-/** Converts a stop timeout from seconds to milliseconds. A negative value means no limit. */
-function toGraceMs(seconds: number): number {
-  return seconds < 0 ? UNLIMITED_GRACE_MS : seconds * 1000;
 }
 
 async function remove(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {

@@ -9,7 +9,6 @@ import { isValidDetachKeys } from './attach.ts';
 import { terminalSize } from './containers.ts';
 import { hijack, processOutput } from './hijack.ts';
 
-/** Handlers for the exec endpoints of the embedded engine. */
 export function execHandlers(engine: LocalEngine): EngineHandlers {
   return {
     'POST /containers/{id}/exec': async (exchange) => {
@@ -33,10 +32,7 @@ export function execHandlers(engine: LocalEngine): EngineHandlers {
 
 const execIdParam = (exchange: Exchange): ExecId => exchange.param('id') as ExecId;
 
-/**
- * Starts an exec without an upgrade. It either runs detached, or has no input and streams its output as the response
- * body.
- */
+/** Starts an exec without an upgrade. It either runs detached, or has no input and streams its output. */
 async function start(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const options = readExecStart(readObject(await exchange.readBody(MAX_SPEC_BYTES)));
   const id = execIdParam(exchange);
@@ -66,7 +62,6 @@ export async function startExecUpgraded(engine: LocalEngine, exchange: Exchange,
   return hijack(stream, tty, exchange.apiMinor);
 }
 
-/** Parses the body of `POST /exec/{id}/start`. */
 function readExecStart(body: Record<string, unknown>): {
   readonly detach: boolean;
   readonly tty: boolean;

@@ -4,10 +4,7 @@ import { frame, streamContentType } from '../http/raw-stream.ts';
 import type { ApiResponse } from '../http/response.ts';
 import { waitForDrain } from '../http/response-writer.ts';
 
-/**
- * How often an idle, half-closed connection is probed to detect that the client has fully disconnected, in
- * milliseconds.
- */
+/** How often an idle, half-closed connection is probed to detect that the client has fully disconnected. */
 const DISCONNECT_PROBE_MS = 1000;
 
 /**
@@ -23,7 +20,7 @@ export async function* processOutput(stream: ProcessStream | ExecStream, isRaw: 
   }
 }
 
-/** Returns the response that connects the client's socket to a process. `isRaw` is true for a terminal, whose output has no frames. */
+/** Returns the response that connects the client to a process. `isRaw` is true for a TTY, which uses no frames. */
 export function hijack(stream: ProcessStream, isRaw: boolean, apiMinor: number): ApiResponse {
   return {
     kind: 'upgrade',
@@ -90,10 +87,7 @@ async function pipeInput(stream: ProcessStream, socket: Duplex, head: Buffer): P
   stream.endInput();
 }
 
-/**
- * Reads the next chunk, or `undefined` after a half-close or disconnect. Unlike an async iterator, it leaves the write
- * side open.
- */
+/** Reads the next chunk, or `undefined` at the end. Unlike an async iterator, it leaves the socket writable. */
 function nextChunk(socket: Duplex): Promise<Uint8Array | undefined> {
   return new Promise((resolve) => {
     const tryRead = (): void => {

@@ -1,16 +1,16 @@
 import { baseError, messageOf } from '../../base/index.ts';
+import { encodeJson } from '../../model/index.ts';
 import type { EngineHandlers } from '../engine-routes.ts';
 import { readObject } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
-import { type ApiResponse, empty, encodeJson, json, prefetchFirst } from '../http/response.ts';
+import { type ApiResponse, empty, json, prefetchFirst } from '../http/response.ts';
 import type { Document, LocalImages } from './local-images.ts';
 
 /** The body of `docker login` holds a user name, a password and tokens, which can be several KiB long. */
 const MAX_AUTH_BYTES = 256 * 1024;
 
-/** Handlers for the image endpoints of the embedded engine. */
 export function imageHandlers(images: LocalImages): EngineHandlers {
   return {
     'GET /images/json': ({ query, apiMinor }) =>
@@ -82,12 +82,8 @@ function withTag(name: string, tag: string): string {
  * in the stream, where the CLI expects it.
  */
 async function progress(lines: AsyncIterable<Document>): Promise<ApiResponse> {
-  return {
-    kind: 'stream',
-    status: 200,
-    contentType: 'application/json',
-    chunks: encodeLines(await prefetchFirst(lines)),
-  };
+  const chunks = encodeLines(await prefetchFirst(lines));
+  return { kind: 'stream', status: 200, contentType: 'application/json', chunks };
 }
 
 /** Streams a tar archive. An unknown image fails with an error status before the first byte is sent. */

@@ -4,5 +4,5 @@
  */
 
 export { createEmbeddedBackend } from './backend.ts';
-export type { Document, LocalImages } from './local-images.ts';
+export type { LocalImages } from './local-images.ts';
 export type { ConfigNetwork, ConfigNetworkStore } from './networks.ts';

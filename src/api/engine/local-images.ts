@@ -34,10 +34,7 @@ export interface LocalImages {
   save(references: readonly string[], signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Removes unused images and returns the response body of `POST /images/prune`. */
   prune(filters: Filters): Promise<Document>;
-  /**
-   * Returns the image section of `GET /system/df`: the total layer size in bytes, and each image's shared size and
-   * container count.
-   */
+  /** Returns the image section of `GET /system/df`. Sizes are in bytes. */
   usage(): { readonly LayersSize: number; readonly Images: readonly Document[] };
   /** Fetches an image's descriptor from its registry, for clients that pin digests. */
   distribution(reference: string, registryAuth: string | undefined, signal: AbortSignal): Promise<Document>;

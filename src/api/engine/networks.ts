@@ -74,15 +74,8 @@ async function create(configNetworks: ConfigNetworkStore, { body = '{}' }: Local
 }
 
 function describe({ Name, Driver }: (typeof predefinedNetworks)[number]) {
-  return syntheticNetwork({
-    Name,
-    Id: networkIdFor(Name),
-    Scope: 'local',
-    Driver,
-    ipamDriver: 'default',
-    Options: {},
-    Labels: {},
-  });
+  const Id = networkIdFor(Name);
+  return syntheticNetwork({ Name, Id, Scope: 'local', Driver, ipamDriver: 'default', Options: {}, Labels: {} });
 }
 
 function describeConfig({ Created, Spec }: ConfigNetwork): ApiNetwork {
@@ -118,10 +111,7 @@ function find(all: readonly ApiNetwork[], nameOrId: string): ApiNetwork | undefi
   return exact ?? (/^[0-9a-f]{4,}$/.test(nameOrId) ? all.find(({ Id }) => Id.startsWith(nameOrId)) : undefined);
 }
 
-/**
- * Returns the running containers on `host` or `none`. A container is on `none` if it has no networks and does not use
- * host mode.
- */
+/** Returns the running containers on `host` or `none`. One that has no networks and no host mode is on `none`. */
 function attachedContainers(running: readonly ListedContainer[], network: string): Readonly<Record<string, object>> {
   const addresses = { EndpointID: '', MacAddress: '', IPv4Address: '', IPv6Address: '' };
   const isAttached = ({ HostConfig, NetworkSettings }: ListedContainer) =>
@@ -141,10 +131,7 @@ export interface ConfigNetwork {
 
 export interface ConfigNetworkStore {
   readonly all: readonly ConfigNetwork[];
-  /**
-   * Replaces the networks with the result of `update` and persists them. Changes are serialized. Rejects if `update`
-   * throws.
-   */
+  /** Persists the result of `update` as the new list. Changes are serialized. Rejects if `update` throws. */
   change(update: (networks: readonly ConfigNetwork[]) => readonly ConfigNetwork[]): Promise<void>;
 }
 

@@ -12,7 +12,6 @@ import { type ApiResponse, empty, json } from '../http/response.ts';
 /** Since API 1.42, `POST /volumes/prune` skips named volumes unless the `all` filter is set. */
 const PRUNE_ANONYMOUS_API_MINOR = 42;
 
-/** Handlers for the volume endpoints of the embedded engine. */
 export function volumeHandlers(volumes: LocalVolumes): EngineHandlers {
   return {
     'GET /volumes': ({ query }) => json({ Volumes: volumes.list(parseFilters(query)), Warnings: null }),

@@ -5,7 +5,7 @@ import { readRequestBody } from './body.ts';
 import type { Target } from './path.ts';
 import type { RouteInfo } from './route.ts';
 
-/** The reason for aborting the signal after a stream has ended. It is shared because capturing a stack trace is slow. */
+/** The abort reason after a stream has ended. It is shared because capturing a stack trace is slow. */
 const completed = new Error('the request completed');
 
 /** How the client is connected. A task that mounts the API socket uses the node's socket, so its caller is `unix`. */
@@ -34,7 +34,7 @@ export interface Incoming {
   readonly readUpgradeBody?: () => Promise<Buffer>;
 }
 
-/** One request, as middleware and handlers see it. They return an `ApiResponse` and never write to the client themselves. */
+/** One request, as middleware and handlers see it. They return an `ApiResponse` and never write to the client. */
 export class Exchange {
   readonly request: IncomingMessage;
   readonly caller: Caller;
@@ -93,12 +93,12 @@ export class Exchange {
     return this.#abort.signal;
   }
 
-  /** `finish` fires when the whole response has been sent. `close` fires when the exchange is over, with or without success. */
+  /** `finish` fires when the whole response has been sent. `close` fires when the exchange ends for any reason. */
   once(event: 'finish' | 'close', listener: () => void): void {
     this.#output.once(event, listener);
   }
 
-  /** Records that the handler has no work left. The signal is then not aborted at the end, which saves about 10 % of a short request. */
+  /** Records that the handler has no work left. Not aborting its signal saves about 10% of a short request. */
   handled(): void {
     this.#isHandled = true;
   }
@@ -117,7 +117,7 @@ export class Exchange {
     return Array.isArray(value) ? value[0] : value;
   }
 
-  /** Reads the whole body, or rejects if it exceeds `limitBytes`. The body is cached, so middleware can read it before the handler. */
+  /** Reads the whole body, or rejects if it exceeds `limitBytes`. It is cached, so middleware can read it first. */
   async readBody(limitBytes: number): Promise<Buffer> {
     if (Number(this.request.headers['content-length'] ?? 0) > limitBytes) {
       throw apiError('body-too-large', { limitBytes });
@@ -128,7 +128,7 @@ export class Exchange {
     return body;
   }
 
-  /** Returns the body as a stream, without a size limit. If the body has already been read, the cached copy is replayed. */
+  /** Returns the body as a stream, without a size limit. A body that has already been read is replayed. */
   bodyStream(): Readable {
     // `Readable.from` awaits the promises that an array contains.
     return this.#body === undefined ? this.request : Readable.from([this.#body], { objectMode: false });

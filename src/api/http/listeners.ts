@@ -1,5 +1,5 @@
 import { chmod, chown, lstat, mkdtemp, readFile, rename, rm, unlink } from 'node:fs/promises';
-import { connect, createServer, isIP, isIPv4, type Server } from 'node:net';
+import { connect, createServer, isIPv4, type Server } from 'node:net';
 import { join } from 'node:path';
 import { messageOf } from '../../base/index.ts';
 import { apiError } from '../errors.ts';
@@ -29,10 +29,7 @@ const SOCKET_MODE = 0o660;
 /** The kernel's 107-byte limit for a socket path, minus the `.XXXXXX/s` suffix of the temporary path. */
 const MAX_PATH_BYTES = 98;
 
-/**
- * The accept backlog, matching Go's servers. It must be large because connecting to a Unix socket with a full backlog
- * fails immediately.
- */
+/** The accept backlog, as in Go. It is large because connecting to a Unix socket with a full backlog fails. */
 const BACKLOG = 4096;
 
 /** Timeout for checking whether another process is listening on a socket file, in milliseconds. */
@@ -53,10 +50,7 @@ export function secureListener(listener: ApiListener): Transport {
   return { kind: 'tcp' };
 }
 
-/**
- * Checks that a listener's address is free and that its group exists, without creating anything. `bind` catches
- * conflicts that arise after this check.
- */
+/** Checks that a listener's address is free and its group exists, without creating anything. `bind` checks again. */
 export async function checkListener(listener: ApiListener): Promise<void> {
   if (listener.kind === 'unix') {
     if (listener.group !== undefined) await groupId(listener.group);
@@ -110,8 +104,9 @@ export async function bind(server: Server, listener: ApiListener): Promise<() =>
 }
 
 /**
- * Middleware that protects the plain TCP listener from web pages. It rejects a cross-origin `Origin`, and a `Host` that is not a
- * loopback address. DNS rebinding can make a page's own name resolve to 127.0.0.1, but it cannot change the `Host` header.
+ * Middleware that protects the plain TCP listener from web pages. It rejects a cross-origin `Origin`, and a `Host` that
+ * is not a loopback address. DNS rebinding can make a page's own name resolve to 127.0.0.1, but it cannot change the
+ * `Host` header.
  */
 export const checkOrigin: Middleware = ({ caller, request }, next) => {
   if (caller.kind !== 'tcp') return next();
@@ -130,9 +125,7 @@ function stripPort(authority: string): string {
 }
 
 function isLoopback(host: string): boolean {
-  if (host === 'localhost') return true;
-  if (isIPv4(host)) return host.startsWith('127.');
-  return isIP(host) === 6 && host === '::1';
+  return host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'));
 }
 
 function listen(server: Server, start: () => void): Promise<void> {

@@ -1,9 +1,6 @@
 import { apiError } from '../errors.ts';
 
-/**
- * The supported API versions, regardless of the engine. Docker CLI 28 falls back to 1.24 at the oldest and uses 1.51 at
- * the newest.
- */
+/** The supported API versions, regardless of the engine. They match the range of Docker CLI 28. */
 export const MIN_API_MINOR = 24;
 export const MAX_API_MINOR = 51;
 export const MIN_API_VERSION = `1.${MIN_API_MINOR}`;
@@ -33,10 +30,7 @@ export function parseTarget(url: string): Target {
   return { path: decode(rawPath), rawPath, query, ...(match?.[1] !== undefined && { version: match[1] }) };
 }
 
-/**
- * Returns the redirect location for a path with `//`, `/./` or `/../`, as Go's mux does. Returns `undefined` for a
- * clean path.
- */
+/** Returns the redirect location for a path with `//`, `/./` or `/../`, as Go's mux does, or else `undefined`. */
 export function cleanTarget(url: string): string | undefined {
   const queryStart = url.indexOf('?');
   const path = queryStart < 0 ? url : url.slice(0, queryStart);
@@ -52,10 +46,7 @@ export function cleanTarget(url: string): string | undefined {
   return queryStart < 0 ? cleaned : cleaned + url.slice(queryStart);
 }
 
-/**
- * Returns the minor API version of a version prefix, or the newest if there is none. Throws Docker's error for an
- * unsupported version.
- */
+/** Returns the requested minor API version, by default the newest. Throws Docker's error if it is unsupported. */
 export function parseApiMinor(version: string | undefined): number {
   if (version === undefined) return MAX_API_MINOR;
   const [major = 0, minor = 0, ...extra] = version.split('.').map((segment) => Number(segment === '' ? 0 : segment));

@@ -1,6 +1,7 @@
 /**
- * The request pipeline. Every request on every listener is resolved to a route and then runs through the middleware chain. This
- * includes upgrades, unknown paths and invalid URLs. `dispatch`, at the end of the chain, is the only caller of route handlers.
+ * The request pipeline. Every request on every listener is resolved to a route and then runs through the middleware
+ * chain. This includes upgrades, unknown paths and invalid URLs. `dispatch`, at the end of the chain, is the only
+ * caller of route handlers.
  */
 import type { IncomingMessage } from 'node:http';
 import { baseError, type ErrorKind, messageOf, RucheError } from '../../base/index.ts';
@@ -21,8 +22,8 @@ const MAX_UPGRADE_BODY_BYTES = 64 * 1024;
 /**
  * One step of the pipeline. To deny a request, throw an error or return a response without calling `next`.
  *
- * `next` runs the remaining middleware and the handler. It never rejects, because errors are converted to responses at every step.
- * Nothing is written to the client until the whole chain has returned.
+ * `next` runs the remaining middleware and the handler. It never rejects, because errors are converted to responses at
+ * every step. Nothing is written to the client until the whole chain has returned.
  *
  * @example
  * const audit: Middleware = async ({ caller, route }, next) => {
@@ -45,8 +46,8 @@ export interface Pipeline {
 type RoutedRequest = ResolvedRequest & { readonly route: Route };
 
 /**
- * Finds the route of a request. It never throws: a request that cannot be served gets a route whose handler returns the error or
- * redirect, so that the middleware sees that request too.
+ * Finds the route of a request. It never throws: a request that cannot be served gets a route whose handler returns the
+ * error or redirect, so that the middleware sees that request too.
  */
 export function resolveRequest(router: Router, { method = 'GET', url = '/' }: IncomingMessage): RoutedRequest {
   let target: Target = { path: url, rawPath: url, query: '' };
@@ -128,7 +129,7 @@ const statusByKind: Readonly<Record<ErrorKind, number>> = {
   unavailable: 503,
 };
 
-/** Converts an error to Docker's `{"message"}` response. An unexpected error is also logged, unless the client has disconnected. */
+/** Converts an error to Docker's `{"message"}` response. Logs an unexpected error unless the client has left. */
 function errorResponse(error: unknown, exchange: Exchange, log: ApiLog): ApiResponse {
   if (error instanceof RucheError) return json({ message: error.message }, statusByKind[error.kind]);
   const { method, url } = exchange.request;

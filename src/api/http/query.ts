@@ -1,8 +1,6 @@
 import { apiError } from '../errors.ts';
 
-/**
- * Parses a boolean parameter as Docker usually does: any value other than empty, `0`, `no`, `false` or `none` is true.
- */
+/** Parses a boolean as Docker usually does: any value other than empty, `0`, `no`, `false` or `none` is true. */
 export function flag(query: URLSearchParams, name: string): boolean {
   const value = (query.get(name) ?? '').trim().toLowerCase();
   return !['', '0', 'no', 'false', 'none'].includes(value);
@@ -11,10 +9,7 @@ export function flag(query: URLSearchParams, name: string): boolean {
 const trueWords = new Set(['1', 't', 'T', 'TRUE', 'true', 'True']);
 const falseWords = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False']);
 
-/**
- * Parses a boolean like Go's `strconv.ParseBool`. An absent or empty value is false. Returns `undefined` for an invalid
- * value.
- */
+/** Parses a boolean like Go's `strconv.ParseBool`, except that empty is false. Returns `undefined` if it is invalid. */
 function parseBool(value: string | null): boolean | undefined {
   if (value === null || value === '' || falseWords.has(value)) return false;
   return trueWords.has(value) ? true : undefined;
@@ -38,10 +33,7 @@ export function plainStrictFlag(query: URLSearchParams, name: string): boolean {
 
 const MAX_UINT64 = 2n ** 64n - 1n;
 
-/**
- * Parses the `version` parameter that every update requires. Precision loss above 2^53 is harmless, because no object
- * has such a version.
- */
+/** Parses the `version` parameter of an update. No object version reaches 2^53, so precision loss is harmless. */
 export function parseVersionParam(query: URLSearchParams, object: string): number {
   const value = query.get('version') ?? '';
   if (!/^[0-9]+$/.test(value)) throw apiError('invalid-version', { object, value, reason: 'invalid syntax' });

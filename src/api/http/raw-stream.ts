@@ -10,10 +10,7 @@ export function frame(stream: keyof typeof streamNumber, bytes: Uint8Array): Buf
   return framed;
 }
 
-/**
- * Returns the content type of a logs or attach response. The raw type is used with a TTY, and for API versions before
- * 1.42.
- */
+/** Returns the content type of a logs or attach response. The raw type is used with a TTY and before API 1.42. */
 export function streamContentType(hasTerminal: boolean, apiMinor: number): string {
   return hasTerminal || apiMinor < 42
     ? 'application/vnd.docker.raw-stream'

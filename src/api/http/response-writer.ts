@@ -5,16 +5,10 @@ import { encodeJson } from '../../model/index.ts';
 import { MAX_API_VERSION } from './path.ts';
 import type { ApiResponse, ListResponse, ResponseHeaders } from './response.ts';
 
-/**
- * A client that stops reading a complete response is disconnected after this many milliseconds, because the response is
- * buffered in memory.
- */
+/** A client that stops reading a buffered response is disconnected after this time, to free the memory. */
 export const STALLED_READER_MS = 60_000;
 
-/**
- * List encoding yields to the event loop after this many milliseconds, to stay within the 20 ms budget for a
- * synchronous step.
- */
+/** List encoding yields to the event loop after this time, to stay within the 20 ms budget of a synchronous step. */
 const SLICE_MS = 5;
 
 /** Encoded list output is flushed at this size, which bounds the memory that a slow client can use. */
@@ -30,10 +24,7 @@ export function standardHeaders(version: string): ResponseHeaders {
   };
 }
 
-/**
- * Writes a response. For lists and streams, it returns a promise that resolves when the response ends and rejects if
- * its source fails.
- */
+/** Writes a response. For a list or stream, the promise resolves at its end and rejects if its source fails. */
 export function writeResponse(
   response: ServerResponse,
   result: ApiResponse,

@@ -1,7 +1,5 @@
 import type { Duplex } from 'node:stream';
 
-export { encodeJson } from '../../model/index.ts';
-
 /** The result of a handler. The server writes it, and handlers never access the socket. */
 export type ApiResponse =
   | { readonly kind: 'json'; readonly status: number; readonly body: unknown; readonly headers?: ResponseHeaders }

@@ -12,9 +12,7 @@ import type { ApiResponse, ResponseHeaders } from './response.ts';
 import { serialize, writeResponse } from './response-writer.ts';
 import { destroyAfterLinger, endWithResponse, formatHead, handleClientError } from './socket-errors.ts';
 
-/**
- * Maximum open connections per listener, since each uses memory and a file descriptor. `ConnectionLimiter` enforces it.
- */
+/** Maximum open connections per listener, since each uses memory and a file descriptor. */
 export const MAX_CONNECTIONS = 4096;
 
 /** The hard limit on sockets. It also counts those that are closing or still in a TLS handshake. */
@@ -23,7 +21,7 @@ const MAX_SOCKETS = 2 * MAX_CONNECTIONS;
 /** A client that opens a connection must send its headers within this time. */
 const HEADERS_TIMEOUT_MS = 10_000;
 
-/** How often connections are checked against the headers timeout, in milliseconds. */
+/** How often connections are checked against the headers timeout. */
 const HEADERS_CHECK_MS = 5_000;
 
 const MAX_HEADER_BYTES = 64 * 1024;
@@ -37,7 +35,7 @@ export interface HttpOptions extends Pipeline {
   readonly standard: ResponseHeaders;
 }
 
-/** Creates the HTTP server of one listener. It passes every request to the pipeline and writes the resulting response. */
+/** Creates the HTTP server of one listener. It passes every request to the pipeline and writes the response. */
 export function createHttpServer(options: HttpOptions): Server {
   const { transport, router } = options;
   const settings = {
@@ -116,7 +114,7 @@ async function serve(options: HttpOptions, request: IncomingMessage, output: Ser
     await writeResponse(output, await handle(options, { request, output }), options.standard);
   } catch (error) {
     if (output.destroyed) return;
-    // The status may have been sent already. Closing the connection keeps the client from treating a partial body as complete.
+    // The status may have been sent. Closing the connection keeps the client from taking a partial body as complete.
     options.log.warn({ method: request.method, url: request.url, error }, 'API response aborted');
     output.destroy();
   }

@@ -3,13 +3,9 @@ import type { Duplex } from 'node:stream';
 import { json, type ResponseHeaders } from './response.ts';
 import { type SerializedResponse, serialize } from './response-writer.ts';
 
-/**
- * How long unread input is discarded after a response, in milliseconds. Closing immediately could keep the client from
- * seeing the response.
- */
+/** How long input is discarded after a response. Closing immediately could hide the response from the client. */
 export const LINGER_MS = 5_000;
 
-/** The status and message of an error response. */
 interface ClientError {
   readonly status: number;
   readonly message: string;
@@ -60,10 +56,7 @@ export function endWithResponse(socket: Duplex, { status, headers, body }: Seria
   destroyAfterLinger(socket);
 }
 
-/**
- * Destroys the socket after `LINGER_MS`, which gives the client time to read the response. Returns a function that
- * cancels this.
- */
+/** Destroys the socket once the client has had time to read the response. Returns a function that cancels this. */
 export function destroyAfterLinger(socket: Duplex): () => void {
   const timer = setTimeout(() => socket.destroy(), LINGER_MS);
   timer.unref();

@@ -13,10 +13,7 @@ import { engineError } from '../../engine/index.ts';
 import { encodeJson } from '../../model/index.ts';
 import { isNewerClient, onlyClientHas, type Translation } from './translation.ts';
 
-/**
- * Body fields that older engines would silently ignore, by endpoint. The `ConsoleSize` of an exec is handled in
- * `stream-rules.ts`.
- */
+/** Body fields that older engines silently ignore. `stream-rules.ts` handles the `ConsoleSize` of an exec. */
 const bodyRules: Readonly<Record<string, readonly FieldRule[]>> = {
   'POST /containers/create': containerCreateFields,
   'POST /commit': [{ path: 'Healthcheck.StartInterval', minApiMinor: 44 }],
@@ -62,10 +59,7 @@ export function parseDocument(body: Buffer): unknown {
   }
 }
 
-/**
- * Moves an endpoint's MAC address to the container-level field that older engines read. That works only with a single
- * endpoint.
- */
+/** Moves the MAC address of a single endpoint to the container-level field that older engines read. */
 function withContainerMacAddress(parsed: unknown, translation: Translation): Buffer | undefined {
   const endpoints = getField(getField(parsed, 'NetworkingConfig'), 'EndpointsConfig');
   if (typeof endpoints !== 'object' || endpoints === null) return undefined;

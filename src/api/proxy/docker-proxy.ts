@@ -44,10 +44,12 @@ interface Upstream {
 /**
  * Proxies the container, image, exec, volume and build endpoints to a Docker Engine.
  *
- * The proxy uses the client's API version if the engine supports it, and otherwise translates to the nearest supported version. A
- * request that the engine is too old for is rejected with the name of the feature. Streams pass through with backpressure.
+ * The proxy uses the client's API version if the engine supports it, and otherwise translates to the nearest supported
+ * version. A request that the engine is too old for is rejected with the name of the feature. Streams pass through with
+ * backpressure.
  *
- * @param connection Should not be shared with the agent, so that long-lived client streams cannot use up the agent's connections.
+ * @param connection Should not be shared with the agent, so that long-lived client streams cannot use up the agent's
+ * connections.
  */
 export function createDockerProxy(
   connection: EngineConnection,
@@ -102,7 +104,7 @@ async function translateRequest(
   return { request: { method: exchange.route.method, path, headers, body }, options };
 }
 
-/** Buffers the whole response, so that the client gets a proper error if the engine hangs or exits in the middle of it. */
+/** Buffers the whole response, so that the client gets a proper error if the engine hangs or exits midway. */
 async function proxyDocument(upstream: Upstream, translation: Translation, exchange: Exchange): Promise<ApiResponse> {
   const { connection, probing } = upstream;
   const { request } = await translateRequest(upstream, translation, exchange);

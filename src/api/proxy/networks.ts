@@ -50,19 +50,13 @@ export interface NetworkDnsConfig {
   readonly subnets: readonly string[];
 }
 
-/**
- * Creates the cluster networks among `networks` in the engine. Resolves with `undefined` if none of them is a cluster
- * network.
- */
+/** Creates the cluster networks among `networks` in the engine. Resolves with `undefined` if there are none. */
 export type NameServerFor = (networks: readonly string[]) => Promise<NetworkDnsConfig | undefined>;
 
 /** Network modes that do not name a user-defined network. */
 const BUILT_IN_MODES = new Set(['', 'default', 'bridge', 'host', 'none']);
 
-/**
- * Adds the embedded DNS server to the create request of a standalone container on a cluster network, so that it
- * resolves names as tasks do.
- */
+/** Adds the embedded DNS server to a standalone container on a cluster network, so that it resolves service names. */
 export async function withClusterDns(
   translation: Translation,
   body: Buffer,

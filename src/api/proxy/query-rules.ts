@@ -4,9 +4,7 @@ import { engineError } from '../../engine/index.ts';
 import { apiError } from '../errors.ts';
 import { onlyClientHas, onlyEngineHas, type Translation } from './translation.ts';
 
-/**
- * Query parameters that engines older than `minApiMinor` would silently ignore, from the Engine API version history.
- */
+/** Query parameters that engines older than `minApiMinor` silently ignore, from the Engine API version history. */
 const newerParameters: ReadonlyArray<{
   readonly route: Translation['endpoint'];
   readonly name: string;
@@ -59,10 +57,7 @@ export function translateQuery(translation: Translation, query: string): string 
   return query;
 }
 
-/**
- * Translates the `all` filter of a volume prune. A mistake here would lose data, because older engines also prune named
- * volumes.
- */
+/** Translates the `all` filter. A mistake here would lose data, because older engines also prune named volumes. */
 function translateVolumePrune(translation: Translation, params: URLSearchParams, query: string): string {
   const isNewerClient = onlyClientHas(translation, PRUNE_ANONYMOUS_API_MINOR);
   const isOlderClient = onlyEngineHas(translation, PRUNE_ANONYMOUS_API_MINOR);

@@ -3,10 +3,7 @@ import { streamContentType } from '../http/raw-stream.ts';
 import { parseDocument } from './body-rules.ts';
 import { onlyClientHas, onlyEngineHas, type Translation } from './translation.ts';
 
-/**
- * API 1.42 introduced a separate content type for multiplexed streams, which newer clients use to distinguish them from
- * raw ones.
- */
+/** API 1.42 introduced a content type that lets clients distinguish multiplexed streams from raw ones. */
 const MULTIPLEXED_TYPE = 42;
 
 const containerStreams = new Set([
@@ -55,14 +52,12 @@ async function hasContainerTerminal(
     : undefined;
 }
 
-/**
- * API 1.42 added the initial terminal size to `exec`. With an older engine, the proxy resizes right after the start.
- */
+/** API 1.42 added the initial terminal size to `exec`. With an older engine, the proxy resizes after the start. */
 const CONSOLE_SIZE = 42;
 
 /** Returns the path of the resize request to send after an exec starts, or `undefined` if none is needed. */
 export function resizeAfterStart(translation: Translation, path: string, body: Buffer): string | undefined {
-  if (translation.endpoint !== 'POST /exec/{id}/start' || !onlyClientHas(translation, CONSOLE_SIZE)) return undefined;
+  if (translation.endpoint !== EXEC_START || !onlyClientHas(translation, CONSOLE_SIZE)) return undefined;
   const parsed = parseDocument(body);
   const size = getField(parsed, 'ConsoleSize');
   if (getField(parsed, 'Tty') !== true || !Array.isArray(size)) return undefined;
@@ -72,10 +67,7 @@ export function resizeAfterStart(translation: Translation, path: string, body: B
   return `/v${formatApiVersion(translation.engine)}/exec/${encodeURIComponent(id)}/resize?h=${height}&w=${width}`;
 }
 
-/**
- * Sends a resize request and returns whether it succeeded. A failure must not end the stream, because the process may
- * simply have exited.
- */
+/** Returns whether the resize succeeded. A failure must not end the stream, because the process may have exited. */
 export async function resize(connection: EngineConnection, path: string, signal: AbortSignal): Promise<boolean> {
   try {
     const reply = await connection.forward({ method: 'POST', path, headers: {}, body: null, signal });

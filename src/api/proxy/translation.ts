@@ -19,7 +19,6 @@ export function engineMinorFor(client: number, versions: ApiVersions): number {
 }
 
 export const isNewerClient = ({ client, engine }: Translation): boolean => client > engine;
-export const isOlderClient = ({ client, engine }: Translation): boolean => client < engine;
 
 /** Returns whether the client's version includes a change made in `minor` and the engine's does not. */
 export const onlyClientHas = ({ client, engine }: Translation, minor: number): boolean =>

@@ -7,9 +7,7 @@ import type { ManagerPort, SwarmControl } from '../ports.ts';
 /** Maximum number of attempts at a write that conflicts with concurrent writes, before the client receives an error. */
 const MAX_ATTEMPTS = 10;
 
-/**
- * Returns the local manager. If this node is not an active manager, throws the error that Docker returns in that state.
- */
+/** Returns the local manager. On any other node, throws the error that Docker returns in that state. */
 export function requireManager(swarm: SwarmControl): ManagerPort {
   const manager = swarm.manager();
   if (manager !== undefined) return manager;

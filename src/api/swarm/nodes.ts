@@ -13,7 +13,6 @@ import { findObject } from './lookup.ts';
 import { commit, consistentView, requireManager } from './manager-access.ts';
 import { toApiNode } from './representation.ts';
 
-/** Routes for `docker node`. */
 export function nodeRoutes(ports: ApiPorts): readonly Route[] {
   return [
     route('GET /nodes', 'node', 'list', (exchange) => listNodes(ports, exchange)),

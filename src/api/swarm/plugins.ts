@@ -5,7 +5,7 @@ import { failWith, type Route, route } from '../http/route.ts';
 
 const unsupported = failWith(() => baseError('not-implemented', { what: 'managing plugins (docker plugin)' }));
 
-/** Plugins cannot be installed. Lookups return 404 instead of 501, because `docker inspect` tries plugins after all other types. */
+/** Plugins cannot be installed. Lookups return 404 instead of 501, because `docker inspect` also tries plugins. */
 export const pluginRoutes: readonly Route[] = [
   route('GET /plugins', 'plugin', 'list', () => json([])),
   route('GET /plugins/{name:.*}/json', 'plugin', 'read', (exchange) => {

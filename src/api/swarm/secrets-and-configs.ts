@@ -10,6 +10,7 @@ import {
   newId,
   type PayloadKind,
   payloadOf,
+  present,
   type Secret,
   type SecretId,
   type SecretSpec,
@@ -27,7 +28,6 @@ import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { findObject } from './lookup.ts';
 import { commit, consistentView, requireManager } from './manager-access.ts';
-import { type ApiObject, toApiConfig, toApiSecret } from './representation.ts';
 
 /** Routes for secrets and configs. Only their labels can be updated, and a secret's data is never returned. */
 export function secretAndConfigRoutes(ports: ApiPorts): readonly Route[] {
@@ -51,13 +51,13 @@ async function listData(ports: ApiPorts, exchange: Exchange, table: PayloadKind)
       anyValue(filters, 'name', (prefix) => name.toLowerCase().startsWith(prefix.toLowerCase())) &&
       anyValue(filters, 'names', (exactName) => name === exactName) &&
       labelsMatch(filters, 'label', object.Spec.Labels);
-    return isMatch ? toApiObject(table, object, exchange.apiMinor) : undefined;
+    return isMatch ? present(table, object, exchange.apiMinor) : undefined;
   });
 }
 
 async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const view = await consistentView(ports.swarm, exchange.signal);
-  return json(toApiObject(table, findObject(view, table, exchange.param('id')), exchange.apiMinor));
+  return json(present(table, findObject(view, table, exchange.param('id')), exchange.apiMinor));
 }
 
 async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
@@ -126,9 +126,4 @@ function readSpec(exchange: Exchange, table: PayloadKind): Promise<SecretSpec> {
 
 function putChange(table: PayloadKind, object: Secret | Config): Change {
   return { kind: 'put', table, object, newVersion: true } as Change; // Callers pass an object that belongs to `table`.
-}
-
-function toApiObject(table: PayloadKind, object: Secret | Config, apiMinor: number): ApiObject {
-  // Callers pass an object that belongs to `table`.
-  return table === 'secret' ? toApiSecret(object as Secret, apiMinor) : toApiConfig(object as Config, apiMinor);
 }

@@ -1,12 +1,13 @@
 import type { Instant } from '../../base/index.ts';
 import type { Cluster } from '../../model/index.ts';
+import { present } from '../../model/index.ts';
 import { storeError } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { MAX_API_VERSION, MIN_API_VERSION } from '../http/path.ts';
 import { type ApiResponse, json } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts, SwarmMembership } from '../ports.ts';
-import { type ApiObject, toApiCluster } from './representation.ts';
+import type { ApiObject } from './representation.ts';
 
 const twoManagersWarning =
   'WARNING: Running Swarm in a two-manager configuration. This configuration provides\n' +
@@ -16,7 +17,6 @@ const twoManagersWarning =
 
 type SwarmInfo = ApiObject & { readonly Managers?: number };
 
-/** Routes for ping, version and system information. */
 export function systemRoutes(ports: ApiPorts): readonly Route[] {
   return [
     route('GET /_ping', 'system', 'read', () => pong(ports, 'OK')),
@@ -41,10 +41,7 @@ async function info(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   });
 }
 
-/**
- * Builds the `Swarm` section. As in Docker, the common fields have zero values outside a swarm, and managers return
- * extra fields.
- */
+/** Builds the `Swarm` section. As in Docker, its fields have zero values outside a swarm, and managers add more. */
 function swarmInfo(ports: ApiPorts, apiMinor: number): SwarmInfo {
   const membership = ports.swarm.membership();
   const common = {
@@ -89,7 +86,7 @@ function activeInfo(
     ...(manager.leader() === undefined && { Error: storeError('no-leader').message }),
     Nodes: view.count('node'),
     Managers: managers,
-    ...(cluster && { Cluster: toApiCluster(cluster, apiMinor) }),
+    ...(cluster && { Cluster: present('cluster', cluster, apiMinor) }),
   };
 }
 

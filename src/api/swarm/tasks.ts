@@ -13,7 +13,6 @@ import { consistentView, requireManager } from './manager-access.ts';
 import { findPortConflicts, withPortConflicts } from './port-conflicts.ts';
 import { toApiTask } from './representation.ts';
 
-/** Routes for listing and inspecting tasks. */
 export function taskRoutes(ports: ApiPorts): readonly Route[] {
   return [
     route('GET /tasks', 'task', 'list', (exchange) => listTasks(ports, exchange)),
@@ -49,17 +48,13 @@ interface Selection {
 
 const filterKeys = ['id', 'name', 'label', 'service', 'node', 'desired-state', 'runtime', '_up-to-date'];
 
-/**
- * Returns the candidate tasks, from the narrowest index that the filters allow, and a predicate that applies the
- * remaining filters.
- */
+/** Returns the candidate tasks from the narrowest applicable index, and a predicate for the remaining filters. */
 function select(view: View, filters: Filters): Selection {
   allowKeys(filters, ...filterKeys);
   const services = (filters.get('service') ?? []).map((id) => findObject(view, 'service', id).ID);
   const nodes = (filters.get('node') ?? []).map((id) => findObject(view, 'node', id).ID);
   const states = (filters.get('desired-state') ?? []).map(parseTaskState);
   const runtimes = filters.get('runtime') ?? [];
-  const names = filters.get('name') ?? [];
   const wantsUpToDate = (filters.get('_up-to-date') ?? []).length > 0;
   return {
     tasks: candidates(view, services, nodes),
@@ -67,7 +62,7 @@ function select(view: View, filters: Filters): Selection {
       (nodes.length === 0 || (task.NodeID !== undefined && nodes.includes(task.NodeID))) &&
       (states.length === 0 || states.includes(task.DesiredState)) &&
       anyValue(filters, 'id', (prefix) => task.ID.startsWith(prefix)) &&
-      (names.length === 0 || startsWithAny(taskName(currentView, task), names)) &&
+      anyValue(filters, 'name', (prefix) => taskName(currentView, task).startsWith(prefix)) &&
       templateMatches(currentView, task, filters, runtimes) &&
       (!wantsUpToDate || isUpToDate(currentView, task)),
   };
@@ -89,10 +84,6 @@ function templateMatches(view: View, task: Task, filters: Filters, runtimes: rea
     (runtimes.length === 0 ? ['container'] : runtimes).includes(runtimeName) &&
     labelsMatch(filters, 'label', template?.ServiceLabels)
   );
-}
-
-function startsWithAny(text: string, prefixes: readonly string[]): boolean {
-  return prefixes.some((prefix) => text.startsWith(prefix));
 }
 
 function parseTaskState(value: string): string {

@@ -1,4 +1,4 @@
-/** The bounds of an exponential backoff. The delay starts at `initialMs` and doubles after every failure, up to `maxMs`. */
+/** An exponential backoff. The delay starts at `initialMs` and doubles after every failure, up to `maxMs`. */
 export interface BackoffPolicy {
   readonly initialMs: number;
   readonly maxMs: number;

@@ -13,7 +13,7 @@ export class Semaphore {
     this.#free = limit;
   }
 
-  /** Runs `work` once a permit is free. If `signal` aborts before then, it rejects with the signal's reason and never calls `work`. */
+  /** Runs `work` once a permit is free. If `signal` aborts first, rejects with its reason and never calls `work`. */
   async run<T>(work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     await this.#acquire(signal);
     try {

@@ -1,7 +1,8 @@
 import type { Timers } from '../clock.ts';
 
 /**
- * Resolves after `delayMs`, or as soon as `signal` aborts. It never rejects, so a caller that passes a signal checks it afterward.
+ * Resolves after `delayMs`, or as soon as `signal` aborts. It never rejects, so a caller that passes a signal checks it
+ * afterward.
  *
  * @example
  * await sleep(clock, backoff.next(), signal);

@@ -3,9 +3,7 @@ import { baseError } from '../errors.ts';
 
 export interface TimeoutOptions {
   readonly timeoutMs: number;
-  /**
-   * The name of the operation for the default `deadline-exceeded` error, or a function that creates a different error.
-   */
+  /** The operation's name for the default `deadline-exceeded` error, or a function that creates another error. */
   readonly what: string | (() => Error);
   /** Cancels the operation before the timeout. */
   readonly signal?: AbortSignal | undefined;
@@ -14,8 +12,9 @@ export interface TimeoutOptions {
 }
 
 /**
- * Runs `work` and settles with its result, unless the timeout expires or `options.signal` aborts first. In those two cases it rejects
- * immediately and aborts the signal that `work` received. It does not wait for `work` to stop, and it discards a late result.
+ * Runs `work` and settles with its result, unless the timeout expires or `options.signal` aborts first. In those two
+ * cases it rejects immediately and aborts the signal that `work` received. It does not wait for `work` to stop, and it
+ * discards a late result.
  *
  * `work` is not called if `options.signal` is already aborted.
  *
@@ -36,8 +35,9 @@ export function withTimeout<T>(
 }
 
 /**
- * Runs `work` with a signal that aborts when the timeout expires or `options.signal` aborts. Unlike `withTimeout`, it always waits for
- * `work` and settles with its result. Use it when `work` honors the signal and must finish its cleanup before the caller continues.
+ * Runs `work` with a signal that aborts when the timeout expires or `options.signal` aborts. Unlike `withTimeout`, it
+ * always waits for `work` and settles with its result. Use it when `work` honors the signal and must finish its cleanup
+ * before the caller continues.
  *
  * `work` is not called if `options.signal` is already aborted.
  */
@@ -55,7 +55,7 @@ export async function withTimeoutSignal<T>(
   }
 }
 
-/** Returns a signal that aborts at the timeout or with the caller's signal. `onAbort` runs before the listeners of that signal. */
+/** Returns a signal that aborts at the timeout or with the caller's signal. `onAbort` runs before its listeners. */
 function startDeadline(
   clock: Timers,
   { timeoutMs, what, signal, abortError }: TimeoutOptions,

@@ -1,6 +1,5 @@
 import { type Agent, type AgentOptions, createAgent } from '../../../src/agent/agent.ts';
 import type { AgentLog, AgentStateStorage } from '../../../src/agent/dependencies.ts';
-import { memoryStateStorage } from '../../../src/agent/state/storage.ts';
 import type {
   ContainerSpec,
   DesiredState,
@@ -269,4 +268,18 @@ function flushPromises(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(resolve);
   });
+}
+
+function memoryStateStorage(): AgentStateStorage {
+  let content: Uint8Array | undefined;
+  return {
+    read: async () => content,
+    replace: async (chunks) => {
+      content = Buffer.concat([...chunks]);
+    },
+    append: async (chunks) => {
+      content = Buffer.concat([content ?? new Uint8Array(), ...chunks]);
+    },
+    close: async () => undefined,
+  };
 }

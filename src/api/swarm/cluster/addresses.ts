@@ -126,15 +126,10 @@ function isUnspecified(address: string): boolean {
   return address === '0.0.0.0' || address === '::';
 }
 
-/**
- * Names of the container bridges that Docker and `ruche lab` create. Other hosts cannot reach this host through them.
- */
+/** The container bridges of Docker and `ruche lab`. Other hosts cannot reach this host through them. */
 const CONTAINER_INTERFACE_PATTERN = /^(docker0|docker_gwbridge|br-[0-9a-f]{12}|ruche.*)$/;
 
-/**
- * Returns the host's only address, and throws if there is none or the user must choose among several. Like Docker, it
- * ignores container bridges.
- */
+/** Returns the host's only address, ignoring container bridges as Docker does. Throws unless there is exactly one. */
 function systemAddress(interfaces: Interfaces): string {
   const external = interfaces.filter(
     (entry) => !entry.isLoopback && !entry.address.startsWith('fe80:') && !CONTAINER_INTERFACE_PATTERN.test(entry.name),

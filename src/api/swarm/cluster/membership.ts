@@ -38,7 +38,6 @@ export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<Ap
   return json(await (isForced ? swarm.forceNewCluster(init, exchange.signal) : swarm.init(init, exchange.signal)));
 }
 
-/** `POST /swarm/join`. */
 export async function joinSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const body: SwarmJoinRequest = await readDocument(exchange, swarmJoinRequestSchema, MAX_SPEC_BYTES);
   const isMember = ports.swarm.membership().kind !== 'inactive';
@@ -59,9 +58,7 @@ export async function leaveSwarm(ports: ApiPorts, exchange: Exchange): Promise<A
   return empty();
 }
 
-/**
- * Reports whether this manager was demoted. The cluster no longer depends on it, even if it has not yet switched roles.
- */
+/** The cluster no longer depends on a demoted manager, even if that node has not switched roles yet. */
 function isDemoted({ swarm }: ApiPorts): boolean {
   const membership = swarm.membership();
   const nodeId = 'nodeId' in membership ? membership.nodeId : undefined;
@@ -95,10 +92,7 @@ export function acceptInit(body: SwarmInitRequest, apiMinor: number): SwarmInitR
   return { ...body, Spec, Availability: parseAvailability(body.Availability) };
 }
 
-/**
- * Parses the availability of a new node. A missing value, or the empty string that the Docker CLI sends, means
- * `active`.
- */
+/** Parses the availability of a new node. The default, for which the Docker CLI sends an empty string, is `active`. */
 export function parseAvailability(input: string | undefined): 'active' | 'pause' | 'drain' {
   const value = input ?? '';
   if (value === '') return 'active';

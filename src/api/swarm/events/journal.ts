@@ -5,10 +5,7 @@ import { eventsOfCommit } from './swarm-events.ts';
 /** Number of past events that `since` can replay. Docker retains the same number. */
 const MAX_HISTORY_EVENTS = 256;
 
-/**
- * Maximum number of events queued for one slow reader. Beyond this, the stream fails instead of silently dropping
- * events.
- */
+/** Maximum number of events queued for one slow reader. Beyond this, the stream fails instead of dropping events. */
 export const MAX_QUEUED_EVENTS = 8192;
 
 interface Reader {

@@ -1,6 +1,6 @@
 import { encodeJson, kindNames, kinds, parseUnixNanos } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
-import { type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
+import { anyValue, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
 import { type Route, unboundedRoute } from '../../http/route.ts';
 import type { ApiEvent } from '../../ports.ts';
 import type { EventJournal } from './journal.ts';
@@ -44,8 +44,7 @@ export function eventMatches(filters: Filters, event: ApiEvent): boolean {
 }
 
 function matchesExactly(filters: Filters, key: string, value: string): boolean {
-  const values = filters.get(key);
-  return values === undefined || values.length === 0 || values.includes(value);
+  return anyValue(filters, key, (candidate) => candidate === value);
 }
 
 /** An action matches by the part before its colon too, so the filter `exec_create` matches `exec_create: sh`. */

@@ -45,10 +45,7 @@ function formatDetails({ task }: { readonly task: Task }): string {
   return `${NODE_ID_LABEL}=${node},${SERVICE_ID_LABEL}=${task.ServiceID},${TASK_ID_LABEL}=${task.ID}`;
 }
 
-/**
- * Formats an RFC 3339 time with exactly nine fractional digits, as Docker does in logs. Clients rely on the fixed
- * width.
- */
+/** Formats an RFC 3339 time with nine fractional digits, as Docker does in logs. Clients rely on the fixed width. */
 export function fixedNanoseconds(at: string): string {
   const match = /^([^.Z+]+)(?:\.([0-9]+))?(Z|[+-].*)$/.exec(at);
   if (match === null) return at;

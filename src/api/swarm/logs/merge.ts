@@ -3,16 +3,10 @@ import type { ContainerLogRecord } from '../../../engine/index.ts';
 import { compareTimestamps, type Task } from '../../../model/index.ts';
 import type { OpenTaskLog, TaskLogItem } from './task-streams.ts';
 
-/**
- * Maximum number of tasks merged at a time, because each one keeps a stream to a node open. Further tasks are read in
- * batches.
- */
+/** Tasks are merged in batches of this size, because each task keeps a stream to a node open. */
 const MAX_MERGED_TASKS = 128;
 
-/**
- * Interval between checks for stalled tasks, in milliseconds. The merge stops waiting for a task after two checks.
- * Healthy nodes respond much faster.
- */
+/** The merge stops waiting for a task after two checks at this interval. Healthy nodes respond much faster. */
 const STALL_CHECK_INTERVAL_MS = 500;
 
 /**

@@ -25,7 +25,7 @@ function serviceLogs(ports: ApiPorts, exchange: Exchange): ApiResponse {
   const request = parseLogRequest(exchange.query);
   const view = requireManager(ports.swarm).view();
   const service = findObject(view, 'service', exchange.param('id'));
-  const tasks = [...view.tasksOfService(service.ID)].sort(byAge);
+  const tasks = [...view.tasksOfService(service.ID)].sort((a, b) => compareTimestamps(a.CreatedAt, b.CreatedAt));
   const isRaw = hasTerminal(view, tasks, service.Spec.TaskTemplate?.ContainerSpec?.TTY === true);
   const items = request.options.follow
     ? followService(ports, service.ID, request, exchange.signal)
@@ -66,10 +66,7 @@ function logResponse(
   };
 }
 
-/**
- * Follows a service's current and future tasks. Finishes when the service has been removed and all task streams have
- * closed.
- */
+/** Follows a service's current and future tasks, until the service is removed and all task streams have closed. */
 async function* followService(
   ports: ApiPorts,
   serviceId: Task['ServiceID'],
@@ -99,10 +96,7 @@ async function* followService(
   }
 }
 
-/**
- * Reports whether the task's node has reported a status for it. Before that, the node would reject a log request as an
- * unknown task.
- */
+/** Reports whether the task's node has sent a status for it. Before that, the node would reject a log request. */
 function isReportedByNode({ NodeID, Status }: Task): boolean {
   return NodeID !== undefined && compareStates(Status.State, 'assigned') > 0;
 }
@@ -133,14 +127,7 @@ function hasOutput(task: Task): boolean {
   return task.NodeID !== undefined && compareStates(task.Status.State, 'running') >= 0;
 }
 
-function byAge(a: Task, b: Task): number {
-  return compareTimestamps(a.CreatedAt, b.CreatedAt);
-}
-
-/**
- * Reports whether the tasks use a TTY, whose output is not framed. Throws if only some do, because one response cannot
- * mix both formats.
- */
+/** Reports whether the tasks use a TTY. Throws if only some do, because a response cannot mix raw and framed output. */
 function hasTerminal(view: View, tasks: readonly Task[], fallback: boolean): boolean {
   const kinds = new Set(tasks.map((task) => usesTerminal(view.template(task.ServiceID, task.Internal.SpecVersion))));
   if (kinds.size > 1) throw apiError('logs-mixed-terminal');

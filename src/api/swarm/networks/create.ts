@@ -1,4 +1,3 @@
-import type { Random } from '../../../base/index.ts';
 import { findOverlappingBlock, nodeBlocks } from '../../../control/index.ts';
 import {
   acceptNetworkSpec,
@@ -31,10 +30,7 @@ import { callLocalEngine, findLocal } from './local.ts';
 /** Network names that are reserved on every host. */
 const hostNetworkNames = new Set(['bridge', 'host', 'none', 'docker_gwbridge']);
 
-/**
- * `POST /networks/create`: creates a swarm network and waits for its subnet allocation, or forwards the request to the
- * local engine.
- */
+/** Creates a swarm network and waits for its subnet, or forwards the request to the local engine. */
 export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const requested = await readDocument(exchange, networkCreateSchema, MAX_SPEC_BYTES);
   if ((requested.Name ?? '') === '') throw modelError('network-name-invalid', { name: '' });
@@ -44,7 +40,7 @@ export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promis
   const manager = requireManager(ports.swarm);
   const spec = acceptNetworkSpec(requested, exchange.apiMinor, (driver) => hasDriver(manager.view(), driver));
   await checkLocalNameFree(ports, exchange, spec.Name ?? '');
-  const id = newNetworkId(ports.random);
+  const id = newId(ports.random) as NetworkId;
   await commit(ports.swarm, exchange.signal, 'the network', (view, now) =>
     buildCreation(view, id, spec, timestamp(now)),
   );
@@ -73,10 +69,6 @@ async function checkLocalNameFree(ports: ApiPorts, exchange: Exchange, name: str
   if (isTaken) throw apiError('network-name-taken', { name });
 }
 
-function newNetworkId(random: Random): NetworkId {
-  return newId(random) as NetworkId; // The cast only brands the new ID.
-}
-
 function buildCreation(view: View, id: NetworkId, Spec: NetworkSpec, now: Timestamp): Transaction {
   const name = Spec.Name ?? '';
   const [existing] = view.byName('network', name);
@@ -103,10 +95,7 @@ function buildCreation(view: View, id: NetworkId, Spec: NetworkSpec, now: Timest
   };
 }
 
-/**
- * Throws if a requested subnet or VXLAN ID is in use, naming its user. Scans all networks, and all nodes if a subnet
- * was requested.
- */
+/** Throws if a requested subnet or VXLAN ID is in use. Scans all networks, and for a subnet also all nodes. */
 function checkSubnetsAndVxlanIdsFree(view: View, spec: NetworkSpec): void {
   const subnets = requestedSubnets(spec);
   const ids = new Set(requestedVxlanIds(spec.Options));
@@ -132,16 +121,10 @@ function checkSubnetsAndVxlanIdsFree(view: View, spec: NetworkSpec): void {
   }
 }
 
-/**
- * How long the response waits for a subnet. A leader allocates within milliseconds, but a newly elected one reads all
- * tasks first.
- */
+/** How long the response waits for a subnet. Allocation takes milliseconds, but a new leader reads all tasks first. */
 const ALLOCATION_TIMEOUT_MS = 2_000;
 
-/**
- * Waits until the network has a subnet, has a reason why it has none, or is deleted. On timeout or abort, returns its
- * current state.
- */
+/** Waits for the allocation to settle, and returns the network. On timeout or abort, returns its current state. */
 function waitForAllocation(ports: ApiPorts, exchange: Exchange, id: NetworkId): Promise<Network | undefined> {
   const manager = requireManager(ports.swarm);
   const current = () => manager.view().get('network', id);

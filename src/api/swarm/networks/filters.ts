@@ -34,10 +34,7 @@ export function networkMatches(filters: Filters, network: Network, isUsed: () =>
   );
 }
 
-/**
- * Returns the predefined network with this name, if any. Predefined networks have swarm scope so that services can use
- * them, but they are never listed.
- */
+/** Returns the named predefined network. It has swarm scope so that services can use it, but it is never listed. */
 export function findPredefinedNetwork(name: string): ApiObject | undefined {
   if (!predefinedNetworks.some((predefined) => predefined === name)) return undefined;
   const Labels = { 'com.docker.swarm.predefined': 'true' };

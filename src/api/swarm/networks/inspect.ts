@@ -1,5 +1,6 @@
 import { controlError, describeOverlaps, networkUsage, tasksInNetwork } from '../../../control/index.ts';
 import type { Network, Service } from '../../../model/index.ts';
+import { present } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { strictFlag } from '../../http/query.ts';
@@ -7,7 +8,7 @@ import { type ApiResponse, json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { taskName } from '../lookup.ts';
 import { consistentView } from '../manager-access.ts';
-import { type ApiObject, toApiNetwork } from '../representation.ts';
+import type { ApiObject } from '../representation.ts';
 import { containersOn, networkOnWorker } from './containers.ts';
 import { findPredefinedNetwork } from './filters.ts';
 import { findNetwork, findNetworkExact } from './find.ts';
@@ -16,10 +17,7 @@ import { findLocal } from './local.ts';
 /** Format of a local network's ID. Swarm network IDs never match it. */
 const LOCAL_ID = /^[0-9a-f]{64}$/;
 
-/**
- * `GET /networks/{id}`. `scope` limits the lookup to swarm or local networks, and `verbose` adds services and address
- * usage.
- */
+/** `scope` limits the lookup to swarm or local networks, and `verbose` adds services and address usage. */
 export async function inspectNetwork(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const id = exchange.param('id');
   const isVerbose = strictFlag(exchange.query, 'verbose');
@@ -48,7 +46,7 @@ function describeNetwork(
 ): ApiObject {
   const membership = swarm.membership();
   const Containers = membership.kind === 'active' ? containersOn(view, network, membership.nodeId) : {};
-  const base = { ...toApiNetwork(network, apiMinor), Containers, ...peers(view, network) };
+  const base = { ...present('network', network, apiMinor), Containers, ...peers(view, network) };
   return isVerbose ? { ...base, ...serviceDetails(view, network), Status: status(view, network) } : base;
 }
 
@@ -66,9 +64,7 @@ function peers(view: View, network: Network): ApiObject {
   return Peers.length === 0 ? {} : { Peers };
 }
 
-/**
- * Reports subnet usage in the API 1.52 format, the reason for a pending allocation, and any overlaps with node subnets.
- */
+/** Reports subnet usage in the API 1.52 format, why allocation is pending, and overlaps with node subnets. */
 function status(view: View, network: Network): ApiObject {
   const { PendingReason } = network.Internal;
   const Subnets = Object.fromEntries(

@@ -1,8 +1,8 @@
 import { baseError, RucheError } from '../../../base/index.ts';
 import { controlError } from '../../../control/index.ts';
 import { NETWORK_OPTION } from '../../../engine/docker/index.ts';
+import { encodeJson } from '../../../model/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { encodeJson } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { ApiObject } from '../representation.ts';
 
@@ -17,18 +17,13 @@ interface LocalNetworkRequest {
   readonly text?: string;
 }
 
-/**
- * Returns the path of one network. Rejects `.` and `..`, which would traverse the path and are not valid network names.
- */
+/** Returns the path of one network. Rejects `.` and `..`, which would traverse the path. */
 export function localPath(id: string): string {
   if (id === '.' || id === '..') throw controlError('object-not-found', { object: 'network', id });
   return `/${encodeURIComponent(id)}`;
 }
 
-/**
- * Sends a request to the local engine and returns its response. Engine errors are passed through. Throws if the engine
- * does not support local networks.
- */
+/** Sends a request to the local engine and passes its errors through. Throws if it has no local networks. */
 export async function callLocalEngine(
   ports: ApiPorts,
   exchange: Exchange,
@@ -60,10 +55,7 @@ export async function findLocal(ports: ApiPorts, exchange: Exchange, id: string)
   }
 }
 
-/**
- * Lists the local engine's networks that match the request's filters. Swarm networks are included only if this node is
- * not a manager.
- */
+/** Lists the local engine's networks that match the filters. On a manager, swarm networks are omitted. */
 export async function listLocal(ports: ApiPorts, exchange: Exchange): Promise<readonly ApiObject[]> {
   if (ports.engine?.requestNetworks === undefined) return [];
   const filters = exchange.query.get('filters');
@@ -79,34 +71,16 @@ function isServedFromStore({ swarm }: ApiPorts, network: ApiObject): boolean {
   return swarm.manager() !== undefined && swarmIdOf(network) !== undefined;
 }
 
-/**
- * Returns the ID of the swarm network that a Docker Engine network implements on this node, or `undefined` for a purely
- * local network.
- */
+/** Returns the ID of the swarm network that a Docker Engine network implements, if there is one. */
 function swarmIdOf({ Labels }: ApiObject): string | undefined {
   // The cast follows the Engine API format.
   return (Labels as Readonly<Record<string, string>> | null | undefined)?.[NETWORK_OPTION];
 }
 
-/**
- * Presents the engine's copy of a swarm network as the swarm network itself, for nodes that have no store. Local
- * networks are unchanged.
- */
+/** Presents the engine's copy of a swarm network as the swarm network itself, for nodes that have no store. */
 function asSwarmNetwork(network: ApiObject): ApiObject {
   const Id = swarmIdOf(network);
   if (Id === undefined) return network;
-  return {
-    ...network,
-    Id,
-    Scope: 'swarm',
-    Driver: 'overlay',
-    IPAM: defaultIpam(network.IPAM),
-    Options: {},
-    Labels: {},
-  };
-}
-
-function defaultIpam(ipam: unknown): object {
-  // The cast follows the Engine API format.
-  return { ...(ipam as object), Driver: 'default', Options: null };
+  const IPAM = { ...(network.IPAM as object), Driver: 'default', Options: null };
+  return { ...network, Id, Scope: 'swarm', Driver: 'overlay', IPAM, Options: {}, Labels: {} };
 }

@@ -7,14 +7,13 @@ import type { Exchange } from '../../http/exchange.ts';
 import { allowKeys, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
 import { type ApiResponse, empty, json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { commit, requireManager } from '../manager-access.ts';
+import { commit } from '../manager-access.ts';
 import { findNetwork } from './find.ts';
 import { callLocalEngine, findLocal, localPath } from './local.ts';
 
 /** Docker's built-in networks, which cannot be removed. */
 const builtIn = new Set(['bridge', 'host', 'none']);
 
-/** `DELETE /networks/{id}` */
 export async function deleteNetwork(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const id = exchange.param('id');
   if (builtIn.has(id)) throw apiError('network-predefined', { name: id });
@@ -57,14 +56,12 @@ export function isUsed(view: View, network: Network): boolean {
   return inUseError(view, network) !== undefined;
 }
 
-/**
- * `POST /networks/prune`: removes unused swarm networks, except ingress, and then prunes the local engine's networks.
- */
+/** Removes unused swarm networks, except ingress, and then prunes the local engine's networks. */
 export async function pruneNetworks(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const filters = parseFilters(exchange.query);
   allowKeys(filters, 'label', 'label!', 'until');
   const removed: string[] = [];
-  const view = ports.swarm.manager() === undefined ? undefined : requireManager(ports.swarm).view();
+  const view = ports.swarm.manager()?.view();
   const before = pruneCutoff(filters, ports.clock.now());
   for (const network of view === undefined ? [] : [...view.list('network')]) {
     if (network.Spec.Ingress === true || !matchesLabelFilters(filters, network)) continue;
@@ -100,10 +97,7 @@ async function removeUnused(ports: ApiPorts, exchange: Exchange, { ID }: Network
   }
 }
 
-/**
- * Returns the cutoff time in milliseconds; only older networks are pruned. The `until` filter is a timestamp, Unix
- * seconds, or a duration before now.
- */
+/** Only networks older than the result are pruned. `until` is a timestamp, Unix seconds, or a duration before now. */
 function pruneCutoff(filters: Filters, now: Instant): Instant {
   const [text] = filters.get('until') ?? [];
   if (text === undefined) return Number.POSITIVE_INFINITY;

@@ -1,10 +1,10 @@
+import { present } from '../../../model/index.ts';
 import { MAX_SPEC_BYTES, readJsonText } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, empty, json } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { consistentView } from '../manager-access.ts';
-import { toApiNetwork } from '../representation.ts';
 import { createNetwork } from './create.ts';
 import { networkFilters, networkMatches } from './filters.ts';
 import { findNetwork } from './find.ts';
@@ -53,6 +53,6 @@ async function listNetworks(ports: ApiPorts, exchange: Exchange): Promise<ApiRes
   const view = await consistentView(ports.swarm, exchange.signal);
   const swarmNetworks = [...view.list('network')]
     .filter((network) => networkMatches(filters, network, () => isUsed(view, network)))
-    .map((network) => toApiNetwork(network, exchange.apiMinor));
+    .map((network) => present('network', network, exchange.apiMinor));
   return json([...swarmNetworks, ...local]);
 }

@@ -27,15 +27,8 @@ export interface ApiNetwork extends Omit<SyntheticNetworkOptions, 'ipamDriver'> 
 }
 
 /** Builds the Engine API representation of a synthetic network. */
-export function syntheticNetwork({
-  Name,
-  Id,
-  Scope,
-  Driver,
-  ipamDriver,
-  Options,
-  Labels,
-}: SyntheticNetworkOptions): ApiNetwork {
+export function syntheticNetwork(options: SyntheticNetworkOptions): ApiNetwork {
+  const { Name, Id, Scope, Driver, ipamDriver, Options, Labels } = options;
   return {
     Name,
     Id,

@@ -1,4 +1,5 @@
 import {
+  acceptServiceSpec,
   newId,
   randomName,
   type Service,
@@ -12,26 +13,18 @@ import type { ApiResponse } from '../../http/response.ts';
 import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { commit, requireManager } from '../manager-access.ts';
-import {
-  acceptSpec,
-  readServiceSpec,
-  registryCredentials,
-  resolveSpec,
-  serviceWarnings,
-  specPreconditions,
-} from './spec.ts';
+import { readServiceSpec, registryCredentials, resolveSpec, serviceWarnings, specPreconditions } from './spec.ts';
 
 /** First API minor version whose create response includes `Warnings`. */
 const WARNINGS_SINCE_MINOR = 42;
 
-/** `POST /services/create`. */
 export async function createService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const requested = await readServiceSpec(exchange);
   const id = newId(ports.random) as ServiceId; // The cast only brands the new ID.
   const credentials = registryCredentials(exchange);
-  const Name = requested.Name === undefined || requested.Name === '' ? randomName(ports.random) : requested.Name;
+  const Name = requested.Name || randomName(ports.random);
   requireManager(ports.swarm);
-  const accepted = acceptSpec({ ...requested, Name }, exchange.apiMinor);
+  const accepted = acceptServiceSpec({ ...requested, Name }, exchange.apiMinor);
   const warnings = serviceWarnings(accepted);
   await commit(ports.swarm, exchange.signal, 'the service', (view, storeNow) => {
     if (view.byName('service', Name).length > 0) throw apiError('service-name-taken', { name: Name });

@@ -2,7 +2,6 @@ import {
   checkPortConflicts,
   isPredefinedNetwork,
   modelError,
-  type Network,
   type PortConfig,
   portKey,
   predefinedNetworks,
@@ -19,10 +18,7 @@ import { findNetwork, ingressNetwork } from '../networks/find.ts';
 /** Host-local networks that users attach services to by mistake. */
 const hostNetworkNames = new Set(['docker_gwbridge']);
 
-/**
- * Returns the spec with network names resolved to IDs, which is the stored form. Throws Swarm's errors for networks
- * that services cannot use.
- */
+/** Resolves the spec's network names to IDs for storage. Throws Swarm's errors for unusable networks. */
 export function withNetworkIds(view: View, spec: ServiceSpec): ServiceSpec {
   const networks = taskNetworks(spec);
   if (networks.length === 0) return spec;
@@ -42,25 +38,17 @@ function resolveTarget(view: View, name: string): string {
     throw apiError('object-ambiguous', { object: 'network', id: name, matches });
   }
   const network = findNetwork(view, name);
-  if (network !== undefined) return rejectIngress(network).ID;
+  if (network?.Spec.Ingress === true) throw modelError('network-is-ingress', { name: network.Spec.Name ?? '' });
+  if (network !== undefined) return network.ID;
   if (name === 'none') throw apiError('service-network-none', { name });
   if (hostNetworkNames.has(name)) throw apiError('service-network-local', { name });
   throw apiError('service-network-not-found', { name });
 }
 
-function rejectIngress(network: Network): Network {
-  const { Spec } = network;
-  if (Spec.Ingress === true) throw modelError('network-is-ingress', { name: Spec.Name ?? '' });
-  return network;
-}
-
 /** Drivers that attach tasks directly to the physical network, bypassing the host's network stack. */
 const underlayDrivers = new Set(['macvlan', 'ipvlan']);
 
-/**
- * Rejects host-mode ports on a task that has only macvlan or ipvlan networks. Docker accepts such ports, but they never
- * receive traffic.
- */
+/** Rejects host-mode ports on a task with only macvlan or ipvlan networks. In Docker, they never receive traffic. */
 function checkReachable(view: View, spec: ServiceSpec): void {
   const port = (spec.EndpointSpec?.Ports ?? []).find(({ PublishMode }) => PublishMode === 'host');
   const drivers = taskNetworks(spec).map(({ Target = '' }) => view.get('network', Target)?.Spec.Driver ?? '');
@@ -71,10 +59,7 @@ function checkReachable(view: View, spec: ServiceSpec): void {
     });
 }
 
-/**
- * Rejects ports that another service uses, ingress ports when there is no ingress network, and unreachable host-mode
- * ports.
- */
+/** Rejects ports that are in use or unreachable, and ingress ports when there is no ingress network. */
 export function checkPorts(view: View, spec: ServiceSpec, serviceId?: ServiceId): void {
   checkReachable(view, spec);
   const portOwners = new Map<ServiceId, Service>();

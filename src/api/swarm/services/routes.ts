@@ -1,6 +1,6 @@
 import { cooldownWrites } from '../../../control/index.ts';
 import type { Service } from '../../../model/index.ts';
-import { serviceModeKind, withDefaults } from '../../../model/index.ts';
+import { present, serviceModeKind, withDefaults } from '../../../model/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
 import { strictFlag } from '../../http/query.ts';
@@ -10,7 +10,6 @@ import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
 import { commit, consistentView, requireManager } from '../manager-access.ts';
 import { findPortConflicts } from '../port-conflicts.ts';
-import { toApiService } from '../representation.ts';
 import { createService } from './create.ts';
 import { serviceStatus } from './status.ts';
 import { updateService } from './update.ts';
@@ -37,7 +36,7 @@ async function listServices(ports: ApiPorts, exchange: Exchange): Promise<ApiRes
   const manager = requireManager(ports.swarm);
   return list(view.list('service'), (service) => {
     if (!matches(service)) return undefined;
-    const apiService = toApiService(service, exchange.apiMinor);
+    const apiService = present('service', service, exchange.apiMinor);
     // Get a new view for each service, because a long list may yield to other work between items.
     return withStatus ? { ...apiService, ServiceStatus: serviceStatus(manager.view(), service) } : apiService;
   });
@@ -49,7 +48,7 @@ async function inspectService(ports: ApiPorts, exchange: Exchange): Promise<ApiR
   const service = findObject(view, 'service', exchange.param('id'));
   const effective = wantsDefaults ? { ...service, Spec: withDefaults(service.Spec) } : service;
   const PortConflicts = findPortConflicts(view)(service);
-  const apiService = toApiService(effective, exchange.apiMinor);
+  const apiService = present('service', effective, exchange.apiMinor);
   return json(PortConflicts.length === 0 ? apiService : { ...apiService, Status: { PortConflicts } });
 }
 
@@ -83,10 +82,5 @@ function serviceFilter(filters: Filters): (service: Service) => boolean {
     labelsMatch(filters, 'label', service.Spec.Labels) &&
     anyValue(filters, 'mode', (mode) => serviceModeKind(service.Spec) === mode) &&
     // Only container services are listed unless the `runtime` filter is set.
-    (runtimes.length === 0 ? ['container'] : runtimes).includes(runtimeName(service));
-}
-
-function runtimeName(service: Service): string {
-  const runtime = service.Spec.TaskTemplate?.Runtime ?? '';
-  return runtime === '' ? 'container' : runtime;
+    (runtimes.length === 0 ? ['container'] : runtimes).includes(service.Spec.TaskTemplate?.Runtime || 'container');
 }

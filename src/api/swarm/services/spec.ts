@@ -1,6 +1,5 @@
 import { baseError } from '../../../base/index.ts';
 import {
-  acceptServiceSpec,
   checkReferencesExist,
   configReferences,
   findUnsupportedField,
@@ -19,11 +18,6 @@ import { checkPorts, networkPreconditions, withNetworkIds } from './networks.ts'
 
 export function readServiceSpec(exchange: Exchange): Promise<ServiceSpec> {
   return readDocument(exchange, serviceSpecSchema, MAX_SPEC_BYTES);
-}
-
-/** Validates a spec on its own and returns its canonical form. */
-export function acceptSpec(requested: ServiceSpec, apiMinor: number): ServiceSpec {
-  return acceptServiceSpec(requested, apiMinor);
 }
 
 /**

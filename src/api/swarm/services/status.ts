@@ -40,10 +40,7 @@ function desiredTasks(service: Service, desired: number): number {
   }
 }
 
-/**
- * Global services have no replica count, so their desired count is the number of tasks that the orchestrator wants to
- * run.
- */
+/** Global services have no replica count, so their desired count is the number of tasks that should run. */
 function isDesired(service: Service, task: Task): boolean {
   if (serviceModeKind(service.Spec) === 'global-job') {
     return task.DesiredState === 'complete' && task.Status.State !== 'complete';

@@ -1,4 +1,5 @@
 import {
+  acceptServiceSpec,
   isJob,
   type PullCredentials,
   type Service,
@@ -17,14 +18,7 @@ import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
 import { commit, requireManager } from '../manager-access.ts';
-import {
-  acceptSpec,
-  readServiceSpec,
-  registryCredentials,
-  resolveSpec,
-  serviceWarnings,
-  specPreconditions,
-} from './spec.ts';
+import { readServiceSpec, registryCredentials, resolveSpec, serviceWarnings, specPreconditions } from './spec.ts';
 
 const PLACEHOLDER_NAME = 'unnamed';
 
@@ -38,16 +32,13 @@ interface UpdateRequest {
   readonly credentials: PullCredentials | undefined;
 }
 
-/**
- * `POST /services/{id}/update`: replaces the spec, or rolls back to the previous one. The body is validated even for a
- * rollback.
- */
+/** Replaces a service's spec, or rolls back to the previous one. The body is validated even for a rollback. */
 export async function updateService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const requested = await readServiceSpec(exchange);
   const version = parseVersionParam(exchange.query, 'service');
   requireManager(ports.swarm);
   // As in Swarm, a spec without a name is validated in full first, and is rejected later as a rename.
-  const spec = acceptSpec({ ...requested, Name: requested.Name || PLACEHOLDER_NAME }, exchange.apiMinor);
+  const spec = acceptServiceSpec({ ...requested, Name: requested.Name || PLACEHOLDER_NAME }, exchange.apiMinor);
   let warnings: readonly string[] = [];
   await commit(ports.swarm, exchange.signal, 'the service', (view, now) => {
     const service = findObject(view, 'service', exchange.param('id'));
@@ -93,10 +84,7 @@ function decideUpdate(view: View, service: Service, now: Timestamp, request: Upd
   };
 }
 
-/**
- * Returns the registry credentials for the new spec: the client's if it sent any, otherwise those selected by
- * `registryAuthFrom`.
- */
+/** Returns the client's registry credentials if it sent any, and otherwise those that `registryAuthFrom` selects. */
 function nextCredentials(service: Service, request: UpdateRequest): PullCredentials | undefined {
   if (request.credentials !== undefined) return request.credentials;
   switch (request.registryAuthFrom) {
@@ -134,11 +122,7 @@ function applyRollback(view: View, service: Service, now: Timestamp): Service {
   if (isJob(reverted.Spec)) return reverted;
   return {
     ...reverted,
-    UpdateStatus: {
-      State: 'rollback_started',
-      StartedAt: now,
-      Message: 'manually requested rollback',
-    },
+    UpdateStatus: { State: 'rollback_started', StartedAt: now, Message: 'manually requested rollback' },
   };
 }
 
