@@ -99,15 +99,15 @@ describe('versions', () => {
 
 describe('features that the engine is too old for', () => {
   test.each([
-    ['POST', '/containers/x/stop?signal=SIGHUP', '', 'the parameter "signal" of POST /containers/{id}/stop needs'],
+    ['POST', '/containers/x/stop?signal=SIGHUP', '', 'the parameter "signal" of POST /containers/{id}/stop requires'],
     [
       'GET',
       '/images/json?manifests=1',
       '',
       'the parameter "manifests" of GET /images/json requires Docker Engine API 1.47',
     ],
-    ['DELETE', '/images/a/b?platforms=x', '', 'the parameter "platforms" of DELETE /images/{name:.*} needs'],
-    ['POST', '/containers/create', '{"HostConfig":{"Annotations":{"a":"b"}}}', 'HostConfig.Annotations needs'],
+    ['DELETE', '/images/a/b?platforms=x', '', 'the parameter "platforms" of DELETE /images/{name:.*} requires'],
+    ['POST', '/containers/create', '{"HostConfig":{"Annotations":{"a":"b"}}}', 'HostConfig.Annotations requires'],
     ['POST', '/volumes/create', '{"ClusterVolumeSpec":{"Group":"g"}}', 'creating cluster volumes'],
     ['POST', '/volumes/prune', '', 'pruning only anonymous volumes requires Docker Engine API 1.42'],
   ])('rejects %s %s and names the feature', async (method, path, body, text) => {
