@@ -42,9 +42,10 @@ test('distinguishes other files and newer formats from damaged backups', async (
   const backup = await createBackup();
   expect(await read(Buffer.from('{"some":"file"}\n'))).toBe('backup-unreadable');
   expect(await read(Buffer.alloc(10_000))).toBe('backup-unreadable');
-  expect(await read(Buffer.from(backup.toString('latin1').replace('"version":1', '"version":2'), 'latin1'))).toBe(
-    'backup-newer',
-  );
+  for (const version of [1, 3]) {
+    const other = backup.toString('latin1').replace('"version":2', `"version":${version}`);
+    expect(await read(Buffer.from(other, 'latin1'))).toBe('backup-version');
+  }
 });
 
 test('detects modified, truncated and appended bytes', async () => {

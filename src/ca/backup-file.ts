@@ -4,12 +4,12 @@ import { caError } from './errors.ts';
 
 // Backup file format:
 // file: one-line JSON header | frames | an empty frame that marks the end
-// header: {"ruche":"backup","version":1,"clusterId","createdAt","salt":"<base64>"}
+// header: {"ruche":"backup","version":2,"clusterId","createdAt","salt":"<base64>"}
 // frame: | u32 length of the remainder | ciphertext | 16-byte tag |
 //
 // Frames use AES-256-GCM with the frame number as the nonce. Each frame authenticates the previous frame's tag, and the
 // first one authenticates the header, so truncation, reordering and modification are all detected.
-const VERSION = 1;
+const VERSION = 2;
 const SALT_BYTES = 32;
 const TAG_BYTES = 16;
 const LENGTH_BYTES = 4;
@@ -60,7 +60,7 @@ export async function* encryptBackup(
  * Each chunk is authenticated as it is read. Iteration throws `backup-key-wrong` or `backup-damaged`, and finishes
  * normally only at the end marker.
  *
- * @throws `backup-unreadable` if the input is not a backup, or `backup-newer` if its format version is too new.
+ * @throws `backup-unreadable` if the input is not a backup, or `backup-version` if it has another format version.
  */
 export async function openBackup(
   bytes: AsyncIterable<Uint8Array>,
@@ -70,7 +70,7 @@ export async function openBackup(
   const header = await source.readLine(MAX_HEADER_BYTES);
   const { ruche, version, clusterId, createdAt, salt } = parseHeader(header);
   if (ruche !== 'backup' || typeof version !== 'number') throw caError('backup-unreadable');
-  if (version > VERSION) throw caError('backup-newer', { version, supported: VERSION });
+  if (version !== VERSION) throw caError('backup-version', { version, supported: VERSION });
   if (typeof clusterId !== 'string' || typeof createdAt !== 'string' || typeof salt !== 'string')
     throw caError('backup-unreadable');
   const key = await deriveKey(passphrase, Buffer.from(salt, 'base64'));

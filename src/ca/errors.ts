@@ -11,10 +11,10 @@ export const caError = defineErrors({
   'unlock-key-malformed': { kind: 'invalid', message: () => 'invalid key string' },
   'unlock-key-wrong': { kind: 'unauthorized', message: () => 'swarm could not be unlocked: invalid key provided' },
   'backup-unreadable': { kind: 'invalid', message: () => 'the file is not a Ruche backup' },
-  'backup-newer': {
+  'backup-version': {
     kind: 'invalid',
     message: ({ version, supported }: { version: number; supported: number }) =>
-      `the backup has format version ${version}, but this version of Ruche supports only up to ${supported}; upgrade Ruche`,
+      `the backup has format version ${version}, but this version of Ruche requires ${supported}: restore it with the version of Ruche that created it`,
   },
   'backup-key-wrong': {
     kind: 'unauthorized',

@@ -31,12 +31,10 @@ describe('key file', () => {
     expect(await readKeyFile(path)).toEqual(rotated);
   });
 
-  test('reads version 1 and writes the current version', async () => {
-    const old = { version: 1, dataKey: Buffer.from(keys.dataKey).toString('base64'), identity: keys.identity };
-    await writeFile(path, `${JSON.stringify(old)}\n`, { mode: 0o600 });
-    expect(await readKeyFile(path)).toEqual(keys);
+  test.each([1, 2])('rejects the earlier format version %d', async (version) => {
     await writeKeyFile(path, keys);
-    expect(JSON.parse(await readFile(path, 'utf8'))).toMatchObject({ version: 2 });
+    await writeFile(path, (await readFile(path, 'utf8')).replace('"version":3', `"version":${version}`));
+    await expect(readKeyFile(path)).rejects.toThrow(`it has format version ${version}`);
   });
 
   test('rejects unsafe permissions, truncation and newer formats without revealing the contents', async () => {
@@ -44,16 +42,14 @@ describe('key file', () => {
     await chmod(path, 0o644);
     await expect(readKeyFile(path)).rejects.toThrow(/node\.key.*chmod 600/);
     await chmod(path, 0o600);
-    await writeFile(path, '{"version":2,"keys":{"dataKeys":["c2Vj');
+    await writeFile(path, '{"version":3,"keys":{"dataKeys":["c2Vj');
     const error: unknown = await readKeyFile(path).catch((thrown: unknown) => thrown);
     expect(error).toMatchObject({ code: 'key-file-unreadable' });
     expect(String(error)).not.toContain('c2Vj');
     expect(error).not.toHaveProperty('cause');
-    await writeFile(path, '{"version":3}');
-    await expect(readKeyFile(path)).rejects.toThrow(
-      'it has format version 3, but this version of Ruche supports only up to 2',
-    );
-    await writeFile(path, '{"version":2,"keys":{}}');
+    await writeFile(path, '{"version":4}');
+    await expect(readKeyFile(path)).rejects.toThrow('it has format version 4, but this version of Ruche requires 3');
+    await writeFile(path, '{"version":3,"keys":{}}');
     await expect(readKeyFile(path)).rejects.toThrow('its data key is not 32 bytes');
   });
 });

@@ -23,7 +23,7 @@ export interface StoredIdentity {
   /** The node certificate, followed by its intermediates. */
   readonly certificate: string;
   readonly privateKey: string;
-  /** The trusted roots, as PEM. Managers of earlier versions stored them only in the Raft log. */
+  /** The trusted roots, as PEM. */
   readonly rootCertificates?: readonly string[];
   /**
    * Set when autolock is enabled after the private key was stored unencrypted. The node then renews its certificate
@@ -41,14 +41,11 @@ export interface Lock {
 }
 
 // Key file format (mode 0600):
-// {"version":2,"lockVersion":7,"node":{"nodeId","certificate","rootCertificates":[...]},"keys":{"dataKeys":["<base64>",...],"privateKey","isExposed"}}
+// {"version":3,"lockVersion":7,"node":{"nodeId","certificate","rootCertificates":[...]},"keys":{"dataKeys":["<base64>",...],"privateKey","isExposed"}}
 //
 // In a locked file, `encrypted` replaces `keys`. It is the base64 of | 12-byte nonce | AES-256-GCM of the `keys` JSON |
 // 16-byte tag |, with `lockVersion` and `node` as associated data.
-//
-// Version 1 was {"version":1,"dataKey","identity":{"nodeId","certificate","privateKey"}}. It is still read, but never
-// written.
-const VERSION = 2;
+const VERSION = 3;
 const DATA_KEY_BYTES = 32;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
@@ -66,11 +63,10 @@ export async function readKeyFile(path: string, unlockKey?: string): Promise<Nod
   const text = await readPrivateFile(path);
   if (text === undefined) return undefined;
   const fields = parse(path, text);
-  if (fields.version === 1) return decodeVersion1Keys(path, fields);
   if (fields.version !== VERSION) {
     throw unreadableError(
       path,
-      `it has format version ${String(fields.version)}, but this version of Ruche supports only up to ${VERSION}`,
+      `it has format version ${String(fields.version)}, but this version of Ruche requires ${VERSION}`,
     );
   }
   const version = typeof fields.lockVersion === 'number' ? fields.lockVersion : undefined;
@@ -139,11 +135,6 @@ function parse(file: string, text: string): Fields {
     throw unreadableError(file, 'it is truncated or corrupt');
   }
   return asRecord(value);
-}
-
-function decodeVersion1Keys(file: string, { dataKey, identity }: Fields): NodeKeys {
-  const node = identity === undefined ? undefined : asRecord(identity);
-  return decodeKeys(file, { node }, { dataKeys: [dataKey], privateKey: node?.privateKey }, undefined);
 }
 
 function decodeKeys(file: string, { node }: Fields, secret: unknown, lock: Lock | undefined): NodeKeys {

@@ -87,6 +87,12 @@ export const nodeError = defineErrors({
     message: ({ directory, reason }: { directory: string; reason: string }) =>
       `failed to lock the state directory ${directory}: ${reason}. Locking requires flock (from util-linux) and a file system that supports locks`,
   },
+  'state-version': {
+    kind: 'conflict',
+    message: ({ file, version, supported }: { file: string; version: number; supported: number }) =>
+      `${file} has format version ${version}, but this version of Ruche requires ${supported}. Nothing was changed. ` +
+      'Run the version of Ruche that wrote it, or run "docker swarm leave --force" and then create or join a swarm again',
+  },
   'engine-changed': {
     kind: 'conflict',
     message: ({ previous, engine }: { previous: string; engine: string }) =>

@@ -41,7 +41,8 @@ export const rpcError = defineErrors({
   'peer-version': {
     kind: 'invalid',
     message: ({ what, local, other, isOlder }: { what: string; local: string; other: string; isOlder: boolean }) =>
-      `the other daemon supports ${what} version ${other}, but this one supports ${local}: upgrade ${isOlder ? 'the other daemon' : 'this daemon'} to an intermediate version first`,
+      `the other daemon supports ${what} version ${other}, but this one supports ${local}: upgrade ${isOlder ? 'the other daemon' : 'this daemon'} ` +
+      (what === 'protocol' ? 'so that both run the same version of Ruche' : 'to an intermediate version first'),
   },
   'peer-identity-mismatch': {
     kind: 'forbidden',

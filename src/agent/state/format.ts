@@ -11,7 +11,7 @@ import { type AgentRecord, StateBuilder, type StateChange } from './state.ts';
 // snapshot, written when the file is created. Each later batch is synced before the next one starts.
 
 const MAGIC = [0x52, 0x55, 0x41, 0x47];
-const FORMAT_VERSION = 2;
+const FORMAT_VERSION = 3;
 export const SEED_BYTES = 16;
 const FILE_HEADER_BYTES = MAGIC.length + 1 + SEED_BYTES;
 const FRAME_HEADER_BYTES = 16;

@@ -89,7 +89,7 @@ describe('state file format', () => {
     const last = encodeFile(record, [{ statuses: [[t1, running]] }]).length;
     for (let at = 0; at < last; at++) {
       const expectDecode = expect(() => decodeState(flipBit(bytes, at)));
-      if (at === 4) expectDecode.toThrow(/version 6.*run the daemon version that wrote it, or move the file aside/);
+      if (at === 4) expectDecode.toThrow(/version 7.*run the daemon version that wrote it, or move the file aside/);
       else expectDecode.toThrow(/move it aside/);
     }
     for (let length = 0; length < start; length++)

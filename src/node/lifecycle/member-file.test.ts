@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { NodeId } from '../../model/index.ts';
-import { readMember, writeMember } from './member-file.ts';
+import { readMember, readNodeId, writeMember } from './member-file.ts';
 
 let directory: string;
 beforeEach(async () => {
@@ -35,24 +35,23 @@ test('reads back a written member, and returns undefined without a file', async 
 
 test.each([
   '',
-  '{"version":1',
+  '{"version":2',
   '{"version":2}',
-  '{"version":1,"nodeId":"x"}',
+  '{"version":3}',
+  '{"version":2,"nodeId":"x"}',
   '[]',
-  JSON.stringify({ version: 1, ...member, engine: 'podman' }),
-  JSON.stringify({ version: 1, ...member, role: 'boss' }),
-  JSON.stringify({ version: 1, ...member, managers: [{}] }),
+  JSON.stringify({ version: 2, ...member, engine: 'podman' }),
+  JSON.stringify({ version: 2, ...member, role: 'boss' }),
+  JSON.stringify({ version: 2, ...member, managers: [{}] }),
 ])('rejects %j with an error that names the file', async (text) => {
   const path = join(directory, 'member.json');
   await writeFile(path, text);
   await expect(readMember(path)).rejects.toThrow(path);
 });
 
-test('infers the role from a file written by a version without roles', async () => {
+test('rejects an earlier format version with advice, but still finds its node ID', async () => {
   const path = join(directory, 'member.json');
-  const { role: _role, managers: _managers, ...older } = member;
-  await writeFile(path, JSON.stringify({ version: 1, ...older }));
-  expect(await readMember(path)).toEqual(member);
-  await writeFile(path, JSON.stringify({ version: 1, ...older, worker: { socket: '/run/agents.sock' } }));
-  expect(await readMember(path)).toEqual({ ...member, role: 'worker' });
+  await writeFile(path, JSON.stringify({ version: 1, ...member }));
+  await expect(readMember(path)).rejects.toThrow(/format version 1.*requires 2.*docker swarm leave --force/);
+  expect(await readNodeId(path)).toBe(member.nodeId);
 });

@@ -4,6 +4,7 @@ import type { NodeId, NodeRole } from '../../model/index.ts';
 import { osError, replaceFile } from '../../os/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
 import type { NodeConfig } from '../context.ts';
+import { nodeError } from '../errors.ts';
 
 /**
  * This node's swarm membership, as stored in the member file. A node without this file is not a member. `swarm init`
@@ -24,7 +25,7 @@ export interface Member {
   readonly dataPathHost?: string;
   /** Set while a force-new-cluster is pending: on its next start, this node becomes the only manager. */
   readonly forceNewCluster?: boolean;
-  /** The epoch of a manager's Raft log. Absent if an earlier version created the log. */
+  /** The epoch of a manager's Raft log. */
   readonly epoch?: number | undefined;
   /**
    * Set once a manager's Raft log has contained the cluster state. If the log is then missing, the node has lost its
@@ -35,7 +36,7 @@ export interface Member {
    * The interface whose only address is the advertised one. If that address changes, the node advertises the new one.
    */
   readonly advertiseInterface?: string | undefined;
-  /** The engine that runs the node's containers. Absent if an earlier version wrote the file. */
+  /** The engine that runs the node's containers. */
   readonly engine?: NodeConfig['engine'];
   /** The cluster's last known feature level. A version that does not support it exits before it changes any state. */
   readonly featureLevel?: number;
@@ -44,49 +45,55 @@ export interface Member {
   readonly managers: readonly RemoteManager[];
 }
 
-// The file is a JSON object: {"version":1,"nodeId":…}
-const VERSION = 1;
+// The file is a JSON object: {"version":2,"nodeId":…}
+const VERSION = 2;
 
-type Fields = { readonly [K in keyof Member]?: unknown } & { readonly version?: unknown; readonly worker?: unknown };
+type Fields = { readonly [K in keyof Member]?: unknown } & { readonly version?: unknown };
 
 /**
  * Reads the member file. Returns `undefined` if this node is not in a swarm.
  *
- * @throws {RucheError} `state-unreadable` if the file cannot be read or is invalid.
+ * @throws {RucheError} `state-unreadable` if the file is unreadable or invalid, or `state-version` for another format.
  */
 export async function readMember(path: string): Promise<Member | undefined> {
-  let text: string;
+  const fields = await readFields(path);
+  if (fields === undefined) return undefined;
+  const { version, ...member } = fields;
+  if (typeof version === 'number' && version !== VERSION)
+    throw nodeError('state-version', { file: path, version, supported: VERSION });
+  const invalid = checks.find(([name, isValid]) => !isValid(fields[name]));
+  if (invalid !== undefined)
+    throw osError('state-unreadable', { file: path, reason: `field ${invalid[0]} is missing or invalid` });
+  return member as Member; // Every field has been validated.
+}
+
+/** Reads only the node ID, from a member file of any format version. A leave needs it to find the node's containers. */
+export async function readNodeId(path: string): Promise<NodeId | undefined> {
+  const nodeId = (await readFields(path))?.nodeId;
+  return isString(nodeId) ? (nodeId as NodeId) : undefined;
+}
+
+async function readFields(path: string): Promise<Fields | undefined> {
   try {
-    text = await readFile(path, 'utf8');
+    const raw: unknown = JSON.parse(await readFile(path, 'utf8'));
+    return typeof raw === 'object' && raw !== null ? raw : {};
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
     throw osError('state-unreadable', { file: path, reason: messageOf(error), cause: error });
   }
-  let raw: unknown;
-  try {
-    raw = JSON.parse(text);
-  } catch (error) {
-    throw osError('state-unreadable', { file: path, reason: messageOf(error), cause: error });
-  }
-  const fields = (typeof raw === 'object' && raw !== null ? raw : {}) as Fields; // The fields are validated below.
-  const problem = validate(fields);
-  if (problem !== undefined) throw osError('state-unreadable', { file: path, reason: problem });
-  const { version: _version, worker, ...member } = fields;
-  // Earlier versions had a single manager and marked workers with this field.
-  const role = worker === undefined ? 'manager' : 'worker';
-  return { role, managers: [], ...member } as Member; // Every field has been validated.
 }
 
 const isString = (value: unknown): boolean => typeof value === 'string';
-const isPort = (value: unknown): boolean => typeof value === 'number';
-const checks: ReadonlyArray<readonly [keyof Member, (value: unknown) => boolean]> = [
+const isNumber = (value: unknown): boolean => typeof value === 'number';
+const checks: ReadonlyArray<readonly [keyof Fields, (value: unknown) => boolean]> = [
+  ['version', isNumber],
   ['nodeId', isString],
-  ['role', (value) => value === undefined || value === 'manager' || value === 'worker'],
+  ['role', (value) => value === 'manager' || value === 'worker'],
   ['advertiseHost', isString],
-  ['advertisePort', isPort],
+  ['advertisePort', isNumber],
   ['usesObservedAddress', (value) => value === undefined || value === true],
   ['listenHost', isString],
-  ['listenPort', isPort],
+  ['listenPort', isNumber],
   ['dataPathHost', (value) => value === undefined || isString(value)],
   ['forceNewCluster', (value) => value === undefined || typeof value === 'boolean'],
   ['epoch', (value) => value === undefined || Number.isSafeInteger(value)],
@@ -94,17 +101,9 @@ const checks: ReadonlyArray<readonly [keyof Member, (value: unknown) => boolean]
   ['advertiseInterface', (value) => value === undefined || isString(value)],
   ['featureLevel', (value) => value === undefined || typeof value === 'number'],
   ['featureVersion', (value) => value === undefined || isString(value)],
-  ['managers', (value) => value === undefined || (Array.isArray(value) && value.every(isManager))],
+  ['engine', (value) => value === undefined || value === 'embedded' || value === 'docker'],
+  ['managers', (value) => Array.isArray(value) && value.every(isManager)],
 ];
-
-function validate(fields: Fields): string | undefined {
-  const { version, engine } = fields;
-  if (version !== VERSION) return `it has format version ${String(version)}, but ${VERSION} is required`;
-  const failed = checks.find(([name, isValid]) => !isValid(fields[name]));
-  if (failed !== undefined) return `field ${failed[0]} is missing or invalid`;
-  if (engine === undefined || engine === 'embedded' || engine === 'docker') return undefined;
-  return `it names an unknown engine: ${String(engine)}`;
-}
 
 function isManager(value: unknown): boolean {
   const { nodeId, address } = (value ?? {}) as Partial<RemoteManager>; // Values of other types simply lack these fields.

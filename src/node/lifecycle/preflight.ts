@@ -41,7 +41,7 @@ async function readIfValid(file: string): Promise<Member | undefined> {
   try {
     return await readMember(file);
   } catch (error) {
-    if (error instanceof RucheError && error.code === 'state-unreadable') return undefined;
+    if (error instanceof RucheError && ['state-unreadable', 'state-version'].includes(error.code)) return undefined;
     throw error;
   }
 }

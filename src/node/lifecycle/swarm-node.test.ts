@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,6 +17,7 @@ import { systemClock, systemEnvironment } from '../../daemon/system.ts';
 import type { TaskId } from '../../model/index.ts';
 import type { NodeEngine } from '../runtime/node-engine.ts';
 import { readMember, writeMember } from './member-file.ts';
+import { requireSameEngine, requireSupportedLevel } from './preflight.ts';
 import { SwarmNode } from './swarm-node.ts';
 
 const listen = uniqueListenAddress();
@@ -211,6 +212,36 @@ test.each(['member.json', 'agent'])('leave removes the tasks even if %s is unrea
   await writeFile(join(stateDirectory, 'swarm', file), 'cut');
   const second = await open();
   expect(second.membership().kind).toBe('error');
+  await second.leave(signal);
+  await expectNothingLeft(second);
+});
+
+test('rejects the state of an earlier format without changing it, and leave still removes the tasks', async () => {
+  const first = await open();
+  await first.init(init, signal);
+  await deploy(first);
+  await first.stop();
+  const swarm = join(stateDirectory, 'swarm');
+  for (const [name, version] of Object.entries({ 'member.json': 1, 'node.key': 2 })) {
+    const fields: object = JSON.parse(await readFile(join(swarm, name), 'utf8'));
+    await writeFile(join(swarm, name), JSON.stringify({ ...fields, version }));
+  }
+  // The agent state's format version is the byte at offset 4.
+  await writeFile(join(swarm, 'agent'), (await readFile(join(swarm, 'agent'))).fill(2, 4, 5));
+  const readState = async () => {
+    const entries = await readdir(swarm, { recursive: true, withFileTypes: true });
+    const paths = entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name));
+    return Promise.all(paths.sort().map(async (path) => [path, await readFile(path, 'base64')]));
+  };
+  const before = await readState();
+
+  await requireSameEngine({ stateDirectory, engine: 'embedded' });
+  await requireSupportedLevel(stateDirectory, '0.1.0');
+  const second = await open();
+  const error = expect.stringMatching(/format version 1.*docker swarm leave --force/);
+  expect(second.membership()).toMatchObject({ kind: 'error', error });
+  await expect(second.init(init, signal)).rejects.toMatchObject({ code: 'already-in-swarm' });
+  expect(await readState()).toEqual(before);
   await second.leave(signal);
   await expectNothingLeft(second);
 });

@@ -12,7 +12,7 @@ import { openPeers } from '../identity/peers.ts';
 import { ownerName } from '../runtime/embedded/embedded.ts';
 import type { NodeEngine } from '../runtime/node-engine.ts';
 import { TmpfsFiles } from '../runtime/tmpfs-files.ts';
-import { type Member, readMember } from './member-file.ts';
+import { type Member, readMember, readNodeId } from './member-file.ts';
 import { resignViaPeers } from './role-requests.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 
@@ -115,8 +115,10 @@ async function readStoredMember(directory: SwarmDirectory): Promise<Member | und
 }
 
 async function readStoredNodeId(directory: SwarmDirectory): Promise<NodeId | undefined> {
-  const member = await readStoredMember(directory);
-  if (member !== undefined) return member.nodeId;
+  for (const file of [directory.leavingFile, directory.memberFile]) {
+    const nodeId = await readNodeId(file).catch(() => undefined);
+    if (nodeId !== undefined) return nodeId;
+  }
   const keys = await readKeyFile(directory.keyFile).catch(() => undefined);
   return keys?.identity?.nodeId as NodeId | undefined; // The key file always stores a node ID here.
 }

@@ -40,7 +40,7 @@ export interface Hello extends Versions {
 
 /** The versions that this daemon supports. */
 export const localVersions: Versions = {
-  protocol: { newest: 1, oldest: 1 },
+  protocol: { newest: 2, oldest: 2 },
   featureLevel: { newest: featureLevels.NewestLevel, oldest: featureLevels.OldestLevel },
 };
 

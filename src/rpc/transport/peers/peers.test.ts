@@ -274,11 +274,18 @@ describe('connections', () => {
 
   test('rejects incompatible versions with upgrade advice', async () => {
     const cluster = managers();
-    const versions = { protocol: { newest: 1, oldest: 1 }, featureLevel: { newest: 5, oldest: 4 } };
+    const versions = { protocol: { newest: 2, oldest: 2 }, featureLevel: { newest: 5, oldest: 4 } };
     const newer = cluster.node('b', { versions });
     const message =
       'the other daemon supports feature version 1, but this one supports 4 to 5: upgrade the other daemon to an intermediate version';
     await expect(newer.call(a, echo, x)).rejects.toThrow(message);
+    expect(cluster.rejections.map(({ code }) => code)).toContain('peer-version');
+  });
+
+  test('rejects a peer that uses protocol version 1', async () => {
+    const cluster = managers();
+    const versions = { protocol: { newest: 1, oldest: 1 }, featureLevel: { newest: 1, oldest: 1 } };
+    await expect(cluster.node('b', { versions }).call(a, echo, x)).rejects.toThrow('both run the same version');
     expect(cluster.rejections.map(({ code }) => code)).toContain('peer-version');
   });
 

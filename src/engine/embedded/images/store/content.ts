@@ -137,7 +137,7 @@ export class ContentStore {
       const path = join(this.root, 'l', layer.directory);
       // overlayfs rejects duplicate directories. The upper occurrence hides everything in the lower one anyway.
       if (!paths.includes(path)) paths.push(path);
-      if (layer.isOpaque) break;
+      if (layer.hidesBelow) break;
     }
     return paths.length === 0 ? [join(this.root, 'empty')] : paths;
   }
@@ -225,7 +225,7 @@ export class ContentStore {
       // The directory may be left over from a failed metadata write. Nothing references it.
       rmSync(path, { recursive: true, force: true });
       renameSync(from, path);
-      const record: LayerRecord = { directory, sizeBytes, isOpaque, blob: source.blob, compression };
+      const record: LayerRecord = { directory, sizeBytes, hidesBelow: isOpaque, blob: source.blob, compression };
       return { ...state, nextLayer: state.nextLayer + 1, layers: new Map([...state.layers, [diffId, record]]) };
     });
   }

@@ -9,7 +9,7 @@ import type { Compression } from '../layers/decompress.ts';
 import { explainDiskFull } from './files.ts';
 import { type KeyedLock, noopLock } from './keyed-lock.ts';
 
-/** Version of the file format. There are no earlier versions, so readers accept only this one. */
+/** The daemon cannot start with another version, so raising it also blocks `docker swarm leave --force`. */
 const FORMAT_VERSION = 1;
 
 /** An unpacked layer. */
@@ -21,7 +21,7 @@ export interface LayerRecord {
   /** Total size of the layer's files. */
   readonly sizeBytes: number;
   /** Whether the layer root is opaque, which hides all lower layers. */
-  readonly isOpaque: boolean;
+  readonly hidesBelow: boolean;
   /** Digest of the original layer archive, which may be compressed. */
   readonly blob: Digest;
   readonly compression: Compression;
@@ -155,14 +155,14 @@ function decodeState(document: unknown): StoreState {
 
 function decodeLayer(value: unknown): LayerRecord {
   const layer = decodeObject(value, 'a layer');
-  const { sizeBytes, isOpaque } = layer;
-  if (typeof sizeBytes !== 'number' || typeof isOpaque !== 'boolean') throw new Error('a layer is missing a field');
+  const { sizeBytes, hidesBelow } = layer;
+  if (typeof sizeBytes !== 'number' || typeof hidesBelow !== 'boolean') throw new Error('a layer is missing a field');
   const directory = text(layer.directory);
   if (!/^[0-9a-z]+$/.test(directory)) throw new Error('a layer has an invalid directory name');
   return {
     directory,
     sizeBytes,
-    isOpaque,
+    hidesBelow,
     blob: digest(layer.blob),
     compression: decodeCompression(text(layer.compression)),
   };
