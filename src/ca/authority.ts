@@ -5,10 +5,7 @@ import { CURVE, loadX509, newSerialNumber, SIGNATURE, signingKey, toPem } from '
 
 /** 20 years, as in Swarm. */
 const ROOT_VALIDITY_MS = 630_720_000_000;
-/**
- * Allowance for clock skew. A certificate is valid from this long before it is issued until this long after its nominal
- * expiry.
- */
+/** Allowance for clock skew, added to both ends of a certificate's validity period. */
 export const CLOCK_TOLERANCE_MS = 3_600_000;
 
 /** A certificate, followed by any intermediates, and its private key. Both are PEM. */

@@ -13,10 +13,7 @@ export interface CertificateInfo extends NodeIdentity {
 
 const SUBJECT = /^O=([a-z0-9]{25})\nOU=swarm-(manager|worker)\nCN=([a-z0-9]{25})$/;
 
-/**
- * Parses a DER certificate or the first certificate of a PEM string. Returns `undefined` if it is not a node
- * certificate.
- */
+/** Parses a DER certificate or the first one in a PEM string. Returns `undefined` if it is not for a node. */
 export function parseNodeCertificate(certificate: string | Uint8Array | X509Certificate): CertificateInfo | undefined {
   let parsed: X509Certificate;
   try {

@@ -41,10 +41,7 @@ export interface PeerCertificate extends CertificateInfo {
   readonly isSigned: boolean;
 }
 
-/**
- * Returns the certificate that the peer presented, for `verifyPeer`. Returns `undefined` if it presented no node
- * certificate.
- */
+/** Returns the peer's certificate for `verifyPeer`, or `undefined` if it presented no node certificate. */
 export function peerCertificate(
   socket: Pick<TLSSocket, 'getPeerX509Certificate'>,
   roots: readonly string[],
@@ -65,19 +62,4 @@ export interface ServerCertificate {
   /** OpenSSL's verification error code. */
   readonly problem?: string;
   readonly info: CertificateInfo | undefined;
-}
-
-/**
- * Returns the server's certificate on a connection made with `clientOptions`. Call it after the handshake has
- * completed.
- */
-export function serverCertificate(
-  socket: Pick<TLSSocket, 'authorized' | 'authorizationError' | 'getPeerX509Certificate'>,
-): ServerCertificate {
-  const certificate = socket.getPeerX509Certificate();
-  return {
-    isTrusted: socket.authorized,
-    ...(socket.authorized ? {} : { problem: String(socket.authorizationError) }),
-    info: certificate && parseNodeCertificate(certificate),
-  };
 }

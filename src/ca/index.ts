@@ -17,35 +17,23 @@ export {
   type PeerCertificate,
   peerCertificate,
   type ServerCertificate,
-  serverCertificate,
   serverOptions,
 } from './handshake.ts';
-export { type CertifyOptions, certificateEntry, certify, recordCertificateUse } from './issue.ts';
+export { certificateEntry, certify, recordCertificateUse } from './issue.ts';
 export { JoinLimiter } from './join-limiter.ts';
-export {
-  createJoinToken,
-  isRootOfToken,
-  parseJoinToken,
-  roleOfToken,
-  rotateJoinTokens,
-} from './join-token.ts';
+export { createJoinToken, isRootOfToken, parseJoinToken, roleOfToken } from './join-token.ts';
 export { type Lock, type NodeKeys, readKeyFile, type StoredIdentity, writeKeyFile } from './key-file.ts';
-export { desiredLock, KeyStore, type KeyStoreOptions, type RekeyableLog } from './key-store.ts';
-export { type Issuer, issueNodeCertificate, type NodeIdentity, signNodeCertificate } from './node-certificate.ts';
+export { desiredLock, KeyStore, type RekeyableLog } from './key-store.ts';
+export { issueNodeCertificate, type NodeIdentity, signNodeCertificate } from './node-certificate.ts';
 export { type Rate, RateLimit } from './rate-limit.ts';
-export { type RenewalState, renewalReason, renewalRetryDelayMs, renewalTime } from './renewal.ts';
-export { type ChangeContext, changeRoot } from './root-rotation.ts';
+export { renewalReason, renewalRetryDelayMs, renewalTime } from './renewal.ts';
+export { changeRoot } from './root-rotation.ts';
 export { newSigningRequest } from './signing-request.ts';
 export { currentIssuer, nodeTlsInfo, trustedRoots } from './trust.ts';
-export { changeUnlockKey, createUnlockKey, parseUnlockKey } from './unlock-key.ts';
+export { changeUnlockKey, createUnlockKey } from './unlock-key.ts';
 export {
-  type AcceptedPeer,
-  type ManagerVerdict,
   mayBeNewerThanStore,
   type NodeRegistry,
-  type PeerRejection,
-  type PeerRejectionReason,
-  type PeerVerdict,
   type VerifyOptions,
   verifyManager,
   verifyPeer,

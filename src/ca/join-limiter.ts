@@ -1,10 +1,7 @@
 import { backoffDelay, type Instant } from '../base/index.ts';
 import { rateLimitKey } from '../model/index.ts';
 
-/**
- * Failures that a peer is allowed before backoff starts. This covers scripts that run on a few hosts at once with an
- * outdated token.
- */
+/** Failures allowed before backoff starts. This covers scripts that use an outdated token on a few hosts at once. */
 const FREE_FAILURES = 10;
 /** The backoff for each failure beyond `FREE_FAILURES`. */
 const FAILURE_BACKOFF = { initialMs: 1_000, maxMs: 60_000 };

@@ -2,14 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { clusterWithRoot } from '../../test/support/ca/fixtures.ts';
 import { createRoot, rootDigest } from './authority.ts';
-import {
-  createJoinToken,
-  isRootOfToken,
-  parseJoinToken,
-  roleOfToken,
-  rotateJoinTokens,
-  sameToken,
-} from './join-token.ts';
+import { createJoinToken, isRootOfToken, parseJoinToken, roleOfToken, sameToken } from './join-token.ts';
 
 const NOW = Date.UTC(2026, 0, 2);
 
@@ -47,8 +40,10 @@ describe('join tokens', () => {
 
   test('grant the worker or manager role, and rotate independently', async () => {
     const random = new SeededRandom(1);
-    const before = rotateJoinTokens(await clusterWithRoot(NOW), ['worker', 'manager'], random);
-    const after = rotateJoinTokens(before, ['worker'], random);
+    const { Internal } = await clusterWithRoot(NOW);
+    const newToken = () => createJoinToken(Internal.RootCACert, random);
+    const before = { Internal: { ...Internal, WorkerJoinToken: newToken(), ManagerJoinToken: newToken() } };
+    const after = { Internal: { ...before.Internal, WorkerJoinToken: newToken() } };
     const { WorkerJoinToken, ManagerJoinToken } = before.Internal;
     expect([WorkerJoinToken, ManagerJoinToken].map((token) => roleOfToken(token, before))).toEqual([
       'worker',

@@ -43,29 +43,13 @@ export function isRootOfToken(token: string, rootCertificate: string): boolean {
   return timingSafeEqual(parseJoinToken(token).digest, rootDigest(rootCertificate));
 }
 
-/**
- * Returns the role that a token grants, or `undefined` if the token is invalid. Both tokens are always compared, to
- * avoid a timing leak.
- */
+/** Returns the role that a token grants, if any. Both tokens are always compared, to avoid a timing leak. */
 export function roleOfToken(token: string, { Internal }: Pick<Cluster, 'Internal'>): NodeRole | undefined {
   const isWorker = sameToken(token, Internal.WorkerJoinToken);
   const isManager = sameToken(token, Internal.ManagerJoinToken);
   if (token === '') return undefined;
   if (isManager) return 'manager';
   return isWorker ? 'worker' : undefined;
-}
-
-/**
- * Returns the cluster with new tokens for the given roles (`docker swarm join-token --rotate`). Existing nodes are not
- * affected.
- */
-export function rotateJoinTokens(cluster: Cluster, roles: readonly NodeRole[], random: Random): Cluster {
-  const newToken = () => createJoinToken(cluster.Internal.RootCACert, random);
-  const tokens = {
-    ...(roles.includes('worker') && { WorkerJoinToken: newToken() }),
-    ...(roles.includes('manager') && { ManagerJoinToken: newToken() }),
-  };
-  return { ...cluster, Internal: { ...cluster.Internal, ...tokens } };
 }
 
 /** Compares two tokens in constant time. */

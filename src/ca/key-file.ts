@@ -25,10 +25,7 @@ export interface StoredIdentity {
   readonly privateKey: string;
   /** The trusted roots, as PEM. */
   readonly rootCertificates?: readonly string[];
-  /**
-   * Set when autolock is enabled after the private key was stored unencrypted. The node then renews its certificate
-   * immediately.
-   */
+  /** Set if autolock was enabled after the private key was stored unencrypted. It triggers an immediate renewal. */
   readonly isExposed?: true;
 }
 

@@ -2,10 +2,7 @@ import { backoffDelay, type Instant, type Random } from '../base/index.ts';
 import type { NodeRole } from '../model/index.ts';
 import type { CertificateInfo } from './certificate-info.ts';
 
-/**
- * A certificate is renewed at a random fraction of its lifetime between these bounds, as in Swarm, so that nodes do not
- * all renew at once.
- */
+/** As in Swarm, renewal occurs at a random fraction of the lifetime between these bounds, to spread the load. */
 const MIN_RENEWAL_FRACTION = 0.5;
 const MAX_RENEWAL_FRACTION = 0.8;
 const RANDOM_RANGE = 2 ** 32;
@@ -35,10 +32,7 @@ export interface RenewalState {
   readonly now: Instant;
   /** The result of `renewalTime`. */
   readonly renewAt: Instant;
-  /**
-   * The start of the certificate's validity. It is in the future if the signer's clock was ahead, and the certificate
-   * is unusable until then.
-   */
+  /** The start of the certificate's validity. It is in the future if the signer's clock was ahead. */
   readonly validFrom: Instant;
   /** The role in the certificate, and the role that a manager last assigned. */
   readonly role: { readonly certified: NodeRole; readonly assigned: NodeRole };
@@ -57,10 +51,7 @@ export function renewalReason(state: RenewalState): 'role' | 'root' | 'exposed-k
   return now >= renewAt || now < validFrom ? 'time' : undefined;
 }
 
-/**
- * Returns the retry delay in milliseconds after `failures` consecutive failures, with jitter between 50% and 100% of
- * the backoff.
- */
+/** Returns the delay in milliseconds after consecutive failures, with jitter of 50% to 100% of the backoff. */
 export function renewalRetryDelayMs(failures: number, random: Random): number {
   const delay = backoffDelay(RENEWAL_BACKOFF, Math.max(0, failures - 1));
   return delay / 2 + random.below(delay / 2);

@@ -66,10 +66,7 @@ async function startRotation(
   };
 }
 
-/**
- * Cancels a rotation. Certificates from the abandoned root stay valid until they are renewed, because they chain to the
- * current root.
- */
+/** Cancels a rotation. Certificates from the abandoned root stay valid, because they chain to the current root. */
 function cancelRotation(cluster: Cluster, LastForcedRotation: number): Cluster {
   const { RootRotation: _canceled, ...Internal } = cluster.Internal;
   return {
@@ -80,10 +77,7 @@ function cancelRotation(cluster: Cluster, LastForcedRotation: number): Cluster {
   };
 }
 
-/**
- * OpenSSL finds an issuer by subject and key identifier. Two roots that differ in neither would break verification of
- * each other's certificates.
- */
+/** OpenSSL finds an issuer by subject and key identifier, so two roots must differ in at least one of them. */
 async function requireDistinct(next: KeyedCertificate, current: string): Promise<void> {
   const [newRoot, oldRoot] = [new X509Certificate(next.certificate), new X509Certificate(current)];
   if (newRoot.publicKey.equals(oldRoot.publicKey)) throw caError('root-key-identical');

@@ -87,17 +87,12 @@ export function verifyPeer(
   const isListed = Certificates.some(({ Fingerprint }) => Fingerprint === fingerprint);
   const isNewer = isStoreStale && presented.isSigned && isNewerThanListed(node, validFrom);
   if (!isListed && !isNewer) {
-    return rejection(
-      'unlisted-certificate',
-      nodeId,
-      `certificate ${fingerprint} was not issued to this node or has been replaced`,
-    );
+    const text = `certificate ${fingerprint} was not issued to this node or has been replaced`;
+    return rejection('unlisted-certificate', nodeId, text);
   }
   const validityError = checkValidityPeriod(presented, now);
   const isTolerated = isExpiryTolerated && (validityError?.reason === 'expired' || role === 'manager');
-  if (validityError !== undefined && !isTolerated) {
-    return rejection(validityError.reason, nodeId, validityError.text);
-  }
+  if (validityError !== undefined && !isTolerated) return rejection(validityError.reason, nodeId, validityError.text);
   if (requiredRole !== undefined && requiredRole !== role)
     return rejection('wrong-role', nodeId, `the node is a ${role}, not a ${requiredRole}`);
   return { isAccepted: true, nodeId, role, mustRenew: role !== presented.role || validityError !== undefined };
@@ -126,10 +121,7 @@ function rejection(reason: PeerRejectionReason, nodeId: NodeId | undefined, text
   return { isAccepted: false, reason, ...(nodeId !== undefined && { nodeId }), text };
 }
 
-/**
- * Checks a certificate's validity period. The message includes the local time too, because the usual cause is a wrong
- * clock.
- */
+/** Checks a certificate's validity period. The message includes the local time, because the clock may be wrong. */
 export function checkValidityPeriod(
   { validFrom, validUntil }: Pick<CertificateInfo, 'validFrom' | 'validUntil'>,
   now: Instant,
@@ -171,18 +163,12 @@ export function verifyManager(
   if (!isTrusted || info === undefined || info.role !== 'manager') {
     const validityError = info && checkValidityPeriod(info, now);
     if (validityError !== undefined) return { isAccepted: false, ...validityError };
-    return {
-      isAccepted: false,
-      reason: 'untrusted',
-      text: `the server has no manager certificate from a trusted root (${problem ?? 'wrong role'})`,
-    };
+    const text = `the server has no manager certificate from a trusted root (${problem ?? 'wrong role'})`;
+    return { isAccepted: false, reason: 'untrusted', text };
   }
   if (clusterId !== undefined && info.clusterId !== clusterId) {
-    return {
-      isAccepted: false,
-      reason: 'other-cluster',
-      text: `the server is a manager of another cluster (${info.clusterId})`,
-    };
+    const text = `the server is a manager of another cluster (${info.clusterId})`;
+    return { isAccepted: false, reason: 'other-cluster', text };
   }
   return { isAccepted: true, nodeId: info.nodeId };
 }

@@ -8,10 +8,7 @@ const SERIAL_BYTES = 20;
 export const CURVE = { name: 'ECDSA', namedCurve: 'P-256' } as const;
 export const SIGNATURE = { name: 'ECDSA', hash: 'SHA-256' } as const;
 
-/**
- * Loads the X.509 library on demand. Most daemon starts do not need it, and loading it would account for a fifth of the
- * startup time.
- */
+/** Loads the X.509 library on demand, because it would take a fifth of the startup time and is rarely needed. */
 export async function loadX509(): Promise<typeof import('@peculiar/x509')> {
   // The library's dependency injection container requires this polyfill.
   await import('reflect-metadata');
@@ -59,10 +56,7 @@ export function newSerialNumber(): string {
 
 const PEM_LINE = /.{1,64}/g;
 
-/**
- * Encodes DER as PEM with 64-character lines. Roots are always stored in this form, because their digest is computed
- * over the text.
- */
+/** Encodes DER as PEM with 64-character lines. Roots must use this form, because their digest covers the text. */
 export function toPem(label: 'CERTIFICATE' | 'PRIVATE KEY' | 'CERTIFICATE REQUEST', der: Uint8Array): string {
   const body = Buffer.from(der).toString('base64').match(PEM_LINE) ?? [];
   return `-----BEGIN ${label}-----\n${body.join('\n')}\n-----END ${label}-----\n`;

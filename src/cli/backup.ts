@@ -1,4 +1,5 @@
-import { access, readFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { downloadTo } from '../client/index.ts';
@@ -13,10 +14,7 @@ interface PassphraseOption {
 
 const passphraseFile = '--passphrase-file <file>';
 
-/**
- * Registers `ruche backup` and `ruche restore`. Passphrases are read from a file or stdin, because other users can see
- * process arguments.
- */
+/** Passphrases are read from a file or stdin, because other users can see process arguments. */
 export function registerBackup(program: Command): void {
   const backup = program.command('backup').description('Create and verify backups of the swarm state');
   backup
@@ -29,7 +27,7 @@ export function registerBackup(program: Command): void {
       "File with the passphrase to encrypt the backup, or - for stdin (default: use the swarm's unlock key)",
     )
     .action(async (file: string, options: PassphraseOption & SocketOptions) => {
-      if (await exists(file)) throw new Error(`${file} already exists; choose another file name or remove it`);
+      if (existsSync(file)) throw new Error(`${file} already exists; choose another file name or remove it`);
       const socket = await resolveSocket(options, process.env.DOCKER_HOST);
       const Passphrase = options.passphraseFile && (await readPassphrase(options));
       await downloadTo(file, socket, '/ruche/backup', { Passphrase });
@@ -40,9 +38,8 @@ export function registerBackup(program: Command): void {
     .description('Check the integrity of a backup and summarize its contents')
     .option(passphraseFile, "File with the backup's passphrase or unlock key, or - for stdin (required)")
     .action(async (file: string, options: PassphraseOption) => {
-      process.stdout.write(
-        `${file} is valid: ${formatSummary(await readBackup(file, await readPassphrase(options)))}\n`,
-      );
+      const summary = await readBackup(file, await readPassphrase(options));
+      process.stdout.write(`${file} is valid: ${formatSummary(summary)}\n`);
     });
   program
     .command('restore <file>')
@@ -66,10 +63,8 @@ export function registerBackup(program: Command): void {
     .option(passphraseFile, "File with the backup's passphrase or unlock key, or - for stdin (required)")
     .action(async (file: string, options: PassphraseOption & RestoreFlags) => {
       const { config, state, advertiseAddr = '', listenAddr, force: isForced } = options;
-      const configuration = await readConfiguration(
-        config,
-        state === undefined ? {} : { stateDirectory: { flag: '--state', value: state } },
-      );
+      const flags = state === undefined ? {} : { stateDirectory: { flag: '--state', value: state } };
+      const configuration = await readConfiguration(config, flags);
       const addresses = { ListenAddr: listenAddr, AdvertiseAddr: advertiseAddr };
       const passphrase = await readPassphrase(options);
       const content = await restoreOnHost({ file, passphrase, configuration, version, addresses, isForced });
@@ -96,11 +91,4 @@ async function readPassphrase({ passphraseFile: file }: PassphraseOption): Promi
 
 function formatSummary({ clusterId, createdAt, nodes, services }: BackupSummary): string {
   return `swarm ${clusterId}, backed up at ${createdAt}, ${nodes} nodes, ${services} services`;
-}
-
-function exists(file: string): Promise<boolean> {
-  return access(file).then(
-    () => true,
-    () => false,
-  );
 }

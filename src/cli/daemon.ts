@@ -45,10 +45,7 @@ const flags = {
   logLevel: { flag: '--log-level', argument: '<level>', help: 'Log level: error, warn, info or debug' },
 } as const;
 
-/**
- * Registers `ruche daemon` and `ruche start`. `start` is for interactive use: it prints how to connect and logs only
- * warnings and errors.
- */
+/** Registers `ruche daemon` and its interactive variant, `ruche start`. */
 export function registerDaemon(program: Command): void {
   withFlags(program.command('daemon').description('Run the daemon in the foreground')).action((_, command: Command) =>
     start(command, {}),

@@ -4,10 +4,7 @@ import { readConfiguration } from '../daemon/index.ts';
 import { checkHost, checkNetworks, engineRestartFinding, formatFindings } from '../diagnostics/index.ts';
 import { resolveSocket, type SocketOptions } from './socket.ts';
 
-/**
- * Registers `ruche doctor`, which checks the host's prerequisites and suggests fixes. It exits with status 1 if any is
- * missing.
- */
+/** Registers `ruche doctor`, which exits with status 1 if the host lacks a prerequisite. */
 export function registerDoctor(program: Command): void {
   program
     .command('doctor')
@@ -21,10 +18,7 @@ export function registerDoctor(program: Command): void {
     });
 }
 
-/**
- * Registers `ruche network doctor`, which diagnoses this node's networking and suggests fixes. It exits with status 1
- * if it finds a problem.
- */
+/** Registers `ruche network doctor`, which exits with status 1 if it finds a problem. */
 export function registerNetwork(program: Command): void {
   program
     .command('network')

@@ -13,10 +13,7 @@ interface NodePlacement {
   readonly Avoided: boolean;
 }
 
-/**
- * Registers `ruche explain`, which shows the nodes that could run another task of a service, or of a task's spec, and
- * why the others cannot.
- */
+/** Registers `ruche explain`, which shows which nodes could run another task and why the others cannot. */
 export function registerExplain(program: Command): void {
   program
     .command('explain <service-or-task>')
@@ -48,16 +45,15 @@ export async function fetchPlacement(socket: string, name: string): Promise<ApiR
 /** Formats one line per node, followed by one line per reason. Nodes that fit come first. */
 export function formatPlacement(nodes: readonly NodePlacement[]): string {
   const width = nodes.reduce((widest, { Hostname }) => Math.max(widest, Hostname.length), 4);
+  const indent = ' '.repeat(width + 8);
   const sorted = nodes.toSorted((a, b) => Number(b.Fits) - Number(a.Fits));
   return sorted
     .flatMap(({ Hostname, Fits, Reasons, Tasks, TasksOfService, Failures, Avoided }) => [
       `${Hostname.padEnd(width)}  ${Fits ? 'fits' : 'no  '}  ${Tasks} tasks, ${TasksOfService} of the service`,
       ...(Avoided
-        ? [
-            `${' '.repeat(width)}        deprioritized: ${Failures} tasks with this spec failed here in the last 5 minutes`,
-          ]
+        ? [`${indent}deprioritized: ${Failures} tasks with this spec failed here in the last 5 minutes`]
         : []),
-      ...Reasons.map(({ Filter, Text }) => `${' '.repeat(width)}        ${Filter}: ${Text}`),
+      ...Reasons.map(({ Filter, Text }) => `${indent}${Filter}: ${Text}`),
     ])
     .join('\n');
 }

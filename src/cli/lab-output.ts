@@ -2,10 +2,7 @@ import { type HostState, hostPaths, type Lab, labHostAddress } from '../lab/inde
 
 const GIB = 1024 ** 3;
 
-/**
- * Prints the progress of starting a lab. On a terminal it updates a single line; otherwise it prints one line per
- * completed step.
- */
+/** Prints a lab's startup progress: one updating line on a terminal, and otherwise one line per step. */
 export class Progress {
   readonly #output: Pick<NodeJS.WriteStream, 'write' | 'isTTY'>;
   readonly #startedAt: number;
@@ -32,10 +29,7 @@ export class Progress {
 /** The default lab name. */
 export const DEFAULT_LAB = 'lab';
 
-/**
- * Formats the usage instructions for a lab that is ready. `alias` is a shell alias to suggest when `ruche` is not on
- * the PATH.
- */
+/** Formats the usage instructions for a lab. `alias` is suggested when `ruche` is not on the PATH. */
 export function formatLabInstructions(lab: Lab, alias?: string): string {
   const [first] = lab.hosts;
   if (first === undefined) return '';

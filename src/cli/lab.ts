@@ -125,8 +125,7 @@ export function registerLab(program: Command): void {
   lab
     .command('down')
     .description('Stop a lab and delete all of its data')
-    // Unlike other commands, this does not default to the only existing lab. That lab may belong to another user, and
-    // removal is irreversible.
+    // Do not default to the only existing lab, because it may belong to another user and removal is irreversible.
     .option('--lab <name>', 'Name of the lab', DEFAULT_LAB)
     .option('--all', 'Remove all labs on this machine')
     .action(down);
@@ -205,10 +204,7 @@ function dockerEnvironment(lab: Lab, host: Host): NodeJS.ProcessEnv {
   return { ...environment, DOCKER_HOST: `unix://${hostPaths(lab, host).socket}` };
 }
 
-/**
- * Reports whether the lab is already fully running, in which case another terminal may own it and be responsible for
- * removing it.
- */
+/** Reports whether the lab is already fully running, in which case another terminal may own it. */
 async function isUp(name: string): Promise<boolean> {
   const lab = (await listLabs()).find((candidate) => candidate.name === name);
   return lab !== undefined && (await getHostStates(lab)).every((host) => host.isUp);
@@ -275,10 +271,7 @@ async function selectLab({ lab }: LabFlag): Promise<Lab> {
 /** Returns launch options that run lab daemons from this executable, with this host's registry settings. */
 async function daemonLaunchOptions(): Promise<DaemonLaunchOptions> {
   const { group, insecureRegistries, registryMirrors, logLevel } = await readConfiguration(undefined);
-  return {
-    program: selfCommand,
-    common: { group, insecureRegistries, registryMirrors, logLevel },
-  };
+  return { program: selfCommand, common: { group, insecureRegistries, registryMirrors, logLevel } };
 }
 
 function parseCount(flag: string, text: string): number {

@@ -5,27 +5,20 @@ import { nearestName, parseAddress, parseGenericResources, parsePrefix } from '.
 import { isAddress, isAddressOrPort, type NodeConfig, splitAddress } from '../node/index.ts';
 import { daemonError } from './errors.ts';
 
-/** The default path of the configuration file. */
-export const CONFIGURATION_FILE = '/etc/ruche/ruche.json';
+const DEFAULT_FILE = '/etc/ruche/ruche.json';
 
 /** The daemon's settings. Each key of the configuration file has an entry in `fields`. */
 export interface Configuration extends NodeConfig {
   /** The group that may use the API socket. Its members effectively have root access to every node. */
   readonly group: string;
-  /**
-   * TCP addresses (`host:port`) on which to serve the API in addition to the socket. They require `tlsVerify`, or
-   * `insecureLoopback` for a loopback address.
-   */
+  /** Additional TCP addresses (`host:port`) for the API. They require `tlsVerify` or `insecureLoopback`. */
   readonly listen: readonly string[];
   readonly tlsVerify: boolean;
   readonly tlsCa: string;
   readonly tlsCert: string;
   readonly tlsKey: string;
   readonly insecureLoopback: boolean;
-  /**
-   * The address that serves `/metrics`, `/health` and `/ready`: `host:port`, or a port on the loopback interface. An
-   * empty string disables the server.
-   */
+  /** The `host:port` or loopback port for `/metrics`, `/health` and `/ready`. If empty, they are disabled. */
   readonly metricsAddress: string;
 }
 
@@ -134,17 +127,17 @@ export type FlagValues = { readonly [K in keyof Configuration]?: FlagValue };
  * named one must exist. All problems in the file and the flags are reported together.
  */
 export async function readConfiguration(file: string | undefined, flags: FlagValues = {}): Promise<Configuration> {
-  return parseConfiguration(await readText(file), file ?? CONFIGURATION_FILE, flags);
+  return parseConfiguration(await readText(file), file ?? DEFAULT_FILE, flags);
 }
 
 async function readText(file: string | undefined): Promise<string> {
   try {
-    return await readFile(file ?? CONFIGURATION_FILE, 'utf8');
+    return await readFile(file ?? DEFAULT_FILE, 'utf8');
   } catch (error) {
     const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
     if (isMissing && file === undefined) return '{}';
     throw daemonError('configuration-unreadable', {
-      file: file ?? CONFIGURATION_FILE,
+      file: file ?? DEFAULT_FILE,
       reason: messageOf(error),
       cause: error,
     });
@@ -204,38 +197,24 @@ function validateFlag(key: keyof Configuration, { flag, value }: FlagValue): Ruc
   return accepts(value) ? [] : [daemonError('flag-value-invalid', { flag, expected, value: formatValue(value) })];
 }
 
-/**
- * Checks that all three TLS paths are set if `tlsVerify` is enabled. The files themselves are checked when they are
- * read.
- */
+/** Checks that all three TLS paths are set if `tlsVerify` is enabled. The files are checked when they are read. */
 function validateTlsPaths(file: string, values: ReadonlyMap<string, unknown>): RucheError[] {
   if (values.get('tlsVerify') !== true) return [];
+  const expected = 'the path of a PEM file when "tlsVerify" is enabled';
   return ['tlsCa', 'tlsCert', 'tlsKey']
     .filter((key) => (values.get(key) ?? '') === '')
-    .map((key) =>
-      daemonError('configuration-value-invalid', {
-        file,
-        key,
-        expected: 'the path of a PEM file when "tlsVerify" is enabled',
-      }),
-    );
+    .map((key) => daemonError('configuration-value-invalid', { file, key, expected }));
 }
 
-/**
- * Checks for TCP listeners without TLS. The check is skipped if a related value is invalid, because that is already
- * reported.
- */
+/** Checks for TCP listeners without TLS, unless a related value has already been reported as invalid. */
 function validateListeners(values: ReadonlyMap<string, unknown>): RucheError[] {
   const validValue = (key: 'listen' | 'tlsVerify' | 'insecureLoopback'): unknown => {
     const value = values.has(key) ? values.get(key) : fields[key].default;
     return fields[key].accepts(value) ? value : undefined;
   };
-  const [listen, tlsVerify, insecureLoopback] = [
-    validValue('listen'),
-    validValue('tlsVerify'),
-    validValue('insecureLoopback'),
-  ];
-  if (!Array.isArray(listen) || tlsVerify !== false || typeof insecureLoopback !== 'boolean') return [];
+  const listen = validValue('listen');
+  const insecureLoopback = validValue('insecureLoopback');
+  if (!Array.isArray(listen) || validValue('tlsVerify') !== false || typeof insecureLoopback !== 'boolean') return [];
   return validatePlaintextAddresses(listen, insecureLoopback);
 }
 

@@ -3,7 +3,7 @@
  * signals. It makes no decisions about services, tasks or nodes.
  */
 
-export { CONFIGURATION_FILE, type Configuration, type FlagValues, readConfiguration } from './configuration.ts';
+export { type Configuration, type FlagValues, readConfiguration } from './configuration.ts';
 export { daemonError } from './errors.ts';
 export { restoreOnHost } from './restore.ts';
 export { type ReadyReport, type RunOptions, runDaemon } from './run.ts';

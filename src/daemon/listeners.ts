@@ -52,10 +52,7 @@ async function socketListener({ socket, group, runDirectory }: Configuration, lo
   return { kind: 'unix', path: socket };
 }
 
-/**
- * Checks that the socket's directory exists, unless it is the run directory or one of its parents, which the daemon
- * creates.
- */
+/** Checks that the socket's directory exists, unless the daemon creates it along with the run directory. */
 function requireSocketDirectory(socket: string, runDirectory: string): void {
   const directory = dirname(resolvePath(socket));
   if (existsSync(directory) || `${resolvePath(runDirectory)}/`.startsWith(`${directory}/`)) return;

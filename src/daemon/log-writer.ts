@@ -6,10 +6,7 @@ import { Backoff, type Cancel, type Clock } from '../base/index.ts';
  */
 export const MAX_QUEUED_BYTES = 1024 * 1024;
 
-/**
- * The number of newest lines to keep when the queue is full. The last lines of an exiting process are the most useful
- * ones.
- */
+/** How many of the newest lines to keep when the queue is full. A process's last lines are the most useful. */
 export const TAIL_LINES = 64;
 
 /** The backoff while the pipe is full. The writer polls, because no event reports that the pipe has drained. */
@@ -17,10 +14,7 @@ const WRITE_BACKOFF = { initialMs: 10, maxMs: 500 };
 
 /** The destination of log lines. */
 export interface LineSink {
-  /**
-   * Writes without blocking and returns the number of bytes written, which is 0 if the sink is full. Throws if the sink
-   * is broken.
-   */
+  /** Writes without blocking and returns the byte count, which is 0 if the sink is full. Throws if it is broken. */
   write(bytes: Uint8Array): number;
   /** Blocks the thread for `ms` milliseconds. Used only while the process exits. */
   pause(ms: number): void;

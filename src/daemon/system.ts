@@ -29,10 +29,7 @@ export function systemClock(): Clock {
 /** The host's wall clock, which can jump when the time is set. It is used only for certificates. */
 export const wallClock: Pick<Clock, 'now'> = { now: () => Date.now() };
 
-/**
- * The size of the pool that serves small requests for random bytes. Filling it costs about as much as one request for
- * 17 bytes.
- */
+/** The size of the pool for small random values. Filling it costs about as much as one request for 17 bytes. */
 const POOL_BYTES = 2048;
 const pool = Buffer.alloc(POOL_BYTES);
 let used = POOL_BYTES;
@@ -55,10 +52,7 @@ function bytesFromPool(length: number): Uint8Array {
   return result;
 }
 
-/**
- * The time budget for message deliveries in one event loop iteration, in milliseconds. After that, I/O and timers run
- * first.
- */
+/** The time budget for message deliveries in one event loop iteration. After that, I/O and timers run first. */
 const DELIVERY_BUDGET_MS = 5;
 let budgetStartedAt: number | undefined;
 

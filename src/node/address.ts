@@ -57,10 +57,7 @@ export function withPort(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/**
- * Lists the addresses of this host's interfaces. Loopback addresses are flagged, and IPv6 link-local addresses are
- * omitted.
- */
+/** Lists the addresses of this host's interfaces, except for IPv6 link-local addresses. */
 export function hostInterfaces(): ReadonlyArray<{
   readonly name: string;
   readonly address: string;

@@ -24,10 +24,7 @@ export interface NodeConfig {
   readonly insecureRegistries: readonly string[];
   readonly registryMirrors: readonly string[];
   readonly preferLocalImages: boolean;
-  /**
-   * An image directory shared by the daemons on this host. If empty, this daemon uses its own under the state
-   * directory.
-   */
+  /** An image directory shared by the daemons on this host. If empty, images are in the state directory. */
   readonly sharedImages: string;
   /**
    * A file whose content changes when this host restarts, for hosts that share a kernel with others. If empty, only the
@@ -35,10 +32,7 @@ export interface NodeConfig {
    */
   readonly bootIdFile: string;
   readonly labels: readonly string[];
-  /**
-   * The host addresses or subnets at which services publish ports, in addition to loopback. If empty, all addresses are
-   * used.
-   */
+  /** The addresses or subnets at which ports are published, besides loopback. If empty, all addresses are used. */
   readonly publishAddresses: readonly string[];
   readonly logLevel: 'error' | 'warn' | 'info' | 'debug';
 }

@@ -36,10 +36,7 @@ async function tryLockDirectory(handle: FileHandle, directory: string): Promise<
   }
 }
 
-/**
- * Finds the process that has locked the directory by scanning all open files in /proc. Processes in other PID
- * namespaces are not visible.
- */
+/** Finds the lock's owner by scanning the open files in /proc. Processes in other PID namespaces are not visible. */
 async function findLockOwner(handle: FileHandle): Promise<number | undefined> {
   const { ino } = await handle.stat({ bigint: true });
   const locked = new RegExp(`^lock:.* FLOCK .*:${ino} `, 'm');
@@ -54,10 +51,7 @@ async function findLockOwner(handle: FileHandle): Promise<number | undefined> {
   return undefined;
 }
 
-/**
- * Creates one of the daemon's directories if it does not exist. The error suggests `flag` as the way to choose another
- * path.
- */
+/** Creates one of the daemon's directories if necessary. The error suggests `flag` for choosing another path. */
 export async function ensureDirectory(path: string, { flag, mode }: { flag: string; mode: number }): Promise<void> {
   try {
     await mkdir(path, { recursive: true, mode });

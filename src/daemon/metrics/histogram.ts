@@ -41,10 +41,7 @@ function add(cells: Float64Array, index: number, amount: number): void {
   cells[index] = (cells[index] ?? 0) + amount;
 }
 
-/**
- * Returns a stopwatch that records into the histogram. Each call starts a measurement and returns a function that stops
- * it.
- */
+/** Returns a stopwatch that records into the histogram. */
 export function stopwatch(histogram: Histogram): () => () => void {
   return () => {
     const startedAt = performance.now();

@@ -24,10 +24,7 @@ interface HttpResult {
   readonly text: string;
 }
 
-/**
- * Creates an HTTP server for `/metrics`, `/health` and `/ready` without binding it. The endpoints are read-only and
- * expose no secrets.
- */
+/** Creates an unbound HTTP server for `/metrics`, `/health` and `/ready`, which are read-only and have no secrets. */
 export function createMonitoringServer(handlers: MonitoringHandlers, onError: (error: unknown) => void): Server {
   const options = { keepAliveTimeout: KEEP_ALIVE_MS, requestTimeout: REQUEST_TIMEOUT_MS };
   const server = createServer(options, (request, response) => {

@@ -7,10 +7,7 @@ import type { Sample } from './text-format.ts';
 /** Clients ping before every command. Pings are not measured, because they would hide the latency of other requests. */
 const PING = '/_ping';
 
-/**
- * The measurements that the daemon takes of itself. They are always recorded, even without a metrics server, because an
- * observation takes less than a microsecond.
- */
+/** The daemon's own measurements. They are always recorded, because an observation takes under a microsecond. */
 export class Metrics {
   readonly syncs = new SyncMonitor();
   readonly commits = new Histogram();
@@ -34,9 +31,7 @@ export class Metrics {
     };
   };
 
-  /**
-   * Records how long the tasks in a commit took to be scheduled and to start, in store time. Called only on the leader.
-   */
+  /** Records how long a commit's tasks took to be scheduled and to start, in store time. Only the leader calls it. */
   recordTaskLatencies({ changes }: Commit): void {
     for (const change of changes) {
       if (change.table !== 'task' || change.after === undefined) continue;

@@ -15,10 +15,7 @@ import { nodeMetrics } from './node-metrics.ts';
 import { healthProblem, type Problem, readinessProblem } from './readiness.ts';
 import { formatMetrics } from './text-format.ts';
 
-/**
- * A scrape omits the engine metrics if the engine takes longer than this many milliseconds. The default scrape timeout
- * of Prometheus is 10 s.
- */
+/** A scrape omits the engine metrics after this long. The default scrape timeout of Prometheus is 10 s. */
 const ENGINE_TIMEOUT_MS = 3_000;
 
 /** The daemon components that the metrics server reads from. */
@@ -127,10 +124,7 @@ export class MetricsServer {
   }
 }
 
-/**
- * The sampling interval for the event loop delay, in milliseconds. Any stall twice this long is detected, and sampling
- * uses about 0.1% of a CPU.
- */
+/** The event loop's sampling interval. It detects any stall twice this long and uses about 0.1% of a CPU. */
 const SAMPLE_INTERVAL_MS = 20;
 
 /** Samples the event loop delay until canceled. */

@@ -8,9 +8,7 @@ import { HISTOGRAM_CELLS, Histogram } from './histogram.ts';
  * histogram cells follow.
  */
 export class SyncMonitor {
-  /**
-   * The thread that writes the Raft log creates its own monitor on this buffer, so both threads see the same values.
-   */
+  /** The Raft thread creates its own monitor on this buffer, so both threads see the same values. */
   readonly memory: SharedArrayBuffer;
   readonly latency: Histogram;
   readonly #since: Float64Array;

@@ -1,5 +1,4 @@
 import { createReadStream } from 'node:fs';
-import { access } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { apiError, type BackupPort } from '../../api/index.ts';
 import type { Clock, Random } from '../../base/index.ts';
@@ -24,14 +23,11 @@ import type { NodeConfig } from '../context.ts';
 import { interfaceOf } from '../lifecycle/address-change.ts';
 import { type Member, writeMember } from '../lifecycle/member-file.ts';
 import { rucheVersion } from '../lifecycle/node-description.ts';
-import { SwarmDirectory } from '../lifecycle/swarm-directory.ts';
+import { exists, SwarmDirectory } from '../lifecycle/swarm-directory.ts';
 import type { SwarmNode } from '../lifecycle/swarm-node.ts';
 import { lockState } from '../state-lock.ts';
 
-/**
- * Exports the full swarm state, encrypted with the given passphrase or, if there is none, with the cluster's unlock
- * key.
- */
+/** Exports the full swarm state, encrypted with the given passphrase or else with the cluster's unlock key. */
 export function backupPort(swarm: Pick<SwarmNode, 'manager'>, wall: Pick<Clock, 'now'>, random: Random): BackupPort {
   return async (requestedPassphrase, signal) => {
     const manager = swarm.manager();
@@ -88,11 +84,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<BackupSumm
   const unlock = await lockState(configuration.stateDirectory);
   try {
     const directory = new SwarmDirectory(configuration.stateDirectory);
-    const exists = await access(directory.path).then(
-      () => true,
-      () => false,
-    );
-    if (exists) throw apiError('already-in-swarm');
+    if (await exists(directory.path)) throw apiError('already-in-swarm');
     try {
       await directory.create();
       await writeState(directory, content.store, options);

@@ -21,10 +21,7 @@ export interface CertificateRenewerOptions {
   readonly log: Log;
 }
 
-/**
- * Renews the node's certificate when it nears expiry, when the role or root CA changes, or when its key was exposed.
- * Retries until it succeeds.
- */
+/** Renews the certificate near expiry, after a role or root CA change, or if its key was exposed, with retries. */
 export class CertificateRenewer {
   readonly #options: CertificateRenewerOptions;
   #desired: { readonly role: NodeRole; readonly desiredIssuer?: string | undefined } | undefined;
@@ -75,11 +72,9 @@ export class CertificateRenewer {
   #dueAt(): number {
     const { identity, wall, random } = this.#options;
     const { certificateInfo } = identity;
-    if (this.#renewAt?.fingerprint !== certificateInfo.fingerprint)
-      this.#renewAt = {
-        fingerprint: certificateInfo.fingerprint,
-        at: renewalTime(certificateInfo, wall.now(), random),
-      };
+    const { fingerprint } = certificateInfo;
+    if (this.#renewAt?.fingerprint !== fingerprint)
+      this.#renewAt = { fingerprint, at: renewalTime(certificateInfo, wall.now(), random) };
     return this.#renewAt.at;
   }
 

@@ -21,7 +21,7 @@ export class NodeIdentity implements Credentials {
   #listener: (isRenewed: boolean) => void = () => undefined;
   #stored: StoredIdentity;
   #certificateInfo: CertificateInfo;
-  /** Undefined for a manager from an earlier version that stored its roots only in the Raft log. */
+  /** Undefined if the key file has no root certificates. */
   #tlsInfo: Cluster['TLSInfo'] | undefined;
   readonly #mutex = new Semaphore(1);
 
@@ -90,10 +90,7 @@ export class NodeIdentity implements Credentials {
     this.#keyStore.useLog(log);
   }
 
-  /**
-   * Applies the cluster's autolock setting to the key file. Locking marks a private key that was stored in plaintext as
-   * exposed.
-   */
+  /** Applies the autolock setting to the key file. Locking marks a key that was stored in plaintext as exposed. */
   lock(lock: Lock): Promise<void> {
     return this.#mutex.run(async () => {
       const before = this.#stored;

@@ -56,10 +56,7 @@ export interface AuthorizationState {
   readonly isCurrent: boolean;
   /** Whether managers may still have certificates that expired while there was no leader to renew them. */
   readonly isInExpiryGrace: boolean;
-  /**
-   * Reports whether a node is a Raft member according to the local Raft log, including entries that are not applied
-   * yet.
-   */
+  /** Reports whether a node is a Raft member according to the local log, including unapplied entries. */
   readonly isRaftMember?: (nodeId: NodeId) => boolean;
 }
 

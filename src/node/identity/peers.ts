@@ -38,10 +38,7 @@ export function commonPeerOptions({ clock, random, log }: PeerContext) {
   } satisfies Partial<PeersOptions>;
 }
 
-/**
- * Builds TLS credentials from a node's identity. `protocol` selects a service other than the default one through ALPN;
- * see `ListenOptions.others`.
- */
+/** Builds a node's TLS credentials. `protocol` selects another service through ALPN; see `ListenOptions.others`. */
 export function tlsCredentialsOf(node: Credentials, protocol?: string): TlsCredentials {
   return {
     options: () => ({
@@ -79,15 +76,8 @@ export function openPeers(
         log.warn({ nodeId: event.nodeId, error: messageOf(error) }, 'failed to notify a node of its duplicate'),
       );
   };
-  const peers = new Peers({
-    ...common,
-    onRejected,
-    nodeId,
-    network,
-    authorize,
-    addressOf,
-    ...(catchUp && { catchUp }),
-  });
+  const options = { ...common, onRejected, nodeId, network, authorize, addressOf };
+  const peers = new Peers({ ...options, ...(catchUp && { catchUp }) });
   peers.handleCall(
     nodeDuplicate,
     ({ reason }) => void log.error({ reason }, "another host is using this node's identity"),

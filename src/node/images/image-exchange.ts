@@ -64,9 +64,7 @@ function abortOnClose(stream: Stream<Uint8Array, undefined>): AbortSignal {
   return controller.signal;
 }
 
-/**
- * Checks again after a read barrier, because the task may have been assigned by a manager that is ahead of this one.
- */
+/** Checks again after a read barrier, because a manager that is ahead of this one may have assigned the task. */
 async function isNeeded(localManager: TaskSource, nodeId: NodeId, image: string): Promise<boolean> {
   if (isAssigned(localManager.view(), nodeId, image)) return true;
   await localManager.readBarrier();
@@ -126,10 +124,8 @@ async function fetchFrom(
   } catch (error) {
     signal.throwIfAborted();
     const isNotFound = error instanceof RucheError && error.kind === 'notFound';
-    log[isNotFound ? 'debug' : 'warn'](
-      { image, manager, reason: messageOf(error) },
-      'failed to fetch image from a manager',
-    );
+    const level = isNotFound ? 'debug' : 'warn';
+    log[level]({ image, manager, reason: messageOf(error) }, 'failed to fetch image from a manager');
     if (error instanceof RucheError && error.code === 'image-transfer-failed')
       return { isAvailable: false, failure: error };
     // If the manager sent nothing, it may not have the image at all, so this is not a transfer failure.

@@ -10,10 +10,7 @@ import { nodeError } from '../errors.ts';
 const QUERY_BATCH_SIZE = 64;
 /** How long a failed search is cached. Without the cache, every task that needs the image would query all workers. */
 export const MISS_CACHE_MS = 15_000;
-/**
- * A transfer is aborted after this long without data. It is long because Docker writes the entire archive to disk
- * before it sends anything.
- */
+/** A transfer is aborted after this long without data. Docker writes the whole archive to disk before it sends any. */
 export const IDLE_TIMEOUT_MS = 300_000;
 /** The limit on the total duration of a transfer. */
 const TRANSFER_TIMEOUT_MS = 1_800_000;
@@ -46,7 +43,7 @@ export interface ImageSearchOptions {
 export class ImageSearch {
   readonly #options: ImageSearchOptions;
   readonly #inFlight = new Map<string, Promise<PeerFetchResult>>();
-  readonly #misses = new Map<string, { readonly offset: Instant; readonly outcome: PeerFetchResult }>();
+  readonly #misses = new Map<string, { readonly missedAt: Instant; readonly outcome: PeerFetchResult }>();
   readonly #backoffs = new Map<NodeId, { readonly until: Instant; readonly error: unknown }>();
   /** Counts consecutive failures per worker. */
   readonly #failures = new Map<NodeId, number>();
@@ -60,7 +57,7 @@ export class ImageSearch {
   /** Fetches the image with this ID (`sha256:…`). Concurrent callers share one search. Never rejects. */
   fetch(id: string): Promise<PeerFetchResult> {
     const now = this.#options.clock.now();
-    for (const [image, { offset }] of this.#misses) if (now - offset >= MISS_CACHE_MS) this.#misses.delete(image);
+    for (const [image, { missedAt }] of this.#misses) if (now - missedAt >= MISS_CACHE_MS) this.#misses.delete(image);
     for (const [worker, { until }] of this.#backoffs) if (now >= until) this.#backoffs.delete(worker);
     const miss = this.#misses.get(id);
     if (miss !== undefined) return Promise.resolve(miss.outcome);
@@ -91,7 +88,7 @@ export class ImageSearch {
         if (outcome.isAvailable) return outcome;
       }
     }
-    this.#misses.set(image, { offset: clock.now(), outcome });
+    this.#misses.set(image, { missedAt: clock.now(), outcome });
     return outcome;
   }
 
@@ -106,10 +103,8 @@ export class ImageSearch {
     const { signal } = controller;
     const cancel = clock.after(TRANSFER_TIMEOUT_MS, () => controller.abort(timeoutError(TRANSFER_TIMEOUT_MS)));
     try {
-      await archives.loadImages(
-        await extractVerifiedImage(image, () => this.#readArchive(worker, image, signal)),
-        signal,
-      );
+      const archive = await extractVerifiedImage(image, () => this.#readArchive(worker, image, signal));
+      await archives.loadImages(archive, signal);
       // The engine may compute image IDs differently, so check that it finds the image by this ID.
       if ((await engine.findImage(image, signal)) === undefined) throw engineError('image-unknown', { name: image });
       this.#failures.delete(worker);

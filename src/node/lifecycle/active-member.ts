@@ -323,10 +323,7 @@ export class ActiveMember {
     await this.#disconnect();
   }
 
-  /**
-   * Stops the member and all of its tasks. The control plane stops first, so that no tasks are assigned during the
-   * teardown.
-   */
+  /** Stops the member and its tasks. The control plane stops first, so that it assigns no more tasks. */
   async leave(): Promise<void> {
     this.#isStopping = true;
     this.#roles.freeze();

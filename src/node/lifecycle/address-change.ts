@@ -33,10 +33,7 @@ export function interfaceOf(host: string, interfaces: Interfaces): string | unde
   return soleAddress(name, isIP(host), interfaces) === host ? name : undefined;
 }
 
-/**
- * Returns the member with its interface's current address if the host no longer has the advertised one. Otherwise it
- * returns the same object.
- */
+/** Returns the member with its interface's current address if the advertised one is gone, or else the same object. */
 export function withCurrentAddress(member: Member, interfaces: Interfaces): Member {
   const { advertiseHost: former, advertiseInterface, listenHost, dataPathHost } = member;
   if (interfaces.some(({ address }) => address === former)) return member;

@@ -41,10 +41,7 @@ export class AgentTransport implements Transport {
     }
   }
 
-  /**
-   * Closes the session with the local manager, so that the agent registers again. Remote sessions end when their
-   * connections are closed.
-   */
+  /** Closes the local session, so that the agent registers again. Remote sessions end with their connections. */
   reopen(reason: string): void {
     this.#isLocalNext = true;
     this.#localConnection?.close(reason);

@@ -16,14 +16,8 @@ export interface AttachmentClientOptions {
 }
 
 /** Attaches this node's standalone containers to swarm networks, through any available manager. */
-export function createAttachmentClient({
-  nodeId,
-  peers,
-  clock,
-  random,
-  manager,
-  others,
-}: AttachmentClientOptions): AttachmentPort {
+export function createAttachmentClient(options: AttachmentClientOptions): AttachmentPort {
+  const { nodeId, peers, clock, random, manager, others } = options;
   const localAttachments = () => {
     const found = manager();
     return found && new Attachments({ manager: found, clock, random });

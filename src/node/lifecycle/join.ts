@@ -25,10 +25,7 @@ export type Joined = Extract<ManagerMessage, { kind: 'joined' }>;
 
 export interface JoinOptions {
   readonly clock: Clock;
-  /**
-   * A transport from `joinTransport`, which verifies that the peer's certificate chains to the root that the peer
-   * presents.
-   */
+  /** A transport from `joinTransport`, which verifies the peer's certificate against the root that it presents. */
   readonly transport: Transport;
   /** The manager's host and port, for error messages. */
   readonly address: string;
@@ -123,10 +120,7 @@ export function isTokenOf(token: string, roots: readonly string[]): boolean {
   }
 }
 
-/**
- * Identifies the manager of this node's swarm at an address by its certificate. Rejects with `join-unreachable` if
- * there is none.
- */
+/** Identifies this swarm's manager at an address by its certificate, or rejects with `join-unreachable`. */
 export async function identifyManager(
   target: string,
   identity: NodeIdentity,

@@ -20,9 +20,7 @@ export class KnownManagers {
     return this.#managers;
   }
 
-  /**
-   * Replaces the list and returns true if it changed. An empty list is ignored, because the node could never reconnect.
-   */
+  /** Replaces the list and returns true if it changed. An empty list is ignored, because it prevents reconnecting. */
   update(managers: readonly RemoteManager[]): boolean {
     if (managers.length === 0 || JSON.stringify(managers) === JSON.stringify(this.#managers)) return false;
     this.#managers = managers;
@@ -69,10 +67,7 @@ export class KnownManagers {
   }
 }
 
-/**
- * Chooses a manager's address. The local store takes precedence if it is current; otherwise the address that the
- * cluster reported does.
- */
+/** Returns a manager's address from the local store if that is current, and otherwise prefers the reported one. */
 export function managerAddress(
   node: Node | undefined,
   reported: string | undefined,

@@ -62,9 +62,9 @@ export class ManagerComponent {
     manager.onLeadership(({ role, leader }) => {
       if (role === 'leader' || leader !== undefined || !this.#isCurrent) return;
       this.#setCurrent(false);
-      void this.#catchUp(clock);
+      void this.#catchUp();
     });
-    void this.#catchUp(clock);
+    void this.#catchUp();
   }
 
   /** Starts the component, and leaves nothing running if it rejects. */
@@ -76,11 +76,11 @@ export class ManagerComponent {
     const connections = combinedDisconnector(peers, thread);
     const onRestored = () => {
       running?.peerTracker.onRestored();
-      scheduleReauthorize(connections, clock);
+      clock.after(DISCONNECT_GRACE_MS, () => connections.reauthorize());
     };
     try {
       identity.useLog(thread);
-      const manager = await openManager(context, options, { thread, onRestored });
+      const manager = await openManager(context, options, thread, onRestored);
       const peerTracker = new PeerTracker(manager.view(), managers, (peerState) => thread.setPeerState(peerState));
       const syncStore = coalescedReadBarrier(() => manager.readBarrier(), clock);
       manager.watch((commit) => peerTracker.onCommit(commit));
@@ -137,7 +137,8 @@ export class ManagerComponent {
     this.#running.peerTracker.setCurrent(isCurrent);
   }
 
-  async #catchUp(clock: Clock): Promise<void> {
+  async #catchUp(): Promise<void> {
+    const { clock } = this.#running;
     const [read] = await Promise.allSettled([this.manager.readBarrier()]);
     if (this.#hasStopped) return;
     if (read.status === 'fulfilled') {
@@ -146,7 +147,7 @@ export class ManagerComponent {
       this.#running.onCurrent();
       // Until now, managers were authorized by the root CA alone.
       this.#running.peers.reauthorize();
-    } else this.#cancel = clock.after(CATCH_UP_RETRY_MS, () => void this.#catchUp(clock));
+    } else this.#cancel = clock.after(CATCH_UP_RETRY_MS, () => void this.#catchUp());
   }
 }
 
@@ -169,10 +170,7 @@ function combinedDisconnector(peers: Disconnector, thread: Disconnector): Discon
   };
 }
 
-/**
- * Starts the Raft thread. It listens before it opens the Raft log, so that a port conflict is reported before anything
- * is written.
- */
+/** The thread listens before it opens the Raft log, so that a port conflict is reported before any write. */
 function startThread(
   { log, fatal, metrics }: MemberContext,
   options: ManagerComponentOptions,
@@ -199,15 +197,11 @@ function startThread(
   });
 }
 
-interface RaftHost {
-  readonly thread: RaftThread;
-  readonly onRestored: () => void;
-}
-
 function openManager(
   { clock, wall, random, log, fatal, metrics, version }: MemberContext,
   { member, identity, bootstrap, onRemoved, peers }: ManagerComponentOptions,
-  { thread, onRestored }: RaftHost,
+  thread: RaftThread,
+  onRestored: () => void,
 ): Promise<Manager> {
   const { nodeId, forceNewCluster = false, epoch = nextEpoch(1, wall.now()) } = member;
   const startup = { ...(bootstrap && { bootstrap }), ...(forceNewCluster && { forceNewClusterEpoch: epoch }) };
@@ -220,20 +214,11 @@ function openManager(
         .catch((error: unknown) => log.warn({ error: messageOf(error) }, 'failed to discard the older data keys'));
     },
   };
-  const { timeCommit } = metrics;
   const queryManager: QueryManager = async (manager, change, signal) =>
     (await peers.call(manager, networksSync, change, { signal })).index;
   const ports = { clock, wall, random, log, channel: thread.channel, runs: rucheVersion(version), queryManager };
-  return startManager({
-    nodeId,
-    ...ports,
-    ...startup,
-    ...snapshots,
-    timeCommit,
-    onRestored,
-    onRemoved,
-    onFatal: fatal,
-  });
+  const hooks = { timeCommit: metrics.timeCommit, onRestored, onRemoved, onFatal: fatal };
+  return startManager({ nodeId, ...ports, ...startup, ...snapshots, ...hooks });
 }
 
 interface FeatureLevelOptions {
@@ -270,10 +255,7 @@ export function trackFeatureLevel(
 /** Used until the manager has the cluster state. */
 const NO_FEATURE_LEVEL: Pick<ClusterInternal, 'FeatureLevel' | 'FeatureVersion'> = { FeatureLevel: 0 };
 
-/**
- * How long a node has to receive its removal notice, or to reconnect with its new certificate, before it is
- * disconnected.
- */
+/** How long a node has to receive its removal notice or use its new certificate before it is disconnected. */
 const DISCONNECT_GRACE_MS = 500;
 
 /**
@@ -296,11 +278,6 @@ export function disconnectRevoked(
     else if (hasReplacedCertificate(before, after))
       clock.after(DISCONNECT_GRACE_MS, () => peers.disconnectUnauthorized(nodeId));
   }
-}
-
-/** Reauthorizes all connections after a snapshot restore, with the same grace period. */
-function scheduleReauthorize(peers: Pick<Peers, 'reauthorize'>, clock: Clock): void {
-  clock.after(DISCONNECT_GRACE_MS, () => peers.reauthorize());
 }
 
 function hasReplacedCertificate({ Internal: { Certificates: before = [] } }: Node, { Internal: after }: Node): boolean {

@@ -6,10 +6,7 @@ import type { RemoteManager } from '../../rpc/index.ts';
 import type { NodeConfig } from '../context.ts';
 import { nodeError } from '../errors.ts';
 
-/**
- * This node's swarm membership, as stored in the member file. A node without this file is not a member. `swarm init`
- * writes it last.
- */
+/** The contents of the member file. A node without this file is not a member. `swarm init` writes it last. */
 export interface Member {
   readonly nodeId: NodeId;
   readonly role: NodeRole;
@@ -32,9 +29,7 @@ export interface Member {
    * votes and acknowledged entries.
    */
   readonly hasLog?: boolean;
-  /**
-   * The interface whose only address is the advertised one. If that address changes, the node advertises the new one.
-   */
+  /** The interface whose only address is the advertised one. The node follows changes of that address. */
   readonly advertiseInterface?: string | undefined;
   /** The engine that runs the node's containers. */
   readonly engine?: NodeConfig['engine'];

@@ -61,7 +61,7 @@ export async function newSwarm(
   { wall, random, configuration }: Context,
   init: ResolvedInit,
   description: NodeDescription,
-): Promise<{ readonly member: Member; readonly keys: NodeKeys; readonly bootstrap: Transaction }> {
+): Promise<Required<NewMember>> {
   const nodeId = newId(random) as NodeId;
   const clusterId = newId(random) as ClusterId;
   const spec = { ...defaultSwarmSpec, ...init.request.Spec };
@@ -115,7 +115,7 @@ export async function joinSwarm(
   { request, listen, advertise, dataPathHost }: ResolvedJoin,
   description: NodeDescription,
   signal: AbortSignal,
-): Promise<{ readonly member: Member; readonly keys: NodeKeys }> {
+): Promise<NewMember> {
   const { clock, wall, random, configuration } = context;
   const remote = parseRemoteAddress(request.RemoteAddrs?.[0] ?? '');
   const transport = joinTransport({
@@ -169,13 +169,8 @@ export function withForceNewCluster(
 }
 
 /** Returns a member's listen, advertise and data path addresses. */
-export function memberAddresses({
-  advertiseHost,
-  advertisePort,
-  listenHost,
-  listenPort,
-  dataPathHost,
-}: Member): NodeAddresses {
+export function memberAddresses(member: Member): NodeAddresses {
+  const { advertiseHost, advertisePort, listenHost, listenPort, dataPathHost } = member;
   return {
     listen: { host: listenHost, port: listenPort },
     advertise: { host: advertiseHost, port: advertisePort },
@@ -187,12 +182,13 @@ function addressFields(
   nodeId: NodeId,
   { advertise, listen, dataPathHost }: NodeAddresses,
 ): Omit<Member, 'role' | 'managers'> {
-  const addresses = {
+  return {
+    nodeId,
     advertiseHost: advertise.host,
     advertisePort: advertise.port,
     advertiseInterface: interfaceOf(advertise.host, hostInterfaces()),
     listenHost: listen.host,
     listenPort: listen.port,
+    ...(dataPathHost !== undefined && { dataPathHost }),
   };
-  return { nodeId, ...addresses, ...(dataPathHost !== undefined && { dataPathHost }) };
 }

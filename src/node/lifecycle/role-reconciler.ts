@@ -191,10 +191,7 @@ export class RoleReconciler {
     return this.#component?.manager.view().cluster()?.Internal.Epoch;
   }
 
-  /**
-   * Records that the Raft log contains the cluster state. It also records the epoch, which is missing if an earlier
-   * version created the log.
-   */
+  /** Records that the Raft log contains the cluster state, and the log's epoch. */
   #recordLog(): void {
     const { context, member, persist } = this.#options;
     const epoch = this.#storedEpoch() ?? member().epoch;
@@ -251,9 +248,7 @@ export class RoleReconciler {
     this.#component.setManagers(knownManagers.all);
   }
 
-  /**
-   * Stops the manager component and removes the Raft log. After a failure, a retry continues with the remaining steps.
-   */
+  /** Stops the manager component and removes the Raft log. After a failure, a retry runs the remaining steps. */
   async #demote(): Promise<void> {
     const { context, member, persist, onDemoted } = this.#options;
     this.#isDemoting ||= member().role === 'manager';

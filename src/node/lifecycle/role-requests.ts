@@ -12,10 +12,7 @@ const REQUEST_TIMEOUT_MS = 3_000;
 
 type Context = Pick<MemberContext, 'clock' | 'log'>;
 
-/**
- * Removes this manager from the Raft cluster. If that fails, it counts toward quorum until an operator demotes or
- * removes it.
- */
+/** Removes this manager from Raft. If that fails, it counts toward quorum until an operator demotes or removes it. */
 export function resign(manager: Pick<Manager, 'readBarrier' | 'resign'>, context: Context): Promise<void> {
   // The read barrier is needed because a starting manager does not know yet that it is a manager.
   return tryResign((signal) => manager.readBarrier(signal).then(() => manager.resign(signal)), context);
@@ -33,10 +30,7 @@ export function resignViaPeers(
   }, context);
 }
 
-/**
- * Demotes another manager that is leaving, and resolves when it has been removed from Raft. Rejects with the same
- * errors as a demotion.
- */
+/** Demotes a manager that is leaving, and resolves when it is out of Raft. Rejects like any other demotion. */
 export async function handleResign(manager: Manager, nodeId: NodeId, clock: Clock, signal: AbortSignal): Promise<void> {
   await manager.demote(nodeId, signal);
   const outcome = await waitUntil({
@@ -93,9 +87,7 @@ async function tryManagers<T>(
   throw lastError;
 }
 
-/**
- * Handles the request from `confirmedRole`: reads the node's role after a read barrier. Rejects if the barrier fails.
- */
+/** Handles the request from `confirmedRole` by reading the node's role after a read barrier. */
 export async function isManagerNow(
   manager: Pick<Manager, 'readBarrier' | 'view'>,
   nodeId: NodeId,

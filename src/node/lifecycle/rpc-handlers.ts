@@ -17,10 +17,7 @@ import {
 import { handleResign, isManagerNow } from './role-requests.ts';
 import { serveTaskLogs } from './task-logs.ts';
 
-/**
- * Registers the RPC handlers for other nodes and joining hosts. They reject requests while `manager` returns
- * `undefined`.
- */
+/** Registers the RPC handlers for other nodes and joining hosts. They reject requests until the manager runs. */
 export function registerManagerHandlers(
   peers: Peers,
   { clock, random }: { readonly clock: Clock; readonly random: Random },
@@ -37,20 +34,24 @@ export function registerManagerHandlers(
     local.acceptAgent(connection, { address, ...(nodeId !== undefined && { nodeId }) });
   });
   serveTaskLogs(peers, manager);
-  peers.handleCall(certificateRenew, ({ request }, { from: { nodeId, certificate } }) => {
+  /** Returns the local manager and the ID of the calling node, or throws if either is missing. */
+  const requireManager = (nodeId: NodeId | undefined) => {
     const local = manager();
-    if (local === undefined || nodeId === undefined || certificate === undefined)
-      throw replicationError('manager-starting');
-    return local.certificates.renew(nodeId, request, certificate);
+    if (local === undefined || nodeId === undefined) throw replicationError('manager-starting');
+    return { local, nodeId };
+  };
+  peers.handleCall(certificateRenew, ({ request }, { from }) => {
+    const { local, nodeId } = requireManager(from.nodeId);
+    if (from.certificate === undefined) throw replicationError('manager-starting');
+    return local.certificates.renew(nodeId, request, from.certificate);
   });
   peers.handleCall(networksSync, async (change) => {
     const local = manager();
     if (local === undefined) throw replicationError('manager-starting');
     return { index: await local.dispatcher.drainer.waitForAcks(change) };
   });
-  const attachments = (nodeId: NodeId | undefined) => {
-    const local = manager();
-    if (local === undefined || nodeId === undefined) throw replicationError('manager-starting');
+  const attachments = (caller: NodeId | undefined) => {
+    const { local, nodeId } = requireManager(caller);
     return { nodeId, local: new Attachments({ manager: local, clock, random }) };
   };
   peers.handleCall(networkFind, async ({ name }, { from }) => ({
@@ -71,14 +72,12 @@ export function registerManagerHandlers(
     const { nodeId, local } = attachments(from.nodeId);
     await local.detach(nodeId, taskId);
   });
-  peers.handleCall(nodeRole, async (_request, { from: { nodeId }, signal }) => {
-    const local = manager();
-    if (local === undefined || nodeId === undefined) throw replicationError('manager-starting');
+  peers.handleCall(nodeRole, async (_request, { from, signal }) => {
+    const { local, nodeId } = requireManager(from.nodeId);
     return { isManager: await isManagerNow(local, nodeId, signal) };
   });
-  peers.handleCall(managerResign, async (_request, { from: { nodeId }, signal }) => {
-    const local = manager();
-    if (local === undefined || nodeId === undefined) throw replicationError('manager-starting');
+  peers.handleCall(managerResign, async (_request, { from, signal }) => {
+    const { local, nodeId } = requireManager(from.nodeId);
     await handleResign(local, nodeId, clock, signal);
   });
 }

@@ -98,10 +98,7 @@ export class SwarmDirectory {
     return exists(this.leavingFile);
   }
 
-  /**
-   * Renames the directory durably before deleting it. A crash leaves either the complete state or a renamed directory
-   * that `sweep` removes.
-   */
+  /** Renames the directory durably before deleting it. After a crash, `sweep` removes the renamed directory. */
   async remove(now: number): Promise<void> {
     const renamed = `${this.path}.left-${now}`;
     await rename(this.path, renamed).catch(ignoreNotFound);
@@ -142,7 +139,7 @@ function isTemporaryFile(name: string): boolean {
   return name.startsWith('.') && name.endsWith('.new');
 }
 
-function exists(path: string): Promise<boolean> {
+export function exists(path: string): Promise<boolean> {
   return access(path).then(
     () => true,
     () => false,

@@ -20,7 +20,7 @@ import type { ActiveMember, MemberReport } from './active-member.ts';
 import { MemberSupervisor } from './member-supervisor.ts';
 import { describeNewNode, joinSwarm, memberAddresses, newSwarm, withForceNewCluster } from './new-member.ts';
 import { OperationLock } from './operation-lock.ts';
-import { waitUntil } from './wait.ts';
+import { type WaitOutcome, waitUntil } from './wait.ts';
 
 /** How long `swarm init` and `swarm unlock` wait for the node to become ready. They succeed after this time even if it is not. */
 const READY_TIMEOUT_MS = 10_000;
@@ -216,7 +216,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
   }
 
   /** Checks `condition` now, and again after every commit and every new agent session. */
-  #waitFor(condition: () => boolean, timeoutMs: number, signal: AbortSignal): ReturnType<typeof waitUntil> {
+  #waitFor(condition: () => boolean, timeoutMs: number, signal: AbortSignal): Promise<WaitOutcome> {
     const watch = (check: () => void): Cancel => {
       this.#commitListeners.add(check);
       this.#sessionListeners.add(check);

@@ -16,10 +16,7 @@ export function serveTaskLogs(peers: Peers, manager: () => Pick<Manager, 'dispat
   });
 }
 
-/**
- * Streams the logs of a task whose node has its session with another manager. Read-ahead is limited to the stream's
- * flow control window.
- */
+/** Streams task logs through the manager that owns the node's session. Flow control limits the read-ahead. */
 export async function* remoteTaskLogs(
   peers: Peers,
   sessionOwner: NodeId,

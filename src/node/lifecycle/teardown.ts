@@ -45,10 +45,7 @@ export async function stopAllTasks(agent: Agent, context: Pick<EngineContext, 'l
   }
 }
 
-/**
- * Stops and removes the tasks of a member that is not running, using the state on disk. A manager first resigns from
- * Raft.
- */
+/** Removes the tasks of a member that is not running, using the state on disk. A manager first resigns from Raft. */
 export async function tearDown(context: MemberContext, directory: SwarmDirectory): Promise<void> {
   await resignFromStoredState(context, directory);
   const nodeId = await readStoredNodeId(directory);

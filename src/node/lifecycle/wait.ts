@@ -1,5 +1,7 @@
 import type { Cancel, Clock } from '../../base/index.ts';
 
+export type WaitOutcome = 'satisfied' | 'timeout' | 'aborted';
+
 export interface WaitOptions {
   readonly clock: Clock;
   readonly timeoutMs: number;
@@ -9,19 +11,10 @@ export interface WaitOptions {
   readonly watch: (check: () => void) => Cancel;
 }
 
-/**
- * Waits until a condition is true, the timeout expires, or the signal is aborted, and returns which happened. Never
- * rejects.
- */
-export function waitUntil({
-  clock,
-  timeoutMs,
-  signal,
-  condition,
-  watch,
-}: WaitOptions): Promise<'satisfied' | 'timeout' | 'aborted'> {
+/** Waits until a condition is true, the timeout expires, or the signal is aborted. Never rejects. */
+export function waitUntil({ clock, timeoutMs, signal, condition, watch }: WaitOptions): Promise<WaitOutcome> {
   return new Promise((resolve) => {
-    const finish = (outcome: 'satisfied' | 'timeout' | 'aborted'): void => {
+    const finish = (outcome: WaitOutcome): void => {
       stopWatching();
       stopTimer();
       signal.removeEventListener('abort', onAbort);

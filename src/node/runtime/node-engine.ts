@@ -14,15 +14,9 @@ export interface NodeEngine {
   readonly info: Pick<EngineInfoPort, 'info' | 'watchEvents'>;
   readonly components: ReadonlyArray<{ readonly Name: string; readonly Version: string }>;
   readonly network: AgentNetwork;
-  /**
-   * Sets the client that attaches standalone containers to swarm networks. It is `undefined` while the node is not a
-   * member.
-   */
+  /** Sets the client that attaches standalone containers to swarm networks, or `undefined` outside a swarm. */
   readonly useAttachments?: (port: AttachmentPort | undefined) => void;
-  /**
-   * Called when the daemon starts outside a swarm. No agent will configure networks, so the engine removes any that are
-   * left.
-   */
+  /** Called when the daemon starts outside a swarm, so that the engine removes any leftover networks. */
   readonly onNoSwarm?: () => void;
   close(): Promise<void>;
 }

@@ -36,10 +36,7 @@ export type CommandRunner = (
 
 export interface OpenNetworksOptions {
   readonly run: CommandRunner;
-  /**
-   * The prefix for the names of created resources. Daemons with different prefixes on one host never clean up each
-   * other's resources.
-   */
+  /** The prefix for the names of created resources. A daemon never cleans up resources with another prefix. */
   readonly owner: string;
   /** The directory in which the next daemon finds the helper processes' sockets. */
   readonly runDirectory: string;
@@ -74,31 +71,18 @@ const noopFirewall: NodeNetworksOptions['firewall'] = {
 };
 
 /** Sets up this node's networking in the host's kernel. */
-export function openNetworks({
-  run,
-  owner,
-  runDirectory,
-  publishAddresses = [],
-  clock,
-  log,
-  unsupportedReason,
-  loadAllocations,
-  tunnelKeys,
-  ...options
-}: OpenNetworksOptions): OpenNetworks {
+export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
+  const { run, owner, runDirectory, publishAddresses = [], clock, log, loadAllocations, tunnelKeys } = options;
   const namespaces = new NetworkNamespaces((file, args) => run(file, args, COMMAND_TIMEOUT_MS));
   const list = options.list ?? (() => namespaces.list());
   const runWithInput = withInput(run);
-  const kernel = new NetworkKernel({
-    run: runWithInput,
-    list,
-    isSandbox: (name) => name.startsWith(`${owner}-net-`),
-  });
+  const isSandbox = (name: string) => name.startsWith(`${owner}-net-`);
+  const kernel = new NetworkKernel({ run: runWithInput, list, isSandbox });
   const netd = new NetdSupervisor({ path: join(runDirectory, `${owner}-netd.sock`), clock, log });
   const onDrift = (namespaceNames?: readonly string[]) => networks.resync(namespaceNames);
   const sysctls = kernelSysctls(followProcess);
   const watch = new KernelWatch({ follow: followProcess, sysctls, run: runWithInput, clock, log, onDrift });
-  const isNftMissing = unsupportedReason !== undefined;
+  const isNftMissing = options.unsupportedReason !== undefined;
   const markerPath = join(runDirectory, `${owner}-forwards`);
   const hostLock = new HostLock({ run: runWithInput, owner, ...(!isNftMissing && { markerPath }) });
   const firewall = isNftMissing
@@ -106,16 +90,8 @@ export function openNetworks({
     : new Firewall({ run: runWithInput, clock, log, onChange: () => onDrift([]) });
   const hasTproxy = tproxyProbe({ run: (command, input = '') => runWithInput(command, input), clock, log });
   const dependencies = { namespaces, kernel, hostLock, watch, firewall, netd, hasTproxy, isNftMissing };
-  const networks = new NodeNetworks({
-    owner,
-    publishAddresses,
-    ...dependencies,
-    hostRoutes,
-    loadAllocations,
-    tunnelKeys,
-    clock,
-    log,
-  });
+  const settings = { owner, publishAddresses, hostRoutes, loadAllocations, tunnelKeys };
+  const networks = new NodeNetworks({ ...settings, ...dependencies, clock, log });
   const status: NetworkStatus = {
     supportsOverlay: !isNftMissing,
     nodeEndpoints: () => networks.nodeEndpoints(),
@@ -132,12 +108,10 @@ export function hostRoutes(): readonly string[] {
 }
 
 /** Opens this host's WireGuard keys. Returns `undefined` if the host does not support encrypted networks. */
-export async function openTunnelKeys({
-  run,
-  owner,
-  runDirectory,
-  clock,
-}: Pick<OpenNetworksOptions, 'run' | 'owner' | 'runDirectory' | 'clock'>): Promise<TunnelKeys | undefined> {
+export async function openTunnelKeys(
+  options: Pick<OpenNetworksOptions, 'run' | 'owner' | 'runDirectory' | 'clock'>,
+): Promise<TunnelKeys | undefined> {
+  const { run, owner, runDirectory, clock } = options;
   if (!(await canEncrypt(withInput(run)))) return undefined;
   return await TunnelKeys.open({ path: join(runDirectory, `${owner}-tunnel`), clock });
 }

@@ -18,10 +18,7 @@ export interface RelayedNetworksOptions
   readonly reason: string;
 }
 
-/**
- * Returns a user-facing reason why this daemon cannot use kernel networking, or `undefined` if it can. `path` is the
- * search path for its tools.
- */
+/** Returns a user-facing reason why kernel networking is unavailable, if it is. `path` is searched for its tools. */
 export function overlayUnsupportedReason(
   user = process.getuid?.(),
   path: string = TOOL_ENVIRONMENT.PATH,
@@ -65,7 +62,7 @@ export function relayedNetworks(options: RelayedNetworksOptions): DockerNetworks
       },
     },
     useAttachments: () => undefined,
-    noteNoSwarm: () => undefined,
+    onNoSwarm: () => undefined,
     nameServerFor: () => Promise.resolve(undefined),
     close: () => Promise.resolve(),
   };

@@ -23,10 +23,7 @@ export async function listTaskContainers(engine: Containers): Promise<readonly C
   return listed.toSorted((a, b) => compareTimestamps(b.Created, a.Created));
 }
 
-/**
- * Recovers the tasks' host ports: those that `portsOf` finds in use, and those that the containers that are not running
- * were created with.
- */
+/** Recovers the tasks' host ports: those that `portsOf` finds in use, and those configured on stopped containers. */
 export function portsOfTasks(
   containers: readonly ContainerInspect[],
   portsOf: (container: ContainerInspect) => readonly PortConfig[],

@@ -131,10 +131,7 @@ export class TmpfsFiles implements TaskFiles {
   }
 }
 
-/**
- * Checks that the directory is private to this user. In a shared parent such as `/dev/shm`, another user could have
- * created it first.
- */
+/** Checks that the directory is private to this user. In `/dev/shm`, another user could have created it first. */
 function isPrivateDirectory(directory: string): boolean {
   const stats = lstatSync(directory, { throwIfNoEntry: false });
   return stats?.isDirectory() === true && stats.uid === process.getuid?.() && (stats.mode & 0o077) === 0;

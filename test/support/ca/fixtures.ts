@@ -1,15 +1,15 @@
 import { createPrivateKey, createPublicKey, webcrypto } from 'node:crypto';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
-import { connect, createServer } from 'node:tls';
+import { connect, createServer, type TLSSocket } from 'node:tls';
 import type { Instant } from '../../../src/base/index.ts';
 import { createRoot, type KeyedCertificate, trustInfo } from '../../../src/ca/authority.ts';
+import { parseNodeCertificate } from '../../../src/ca/certificate-info.ts';
 import {
   clientOptions,
   type PeerCertificate,
   peerCertificate,
   type ServerCertificate,
-  serverCertificate,
   serverOptions,
 } from '../../../src/ca/handshake.ts';
 import { certificateEntry } from '../../../src/ca/issue.ts';
@@ -163,4 +163,14 @@ export async function runHandshake(
   } finally {
     listener.close();
   }
+}
+
+/** Returns the server's certificate after the handshake of a connection made with `clientOptions`. */
+function serverCertificate(socket: TLSSocket): ServerCertificate {
+  const certificate = socket.getPeerX509Certificate();
+  return {
+    isTrusted: socket.authorized,
+    ...(socket.authorized ? {} : { problem: String(socket.authorizationError) }),
+    info: certificate && parseNodeCertificate(certificate),
+  };
 }

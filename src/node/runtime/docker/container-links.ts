@@ -8,10 +8,7 @@ import type { Log } from '../../context.ts';
 import { nodeError } from '../../errors.ts';
 import type { StandaloneContainers } from './standalone-containers.ts';
 
-/**
- * Interval for polling whether the engine has created a container's network namespace, in milliseconds. The container
- * starts tens of milliseconds after that.
- */
+/** How often to check for a container's namespace. The container starts tens of milliseconds after it exists. */
 const POLL_INTERVAL_MS = 5;
 /** Polling stops after one minute, because by then the engine has given up on the container. */
 const MAX_POLLS = 12_000;
@@ -40,10 +37,7 @@ export class ContainerLinks implements NetworkDriver {
     this.#options = options;
   }
 
-  /**
-   * A task requests the address that the agent specified. A standalone container is allocated an address by the
-   * managers.
-   */
+  /** A task requests the address that the agent specified. The managers allocate one for a standalone container. */
   async allocateAddress(subnet: EngineSubnet, requested: string | undefined): Promise<string> {
     const { standalone, networks } = this.#options;
     const task = requested === undefined ? undefined : networks.taskByAddress(requested);

@@ -145,10 +145,7 @@ export class ContainerSandboxes {
     }
   }
 
-  /**
-   * Returns the ID of the event's container if it is on a tracked network. The engine connects a container before
-   * starting it.
-   */
+  /** Returns the event's container ID if it is on a tracked network. A container is connected before it starts. */
   #trackedContainerId({ Type, Action, Actor }: Readonly<Record<string, unknown>>): string | undefined {
     // The Engine API defines this shape.
     const { ID = '', Attributes } = Actor as { ID?: string; Attributes?: { container?: string; type?: string } };
@@ -200,7 +197,9 @@ export class ContainerSandboxes {
     // With an empty filter, the engine would return all containers.
     if (networks.size === 0) return [];
     const query = { all: 'true', filters: JSON.stringify({ network: [...networks] }) };
-    return (await this.#get('/containers/json', query)) as readonly ContainerListItem[]; // The Engine API defines this shape.
+    const { signal } = this.#stop;
+    const request = { method: 'GET', path: '/containers/json', query, timeoutMs: TIMEOUT_MS, signal } as const;
+    return (await this.#options.connection.call(request)) as readonly ContainerListItem[]; // The Engine API defines this shape.
   }
 
   async #syncContainer(id: string): Promise<boolean> {
@@ -220,10 +219,7 @@ export class ContainerSandboxes {
     return true;
   }
 
-  /**
-   * Names the container's namespace and records its addresses. Returns false if the container has exited in the
-   * meantime.
-   */
+  /** Names the container's namespace and records its addresses. Returns false if the container has exited. */
   async #register(
     { otherNameServers, ...container }: NamedContainer & ContainerNameServers,
     pid: number,
@@ -260,10 +256,7 @@ export class ContainerSandboxes {
     await this.#options.run(['sh', '-s'], `[ ! -e ${NETNS_DIRECTORY}/${name} ] || ip netns delete ${name}\n`);
   }
 
-  /**
-   * Maps addresses to interfaces. Only addresses that the engine assigned count, because a container can add any other
-   * address itself.
-   */
+  /** Maps the engine-assigned addresses to interfaces. It ignores addresses that the container added itself. */
   async #addressesIn(
     location: Omit<ContainerInterface, 'interface'>,
     assigned: Pick<NamedContainer['names'], 'has'>,
@@ -283,16 +276,9 @@ export class ContainerSandboxes {
       }),
     );
   }
-
-  #get(path: string, query = {}): Promise<unknown> {
-    const { signal } = this.#stop;
-    return this.#options.connection.call({ method: 'GET', path, query, timeoutMs: TIMEOUT_MS, signal });
-  }
 }
 
-/**
- * Returns the container's DNS names by address. The short container ID, which the engine adds as an alias, is omitted.
- */
+/** Returns the container's DNS names by address, without the short ID that the engine adds as an alias. */
 function dnsNamesByAddress(
   { Id, Name }: { readonly Id: string; readonly Name: string },
   networks: readonly EngineAddresses[],
@@ -312,10 +298,7 @@ const SYSTEMD_RESOLV_CONF = '/run/systemd/resolve/resolv.conf';
 export interface ContainerNameServers {
   /** Upstream servers that the node's DNS server uses for this container, if they differ from the host's. */
   readonly nameServers?: readonly string[] | undefined;
-  /**
-   * Servers that the container queries instead of the node's DNS server. The node intercepts these queries and answers
-   * them.
-   */
+  /** Servers that the container queries instead of the node's DNS server. The node intercepts these queries. */
   readonly otherNameServers?: readonly string[];
 }
 

@@ -25,7 +25,7 @@ export interface DockerNetworksOptions extends Omit<OpenNetworksOptions, 'loadAl
 export interface DockerNetworks {
   readonly network: AgentNetwork;
   readonly useAttachments: NonNullable<NodeEngine['useAttachments']>;
-  readonly noteNoSwarm: NonNullable<NodeEngine['onNoSwarm']>;
+  readonly onNoSwarm: NonNullable<NodeEngine['onNoSwarm']>;
   /**
    * Creates those of the named networks that belong to the cluster on the engine, for use by a standalone container.
    * Returns the DNS server for that container, or undefined if none is a cluster network. Rejects if a network is not
@@ -36,10 +36,7 @@ export interface DockerNetworks {
   close(): Promise<void>;
 }
 
-/**
- * Connects tasks on a Docker Engine to cluster networks. Each network is also created on the engine, with Ruche's
- * driver plugin.
- */
+/** Connects tasks on a Docker Engine to cluster networks, which it creates on the engine with Ruche's driver. */
 export async function dockerNetworks(options: DockerNetworksOptions): Promise<DockerNetworks> {
   const { owner, engine, connection, plugin, clock, log } = options;
   const tunnelKeys = await openTunnelKeys(options);
@@ -76,10 +73,7 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
   });
   void sandboxes.watch();
   let currentRecords: ReadonlyMap<string, EndpointRecord> = new Map();
-  /**
-   * Until the first update arrives, it is unknown which networks are needed: a stopped container may still be started
-   * on them.
-   */
+  /** The needed networks are unknown until the first update, because a stopped container may still be started. */
   let hasUpdate = false;
   /** Networks in the last update. The node may keep receiving a network after its last container there is gone. */
   let currentNetworkIds: readonly NetworkId[] = [];
@@ -137,10 +131,9 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
       const ids = async () => (await engineNetworks.list()).keys();
       void retryMissedStarts({ connection, driver: owner, networks: ids, clock, log, signal: closing.signal });
     },
-    noteNoSwarm: () => dataPlane.update(new Map(), '' as NodeId),
+    onNoSwarm: () => dataPlane.update(new Map(), '' as NodeId),
     nameServerFor: async (names) => {
-      // Query the managers only for networks that are not local to the engine, so that local containers work without a
-      // manager.
+      // Query the managers only for networks that the engine does not own, so that local containers need no manager.
       const find = async (name: string) =>
         (await engineNetworks.isEngineOwned(name)) ? undefined : attachments?.find(name);
       const found = await Promise.all(names.map(find));
@@ -163,14 +156,13 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
       standalone.close();
       networks.close();
       requestedNetworks.clear();
-      // If the engine still has cluster networks, keep the plugin registered so that the engine finds the next daemon
-      // process.
-      const isNeeded = await engineNetworks.list().then(
+      // If the engine still has cluster networks, keep the plugin registered so that it finds the next daemon.
+      const hasNetworks = await engineNetworks.list().then(
         ({ size }) => size > 0,
         () => true,
       );
       await plugin.close();
-      if (!isNeeded) await plugin.remove();
+      if (!hasNetworks) await plugin.remove();
     },
   };
 }

@@ -4,7 +4,6 @@ import { type Clock, sleep } from '../../../base/index.ts';
 import {
   DockerEngine,
   DriverPlugin,
-  type EngineAddress,
   EngineConnection,
   jsonLines,
   parseEngineAddress,
@@ -21,9 +20,7 @@ import { EngineInfoCache } from './engine-info.ts';
 
 /** Timeout for the engine's first response when the daemon starts. */
 const CONNECT_TIMEOUT_MS = 15_000;
-/**
- * Timeout after which an info request is abandoned so that it can be retried. Callers receive cached info much earlier.
- */
+/** An info request is abandoned after this long so that it can be retried. Callers get cached info much earlier. */
 const INFO_TIMEOUT_MS = 15_000;
 /** Delay before reconnecting to the engine's event stream. */
 const RETRY_MS = 1_000;
@@ -40,7 +37,8 @@ export async function openDocker({ configuration, clock, log }: EngineContext): 
   const socket = `${configuration.runDirectory}/${owner}-driver.sock`;
   const driver = reason === undefined ? { plugin: new DriverPlugin({ name: owner, socket }) } : { reason };
   await driver.plugin?.listen();
-  const engine = await connectToEngine(address).catch(async (error) => {
+  const connecting = DockerEngine.connect(new EngineConnection(address), AbortSignal.timeout(CONNECT_TIMEOUT_MS));
+  const engine = await connecting.catch(async (error) => {
     await driver.plugin?.close();
     await driver.plugin?.remove();
     throw error;
@@ -84,19 +82,15 @@ export async function openDocker({ configuration, clock, log }: EngineContext): 
       watchEvents: (listener) => {
         const stop = new AbortController();
         const signal = AbortSignal.any([stop.signal, closing.signal]);
-        void watchEngineEvents(daemonConnection, {
-          clock,
-          signal,
-          listener,
-          onError: (error) => log.debug({ error }, 'engine event stream interrupted'),
-        });
+        const onError = (error: unknown) => log.debug({ error }, 'engine event stream interrupted');
+        void watchEngineEvents(daemonConnection, { clock, signal, listener, onError });
         return () => stop.abort();
       },
     },
     components: [{ Name: 'Docker Engine', Version: String(initialInfo.ServerVersion ?? '') }],
     network: networks.network,
     useAttachments: networks.useAttachments,
-    onNoSwarm: networks.noteNoSwarm,
+    onNoSwarm: networks.onNoSwarm,
     close: async () => {
       closing.abort();
       await networks.close();
@@ -104,10 +98,6 @@ export async function openDocker({ configuration, clock, log }: EngineContext): 
       await Promise.all([engine.close(), clientConnection.close(), daemonConnection.close()]);
     },
   };
-}
-
-function connectToEngine(address: EngineAddress): Promise<DockerEngine> {
-  return DockerEngine.connect(new EngineConnection(address), AbortSignal.timeout(CONNECT_TIMEOUT_MS));
 }
 
 interface WatchEventsOptions {

@@ -60,10 +60,7 @@ export class EngineNetworks {
     return creating;
   }
 
-  /**
-   * Removes the networks that the node does not need and that no standalone container uses, whether running or stopped.
-   * Never rejects.
-   */
+  /** Removes unneeded networks that no running or stopped standalone container uses. Never rejects. */
   removeUnused(isNeeded: (id: NetworkId) => boolean): Promise<void> {
     return this.#remove(
       async (network) => isNeeded(clusterNetworkId(network)) || (await this.#hasStandaloneContainers(network)),
@@ -130,10 +127,7 @@ export class EngineNetworks {
     return { Driver: driver, EnableIPv6: Subnets.some((subnet) => subnet.includes(':')), IPAM };
   }
 
-  /**
-   * Resolves `ConfigFrom` here, because the engine does not allow labels on a network that it creates from a
-   * config-only network.
-   */
+  /** Resolves `ConfigFrom` here, because the engine allows no labels on a network that uses it. */
   async #localScopeConfig({ Name, ConfigFrom, ...inlineSettings }: NodeDriver, Internal = false): Promise<object> {
     const { EnableIPv6, IPAM, Options } = ConfigFrom === undefined ? inlineSettings : await this.#settings(ConfigFrom);
     return { Driver: Name, EnableIPv6, IPAM, Internal, Options };
@@ -169,15 +163,8 @@ export class EngineNetworks {
 
   #call(method: 'GET' | 'POST' | 'DELETE', path: string, query = {}, body?: unknown): Promise<unknown> {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
-    const content = body === undefined ? {} : { body };
-    return this.#options.connection.call({
-      method,
-      path: `/networks${path}`,
-      query,
-      ...content,
-      timeoutMs: TIMEOUT_MS,
-      signal,
-    });
+    const request = { method, path: `/networks${path}`, query, ...(body !== undefined && { body }) };
+    return this.#options.connection.call({ ...request, timeoutMs: TIMEOUT_MS, signal });
   }
 }
 
@@ -191,9 +178,7 @@ function ipamPool(Subnet: string): object {
   return { Subnet, ...(prefix && { Gateway: formatAddress({ family: prefix.family, value: prefix.base + 1n }) }) };
 }
 
-/**
- * Removal fails if a stopping container is still attached or the network was already removed. The next change retries.
- */
+/** Removal fails if a stopping container is still attached or the network is gone. The next change retries. */
 function ignoreEngineError(error: unknown): void {
   if (!(error instanceof RucheError)) throw error;
 }

@@ -63,11 +63,8 @@ async function findMissedStarts(options: MissedStartsOptions): Promise<readonly 
   const reasons = [options.driver, engineError('network-driver-starting').message];
   const found: string[] = [];
   for (const { Id } of listed) {
-    const { State, HostConfig } = (await callEngine(
-      options,
-      'GET',
-      `/containers/${encodePathSegment(Id)}/json`,
-    )) as InspectedContainer;
+    const inspected = await callEngine(options, 'GET', `/containers/${encodePathSegment(Id)}/json`);
+    const { State, HostConfig } = inspected as InspectedContainer;
     const shouldRun = STARTS_WITH_ENGINE.has(HostConfig.RestartPolicy?.Name ?? '');
     if (shouldRun && !State.Running && reasons.some((reason) => State.Error?.includes(reason))) found.push(Id);
   }

@@ -66,10 +66,7 @@ export class StandaloneContainers {
     this.#options = options;
   }
 
-  /**
-   * Allocates an address in the subnet and returns it with its prefix length. Rejects if the subnet is exhausted or the
-   * requested address is in use.
-   */
+  /** Allocates an address and returns it with its prefix length. Rejects if it is in use or the subnet is full. */
   async takeAddress({ network, subnet }: EngineSubnet, requested: string | undefined): Promise<string> {
     if (requested !== undefined) await this.#reclaim(requested);
     const isSameFamily = (address: string) => address.includes(':') === subnet.includes(':');
@@ -89,10 +86,7 @@ export class StandaloneContainers {
     return attachment.addresses.find(isSameFamily) ?? '';
   }
 
-  /**
-   * Frees an address whose container exited without releasing it, for example because the engine was killed. Throws if
-   * the address is still in use.
-   */
+  /** Frees an address whose container exited without releasing it. Throws if the address is still in use. */
   async #reclaim(address: string): Promise<void> {
     const task = this.#taskAt(address);
     const hasExited = this.#running !== undefined && !this.#running.has(address);
@@ -115,10 +109,7 @@ export class StandaloneContainers {
     this.reconcile();
   }
 
-  /**
-   * Reports running containers to the managers and releases the addresses of exited ones. Retries until nothing is left
-   * to do.
-   */
+  /** Reports running containers to the managers and releases the addresses of exited ones. Retries until done. */
   reconcile(): void {
     if (this.#isReconciling) return;
     this.#isReconciling = true;

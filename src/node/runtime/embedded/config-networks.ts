@@ -29,12 +29,11 @@ export class ConfigNetworks implements ConfigNetworkStore {
   }
 
   change(update: (networks: readonly ConfigNetwork[]) => readonly ConfigNetwork[]): Promise<void> {
-    const change = async () => {
+    return this.#mutex.run(async () => {
       const networks = update(this.#networks);
       await replaceFile(this.#path, JSON.stringify(networks));
       this.#networks = networks;
-    };
-    return this.#mutex.run(change);
+    });
   }
 
   /** Returns the settings of the named config-only network. Throws if it does not exist. */

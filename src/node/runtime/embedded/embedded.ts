@@ -20,10 +20,7 @@ import { embeddedInfo } from './engine-info.ts';
 import { localImages } from './local-images.ts';
 import { taskNamespaces } from './task-namespaces.ts';
 
-/**
- * Opens the embedded engine in the daemon's directories. Containers left by an earlier daemon are adopted before the
- * promise resolves.
- */
+/** Opens the embedded engine and adopts the containers that an earlier daemon left. */
 export async function openEmbedded(context: EngineContext): Promise<NodeEngine> {
   const { configuration, clock, random, log, version } = context;
   const { stateDirectory, sharedImages, insecureRegistries, registryMirrors } = configuration;
@@ -119,10 +116,7 @@ async function* toBuffers(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Buf
   for await (const { buffer, byteOffset, byteLength } of chunks) yield Buffer.from(buffer, byteOffset, byteLength);
 }
 
-/**
- * Returns the prefix for the host resources that a daemon creates. Daemons with different state directories on one host
- * get separate cgroups and namespaces.
- */
+/** Returns the prefix for a daemon's cgroups, namespaces and other host resources. It is unique per state directory. */
 export function ownerName(stateDirectory: string): string {
   if (stateDirectory === '/var/lib/ruche') return 'ruche';
   return `ruche-${createHash('sha256').update(stateDirectory).digest('hex').slice(0, 12)}`;

@@ -43,10 +43,7 @@ export function localImages(images: Images): LocalImages {
   };
 }
 
-/**
- * Limit on lines buffered for a slow client. Beyond it, progress bar updates are dropped, because later ones supersede
- * them.
- */
+/** Limit on lines buffered for a slow client. Beyond it, progress updates are dropped in favor of later ones. */
 const MAX_BUFFERED_LINES = 1024;
 
 /** Runs `work` and yields the lines that it emits. The generator finishes or throws when `work` does. */

@@ -27,7 +27,7 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
     // These namespaces were named after task IDs.
     return suffixes.filter(isId).map((id) => id as TaskId);
   };
-  const findLeftovers = async () => {
+  const loadAllocations = async () => {
     const tasks = await listTasks();
     const containers = await listTaskContainers(engine);
     const recoveredAddresses = addressesOfTasks(containers);
@@ -41,10 +41,7 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
     ]);
     return { defaultBridgeAddresses, ...ports, recoveredAddresses };
   };
-  const { networks, nameServer, status, kernel, run, list } = openNetworks({
-    ...options,
-    loadAllocations: findLeftovers,
-  });
+  const { networks, nameServer, status, kernel, run, list } = openNetworks({ ...options, loadAllocations });
   const namespaces = async () => (await listTasks()).map((id) => prefix + id);
   let currentRecords: ReadonlyMap<string, EndpointRecord> = new Map();
   const deviceLinks = new DeviceLinks({ run, kernel, namespaces });
