@@ -337,7 +337,7 @@ describe('list', () => {
     expect(names({ reference: ['*'] })).toEqual(['one:1']);
     expect(names({ reference: ['[a-o]ne:[0-9]'] })).toEqual(['one:1']);
     expect(names({ dangling: ['true'] })).toEqual([]);
-    expect(names({ waitUntil: ['2s'] })).toEqual(['one:1']);
+    expect(names({ until: ['2s'] })).toEqual(['one:1']);
     expect(() => names({ colour: ['red'] })).toThrow("invalid filter 'colour'");
     expect(() => names({ dangling: ['maybe'] })).toThrow("invalid filter 'dangling=[maybe]'");
     expect(() => names({ reference: ['[a'] })).toThrow('syntax error in pattern');
