@@ -1,9 +1,6 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
 
-/**
- * Errors of the engine interface and the Docker Engine client. The `engine-returned-*` codes carry a message from the
- * Docker Engine.
- */
+/** Errors of the engine interface and the Docker client. `engine-returned-*` codes carry a message from Docker. */
 export const engineError = defineErrors({
   'container-name-taken': {
     kind: 'conflict',
@@ -101,4 +98,9 @@ declare module '../base/index.ts' {
   interface ErrorCodes {
     engine: CodeOf<typeof engineError>;
   }
+}
+
+/** Returns the code of a Node.js error, such as `ENOENT`. */
+export function systemErrorCode(error: unknown): string | undefined {
+  return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : undefined;
 }

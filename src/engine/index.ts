@@ -1,6 +1,6 @@
 /**
- * Container engines. `port/` defines the engine interface. `docker/`, `embedded/` and `test/support/engine/simulated/`
- * implement it, and the contract suite in `test/support/engine/contract/` runs against all of them.
+ * Container engines. `interface/` defines what an engine must do. `docker/`, `embedded/` and the simulated engine in
+ * `test/support/engine/` implement it, and the contract suite in that folder runs against all of them.
  *
  * - Containers, their exit codes and their logs survive any stop, crash or upgrade of Ruche.
  * - Engine adapters do not depend on services, the store or each other.
@@ -13,11 +13,9 @@ export { type ImageArchives, type PeerFetchResult, parseImageId } from './interf
 export type {
   ContainerCreate,
   ContainerEvent,
-  ContainerHealth,
   ContainerInspect,
   ContainerLogOptions,
   ContainerLogRecord,
-  ContainerState,
   HostConfig,
 } from './interface/container.ts';
 export type {
@@ -27,25 +25,7 @@ export type {
   EngineImage,
   JoinedNetwork,
   PullOptions,
-  PullProgress,
 } from './interface/engine.ts';
-export type {
-  ExecCreate,
-  ExecEngine,
-  ExecId,
-  ExecInspect,
-  ExecStream,
-  OutputFrame,
-  ProcessStream,
-} from './interface/exec.ts';
-export type {
-  AttachOptions,
-  ContainerFilters,
-  ContainerListOptions,
-  EngineMessage,
-  LocalEngine,
-  PathStat,
-  UnpackOptions,
-  WaitCondition,
-} from './interface/local.ts';
-export type { EngineFilters, LocalVolume, LocalVolumes, VolumeCreate, VolumeMessage } from './interface/volumes.ts';
+export type { ExecCreate, ExecId, ExecStream, ProcessStream } from './interface/exec.ts';
+export type { ContainerListOptions, LocalEngine, PathStat } from './interface/local.ts';
+export type { LocalVolumes } from './interface/volumes.ts';

@@ -16,10 +16,7 @@ export interface ApiVersions {
   readonly oldest: number;
 }
 
-/**
- * Chooses the API version from the range that the engine reports, such as `1.41`. Throws if the engine is too old or
- * too new.
- */
+/** Chooses the API version from the range that the engine reports. Throws if the engine is too old or too new. */
 export function negotiate(address: string, newest: string, oldest: string): ApiVersions {
   const newestMinor = parseMinor(newest) ?? 0;
   const oldestMinor = parseMinor(oldest) ?? 0;

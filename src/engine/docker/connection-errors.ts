@@ -1,5 +1,5 @@
 import { baseError, type ErrorCode, messageOf, RucheError, type Timers, withTimeoutSignal } from '../../base/index.ts';
-import { engineError } from '../errors.ts';
+import { engineError, systemErrorCode } from '../errors.ts';
 
 /** The error codes that mean that a connection could not be established. */
 const unreachableCodes = new Set([
@@ -18,7 +18,7 @@ const unreachableCodes = new Set([
 /** Converts a transport error into a `RucheError` for an unreachable engine or a lost connection. */
 export function toConnectionError(address: string, error: unknown): Error {
   if (error instanceof RucheError) return error;
-  const code = codeOf(error);
+  const code = systemErrorCode(error);
   if (code === 'UND_ERR_DESTROYED' || code === 'UND_ERR_CLOSED') return engineError('engine-closed', { cause: error });
   const reason = code === undefined ? messageOf(error) : (reasons[code] ?? messageOf(error));
   const isUnreachable = code !== undefined && unreachableCodes.has(code);
@@ -36,7 +36,7 @@ const reasons: Readonly<Record<string, string>> = {
   UND_ERR_SOCKET: 'the socket was closed',
 };
 
-/** The Docker client talks to a real socket and never runs in the simulator, so it uses real timers instead of an injected clock. */
+/** Real timers, used instead of an injected clock because the Docker client never runs in the simulator. */
 export const systemTimers: Timers = {
   after(delayMs, wake) {
     const timer = setTimeout(wake, delayMs);
@@ -78,11 +78,6 @@ export function withinDeadline<T>(call: TimedCall, work: (signal: AbortSignal) =
       throw inner.aborted ? inner.reason : toConnectionError(address, error);
     }
   });
-}
-
-function codeOf(error: unknown): string | undefined {
-  if (typeof error !== 'object' || error === null || !('code' in error)) return undefined;
-  return typeof error.code === 'string' ? error.code : undefined;
 }
 
 const codeByStatus: Readonly<Record<number, Extract<ErrorCode, `engine-returned-${string}`>>> = {

@@ -2,6 +2,7 @@ import type { Readable } from 'node:stream';
 import type { Dispatcher, Pool } from 'undici';
 import { baseError, messageOf, type RucheError } from '../../base/index.ts';
 import { encodeJson } from '../../model/index.ts';
+import { abortable } from '../abortable.ts';
 import { engineError } from '../errors.ts';
 import { type EngineAddress, formatEngineAddress } from './address.ts';
 import { type ApiVersions, formatApiVersion, negotiate } from './api-version.ts';
@@ -90,7 +91,7 @@ export class EngineConnection {
       // Do not cache a failure, because the engine may start later or be upgraded.
       pending.catch(() => this.invalidateVersions());
     }
-    return raceWithAbort(this.#versions, signal);
+    return abortable(this.#versions, signal);
   }
 
   /** Clears the cached versions. Call this after losing the connection, because the engine may have been replaced. */
@@ -107,10 +108,7 @@ export class EngineConnection {
     });
   }
 
-  /**
-   * Sends a request and returns the parsed JSON response, or `undefined` if the body is empty. Throws for status 400
-   * and above.
-   */
+  /** Sends a request and returns the parsed JSON, or `undefined` for an empty body. Throws for status 400 and above. */
   async call(request: EngineCall): Promise<unknown> {
     const { negotiated } = await this.versions(request.signal);
     return this.#callAt(`/v${formatApiVersion(negotiated)}${request.path}`, request);
@@ -131,10 +129,7 @@ export class EngineConnection {
     return { headers: response.headers, body: response.body };
   }
 
-  /**
-   * Forwards a client's request unchanged and resolves for any status. Rejects with a retryable `RucheError` if the
-   * engine does not respond.
-   */
+  /** Forwards a request unchanged and resolves for any status. A connection failure is a retryable `RucheError`. */
   async forward(request: RawRequest): Promise<Dispatcher.ResponseData> {
     try {
       const { method, path, headers, body, signal } = request;
@@ -227,9 +222,7 @@ export class EngineConnection {
     }
   }
 
-  /**
-   * Counts a request as in flight, and returns an idempotent function that releases it. Throws if the limit is reached.
-   */
+  /** Counts a request as in flight and returns an idempotent release function. Throws if the limit is reached. */
   #acquire(): () => void {
     if (this.#inFlight >= MAX_REQUESTS_IN_FLIGHT) {
       throw baseError('queue-full', { what: this.address, limit: MAX_REQUESTS_IN_FLIGHT });
@@ -259,15 +252,6 @@ async function openPool(target: EngineAddress): Promise<Pool> {
   const connect = { timeout: CONNECT_TIMEOUT_MS, ...target.tls };
   const scheme = target.tls === undefined ? 'http' : 'https';
   return new Pool(`${scheme}://${host}:${target.port}`, { ...common, connect });
-}
-
-/** Settles like `work`, or rejects when the signal aborts. `work` itself is not canceled. */
-function raceWithAbort<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const onAbort = () => reject(signal.reason);
-    signal.addEventListener('abort', onAbort, { once: true });
-    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
-  });
 }
 
 /** Escapes a name, ID or image reference for use in a URL path. It keeps `/`, `:` and `@`. */

@@ -11,12 +11,12 @@ import type {
   ContainerLogRecord,
 } from '../interface/container.ts';
 import type { ContainerEndpoint, CreateOptions, Engine, EngineImage, PullOptions } from '../interface/engine.ts';
-import { type EngineConnection, type EngineStream, encodePathSegment } from './connection.ts';
+import { type EngineConnection, type EngineStream, encodePathSegment, type Query } from './connection.ts';
 import { toConnectionError } from './connection-errors.ts';
 import { describeEngine, type EngineInfo } from './describe.ts';
 import { containerCreateFields, rejectUnsupportedFields } from './field-versions.ts';
+import type { ListedContainer } from './list-inspector.ts';
 import { ListInspector } from './list-inspector.ts';
-import type { ListedContainer } from './listed-container.ts';
 import { defaultLivenessOptions, type LivenessOptions, withLivenessCheck } from './liveness.ts';
 import { framedRecords, terminalRecords } from './log-stream.ts';
 import { containerEvent, jsonLines, pullProgress, unixSeconds, watchedActions } from './streams.ts';
@@ -33,10 +33,7 @@ const STARTS_PER_CORE = 2;
 /** Above this concurrency, the engine is limited by its internal locks instead of by CPU. */
 const MAX_CONCURRENT_STARTS = 32;
 
-/**
- * Implements `Engine` with the Docker Engine API. It caches no container state, so all clients of an engine see the
- * same containers.
- */
+/** Implements `Engine` with the Docker Engine API. It caches no container state, so all clients see the same state. */
 export class DockerEngine implements Engine, ImageArchives {
   readonly kind = 'docker';
   readonly startParallelism: number;
@@ -110,17 +107,11 @@ export class DockerEngine implements Engine, ImageArchives {
   }
 
   async loadImages(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
-    const call = { method: 'POST', path: '/images/load', query: { quiet: '1' } } as const;
     const headers = { 'content-type': 'application/x-tar' };
+    const call = { method: 'POST', path: '/images/load', query: { quiet: '1' }, headers } as const;
     // The engine responds only after it has read the entire archive.
     const timeoutMs = this.#deadlines.loadMs;
-    const stream = await this.#connection.open({
-      ...call,
-      headers,
-      content: Readable.from(archive),
-      timeoutMs,
-      signal,
-    });
+    const stream = await this.#connection.open({ ...call, content: Readable.from(archive), timeoutMs, signal });
     for await (const line of this.#jsonLines(stream, 'POST /images/load', signal)) pullProgress(line);
   }
 
@@ -145,10 +136,7 @@ export class DockerEngine implements Engine, ImageArchives {
     }
   }
 
-  /**
-   * Connects a container to additional networks, because engines below API 1.44 accept only one at creation. Removes
-   * the container if this fails.
-   */
+  /** Connects the other networks, because API < 1.44 accepts only one at creation. Removes the container on failure. */
   async #connectNetworks(id: ContainerId, endpoints: readonly ContainerEndpoint[], signal: AbortSignal): Promise<void> {
     try {
       for (const endpoint of endpoints) {
@@ -173,11 +161,8 @@ export class DockerEngine implements Engine, ImageArchives {
   }
 
   async removeContainer(id: ContainerId, signal: AbortSignal): Promise<void> {
-    const call = {
-      method: 'DELETE',
-      path: `/containers/${encodePathSegment(id)}`,
-      query: { force: '1', v: '1' },
-    } as const;
+    const path = `/containers/${encodePathSegment(id)}`;
+    const call = { method: 'DELETE', path, query: { force: '1', v: '1' } } as const;
     try {
       await this.#connection.call({ ...call, timeoutMs: this.#deadlines.removeMs, signal });
     } catch (error) {
@@ -193,10 +178,8 @@ export class DockerEngine implements Engine, ImageArchives {
   async inspectContainer(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
     const path = `/containers/${encodePathSegment(idOrName)}/json`;
     const timeoutMs = this.#deadlines.queryMs;
-    // The Engine API defines this shape.
-    return (await ignoreNotFound(this.#connection.call({ method: 'GET', path, timeoutMs, signal }))) as
-      | ContainerInspect
-      | undefined;
+    const found = await ignoreNotFound(this.#connection.call({ method: 'GET', path, timeoutMs, signal }));
+    return found as ContainerInspect | undefined; // The Engine API defines this shape.
   }
 
   async listContainers(label: string, signal: AbortSignal): Promise<readonly ContainerInspect[]> {
@@ -267,20 +250,9 @@ export class DockerEngine implements Engine, ImageArchives {
     return ((await this.#connection.call(call)) ?? {}) as EngineInfo;
   }
 
-  async #post(
-    id: ContainerId,
-    action: string,
-    query: Readonly<Record<string, string>>,
-    timeoutMs: number,
-    signal: AbortSignal,
-  ): Promise<void> {
-    await this.#connection.call({
-      method: 'POST',
-      path: `/containers/${encodePathSegment(id)}/${action}`,
-      query,
-      timeoutMs,
-      signal,
-    });
+  async #post(id: ContainerId, action: string, query: Query, timeoutMs: number, signal: AbortSignal): Promise<void> {
+    const path = `/containers/${encodePathSegment(id)}/${action}`;
+    await this.#connection.call({ method: 'POST', path, query, timeoutMs, signal });
   }
 
   #jsonLines(stream: EngineStream, what: string, signal: AbortSignal) {
@@ -359,20 +331,14 @@ export function withDefaultTag(reference: string): string {
 
 /** The timeout for each kind of call, in milliseconds. */
 export interface Deadlines {
-  /**
-   * For inspect, list, info, and opening a log or event stream. These take less than a second even with thousands of
-   * containers.
-   */
+  /** For inspect, list, info and opening a stream, which take under a second even with thousands of containers. */
   readonly queryMs: number;
   /**
    * For inspecting one container of a list. The engine blocks an inspect while the container starts or stops, so one
    * hung container would stall the list.
    */
   readonly listInspectMs: number;
-  /**
-   * Create sets up the root file system and copies image files into new volumes. This has taken up to a minute on slow
-   * disks under load.
-   */
+  /** Create sets up the root file system and populates new volumes, which can take a minute on a slow, busy disk. */
   readonly createMs: number;
   /** The engine gives its runtime about two minutes to start a container. */
   readonly startMs: number;

@@ -9,10 +9,7 @@ export interface FieldRule {
   readonly path: string;
   /** The minor number of the first API version that supports the field. */
   readonly minApiMinor: number;
-  /**
-   * Restricts the rule to these values. By default, it applies to every value except Go's zero value, which is
-   * equivalent to unset.
-   */
+  /** Restricts the rule to these values. By default, it applies to all but Go's zero value, which means unset. */
   readonly values?: readonly unknown[];
 }
 

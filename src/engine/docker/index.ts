@@ -6,20 +6,11 @@
  * - Error messages from the engine reach users unchanged. An engine that is already in swarm mode is rejected.
  * - All requests go through `connection.ts`. The API proxy uses it too, with its own connection pool.
  */
-export { type EngineAddress, type EngineTls, formatEngineAddress, parseEngineAddress } from './address.ts';
-export { type ApiVersions, formatApiVersion, MAX_API_MINOR, MIN_ENGINE_MINOR } from './api-version.ts';
-export {
-  type EngineCall,
-  EngineConnection,
-  type EngineStream,
-  encodePathSegment,
-  MAX_DOCUMENT_BYTES,
-  MAX_REQUESTS_IN_FLIGHT,
-  type RawRequest,
-  readText,
-} from './connection.ts';
+export { type EngineAddress, parseEngineAddress } from './address.ts';
+export { type ApiVersions, formatApiVersion } from './api-version.ts';
+export { EngineConnection, encodePathSegment, type RawRequest, readText } from './connection.ts';
 export { timeoutError } from './connection-errors.ts';
-export { type Deadlines, DockerEngine, defaultDeadlines } from './engine.ts';
+export { type Deadlines, DockerEngine } from './engine.ts';
 export { parseExact } from './exact-json.ts';
 export {
   containerCreateFields,

@@ -1,22 +1,16 @@
 import { RucheError } from '../../base/index.ts';
 import type { ContainerId } from '../../model/index.ts';
-import type { ContainerInspect } from '../interface/container.ts';
+import { timestamp, zeroTimestamp } from '../../model/index.ts';
+import type { ContainerHealth, ContainerInspect, ContainerState } from '../interface/container.ts';
 import type { Engine } from '../interface/engine.ts';
-import { inspectFromListEntry, type ListedContainer } from './listed-container.ts';
 
 /** The number of concurrent inspect requests. The engine normally responds to each in less than a millisecond. */
 const PARALLELISM = 8;
 
-/**
- * The fraction of the timeout for a container whose previous inspect timed out. An unreachable file server can hang
- * dozens of containers.
- */
+/** The fraction of the timeout to use if the last inspect timed out. A dead file server can hang many containers. */
 const UNRESPONSIVE_TIMEOUT_FACTOR = 0.05;
 
-/**
- * Inspects the containers of a list. If a container is damaged or hangs, its list entry is used instead, so that it
- * does not block the others.
- */
+/** Inspects listed containers. A damaged or hung container is described by its list entry, so it blocks no others. */
 export class ListInspector {
   readonly #inspect: Engine['inspectContainer'];
   readonly #timeoutMs: number;
@@ -61,4 +55,55 @@ export class ListInspector {
       clearTimeout(timer);
     }
   }
+}
+
+/** The fields of a `GET /containers/json` entry that Ruche reads. */
+export interface ListedContainer {
+  readonly Id: ContainerId;
+  readonly Names: readonly string[] | null;
+  /** Seconds since the Unix epoch. */
+  readonly Created: number;
+  readonly ImageID: string;
+  readonly Labels: Readonly<Record<string, string>>;
+  readonly State: ContainerState['Status'];
+  /** A human-readable status, such as `Up 5 minutes (healthy)` or `Exited (137) 2 hours ago`. */
+  readonly Status: string;
+}
+
+/** The exit code of a container whose real exit code is unknown. Docker uses the same value. */
+const UNKNOWN_EXIT_CODE = 255;
+
+const healthStatuses: readonly ContainerHealth['Status'][] = ['starting', 'unhealthy', 'healthy'];
+
+/**
+ * Builds an inspect result from a list entry, for a container that the engine cannot inspect because its layers are
+ * missing or its start hangs. The result has the labels and the state, which is enough to stop and remove the
+ * container.
+ */
+function inspectFromListEntry(entry: ListedContainer): ContainerInspect {
+  const { Id, Names, Created, ImageID, Labels, State, Status } = entry;
+  const Running = State === 'running' || State === 'paused';
+  const [, exitCode = Running || State === 'created' ? 0 : UNKNOWN_EXIT_CODE] =
+    /^Exited \((-?\d+)\)/.exec(Status) ?? [];
+  const health = healthStatuses.find((status) => Status.endsWith(`${status})`));
+  return {
+    Id,
+    Name: Names?.[0] ?? '',
+    Created: timestamp(Created * 1_000),
+    Image: ImageID,
+    Config: { Labels },
+    State: {
+      Status: State,
+      Running,
+      Paused: State === 'paused',
+      OOMKilled: false,
+      Dead: State === 'dead',
+      Pid: 0,
+      ExitCode: Number(exitCode),
+      Error: '',
+      StartedAt: zeroTimestamp,
+      FinishedAt: zeroTimestamp,
+      ...(health !== undefined && { Health: { Status: health } }),
+    },
+  };
 }

@@ -3,9 +3,7 @@ import { engineError } from '../errors.ts';
 import type { EngineConnection } from './connection.ts';
 import { systemTimers } from './connection-errors.ts';
 
-/**
- * Settings for the pings that distinguish a hung engine from a slow operation. A pull, wait or commit can take hours.
- */
+/** Settings for the pings that distinguish a hung engine from a slow operation, such as a pull that takes hours. */
 export interface LivenessOptions {
   /** The engine is first pinged if the response has not started after this many milliseconds. */
   readonly initialIntervalMs: number;
@@ -67,7 +65,6 @@ async function pingUntilDone(
   }
 }
 
-/** Wraps an error as `engine-unreachable`, unless it already has that code. */
 function toUnreachableError(address: string, error: unknown): RucheError {
   if (error instanceof RucheError && error.code === 'engine-unreachable') return error;
   return engineError('engine-unreachable', {

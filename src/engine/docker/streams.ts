@@ -102,10 +102,7 @@ function pullError(line: Readonly<Record<string, unknown>>): RucheError {
   return engineError(isMissing ? 'engine-returned-not-found' : 'engine-returned-failed', { text });
 }
 
-/**
- * Converts an RFC 3339 time to the format of Engine API queries: Unix seconds with nine decimals. A Unix time is
- * returned unchanged.
- */
+/** Converts an RFC 3339 time to Unix seconds with nine decimals, as in Engine API queries. Unix times pass through. */
 export function unixSeconds(at: string): string {
   if (/^-?[0-9]+(\.[0-9]{1,9})?$/.test(at)) return at;
   const fraction = /\.([0-9]+)/.exec(at)?.[1] ?? '';

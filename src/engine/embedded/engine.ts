@@ -1,5 +1,6 @@
 import type { Cancel } from '../../base/index.ts';
 import type { ContainerId, NodeDescription } from '../../model/index.ts';
+import { abortable } from '../abortable.ts';
 import { engineError } from '../errors.ts';
 import type {
   ContainerCreate,
@@ -51,9 +52,7 @@ import { describeNode, type HostFeatures, toHostFeatures } from './host/api-info
 import type { ResolvedImage } from './image-source.ts';
 import { readLog } from './logs/reader.ts';
 
-/**
- * The interval between checks for killed monitors and missed exit notifications. One sweep takes 20 µs per container.
- */
+/** The interval between checks for killed monitors and missed exits. One sweep takes 20 µs per container. */
 const SWEEP_INTERVAL_MS = 5_000;
 
 /** The result of running a program. `code` is -1 if a signal terminated it. */
@@ -66,8 +65,6 @@ export interface ProgramResult {
 /** Runs OCI images with runc and one monitor process per container. See `index.ts` for an overview. */
 export interface EmbeddedEngine extends LocalEngine {
   readonly kind: 'embedded';
-  /** Returns the containers that use an image, for `docker rmi`. */
-  containersUsingImage(imageId: string): ReadonlyArray<{ readonly id: ContainerId; readonly isRunning: boolean }>;
   /** Returns false if the container is not running or does not exist. */
   isContainerRunning(id: ContainerId): boolean;
   /** Runs a short-lived host program through the launcher, so that the daemon process does not have to fork. */
@@ -86,19 +83,6 @@ export interface EmbeddedEngine extends LocalEngine {
 function toEngineImage(image: ResolvedImage): EngineImage {
   const { id, repoDigests, config } = image;
   return { id, repoDigests, ...(config.StopSignal ? { stopSignal: config.StopSignal } : {}) };
-}
-
-/** Rejects when `signal` aborts. The work itself continues until it reaches a consistent state. */
-function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
-  if (signal.aborted) {
-    work.catch(() => undefined); // The caller no longer needs the result. The next call sees the resulting state.
-    return Promise.reject(signal.reason);
-  }
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => reject(signal.reason);
-    signal.addEventListener('abort', onAbort, { once: true });
-    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
-  });
 }
 
 const RESOLVED = Promise.resolve();
@@ -324,13 +308,6 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   async resizeExec(id: ExecId, rows: number, columns: number): Promise<void> {
     return this.#execs.resize(id, rows, columns);
-  }
-
-  containersUsingImage(imageId: string): ReadonlyArray<{ readonly id: ContainerId; readonly isRunning: boolean }> {
-    return this.#context.containers
-      .all()
-      .filter(({ record }) => record.image.id === imageId)
-      .map(({ record, isRunning }) => ({ id: record.id, isRunning }));
   }
 
   isContainerRunning(id: ContainerId): boolean {

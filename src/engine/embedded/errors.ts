@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors } from '../../base/index.ts';
+import { type CodeOf, defineErrors, type RucheError } from '../../base/index.ts';
 
 /** Container errors of the embedded engine. Messages that Docker also has keep its wording. */
 export const embeddedError = defineErrors({
@@ -240,4 +240,8 @@ declare module '../../base/index.ts' {
   interface ErrorCodes {
     embedded: CodeOf<typeof embeddedError>;
   }
+}
+
+export function invalidArchive(reason: string, cause?: unknown): RucheError {
+  return embeddedError('image-archive-invalid', { reason, ...(cause !== undefined && { cause }) });
 }

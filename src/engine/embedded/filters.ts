@@ -4,10 +4,7 @@ import { parseUntilFilter } from '../../model/index.ts';
 const TRUE_VALUES: readonly string[] = ['1', 't', 'T', 'true', 'TRUE', 'True'];
 const FALSE_VALUES: readonly string[] = ['0', 'f', 'F', 'false', 'FALSE', 'False'];
 
-/**
- * Parses a boolean filter. Returns `undefined` if there are no values, and `invalid` if they are not booleans or
- * contradict each other.
- */
+/** Parses a boolean filter. Returns `undefined` without values, and `invalid` for malformed or conflicting ones. */
 export function parseFlagValues(values: readonly string[] | undefined): boolean | 'invalid' | undefined {
   if (values === undefined || values.length === 0) return undefined;
   if (values.every((value) => TRUE_VALUES.includes(value))) return true;
@@ -22,10 +19,7 @@ export function hasLabel(labels: Readonly<Record<string, string>>, filter: strin
   return Object.hasOwn(labels, name) && (separator < 0 || labels[name] === filter.slice(separator + 1));
 }
 
-/**
- * Parses an `until` filter into Unix seconds. Accepts a timestamp, fractional Unix seconds, or a duration before `now`.
- * Returns `undefined` for anything else.
- */
+/** Converts an `until` filter (a timestamp, Unix time or duration before `now`) to Unix seconds, if it is valid. */
 export function parseUntilSeconds(text: string, now: Instant): number | undefined {
   const instant = parseUntilFilter(text, now);
   return instant === undefined ? undefined : instant / 1000;

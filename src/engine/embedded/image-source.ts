@@ -31,10 +31,7 @@ export interface ResolvedImage {
   readonly id: string;
   readonly repoDigests: readonly string[];
   readonly config: ImageRunConfig;
-  /**
-   * Absolute paths of the unpacked, immutable layers, topmost first. They are in overlayfs format, with whiteouts as
-   * 0:0 devices.
-   */
+  /** Absolute paths of the immutable, unpacked layers, topmost first. Whiteouts are 0:0 devices, as in overlayfs. */
   readonly layers: readonly string[];
 }
 

@@ -9,8 +9,6 @@
  * - Security defaults match Docker's. Unsupported options are rejected by name and never ignored.
  * - The engine is independent of services, stores and other engines. It gets images through `ImageSource`.
  */
-export type { EngineLogger } from './context.ts';
-export type { EmbeddedEngineOptions } from './create-context.ts';
 export { createEmbeddedEngine, type EmbeddedEngine } from './engine.ts';
 export { TOOL_ENVIRONMENT } from './host/command.ts';
 export { Launcher } from './host/launcher.ts';

@@ -1,10 +1,6 @@
-/**
- * Transfers images between engines as tar archives, in the format that `docker save` writes and `docker load` reads.
- */
+/** Transfers images between engines as tar archives, in the format of `docker save` and `docker load`. */
 export interface ImageArchives {
-  /**
-   * Streams the image with the given name or ID. Throws before the first chunk if the engine does not have the image.
-   */
+  /** Streams the image with the given name or ID. Throws before the first chunk if the image does not exist. */
   saveImage(reference: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Resolves when all images in the archive have been loaded and tagged with the names recorded in the archive. */
   loadImages(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;

@@ -68,14 +68,9 @@ export interface Engine {
 }
 
 export interface CreateOptions {
-  /**
-   * The path of the network namespace that the container joins. `takesNetworkNamespace` indicates whether an engine
-   * supports this.
-   */
+  /** The path of the network namespace that the container joins. The Docker Engine does not support this. */
   readonly networkNamespace?: string;
-  /**
-   * The container's IP addresses in that namespace. Its hostname resolves to them, or to loopback if there are none.
-   */
+  /** The container's IP addresses in that namespace. Its hostname resolves to them, or else to loopback. */
   readonly addresses?: readonly string[];
   /** The networks that the namespace is attached to, as reported to API clients. */
   readonly networks?: readonly JoinedNetwork[];

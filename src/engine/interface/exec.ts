@@ -32,10 +32,7 @@ export interface OutputFrame {
 export interface ProcessStream {
   /** Resolves when the bytes have been written to stdin. Rejects if the process has closed its stdin. */
   write(bytes: Uint8Array): Promise<void>;
-  /**
-   * Closes stdin, so the process reads EOF while its output stays open. Has no effect with a TTY, where EOF is a typed
-   * character.
-   */
+  /** Closes stdin and leaves the output open. Has no effect with a TTY, where EOF is a typed character. */
   endInput(): void;
   /** The combined stdout and stderr, which ends when the process closes both. It can be iterated only once. */
   readonly output: AsyncIterable<OutputFrame>;

@@ -1,5 +1,4 @@
 import type { ContainerId } from '../../model/index.ts';
-import type { ContainerInspect } from './container.ts';
 import type { Engine } from './engine.ts';
 import type { ExecEngine, ProcessStream } from './exec.ts';
 import type { EngineFilters, LocalVolumes, VolumeMessage } from './volumes.ts';
@@ -74,9 +73,7 @@ export interface LocalEngine extends Engine, ExecEngine {
     filters: EngineFilters,
     signal: AbortSignal,
   ): Promise<{ readonly ContainersDeleted: readonly string[]; readonly SpaceReclaimed: number }>;
-  /**
-   * Resolves an ID, a unique ID prefix or a name to a container ID. Throws the Engine API's error if nothing matches.
-   */
+  /** Resolves an ID, a unique ID prefix or a name to a container ID. Throws Docker's error if nothing matches. */
   findContainer(idOrName: string): ContainerId;
   /** Sends a signal, given by name or number. Throws if the container is not running. */
   killContainer(id: ContainerId, signal: string): Promise<void>;
@@ -86,12 +83,7 @@ export interface LocalEngine extends Engine, ExecEngine {
   waitContainer(id: ContainerId, condition: WaitCondition, signal: AbortSignal): Promise<number>;
   attachContainer(id: ContainerId, options: AttachOptions, signal: AbortSignal): Promise<ProcessStream>;
   resizeContainer(id: ContainerId, rows: number, columns: number): Promise<void>;
-  /** Returns the full `GET /containers/{id}/json` document. */
-  inspectContainer(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined>;
-  /**
-   * Returns the size in bytes of each container's writable layer, in the order of `ids`, or -1 if it is unknown. This
-   * is slow because it visits every file.
-   */
+  /** Returns each writable layer's size in bytes, or -1 if unknown. This is slow because it visits every file. */
   writableLayerSizes(ids: readonly ContainerId[], signal: AbortSignal): Promise<readonly number[]>;
   /** Lists the processes of a running container by running `ps` with these arguments (default `-ef`). */
   containerTop(id: ContainerId, psArguments: string): Promise<ContainerTop>;

@@ -26,10 +26,7 @@ export interface NetworkDriver {
    * until just before the container starts.
    */
   connect(endpoint: EngineEndpoint, namespace: string): Promise<EngineLink>;
-  /**
-   * Removes the endpoint's interface, which is no longer in the container. Succeeds even if the endpoint was never
-   * connected.
-   */
+  /** Removes the endpoint's interface after it has left the container. Succeeds even if it was never connected. */
   disconnect(endpointId: string): Promise<void>;
 }
 

@@ -44,10 +44,7 @@ export class DriverPlugin {
     this.#protocol.serve(driver);
   }
 
-  /**
-   * Starts listening. Atomically replaces the socket and symlink of a previous process, so an engine never finds a
-   * half-initialized socket.
-   */
+  /** Starts listening. Replaces an old socket and symlink atomically, so no engine finds them half-initialized. */
   async listen(): Promise<void> {
     const tempSocket = `${this.#socket}.new`;
     await rm(tempSocket, { force: true });

@@ -21,19 +21,13 @@ const GATEWAY = 'com.docker.network.gateway';
 const ROUTE_VIA = 0;
 const ROUTE_ON_LINK = 1;
 
-/**
- * Implements libnetwork's remote driver protocol on top of a `NetworkDriver`. It has no state that an engine cannot
- * send again.
- */
+/** Implements libnetwork's remote driver protocol for a `NetworkDriver`. An engine can resend all of its state. */
 export class DriverProtocol {
   #activeDriver: NetworkDriver | undefined;
   /** Endpoints by ID. The engine sends the addresses with `CreateEndpoint` but not with `Join`. */
   readonly #endpoints = new Map<string, EngineEndpoint>();
 
-  /**
-   * Sets the driver. Until then, only requests that need no driver succeed, and those are all that an engine sends at
-   * startup.
-   */
+  /** Sets the driver. The requests that an engine sends at startup need no driver and succeed before this call. */
   serve(driver: NetworkDriver): void {
     this.#activeDriver = driver;
   }

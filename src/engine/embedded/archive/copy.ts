@@ -46,10 +46,7 @@ export async function statPath(context: EngineContext, container: Container, pat
   }
 }
 
-/**
- * Returns the metadata and a tar archive of a path in a container. The container's root stays open until the archive is
- * fully read or the reader stops.
- */
+/** Returns a path's metadata and tar archive. The container's root stays open until the reader finishes or stops. */
 export async function readPath(
   context: EngineContext,
   container: Container,
@@ -167,10 +164,7 @@ async function createMountGuard(
   };
 }
 
-/**
- * Throws if the path is read-only in the container. The root of a stopped container is always mounted writable, so the
- * kernel does not enforce this.
- */
+/** Throws if the path is read-only. The kernel cannot enforce this, because a stopped container is mounted writable. */
 function requireWritable({ record }: Container, path: string): void {
   const enclosingMount = record.mounts
     .filter(({ target }) => `${path}/`.startsWith(`${Buffer.from(target).toString('latin1').replace(/\/$/, '')}/`))
@@ -196,10 +190,7 @@ async function resolveLinkTarget(root: ContainerRoot, { directory, name, path }:
   return Buffer.from(target, 'latin1').toString();
 }
 
-/**
- * Converts a mode to Go's `fs.FileMode`, which has Unix permission bits but its own bits for file types, setuid, setgid
- * and sticky.
- */
+/** Converts a mode to Go's `fs.FileMode`, which has its own bits for file types, setuid, setgid and sticky. */
 export function goMode(stats: Stats): number {
   const bits: ReadonlyArray<readonly [isSet: boolean, bit: number]> = [
     [stats.isDirectory(), 31],

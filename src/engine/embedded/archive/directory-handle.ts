@@ -1,6 +1,7 @@
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, lstat, open, readlink } from 'node:fs/promises';
 import { embeddedError } from '../errors.ts';
+import { ignoreMissing } from '../host/path-exists.ts';
 
 /** Opens a file only for path lookups. Node.js does not export this flag, but its value is fixed on Linux. */
 const O_PATH = 0o10000000;
@@ -42,13 +43,8 @@ export function openEntryAt(directory: FileHandle, name: string): Promise<FileHa
 }
 
 /** Stats an entry without following symlinks. Returns `undefined` if it does not exist. */
-export async function statAt(directory: FileHandle, name: string): Promise<Stats | undefined> {
-  try {
-    return await lstat(pathAt(directory, name));
-  } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw cause;
-  }
+export function statAt(directory: FileHandle, name: string): Promise<Stats | undefined> {
+  return ignoreMissing(lstat(pathAt(directory, name)));
 }
 
 /** The result of resolving a path. The caller must close `directory`. */

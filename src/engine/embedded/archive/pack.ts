@@ -44,10 +44,7 @@ export async function* packAll(directory: FileHandle, signal: AbortSignal): Asyn
   );
 }
 
-/**
- * Excludes the contents of the kernel's virtual file systems. As in Docker, an archive of the root contains only their
- * directories.
- */
+/** As in Docker, an archive of the root contains the directories of virtual file systems but not their contents. */
 const EXCLUDE_VIRTUAL_FILE_SYSTEMS = ['--anchored', ...['proc', 'sys', 'dev'].map((name) => `--exclude=./${name}/*`)];
 
 /** Returns a tar transform that replaces the leading dot with `name`, except in symlink targets. */

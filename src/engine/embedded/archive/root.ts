@@ -11,10 +11,7 @@ import { pathExists } from '../host/path-exists.ts';
 import { externalPathAt, openRootDirectory, pathAt, statAt } from './directory-handle.ts';
 import { ensureDirectory } from './unpack.ts';
 
-/**
- * Mounts the root in a private namespace as a monitor does, prints a line, and waits for stdin to close. It therefore
- * also exits if the daemon is killed.
- */
+/** Mounts the root as a monitor does, prints a line, and waits for EOF on stdin, so that it exits with the daemon. */
 const MOUNT_AND_WAIT_SCRIPT =
   'mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" merged && echo mounted && exec cat >/dev/null';
 
@@ -24,9 +21,7 @@ export interface ContainerRoot {
   release(): Promise<void>;
 }
 
-/**
- * `full` is everything that the container's processes see. `bare` is its own files, without volumes and other mounts.
- */
+/** `full` is all that the container's processes see. `bare` is its own files, without volumes and other mounts. */
 type View = 'full' | 'bare';
 
 /** An exit is detected immediately or, at the latest, by the next sweep. */
@@ -143,15 +138,8 @@ async function mountInto(
     const target = await openMountPoint(root, mount);
     try {
       const mountPoint = externalPathAt(target.directory, target.name);
-      const args = [
-        `--mount=/proc/${helperPid}/ns/mnt`,
-        'mount',
-        '--no-canonicalize',
-        '--rbind',
-        mount.source,
-        mountPoint,
-      ];
-      const { code, stderr } = await runCommand('nsenter', args);
+      const command = ['mount', '--no-canonicalize', '--rbind', mount.source, mountPoint];
+      const { code, stderr } = await runCommand('nsenter', [`--mount=/proc/${helperPid}/ns/mnt`, ...command]);
       if (code !== 0) throw embeddedError('engine-tool-failed', { tool: 'mount', reason: stderr.trim() });
     } finally {
       await target.directory.close();

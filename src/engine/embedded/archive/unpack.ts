@@ -2,7 +2,8 @@ import { constants } from 'node:fs';
 import { chmod, type FileHandle, lchown, link, lutimes, mkdir, open, symlink, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { RucheError } from '../../../base/index.ts';
-import { embeddedError } from '../errors.ts';
+import { systemErrorCode } from '../../errors.ts';
+import { embeddedError, invalidArchive } from '../errors.ts';
 import { runCommand } from '../host/command.ts';
 import type { FileWorker } from '../host/file-worker.ts';
 import type { TarHeader } from '../images/tar/header.ts';
@@ -86,10 +87,7 @@ class Extractor {
     if (header.kind === 'directory') this.#directories.push(header);
   }
 
-  /**
-   * Writes a small file through the file worker. Most entries are small, and one event loop iteration per system call
-   * was nine times slower.
-   */
+  /** Writes a small file through the file worker, which is nine times faster than awaiting each system call. */
   async #writeSmallFile(
     directory: FileHandle,
     name: string,
@@ -148,10 +146,7 @@ class Extractor {
     return directory;
   }
 
-  /**
-   * Removes an existing file that conflicts with the entry. Returns true if the entry is a directory that already
-   * exists.
-   */
+  /** Removes a file that conflicts with the entry. Returns true if the entry is a directory that already exists. */
   async #removeConflicting(directory: FileHandle, name: string, { kind }: TarHeader): Promise<boolean> {
     const stats = await statAt(directory, name);
     if (stats === undefined) return false;
@@ -189,8 +184,7 @@ class Extractor {
     const { parent, name } = this.#locateEntry(target);
     const found = await resolveInRoot(this.#root, `${parent}/${name}`, false);
     try {
-      if (found?.stats === undefined)
-        throw embeddedError('image-archive-invalid', { reason: `hard link target ${target} does not exist` });
+      if (found?.stats === undefined) throw invalidArchive(`hard link target ${target} does not exist`);
       await link(pathAt(found.directory, found.name), path);
     } finally {
       await found?.directory.close();
@@ -271,8 +265,7 @@ function mknod(directory: FileHandle, name: string, kind: readonly string[]): Pr
 
 /** Returns the errno code of a Node.js error or a file worker error. */
 function getSystemCode(cause: unknown): unknown {
-  if (cause instanceof RucheError) return cause.params.systemCode;
-  return cause instanceof Error && 'code' in cause ? cause.code : undefined;
+  return cause instanceof RucheError ? cause.params.systemCode : systemErrorCode(cause);
 }
 
 function toEngineError(cause: unknown): unknown {

@@ -77,10 +77,7 @@ export class Container {
     return `${this.bundle}/logs`;
   }
 
-  /**
-   * False if an exit could not be written to the journal. The run's files must then be kept, because the next daemon
-   * recovers the exit from them.
-   */
+  /** False if an exit could not be journaled. The run's files must then stay for the next daemon to recover it. */
   get isSaved(): boolean {
     return this.#isSaved;
   }
@@ -93,10 +90,7 @@ export class Container {
     this.#apply(next, announce);
   }
 
-  /**
-   * Like `transition`, but for an exit, which is applied even if it cannot be persisted. `onWriteError` receives the
-   * write error.
-   */
+  /** Like `transition`, but applies the exit even if it cannot be persisted. `onWriteError` receives that error. */
   async markExited(state: ExitedPhase, onWriteError: (cause: unknown) => void, announce?: () => void): Promise<void> {
     const next = { ...this.#record, state };
     try {
@@ -163,10 +157,7 @@ export class Container {
     return () => this.#beforeStartHooks.delete(hook);
   }
 
-  /**
-   * Runs the callbacks from `beforeStart`, between `runc create` and `runc start`. A failure goes to `onFailure` and
-   * does not prevent the start.
-   */
+  /** Runs the `beforeStart` callbacks between `runc create` and `runc start`. Failures do not prevent the start. */
   async runBeforeStartHooks(onFailure: (cause: unknown) => void): Promise<void> {
     const hooks = [...this.#beforeStartHooks];
     this.#beforeStartHooks.clear();
@@ -178,10 +169,10 @@ export class Container {
     return new Promise((resolve, reject) => {
       if (predicate()) return resolve();
       if (signal?.aborted) return reject(signal.reason);
-      const finish = (markExited: () => void): void => {
+      const finish = (settle: () => void): void => {
         release();
         signal?.removeEventListener('abort', onAbort);
-        markExited();
+        settle();
       };
       const onAbort = (): void => finish(() => reject(signal?.reason));
       const release = this.watch(() => {

@@ -19,10 +19,7 @@ import { Container } from './container.ts';
 import { resolveMounts } from './mounts.ts';
 import { type ContainerRecord, type LogSettings, RECORD_VERSION } from './record.ts';
 
-/**
- * Merges the image's and the container's entrypoint and command as Docker does. Overriding the entrypoint discards the
- * image's command.
- */
+/** Merges entrypoint and command as Docker does. Overriding the image's entrypoint also discards its command. */
 export function commandLine(create: ContainerCreate, image: ImageRunConfig): string[] {
   const ownEntrypoint = create.Entrypoint?.length === 1 && create.Entrypoint[0] === '' ? [] : create.Entrypoint;
   const hasEntrypoint = (create.Entrypoint?.length ?? 0) > 0;
@@ -41,8 +38,7 @@ function checkEnvironment(entries: readonly string[]): void {
 function skeletonSteps(bundle: string, layers: readonly string[]): FileStep[] {
   const directory = (path: string, mode: number): FileStep => ({ kind: 'directory', path, mode });
   return [
-    // Layers keep their original modes, and root in the container is root on the host, so other users must not have
-    // access.
+    // Other users must not have access, because layers keep their modes and container root is host root.
     directory(bundle, 0o700),
     ...['upper', 'work', 'merged', 'files', 'logs', 'l'].map((name) => directory(join(bundle, name), 0o755)),
     ...layers.map((target, index): FileStep => ({ kind: 'link', path: join(bundle, 'l', String(index)), target })),
@@ -161,10 +157,7 @@ export async function createContainer(
   }
 }
 
-/**
- * Rolls back a failed create. Failures are only logged, so that the caller sees the original error. Recovery finishes
- * the cleanup.
- */
+/** Rolls back a failed create. It only logs failures, so the caller sees the original error. Recovery does the rest. */
 async function rollBackCreate(context: EngineContext, id: ContainerId): Promise<void> {
   for (const step of [() => context.journal.remove(id), () => context.volumes.release(id)]) {
     try {

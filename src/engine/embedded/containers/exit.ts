@@ -41,10 +41,7 @@ async function finishRun(context: EngineContext, container: Container, exit: Exi
   context.autoRemover.removeIfDue(context, container);
 }
 
-/**
- * Marks a container as exited and notifies its watchers. A failure to persist the exit is logged, and the sweep retries
- * it.
- */
+/** Marks a container as exited and notifies its watchers. If persisting fails, the sweep retries it. */
 export function recordExit(
   context: EngineContext,
   container: Container,

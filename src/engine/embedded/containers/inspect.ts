@@ -190,7 +190,7 @@ export function toContainerInspect(
   cgroupVersion: 1 | 2,
 ): ContainerInspect & Readonly<Record<string, unknown>> {
   const { record, bundle } = container;
-  const { files, layers } = { files: join(bundle, 'files'), layers: record.image.layers };
+  const files = join(bundle, 'files');
   return {
     Id: record.id,
     Created: record.createdAt,
@@ -213,7 +213,7 @@ export function toContainerInspect(
     HostConfig: toHostConfig(record, cgroupVersion),
     GraphDriver: {
       Data: {
-        LowerDir: layers.join(':'),
+        LowerDir: record.image.layers.join(':'),
         MergedDir: join(bundle, 'merged'),
         UpperDir: join(bundle, 'upper'),
         WorkDir: join(bundle, 'work'),

@@ -2,7 +2,7 @@ import { mkdir, stat } from 'node:fs/promises';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { pathExists } from '../host/path-exists.ts';
+import { ignoreMissing, pathExists } from '../host/path-exists.ts';
 import { resolveInLayers } from '../rootfs/union.ts';
 import type { MountRequest } from '../spec/mounts.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
@@ -85,10 +85,5 @@ export async function resolveBindSource(
 
 /** Checks the file type, because mounting a missing socket leaves a directory at its path. */
 async function isSocket(path: string): Promise<boolean> {
-  try {
-    return (await stat(path)).isSocket();
-  } catch (cause) {
-    if (cause instanceof Error && 'code' in cause && cause.code === 'ENOENT') return false;
-    throw cause;
-  }
+  return (await ignoreMissing(stat(path)))?.isSocket() === true;
 }

@@ -1,10 +1,7 @@
 import { deriveMac } from '../../../model/index.ts';
 import type { ContainerRecord } from './record.ts';
 
-/**
- * Returns a container's networks by name, in the format of the inspect and list responses. Active addresses are
- * reported only while the container runs.
- */
+/** Returns a container's networks by name, in API format. Active addresses are reported only while it runs. */
 export function toApiNetworks({ id, networks = [], state }: ContainerRecord): Readonly<Record<string, object>> {
   const isRunning = state.kind === 'running';
   return Object.fromEntries(
@@ -42,10 +39,7 @@ export function isInNetwork({ create, networks = [] }: ContainerRecord, value: s
   return networks.some(({ id, network }) => network === value || (value.length >= 4 && id.startsWith(value)));
 }
 
-/**
- * Returns the `NetworkMode` to report. If none was requested, a container that has only a loopback interface reports
- * `none`.
- */
+/** Returns the `NetworkMode` to report. It defaults to `none` for a container with only a loopback interface. */
 export function effectiveNetworkMode({ create, networks = [] }: ContainerRecord): string {
   return create.HostConfig?.NetworkMode || (networks.length > 0 ? 'default' : 'none');
 }

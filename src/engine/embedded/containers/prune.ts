@@ -69,10 +69,7 @@ function pruneFilter(context: EngineContext, filters: EngineFilters): (container
   };
 }
 
-/**
- * Returns the size in bytes of each container's writable layer, in order, or -1 if it cannot be read. This visits every
- * file, so call it only when a request needs sizes.
- */
+/** Returns the size in bytes of each writable layer, or -1 if unreadable. This is slow because it visits every file. */
 export async function writableLayerSizes(
   context: EngineContext,
   ids: readonly ContainerId[],

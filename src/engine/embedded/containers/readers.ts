@@ -13,7 +13,6 @@ export class Readers {
     return this.#chunksRead;
   }
 
-  /** Registers a reader. */
   register(): { readonly recordRead: () => void; readonly close: () => void } {
     const reader = {};
     this.#readers.add(reader);

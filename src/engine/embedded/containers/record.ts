@@ -10,10 +10,7 @@ import type { ResolvedMount } from '../volumes/volume-record.ts';
 /** The format version of `container.json`. Readers accept only this version. */
 export const RECORD_VERSION = 1;
 
-/**
- * The persisted state of a container, with everything that the daemon needs after a crash. It is always replaced as a
- * whole.
- */
+/** The persisted state of a container: all that the daemon needs after a crash. It is always replaced as a whole. */
 export interface ContainerRecord {
   readonly version: typeof RECORD_VERSION;
   readonly id: ContainerId;
@@ -46,10 +43,7 @@ export function isTaskContainer(record: ContainerRecord): boolean {
   return record.create.Labels?.[TASK_ID_LABEL] !== undefined;
 }
 
-/**
- * Reports whether the engine removes the container when it exits (`docker run --rm`). Task containers are removed by
- * the agent instead.
- */
+/** Reports whether the engine removes the container on exit (`docker run --rm`). The agent removes task containers. */
 export function isAutoRemove(record: ContainerRecord): boolean {
   return record.create.HostConfig?.AutoRemove === true && !isTaskContainer(record);
 }
@@ -76,10 +70,7 @@ export interface RunningPhase {
   readonly bootId: string;
   /** The PID of the container's init process. */
   readonly pid: number;
-  /**
-   * The start time that guards `pid` against reuse. See `ProcessIdentity`. Absent if the process exited before it could
-   * be inspected.
-   */
+  /** The start time that guards `pid` against reuse. Absent if the process exited before it could be inspected. */
   readonly startTicks?: string;
   /** Absent if the monitor exited before it could be inspected. */
   readonly monitor?: ProcessIdentity;
@@ -101,10 +92,7 @@ export function encodeRecord(record: ContainerRecord): string {
   return JSON.stringify(record, (_key, value: unknown) => (typeof value === 'bigint' ? Number(value) : value));
 }
 
-/**
- * Decodes the record of container `id`. Throws the same errors as `parseRecord`, and also if the record belongs to
- * another container.
- */
+/** Decodes the record of container `id`. Throws like `parseRecord`, and if the record belongs to another container. */
 export function decodeRecord(text: string, id: string, path: string): ContainerRecord {
   const parsed = parseRecord(text, path, RECORD_VERSION);
   const invalid = Object.entries(fieldValidators).find(([name, isValid]) => !isValid(parsed[name]));

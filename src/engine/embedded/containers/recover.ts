@@ -128,10 +128,7 @@ async function removeWithoutRecord(context: EngineContext, id: ContainerId): Pro
   await context.journal.remove(id);
 }
 
-/**
- * Kills a container whose record is unreadable, and keeps its directory for manual inspection. Its task sees the
- * container as lost.
- */
+/** Kills a container whose record is unreadable and keeps its directory for inspection. Its task sees it as lost. */
 async function quarantine(context: EngineContext, id: ContainerId, readError: Error): Promise<void> {
   await context.runc.killHelperProcesses(id);
   await context.runc.delete(id);

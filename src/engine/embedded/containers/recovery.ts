@@ -26,10 +26,7 @@ export interface ObservedState {
   readonly bootedAtMs: Instant;
 }
 
-/**
- * A recovery decision. If `clean` is set, any leftover monitor, processes and cgroup must be removed before the phase
- * is written.
- */
+/** If `clean` is set, any leftover monitor, processes and cgroup must be removed before the phase is written. */
 export type RecoveryDecision =
   | { readonly kind: 'discard' }
   | { readonly kind: 'keep'; readonly phase: ContainerPhase }

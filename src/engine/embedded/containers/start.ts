@@ -11,10 +11,7 @@ import { isHelperProcess } from '../runtime/runc.ts';
 import type { Container } from './container.ts';
 import type { ContainerPhase, RunningPhase } from './record.ts';
 
-/**
- * Files that a run leaves in the bundle and that must be removed before the next run. A killed runc leaves its
- * temporary `.pidfile`.
- */
+/** Files that a run leaves in the bundle and that must not exist at the next start. A killed runc leaves `.pidfile`. */
 const runFiles = ['oom', 'pidfile', '.pidfile', 'conmon.pid', 'attach', 'ctl', 'winsz'];
 
 /** Removes everything left over from a run: the monitor, processes, cgroup, runc state and files. It is idempotent. */

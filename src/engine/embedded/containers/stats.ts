@@ -72,9 +72,7 @@ async function pidsStats(context: EngineContext, id: string): Promise<Counters> 
   return { current, limit };
 }
 
-/**
- * Returns the bytes read from and written to each block device. The list is empty if the host has no I/O controller.
- */
+/** Returns the bytes read from and written to each block device, or nothing if the host has no I/O controller. */
 async function blockIo(context: EngineContext, id: string): Promise<readonly BlockIoEntry[]> {
   const directory = context.cgroups.directory(id, 'blkio');
   if (directory === undefined) return [];
@@ -123,10 +121,7 @@ function idleStats(id: string, name: string): Counters {
   };
 }
 
-/**
- * Returns one sample in the format of `GET /containers/{id}/stats?stream=0&one-shot=1`. All values are zero if the
- * container is not running.
- */
+/** Returns one sample of `GET /containers/{id}/stats`. All values are zero if the container is not running. */
 export async function containerStats(context: EngineContext, container: Container): Promise<Counters> {
   const { id, name, state } = container.record;
   if (state.kind !== 'running') return idleStats(id, name);
@@ -172,10 +167,7 @@ export function parseIoStat(text: string): BlockIoEntry[] {
   });
 }
 
-/**
- * Parses the cgroup v1 file `blkio.throttle.io_service_bytes_recursive`, which has totals and one line per device and
- * operation: `254:0 Read 4096`.
- */
+/** Parses the cgroup v1 file `blkio.throttle.io_service_bytes_recursive`, with lines such as `254:0 Read 4096`. */
 export function parseThrottledBytes(text: string): BlockIoEntry[] {
   return text.split('\n').flatMap((line) => {
     const [device = '', kind, value] = line.split(' ');

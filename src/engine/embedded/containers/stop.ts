@@ -15,10 +15,7 @@ export async function killContainer(context: EngineContext, container: Container
   if (!(await signalContainer(context, container, signalNumber))) throw embeddedError('container-not-running', { id });
 }
 
-/**
- * Sends a signal and returns false if the container is not running. It takes the lock so that the `kill` event precedes
- * the resulting `die` event.
- */
+/** Sends a signal, or returns false if the container is not running. The lock orders the `kill` event before `die`. */
 function signalContainer(context: EngineContext, container: Container, signalNumber: number): Promise<boolean> {
   return container.lock.run(async () => {
     if (!(await signalInit(context, container, signalNumber))) return false;
@@ -30,10 +27,7 @@ function signalContainer(context: EngineContext, container: Container, signalNum
   });
 }
 
-/**
- * Signals the init process directly, which is ten times faster than `runc kill`. Returns false if the process has
- * exited.
- */
+/** Signals the init process directly, which is ten times faster than `runc kill`. Returns false if it has exited. */
 async function signalInit(context: EngineContext, { record }: Container, signalNumber: number): Promise<boolean> {
   const { id, state } = record;
   if (state.kind !== 'running') return false;
@@ -64,10 +58,7 @@ async function exitsWithin(
   }
 }
 
-/**
- * Sends the stop signal, then SIGKILL after the grace period, and resolves when the container has exited. Does nothing
- * if it is not running.
- */
+/** Sends the stop signal to a running container, then SIGKILL after the grace period. Resolves when it has exited. */
 export async function stopContainer(
   context: EngineContext,
   container: Container,
@@ -87,10 +78,7 @@ export async function stopContainer(
   context.events.emit(container.record, 'stop');
 }
 
-/**
- * Stops a container if it is running, and starts it again. An auto-remove container survives the stop, but is removed
- * if the start fails.
- */
+/** Stops and starts a container. An auto-remove container survives the stop, but is removed if the start fails. */
 export async function restartContainer(
   context: EngineContext,
   container: Container,

@@ -81,10 +81,7 @@ const matches = (text: string, pattern: string): boolean => {
 
 const statuses = ['created', 'restarting', 'running', 'removing', 'paused', 'exited', 'dead'];
 
-/**
- * The Engine API's container filters. A container must match at least one value of each filter, and all values of
- * `label`.
- */
+/** The Engine API's container filters. A container must match one value of each filter, and all values of `label`. */
 const filterPredicates: Readonly<Record<string, FilterPredicate>> = {
   id: ({ record }, value) => record.id.startsWith(value) || matches(record.id, value),
   name: ({ record }, value) => matches(record.name, value) || matches(`/${record.name}`, value),
@@ -132,10 +129,7 @@ function checkFilters(filters: ContainerFilters): void {
   }
 }
 
-/**
- * Returns the containers that match the list options, newest first. It scans all containers, which takes tens of
- * milliseconds for 10,000.
- */
+/** Returns the matching containers, newest first. Scanning 10,000 containers takes tens of milliseconds. */
 export function listSummaries(
   table: ContainerTable,
   options: ContainerListOptions,

@@ -36,10 +36,7 @@ export class ContainerTable {
     return this.#byId.get(id as ContainerId);
   }
 
-  /**
-   * Looks up a container in Docker's order: by full ID, by name (with or without a leading slash), then by unique ID
-   * prefix.
-   */
+  /** Looks up a container in Docker's order: by full ID, by name (with optional leading slash), then by ID prefix. */
   find(idOrName: string): Container | undefined {
     const named = this.#names.get(idOrName.replace(/^\//, ''));
     const exact = this.get(idOrName) ?? (named === undefined ? undefined : this.#byId.get(named));

@@ -1,6 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readIfExists } from '../../../os/index.ts';
+import { systemErrorCode } from '../../errors.ts';
 import type { ContainerTop } from '../../interface/local.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
@@ -8,10 +9,7 @@ import type { Container } from './container.ts';
 
 const DEFAULT_ARGUMENTS = '-ef';
 
-/**
- * Lists a running container's processes by running the host's ps with the given arguments. The PIDs are host PIDs. If
- * ps rejects the arguments, the error contains its message.
- */
+/** Lists a running container's processes with their host PIDs, by running the host's ps with the given arguments. */
 export async function containerTop(
   context: EngineContext,
   container: Container,
@@ -90,7 +88,7 @@ async function childCgroups(directory: string): Promise<string[]> {
     return entries.filter((entry) => entry.isDirectory()).map(({ name }) => join(directory, name));
   } catch (cause) {
     // The cgroup was removed when its last process exited.
-    if (cause instanceof Error && 'code' in cause && (cause.code === 'ENOENT' || cause.code === 'ENODEV')) return [];
+    if (systemErrorCode(cause) === 'ENOENT' || systemErrorCode(cause) === 'ENODEV') return [];
     throw cause;
   }
 }

@@ -100,10 +100,7 @@ export class EventHub {
   }
 }
 
-/**
- * A set of engine event listeners. An exception from a listener is logged and affects neither the other listeners nor
- * the emitter.
- */
+/** A set of event listeners. An exception from one is logged and affects neither the others nor the emitter. */
 export class Listeners<T extends readonly unknown[]> {
   readonly #log: Pick<EngineLogger, 'error'>;
   readonly #listeners = new Set<(...message: T) => void>();

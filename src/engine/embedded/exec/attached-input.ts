@@ -40,10 +40,7 @@ export class AttachedInput {
     this.#signal = signal;
   }
 
-  /**
-   * Resolves when the relay has accepted the bytes. Rejects with `exec-input-closed` if the input is no longer being
-   * read.
-   */
+  /** Resolves when the relay has accepted the bytes. Rejects with `exec-input-closed` if the input is closed. */
   async write(bytes: Uint8Array): Promise<void> {
     const relay = await this.#ready();
     if (this.#failure !== undefined || relay.process.exitCode !== null)

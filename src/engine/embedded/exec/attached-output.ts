@@ -38,18 +38,8 @@ export class AttachedOutput {
   /** Resolves once no later output can be missed. Rejects if the monitor does not accept the connection. */
   async connect(): Promise<void> {
     if (this.#relay !== undefined) return;
-    const args = [
-      '-eL',
-      'socat',
-      '-d',
-      '-d',
-      '-u',
-      '-x',
-      '-b',
-      String(PACKET_BYTES),
-      'UNIX-CONNECT:attach,type=5',
-      '/dev/null',
-    ];
+    const socat = ['socat', '-d', '-d', '-u', '-x', '-b', String(PACKET_BYTES)];
+    const args = ['-eL', ...socat, 'UNIX-CONNECT:attach,type=5', '/dev/null'];
     // Use line buffering, because socat otherwise writes one byte at a time: 5 MB takes 0.4 s instead of 6 s. Run in
     // the bundle directory, because the absolute path may be too long for a socket address.
     const relay = spawn('stdbuf', args, {

@@ -30,10 +30,7 @@ interface Exec {
   exitCode: number | null;
 }
 
-/**
- * Tracks exec processes in containers. Execs do not outlive the daemon: any that a crash leaves behind are killed at
- * the next startup.
- */
+/** Tracks exec processes. They do not outlive the daemon: those left by a crash are killed at the next startup. */
 export class ExecTable {
   readonly #context: EngineContext;
   readonly #directory: string;
@@ -68,10 +65,7 @@ export class ExecTable {
     return id;
   }
 
-  /**
-   * Starts an exec with a client attached. If it cannot start, the client receives the reason as output, with exit code
-   * 126.
-   */
+  /** Starts an exec with a client attached. If that fails, the client gets the reason as output and exit code 126. */
   async start(id: ExecId, signal: AbortSignal): Promise<ExecStream> {
     signal.throwIfAborted();
     const exec = this.#requireStartable(id);

@@ -109,10 +109,7 @@ export class ExecSession {
       throw embeddedError('engine-tool-failed', { tool: 'stty', reason: stderr.trim() });
   }
 
-  /**
-   * Kills the process and discards unread output. Killing only `runc exec` would leave the process in the container
-   * running.
-   */
+  /** Kills the process and discards unread output. Killing only `runc exec` would leave the process running. */
   async kill(): Promise<void> {
     this.#child.stdin?.end();
     if (!this.#hasExited) await this.#killProcess();
@@ -162,16 +159,13 @@ export class ExecSession {
     const sizing = rows > 0 && columns > 0 ? ` rows ${rows} cols ${columns}` : '';
     const line = `stty raw -echo -onlcr${sizing}; tty; exec ${[runcPath, ...this.#runcArguments()].map(quote).join(' ')}`;
     return spawn('script', ['--quiet', '--return', '--flush', '--command', line, '/dev/null'], {
-      // Keep stdin open even without input. At EOF, script(1) types an end-of-file character that the process would
-      // see.
+      // Keep stdin open even without input. At EOF, script(1) would type an end-of-file character.
       stdio: ['pipe', 'pipe', 'ignore'],
       env: { ...TOOL_ENVIRONMENT, SHELL: '/bin/sh', TERM: 'xterm' },
     });
   }
 
-  /**
-   * Does nothing for a terminal, which has no EOF. script(1) would exit on EOF and lose the output and the exit code.
-   */
+  /** Does nothing for a terminal, which has no EOF. script(1) would exit and lose the output and the exit code. */
   #endInput(): void {
     if (!this.#options.tty) this.#child.stdin?.end();
   }
@@ -221,10 +215,7 @@ export class ExecSession {
     return runcMessage((await readIfExists(join(this.#options.directory, 'log'))) ?? '').replace(/^exec failed: /, '');
   }
 
-  /**
-   * Returns the exit code. runc exits with 255 for all of its own failures, so a failed start is mapped to Docker's
-   * code.
-   */
+  /** runc exits with 255 for all of its own failures, so a failed start is mapped to Docker's exit code. */
   async #resolveExitCode(exited: Promise<number>): Promise<number> {
     const code = await exited;
     return await this.started.then(

@@ -51,9 +51,7 @@ export function effectiveHealthcheck(create: ContainerCreate, image: ImageRunCon
   };
 }
 
-/**
- * Returns a container's health check settings, or `undefined` if the check is absent, `NONE`, or of an unknown type.
- */
+/** Returns the health check settings, or `undefined` if the check is absent, `NONE`, or of an unknown type. */
 export function healthPlan(create: ContainerCreate, image: ImageRunConfig): HealthPlan | undefined {
   const check = effectiveHealthcheck(create, image) ?? {};
   const [kind, ...args] = check.Test ?? [];
@@ -67,8 +65,7 @@ export function healthPlan(create: ContainerCreate, image: ImageRunConfig): Heal
     intervalMs,
     timeoutMs: ms('Timeout', defaults.timeoutMs),
     startPeriodMs: ms('StartPeriod', defaults.startPeriodMs),
-    // Docker's default start interval is 5 s even if the regular interval is shorter. Ruche uses the shorter of the
-    // two.
+    // Docker defaults to 5 s even if the regular interval is shorter. Ruche uses the shorter of the two.
     startIntervalMs: ms('StartInterval', Math.min(defaults.startIntervalMs, intervalMs)),
     retries: Math.max(0, Number(check.Retries ?? 0)) || defaults.retries,
   };

@@ -1,4 +1,5 @@
 import type { Cancel } from '../../../base/index.ts';
+import { messageOf } from '../../../base/index.ts';
 import { formatDuration, msToNanos, parseInstant, timestamp } from '../../../model/index.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
@@ -99,7 +100,7 @@ export class HealthProber {
       const code = await stream.exitCode;
       return timeout.signal.aborted ? toResult(-1, timeoutMessage(this.#plan, output)) : toResult(code, output);
     } catch (cause) {
-      return toResult(-1, cause instanceof Error ? cause.message : String(cause));
+      return toResult(-1, messageOf(cause));
     } finally {
       cancel();
     }

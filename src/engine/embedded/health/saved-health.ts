@@ -20,10 +20,7 @@ function runStartedAt({ record: { state } }: Container): string | undefined {
   return state.kind === 'running' || state.kind === 'exited' ? state.startedAt : undefined;
 }
 
-/**
- * Saves a container's health for the next daemon. No fsync is needed: a host crash also ends the run, and a daemon
- * crash loses no written data.
- */
+/** Saves a container's health for the next daemon. No fsync is needed, because a host crash also ends the run. */
 export async function saveHealth(container: Container, health: Health): Promise<void> {
   const startedAt = runStartedAt(container);
   if (startedAt === undefined) return;

@@ -9,10 +9,7 @@ const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
 const DOCKER_PROFILE = 'docker-default';
 const RUCHE_PROFILE = 'ruche-default';
 
-/**
- * As strict as Docker's default profile: it allows file and network access, and denies mounts and access to sensitive
- * kernel files.
- */
+/** As strict as Docker's profile: it allows file and network access, and denies mounts and sensitive kernel files. */
 const profileText = `#include <tunables/global>
 
 profile ${RUCHE_PROFILE} flags=(attach_disconnected,mediate_deleted) {
@@ -61,11 +58,6 @@ export function chooseProfile(
   return { name: RUCHE_PROFILE, textToLoad: profileText };
 }
 
-/** Reports whether AppArmor is enabled in the kernel. */
-async function isEnabled(): Promise<boolean> {
-  return (await readIfExists('/sys/module/apparmor/parameters/enabled'))?.trim() === 'Y';
-}
-
 /**
  * Loads the default container profile if necessary and returns its name, or `undefined` on a host without AppArmor.
  *
@@ -76,7 +68,7 @@ export async function defaultAppArmorProfile(
   runDirectory: string,
   parserPath: string | undefined,
 ): Promise<string | undefined> {
-  if (!(await isEnabled())) return undefined;
+  if ((await readIfExists('/sys/module/apparmor/parameters/enabled'))?.trim() !== 'Y') return undefined;
   const path = join(runDirectory, RUCHE_PROFILE);
   const kernelList = (await readIfExists(LOADED_PROFILES)) ?? '';
   const { name, textToLoad } = chooseProfile(kernelList, await readIfExists(path));

@@ -1,7 +1,7 @@
 // Entry module of the file worker thread. See `FileWorker` for its purpose.
 //
-// Short calls are synchronous, which costs a tenth of a promise-based call. Syncs and large removals are asynchronous, so that requests
-// do not wait for each other's disk I/O and the file system can commit many of them together.
+// Short calls are synchronous, which costs a tenth of a promise-based call. Syncs and large removals are asynchronous,
+// so that requests do not wait for each other's disk I/O and the file system can commit many of them together.
 import * as fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../../base/index.ts';
@@ -75,10 +75,7 @@ function renameIfExists(path: string, to: string): void {
   }
 }
 
-/**
- * Removes the writable layer asynchronously, because it may be large. The other two dozen small files are faster to
- * remove synchronously.
- */
+/** Removes the potentially large writable layer asynchronously. The few small files are removed synchronously. */
 async function removeDirectory(path: string): Promise<void> {
   const options = { recursive: true, force: true, maxRetries: 3 };
   const upper = join(path, 'upper');

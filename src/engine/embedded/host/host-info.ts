@@ -14,7 +14,6 @@ export interface HostInfo {
   readonly cpus: number;
   readonly memoryBytes: number;
   readonly architecture: 'amd64' | 'arm64';
-  readonly kernelRelease: string;
   /** The major and minor version. */
   readonly kernel: readonly [number, number];
   /** Changes on every boot. It is stored because /run is not always a tmpfs. */
@@ -119,7 +118,6 @@ export async function readHostInfo(runDirectory: string, bootIdFile?: string): P
     cpus: cpus().length,
     memoryBytes: totalmem(),
     architecture: hostArchitecture(),
-    kernelRelease: release(),
     kernel: [major, minor],
     bootId: boot.id,
     bootedAtMs: boot.atMs,

@@ -12,10 +12,7 @@ import {
 } from '../../../os/index.ts';
 import type { LaunchRequest, SupervisedProgram } from './launcher.ts';
 
-/**
- * Moves this process into its cgroups, so that its children inherit them. Moving each child instead would cost 12 ms in
- * the kernel.
- */
+/** Joins the cgroups that child processes should inherit. Moving each child instead would cost 12 ms in the kernel. */
 function initialize(): void {
   const [, oomScore = '', ...groupFiles] = helperArguments();
   for (const path of groupFiles) writeFileSync(path, String(process.pid));

@@ -11,10 +11,7 @@ import {
 import { embeddedError } from '../errors.ts';
 import { DEFAULT_TIMEOUT_MS, TOOL_ENVIRONMENT } from './command.ts';
 
-/**
- * Extra time for the launcher to respond after a program's timeout. The launcher kills hung programs itself, so a
- * longer silence means that the launcher is hung.
- */
+/** The launcher kills programs that time out. If it has not responded after this extra time, it is hung itself. */
 const RESPONSE_GRACE_MS = 10_000;
 
 /** A long-running program that reports its startup status as one line on descriptor 3. */
@@ -69,10 +66,7 @@ export class Launcher {
     );
   }
 
-  /**
-   * Kills launchers that a crashed daemon with the same owner left behind. Call this before recovery, because they may
-   * still have queued requests.
-   */
+  /** Kills launchers left by a crashed daemon. Call this before recovery, because they may have queued requests. */
   async killStale(): Promise<void> {
     for (const pid of await findHelperProcesses('launcher', this.#owner)) killNow(pid);
   }
@@ -92,10 +86,7 @@ export class Launcher {
     return this.#call(file, timeoutMs, { kind: 'run', file, args, options: { timeoutMs, ...options } });
   }
 
-  /**
-   * Starts a long-running program and returns its status line, or an empty string if it exits without one. Rejects like
-   * `run`.
-   */
+  /** Starts a long-running program and returns its status line, or `''` if it exits without one. Rejects like `run`. */
   async supervise(program: SupervisedProgram, timeoutMs: number): Promise<string> {
     return (await this.#call(program.file, timeoutMs, { kind: 'supervise', program, timeoutMs })).stdout;
   }

@@ -4,7 +4,6 @@ import { embeddedError } from '../errors.ts';
 export const isObject = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
-/** Returns the error for a corrupt record. */
 export function corruptRecordError(path: string, reason: string): RucheError {
   return embeddedError('engine-record-corrupt', { path, reason });
 }

@@ -1,15 +1,11 @@
 import { createHash } from 'node:crypto';
 import { imageError } from './errors.ts';
 
-/**
- * `sha256:` followed by 64 lowercase hex digits. Ruche accepts only SHA-256, the only algorithm that registries use in
- * practice.
- */
+/** `sha256:` followed by 64 lowercase hex digits. Registries use no other algorithm in practice. */
 export type Digest = string & { readonly brand: 'Digest' };
 
 const DIGEST_PATTERN = /^sha256:[0-9a-f]{64}$/;
 
-/** Reports whether `text` is a complete digest. */
 export function isDigest(text: string): text is Digest {
   return DIGEST_PATTERN.test(text);
 }
@@ -20,7 +16,6 @@ export function parseDigest(text: string, where: string): Digest {
   return text;
 }
 
-/** Computes the digest of in-memory data. */
 export function computeDigest(bytes: Uint8Array | string): Digest {
   return `sha256:${createHash('sha256').update(bytes).digest('hex')}` as Digest;
 }

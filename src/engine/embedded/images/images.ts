@@ -32,10 +32,7 @@ import { handleLogin, type LoginResponse } from './registry/login.ts';
 import { DEFAULT_TIMEOUTS, HttpTransport } from './registry/transport.ts';
 import { ContentStore } from './store/content.ts';
 
-/**
- * Opens the image store. Removes incomplete files that a crash left behind, and drops images with corrupt files with a
- * warning.
- */
+/** Opens the image store. Removes incomplete files left by a crash, and drops corrupt images with a warning. */
 export async function openImages(options: ImagesOptions): Promise<Images> {
   const content = await ContentStore.open(
     options.directory,
@@ -170,10 +167,7 @@ export class Images implements ImageSource {
     return removed;
   }
 
-  /**
-   * Removes dangling images, or all unused images with the filter `dangling=false`. Returns the removals and the bytes
-   * reclaimed.
-   */
+  /** Removes dangling images, or all unused images with the filter `dangling=false`. */
   async prune(
     filters: Filters = new Map(),
   ): Promise<{ readonly ImagesDeleted: Removal[]; readonly SpaceReclaimed: number }> {
@@ -210,12 +204,8 @@ export class Images implements ImageSource {
       SharedSize: shared(image.Id),
       Containers: isDigest(image.Id) ? this.#references.count(image.Id) : 0,
     }));
-    return { LayersSize: this.diskUsage(), Images };
-  }
-
-  /** Returns the total size of all layers in bytes, counting each layer once. */
-  diskUsage(): number {
-    return [...this.#content.state.layers.values()].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    const LayersSize = [...this.#content.state.layers.values()].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    return { LayersSize, Images };
   }
 
   /** Loads a plain or compressed `docker save` archive and returns the IDs of its images. */
@@ -270,10 +260,7 @@ export class Images implements ImageSource {
     });
   }
 
-  /**
-   * Checks credentials against a registry. `document` is the request body of `POST /auth`, and the result is its
-   * response.
-   */
+  /** Checks credentials against a registry. `document` is the request body of `POST /auth`. */
   login(document: object, signal: AbortSignal): Promise<LoginResponse> {
     const { registries: settings } = this.#options;
     return handleLogin(document, { settings, transport: this.#transport, signal });

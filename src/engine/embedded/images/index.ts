@@ -12,24 +12,8 @@
  */
 
 export { type Images, openImages } from './images.ts';
-export { DEFAULT_LAYER_LIMITS, type LayerLimits } from './layers/limits.ts';
 export { writeArchive } from './operations/archive-writer.ts';
-export type { DistributionInspect } from './operations/distribution.ts';
-export type { Filters } from './operations/filters.ts';
-export type { LoadProgress } from './operations/load.ts';
-export type { HistoryItem, ImageInspect, ImageSummary } from './operations/present.ts';
-export type { Removal } from './operations/remove.ts';
 export { extractVerifiedImage } from './operations/verify-archive.ts';
-export type { ImageEvent, ImagesOptions, ImportOptions, LoadOptions } from './options.ts';
+export type { ImageEvent } from './options.ts';
 export { packImages } from './pack/pack.ts';
-export {
-  canonicalName,
-  familiarName,
-  familiarRepository,
-  parseReference,
-  type Reference,
-  withDefaultTag,
-} from './reference.ts';
-export type { LoginResponse } from './registry/login.ts';
-export { type ProxySettings, proxyFromEnvironment, type RegistrySettings } from './registry/settings.ts';
-export type { ImageLogger } from './store/content.ts';
+export { proxyFromEnvironment } from './registry/settings.ts';

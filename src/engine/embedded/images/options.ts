@@ -9,9 +9,7 @@ import type { ImageLogger } from './store/content.ts';
 export interface ImagesOptions {
   /** The store's directory. It is created if missing, and only its owner can access it. */
   readonly directory: string;
-  /**
-   * A unique name for this daemon among the daemons that share the directory. Absent if the directory is not shared.
-   */
+  /** A unique name for this daemon among those that share the directory. Absent if the directory is not shared. */
   readonly sharedAs?: string;
   readonly registries: RegistrySettings;
   readonly clock: Clock;

@@ -91,10 +91,7 @@ function splitReference(text: string): { name: string; tag: string | undefined; 
     : { name: beforeDigest.slice(0, colon), tag: beforeDigest.slice(colon + 1), digest };
 }
 
-/**
- * Applies Docker's rule: the first component is a registry if it has a dot, a port or uppercase letters, or is
- * `localhost`.
- */
+/** As in Docker, the first component is a registry if it has a dot, a port or uppercase letters, or is `localhost`. */
 function splitDomain(name: string): { domain: string; path: string } {
   const slash = name.indexOf('/');
   const first = slash === -1 ? '' : name.slice(0, slash);

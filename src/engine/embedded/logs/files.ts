@@ -1,5 +1,7 @@
 import { type FileHandle, open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { systemErrorCode } from '../../errors.ts';
+import { ignoreMissing } from '../host/path-exists.ts';
 
 /** Identifies a log file across renames. The inode is not enough, because the inode of a deleted file can be reused. */
 export interface LogFileId {
@@ -19,29 +21,14 @@ export interface LogFile extends LogFileId {
 export const isSameFile = (one: LogFileId, other: LogFileId): boolean =>
   one.inode === other.inode && one.sequence === other.sequence;
 
-function isMissing(cause: unknown): boolean {
-  return cause instanceof Error && 'code' in cause && cause.code === 'ENOENT';
-}
-
 /** Returns `undefined` if the file does not exist. */
 async function inodeOf(path: string): Promise<bigint | undefined> {
-  try {
-    return (await stat(path, { bigint: true })).ino;
-  } catch (cause) {
-    if (isMissing(cause)) return undefined;
-    throw cause;
-  }
+  return (await ignoreMissing(stat(path, { bigint: true })))?.ino;
 }
 
 /** Lists the `log.N` files, oldest first. */
 export async function listNumberedFiles(directory: string): Promise<LogFile[]> {
-  let names: string[];
-  try {
-    names = await readdir(directory);
-  } catch (cause) {
-    if (isMissing(cause)) return [];
-    throw cause;
-  }
+  const names = (await ignoreMissing(readdir(directory))) ?? [];
   const files: LogFile[] = [];
   for (const name of names) {
     const sequence = /^log\.(\d+)$/.exec(name)?.[1];
@@ -72,7 +59,7 @@ export async function openIfExists({ path, inode }: LogFile): Promise<FileHandle
     isSame = (await file.stat({ bigint: true })).ino === inode;
     return isSame ? file : undefined;
   } catch (cause) {
-    if (isMissing(cause)) return undefined;
+    if (systemErrorCode(cause) === 'ENOENT') return undefined;
     throw cause;
   } finally {
     if (!isSame) await file?.close();
@@ -84,9 +71,7 @@ export interface LogPosition extends LogFileId {
   readonly offset: number;
 }
 
-/**
- * Initial size of the backward search for the end of the last record. The window quadruples until a record is found.
- */
+/** Initial size of the backward search for the end of the last record. It quadruples until a record is found. */
 const WINDOW_BYTES = 16_384;
 
 /** Returns the position after the last complete record, or `undefined` if there is no log file yet. */

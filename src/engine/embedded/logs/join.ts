@@ -12,10 +12,7 @@ export interface JoinedLine {
   readonly record: ContainerLogRecord;
 }
 
-/**
- * Joins the partial lines of each stream into one record, which has the timestamp of the first fragment. A complete
- * line ends with the newline that the container wrote.
- */
+/** Joins each stream's partial lines into a record with the first fragment's timestamp. Newlines are preserved. */
 export class LineJoiner {
   readonly #pending = new Map<
     LogLine['stream'],
@@ -46,10 +43,7 @@ function toJoinedLine(stream: LogLine['stream'], atNs: bigint, chunks: readonly 
   return { atNs, record: { stream, at: timestampFromNanos(atNs), bytes: Buffer.concat(chunks) } };
 }
 
-/**
- * Converts log lines back to raw output for attached clients. Consecutive lines of the same stream are merged into one
- * frame.
- */
+/** Converts log lines back to raw output for attached clients, merging consecutive lines of the same stream. */
 export function toOutputFrames(lines: readonly LogLine[]): OutputFrame[] {
   const runs: { readonly stream: LogLine['stream']; readonly chunks: Uint8Array[] }[] = [];
   for (const { stream, bytes, isPartial } of lines) {

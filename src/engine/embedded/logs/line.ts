@@ -14,10 +14,7 @@ const decoder = new TextDecoder();
 
 // Line format: TIME SP stdout|stderr SP F|P SP bytes LF. F marks a full line, and P one that continues in the stream's
 // next line.
-/**
- * Parses one line, without its newline, in the Kubernetes log file format. Returns `undefined` if the line is
- * malformed.
- */
+/** Parses one line, without its newline, in the Kubernetes log file format. Returns `undefined` if it is malformed. */
 export function parseLogLine(line: Uint8Array): LogLine | undefined {
   const first = line.indexOf(SPACE);
   const second = line.indexOf(SPACE, first + 1);
@@ -52,10 +49,7 @@ export class LineSplitter {
     return lines;
   }
 
-  /**
-   * All lines from one read by the monitor share a prefix. Parsing the prefix is the main cost, so the last result is
-   * reused.
-   */
+  /** Reuses the last parsed prefix, because parsing is the main cost and lines from one monitor read share a prefix. */
   #parse(bytes: Uint8Array, start: number, end: number): LogLine | undefined {
     if (this.#last !== undefined && startsWithAt(bytes, start, this.#last.prefix)) {
       const { stream, atNs, isPartial } = this.#last.line;

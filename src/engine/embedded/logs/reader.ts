@@ -1,6 +1,7 @@
 import { type FSWatcher, watch } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { parseTimestamp, parseUnixNanos } from '../../../model/index.ts';
+import { systemErrorCode } from '../../errors.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../interface/container.ts';
 import type { OutputFrame } from '../../interface/exec.ts';
 import { embeddedError } from '../errors.ts';
@@ -16,7 +17,6 @@ import {
 import { LineJoiner, toOutputFrames } from './join.ts';
 import { LineSplitter, type LogLine } from './line.ts';
 
-/** Size of each file read. */
 const CHUNK_BYTES = 65_536;
 /** Initial size of the backward search for the tail. The window quadruples until enough lines are found. */
 const TAIL_WINDOW_BYTES = 262_144;
@@ -47,10 +47,7 @@ async function* readFrom(file: FileHandle, offset: { at: number }, limit: number
   }
 }
 
-/**
- * Yields the log's lines in order up to `end`, in one batch per read. Without `end`, follows the log until the source
- * ends.
- */
+/** Yields the log's lines up to `end`, in one batch per read. Without `end`, follows the log until the source ends. */
 async function* readLines(
   source: LogSource,
   start: LogPosition | undefined,
@@ -66,8 +63,7 @@ async function* readLines(
       notifier?.reset();
       const files = await listLogFiles(source.directory);
       if (cursor !== undefined) {
-        // A file is complete once its successor exists. If the listing shows a successor, this loop reads all of the
-        // file.
+        // A file is complete once its successor exists. If the listing shows one, this loop reads the whole file.
         const isEnd = end !== undefined && isSameFile(cursor, end);
         const limit = isEnd ? end.offset : Number.POSITIVE_INFINITY;
         for await (const bytes of readFrom(cursor.file, cursor.offset, limit)) yield cursor.splitter.push(bytes);
@@ -113,10 +109,7 @@ function firstFile(files: readonly LogFile[], start: LogPosition | undefined): L
   return files.find(({ sequence }) => sequence >= (start?.sequence ?? 0));
 }
 
-/**
- * Returns the oldest file that is newer than the open one, even if that was deleted. The inode of an open file cannot
- * be reused.
- */
+/** Returns the successor of the open file, even if that was deleted. The inode of an open file cannot be reused. */
 function nextFile(files: readonly LogFile[], cursor: FileCursor): LogFile | undefined {
   return files.find(({ inode, sequence }) => sequence >= cursor.sequence && inode !== cursor.inode);
 }
@@ -125,7 +118,7 @@ function watchIfExists(directory: string, onChange: () => void): FSWatcher | und
   try {
     return watch(directory, onChange);
   } catch (cause) {
-    if (cause instanceof Error && 'code' in cause && cause.code === 'ENOENT') return undefined;
+    if (systemErrorCode(cause) === 'ENOENT') return undefined;
     throw cause;
   }
 }
@@ -205,9 +198,7 @@ async function findTail(directory: string, count: number, matches: LineFilter): 
 interface Span {
   readonly from: number;
   readonly to: number;
-  /**
-   * True for the newest file. An unterminated line at its end, such as a prompt or a crash message, counts as a record.
-   */
+  /** True for the newest file. An unterminated line at its end, such as a prompt, counts as a record. */
   readonly isLast: boolean;
 }
 
@@ -284,10 +275,7 @@ export async function* readOutput(
   for await (const batch of readLines(source, after, end, signal)) yield* toOutputFrames(batch);
 }
 
-/**
- * Parses an RFC 3339 time, or Unix seconds with an optional fraction, as nanoseconds since the epoch. Returns
- * `undefined` for invalid input.
- */
+/** Parses an RFC 3339 time or fractional Unix seconds as Unix nanoseconds. Returns `undefined` for invalid input. */
 export function parseTimeNs(text: string): bigint | undefined {
   return parseUnixNanos(text) ?? parseTimestamp(text);
 }

@@ -25,10 +25,7 @@ export class LogRotator {
     this.#onError = onError;
   }
 
-  /**
-   * Starts watching the directory, which must exist. Call this before starting the container so that no rotation is
-   * missed.
-   */
+  /** Starts watching the directory, which must exist. Call this before the container starts, to miss no rotation. */
   async start(): Promise<void> {
     const files = await listNumberedFiles(this.#directory);
     this.#retained = files.map(({ path, inode }) => ({ path, inode }));
@@ -52,8 +49,7 @@ export class LogRotator {
     try {
       linkSync(current, path);
       this.#sequence++;
-      // Stat the link, because the file may have been replaced since the first stat. With a stale inode, it would be
-      // linked twice.
+      // Stat the link, because the file may have been replaced since. A stale inode would cause a second link.
       this.#retained.push({ path, inode: statSync(path, { bigint: true }).ino });
       for (const old of this.#retained.splice(0, Math.max(0, this.#retained.length - this.#maxFiles)))
         rmSync(old.path, { force: true });

@@ -1,6 +1,7 @@
 import { constants } from 'node:fs';
 import { lstat, open, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { systemErrorCode } from '../../errors.ts';
 import { runCommand } from '../host/command.ts';
 
 /** Size limit for reading files such as /etc/passwd. */
@@ -18,7 +19,7 @@ async function statInLayer(layer: string, path: string): Promise<Entry | 'whiteo
   try {
     stats = await lstat(hostPath);
   } catch (cause) {
-    const code = cause instanceof Error && 'code' in cause ? cause.code : undefined;
+    const code = systemErrorCode(cause);
     if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
     throw cause;
   }
@@ -29,24 +30,12 @@ async function statInLayer(layer: string, path: string): Promise<Entry | 'whiteo
 
 /** Uses tar, because Node.js cannot read extended attributes and every host that unpacks images has tar. */
 async function isOpaque(directory: string): Promise<boolean> {
-  const args = [
-    '-C',
-    directory,
-    '--xattrs',
-    '--xattrs-include=trusted.overlay.opaque',
-    '--no-recursion',
-    '-cf',
-    '-',
-    '.',
-  ];
-  const { stdout } = await runCommand('tar', args);
+  const xattrs = ['--xattrs', '--xattrs-include=trusted.overlay.opaque'];
+  const { stdout } = await runCommand('tar', ['-C', directory, ...xattrs, '--no-recursion', '-cf', '-', '.']);
   return stdout.includes('trusted.overlay.opaque=y');
 }
 
-/**
- * Finds the topmost entry for a path whose parents contain no symlinks. Returns `undefined` if it is missing or hidden
- * by a whiteout.
- */
+/** Finds the topmost entry for a path whose parents contain no symlinks, unless a whiteout hides it. */
 async function findTopmost(
   layers: readonly string[],
   path: string,

@@ -2,6 +2,7 @@ import { mkdir, readdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { killNow, readIfExists } from '../../../os/index.ts';
+import { systemErrorCode } from '../../errors.ts';
 import { embeddedError } from '../errors.ts';
 import { pathExists } from '../host/path-exists.ts';
 
@@ -12,10 +13,7 @@ export interface CgroupOptions {
   readonly parent: string;
 }
 
-/**
- * The kernel does not signal when a killed process has left its cgroup, so poll for up to 1 s. This is needed only
- * after a crash.
- */
+/** The kernel does not signal when a killed process has left its cgroup, so crash cleanup polls for up to 1 s. */
 const KILL_POLL_MS = 5;
 const MAX_KILL_ATTEMPTS = 200;
 
@@ -28,10 +26,6 @@ const FREEZERS = {
 /** A process freezes within microseconds unless it is blocked on disk I/O. Poll for up to 5 s. */
 const FREEZE_POLL_MS = 5;
 const MAX_FREEZE_ATTEMPTS = 1000;
-
-function errorCode(cause: unknown): unknown {
-  return cause instanceof Error && 'code' in cause ? cause.code : undefined;
-}
 
 /**
  * Manages the cgroup operations that runc does not handle.
@@ -80,9 +74,7 @@ export class Cgroups {
     });
   }
 
-  /**
-   * Thaws a container. With cgroup v1, frozen processes do not exit until they are thawed, even if they were killed.
-   */
+  /** Thaws a container. With cgroup v1, even killed processes do not exit while they are frozen. */
   async thaw(id: string): Promise<void> {
     const directory = this.directory(id, 'freezer');
     if (directory === undefined) return;
@@ -91,7 +83,7 @@ export class Cgroups {
       await writeFile(join(directory, file), thawed, { flag: 'r+' });
     } catch (cause) {
       // The container has already exited.
-      if (!['ENOENT', 'ENODEV'].includes(String(errorCode(cause)))) throw cause;
+      if (!['ENOENT', 'ENODEV'].includes(systemErrorCode(cause) ?? '')) throw cause;
     }
   }
 
@@ -172,7 +164,7 @@ async function removeGroup(directory: string): Promise<void> {
     }
     await rmdir(directory);
   } catch (cause) {
-    if (!['ENOENT', 'EBUSY', 'ENOTEMPTY', 'EACCES'].includes(String(errorCode(cause)))) throw cause;
+    if (!['ENOENT', 'EBUSY', 'ENOTEMPTY', 'EACCES'].includes(systemErrorCode(cause) ?? '')) throw cause;
   }
 }
 

@@ -2,8 +2,10 @@ import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { processName } from '../../../os/index.ts';
+import { systemErrorCode } from '../../errors.ts';
 import { embeddedError } from '../errors.ts';
 import { DEFAULT_TIMEOUT_MS } from '../host/command.ts';
+import { ignoreMissing } from '../host/path-exists.ts';
 
 /** The init process needs only tens of microseconds, so poll at the shortest interval. */
 const POLL_INTERVAL_MS = 1;
@@ -21,7 +23,7 @@ const POLL_INTERVAL_MS = 1;
 export async function releaseInitProcess(fifo: string, pid: number, timeoutMs = DEFAULT_TIMEOUT_MS): Promise<boolean> {
   // Read the name first, because opening the FIFO is enough to unblock a process that is already waiting.
   const initName = await processName(pid);
-  const file = await openIfExists(fifo);
+  const file = await ignoreMissing(open(fifo, constants.O_RDONLY | constants.O_NONBLOCK));
   if (file === undefined) return false;
   const deadline = performance.now() + timeoutMs;
   try {
@@ -47,21 +49,12 @@ export async function releaseInitProcess(fifo: string, pid: number, timeoutMs = 
   return true;
 }
 
-async function openIfExists(path: string): Promise<FileHandle | undefined> {
-  try {
-    return await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
-  } catch (cause) {
-    if (cause instanceof Error && 'code' in cause && cause.code === 'ENOENT') return undefined;
-    throw cause;
-  }
-}
-
 /** An empty read means that the writer has not opened the FIFO or has not written yet. */
 async function hasWritten(file: FileHandle): Promise<boolean> {
   try {
     return (await file.read(Buffer.alloc(1), 0, 1, null)).bytesRead > 0;
   } catch (cause) {
-    if (cause instanceof Error && 'code' in cause && cause.code === 'EAGAIN') return false;
+    if (systemErrorCode(cause) === 'EAGAIN') return false;
     throw cause;
   }
 }

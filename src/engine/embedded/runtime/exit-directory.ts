@@ -1,6 +1,7 @@
 import { type FSWatcher, watch } from 'node:fs';
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { systemErrorCode } from '../../errors.ts';
 
 /** A container's exit status, as recorded by its monitor. */
 export interface ExitRecord {
@@ -28,9 +29,7 @@ export class ExitDirectory {
     this.#runcRoot = runcRoot;
   }
 
-  /**
-   * Calls `onExit` for each container whose exit file may have appeared. It may be called more than once per container.
-   */
+  /** Calls `onExit` for each container whose exit file may have appeared, possibly more than once. */
   watch(onExit: (id: string) => void, onError: (cause: Error) => void): void {
     this.#watcher = watch(this.path, (_event, name) => {
       if (name !== null && /^[0-9a-f]{64}$/.test(name)) onExit(name);
@@ -55,7 +54,6 @@ export class ExitDirectory {
     return (await readdir(this.path)).filter((name) => /^[0-9a-f]{64}$/.test(name));
   }
 
-  /** Returns the path of a container's exit file. */
   pathFor(id: string): string {
     return join(this.path, id);
   }
@@ -76,7 +74,7 @@ async function readRecord(path: string): Promise<ExitRecord | undefined> {
     const { mtimeNs } = await stat(path, { bigint: true });
     return { code: Number(text), atNs: mtimeNs };
   } catch (cause) {
-    if (cause instanceof Error && 'code' in cause && cause.code === 'ENOENT') return undefined;
+    if (systemErrorCode(cause) === 'ENOENT') return undefined;
     throw cause;
   }
 }

@@ -44,10 +44,7 @@ export class Runc {
     return this.#launcher.run(this.path, ['--root', this.root, ...args]);
   }
 
-  /**
-   * Kills the container's monitor and runc processes, but not its own processes. This scans all of /proc, so use it
-   * only for recovery.
-   */
+  /** Kills the container's monitor and runc processes. This scans all of /proc, so use it only for recovery. */
   async killHelperProcesses(id: string): Promise<void> {
     for (const pid of await findByArguments((args) => isHelperProcess(args, id, this.root))) killNow(pid);
   }
@@ -59,10 +56,7 @@ export class Runc {
     return code === 0 ? {} : { error: runcMessage(stderr) };
   }
 
-  /**
-   * Sends a signal. Returns `false` if the container is no longer running. runc checks the process start time, so a
-   * reused PID is never signaled.
-   */
+  /** Sends a signal, or returns false if the container has exited. runc never signals a PID that was reused. */
   async kill(id: string, signal: number): Promise<boolean> {
     const { code, stderr } = await this.#run(['kill', id, String(signal)]);
     if (code === 0) return true;
@@ -80,10 +74,7 @@ export class Runc {
     await this.removeState(id);
   }
 
-  /**
-   * Removes runc's state directory. For an exited container without cgroups, this is equivalent to `delete` and saves
-   * its 10 ms.
-   */
+  /** Removes runc's state directory. For an exited container without cgroups, this equals `delete` and saves 10 ms. */
   async removeState(id: string): Promise<void> {
     await rm(join(this.root, id), { recursive: true, force: true });
   }

@@ -39,10 +39,7 @@ const allowCharacterDevice = (major: number, minor?: number): DeviceRule => ({
   access: 'rwm',
 });
 
-/**
- * Docker's default device cgroup allowlist. A container may create any device node with mknod, but can open only the
- * listed devices.
- */
+/** Docker's default device allowlist. A container may create any device node, but can open only these devices. */
 export const deviceRules: readonly DeviceRule[] = [
   { allow: false, access: 'rwm' },
   allowCharacterDevice(1, 3), // null

@@ -59,10 +59,7 @@ export interface SecurityOptions {
   readonly appArmorProfile?: string;
 }
 
-/**
- * Parses `--security-opt` values, with either `=` or the legacy `:` as the separator. SELinux labels are unsupported
- * and rejected.
- */
+/** Parses `--security-opt` values, separated by `=` or the legacy `:`. SELinux labels are rejected as unsupported. */
 export function parseSecurityOptions(options: readonly string[]): SecurityOptions {
   let parsed: SecurityOptions = { noNewPrivileges: false, seccomp: { kind: 'default' } };
   for (const option of options) {

@@ -58,10 +58,7 @@ interface Ulimit {
   readonly Hard?: number | bigint;
 }
 
-/**
- * Converts ulimits to OCI rlimits, capped at `ceilings` because runc fails if the kernel rejects a limit. -1 means
- * unlimited.
- */
+/** Converts ulimits (-1 means unlimited) to OCI rlimits. They are capped, because runc fails on a rejected limit. */
 export function resolveUlimits(ulimits: readonly Ulimit[], ceilings: ReadonlyMap<string, bigint>): OciRlimit[] {
   return ulimits.map(({ Name = '', Soft = 0, Hard = 0 }) => {
     if (resources[Name] === undefined)

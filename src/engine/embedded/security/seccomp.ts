@@ -1,4 +1,5 @@
 import type { RucheError } from '../../../base/index.ts';
+import { messageOf } from '../../../base/index.ts';
 import { embeddedError } from '../errors.ts';
 import type { OciSeccomp, OciSeccompRule } from '../spec/oci.ts';
 import type { Capability } from './capabilities.ts';
@@ -19,7 +20,6 @@ interface Condition {
 interface ProfileRule extends Omit<OciSeccompRule, 'args'> {
   readonly name?: string;
   readonly args?: OciSeccompRule['args'] | null;
-  readonly comment?: string;
   readonly includes?: Condition;
   readonly excludes?: Condition;
 }
@@ -33,8 +33,7 @@ export interface SeccompTarget {
 
 /**
  * The filter covers only the native architecture, so 32-bit system calls are denied. Compiling it for the 32-bit
- * architectures too would take a third of container startup time (12 of 33 ms), and the images that we run do not need
- * them.
+ * architectures too would take a third of container startup time (12 of 33 ms), and few images need them.
  */
 const architectureNames = { amd64: 'SCMP_ARCH_X86_64', arm64: 'SCMP_ARCH_AARCH64' } as const;
 
@@ -161,7 +160,7 @@ export function parseSeccompProfile(text: string, where: string): SeccompProfile
   try {
     profile = JSON.parse(text);
   } catch (cause) {
-    throw invalidProfile(cause instanceof Error ? cause.message : String(cause));
+    throw invalidProfile(messageOf(cause));
   }
   if (typeof profile !== 'object' || profile === null || !('defaultAction' in profile))
     throw invalidProfile('defaultAction is missing');

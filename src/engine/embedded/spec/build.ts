@@ -4,9 +4,7 @@ import type { ResolvedMount } from '../volumes/volume-record.ts';
 import type { OciConfig, OciMount, OciProcess, OciResources, OciRlimit, OciSeccomp } from './oci.ts';
 import type { ResolvedUser } from './user.ts';
 
-/**
- * The resolved inputs for a container's `config.json`. See `containers/bundle-files.ts` for the source of each field.
- */
+/** The resolved inputs for a container's `config.json`. `containers/bundle-files.ts` fills in the fields. */
 export interface ContainerPlan {
   readonly id: string;
   readonly rootPath: string;

@@ -23,9 +23,7 @@ export function mergeEnvironment(
   return [...merged].map(([name, value]) => `${name}=${value}`);
 }
 
-/**
- * Returns `Config.Env` for `docker inspect`: the image's variables overridden by the container's, plus a default PATH.
- */
+/** Returns `Config.Env` for `docker inspect`: the image's variables, the container's overrides and a default PATH. */
 export function inspectEnvironment(image: readonly string[], container: readonly string[]): string[] {
   const merged = new Map<string, string>();
   for (const entry of [...image, ...container]) {

@@ -1,3 +1,4 @@
+import { posix } from 'node:path';
 import type { Mount } from '../../../model/index.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
@@ -42,13 +43,9 @@ function rejectMount(type: string, reason: string): never {
 
 function cleanTarget(type: string, target: string): string {
   if (!target.startsWith('/')) rejectMount(type, `invalid mount path: '${target}' mount path must be absolute`);
-  const parts: string[] = [];
-  for (const part of target.split('/')) {
-    if (part === '..') parts.pop();
-    else if (part !== '' && part !== '.') parts.push(part);
-  }
-  if (parts.length === 0) rejectMount(type, "invalid specification: destination can't be '/'");
-  return `/${parts.join('/')}`;
+  const path = posix.resolve(target);
+  if (path === '/') rejectMount(type, "invalid specification: destination can't be '/'");
+  return path;
 }
 
 function checkPropagation(type: string, propagation: string): string {
@@ -119,10 +116,7 @@ function fromMount(mount: Mount): MountRequest {
   }
 }
 
-/**
- * Parses `source:target[:options]`. A source that is not a path is a volume name. As in Docker, a missing host
- * directory is created.
- */
+/** Parses `source:target[:options]`. A source is a volume name or a host path, which is created if it is missing. */
 function fromBind(bind: string): MountRequest {
   const [first = '', second, third = '', ...rest] = bind.split(':');
   if (rest.length > 0 || first === '') throw embeddedError('container-bind-invalid', { bind });
@@ -185,18 +179,12 @@ export function mountRequests(create: ContainerCreate, imageVolumes: readonly st
   return requests;
 }
 
-/**
- * Reports whether a kernel version (major, minor) supports recursive read-only mounts. They need mount_setattr, added
- * in Linux 5.12.
- */
+/** Reports whether a kernel supports recursive read-only mounts. They need mount_setattr, added in Linux 5.12. */
 export function hasRecursiveReadOnly([major, minor]: readonly [number, number]): boolean {
   return major > 5 || (major === 5 && minor >= 12);
 }
 
-/**
- * Rejects ReadOnlyForceRecursive on kernels that do not support it. As in Docker, other read-only mounts fall back to
- * non-recursive.
- */
+/** Rejects ReadOnlyForceRecursive on older kernels. As in Docker, other read-only mounts become non-recursive. */
 export function validateRecursiveReadOnly(create: ContainerCreate, kernel: readonly [number, number]): void {
   const mounts = create.HostConfig?.Mounts ?? [];
   if (hasRecursiveReadOnly(kernel) || !mounts.some((mount) => mount.BindOptions?.ReadOnlyForceRecursive)) return;

@@ -13,18 +13,12 @@ export interface NetworkFilesInput {
   readonly domainname: string;
   /** The container's IP addresses on its networks. */
   readonly addresses: readonly string[];
-  /**
-   * Entries in `name:address` form, as for Docker's `--add-host`. Swarm services may list several names separated by
-   * spaces.
-   */
+  /** Entries in `name:address` form, as for `--add-host`. Swarm services may list several space-separated names. */
   readonly extraHosts: readonly string[];
   readonly dns: readonly string[];
   readonly dnsSearch: readonly string[];
   readonly dnsOptions: readonly string[];
-  /**
-   * The contents of the host's resolv.conf. Its loopback name servers are omitted because a container cannot reach
-   * them.
-   */
+  /** The host's resolv.conf. Its loopback name servers are omitted, because a container cannot reach them. */
   readonly hostResolvConf: string;
 }
 
@@ -46,10 +40,7 @@ function hostLine(entry: string): string {
   return `${address.replace(/^\[(.*)\]$/, '$1')}\t${names}`;
 }
 
-/**
- * Returns the fully qualified name plus the short name, whether the domain came from `domainname` or was part of
- * `hostname`.
- */
+/** Returns the fully qualified name and the short name. The domain may come from `domainname` or from `hostname`. */
 function hostNames({ hostname, domainname }: NetworkFilesInput): string {
   const full = domainname === '' ? hostname : `${hostname}.${domainname}`;
   const [first = ''] = full.split('.', 1);

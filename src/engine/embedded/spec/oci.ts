@@ -1,7 +1,4 @@
-/**
- * The subset of the OCI runtime specification 1.0 that the engine writes. 64-bit numbers may be bigints, which
- * `encodeOci` serializes.
- */
+/** The subset of the OCI runtime specification 1.0 that the engine writes. Serialize it with `encodeOci`. */
 export interface OciConfig {
   readonly ociVersion: string;
   readonly process: OciProcess;

@@ -17,10 +17,7 @@ export interface ResourceHost {
   readonly canLimitSwap: boolean;
 }
 
-/**
- * Converts a container's resource limits to the OCI format. As in Docker, the default swap allowance equals the memory
- * limit.
- */
+/** Converts resource limits to the OCI format. As in Docker, the default swap allowance equals the memory limit. */
 export function resolveResources(config: HostConfig, host: ResourceHost): OciResources {
   const limit = Number(config.Memory ?? 0);
   const swap = Number(config.MemorySwap ?? 0);

@@ -41,10 +41,7 @@ const signalNumbers: Readonly<Record<string, number>> = {
 };
 const MAX_SIGNAL = 64;
 
-/**
- * Parses a signal number or name, with or without `SIG`, including forms such as `RTMIN+3`. An empty string means
- * `SIGTERM`.
- */
+/** Parses a signal number or name, such as `SIGINT`, `INT` or `RTMIN+3`. An empty string means `SIGTERM`. */
 export function parseSignal(text: string): number {
   const name = text.toUpperCase().replace(/^SIG/, '');
   if (name === '') return 15;

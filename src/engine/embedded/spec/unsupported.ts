@@ -92,10 +92,7 @@ const cliFlags: Readonly<Record<string, string>> = {
   MacAddress: '--mac-address',
 };
 
-/**
- * For these fields an empty list is meaningful: it removes Docker's defaults, as with `--security-opt
- * systempaths=unconfined`.
- */
+/** For these fields, an empty list removes Docker's defaults, as with `--security-opt systempaths=unconfined`. */
 const pathListFields: readonly string[] = ['MaskedPaths', 'ReadonlyPaths'];
 
 function isZeroValue(value: unknown): boolean {
@@ -104,10 +101,7 @@ function isZeroValue(value: unknown): boolean {
   return typeof value === 'object' && Object.values(value).every(isZeroValue);
 }
 
-/**
- * Throws the error for an unsupported field. The message includes the CLI flag, the value if it is a scalar, and the
- * API field name.
- */
+/** Throws the error for an unsupported field, with its CLI flag, its value if that is a scalar, and its API name. */
 export function rejectField(field: string, value: unknown): never {
   const valueSuffix = typeof value === 'string' || typeof value === 'number' ? ` ${value}` : '';
   const flag = cliFlags[field];

@@ -7,16 +7,10 @@ const required: Readonly<Record<string, readonly string[]>> = {
   device: ['type'],
   o: ['device', 'type'],
 };
-/**
- * Network file systems. The kernel cannot resolve host names, so the engine resolves the server's address before
- * mounting.
- */
+/** The kernel cannot resolve host names, so the engine resolves the server's address for these file systems. */
 const networkFileSystems = new Set(['nfs', 'nfs4', 'cifs', 'smb3']);
 
-/**
- * Validates options for the local driver, with Docker's error messages. `size` is rejected because disk quotas are not
- * implemented.
- */
+/** Validates the local driver's options, with Docker's messages. `size` is rejected because quotas are unsupported. */
 export function checkDriverOptions(name: string, options: Readonly<Record<string, string>>): void {
   for (const option of Object.keys(options)) {
     if (option === 'size') throw volumeError('volume-size-option', { name });
@@ -35,10 +29,7 @@ export function hostnameToResolve(options: Readonly<Record<string, string>>): st
   return address === '' || isIP(address) !== 0 ? undefined : address;
 }
 
-/**
- * Returns the mount(8) arguments that mount the volume's device on `target`, without calling file system helper
- * programs.
- */
+/** Returns the mount(8) arguments that mount the volume's device on `target` without file system helper programs. */
 export function mountArguments(
   options: Readonly<Record<string, string>>,
   target: string,

@@ -47,10 +47,7 @@ export class VolumeMounts {
     }
   }
 
-  /**
-   * Restores the mount references of `running` containers after a daemon start, and unmounts volumes that no running
-   * container uses.
-   */
+  /** Restores the mount references of `running` containers at startup, and unmounts volumes that none of them uses. */
   async recover(running: ReadonlyMap<string, readonly ContainerId[]>): Promise<void> {
     for (const [name, containers] of running) {
       const record = this.#store.find(name);

@@ -23,10 +23,7 @@ export interface VolumeRecord {
   readonly owner?: ContainerId;
 }
 
-/**
- * Decodes the record of volume `name`. Throws the same errors as `parseRecord`, and also if the record belongs to
- * another volume.
- */
+/** Decodes the record of volume `name`. Throws like `parseRecord`, and if the record belongs to another volume. */
 export function decodeVolumeRecord(text: string, name: string, path: string): VolumeRecord {
   const corrupt = (reason: string) => corruptRecordError(path, reason);
   const parsed = parseRecord(text, path, VOLUME_VERSION);

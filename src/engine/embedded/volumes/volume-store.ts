@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { type Clock, messageOf, RucheError, Semaphore } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
 import { readIfExists, replaceFile, syncDirectory } from '../../../os/index.ts';
+import { systemErrorCode } from '../../errors.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand } from '../host/command.ts';
 import { volumeError } from './errors.ts';
@@ -98,10 +99,7 @@ export class VolumeStore {
     this.#references.set(name, references.add(container));
   }
 
-  /**
-   * Creates the volume if it does not exist, and adds a reference from `container`. `isNew` is true if the volume was
-   * created.
-   */
+  /** Creates the volume if it does not exist, and adds a reference from `container`. */
   ensure(
     definition: VolumeDefinition,
     container?: ContainerId,
@@ -128,7 +126,7 @@ export class VolumeStore {
       await this.#write(record);
       await syncDirectory(this.#directory);
     } catch (cause) {
-      const systemCode = cause instanceof Error && 'code' in cause ? String(cause.code) : undefined;
+      const systemCode = systemErrorCode(cause);
       throw embeddedError('engine-files-failed', { path, reason: messageOf(cause), systemCode, cause });
     }
   }
@@ -169,10 +167,7 @@ export class VolumeStore {
       throw copyFailure(stderr.trim(), { name, directory: this.#directory, isDevice: target === this.path(name) });
   }
 
-  /**
-   * Clears the owner of the container's anonymous volumes so that they outlive it. The change is durable when the
-   * promise resolves.
-   */
+  /** Clears the owner of the container's anonymous volumes so that they outlive it. Resolves when this is durable. */
   async disown(container: ContainerId): Promise<void> {
     for (const { name, owner } of this.list()) {
       if (owner === container) await this.withLock(name, () => this.#clearOwner(name, container));
@@ -187,10 +182,7 @@ export class VolumeStore {
     this.#volumes.set(name, unowned);
   }
 
-  /**
-   * Drops the container's references and removes the volumes that it owns, unless other containers use them. Returns
-   * the removed names.
-   */
+  /** Drops the container's references, removes the unused volumes that it owns, and returns their names. */
   async release(container: ContainerId): Promise<string[]> {
     for (const [name, references] of this.#references) {
       if (references.delete(container) && references.size === 0) this.#references.delete(name);
@@ -203,10 +195,7 @@ export class VolumeStore {
     return removed;
   }
 
-  /**
-   * Removes volumes whose owner no longer exists because its creation or removal was interrupted. Call this after all
-   * references are restored.
-   */
+  /** Removes volumes whose owner's creation or removal was interrupted. Call this after restoring all references. */
   async removeOrphans(): Promise<void> {
     for (const { name, owner } of this.list()) {
       if (owner === undefined || this.references(name).length > 0) continue;
@@ -214,10 +203,7 @@ export class VolumeStore {
     }
   }
 
-  /**
-   * Runs a startup cleanup step for one volume and logs any failure. A failure does not affect other volumes, and the
-   * next start retries.
-   */
+  /** Runs a startup cleanup step for one volume. A failure is only logged, and the next start retries. */
   async tryCleanup(volume: string, work: () => Promise<unknown>): Promise<void> {
     try {
       await work();
@@ -226,10 +212,7 @@ export class VolumeStore {
     }
   }
 
-  /**
-   * Removes a volume and its content unless `shouldKeep`, evaluated under the volume's lock, returns true. Returns
-   * whether it was removed.
-   */
+  /** Removes a volume and its content and returns true, unless `shouldKeep` returns true under the lock. */
   removeUnless(name: string, shouldKeep: (record: VolumeRecord) => boolean): Promise<boolean> {
     return this.withLock(name, async () => {
       const record = this.#volumes.get(name);
@@ -246,20 +229,16 @@ export class VolumeStore {
     });
   }
 
-  /**
-   * Removes the mount point only if it is empty, so that the content of a device that is still mounted is never
-   * deleted.
-   */
+  /** Removes the mount point only if it is empty, so that the content of a mounted device is never deleted. */
   async #removeMountPoint(name: string): Promise<void> {
     try {
       await rmdir(this.path(name));
     } catch (cause) {
-      if (cause instanceof Error && 'code' in cause && cause.code === 'ENOENT') return;
+      if (systemErrorCode(cause) === 'ENOENT') return;
       throw volumeError('volume-still-mounted', { name, path: this.path(name), cause });
     }
   }
 
-  /** Runs `work` while holding the volume's lock. */
   async withLock<T>(name: string, work: () => Promise<T>): Promise<T> {
     const lock = this.#locks.get(name) ?? { queue: new Semaphore(1), waiting: 0 };
     this.#locks.set(name, lock);

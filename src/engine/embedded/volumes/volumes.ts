@@ -21,10 +21,7 @@ export interface VolumesOptions {
   readonly log: Pick<EngineLogger, 'warn' | 'error'>;
 }
 
-/**
- * A container's request for a volume. Without a name, an anonymous volume is created and later removed with the
- * container.
- */
+/** A container's request for a volume. Without a name, the volume is anonymous and is removed with the container. */
 export interface VolumeClaim {
   readonly name?: string;
   readonly labels: Readonly<Record<string, string>>;

@@ -1,5 +1,5 @@
-// Schemas and parsing for JSON documents from registries, archives and clients. As in Go's decoder, every field is optional, `null` means absent,
-// and unknown fields are ignored.
+// Schemas and parsing for JSON documents from registries, archives and clients. As in Go's decoder, every field is
+// optional, `null` means absent, and unknown fields are ignored.
 
 import { type Static, type TSchema, Unsafe } from 'typebox';
 import { messageOf } from '../../../../base/index.ts';
@@ -59,7 +59,7 @@ export function parseDocument<T extends TSchema>(schema: T, bytes: Uint8Array | 
   return readDocument(schema, value, where);
 }
 
-/** Validates a parsed document and returns a copy without null and unknown fields. The copy has its fields in the schema's order. */
+/** Validates a parsed document and returns a copy without null and unknown fields, in the schema's field order. */
 export function readDocument<T extends TSchema>(schema: T, value: unknown, where: string): Static<T> {
   const violation = findViolation(schema, value);
   if (violation === undefined) return normalize(schema, value) as Static<T>;

@@ -67,9 +67,7 @@ export type Manifest =
     }
   | { readonly kind: 'index'; readonly mediaType: string; readonly manifests: readonly ManifestEntry[] };
 
-/**
- * Parses a manifest or an index. `contentType` comes from the transport and is used if the document has no media type.
- */
+/** Parses a manifest or an index. The transport's `contentType` is used if the document has no media type. */
 export function parseManifest(bytes: Uint8Array, contentType: string): Manifest {
   const document = parseDocument(manifestSchema, bytes, 'the manifest');
   const { config, layers = [], manifests = [] } = document;

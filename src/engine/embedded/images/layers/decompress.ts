@@ -2,7 +2,8 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { constants, createGunzip, createZstdDecompress } from 'node:zlib';
 import { messageOf } from '../../../../base/index.ts';
-import { embeddedError } from '../../errors.ts';
+import { systemErrorCode } from '../../../errors.ts';
+import { invalidArchive } from '../../errors.ts';
 import { imageError } from '../errors.ts';
 import { ByteReader } from '../tar/byte-reader.ts';
 
@@ -31,10 +32,7 @@ const UNSUPPORTED: ReadonlyArray<readonly [string, string]> = [
   ['PK\x03\x04', 'zip'],
 ];
 
-/**
- * Yields the uncompressed bytes of `source`. Calls `onCompression` with the detected format before yielding the first
- * chunk.
- */
+/** Yields the uncompressed bytes of `source`. Calls `onCompression` with the format before the first chunk. */
 export async function* decompress(
   source: AsyncIterable<Buffer>,
   onCompression?: (compression: Compression) => void,
@@ -71,12 +69,8 @@ async function* decode(source: AsyncIterable<Buffer>, compression: 'gzip' | 'zst
     yield* decoder as AsyncIterable<Buffer>;
     await piped;
   } catch (error) {
-    throw error instanceof Error && 'code' in error && /^(Z_|ERR_Z|ZSTD_|ERR_ZSTD)/.test(String(error.code))
-      ? embeddedError('image-archive-invalid', {
-          reason: `corrupt ${compression} data: ${messageOf(error)}`,
-          cause: error,
-        })
-      : error;
+    if (!/^(Z_|ERR_Z|ZSTD_|ERR_ZSTD)/.test(systemErrorCode(error) ?? '')) throw error;
+    throw invalidArchive(`corrupt ${compression} data: ${messageOf(error)}`, error);
   } finally {
     decoder.destroy();
   }

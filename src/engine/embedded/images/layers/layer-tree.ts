@@ -27,10 +27,7 @@ export class LayerTree {
     return this.#nodes.get(path);
   }
 
-  /**
-   * Splits an archive entry name into normalized components: `./a//b/../c` becomes `['a', 'c']`. Rejects names that
-   * escape the root.
-   */
+  /** Splits an entry name into components: `./a//b/../c` becomes `['a', 'c']`. Rejects names that escape the root. */
   components(name: string): string[] {
     if (name.length > MAX_PATH_BYTES)
       throw unsafeEntryError(`${name.slice(0, 100)}…`, `its name is longer than ${MAX_PATH_BYTES} bytes`);
@@ -46,19 +43,14 @@ export class LayerTree {
     return components;
   }
 
-  /**
-   * Returns the on-disk path of an entry. Follows symlinks in its parents but not in the last component, and adds
-   * missing parents.
-   */
+  /** Returns an entry's on-disk path and adds missing parents. Follows symlinks, except in the last component. */
   resolvePath(components: readonly string[], name: string): string {
     const last = components.at(-1);
     if (last === undefined) return '';
     return join(this.resolveDirectory(components.slice(0, -1), name), last);
   }
 
-  /**
-   * Resolves components to a directory, following symlinks as in a chroot: `..` and `/` cannot escape the layer root.
-   */
+  /** Resolves components to a directory, following symlinks as in a chroot: `..` and `/` cannot escape the root. */
   resolveDirectory(components: readonly string[], name: string): string {
     const remaining = [...components].reverse();
     let path = '';
@@ -86,10 +78,7 @@ export class LayerTree {
     return path;
   }
 
-  /**
-   * Records the node at `path`. Rejects replacing a directory with a non-directory, which would silently drop its
-   * contents.
-   */
+  /** Records the node at `path`. Rejects replacing a directory with a non-directory, which would drop its contents. */
   insert(path: string, node: Node, name: string): Placement {
     const existing = this.#nodes.get(path);
     if (existing?.kind === 'directory' && node.kind !== 'directory') {
@@ -102,7 +91,6 @@ export class LayerTree {
   }
 }
 
-/** Creates the error for a rejected layer entry. */
 export function unsafeEntryError(path: string, reason: string): RucheError {
   return imageError('image-layer-unsafe', { path: Buffer.from(path, 'latin1').toString(), reason });
 }

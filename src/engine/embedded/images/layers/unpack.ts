@@ -3,9 +3,9 @@ import { createReadStream } from 'node:fs';
 import { chmod, mkdir, stat } from 'node:fs/promises';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { RucheError } from '../../../../base/index.ts';
+import { messageOf, RucheError } from '../../../../base/index.ts';
 import { describeExit, spawn, waitForExit } from '../../../../os/index.ts';
-import { embeddedError } from '../../errors.ts';
+import { invalidArchive } from '../../errors.ts';
 import type { Digest } from '../digest.ts';
 import { imageError } from '../errors.ts';
 import { type Compression, decompress } from './decompress.ts';
@@ -58,7 +58,7 @@ export async function unpackLayer(archive: string, directory: string, options: U
   options.signal.throwIfAborted();
   if (pipeResult.status === 'rejected' && pipeResult.reason instanceof RucheError) throw pipeResult.reason;
   if (exitResult.status === 'rejected') throw exitResult.reason;
-  if (pipeResult.status === 'rejected') throw streamError(pipeResult.reason);
+  if (pipeResult.status === 'rejected') throw invalidArchive(messageOf(pipeResult.reason), pipeResult.reason);
   return { ...info, compression, diffId: `sha256:${hash.digest('hex')}` as Digest };
 }
 
@@ -115,10 +115,4 @@ function tarError(reason: string, directory: string): RucheError {
   if (/No space left on device|Disk quota exceeded|Wrote only \d+ of \d+ bytes/.test(reason))
     return imageError('image-disk-full', { directory });
   return imageError('image-layer-unpack-failed', { reason });
-}
-
-/** Wraps a stream error, such as corrupt gzip or zstd data or an unreadable file. */
-function streamError(cause: unknown): RucheError {
-  const reason = cause instanceof Error ? cause.message : String(cause);
-  return embeddedError('image-archive-invalid', { reason, cause });
 }

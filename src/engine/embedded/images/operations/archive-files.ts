@@ -1,5 +1,6 @@
 import { rm } from 'node:fs/promises';
-import { embeddedError } from '../../errors.ts';
+import { posix } from 'node:path';
+import { invalidArchive } from '../../errors.ts';
 import { decompress } from '../layers/decompress.ts';
 import type { BlobStore, SpooledFile } from '../store/blobs.ts';
 import { readTar } from '../tar/reader.ts';
@@ -26,7 +27,7 @@ export class ArchiveFiles {
         signal.throwIfAborted();
         const name = normalizePath(header.name);
         if (archive.#files.size + archive.#links.size >= MAX_FILES) {
-          throw embeddedError('image-archive-invalid', { reason: `it has more than ${MAX_FILES} files` });
+          throw invalidArchive(`it has more than ${MAX_FILES} files`);
         }
         if (header.kind === 'symlink') archive.#links.set(name, normalizePath(`${name}/../${header.linkName}`));
         if (header.kind === 'hardLink') archive.#links.set(name, normalizePath(header.linkName));
@@ -52,8 +53,7 @@ export class ArchiveFiles {
 
   require(name: string): SpooledFile {
     const file = this.find(name);
-    if (file === undefined)
-      throw embeddedError('image-archive-invalid', { reason: `it does not contain ${JSON.stringify(name)}` });
+    if (file === undefined) throw invalidArchive(`it does not contain ${JSON.stringify(name)}`);
     return file;
   }
 
@@ -69,11 +69,7 @@ export class ArchiveFiles {
   }
 }
 
+/** Removes `.`, `..` and redundant slashes. The result is relative to the root of the archive. */
 function normalizePath(name: string): string {
-  const parts: string[] = [];
-  for (const part of name.split('/')) {
-    if (part === '..') parts.pop();
-    else if (part !== '' && part !== '.') parts.push(part);
-  }
-  return parts.join('/');
+  return posix.resolve('/', name).slice(1);
 }

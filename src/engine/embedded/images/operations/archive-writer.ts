@@ -20,9 +20,7 @@ export interface ArchiveImage {
   readonly layers: readonly ArchiveBlob[];
 }
 
-/**
- * Writes an OCI image layout plus Docker's manifest.json, so that any version of `docker load` can read the archive.
- */
+/** Writes an OCI image layout plus Docker's manifest.json, so that any version of `docker load` can read it. */
 export async function* writeArchive(images: readonly ArchiveImage[]): AsyncGenerator<Buffer> {
   const written = new Set<Digest>();
   const manifests = images.map(encodeManifest);

@@ -1,3 +1,4 @@
+import { posix } from 'node:path';
 import { messageOf, RucheError } from '../../../../base/index.ts';
 import type { RunConfig } from '../documents/image-config.ts';
 import { imageError } from '../errors.ts';
@@ -36,14 +37,11 @@ const INSTRUCTIONS: Readonly<Record<string, Apply>> = {
     Volumes: { ...config.Volumes, ...toKeySet(parseJsonList(args) ?? splitWords(args, variables)) },
   }),
   WORKDIR: ({ args, config, variables }) => ({
-    WorkingDir: resolvePath(config.WorkingDir ?? '/', expand(args, variables)),
+    WorkingDir: posix.resolve('/', config.WorkingDir ?? '/', expand(args, variables)),
   }),
 };
 
-/**
- * Applies Dockerfile instructions in order, one per line. The syntax follows the Dockerfile reference, and errors match
- * Docker's.
- */
+/** Applies Dockerfile instructions in order, one per line. The syntax and the errors match Docker's. */
 export function applyChanges(config: RunConfig, changes: readonly string[]): RunConfig {
   return changes.flatMap((change) => change.split('\n')).reduce(applyChange, config);
 }
@@ -119,16 +117,6 @@ function validateTrigger(args: string): string {
 function validateSignal(text: string): string {
   if (/^\d{1,2}$/.test(text) || /^(SIG)?[A-Z][A-Z0-9]*([+-]\d{1,2})?$/i.test(text)) return text;
   throw invalidChange(`Invalid signal: ${text}`);
-}
-
-/** Resolves `path` against `base` and returns an absolute path without `.` or `..`. */
-function resolvePath(base: string, path: string): string {
-  const parts: string[] = [];
-  for (const part of (path.startsWith('/') ? path : `${base}/${path}`).split('/')) {
-    if (part === '..') parts.pop();
-    else if (part !== '' && part !== '.') parts.push(part);
-  }
-  return `/${parts.join('/')}`;
 }
 
 function toKeySet(names: readonly string[]): Record<string, unknown> {

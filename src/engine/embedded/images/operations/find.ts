@@ -18,8 +18,7 @@ export interface ImageMatch {
 
 /** Finds an image by ID, name, digest or unique ID prefix. As in Docker, a name takes precedence over an ID prefix. */
 export function findImage(state: StoreState, text: string): ImageMatch | undefined {
-  const asId = parseFullId(text);
-  if (asId !== undefined) return findById(state, text);
+  if (parseFullId(text) !== undefined) return findById(state, text);
   const name = withDefaultTag(parseReference(text));
   const id = state.names.get(nameKey(name));
   if (id !== undefined) return { id, name };

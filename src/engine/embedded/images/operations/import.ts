@@ -41,7 +41,9 @@ export async function importImage(content: ContentStore, request: ImportRequest)
       diffIds: [diffId],
       history: [{ created, comment, isEmptyLayer: false }],
     };
-    const id = await content.blobs.put(pinBytes(encodeImageConfig(config), lease));
+    const bytes = encodeImageConfig(config);
+    lease.pin(computeDigest(bytes));
+    const id = await content.blobs.put(bytes);
     const names = request.name === undefined ? [] : [request.name];
     await content.addImage(id, (state) => withNamedImage(state, id, names, created));
     return id;
@@ -63,9 +65,4 @@ async function importLayer(content: ContentStore, request: ImportRequest, lease:
     { blob: file.digest, diffId: undefined },
     { lease, signal, onBytes: () => undefined },
   );
-}
-
-function pinBytes(bytes: Buffer, lease: Lease): Buffer {
-  lease.pin(computeDigest(bytes));
-  return bytes;
 }

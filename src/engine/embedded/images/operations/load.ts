@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '../../../../base/index.ts';
-import { embeddedError } from '../../errors.ts';
-import { type Digest, digestHex, parseDigest, shortId } from '../digest.ts';
+import { invalidArchive } from '../../errors.ts';
+import { type Digest, parseDigest, shortId } from '../digest.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
-import { list, parseDocument, struct, text, textMap, texts } from '../documents/json.ts';
+import { invalidDocument, list, parseDocument, struct, text, textMap, texts } from '../documents/json.ts';
 import { choosePlatform, MAX_MANIFEST_BYTES, type Manifest, parseManifest } from '../documents/manifest.ts';
 import type { Platform } from '../documents/platform.ts';
 import { imageError } from '../errors.ts';
@@ -12,6 +12,7 @@ import type { SpooledFile } from '../store/blobs.ts';
 import type { ContentStore } from '../store/content.ts';
 import type { Lease } from '../store/lease.ts';
 import { ArchiveFiles } from './archive-files.ts';
+import { blobPath } from './archive-writer.ts';
 import { nameKey, withNamedImage } from './find.ts';
 import { LayerProgress } from './progress.ts';
 
@@ -39,10 +40,7 @@ interface ArchivedImage {
   readonly names: readonly Reference[];
 }
 
-/**
- * Loads a `docker save` archive (manifest.json) or an OCI image layout (index.json). Returns the IDs of the loaded
- * images.
- */
+/** Loads a `docker save` archive (manifest.json) or an OCI image layout (index.json), and returns the image IDs. */
 export async function loadImages(content: ContentStore, request: LoadRequest): Promise<Digest[]> {
   const files = await ArchiveFiles.spool(request.source, content.blobs, request.signal);
   const lease = content.lease();
@@ -60,10 +58,9 @@ export async function loadImages(content: ContentStore, request: LoadRequest): P
 async function listArchivedImages(files: ArchiveFiles, platform: Platform): Promise<ArchivedImage[]> {
   if (files.find('manifest.json') !== undefined) return await listDockerImages(files);
   if (files.find('index.json') !== undefined) return await listOciImages(files, platform);
-  throw embeddedError('image-archive-invalid', {
-    reason:
-      'it has neither manifest.json nor index.json; use docker import to create an image from a file system archive',
-  });
+  throw invalidArchive(
+    'it has neither manifest.json nor index.json; use docker import to create an image from a file system archive',
+  );
 }
 
 const dockerManifestSchema = list(struct({ Config: text, Layers: texts, RepoTags: texts }));
@@ -108,26 +105,21 @@ async function ociManifest(
   const manifest = parseManifest(await readDocument(requireBlob(files, digest), 'the manifest'), mediaType);
   if (manifest.kind === 'image') return manifest;
   // A single-platform archive still contains the index of all platforms, so skip manifests that are missing.
-  const available = manifest.manifests.filter(
-    (entry) => files.find(`blobs/sha256/${digestHex(entry.digest)}`) !== undefined,
-  );
+  const available = manifest.manifests.filter((entry) => files.find(blobPath(entry.digest)) !== undefined);
   const chosen = choosePlatform(available, platform);
   const inner = parseManifest(await readDocument(requireBlob(files, chosen.digest), 'the manifest'), chosen.mediaType);
   if (inner.kind === 'image') return inner;
-  throw imageError('image-document-invalid', { where: 'the manifest', reason: 'nested indexes are not supported' });
+  throw invalidDocument('the manifest', 'nested indexes are not supported');
 }
 
-/**
- * The containerd annotation holds the full name. The OCI annotation may hold only a tag, which is not a usable image
- * name.
- */
+/** The containerd annotation holds the full name. The OCI annotation may hold only a tag, which is not usable. */
 function ociNames(annotations: Readonly<Record<string, string>>): Reference[] {
   const name = annotations['io.containerd.image.name'] ?? annotations['org.opencontainers.image.ref.name'];
   return name !== undefined && /[:/]/.test(name) ? [withDefaultTag(parseReference(name))] : [];
 }
 
 function requireBlob(files: ArchiveFiles, digest: Digest): SpooledFile {
-  const file = files.require(`blobs/sha256/${digestHex(digest)}`);
+  const file = files.require(blobPath(digest));
   if (file.digest !== digest)
     throw imageError('image-digest-mismatch', { what: 'blob', expected: digest, actual: file.digest });
   return file;
@@ -143,9 +135,9 @@ async function loadImage(
   const bytes = await readDocument(image.config, 'the image configuration', MAX_CONFIG_BYTES);
   const config = parseImageConfig(bytes);
   if (config.diffIds.length !== image.layers.length) {
-    throw embeddedError('image-archive-invalid', {
-      reason: `the image has ${config.diffIds.length} layers in its configuration, ${image.layers.length} in the archive`,
-    });
+    throw invalidArchive(
+      `the image has ${config.diffIds.length} layers in its configuration, ${image.layers.length} in the archive`,
+    );
   }
   for (const [at, layer] of image.layers.entries()) {
     const diffId = config.diffIds[at];
@@ -177,7 +169,6 @@ function renameMessages(content: ContentStore, id: Digest, names: readonly Refer
 }
 
 async function readDocument(file: SpooledFile, where: string, maxBytes = MAX_MANIFEST_BYTES): Promise<Buffer> {
-  if (file.sizeBytes > maxBytes)
-    throw imageError('image-document-invalid', { where, reason: `it is larger than ${maxBytes} bytes` });
+  if (file.sizeBytes > maxBytes) throw invalidDocument(where, `it is larger than ${maxBytes} bytes`);
   return await readFile(file.path);
 }

@@ -39,10 +39,7 @@ export interface ImageInspect {
   readonly Metadata: { readonly LastTagTime: string };
 }
 
-/**
- * These fields are null rather than absent when the image does not set them, because `docker inspect -f` templates
- * reference them.
- */
+/** Unset fields are null rather than absent, because `docker inspect -f` templates reference them. */
 export type InspectedConfig = Omit<RunConfig, 'Env' | 'Cmd' | 'Entrypoint' | 'Volumes' | 'Labels' | 'OnBuild'> & {
   readonly Env: RunConfig['Env'] | null;
   readonly Cmd: RunConfig['Cmd'] | null;

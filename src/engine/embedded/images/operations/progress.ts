@@ -1,17 +1,12 @@
 import type { Clock, Instant } from '../../../../base/index.ts';
 import type { PullProgress } from '../../../interface/engine.ts';
 
-/**
- * Minimum interval between progress updates. Without it, a large layer would send thousands of lines that a terminal
- * cannot display.
- */
+/** Minimum interval between progress updates, so that a large layer does not flood the client's terminal. */
 const MIN_INTERVAL_MS = 100;
 
 export type ProgressCallback = (progress: PullProgress) => void;
 
-/**
- * Reports the progress of one layer in Docker's format. Byte counts are throttled, but the final count is always sent.
- */
+/** Reports one layer's progress in Docker's format. Byte counts are throttled, but the final count is always sent. */
 export class LayerProgress {
   readonly #id: string;
   readonly #report: ProgressCallback;

@@ -2,6 +2,7 @@ import { type Clock, Semaphore } from '../../../../base/index.ts';
 import type { PullProgress } from '../../../interface/engine.ts';
 import { type Digest, shortId } from '../digest.ts';
 import { type ImageConfig, MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
+import { invalidDocument } from '../documents/json.ts';
 import { choosePlatform, type Descriptor, type Manifest } from '../documents/manifest.ts';
 import type { Platform } from '../documents/platform.ts';
 import { imageError } from '../errors.ts';
@@ -67,7 +68,7 @@ export class Puller {
     const { onProgress, signal, credentials } = request;
     const { client, fetched } = await RepositoryClient.connect(reference, { ...this.#registry, credentials, signal });
     onProgress({ status: `Pulling from ${reference.path}`, id: reference.digest ?? reference.tag ?? DEFAULT_TAG });
-    const { manifest } = await resolveImageManifest(client, fetched, request);
+    const manifest = await resolveImageManifest(client, fetched, request);
     lease.pin(manifest.config.digest);
     const config = await this.#fetchConfig(client, manifest.config, signal);
     if (config.diffIds.length !== manifest.layers.length) {
@@ -99,10 +100,7 @@ export class Puller {
     return config;
   }
 
-  /**
-   * Fetches the layers concurrently, up to the slot limits. The first failure cancels the others. Settles only after
-   * all fetches have finished.
-   */
+  /** Fetches the layers concurrently. The first failure cancels the others. Settles after all fetches have finished. */
   async #fetchLayers(
     client: RepositoryClient,
     layers: readonly Descriptor[],
@@ -177,12 +175,12 @@ async function resolveImageManifest(
   client: RepositoryClient,
   fetched: FetchedManifest,
   { platform, signal }: { readonly platform: Platform; readonly signal: AbortSignal },
-): Promise<{ readonly manifest: Manifest & { readonly kind: 'image' } }> {
+): Promise<Manifest & { readonly kind: 'image' }> {
   const top = fetched.manifest;
   const chosen =
     top.kind === 'image'
       ? top
       : (await client.fetchManifest(choosePlatform(top.manifests, platform).digest, signal)).manifest;
-  if (chosen.kind === 'image') return { manifest: chosen };
-  throw imageError('image-document-invalid', { where: 'the manifest', reason: 'nested indexes are not supported' });
+  if (chosen.kind === 'image') return chosen;
+  throw invalidDocument('the manifest', 'nested indexes are not supported');
 }

@@ -1,10 +1,7 @@
 import type { ContainerId } from '../../../../model/index.ts';
 import type { Digest } from '../digest.ts';
 
-/**
- * Tracks which containers use which images. The data is held in memory only, so the engine registers its containers
- * again after each start.
- */
+/** Tracks in memory which containers use which images. The engine registers its containers again after each start. */
 export class ImageReferences {
   readonly #images = new Map<ContainerId, Digest>();
   readonly #isRunning: (container: ContainerId) => boolean;
@@ -30,10 +27,7 @@ export class ImageReferences {
     return this.findContainer(image) !== undefined;
   }
 
-  /**
-   * Reports whether a container may be using the image. Always true for a shared store, because other engines'
-   * containers are not visible.
-   */
+  /** Like `isInUse`, but always true for a shared store, because other engines' containers are not visible. */
   mayBeInUse(image: Digest): boolean {
     return !this.#isExclusive || this.isInUse(image);
   }

@@ -89,8 +89,7 @@ function planByName(
   const after = withoutNames(state, removedNames);
   const removals = removedNames.map((each) => ({ Untagged: familiarName(each) }));
   if (allNames(after, id).length > 0) return { state: after, removals };
-  // The last name was removed. If a container still uses the image, it remains as a dangling image, which is not an
-  // error.
+  // The last name is gone. If a container still uses the image, it remains as a dangling image without an error.
   if (findConflict(after, references, id, force) !== undefined) return { state: after, removals };
   return planDeletion(after, references, id, removals);
 }
@@ -106,10 +105,7 @@ function orphanedDigests(state: StoreState, id: Digest, removed: Reference): Ref
   return hasOtherTag ? [] : digests.filter((digest) => repositoryName(digest) === repository);
 }
 
-/**
- * Reports whether the names are at most one tag plus digests of the same repository, so that they can all be removed
- * without force.
- */
+/** Reports whether the names are at most one tag plus digests of its repository. Removing those needs no force. */
 function isSingleReference(names: readonly Reference[]): boolean {
   if (names.length <= 1) return true;
   const tags = names.filter(({ digest }) => digest === undefined);
@@ -149,8 +145,7 @@ function planDeletion(
 ): RemovalPlan {
   const named = allNames(state, id);
   const images = new Map(state.images);
-  // A stopped container may still need the layers. In that case the image is only hidden, and its layers are deleted
-  // with the container.
+  // If a stopped container may need the layers, the image is only hidden until that container is removed.
   if (references.mayBeInUse(id)) images.set(id, { isRemoved: true });
   else images.delete(id);
   return {

@@ -38,10 +38,7 @@ export async function* saveImages(
   }
 }
 
-/**
- * Resolves and pins all images synchronously, so that a later removal cannot delete their blobs before the archive is
- * written.
- */
+/** Resolves and pins all images synchronously, so that a later removal cannot delete blobs that the archive needs. */
 function collectImages(content: ContentStore, imageRefs: readonly string[], lease: Lease): SavedImage[] {
   const images = new Map<Digest, Reference[]>();
   for (const { id, name } of imageRefs.flatMap((text) => requireImages(content.state, text))) {
@@ -70,8 +67,7 @@ async function layerBlob(content: ContentStore, diffId: Digest, signal: AbortSig
   const file = storedBlob(content, blob, MEDIA_TYPES.ociLayer + LAYER_SUFFIX[compression], signal);
   if (compression !== 'zstd') return file;
   const read = () => decompress(file.read());
-  // The tar header needs the size before the content. Decompressing twice avoids buffering the layer on disk or in
-  // memory.
+  // The tar header needs the size first. Decompressing twice avoids buffering the layer on disk or in memory.
   let sizeBytes = 0;
   for await (const chunk of read()) sizeBytes += chunk.length;
   return { ...file, digest: diffId, sizeBytes, read };

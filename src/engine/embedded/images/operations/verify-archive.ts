@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { RucheError } from '../../../../base/index.ts';
-import { embeddedError } from '../../errors.ts';
+import { invalidArchive } from '../../errors.ts';
 import { type Digest, parseDigest } from '../digest.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { decompress } from '../layers/decompress.ts';
@@ -128,8 +127,4 @@ class BoundedHasher {
   finish(): FileDigest {
     return { digest: `sha256:${this.#hash.digest('hex')}` as Digest, sizeBytes: this.#sizeBytes };
   }
-}
-
-function invalidArchive(reason: string): RucheError {
-  return embeddedError('image-archive-invalid', { reason });
 }

@@ -15,18 +15,13 @@ export interface LayerFile {
   readonly body?: Buffer | string;
 }
 
-/**
- * Converts a tar name to bytes. File names are raw bytes, represented as latin1 strings with one character per byte.
- */
+/** Converts a tar name to bytes. File names are raw bytes, held in latin1 strings with one character per byte. */
 export const nameBytes = (name: string): Buffer => Buffer.from(name, 'latin1');
 
 /** Converts a Unicode string to a tar name: its UTF-8 bytes as a latin1 string. */
 export const toTarName = (text: string): string => Buffer.from(text).toString('latin1');
 
-/**
- * Creates a reproducible layer from the files. The files are read twice, because the digest is needed before the
- * content is written.
- */
+/** Creates a reproducible layer. The files are read twice, because the digest is needed before the content. */
 export async function packLayer(files: readonly LayerFile[]): Promise<ArchiveBlob> {
   const sorted = withDirectories(files);
   const hash = createHash('sha256');

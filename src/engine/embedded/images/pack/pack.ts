@@ -63,10 +63,7 @@ export async function packImages(from: PackedFiles, images: readonly PackedImage
   }));
 }
 
-/**
- * Files that programs expect on any host: users and groups, a lookup order that checks /etc/hosts before DNS, and a
- * temporary directory.
- */
+/** Files that programs expect: users and groups, a lookup order with /etc/hosts before DNS, and /tmp. */
 const BASE_FILES: readonly LayerFile[] = [
   textFile('etc/passwd', 'root:x:0:0:root:/:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/false\n'),
   textFile('etc/group', 'root:x:0:\nnogroup:x:65534:\n'),
@@ -79,10 +76,7 @@ function textFile(name: string, text: string): LayerFile {
   return { header: { ...BARE_HEADER, name, sizeBytes: body.length }, body };
 }
 
-/**
- * Returns the latest modification time of the files. Using the current time instead would change the image ID on every
- * build.
- */
+/** Returns the files' latest modification time. The current time would change the image ID on every build. */
 function latestModificationTime(files: readonly LayerFile[]): string {
   const seconds = files.reduce((latest, { header }) => Math.max(latest, Number(header.modifiedAt)), 0);
   return new Date(seconds * 1000).toISOString();

@@ -7,10 +7,7 @@ import { type LayerFile, toTarName } from './layer.ts';
 
 const ELF = '\x7fELF';
 
-/**
- * Returns the layer files for a host executable, placed at `/bin/NAME`, and for its shared libraries. `searchPath` is
- * in PATH format.
- */
+/** Returns the layer files for a host executable, placed at `/bin/NAME`, and for its shared libraries. */
 export async function programFiles(program: string, searchPath: string): Promise<LayerFile[]> {
   const path = await findProgram(program, searchPath);
   const { stdout } = await runCommand('ldd', [path]);

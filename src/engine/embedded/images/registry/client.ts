@@ -17,13 +17,7 @@ import type { Credentials } from './credentials.ts';
 import { errorFromResponse } from './response-errors.ts';
 import { RegistrySession } from './session.ts';
 import { type RegistrySettings, resolveEndpoints } from './settings.ts';
-import {
-  describeNetworkError,
-  type HttpResponse,
-  type HttpTransport,
-  readBoundedBody,
-  redactUrl,
-} from './transport.ts';
+import { type HttpResponse, type HttpTransport, readBoundedBody, redactUrl, unreachableRegistry } from './transport.ts';
 
 /** Maximum number of consecutive download attempts that receive no data. Any progress resets the count. */
 const MAX_ATTEMPTS_WITHOUT_PROGRESS = 5;
@@ -76,10 +70,7 @@ export class RepositoryClient {
     throw failure;
   }
 
-  /**
-   * Fetches a manifest by tag or digest. Verifies it against the requested digest, or against the digest that the
-   * registry reports.
-   */
+  /** Fetches a manifest by tag or digest, and verifies it against the requested or the reported digest. */
   async fetchManifest(name: string, signal: AbortSignal): Promise<FetchedManifest> {
     const path = `/v2/${this.#reference.path}/manifests/${name}`;
     const response = await this.#session.send({
@@ -114,9 +105,7 @@ export class RepositoryClient {
     return bytes;
   }
 
-  /**
-   * Downloads a blob into the store and verifies its size and digest. Resumes the download if the connection breaks.
-   */
+  /** Downloads a blob into the store and verifies its size and digest. Resumes if the connection breaks. */
   async download(blob: Descriptor, store: BlobStore, options: DownloadOptions): Promise<void> {
     const path = store.temporaryPath();
     try {
@@ -180,11 +169,11 @@ export class RepositoryClient {
         options.onBytes?.(progress.sizeBytes);
       }
     } catch (error) {
-      throw error instanceof RucheError || isDiskError(error) ? error : connectionError(url, error);
+      throw error instanceof RucheError || isDiskError(error) ? error : unreachableRegistry('GET', url, error);
     } finally {
       response.body.destroy();
     }
-    if (progress.sizeBytes < blob.sizeBytes) throw connectionError(url, new Error('unexpected EOF'));
+    if (progress.sizeBytes < blob.sizeBytes) throw unreachableRegistry('GET', url, new Error('unexpected EOF'));
   }
 }
 
@@ -208,10 +197,7 @@ interface DownloadState {
   sizeBytes: number;
 }
 
-/**
- * Reports whether the response continues at the end of the partial file. A server without range support restarts from
- * the beginning.
- */
+/** Reports whether the response continues the partial file. A server without range support starts over. */
 function resumesAtOffset(response: HttpResponse, progress: DownloadState): boolean {
   if (response.status === 200) return progress.sizeBytes === 0;
   const start = /^bytes (\d+)-/.exec(response.headers.get('content-range') ?? '')?.[1];
@@ -234,15 +220,6 @@ function isRetryable(error: unknown): boolean {
 function oversizedBlobError(url: string, blob: Descriptor): RucheError {
   const reason = `the blob is larger than the ${blob.sizeBytes} bytes declared in its manifest`;
   return imageError('registry-response-invalid', { url: redactUrl(url), reason, isFinal: true });
-}
-
-function connectionError(url: string, cause: unknown): RucheError {
-  return imageError('registry-unreachable', {
-    method: 'Get',
-    url: redactUrl(url),
-    reason: describeNetworkError(cause),
-    cause,
-  });
 }
 
 function isDiskError(error: unknown): boolean {

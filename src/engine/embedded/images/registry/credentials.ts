@@ -25,10 +25,7 @@ export interface Credentials {
   readonly registryToken?: string;
 }
 
-/**
- * Parses the X-Registry-Auth header, which is JSON in standard or URL-safe base64. An empty header means no
- * credentials.
- */
+/** Parses the X-Registry-Auth header: JSON in standard or URL-safe base64. An empty header means no credentials. */
 export function parseCredentials(header: string | undefined): Credentials {
   if (header === undefined || header === '') return {};
   if (header.length > MAX_HEADER_CHARACTERS)

@@ -54,10 +54,7 @@ export function errorFromTokenDenial(
   return accessDeniedError(reference, `denied: ${status === 403 && message !== '' ? message : ACCESS_DENIED}`);
 }
 
-/**
- * `status` records whether the registry meant forbidden or not found. `inspectDistribution` uses it to distinguish the
- * two.
- */
+/** `status` records whether the registry meant forbidden or not found, which `inspectDistribution` needs to know. */
 function accessDeniedError(reference: Reference, reason: string, status: 403 | 404 = 403): RucheError {
   return imageError('registry-denied', { repository: familiarRepository(reference), reason, status });
 }
@@ -69,10 +66,7 @@ export interface RegistryErrorDetail {
   readonly message: string;
 }
 
-/**
- * Parses the first error in a response body. Token servers may use `details` instead, and proxies and blob storage may
- * send HTML.
- */
+/** Parses the first error in a body. Token servers may use `details`, and proxies and blob storage may send HTML. */
 export function parseErrorDetail(body: string): RegistryErrorDetail {
   let document: unknown;
   try {

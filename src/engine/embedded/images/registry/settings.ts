@@ -4,10 +4,7 @@ import { DEFAULT_DOMAIN } from '../reference.ts';
 
 /** Settings for connecting to registries. Hosts are written as in image names, such as `registry.local:5000`. */
 export interface RegistrySettings {
-  /**
-   * Hosts or CIDR ranges that skip certificate verification and may use plain HTTP. Loopback addresses are always
-   * treated as insecure.
-   */
+  /** Hosts or CIDR ranges that skip certificate verification and may use plain HTTP. Loopback is always included. */
   readonly insecureRegistries: readonly string[];
   /** Base URLs of mirrors to try in order before Docker Hub, such as `https://mirror.local`. */
   readonly mirrors: readonly string[];
@@ -52,9 +49,7 @@ export function resolveEndpoints(domain: string, settings: RegistrySettings): En
   return secure.isInsecure ? [secure, { ...secure, base: `http://${domain}` }] : [secure];
 }
 
-/**
- * Returns the proxy for a URL, or undefined for a direct connection. As in Go, loopback addresses never use a proxy.
- */
+/** Returns the proxy for a URL, or undefined for a direct connection. As in Go, loopback never uses a proxy. */
 export function proxyFor(url: URL, proxy: ProxySettings): string | undefined {
   const chosen = url.protocol === 'https:' ? proxy.https : proxy.http;
   if (chosen === undefined || chosen === '' || isLoopback(url.hostname)) return undefined;

@@ -104,10 +104,7 @@ export type Challenge =
   | { readonly scheme: 'basic' }
   | { readonly scheme: 'bearer'; readonly realm: string; readonly service?: string; readonly scope?: string };
 
-/**
- * Parses a supported challenge, preferring bearer over basic. See RFC 9110, section 11.6.1, and Docker's token
- * authentication specification.
- */
+/** Parses a challenge, preferring bearer over basic. See RFC 9110, section 11.6.1, and Docker's token specification. */
 export function parseChallenge(header: string | undefined): Challenge | undefined {
   if (header === undefined) return undefined;
   const bearer = /(?:^|,\s*)bearer\s+(.*)$/i.exec(header)?.[1];

@@ -3,16 +3,14 @@ import { join } from 'node:path';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import type { Dispatcher } from 'undici';
 import { messageOf, RucheError } from '../../../../base/index.ts';
+import { systemErrorCode } from '../../../errors.ts';
 import { imageError } from '../errors.ts';
 import { proxyFor, type RegistrySettings } from './settings.ts';
 
 /** Registries redirect blob downloads to their storage backend. More redirects than this are treated as a loop. */
 const MAX_REDIRECTS = 5;
 const REDIRECTS: readonly number[] = [301, 302, 303, 307, 308];
-/**
- * Maximum number of origins with pooled connections. This covers the API, token server and blob storage of several
- * registries.
- */
+/** Maximum number of pooled origins. This covers the API, token server and blob storage of several registries. */
 const MAX_DISPATCHERS = 32;
 /** Size limit for error bodies and token responses. */
 const MAX_SMALL_BODY_BYTES = 64 * 1024;
@@ -47,10 +45,7 @@ export interface HttpResponse {
   readonly body: Dispatcher.ResponseData['body'];
 }
 
-/**
- * HTTP client for registries, with support for proxies, custom CAs and timeouts. It follows redirects without
- * forwarding credentials to other origins.
- */
+/** HTTP client for registries, with proxies and custom CAs. Redirects never forward credentials to other origins. */
 export class HttpTransport {
   readonly #settings: RegistrySettings;
   readonly #timeouts: Timeouts;
@@ -108,7 +103,7 @@ export class HttpTransport {
       return { status: response.statusCode, headers, body: response.body };
     } catch (error) {
       request.signal.throwIfAborted();
-      throw unreachableRegistry(request, error);
+      throw unreachableRegistry(request.method, request.url, error);
     }
   }
 
@@ -137,10 +132,7 @@ export class HttpTransport {
     });
   }
 
-  /**
-   * The context is shared by all connections to a host, because parsing hundreds of CA certificates takes 20 ms of CPU
-   * time.
-   */
+  /** All connections to a host share the context, because parsing hundreds of CA certificates takes 20 ms of CPU. */
   async #secureContextFor(url: URL): Promise<{ readonly secureContext?: SecureContext }> {
     if (url.protocol !== 'https:') return {};
     const { ca, ...clientCertificate } = await loadCertificates(this.#settings.certificatesDirectory, url.host);
@@ -158,10 +150,7 @@ export class HttpTransport {
   }
 }
 
-/**
- * Loads undici on the first request to speed up daemon startup. The bundle contains only these exports (see
- * tools/undici.mjs).
- */
+/** Loads undici lazily to speed up daemon startup. The bundle contains only these exports (see tools/undici.mjs). */
 function loadClient(): Promise<Pick<typeof import('undici'), 'Agent' | 'ProxyAgent'>> {
   return import('undici');
 }
@@ -196,13 +185,7 @@ export async function readBoundedBody(response: HttpResponse, maxBytes: number, 
       chunks.push(chunk);
     }
   } catch (error) {
-    if (error instanceof RucheError) throw error;
-    throw imageError('registry-unreachable', {
-      method: 'Get',
-      url: redactUrl(url),
-      reason: describeNetworkError(error),
-      cause: error,
-    });
+    throw error instanceof RucheError ? error : unreachableRegistry('GET', url, error);
   } finally {
     response.body.destroy();
   }
@@ -230,14 +213,11 @@ function redirectRequest(from: HttpRequest, location: string): HttpRequest {
   return { ...from, url: target.href, headers, isInsecure: from.isInsecure && target.hostname === source.hostname };
 }
 
-function unreachableRegistry({ method, url }: HttpRequest, error: unknown): RucheError {
+/** Wraps a network error. The method is spelled as in Go's messages, such as `Get`. */
+export function unreachableRegistry(method: HttpRequest['method'], url: string, cause: unknown): RucheError {
   const verb = method.charAt(0) + method.slice(1).toLowerCase();
-  return imageError('registry-unreachable', {
-    method: verb,
-    url: redactUrl(url),
-    reason: describeNetworkError(error),
-    cause: error,
-  });
+  const reason = describeNetworkError(cause);
+  return imageError('registry-unreachable', { method: verb, url: redactUrl(url), reason, cause });
 }
 
 const REASONS: Readonly<Record<string, (error: NodeJS.ErrnoException) => string>> = {
@@ -300,7 +280,7 @@ async function listDirectory(folder: string): Promise<readonly string[]> {
   try {
     return (await readdir(folder)).sort();
   } catch (error) {
-    if (error instanceof Error && 'code' in error && (error.code === 'ENOENT' || error.code === 'ENOTDIR')) return [];
+    if (systemErrorCode(error) === 'ENOENT' || systemErrorCode(error) === 'ENOTDIR') return [];
     throw error;
   }
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { assert } from '../../../../base/index.ts';
 import { syncDirectory } from '../../../../os/index.ts';
 import { computeDigest, type Digest, digestHex, isDigest } from '../digest.ts';
-import { imageError } from '../errors.ts';
+import { invalidDocument } from '../documents/json.ts';
 import { explainDiskFull } from './files.ts';
 
 export interface IngestOptions {
@@ -75,10 +75,8 @@ export class BlobStore {
   /** Reads a blob into memory. Throws if it is missing or larger than `maxBytes`. */
   async read(digest: Digest, maxBytes: number): Promise<Buffer> {
     const size = this.sizeOf(digest);
-    if (size === undefined)
-      throw imageError('image-document-invalid', { where: digest, reason: 'it is not in the store' });
-    if (size > maxBytes)
-      throw imageError('image-document-invalid', { where: digest, reason: `it is larger than ${maxBytes} bytes` });
+    if (size === undefined) throw invalidDocument(digest, 'it is not in the store');
+    if (size > maxBytes) throw invalidDocument(digest, `it is larger than ${maxBytes} bytes`);
     return await readFile(this.pathOf(digest));
   }
 
@@ -94,10 +92,7 @@ export class BlobStore {
     return digest;
   }
 
-  /**
-   * Writes a stream to a temporary file and returns its path, size and digest. The caller must commit or delete the
-   * file.
-   */
+  /** Writes a stream to a temporary file, which the caller must commit or delete. */
   async spool(source: AsyncIterable<Uint8Array>, options: IngestOptions): Promise<SpooledFile> {
     const path = this.temporaryPath();
     return await this.#cleanUpOnError(path, async () => {

@@ -142,10 +142,7 @@ export class ContentStore {
     return paths.length === 0 ? [join(this.root, 'empty')] : paths;
   }
 
-  /**
-   * Unpacks a stored blob unless its layer already exists, and returns the diff ID. Concurrent calls for the same blob
-   * share one unpack.
-   */
+  /** Unpacks a stored blob unless its layer exists, and returns the diff ID. Concurrent calls share one unpack. */
   async ensureLayer(source: LayerSource, options: EnsureOptions): Promise<Digest> {
     if (source.diffId !== undefined && this.#pinAndCheckLayer(source.diffId, options.lease)) return source.diffId;
     for (;;) {
@@ -159,9 +156,7 @@ export class ContentStore {
     }
   }
 
-  /**
-   * Adds an image whose blobs and layers are already stored and leased. The image is durable when the promise resolves.
-   */
+  /** Adds an image whose blobs and layers are already stored and leased. Resolves when the image is durable. */
   async addImage(id: Digest, change: (state: StoreState) => StoreState): Promise<void> {
     const config = parseImageConfig(await this.blobs.read(id, MAX_CONFIG_BYTES));
     await syncFilesystem(this.root);
@@ -251,10 +246,7 @@ export class ContentStore {
     return unused.map((digest) => this.blobs.detach(digest));
   }
 
-  /**
-   * Loads the image configs and drops images whose config or layers are missing or corrupt. They are pulled again when
-   * needed.
-   */
+  /** Loads the image configs and drops images with missing or corrupt content. They are pulled again when needed. */
   async #loadImages(log: ImageLogger): Promise<void> {
     const { images, layers } = this.state;
     const intactLayers = new Set<Digest>();

@@ -1,11 +1,9 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { execOutput } from '../../../../os/index.ts';
+import { systemErrorCode } from '../../../errors.ts';
 import { imageError } from '../errors.ts';
 
-/**
- * Flushes the entire file system that contains `directory`. One call covers the thousands of files of an image, whereas
- * an fsync per file would take minutes.
- */
+/** Flushes the whole file system that contains `directory`. An fsync for each file of an image would take minutes. */
 export async function syncFilesystem(directory: string): Promise<void> {
   await execOutput('sync', ['-f', directory]);
 }
@@ -18,7 +16,7 @@ export async function emptyDirectory(directory: string): Promise<void> {
 
 /** Converts a disk-full or quota error to one that names the directory. Returns other errors unchanged. */
 export function explainDiskFull(error: unknown, directory: string): unknown {
-  const code = error instanceof Error && 'code' in error ? error.code : undefined;
+  const code = systemErrorCode(error);
   if (code !== 'ENOSPC' && code !== 'EDQUOT') return error;
   return imageError('image-disk-full', { directory, cause: error });
 }

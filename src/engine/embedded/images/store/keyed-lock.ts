@@ -10,10 +10,7 @@ export interface KeyedLock {
 /** A no-op lock for an unshared store, whose single process already serializes its own work. */
 export const noopLock: KeyedLock = { withLock: (_key, _signal, work) => work() };
 
-/**
- * Creates a lock for processes that share a directory. It uses file locks, which the kernel releases when a process
- * exits.
- */
+/** Creates a lock for processes that share a directory. The kernel releases the file locks when a process exits. */
 export function createFileLock(directory: string): KeyedLock {
   return {
     withLock: async (key, signal, work) => {

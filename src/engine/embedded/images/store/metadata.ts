@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, Semaphore } from '../../../../base/index.ts';
 import { replaceFile } from '../../../../os/index.ts';
+import { systemErrorCode } from '../../../errors.ts';
 import { type Digest, isDigest } from '../digest.ts';
 import { imageError } from '../errors.ts';
 import type { Compression } from '../layers/decompress.ts';
@@ -14,9 +15,7 @@ const FORMAT_VERSION = 1;
 
 /** An unpacked layer. */
 export interface LayerRecord {
-  /**
-   * The directory name under `l/`. It is short because the overlayfs mount options for an image must fit in one page.
-   */
+  /** The directory name under `l/`. It is short because an image's overlayfs mount options must fit in one page. */
   readonly directory: string;
   /** Total size of the layer's files. */
   readonly sizeBytes: number;
@@ -89,9 +88,7 @@ export class Metadata {
     this.#fileVersion = version;
   }
 
-  /**
-   * Applies `change` to the latest state after all earlier updates. Nothing is written if it returns the same state.
-   */
+  /** Applies `change` to the state after all earlier updates. Nothing is written if it returns the same state. */
   async update(change: (state: StoreState) => StoreState): Promise<void> {
     await this.#mutex.run(() => this.#locks.withLock('list', undefined, () => this.#apply(change)));
   }
@@ -125,7 +122,7 @@ async function readState(path: string): Promise<StoreState> {
   try {
     text = await readFile(path, 'utf8');
   } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return EMPTY;
+    if (systemErrorCode(error) === 'ENOENT') return EMPTY;
     throw imageError('image-store-unreadable', { path, reason: messageOf(error), cause: error });
   }
   return parseState(path, text);

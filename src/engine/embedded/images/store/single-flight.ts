@@ -73,10 +73,7 @@ export class SingleFlight<T, P> {
     return flight;
   }
 
-  /**
-   * Cancels the work when its last waiter has aborted, and waits for it to finish so that nothing continues in the
-   * background.
-   */
+  /** Cancels the work when its last waiter has aborted, and waits so that nothing continues in the background. */
   async #cancelIfAbandoned(key: string, flight: Flight<T, P>, signal: AbortSignal): Promise<void> {
     if (!signal.aborted || flight.waiterCount > 0 || this.#running.get(key) !== flight) return;
     flight.stop.abort(signal.reason);

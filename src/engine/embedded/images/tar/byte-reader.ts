@@ -1,7 +1,4 @@
-/**
- * Reads requested numbers of bytes from a source that yields chunks of any size. It buffers only what the current read
- * needs.
- */
+/** Reads given numbers of bytes from a source of arbitrary chunks. It buffers only what the current read needs. */
 export class ByteReader {
   readonly #source: AsyncIterator<Buffer>;
   #buffer: Buffer = Buffer.alloc(0);
@@ -29,7 +26,6 @@ export class ByteReader {
     while (!this.#ended) this.#ended = (await this.#source.next()).done === true;
   }
 
-  /** Closes the source iterator. */
   async close(): Promise<void> {
     await this.#source.return?.();
   }

@@ -1,14 +1,10 @@
-import { embeddedError } from '../../errors.ts';
+import { invalidArchive } from '../../errors.ts';
 
-/** The tar block size. */
 export const BLOCK_BYTES = 512;
 
 export type TarKind = 'file' | 'hardLink' | 'symlink' | 'characterDevice' | 'blockDevice' | 'directory' | 'fifo';
 
-/**
- * The header of one archive entry. Strings are latin1, with one character per byte, so that names and attributes are
- * preserved exactly.
- */
+/** The header of an archive entry. Strings are latin1 (one character per byte), so that names are preserved exactly. */
 export interface TarHeader {
   readonly name: string;
   readonly kind: TarKind;
@@ -66,9 +62,7 @@ const CHECKSUM_BYTES = 8;
 export function decodeHeader(block: Buffer): RawHeader | undefined {
   if (isZero(block)) return undefined;
   if (!hasValidChecksum(block))
-    throw embeddedError('image-archive-invalid', {
-      reason: 'it is not a tar archive or is corrupt: a header has the wrong checksum',
-    });
+    throw invalidArchive('it is not a tar archive or is corrupt: a header has the wrong checksum');
   const magic = block.toString('latin1', 257, 263);
   const isUstar = magic === 'ustar\0';
   const hasDevices = isUstar || magic === 'ustar ';
@@ -93,10 +87,7 @@ function isZero(block: Buffer): boolean {
   return block.every((byte) => byte === 0);
 }
 
-/**
- * The checksum is the sum of all bytes, with the checksum field counted as spaces. Some old implementations summed
- * signed bytes.
- */
+/** The checksum sums all bytes, counting its own field as spaces. Some old implementations summed signed bytes. */
 function hasValidChecksum(block: Buffer): boolean {
   // In data that is not a tar archive, this field is usually not a number.
   if (!/^[0-7]+$/.test(readDigits(block, CHECKSUM_OFFSET, CHECKSUM_BYTES))) return false;
@@ -119,7 +110,7 @@ function readString(block: Buffer, start: number, length: number): string {
 
 function readUnsigned(block: Buffer, start: number, length: number): number {
   const value = readNumber(block, start, length);
-  if (value < 0) throw embeddedError('image-archive-invalid', { reason: 'a tar header has a negative number' });
+  if (value < 0) throw invalidArchive('a tar header has a negative number');
   return value;
 }
 
@@ -134,8 +125,7 @@ function readNumber(block: Buffer, start: number, length: number): number {
   if ((first & 0x80) !== 0) return base256(block, start, length);
   const digits = readDigits(block, start, length);
   if (digits === '') return 0;
-  if (!/^[0-7]+$/.test(digits))
-    throw embeddedError('image-archive-invalid', { reason: 'a tar header has an invalid number' });
+  if (!/^[0-7]+$/.test(digits)) throw invalidArchive('a tar header has an invalid number');
   return Number.parseInt(digits, 8);
 }
 
@@ -147,15 +137,11 @@ function base256(block: Buffer, start: number, length: number): number {
     value = at === start ? (isNegative ? (value << 7n) | (byte & 0x7fn) : byte & 0x3fn) : (value << 8n) | byte;
   }
   const result = Number(value);
-  if (!Number.isSafeInteger(result))
-    throw embeddedError('image-archive-invalid', { reason: 'a tar header has a number that is too large' });
+  if (!Number.isSafeInteger(result)) throw invalidArchive('a tar header has a number that is too large');
   return result;
 }
 
-/**
- * Prefix of the pax records that hold extended attributes. It was introduced by star and is used by other tar
- * implementations too.
- */
+/** Prefix of pax records that hold extended attributes. It comes from star, and other implementations use it too. */
 export const XATTR_PREFIX = 'SCHILY.xattr.';
 
 /**
@@ -172,7 +158,7 @@ export function decodePax(bytes: Buffer): Map<string, string> {
     const end = at + length;
     const equals = bytes.indexOf(0x3d, space);
     if (length === 0 || end > bytes.length || bytes[end - 1] !== 0x0a || equals === -1 || equals >= end) {
-      throw embeddedError('image-archive-invalid', { reason: 'a pax header has an invalid record' });
+      throw invalidArchive('a pax header has an invalid record');
     }
     records.set(bytes.toString('latin1', space + 1, equals), bytes.toString('latin1', equals + 1, end - 1));
     at = end;

@@ -1,5 +1,5 @@
 import type { RucheError } from '../../../../base/index.ts';
-import { embeddedError } from '../../errors.ts';
+import { invalidArchive } from '../../errors.ts';
 import { ByteReader } from './byte-reader.ts';
 import {
   BLOCK_BYTES,
@@ -11,14 +11,9 @@ import {
   XATTR_PREFIX,
 } from './header.ts';
 
-/**
- * Size limit for the names and attributes of one entry. Linux allows 64 KiB per attribute, so this fits many of them.
- */
+/** Size limit for the names and attributes of one entry. It fits many attributes of Linux's maximum size, 64 KiB. */
 const MAX_EXTENDED_HEADER_BYTES = 1024 * 1024;
-/**
- * Maximum number of extended headers before an entry. A normal entry has at most a pax header, a global header and two
- * GNU long names.
- */
+/** Limit on extended headers per entry. Normally there are at most a pax header, a global one and two long names. */
 const MAX_EXTENDED_HEADERS = 16;
 /** Maximum size of each body chunk. */
 const BODY_CHUNK_BYTES = 256 * 1024;
@@ -27,10 +22,7 @@ const MAX_ID = 2 ** 32 - 2;
 /** Linux uses 12 bits for a device's major number and 20 bits for its minor number. */
 const MAX_DEVICE_MAJOR = 2 ** 12 - 1;
 const MAX_DEVICE_MINOR = 2 ** 20 - 1;
-/**
- * The largest time that fits in an octal field, in the year 2242. As in Docker, times out of range become the Unix
- * epoch.
- */
+/** The largest time in an octal field (the year 2242). As in Docker, times out of range become the Unix epoch. */
 const MAX_MODIFIED_AT = 0o77777777777;
 
 /** An archive entry. Any unread part of its body is skipped when the next entry is requested. */
@@ -111,10 +103,7 @@ interface ExtendedHeaders {
 
 interface NextMember {
   readonly header: TarHeader;
-  /**
-   * Exceeds `header.sizeBytes` if an old tar implementation stored a body for a directory, identified only by its
-   * trailing slash.
-   */
+  /** Exceeds `header.sizeBytes` if an old tar stored a body for a directory that only a trailing slash identifies. */
   readonly bodyBytes: number;
 }
 
@@ -131,16 +120,14 @@ async function nextMember(bytes: ByteReader): Promise<NextMember | undefined> {
     const bodyBytes = hasBody ? parseUnsigned(extended.records.get('size'), raw.sizeBytes) : 0;
     return { header: combine(raw, bodyBytes, extended), bodyBytes };
   }
-  throw embeddedError('image-archive-invalid', { reason: 'too many extended headers before one entry' });
+  throw invalidArchive('too many extended headers before one entry');
 }
 
 /** Reads an extended header into `extended`. Returns false if the block is a regular header. */
 async function readExtendedHeader(bytes: ByteReader, raw: RawHeader, extended: ExtendedHeaders): Promise<boolean> {
   if (!'xgLK'.includes(raw.type)) return false;
   if (raw.sizeBytes > MAX_EXTENDED_HEADER_BYTES) {
-    throw embeddedError('image-archive-invalid', {
-      reason: `an extended header is larger than ${MAX_EXTENDED_HEADER_BYTES} bytes`,
-    });
+    throw invalidArchive(`an extended header is larger than ${MAX_EXTENDED_HEADER_BYTES} bytes`);
   }
   const body = await readExactly(bytes, raw.sizeBytes);
   await readExactly(bytes, (BLOCK_BYTES - (raw.sizeBytes % BLOCK_BYTES)) % BLOCK_BYTES);
@@ -157,12 +144,10 @@ function combine(raw: RawHeader, bodyBytes: number, { records, longName, longLin
   const isSparse = raw.type === 'S' || [...records.keys()].some((key) => key.startsWith('GNU.sparse.'));
   if (kind === undefined || isSparse) {
     const what = isSparse ? 'a sparse file' : `of unknown type ${JSON.stringify(raw.type)}`;
-    throw embeddedError('image-archive-invalid', { reason: `the entry ${JSON.stringify(name)} is ${what}` });
+    throw invalidArchive(`the entry ${JSON.stringify(name)} is ${what}`);
   }
   if (raw.deviceMajor > MAX_DEVICE_MAJOR || raw.deviceMinor > MAX_DEVICE_MINOR) {
-    throw embeddedError('image-archive-invalid', {
-      reason: `the entry ${JSON.stringify(name)} has a device number that is too large`,
-    });
+    throw invalidArchive(`the entry ${JSON.stringify(name)} has a device number that is too large`);
   }
   return {
     name,
@@ -194,15 +179,14 @@ function parseTime(record: string | undefined, fallback: number): string {
 
 function parseId(record: string | undefined, fallback: number): number {
   const id = parseUnsigned(record, fallback);
-  if (id > MAX_ID) throw embeddedError('image-archive-invalid', { reason: `the user or group ID ${id} is too large` });
+  if (id > MAX_ID) throw invalidArchive(`the user or group ID ${id} is too large`);
   return id;
 }
 
 function parseUnsigned(record: string | undefined, fallback: number): number {
   if (record === undefined || record === '') return fallback;
   const value = /^\d{1,16}$/.test(record) ? Number(record) : Number.NaN;
-  if (!Number.isSafeInteger(value))
-    throw embeddedError('image-archive-invalid', { reason: 'a pax header has an invalid number' });
+  if (!Number.isSafeInteger(value)) throw invalidArchive('a pax header has an invalid number');
   return value;
 }
 
@@ -212,6 +196,4 @@ async function readExactly(bytes: ByteReader, length: number): Promise<Buffer> {
   return buffer;
 }
 
-function unexpectedEof(): RucheError {
-  return embeddedError('image-archive-invalid', { reason: 'unexpected EOF' });
-}
+const unexpectedEof = (): RucheError => invalidArchive('unexpected EOF');
