@@ -295,7 +295,7 @@ describe('invalid content', () => {
       { mediaType: 'application/vnd.oci.image.manifest.v1+json', config: {}, manifests: [] },
       'both an image and an index',
     ],
-    ['of an unknown type', { mediaType: 'text/html' }, 'not known'],
+    ['of an unknown type', { mediaType: 'text/html' }, 'unknown media type'],
   ])('rejects a manifest that is %s', async (_case, manifest, message) => {
     registry.addManifest('v1', { mediaType: '', ...manifest });
     await expect(pull('app:v1')).rejects.toThrow(message);
