@@ -3,7 +3,7 @@ import { globalJob, globalWeb, job, toImage, toReplicas, web } from '../../../te
 import { World } from '../../../test/support/control/world.ts';
 import type { ServiceSpec } from '../../model/index.ts';
 
-function setup(spec: ServiceSpec, nodes = 1, behavior = {}) {
+function setup(spec: ServiceSpec, nodes = 1, behavior: Parameters<World['agents']['setBehavior']>[1] = {}) {
   const world = new World();
   world.addNodes(nodes);
   world.agents.setBehavior('web:1', behavior);
@@ -17,7 +17,7 @@ const count = (world: World, pattern: RegExp) => world.transcript().filter((line
 describe('a slot with exhausted restart attempts', () => {
   function exhausted() {
     const spec = web(1, { TaskTemplate: { RestartPolicy: { MaxAttempts: 2 } } });
-    const fixture = setup(spec, 1, { endsAfterMs: 1_000, exitCode: 1 });
+    const fixture = setup(spec, 1, { exitsAfterMs: 1_000, exitCode: 1 });
     fixture.world.run(100);
     fixture.world.transcript();
     return fixture;
@@ -63,7 +63,7 @@ test.each([
   ['replicated', job(1, 1), 2],
   ['global', globalJob(), 20],
 ])('does not repeat a %s job task that completed on a down node', (_mode, spec, downFor) => {
-  const { world, ID } = setup(spec, 1, { endsAfterMs: 60_000 });
+  const { world, ID } = setup(spec, 1, { exitsAfterMs: 60_000 });
   world.changeSettings({ Orchestration: { TaskHistoryRetentionLimit: 1 } });
   const task = world.assignedTask(ID);
   world.loseNode(task.NodeID);
@@ -80,7 +80,7 @@ test.each([
 
 test('updates a run-once global service on a node that missed the rolling update', () => {
   const spec = globalWeb({ TaskTemplate: { RestartPolicy: { Condition: 'none' } } });
-  const { world, ID } = setup(spec, 2, { endsAfterMs: 1_000 });
+  const { world, ID } = setup(spec, 2, { exitsAfterMs: 1_000 });
   const node = world.tasks(ID)[0]?.NodeID ?? expect.unreachable('no task');
   world.setAvailability(node, 'pause');
   world.updateService(ID, toImage('web:2'));

@@ -325,7 +325,7 @@ test('abandons a stalled incoming snapshot and deletes its partial file', async 
   cluster.network.partitioned.add('n3');
   for (let number = 1; number <= 600; number++) await cluster.waitFor(cluster.get('n1').log.propose(entry(number)));
   const { disk, store } = cluster.get('n3');
-  const hasPartialSnapshot = async () => (await disk.list()).some((name) => name.startsWith('arriving'));
+  const hasPartialSnapshot = async () => (await disk.list()).some((name) => name.startsWith('incoming'));
   cluster.network.partitioned.clear();
   let chunks = 0;
   cluster.network.shouldDeliver = (_from, to, lane) => to !== 'n3' || lane !== 'bulk' || ++chunks <= 2;

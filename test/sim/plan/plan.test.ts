@@ -18,7 +18,7 @@ test.each([
 
 test('rejects a fault family with missing fields and names its kind', () => {
   const plan = { ...withoutMixes(defaultPlan), faults: [{ kind: 'crash', everyMs: 1_000, on: 'any' as const }] };
-  expect(() => generateScenario(plan, 1)).toThrow(/faults of kind crash/);
+  expect(() => generateScenario(plan, 1)).toThrow(/invalid parameters for fault kind crash/);
 });
 
 test('rejects an unknown fault kind before any run starts', () => {

@@ -49,7 +49,7 @@ export const bugs: readonly Bug[] = [
   {
     name: 'an entry is acknowledged before it is durable',
     file: 'follower.ts',
-    original: "persistence.defer({ kind: 'append-response'",
+    original: "persistence.defer({\n    kind: 'append-response'",
     mutated: "send(member, { kind: 'append-response'",
   },
   {
