@@ -19,34 +19,29 @@ export {
   describeOverlaps,
   findBlockingTask,
   findOverlappingBlock,
-  type NodeBlock,
   networkRemoval,
   networkUsage,
   newOverlaps,
   nodeBlocks,
-  type Overlap,
-  type SubnetUsage,
   standaloneAttachments,
   tasksInNetwork,
   WAITING_MESSAGE,
-  type Writes,
 } from './allocator/index.ts';
 export { controlError } from './errors.ts';
-export { type EvictionPauseState, evictionTime } from './eviction-pause/index.ts';
+export { evictionTime } from './eviction-pause/index.ts';
 export { createLoops, serviceLoops } from './loops.ts';
 export {
   affectsMembership,
   demoteNode,
   demotionPreconditions,
   type MemberChange,
-  type MemberPlan,
   type MembershipView,
   nodeRemoval,
   planMembers,
 } from './members/index.ts';
 export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
 export { revertedChanges } from './runtime/reverted-changes.ts';
-export { runSteps, type Steps } from './runtime/steps.ts';
+export { runSteps } from './runtime/steps.ts';
 export { explainNode, type NodeExplanation } from './scheduler/index.ts';
 export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './tasks/index.ts';
 export { isDirty } from './update/index.ts';

@@ -1,35 +1,17 @@
 import { type CodeOf, defineErrors, invalidArgument } from '../base/index.ts';
 
+type VersionMismatch = { level: number; since?: string | undefined; version: string };
+
 /** Validation and decoding errors. Messages that Docker also has keep its wording, because clients match on them. */
 export const modelError = defineErrors({
   'version-too-old': {
     kind: 'unavailable',
-    message: ({
-      level,
-      since,
-      version,
-      newest,
-    }: {
-      level: number;
-      since?: string | undefined;
-      version: string;
-      newest: number;
-    }) =>
+    message: ({ level, since, version, newest }: VersionMismatch & { newest: number }) =>
       `this swarm uses feature level ${level}, but Ruche ${version} only supports levels up to ${newest}: install ${since === undefined ? 'a later version' : `Ruche ${since} or later`}`,
   },
   'version-too-new': {
     kind: 'unavailable',
-    message: ({
-      level,
-      since,
-      version,
-      oldest,
-    }: {
-      level: number;
-      since?: string | undefined;
-      version: string;
-      oldest: number;
-    }) =>
+    message: ({ level, since, version, oldest }: VersionMismatch & { oldest: number }) =>
       `this swarm uses feature level ${level}, but Ruche ${version} only supports levels ${oldest} and above: upgrade all nodes to a version between ${since ?? 'the previous version'} and ${version} first`,
   },
   // JSON decoding. The messages are those of Go's encoding/json and of Docker's request reader.

@@ -1,9 +1,6 @@
 import type { Random } from '../base/index.ts';
 
-/**
- * ID types are branded so that the compiler rejects a node ID where a service ID is expected. All IDs are 25 characters
- * of `[0-9a-z]`.
- */
+/** IDs are 25 characters of `[0-9a-z]`. The types are branded, so that the compiler rejects an ID of the wrong kind. */
 export type NodeId = string & { readonly brand: 'NodeId' };
 export type ServiceId = string & { readonly brand: 'ServiceId' };
 export type TaskId = string & { readonly brand: 'TaskId' };

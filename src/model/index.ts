@@ -11,7 +11,6 @@ export {
   type ClusterInternal,
   DEFAULT_DATA_PATH_PORT,
   type FormerManager,
-  type FormerRoot,
   type RootRotation,
   type SwarmInitRequest,
   type SwarmJoinRequest,
@@ -27,7 +26,6 @@ export { featureLevelError, featureLevels, rucheVersionOf } from './cluster/feat
 export { presentSwarm } from './cluster/kind.ts';
 export {
   certificateExpiryMs,
-  checkClusterLabels,
   clusterLabels,
   defaultSwarmSpec,
   entriesForSlowFollowers,
@@ -49,7 +47,7 @@ export { containerCreateSchema, execCreateSchema } from './container/create.ts';
 export { formatDuration, msToNanos, nanosToMs, parseDuration } from './duration.ts';
 export { modelError } from './errors.ts';
 export { TemplateBudget } from './go-template/budget.ts';
-export { type ExtraFunctions, expandTemplate, type TemplateContext } from './go-template/expand.ts';
+export { expandTemplate, type TemplateContext } from './go-template/expand.ts';
 export {
   type ClusterId,
   type ConfigId,
@@ -68,19 +66,26 @@ export { equalCanonical } from './json/canonical.ts';
 export { findTypeMismatch, type SchemaViolation } from './json/conform.ts';
 export { decodeJson } from './json/decode.ts';
 export type { Integer } from './json/schema.ts';
-export { encodeJson, type Json, type JsonSource, parseJson } from './json/syntax.ts';
+export { encodeJson, type Json, parseJson } from './json/syntax.ts';
 export { findViolation } from './json/validate.ts';
 export type { IndexKeys, Kind } from './kind.ts';
 export { type IndexName, type KindName, type KindObjects, kindNames, kinds, nameOf, present } from './kinds.ts';
-export type { InternalMeta, Meta, ObjectVersion, Timestamp } from './meta.ts';
-export { checkDnsName, checkSecretName, nameKey, nearestName, randomName, taskDisplayName } from './names.ts';
+export type { InternalMeta, Meta, Timestamp } from './meta.ts';
+export {
+  checkDnsName,
+  checkSecretName,
+  editDistance,
+  nameKey,
+  nearestName,
+  randomName,
+  taskDisplayName,
+} from './names.ts';
 export {
   type Family,
   formatAddress,
   formatIpv4,
   formatPrefix,
   hasNameServerInSubnets,
-  type IpAddress,
   isCidr,
   isLoopbackAddress,
   overlaps,
@@ -147,12 +152,10 @@ export {
   type NodeAttachment,
   type NodeCertificate,
   type NodeDescription,
-  type NodeInternal,
   type NodeRange,
   type NodeRole,
   type NodeSpec,
   type NodeState,
-  type NodeStatus,
   nodeDescriptionSchema,
   nodeSpecSchema,
   type RucheVersion,
@@ -180,30 +183,22 @@ export {
   type BalancingAlgorithm,
   balancingAlgorithms,
   type LabelRule,
-  type LabelType,
   type MeshMode,
   meshModes,
-  parseMeshModes,
   serviceLabels,
 } from './service/labels.ts';
 export { cleanPath, type PayloadFile, payloadFiles } from './service/payload-files.ts';
 export {
   balancingAlgorithmOf,
-  type DrainRules,
   desiredReplicas,
   drainPolicy,
   limits,
   maxConcurrent,
   maxReplicasPerNode,
   meshModeOf,
-  type Reservations,
-  type ResourceLimits,
-  type RestartRules,
-  type RolloutRules,
   reservations,
   restartPolicy,
   rollbackPolicy,
-  type ServiceModeKind,
   serviceModeKind,
   stopGraceMs,
   taskNetworks,
@@ -213,27 +208,17 @@ export {
   updatePolicy,
   withDefaults,
 } from './service/policies.ts';
-export { checkPortConflicts, type PortOwner, portKey } from './service/ports.ts';
+export { checkPortConflicts, portKey } from './service/ports.ts';
 export {
   checkReferencesExist,
   checkUnused,
   configReferences,
-  type Reference,
   secretReferences,
 } from './service/references.ts';
-export type {
-  Endpoint,
-  PullCredentials,
-  Rollout,
-  Service,
-  ServiceInternal,
-  UpdateState,
-  UpdateStatus,
-} from './service/service.ts';
+export type { PullCredentials, Service, UpdateState, UpdateStatus } from './service/service.ts';
 export { isJob, withNextJobIteration } from './service/service.ts';
 export {
   type EndpointSpec,
-  type NetworkAttachmentConfig,
   type Placement,
   type PortConfig,
   portConfigSchema,
@@ -245,7 +230,7 @@ export {
 } from './service/service-spec.ts';
 export { expandContainer } from './service/template-check.ts';
 export { findUnsupportedField } from './service/unsupported.ts';
-export { acceptServiceSpec, checkServiceSpec, isImageName } from './service/validate.ts';
+export { acceptServiceSpec, isImageName } from './service/validate.ts';
 export { compareStates, type DesiredState, isTerminal, type TaskState, taskStateOrder } from './task/states.ts';
 export {
   type ContainerStatus,
@@ -277,10 +262,8 @@ export {
   zeroTimestamp,
 } from './timestamp.ts';
 export {
-  type ClusterVolumeSpec,
   canonicalVolumeSpec,
   clusterVolumeSpecSchema,
-  type PublishState,
   type Volume,
   volumeCreateSchema,
 } from './volume/volume.ts';

@@ -13,8 +13,8 @@ export interface Kind<T, IndexName extends string = never> {
   /** Secondary indexes, queried with `View.find`. */
   readonly indexes: Readonly<Record<IndexName, IndexKeys<T>>>;
   /**
-   * The fields besides `ID` and `Internal` that the store reads when it applies a write. A Raft entry is rejected if an object does not
-   * match this schema. The default requires `Spec` to be an object.
+   * The fields besides `ID` and `Internal` that the store reads when it applies a write. A Raft entry is rejected if an
+   * object does not match this schema. The default requires `Spec` to be an object.
    */
   readonly requiredFields?: TSchema;
   /** Builds the representation for a client of API version 1.`apiMinor`. Kinds without it never leave the server. */
@@ -42,7 +42,7 @@ export interface RelatedObjects {
 
 export type EventAttributes = Readonly<Record<string, string>>;
 
-/** Creations, removals and updates that change `Version.Index` always produce an event. These rules add further updates. */
+/** Creations, removals and updates that change `Version.Index` always produce an event. These rules add others. */
 export interface EventRules<T> {
   /** Returns the attributes of an `update` event. An update with at least one attribute is published. */
   readonly attributes?: (before: T, after: T) => EventAttributes;

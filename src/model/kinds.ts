@@ -14,7 +14,8 @@ import { volumeKind } from './volume/volume.ts';
 /**
  * Every kind of stored object. This is the only list of them; docs/checklists/new-kind.md explains how to add one.
  *
- * Snapshots are written in this order. Nodes and services precede tasks so that restored tasks can share their ID strings.
+ * Snapshots are written in this order. Nodes and services precede tasks so that restored tasks can share their ID
+ * strings.
  */
 const registry = {
   cluster: clusterKind,
@@ -49,8 +50,8 @@ export function nameOf<K extends KindName>(kind: K, object: KindObjects[K]): str
 }
 
 /**
- * Returns an object as a client of API version 1.`apiMinor` sees it. Every kind copies an allowlist of fields, in the order and with the
- * zero values of Docker's structs, so `Internal` and the data of secrets never leave the server.
+ * Returns an object as a client of API version 1.`apiMinor` sees it. Every kind copies an allowlist of fields, in the
+ * order and with the zero values of Docker's structs, so `Internal` and the data of secrets never leave the server.
  */
 export function present<K extends KindName>(
   kind: K,

@@ -1,4 +1,3 @@
-import type { Instant } from '../base/index.ts';
 import { always, string, struct, time, uint64 } from './json/schema.ts';
 
 /** An RFC 3339 time in UTC with up to nine fractional digits, as Go formats it, e.g. `2026-01-02T03:04:05.678Z`. */
@@ -27,8 +26,6 @@ export interface Meta {
 export interface InternalMeta {
   readonly Revision: number;
 }
-
-export type { Instant };
 
 export const versionSchema = struct('Version', { Index: uint64() });
 

@@ -65,7 +65,7 @@ export function nearestName(input: string, candidates: readonly string[]): strin
 }
 
 /** Returns the Levenshtein distance between two strings. */
-function editDistance(a: string, b: string): number {
+export function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, index) => index);
   for (let i = 1; i <= a.length; i++) {
     const next = [i];

@@ -40,10 +40,7 @@ export function compareTimestamps(a: Timestamp, b: Timestamp): number {
 
 const RFC3339_PATTERN = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:[.,](\d+))?(Z|[+-]\d\d:\d\d)$/;
 
-/**
- * Parses an RFC 3339 string into nanoseconds since the Unix epoch, truncating after nine digits. Returns `undefined` if
- * it is invalid.
- */
+/** Parses RFC 3339 into nanoseconds since the Unix epoch, dropping further digits. Returns `undefined` if invalid. */
 export function parseTimestamp(text: string): bigint | undefined {
   const match = RFC3339_PATTERN.exec(text);
   if (match === null) return undefined;
@@ -64,14 +61,14 @@ export function parseInstant(text: Timestamp): Instant | undefined {
   return nanoseconds === undefined ? undefined : Number(nanoseconds / 1_000n) / 1000;
 }
 
-/** Parses Unix seconds with up to nine decimals, as in the `since` query parameter, into nanoseconds. Returns `undefined` if it is invalid. */
+/** Parses Unix seconds with up to nine decimals, as in `since`, into nanoseconds. Returns `undefined` if invalid. */
 export function parseUnixNanos(text: string): bigint | undefined {
   const match = /^(-?\d+)(?:\.(\d{1,9}))?$/.exec(text);
   if (match === null) return undefined;
   return BigInt(match[1] ?? '0') * 1_000_000_000n + BigInt((match[2] ?? '').padEnd(9, '0'));
 }
 
-/** Parses an `until` filter, which is a duration before `now`, Unix seconds or a date. Returns `undefined` if it is invalid. */
+/** Parses an `until` filter: a duration before `now`, Unix seconds or a date. Returns `undefined` if invalid. */
 export function parseUntilFilter(text: string, now: Instant): Instant | undefined {
   const duration = parseDuration(text);
   if (duration !== undefined) return now - duration / 1e6;

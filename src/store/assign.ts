@@ -15,10 +15,7 @@ export function taskAssigner({ message, at }: Assign, revision: number): (task: 
   };
 }
 
-/**
- * The form of an `Assign` in the Raft log. The IDs are joined into one string, because many short strings take ten
- * times as long to process.
- */
+/** An `Assign` in the Raft log. The IDs are joined, because many short strings take ten times as long to process. */
 interface PackedAssign extends Omit<Assign, 'placements'> {
   readonly tasks: string;
   readonly revisions: readonly number[];
@@ -39,10 +36,7 @@ export function packAssign({ placements, ...rest }: Assign): PackedAssign {
   return { ...rest, tasks: tasks.join(SEPARATOR), revisions, nodes: nodes.join(SEPARATOR) };
 }
 
-/**
- * Unpacks an assignment, or returns `undefined` for any other change. A corrupt assignment yields a value that
- * `checkEntry` rejects.
- */
+/** Unpacks an assignment, or returns `undefined` for any other change. `checkEntry` rejects a corrupt result. */
 export function unpackAssign(change: unknown): Assign | undefined {
   if (typeof change !== 'object' || change === null || !('kind' in change) || change.kind !== 'assign')
     return undefined;

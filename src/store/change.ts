@@ -4,7 +4,7 @@ import type { TableName, Tables, WritableTable } from './tables.ts';
 
 /**
  * The maximum number of objects that one transaction writes, as in SwarmKit. It bounds the work lost to a conflict and
- * keeps each apply step short. `splitTransaction` splits larger work.
+ * keeps each apply step short.
  */
 export const MAX_CHANGES = 200;
 
@@ -74,10 +74,7 @@ export interface TaskPlacement {
   /** The task's `Internal.Revision` when the scheduler read it. */
   readonly revision: number;
   readonly nodeId: NodeId;
-  /**
-   * The task as the scheduler read it, for code that uses the decision before it is committed. It is not written to the
-   * Raft log.
-   */
+  /** The task as the scheduler read it, for use before the commit. It is not written to the Raft log. */
   readonly task?: Task;
 }
 
@@ -104,10 +101,7 @@ export type Precondition =
   | { readonly kind: 'nameFree'; readonly table: TableName; readonly name: string; readonly exceptId?: string }
   /** No service's current spec references the object. */
   | { readonly kind: 'unused'; readonly table: UsedTable; readonly id: string }
-  /**
-   * No service other than `exceptId` publishes the port (see `portKey`) in a conflicting mode. Two host-mode ports
-   * never conflict.
-   */
+  /** No service but `exceptId` publishes the port (see `portKey`), unless both use host mode. */
   | {
       readonly kind: 'portFree';
       readonly table: 'service';
@@ -127,10 +121,7 @@ export type Outcome =
   | { readonly applied: true; readonly index: number }
   | { readonly applied: false; readonly failed: Precondition; readonly index: number };
 
-/**
- * One Raft log entry. Its transactions may come from many callers. They are applied in order, and each sees the effects
- * of the earlier ones.
- */
+/** One Raft log entry. Its transactions, from any callers, apply in order and see the effects of earlier ones. */
 export interface Entry {
   /** The format version of the entry. */
   readonly version: 1;

@@ -19,37 +19,25 @@ export {
   type ObjectChange,
   type Outcome,
   type Precondition,
-  type Put,
-  type Remove,
   sizeOf,
   type TaskPlacement,
   type Transaction,
 } from './change.ts';
 export {
   decodeEntry,
-  type EntryHeader,
   encodeEntry,
   encodeTransaction,
   joinEntry,
-  MAX_ENTRY_BYTES,
   MAX_TRANSACTION_BYTES,
   sizeInEntry,
-  splitTransaction,
   withStoreTime,
 } from './codec/entry.ts';
 export { checkEntry } from './codec/entry-check.ts';
-export { type CapturedState, snapshotSlices } from './codec/snapshot.ts';
+export { snapshotSlices } from './codec/snapshot.ts';
 export { storeError } from './errors.ts';
 export { SecondaryIndexes } from './indexes/secondary-indexes.ts';
 export { TaskIndex } from './indexes/task-index.ts';
-export { type Applied, Store } from './store.ts';
-export {
-  idOf,
-  isTableName,
-  type TableName,
-  type Tables,
-  templateKey,
-  type WritableTable,
-} from './tables.ts';
+export { Store } from './store.ts';
+export { idOf, type TableName, type Tables, templateKey, type WritableTable } from './tables.ts';
 export type { View } from './view.ts';
-export { MAX_WATCH_BACKLOG, Watch, type WatchBatch, type WatchOptions } from './watch.ts';
+export { Watch, type WatchOptions } from './watch.ts';

@@ -3,10 +3,7 @@ import type { Node, Task } from '../model/index.ts';
 import type { Assign, Precondition, Transaction } from './change.ts';
 import type { Contents } from './contents.ts';
 
-/**
- * The tasks and nodes that were looked up while checking assignments. They are reused, because a lookup among a million
- * tasks is the main cost of an assignment.
- */
+/** The tasks and nodes found while checking assignments. They are reused, because the lookup is the main cost. */
 export interface AssignTargets {
   readonly tasks: Task[];
   readonly nodes: Node[];

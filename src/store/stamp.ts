@@ -113,28 +113,17 @@ function compactAttachments(
   }));
 }
 
-/** Returns the service with its previous spec versions, which only change when a new spec is accepted. */
-export function withUnchangedSpecVersions(service: Service, before: Service): Service {
-  return withSpecVersions(service, before.Internal);
-}
-
-/**
- * Chooses the template for a service's newly accepted spec. Returns the updated service and the template row to write,
- * if any.
- */
+/** Chooses the template for a newly accepted spec. Returns the updated service and the row to write, if any. */
 export function withChosenTemplate(service: Service, before: Service | undefined, contents: Contents, index: number) {
   const versions = before === undefined ? [] : [before.Internal.SpecVersion, before.Internal.PreviousSpecVersion];
   const existing = versions
     .map((version) => (version === undefined ? undefined : contents.template(service.ID, version)))
     .filter((template) => template !== undefined);
-  const {
-    specVersion: SpecVersion,
-    previousSpecVersion: PreviousSpecVersion,
-    row,
-  } = chooseTemplate(service, existing, index);
-  const changedAt = SpecVersion === index ? undefined : index;
-  const SpecRestoredAt = SpecVersion === before?.Internal.SpecVersion ? before.Internal.SpecRestoredAt : changedAt;
-  return { service: withSpecVersions(service, { SpecVersion, PreviousSpecVersion, SpecRestoredAt }), row };
+  const { specVersion, previousSpecVersion, row } = chooseTemplate(service, existing, index);
+  const changedAt = specVersion === index ? undefined : index;
+  const SpecRestoredAt = specVersion === before?.Internal.SpecVersion ? before.Internal.SpecRestoredAt : changedAt;
+  const chosen = { SpecVersion: specVersion, PreviousSpecVersion: previousSpecVersion, SpecRestoredAt };
+  return { service: withSpecVersions(service, chosen), row };
 }
 
 interface SpecVersions {
@@ -143,11 +132,11 @@ interface SpecVersions {
   readonly SpecRestoredAt?: number | undefined;
 }
 
-function withSpecVersions(
+export function withSpecVersions(
   service: Service,
   { SpecVersion, PreviousSpecVersion, SpecRestoredAt }: SpecVersions,
 ): Service {
-  const { PreviousSpecVersion: _previous, SpecRestoredAt: _back, ...rest } = service.Internal;
+  const { PreviousSpecVersion: _previous, SpecRestoredAt: _restoredAt, ...rest } = service.Internal;
   const versions = {
     SpecVersion,
     ...(PreviousSpecVersion !== undefined && { PreviousSpecVersion }),

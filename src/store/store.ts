@@ -16,14 +16,7 @@ import type { Assign, Changed, Commit, Entry, ObjectChange, Outcome, Put, Transa
 import { type CapturedState, captureState, readSnapshot } from './codec/snapshot.ts';
 import { Contents } from './contents.ts';
 import { type AssignTargets, findFailedPrecondition } from './preconditions.ts';
-import {
-  applyStamp,
-  compactTask,
-  createStamp,
-  type Stamp,
-  withChosenTemplate,
-  withUnchangedSpecVersions,
-} from './stamp.ts';
+import { applyStamp, compactTask, createStamp, type Stamp, withChosenTemplate, withSpecVersions } from './stamp.ts';
 import { idOf, type TableName, type Tables, templateKey } from './tables.ts';
 import type { View } from './view.ts';
 import { Watch, type WatchOptions } from './watch.ts';
@@ -93,10 +86,7 @@ export class Store implements View {
     });
   }
 
-  /**
-   * Captures references to all current objects, so that a snapshot can be encoded incrementally while the store keeps
-   * changing.
-   */
+  /** Captures references to all objects, so that a snapshot can be encoded while the store keeps changing. */
   capture(): CapturedState {
     return captureState(this.#contents.rows, this.#index, this.#storeTime);
   }
@@ -236,7 +226,7 @@ export class Store implements View {
     changes: Changed[],
   ) {
     if (before !== undefined && change.newVersion !== true) {
-      this.#write('service', object.ID, withUnchangedSpecVersions(object, before), changes);
+      this.#write('service', object.ID, withSpecVersions(object, before.Internal), changes);
       return;
     }
     const { service, row } = withChosenTemplate(object, before, this.#contents, stamp.index);

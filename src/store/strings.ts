@@ -1,8 +1,6 @@
 import { taskStateOrder } from '../model/index.ts';
 
-/**
- * Limits on the number and length of interned strings, because users and engines can produce arbitrarily many messages.
- */
+/** Limits on the number and length of interned strings, because users and engines can produce any message. */
 const MAX_STRINGS = 1_000;
 const MAX_LENGTH = 64;
 

@@ -17,9 +17,7 @@ export interface View {
   count(table: TableName): number;
   /** Returns the smallest data path MTU of all nodes, in bytes. */
   smallestDataPathMtu(): number;
-  /**
-   * Returns the objects with this name, ignoring case. Nodes are matched by hostname. Tasks and templates have no name.
-   */
+  /** Returns the objects with this name, ignoring case. Nodes match by hostname. Tasks and templates have no name. */
   byName<T extends TableName>(table: T, name: string): ReadonlyArray<Tables[T]>;
   /** Returns the objects that have `key` in one of the indexes that their kind declares. */
   find<T extends TableName>(table: T, index: IndexName<T>, key: string): Iterable<Tables[T]>;
@@ -28,10 +26,7 @@ export interface View {
   template(serviceId: ServiceId, specVersion: number): TaskTemplate | undefined;
   /** Returns all tasks of a service, including its task history. */
   tasksOfService(serviceId: ServiceId): Iterable<Task>;
-  /**
-   * Returns the slots in which a service has current or historical tasks. A staged view may also return slots that are
-   * now empty.
-   */
+  /** Returns the slots in which a service has current or past tasks. A staged view may also return emptied slots. */
   slotsOfService(serviceId: ServiceId): Iterable<number>;
   /** Returns the tasks in one slot of a replicated service. */
   tasksOfSlot(serviceId: ServiceId, slot: number): Iterable<Task>;

@@ -1,6 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import { cooldownEnd, type Network, type NetworkAttachment, type NetworkId } from '../../model/index.ts';
 import type { Change, Precondition, View } from '../../store/index.ts';
+import { unchanged } from '../runtime/writes.ts';
 
 /** Preconditions and changes to merge into one transaction. */
 export interface Writes {
@@ -8,9 +9,7 @@ export interface Writes {
   readonly changes: readonly Change[];
 }
 
-/**
- * Networks already modified with new cooldowns by earlier decisions that use the same view and are applied together.
- */
+/** The networks that earlier decisions added cooldowns to. Those decisions share a view and are applied together. */
 export type StagedNetworks = Map<NetworkId, Network>;
 
 /**
@@ -38,7 +37,7 @@ export function cooldownWrites(
     if (network === undefined || addresses.length === 0) continue;
     const object = withCooldowns(network, addresses, now);
     stagedNetworks.set(id, object);
-    preconditions.push({ kind: 'revision', table: 'network', id, revision: network.Internal.Revision });
+    preconditions.push(unchanged('network', network));
     changes.push({ kind: 'put', table: 'network', object });
   }
   return { preconditions, changes };

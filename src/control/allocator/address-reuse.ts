@@ -1,6 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import { formatAddress, type NetworkAttachment, parseAddress, type Task } from '../../model/index.ts';
-import type { Change, Precondition, View } from '../../store/index.ts';
+import type { View } from '../../store/index.ts';
 import { put, taskUnchanged } from '../tasks/index.ts';
 import type { Writes } from './address-cooldown.ts';
 import { ownedAddresses } from './task-addresses.ts';
@@ -46,13 +46,10 @@ export function findReusableAddresses(view: View, { NodeID, Internal }: Task, no
  * stay in cooldown.
  */
 export function transferAddresses({ addresses, from }: AddressReuse): Writes {
-  const preconditions: Precondition[] = [];
-  const changes: Change[] = [];
-  for (const task of from) {
-    preconditions.push(taskUnchanged(task));
-    changes.push(put(withoutAddresses(task, new Set(addresses))));
-  }
-  return { preconditions, changes };
+  return {
+    preconditions: from.map(taskUnchanged),
+    changes: from.map((task) => put(withoutAddresses(task, new Set(addresses)))),
+  };
 }
 
 function withoutAddresses(task: Task, removed: ReadonlySet<string>): Task {

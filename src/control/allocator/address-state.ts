@@ -35,10 +35,7 @@ export class AddressState {
     return this.#pools.has(id);
   }
 
-  /**
-   * Sets an owner's addresses. If `until` is set, they are released at that time. See `NumberSpace.restore` for
-   * `isInitialLoad`.
-   */
+  /** Sets an owner's addresses, to be released at `until` if set. See `NumberSpace.restore` for `isInitialLoad`. */
   setOwned(owner: string, attachments: readonly NetworkAttachment[], until?: Instant, isInitialLoad = false): void {
     const before = this.#byOwner.get(owner) ?? noAttachments;
     if (before !== attachments && haveSameAddresses(before, attachments)) {
@@ -59,10 +56,7 @@ export class AddressState {
     this.setOwned(`cooldown ${id} ${address}`, [{ Network: id, Addresses: [address] }], until);
   }
 
-  /**
-   * Allocates addresses in a network, or returns `undefined` if none are available. The caller records the owner
-   * afterward. See `NetworkPool.allocate`.
-   */
+  /** Allocates addresses as `NetworkPool.allocate` does. The caller must record their owner afterward. */
   allocate(id: NetworkId, requested?: readonly string[], reusable?: readonly string[]): readonly string[] | undefined {
     return this.#pools.get(id)?.allocate(requested, reusable);
   }

@@ -12,6 +12,7 @@ import {
   usesIngress,
 } from '../../model/index.ts';
 import type { Precondition, Transaction, View } from '../../store/index.ts';
+import { unchanged } from '../runtime/writes.ts';
 import { cooldownWrites, type StagedNetworks, type Writes } from './address-cooldown.ts';
 import type { AddressState } from './address-state.ts';
 import { networkExhaustedReason, networkUnallocatedReason } from './messages.ts';
@@ -21,7 +22,6 @@ import { publishedPorts } from './ports.ts';
 type Endpoint = NonNullable<Service['Endpoint']>;
 type VirtualIps = NonNullable<Endpoint['VirtualIPs']>;
 
-/** The allocator state that endpoint allocation needs. */
 export interface EndpointState {
   readonly addresses: AddressState;
   readonly ports: PortState;
@@ -29,9 +29,7 @@ export interface EndpointState {
   readonly ingress: NetworkId | undefined;
 }
 
-/**
- * The result of allocating a service's endpoint. If `waiting` is set, the service's tasks are blocked for that reason.
- */
+/** The result of allocating a service's endpoint. If `waiting` is set, it says why the service's tasks are blocked. */
 export interface EndpointDecision {
   readonly transactions: readonly Transaction[];
   readonly waiting?: { readonly reason: string; readonly network?: NetworkId };
@@ -82,16 +80,13 @@ export function allocateEndpoint(
   };
 }
 
-/** Groups a service's VIPs by network. */
 export function groupVipsByNetwork(ips: VirtualIps): readonly NetworkAttachment[] {
   const byNetwork = new Map<NetworkId, string[]>();
   for (const { NetworkID, Addr } of ips) byNetwork.set(NetworkID, [...(byNetwork.get(NetworkID) ?? []), Addr]);
   return [...byNetwork].map(([Network, Addresses]) => ({ Network, Addresses }));
 }
 
-/**
- * Returns the networks in which a service needs a VIP, or `undefined` if it needs the ingress network and none exists.
- */
+/** Returns the networks in which a service needs a VIP, or `undefined` if it needs a missing ingress network. */
 function vipNetworks(service: Service, ingress: NetworkId | undefined): readonly NetworkId[] | undefined {
   const { Spec } = service;
   if (Spec.EndpointSpec?.Mode === 'dnsrr') return [];
@@ -144,7 +139,7 @@ function write(service: Service, endpoint: Endpoint | undefined, cooldowns: Writ
   const object: Service = endpoint === undefined ? rest : { ...rest, Endpoint: endpoint };
   return {
     preconditions: [
-      { kind: 'revision', table: 'service', id: service.ID, revision: service.Internal.Revision },
+      unchanged('service', service),
       ...cooldowns.preconditions,
       ...newPorts(before, endpoint).map(
         (port): Precondition => ({
@@ -160,10 +155,7 @@ function write(service: Service, endpoint: Endpoint | undefined, cooldowns: Writ
   };
 }
 
-/**
- * Returns the ingress ports that this write adds. They need preconditions, because a user may request the same ports
- * concurrently.
- */
+/** Returns the ingress ports that this write adds. They need preconditions, because users may race for them. */
 function newPorts(before: Endpoint | undefined, after: Endpoint | undefined): readonly PortConfig[] {
   const existing = new Set((before?.Ports ?? []).map(portKey));
   return (after?.Ports ?? []).filter((port) => port.PublishMode !== 'host' && !existing.has(portKey(port)));

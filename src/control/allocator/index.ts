@@ -12,9 +12,8 @@
 export { cooldownWrites, type Writes } from './address-cooldown.ts';
 export { allocateLoop } from './allocator.ts';
 export { WAITING_MESSAGE } from './messages.ts';
-export { describeOverlaps, newOverlaps, type Overlap } from './overlap.ts';
-export { findOverlappingBlock, type NodeBlock, nodeBlocks } from './subnet-choice.ts';
-export type { SubnetUsage } from './subnet-pool.ts';
+export { describeOverlaps, newOverlaps } from './overlap.ts';
+export { findOverlappingBlock, nodeBlocks } from './subnet-choice.ts';
 export { taskCooldownEnd } from './task-addresses.ts';
 export { PENDING_MESSAGE } from './tasks.ts';
 export { findBlockingTask, networkUsage, standaloneAttachments, tasksInNetwork } from './usage.ts';

@@ -18,7 +18,6 @@ export function networkUnallocatedReason(view: View, id: NetworkId): string {
     : `network ${name} has no subnet: ${PendingReason}`;
 }
 
-/** Explains that a network has run out of addresses. */
 export function networkExhaustedReason(view: View, id: NetworkId): string {
   const network = view.get('network', id);
   const subnets = (network?.Allocated?.IPAM.Config ?? [])

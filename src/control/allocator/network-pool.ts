@@ -53,13 +53,7 @@ export class NetworkPool {
 
   /** Number of free addresses in the family that has the fewest. */
   get free(): number {
-    let fewest = Number.POSITIVE_INFINITY;
-    for (const family of this.#families)
-      fewest = Math.min(
-        fewest,
-        family.reduce((sum, pool) => sum + pool.usage.free, 0),
-      );
-    return fewest;
+    return Math.min(...this.#families.map((family) => family.reduce((sum, pool) => sum + pool.usage.free, 0)));
   }
 
   /** Returns the usage of each subnet, keyed by the subnet as written in the network's configuration. */

@@ -73,10 +73,7 @@ export class NetworkState {
     return this.#vxlanIdsInCooldown.has(id);
   }
 
-  /**
-   * Returns the next `count` free IDs, or `undefined` if there are too few. The IDs are not claimed until `reserve` is
-   * called.
-   */
+  /** Returns the next `count` free IDs, or `undefined` if there are too few. Only `reserve` claims them. */
   freeVxlanIds(count: number): readonly number[] | undefined {
     const ids: number[] = [];
     for (let remaining = count; remaining > 0; remaining--) {
@@ -97,10 +94,7 @@ export class NetworkState {
   }
 }
 
-/**
- * Bridge networks are node-local, but their subnets count too, because a cluster network could not use the same subnet
- * on those nodes.
- */
+/** Bridge subnets count although they are node-local, because a cluster network could not use them on those nodes. */
 function networkResources({ Spec, Allocated }: Network): NetworkResources {
   const { IPAM } = Spec.Driver === 'bridge' ? Spec : (Allocated ?? {});
   const subnets = (IPAM?.Config ?? []).flatMap(({ Subnet = '' }) => parsePrefix(Subnet) ?? []);

@@ -3,7 +3,6 @@ import {
   formatPrefix,
   isClusterWide,
   type Network,
-  type NetworkInternal,
   type NetworkSpec,
   parsePrefix,
   requestedVxlanIds,
@@ -11,6 +10,7 @@ import {
   VXLAN_OPTION,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
+import { putIfUnchanged } from '../runtime/writes.ts';
 import type { NetworkState } from './network-state.ts';
 import {
   addressPools,
@@ -28,34 +28,21 @@ type SubnetConfig = NonNullable<Allocation['IPAM']['Config']>[number];
 /** A network's allocation, or the reason why it must wait. */
 type Result = { readonly allocated: Allocation } | { readonly waiting: string };
 
-/**
- * Allocates a network's subnets, gateways and VXLAN IDs, or records on the network why it must wait. Scans all nodes.
- */
+/** Allocates a network's subnets, gateways and VXLAN IDs, or records why it must wait. Scans all nodes. */
 export function allocateNetwork(view: View, network: Network, state: NetworkState): readonly Transaction[] {
   const result = isClusterWide(network.Spec) ? planAllocation(view, network, state) : nodeLocal;
   const { PendingReason: before, ...internal } = network.Internal;
   if ('waiting' in result) {
     if (before === result.waiting) return [];
-    return [replaceNetwork(network, { ...network, Internal: { ...internal, PendingReason: result.waiting } })];
+    return [putIfUnchanged('network', { ...network, Internal: { ...internal, PendingReason: result.waiting } })];
   }
   const allocated: Network = { ...network, Allocated: result.allocated, Internal: internal };
   state.reserve(allocated);
-  return [replaceNetwork(network, allocated)];
+  return [putIfUnchanged('network', allocated)];
 }
 
 /** Node-local drivers do their own address management. */
 const nodeLocal: Result = { allocated: { IPAM: { Config: [] } } };
-
-export function replaceNetwork(
-  network: Network,
-  updated: Network & { readonly Internal: NetworkInternal },
-): Transaction {
-  const { ID: id, Internal } = network;
-  return {
-    preconditions: [{ kind: 'revision', table: 'network', id, revision: Internal.Revision }],
-    changes: [{ kind: 'put', table: 'network', object: updated }],
-  };
-}
 
 function planAllocation(view: View, { Spec }: Network, state: NetworkState): Result {
   const blocks = nodeBlocks(view.list('node'));
@@ -86,9 +73,7 @@ function planAllocation(view: View, { Spec }: Network, state: NetworkState): Res
   };
 }
 
-/**
- * Returns the subnets that the user specified, followed by each IP family for which the allocator must choose a subnet.
- */
+/** Returns the user's subnets, followed by each IP family for which the allocator must choose a subnet. */
 function requestedSubnets(spec: NetworkSpec): ReadonlyArray<SubnetConfig | Family> {
   const specified = (spec.IPAM?.Config ?? []).filter(({ Subnet = '' }) => Subnet !== '');
   const hasIpv6 = specified.some(({ Subnet = '' }) => parsePrefix(Subnet)?.family === 6);
@@ -106,13 +91,10 @@ function subnetConflict(
   const subnet = parsePrefix(text);
   if (subnet === undefined) return `${text} is not a valid subnet`;
   const owner = state.ownerOf(subnet);
-  if (owner !== undefined) return `subnet ${text} overlaps a subnet of network ${networkName(view, owner)}`;
+  if (owner !== undefined)
+    return `subnet ${text} overlaps a subnet of network ${view.get('network', owner)?.Spec.Name ?? owner}`;
   const block = findOverlappingBlock(subnet, blocks);
   return block === undefined ? undefined : `subnet ${text} overlaps ${block.description} on node ${block.node}`;
-}
-
-function networkName(view: View, id: string): string {
-  return view.get('network', id)?.Spec.Name ?? id;
 }
 
 function withGateway(config: SubnetConfig): SubnetConfig {

@@ -2,6 +2,7 @@ import type { Instant } from '../../base/index.ts';
 import { cooldownEnd, type NetworkId, type Node, type NodeAttachment, type NodeId } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { Decision } from '../runtime/worklist.ts';
+import { putIfUnchanged } from '../runtime/writes.ts';
 import type { AddressState } from './address-state.ts';
 import { networksInUse } from './task-addresses.ts';
 
@@ -82,8 +83,5 @@ function isSame(before: readonly NodeAttachment[], next: readonly NodeAttachment
 function write(node: Node, attachments: readonly NodeAttachment[]): Transaction {
   const { Attachments: _before, ...internal } = node.Internal;
   const Internal = attachments.length === 0 ? internal : { ...internal, Attachments: attachments };
-  return {
-    preconditions: [{ kind: 'revision', table: 'node', id: node.ID, revision: node.Internal.Revision }],
-    changes: [{ kind: 'put', table: 'node', object: { ...node, Internal } }],
-  };
+  return putIfUnchanged('node', { ...node, Internal });
 }

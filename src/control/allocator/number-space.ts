@@ -42,10 +42,7 @@ export class NumberSpace {
     if (!this.#allocated.add(number)) this.#extraClaims.set(number, (this.#extraClaims.get(number) ?? 0) + 1);
   }
 
-  /**
-   * Like `claim`, for the initial load. It also advances the cursor, so that allocation continues after the highest
-   * restored number.
-   */
+  /** Like `claim`, for the initial load. Allocation then continues after the highest restored number. */
   restore(number: number): void {
     this.claim(number);
     if (number >= this.#next && number < this.#last) this.#next = number + 1;

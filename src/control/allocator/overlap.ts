@@ -2,10 +2,7 @@ import { type Network, type Node, type NodeRange, overlaps, parsePrefix } from '
 import type { View } from '../../store/index.ts';
 import { findOverlappingBlock, formatRange, nodeBlocks } from './subnet-choice.ts';
 
-/**
- * Maximum number of overlaps reported per network. Thousands of nodes may have the same route, and one example shows
- * the problem.
- */
+/** Maximum number of overlaps reported per network. Thousands of nodes may have the same route. */
 const MAX_OVERLAPS = 10;
 
 /** A network subnet that overlaps an address or route of a host. */

@@ -9,10 +9,7 @@ const LAST_DYNAMIC_PORT = 32_767;
 type Protocol = NonNullable<PortConfig['Protocol']>;
 const protocols: readonly Protocol[] = ['tcp', 'udp', 'sctp'];
 
-/**
- * The ports that a service uses. Ingress ports are exclusive to it. Host ports are only excluded from dynamic
- * allocation.
- */
+/** A service's ports. Ingress ports are exclusive to it, while host ports are only excluded from dynamic allocation. */
 interface ServicePorts {
   readonly ingress: readonly string[];
   readonly numbers: ReadonlyArray<readonly [Protocol, number]>;
@@ -32,7 +29,6 @@ export class PortState {
     this.#spaces = newSpaces();
   }
 
-  /** Sets the ports that a service owns. */
   setOwned(id: ServiceId, ports: readonly PortConfig[], isInitialLoad = false): void {
     const before = this.#byService.get(id) ?? noPorts;
     if (before === noPorts && ports.length === 0) return;
@@ -53,10 +49,7 @@ export class PortState {
     return this.#owners.get(portKey(port));
   }
 
-  /**
-   * Allocates a dynamic port, or returns `undefined` if all are in use. The port has no owner until `setOwned` is
-   * called.
-   */
+  /** Allocates a dynamic port, or returns `undefined` if none is free. The port has no owner until `setOwned`. */
   allocate(protocol: Protocol): number | undefined {
     return this.#spaces[protocol].allocate();
   }

@@ -17,10 +17,7 @@ export interface NodeBlock {
   readonly description: string;
 }
 
-/**
- * Collects the addresses and routes that nodes report. Scans all nodes (10 ms for 10,000) and is called when a network
- * is created.
- */
+/** Collects the addresses and routes that nodes report, for a new network. Scans all nodes (10 ms for 10,000). */
 export function nodeBlocks(nodes: Iterable<Node>): readonly NodeBlock[] {
   const blocks: NodeBlock[] = [];
   const seen = new Set<string>();
@@ -42,7 +39,6 @@ export function formatRange({ Prefix, Kind, Interface }: NodeRange): string {
   return `${Kind} ${Prefix}${Interface === '' ? '' : ` of ${Interface}`}`;
 }
 
-/** Returns the first node range that overlaps a subnet. */
 export function findOverlappingBlock(subnet: Prefix, blocks: readonly NodeBlock[]): NodeBlock | undefined {
   return blocks.find(({ prefix }) => overlaps(prefix, subnet));
 }
@@ -67,10 +63,7 @@ export function addressPools(view: View, family: Family): AddressPools {
   return { pools: [uniqueLocalPool(cluster.ID)], length: IPV6_SUBNET_LENGTH };
 }
 
-/**
- * Derives a unique local IPv6 prefix (RFC 4193) from the cluster ID: `fd` followed by 40 cluster-specific bits. It
- * holds 65,536 subnets.
- */
+/** Derives a unique local IPv6 /48 (RFC 4193) from the cluster ID: `fd` followed by 40 cluster-specific bits. */
 function uniqueLocalPool(id: ClusterId): Prefix {
   let bits = 0n;
   for (const digit of id) bits = (bits * 36n + BigInt(Number.parseInt(digit, 36) || 0)) & 0xff_ffff_ffffn;

@@ -2,10 +2,7 @@ import { assert } from '../../base/index.ts';
 import { formatAddress, formatIpv4, formatPrefix, type Prefix, parseAddress, prefixSize } from '../../model/index.ts';
 import { NumberSpace } from './number-space.ts';
 
-/**
- * Maximum number of addresses managed per subnet, which covers a full /8. An IPv6 subnet uses only its first addresses;
- * no network has that many tasks.
- */
+/** Maximum number of addresses managed per subnet, a full /8. No network has enough tasks to need more in IPv6. */
 const MAX_OFFSETS = 2 ** 24;
 
 /** Address counts of a subnet. */
@@ -64,19 +61,13 @@ export class SubnetPool {
     return formatAddress({ family: subnet.family, value });
   }
 
-  /**
-   * Allocates the next free address in round-robin order, in the form `10.0.1.2/24`. Returns `undefined` if the pool is
-   * exhausted.
-   */
+  /** Allocates the next free address in round-robin order, such as `10.0.1.2/24`, or `undefined` if none is left. */
   allocate(): string | undefined {
     const offset = this.#space.allocate();
     return offset === undefined ? undefined : this.#format(offset);
   }
 
-  /**
-   * Allocates a specific address and returns it in CIDR notation. Returns `undefined` if it is in use or outside the
-   * range.
-   */
+  /** Allocates an address and returns it in CIDR notation, or `undefined` if it is in use or outside the range. */
   allocateSpecific(address: string): string | undefined {
     const offset = this.#offsetOf(address);
     if (offset === undefined || this.#space.has(offset)) return undefined;

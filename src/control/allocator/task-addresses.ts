@@ -4,26 +4,18 @@ import { isAssigned } from '../tasks/index.ts';
 
 const noAttachments: readonly NetworkAttachment[] = [];
 
-/**
- * Returns the addresses that a task owns. A terminated task owns them until the cooldown ends, which `until` reports.
- */
+/** Returns the addresses that a task owns. A terminated task owns them until its cooldown ends at `until`. */
 export function ownedAddresses(
   task: Task | undefined,
   now: Instant,
-): {
-  readonly attachments: readonly NetworkAttachment[];
-  readonly until?: Instant;
-} {
+): { readonly attachments: readonly NetworkAttachment[]; readonly until?: Instant } {
   const attachments = task?.NetworksAttachments ?? noAttachments;
   if (task === undefined || attachments.length === 0 || !isTerminal(task.Status.State)) return { attachments };
   const until = cooldownEnd(task.Internal.AppliedAt);
   return until <= now ? { attachments: noAttachments } : { attachments, until };
 }
 
-/**
- * Returns the store time until which a terminated task must be kept, because the task is the only record of its
- * addresses' cooldown.
- */
+/** Returns the store time until which a terminated task must be kept as the only record of its address cooldown. */
 export function taskCooldownEnd(task: Task): Instant | undefined {
   const hasAddresses = (task.NetworksAttachments ?? noAttachments).length > 0;
   return hasAddresses && isTerminal(task.Status.State) ? cooldownEnd(task.Internal.AppliedAt) : undefined;

@@ -33,10 +33,7 @@ interface TaskAllocationState {
   readonly reserve: NodeReserve;
 }
 
-/**
- * Allocates addresses for a task in all its networks. If that is not possible, allocates nothing and returns the first
- * blocker.
- */
+/** Allocates a task's addresses in all its networks, or allocates nothing and returns the first blocker. */
 export function attachTask(
   view: View,
   task: Task,
@@ -69,10 +66,7 @@ export function attachTask(
   return { attachments };
 }
 
-/**
- * Returns the wait key for tasks that request a specific address in a network. Any released address may be the one that
- * they need.
- */
+/** Returns the wait key for tasks that request a specific address. Any released address may be the one they need. */
 export function staticAddressKey(network: string): string {
   return `${network} static`;
 }

@@ -5,32 +5,20 @@ import { NetworkPool } from './network-pool.ts';
 import type { SubnetUsage } from './subnet-pool.ts';
 import { ownedAddresses } from './task-addresses.ts';
 
-/**
- * Yields the current and past tasks of a network. Scans the tasks of the services that use it, and all standalone
- * containers.
- */
+/** Yields a network's current and past tasks. Scans the tasks of its services and all standalone containers. */
 export function* tasksInNetwork(view: View, network: Network): Iterable<Task> {
-  for (const { ServiceID, SpecVersion } of view.find(
-    'template',
-    'network',
-    network.Spec.Ingress === true ? INGRESS : network.ID,
-  ))
+  const key = network.Spec.Ingress === true ? INGRESS : network.ID;
+  for (const { ServiceID, SpecVersion } of view.find('template', 'network', key))
     for (const task of view.tasksOfService(ServiceID)) if (task.Internal.SpecVersion === SpecVersion) yield task;
   yield* standaloneAttachments(view, network.ID);
 }
 
-/**
- * Yields the attachment tasks of the standalone containers in a network. Scans all standalone containers in the
- * cluster.
- */
+/** Yields the attachment tasks of a network's standalone containers. Scans all standalone containers. */
 export function* standaloneAttachments(view: View, network: NetworkId): Iterable<Task> {
   for (const task of view.tasksOfService(NO_SERVICE)) if (task.Internal.Attachment?.Network === network) yield task;
 }
 
-/**
- * Counts the used and free addresses of each subnet; addresses in cooldown count as used. Scans the network's tasks and
- * all nodes.
- */
+/** Counts each subnet's free and used addresses, including cooldowns. Scans the network's tasks and all nodes. */
 export function networkUsage(view: View, network: Network, now: Instant): ReadonlyMap<string, SubnetUsage> {
   const pool = new NetworkPool(network);
   const claim = (addresses: readonly string[]) => {

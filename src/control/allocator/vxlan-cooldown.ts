@@ -10,6 +10,7 @@ import {
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { type Decision, settled } from '../runtime/worklist.ts';
+import { putIfUnchanged } from '../runtime/writes.ts';
 import { ownedAddresses } from './task-addresses.ts';
 
 /**
@@ -82,8 +83,5 @@ function isUsed(
 function withCooldowns(cluster: Cluster, cooldowns: readonly VxlanIdCooldown[]): Transaction {
   const { VxlanIdCooldowns: _before, ...internal } = cluster.Internal;
   const Internal = cooldowns.length === 0 ? internal : { ...internal, VxlanIdCooldowns: cooldowns };
-  return {
-    preconditions: [{ kind: 'revision', table: 'cluster', id: cluster.ID, revision: cluster.Internal.Revision }],
-    changes: [{ kind: 'put', table: 'cluster', object: { ...cluster, Internal } }],
-  };
+  return putIfUnchanged('cluster', { ...cluster, Internal });
 }

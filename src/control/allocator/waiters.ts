@@ -43,7 +43,6 @@ export class Waiters {
     for (const id of this.waitingFor(key, 1)) this.#onFirst(id);
   }
 
-  /** Wakes the head of every queue. */
   wakeAllQueues(): void {
     for (const key of this.#tasks.keys()) this.wakeFirst(key);
   }

@@ -1,4 +1,4 @@
-import { type GenericResource, matchesConstraints, type Node, type NodeId, type Task } from '../../model/index.ts';
+import { matchesConstraints, type Node, type NodeId, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isEnforced } from './decide.ts';
 import { RequirementsCache } from './requirements.ts';
@@ -27,7 +27,7 @@ export class NodeSurvey {
   add(task: Task): void {
     if (task.NodeID === undefined || !isEnforced(task)) return;
     const { constraints, nanoCpus, memoryBytes } = this.#requirements.get(task);
-    const isGeneric = hasAny(task.GenericResources);
+    const isGeneric = (task.GenericResources?.length ?? 0) > 0;
     if (constraints.length === 0 && nanoCpus === 0 && memoryBytes === 0 && !isGeneric) return;
     let totals = this.#totals.get(task.NodeID);
     if (totals === undefined) {
@@ -47,8 +47,4 @@ export class NodeSurvey {
     const { NanoCPUs = 0, MemoryBytes = 0 } = Description?.Resources ?? {};
     return !totals.needsCheck && totals.nanoCpus <= Number(NanoCPUs) && totals.memoryBytes <= Number(MemoryBytes);
   }
-}
-
-function hasAny(resources: readonly GenericResource[] | undefined): boolean {
-  return resources !== undefined && resources.length > 0;
 }

@@ -19,10 +19,7 @@ export class RequirementsCache {
     this.#view = view;
   }
 
-  /**
-   * Uses the service's current constraints, or the task's own if the service was removed. Reservations always come from
-   * the task's spec.
-   */
+  /** Uses the service's constraints, or the task's if the service was removed. Reservations come from the task. */
   get({ ServiceID, Internal }: Task): TaskRequirements {
     const cached = this.#byService.get(ServiceID);
     if (cached?.specVersion === Internal.SpecVersion) return cached;

@@ -2,10 +2,7 @@ import type { Instant } from '../../base/index.ts';
 import { type Node, type NodeId, type Service, type Task, unreachableTimeoutMs } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
-/**
- * Tracks the nodes that are down. Nodes that have been down for long are kept separately, so that detecting a mass
- * failure does not scan them.
- */
+/** Tracks the nodes that are down. Long-down nodes are kept apart, so that detecting a mass failure skips them. */
 export class DownNodes {
   readonly #recent = new Set<NodeId>();
   readonly #longDown = new Set<NodeId>();

@@ -4,4 +4,4 @@
  */
 
 export { evictionTime } from './down-nodes.ts';
-export { type EvictionPauseState, evictionPauseLoop } from './loop.ts';
+export { evictionPauseLoop } from './loop.ts';

@@ -3,21 +3,16 @@ import { type Cluster, evictionPauseMs } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { Loop } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
+import { putIfUnchanged } from '../runtime/writes.ts';
 import { DownNodes, downSince } from './down-nodes.ts';
 
-/**
- * Nodes lost within this window count as one event, in milliseconds of store time. Managers notice all of them within
- * one heartbeat period.
- */
+/** Nodes lost within this much store time count as one event. Managers notice them within one heartbeat period. */
 const LOSS_WINDOW_MS = 10_000;
 
 /** Fewer lost nodes than this count as ordinary host failures, however small the cluster is. */
 const MIN_LOST_NODES = 3;
 
-/**
- * Eviction pauses if more than this fraction of the nodes is lost. That many hosts are unlikely to fail at the same
- * time.
- */
+/** Eviction pauses if more than this fraction of the nodes is lost, because so many hosts rarely fail together. */
 const LOST_FRACTION_THRESHOLD = 1 / 3;
 
 export type EvictionPauseState = NonNullable<Cluster['Internal']['EvictionPause']>;
@@ -54,21 +49,13 @@ function decidePause(view: View, down: DownNodes, now: Instant): readonly Transa
   const cluster = view.cluster();
   const pauseMs = cluster === undefined ? 0 : evictionPauseMs(cluster.Spec);
   if (cluster === undefined || pauseMs === 0) return [];
-  const { EvictionPause: before, Revision } = cluster.Internal;
-  // An active pause also covers nodes that are lost during it, but is not extended. Those nodes do not trigger another
-  // pause.
+  const before = cluster.Internal.EvictionPause;
+  // An active pause also covers nodes lost during it. Those nodes neither extend it nor trigger another pause.
   if (before !== undefined && now < before.Until) return [];
   const loss = summarizeLoss(down.lostSince(view, Math.max(now - LOSS_WINDOW_MS, before?.Until ?? 0)));
   if (loss === undefined || loss.Lost < MIN_LOST_NODES || loss.Lost <= loss.Total * LOST_FRACTION_THRESHOLD) return [];
   const EvictionPause: EvictionPauseState = { ...loss, Until: now + pauseMs };
-  return [
-    {
-      preconditions: [{ kind: 'revision', table: 'cluster', id: cluster.ID, revision: Revision }],
-      changes: [
-        { kind: 'put', table: 'cluster', object: { ...cluster, Internal: { ...cluster.Internal, EvictionPause } } },
-      ],
-    },
-  ];
+  return [putIfUnchanged('cluster', { ...cluster, Internal: { ...cluster.Internal, EvictionPause } })];
 }
 
 /**

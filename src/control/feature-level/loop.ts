@@ -1,6 +1,8 @@
 import { type Cluster, type Node, type NodeId, type RucheVersion, rucheVersionOf } from '../../model/index.ts';
-import type { Changed, Precondition, Transaction, View } from '../../store/index.ts';
+import type { Changed, Transaction, View } from '../../store/index.ts';
+import { affectsMembership } from '../members/index.ts';
 import { type Loop, MAX_OBJECTS_PER_PASS } from '../runtime/loop.ts';
+import { unchanged } from '../runtime/writes.ts';
 
 /**
  * Creates the loop that raises the cluster's feature level to the newest one supported by all managers, reachable or
@@ -30,7 +32,7 @@ export function featureLevelLoop(): Loop {
     versions.delete(id);
     managers.delete(id);
     if (node === undefined) return;
-    if (isManager(node)) managers.add(id);
+    if (affectsMembership(node)) managers.add(id);
     else if (node.Status.State === 'down') return;
     const version = rucheVersionOf(node.Description);
     versions.set(id, version);
@@ -64,14 +66,6 @@ export function featureLevelLoop(): Loop {
   };
 }
 
-/**
- * A node counts as a manager by its desired role, its current role or its Raft membership. These differ during
- * promotion and demotion.
- */
-function isManager({ Spec, Internal, ManagerStatus }: Node): boolean {
-  return Spec.Role === 'manager' || Internal.Role === 'manager' || ManagerStatus !== undefined;
-}
-
 /** Most node writes change none of these fields. */
 function affectsLevel({ table, before, after }: Changed): boolean {
   if (table !== 'node') return false;
@@ -79,29 +73,17 @@ function affectsLevel({ table, before, after }: Changed): boolean {
   return (
     before.Description?.Internal !== after.Description?.Internal ||
     before.Status.State !== after.Status.State ||
-    isManager(before) !== isManager(after)
+    affectsMembership(before) !== affectsMembership(after)
   );
 }
 
-/**
- * A manager that restarts with another version reports it before it participates, which makes the preconditions fail.
- */
+/** A manager that restarts with another version reports it before it participates, so the preconditions fail. */
 function raise(view: View, cluster: Cluster, FeatureLevel: number, managers: readonly NodeId[]): Transaction {
   const managerNodes = managers.map((id) => view.get('node', id)).filter((node) => node !== undefined);
   const versions = managerNodes.map(({ Description }) => rucheVersionOf(Description));
   const FeatureVersion =
     versions.find(({ NewestLevel }) => NewestLevel === FeatureLevel)?.Version ?? versions[0]?.Version;
   const Internal = { ...cluster.Internal, FeatureLevel, ...(FeatureVersion !== undefined && { FeatureVersion }) };
-  const preconditions = [
-    { kind: 'revision', table: 'cluster', id: cluster.ID, revision: cluster.Internal.Revision } as const,
-    ...managerNodes.map(
-      ({ ID: id, Internal: { Revision } }): Precondition => ({
-        kind: 'revision',
-        table: 'node',
-        id,
-        revision: Revision,
-      }),
-    ),
-  ];
+  const preconditions = [unchanged('cluster', cluster), ...managerNodes.map((node) => unchanged('node', node))];
   return { preconditions, changes: [{ kind: 'put', table: 'cluster', object: { ...cluster, Internal } }] };
 }

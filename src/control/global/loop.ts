@@ -7,17 +7,9 @@ import { createOnNode, isGlobal, isLive, type SlotRef, startDelayForSlot, stopTa
 import { isDirty, isUpdateUnfinished, replaceSlot } from '../update/index.ts';
 import { perNodeLoop } from './per-node-loop.ts';
 
-/**
- * Creates the loop that keeps one task of each global service on every eligible node. A node change reconciles only
- * that node.
- */
+/** Creates the loop that keeps one task of each global service on every eligible node. */
 export function globalLoop(): Loop {
-  return perNodeLoop({
-    name: 'global',
-    handles: isGlobal,
-    onNode: decideOnNode,
-    onChangedNode: decideOnChangedNode,
-  });
+  return perNodeLoop({ name: 'global', handles: isGlobal, onNode: decideOnNode, onChangedNode: decideOnChangedNode });
 }
 
 /**

@@ -15,10 +15,7 @@ import {
   stopTask,
 } from '../tasks/index.ts';
 
-/**
- * Decides the changes for a service on one node. `tasks` holds all of the service's tasks on that node, including
- * history.
- */
+/** Decides the changes for a service on one node. `tasks` holds the service's tasks there, including history. */
 type DecideOnNode = (
   view: View,
   service: Service,
@@ -37,10 +34,7 @@ export interface PerNodeMode {
   readonly onChangedNode: DecideOnNode;
 }
 
-/**
- * Builds a loop that scans all nodes when a service changes. When a node changes or loses a task, only that node is
- * reconciled.
- */
+/** Builds a loop that scans all nodes when a service changes, and only one when that node changes or loses a task. */
 export function perNodeLoop({ name, handles, onNode, onChangedNode }: PerNodeMode): Loop {
   const services = new Worklist<ServiceId>(name);
   const slots = new Worklist<SlotKey>(name);
@@ -127,10 +121,7 @@ function removeTask(task: Task): readonly Transaction[] {
 
 const noTasks: readonly Task[] = [];
 
-/**
- * Caches tasks by node and service for one pass. A changed node is reconciled for every global service, but its tasks
- * are scanned only once.
- */
+/** Caches tasks by node and service for one pass, so that a node's tasks are scanned once for all global services. */
 class NodeTaskCache {
   readonly #view: View;
   readonly #nodes = new Map<NodeId, ReadonlyMap<ServiceId, readonly Task[]>>();
@@ -139,9 +130,7 @@ class NodeTaskCache {
     this.#view = view;
   }
 
-  /**
-   * Returns all tasks of a global service on a node, including history, and the number of tasks scanned to find them.
-   */
+  /** Returns a global service's tasks on a node, including history, and the number of tasks scanned. */
   get(service: ServiceId, node: NodeId): { readonly tasks: readonly Task[]; readonly scanned: number } {
     const cached = this.#nodes.get(node);
     if (cached !== undefined) return { tasks: cached.get(service) ?? noTasks, scanned: 0 };

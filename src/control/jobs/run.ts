@@ -82,9 +82,7 @@ export class JobRun {
     return this.#live.delete(task.ID);
   }
 
-  /**
-   * Returns up to `limit` slots to start now, lowest first. They are marked as used only when their tasks are recorded.
-   */
+  /** Returns up to `limit` slots to start now, lowest first. They count as used once their tasks are recorded. */
   slotsToStart(limit: number): number[] {
     const count = Math.min(this.#concurrent - this.#live.size, this.#completions - this.#used.size, limit);
     while (this.#used.has(this.#lowest)) this.#lowest++;
@@ -99,10 +97,7 @@ export function isLeftover(task: Task): boolean {
   return task.DesiredState !== 'remove' && (isLive(task) || !isTerminal(task.Status.State));
 }
 
-/**
- * Retires a task when a new run starts. A terminated task in a slot that still exists is kept as history; any other
- * task is removed.
- */
+/** Retires a task when a new run starts. It is kept as history only if it has terminated and its slot remains. */
 export function retireTask(task: Task, keepsSlot: boolean): readonly Transaction[] {
   return stopTask(task, isTerminal(task.Status.State) && keepsSlot ? 'shutdown' : 'remove');
 }

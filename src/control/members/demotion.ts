@@ -1,6 +1,7 @@
 import type { Node, NodeId } from '../../model/index.ts';
 import type { Precondition, Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
+import { unchanged } from '../runtime/writes.ts';
 
 /**
  * Checks that a manager can be demoted, and returns preconditions that the other voters are unchanged. Scans all nodes.
@@ -14,24 +15,16 @@ export function demotionPreconditions(view: View, node: Node): readonly Precondi
   const voters = others.filter(({ ManagerStatus }) => (ManagerStatus?.Reachability ?? 'unknown') !== 'unknown');
   const reachable = voters.filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable').length;
   if (reachable < Math.floor(voters.length / 2) + 1) throw controlError('node-demote-loses-quorum');
-  return voters.map(({ ID, Internal }) => ({
-    kind: 'revision',
-    table: 'node',
-    id: ID,
-    revision: Internal.Revision,
-  }));
+  return voters.map((voter) => unchanged('node', voter));
 }
 
-/**
- * Returns the transaction that demotes a manager, as an API client would. It is empty if the node is already a worker
- * or does not exist.
- */
+/** Returns the transaction that demotes a manager as an API client would. It is empty for a worker or unknown node. */
 export function demoteNode(view: View, id: NodeId): Transaction {
   const node = view.get('node', id);
   if (node === undefined || node.Spec.Role !== 'manager') return { preconditions: [], changes: [] };
   const conditions = demotionPreconditions(view, node);
   return {
-    preconditions: [{ kind: 'revision', table: 'node', id, revision: node.Internal.Revision }, ...conditions],
+    preconditions: [unchanged('node', node), ...conditions],
     changes: [
       { kind: 'put', table: 'node', object: { ...node, Spec: { ...node.Spec, Role: 'worker' } }, newVersion: true },
     ],

@@ -1,7 +1,5 @@
-/**
- * Reconciles Raft membership with the desired node roles: which nodes join, which leave, and when a change is unsafe.
- */
+/** Reconciles Raft membership with the desired node roles: which nodes join or leave, and when that is unsafe. */
 
 export { demoteNode, demotionPreconditions } from './demotion.ts';
-export { affectsMembership, type MemberChange, type MemberPlan, type MembershipView, planMembers } from './plan.ts';
+export { affectsMembership, type MemberChange, type MembershipView, planMembers } from './plan.ts';
 export { nodeRemoval } from './removal.ts';

@@ -1,5 +1,6 @@
 import { equalCanonical, type Node } from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
+import { putIfUnchanged } from '../runtime/writes.ts';
 
 /** Default port of a manager that has not reported an address. */
 const MANAGER_PORT = 2377;
@@ -22,10 +23,7 @@ export interface MemberChange {
 export interface MemberPlan {
   /** Node status updates, as independent transactions. */
   readonly writes: readonly Transaction[];
-  /**
-   * Membership changes in the order to try them. Only one is applied at a time, and a blocked change does not block
-   * later ones.
-   */
+  /** Membership changes in the order to try them, one at a time. A blocked change does not block later ones. */
   readonly changes: readonly MemberChange[];
   /** Whether the leader is being demoted. It must transfer leadership, so that the next leader can remove it. */
   readonly transferLeadership: boolean;
@@ -48,7 +46,7 @@ export function planMembers(nodes: Iterable<Node>, members: MembershipView): Mem
     ids.add(ID);
     const isMember = members.voters.includes(ID) || members.learners.includes(ID);
     const desired = Spec.Role === 'manager' || isMember ? asManager(node, members) : asWorker(node);
-    if (!equalCanonical(desired, node)) writes.push(putNode(desired));
+    if (!equalCanonical(desired, node)) writes.push(putIfUnchanged('node', desired));
     if (Spec.Role === 'manager' && !members.voters.includes(ID))
       changes.push({ member: ID, membership: isMember ? 'voter' : 'learner' });
     else if (Spec.Role !== 'manager' && ID === members.leader) transferLeadership = true;
@@ -59,10 +57,7 @@ export function planMembers(nodes: Iterable<Node>, members: MembershipView): Mem
   return { writes, changes: changes.sort((a, b) => rank(a, members) - rank(b, members)), transferLeadership };
 }
 
-/**
- * Unreachable members are removed first, because they count against quorum. Reachable members are removed last, because
- * that weakens quorum.
- */
+/** Removing an unreachable member strengthens quorum and goes first. Removing a reachable one goes last. */
 function rank({ member, membership }: MemberChange, { reachable }: MembershipView): number {
   if (membership !== 'none') return 1;
   return reachable.has(member) ? 2 : 0;
@@ -89,15 +84,7 @@ function withPort(host: string): string {
   return host.includes(':') ? `[${host}]:${MANAGER_PORT}` : `${host}:${MANAGER_PORT}`;
 }
 
-function putNode(node: Node): Transaction {
-  const { ID, Internal } = node;
-  return {
-    preconditions: [{ kind: 'revision', table: 'node', id: ID, revision: Internal.Revision }],
-    changes: [{ kind: 'put', table: 'node', object: node }],
-  };
-}
-
-/** Returns whether a node is a current or desired Raft member. */
+/** Returns whether a node is a manager by desired role, current role or Raft membership, which can differ. */
 export function affectsMembership({ Spec, Internal, ManagerStatus }: Node): boolean {
   return Spec.Role === 'manager' || Internal.Role === 'manager' || ManagerStatus !== undefined;
 }

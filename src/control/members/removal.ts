@@ -3,6 +3,7 @@ import type { Node } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { cooldownWrites } from '../allocator/index.ts';
 import { controlError } from '../errors.ts';
+import { putIfUnchanged, unchanged } from '../runtime/writes.ts';
 
 /**
  * Returns the transaction that removes a node and starts the cooldown of its addresses.
@@ -18,9 +19,8 @@ export function nodeRemoval(view: View, node: Node, isForced: boolean, now: Inst
   if (!isForced && node.Status.State !== 'down') throw controlError('node-not-down', { id: node.ID });
   const cooldowns = cooldownWrites(view, node.Internal.Attachments ?? [], now);
   const formerManager = recordFormerManager(view, node, now);
-  const unchanged = { kind: 'revision', table: 'node', id: node.ID, revision: node.Internal.Revision } as const;
   return {
-    preconditions: [unchanged, ...cooldowns.preconditions, ...formerManager.preconditions],
+    preconditions: [unchanged('node', node), ...cooldowns.preconditions, ...formerManager.preconditions],
     changes: [{ kind: 'remove', table: 'node', id: node.ID }, ...cooldowns.changes, ...formerManager.changes],
   };
 }
@@ -36,11 +36,10 @@ function recordFormerManager(
 ): Transaction {
   const cluster = view.cluster();
   if (cluster === undefined || Until <= now) return { preconditions: [], changes: [] };
-  const { ID: id, Internal } = cluster;
+  const { Internal } = cluster;
   const others = (Internal.FormerManagers ?? []).filter((former) => former.Until > now && former.ID !== ID);
-  const object = { ...cluster, Internal: { ...Internal, FormerManagers: [...others, { ID, Until }] } };
-  return {
-    preconditions: [{ kind: 'revision', table: 'cluster', id, revision: Internal.Revision }],
-    changes: [{ kind: 'put', table: 'cluster', object }],
-  };
+  return putIfUnchanged('cluster', {
+    ...cluster,
+    Internal: { ...Internal, FormerManagers: [...others, { ID, Until }] },
+  });
 }

@@ -74,17 +74,12 @@ export function deleteTask(task: Task): Transaction {
   return { preconditions: [taskUnchanged(task)], changes: [{ kind: 'remove', table: 'task', id: task.ID }] };
 }
 
-/**
- * Returns whether a task is history. A terminated task that is still live has not been handled by the restart policy
- * yet.
- */
+/** Returns whether a task is history. A terminated task stays live until the restart policy has handled it. */
 function isHistory(task: Task): boolean {
   return !isLive(task) && (isTerminal(task.Status.State) || !isAssigned(task));
 }
 
-/**
- * Unfinished tasks, such as the old task in a start-first update, must not displace a restart attempt from the history.
- */
+/** Unfinished tasks, such as the old task in a start-first update, must not push a restart out of the history. */
 function attemptsLimit(maxAttempts: number, tasks: readonly Task[]): number {
   return maxAttempts + Math.max(1, tasks.filter((task) => !isHistory(task)).length);
 }

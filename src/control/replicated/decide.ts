@@ -7,18 +7,12 @@ import { batchCreations, createTask, stopTask } from '../tasks/index.ts';
 import { type SlotIndex, SlotReader } from './occupied-slots.ts';
 import { surplusSlots } from './scale-down.ts';
 
-/**
- * Maximum number of slots to empty per pass. Most slots have a task to stop, but those of a recomputed plan may have
- * none.
- */
+/** Maximum number of slots to empty per pass. The slots of a recomputed plan may have no task left to stop. */
 const MAX_EMPTIED_PER_PASS = 4 * MAX_CHANGES_PER_PASS;
 
 /** The remaining work to bring a service to its replica count. Each pass consumes as much of it as it may change. */
 export interface Plan {
-  /**
-   * Slots to empty, processed from the end. The plan stores slots, not tasks, because a slot's tasks may be replaced in
-   * the meantime.
-   */
+  /** Slots to empty, processed from the end. These are not tasks, because a slot's tasks may be replaced meanwhile. */
   readonly empty: number[];
   /** Tasks to remove, processed from the end. */
   readonly stop: TaskId[];
@@ -39,10 +33,7 @@ function* planReplicas(reader: SlotReader, service: Service, index: SlotIndex): 
   return { empty: surplus.concat(obsolete), stop: [], fill: new FreeSlots(index.occupied, Math.max(0, missing)) };
 }
 
-/**
- * Plans the removal of a deleted service's tasks. The tasks of a global service all share slot 0, so they are listed
- * individually.
- */
+/** Plans the removal of a deleted service's tasks. Global tasks all share slot 0, so they are listed individually. */
 export function planRemoval(view: View, id: ServiceId): Plan {
   const slots = [...view.slotsOfService(id)];
   const stop = slots.includes(0) ? Array.from(view.tasksOfSlot(id, 0), ({ ID }) => ID).reverse() : [];
@@ -76,10 +67,7 @@ export function executePlan(
   return { transactions, more: !plan.fill.isEmpty };
 }
 
-/**
- * The slots that a service is missing, lowest first. They are computed lazily, because the replica count can be
- * arbitrarily large.
- */
+/** The slots that a service is missing, lowest first. They are computed lazily, because there may be very many. */
 class FreeSlots {
   readonly #occupied: OffsetSet;
   #remaining: number;

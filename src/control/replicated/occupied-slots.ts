@@ -64,10 +64,7 @@ function* drain<T>(list: T[]): Iterable<T> {
   for (let item = list.pop(); item !== undefined; item = list.pop()) yield item;
 }
 
-/**
- * Reads the slots of a service across several passes, using the current view of each pass, and counts the objects
- * scanned.
- */
+/** Reads a service's slots across several passes, with each pass's view, and counts the objects scanned. */
 export class SlotReader {
   view: View;
   /** Number of tasks and slots scanned. */

@@ -11,6 +11,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import { evictionTime } from '../eviction-pause/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, settled } from '../runtime/worklist.ts';
+import { unchanged } from '../runtime/writes.ts';
 import {
   canMigrateStartFirst,
   checkStartDelay,
@@ -21,7 +22,6 @@ import {
   isLive,
   isMigrating,
   newestOf,
-  nodeUnchanged,
   put,
   replaceTask,
   type StartDelay,
@@ -37,10 +37,7 @@ import {
 import { decideCanceledMigration, decideMigration, hasSuccessor } from './migration.ts';
 import { findCompletion, shouldRestart, taskSpec } from './policy.ts';
 
-/**
- * Minimum restart delay after two consecutive rejections, in milliseconds. Users do not notice it, but it protects the
- * Raft log.
- */
+/** Minimum restart delay after two consecutive rejections. Users do not notice it, but it protects the Raft log. */
 const REJECTION_BACKOFF_MS = 1_000;
 
 /**
@@ -65,9 +62,10 @@ export function decideRestart(view: View, task: Task, context: LoopContext): Dec
     return decideMigration(view, service, task, context) ?? decideReplacement(view, service, task, context);
   const decision = decideReplacement(view, service, task, context);
   if (!isDown || isTerminated || !(isMigrating(task) || canMigrateStartFirst(service, task, node))) return decision;
-  // If the node returns before this commits, it still runs the task, which must then stop only after its replacement
-  // runs.
-  const transactions = decision.transactions.map((transaction) => withPrecondition(transaction, nodeUnchanged(node)));
+  // If the node returns before this commits, it still runs the task, which must not stop before its replacement runs.
+  const transactions = decision.transactions.map((transaction) =>
+    withPrecondition(transaction, unchanged('node', node)),
+  );
   return { ...decision, transactions };
 }
 
@@ -77,8 +75,7 @@ function decideReplacement(view: View, service: Service, task: Task, context: Lo
   const isTerminated = isTerminal(task.Status.State);
   if (slotRefOf(task).kind === 'node' && !mayRunGlobal(service, node))
     return { transactions: stopTask(task, 'shutdown') };
-  // If a replacement fails during its start delay, wait out the delay. This prevents a tight loop of failing image
-  // pulls.
+  // If a replacement fails during its start delay, wait out the delay to avoid a tight loop of failing image pulls.
   const delayedUntil = task.DesiredState === 'ready' ? task.Internal.StartAt : undefined;
   if (isTerminated && delayedUntil !== undefined && context.now < delayedUntil)
     return { transactions: [], recheckAt: delayedUntil };
@@ -137,15 +134,11 @@ function startDelayedTask(view: View, service: Service, task: Task, { now }: Loo
   const start = replaceTask(task, withDesiredState(task, desiredStateAfterStart(service)));
   const { downNode } = delayState;
   if (downNode === undefined) return { transactions: [start] };
-  // If the node returns before this commits, it still runs the previous task, and the new one must wait for that to
-  // stop.
-  return { transactions: [withPrecondition(start, nodeUnchanged(downNode))] };
+  // If the node returns before this commits, it still runs the previous task, and the new one must wait for it.
+  return { transactions: [withPrecondition(start, unchanged('node', downNode))] };
 }
 
-/**
- * Returns whether a node is eligible for a global service: it is up, is not drained and meets the constraints. A paused
- * node is eligible, so it keeps its task.
- */
+/** Returns whether a node is up, is not drained and meets a global service's constraints. It may be paused. */
 export function isEligibleForGlobal(service: Service, node: Node): boolean {
   if (node.Status.State === 'down' || node.Spec.Availability === 'drain') return false;
   return matchesConstraints(constraintsOf(service.Spec.TaskTemplate), node);

@@ -130,10 +130,7 @@ function blockedReason(slot: readonly Task[], task: Task, others: readonly Task[
   return lastFailed?.Status.Err === undefined ? undefined : `task ${lastFailed.ID}: ${lastFailed.Status.Err}`;
 }
 
-/**
- * Returns the task with a new status message and error, keeping its timestamp. Returns the same object if nothing
- * changes.
- */
+/** Returns the task with a new status message and error but the same timestamp, or itself if nothing changes. */
 function withStatusMessage(task: Task, message: string, error: string | undefined): Task {
   if (task.Status.Message === message && task.Status.Err === error) return task;
   const { Err: _old, ...status } = task.Status;

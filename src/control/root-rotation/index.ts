@@ -1,4 +1,2 @@
-/**
- * Moves all nodes to certificates issued by the cluster's root CA, and completes a root rotation once they have them.
- */
+/** Moves all nodes to certificates from the cluster's root CA, and then completes a root rotation. */
 export { rootRotationLoop } from './loop.ts';

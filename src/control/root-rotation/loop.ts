@@ -4,6 +4,7 @@ import type { Changed, Transaction, View } from '../../store/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
 import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS } from '../runtime/loop.ts';
 import { earliest } from '../runtime/worklist.ts';
+import { putIfUnchanged } from '../runtime/writes.ts';
 
 /**
  * Maximum number of concurrent certificate renewals. Each costs a manager one signature and one Raft entry. SwarmKit
@@ -105,7 +106,7 @@ export function rootRotationLoop(): Loop {
       }
       const { RootRotation } = cluster.Internal;
       if (RootRotation === undefined || marked.size + outdated.size > 0) return requestRenewals(cluster, view, now);
-      return [putCluster(cluster, finishRotation(cluster, RootRotation))];
+      return [putIfUnchanged('cluster', finishRotation(cluster, RootRotation))];
     },
     nextDeadline() {
       if (marked.size > 0) return Number.NEGATIVE_INFINITY;
@@ -142,18 +143,7 @@ function affectsRotation({ table, before, after }: Changed): boolean {
 
 function requestRenewal(node: Node, { TLSInfo }: Cluster): Transaction {
   const object = { ...node, Internal: { ...node.Internal, DesiredIssuer: TLSInfo.CertIssuerPublicKey } };
-  return {
-    preconditions: [{ kind: 'revision', table: 'node', id: node.ID, revision: node.Internal.Revision }],
-    changes: [{ kind: 'put', table: 'node', object }],
-  };
-}
-
-function putCluster(cluster: Cluster, object: Cluster): Transaction {
-  const { ID: id, Internal } = cluster;
-  return {
-    preconditions: [{ kind: 'revision', table: 'cluster', id, revision: Internal.Revision }],
-    changes: [{ kind: 'put', table: 'cluster', object }],
-  };
+  return putIfUnchanged('node', object);
 }
 
 /**
@@ -162,10 +152,7 @@ function putCluster(cluster: Cluster, object: Cluster): Transaction {
  */
 const MAX_FORMER_ROOTS = 4;
 
-/**
- * Returns the cluster with the new root CA in effect. The join tokens are replaced too, because the old ones identify
- * the previous root.
- */
+/** Returns the cluster with the new root CA in effect. The join tokens identify the root, so they change too. */
 function finishRotation(cluster: Cluster, rotation: RootRotation): Cluster {
   const { RootRotation: _done, ...Internal } = cluster.Internal;
   const { CACert, CAKey, CrossSignedCACert, WorkerJoinToken, ManagerJoinToken } = rotation;

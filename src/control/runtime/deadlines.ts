@@ -5,10 +5,7 @@ interface Entry<K> {
   readonly at: Instant;
 }
 
-/**
- * Number of stale heap entries tolerated beyond the number of current ones. Compacting a smaller heap is not worth the
- * cost.
- */
+/** Number of stale heap entries tolerated beyond the current ones. Compacting a smaller heap is not worth it. */
 const SLACK = 64;
 
 /**

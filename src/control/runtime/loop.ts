@@ -34,10 +34,7 @@ export interface LoopContext {
   readonly committed?: View;
   /** The budget shared by the loops of a pipeline. A loop that runs on its own gets a full budget. */
   readonly work?: WorkBudget;
-  /**
-   * Set in a pipeline: returns whether writes to an object are currently blocked. Loops are notified when the
-   * quarantine ends.
-   */
+  /** Set in a pipeline: returns whether writes to an object are blocked. Loops are notified when that ends. */
   readonly isQuarantined?: (id: string) => boolean;
   /** Called for each object that is quarantined because reconciling it threw. Used for logs and metrics. */
   readonly onQuarantined?: (report: QuarantineReport) => void;

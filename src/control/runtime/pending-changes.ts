@@ -62,12 +62,7 @@ export class PendingChanges {
 function changedTo(view: View, table: TableName, id: string, before: Changed['before']): Changed {
   const after = view.get(table, id);
   // Both objects belong to this table.
-  return {
-    table,
-    id,
-    ...(before === undefined ? {} : { before }),
-    ...(after === undefined ? {} : { after }),
-  } as Changed;
+  return { table, id, ...(before && { before }), ...(after && { after }) } as Changed;
 }
 
 /** Returns whether a committed change assigned the task. For a preassigned task, only the state shows this. */

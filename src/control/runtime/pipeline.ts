@@ -15,16 +15,10 @@ import { interleave, runToCompletion } from './steps.ts';
 import { UnwritableObjects } from './unwritable.ts';
 import { earliest, QUARANTINE_MS } from './worklist.ts';
 
-/**
- * Number of startup steps per pass, where one step advances all loops. They take 2 to 5 ms (see the `control`
- * benchmark).
- */
+/** Startup steps per pass, where one step advances all loops. They take 2 to 5 ms (see the `control` benchmark). */
 const STEPS_PER_PASS = 24;
 
-/**
- * The pipeline yields after a loop that examined or changed at least this many objects. 200 changes take one loop 1 to
- * 4 ms.
- */
+/** The pipeline yields after a loop that examined or changed this many objects. 200 changes take 1 to 4 ms. */
 const YIELD_THRESHOLD = 100;
 
 /**
@@ -41,10 +35,7 @@ const YIELD_THRESHOLD = 100;
 export function pipeline(name: string, stages: readonly Loop[]): Loop {
   const loops = stages.map(restartOnError);
   const pending = new PendingChanges();
-  /**
-   * Index of the scheduler loop. It records its own assignments when it makes them, so it is not notified when they
-   * commit.
-   */
+  /** Index of the scheduler loop. It records its own assignments, so it is not notified when they commit. */
   let schedulerIndex: number | undefined;
   const unwritable = new UnwritableObjects();
   /** The remaining startup steps, until all loops have started. */
@@ -143,9 +134,7 @@ function runStepBatch(steps: Iterator<unknown>): boolean {
   return true;
 }
 
-/**
- * Returns no-op changes for the objects of a deferred transaction, so that they are reconciled again in the next pass.
- */
+/** Returns no-op changes for the objects of a deferred transaction, so that the next pass reconciles them again. */
 function unchanged(transaction: Transaction, view: View): readonly Changed[] {
   const currentState = (table: WritableTable, id: string) => {
     const after = view.get(table, id);

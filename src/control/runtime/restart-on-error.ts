@@ -68,8 +68,7 @@ export function restartOnError(loop: Loop): Loop {
       if (failure === undefined) attempt(now, runPass);
       else if (now >= failure.until) {
         failure = undefined;
-        // The restart runs synchronously inside this pass. The resulting delay is acceptable, because it happens only
-        // after a bug.
+        // The restart blocks this pass. That delay is acceptable, because it happens only after a bug.
         if (attempt(now, () => runSteps(loop.start(view)))) attempt(now, runPass);
       }
       if (failure !== undefined && !isReported) {

@@ -1,9 +1,7 @@
 import type { TaskId } from '../../model/index.ts';
 import { type Changed, idOf, type Transaction, type View } from '../../store/index.ts';
 
-/**
- * Returns the changes that undo a dropped transaction: from the state that it would have produced to the actual state.
- */
+/** Returns the changes that undo a dropped transaction, from the state it would have produced to the actual state. */
 export function revertedChanges(transaction: Transaction, view: View): readonly Changed[] {
   return transaction.changes.flatMap((change) => {
     if (change.kind === 'assign') return change.placements.flatMap(({ taskId }) => unassigned(taskId, view));

@@ -28,10 +28,7 @@ interface Draft {
  */
 const assignments: Draft = { preconditions: new Map(), changes: new Map() };
 
-/**
- * The staged state of one object; `object` is undefined if it was removed. IDs are unique across tables, so the ID
- * alone is the key.
- */
+/** The staged state of one object, which is undefined after a removal. IDs are unique across tables. */
 interface Written {
   readonly table: TableName;
   readonly object: Tables[TableName] | undefined;
@@ -49,10 +46,7 @@ export class StagedView implements View {
   readonly #drafts: Draft[] = [];
   readonly #assignments: Transaction[] = [];
   readonly #written = new Map<string, Written>();
-  /**
-   * Assignments that are not reflected in `#written` yet. They are applied lazily, because scheduling usually comes
-   * last and nothing reads the result.
-   */
+  /** Assignments not yet in `#written`. They are applied lazily, because usually nothing reads after the scheduler. */
   #unapplied: Assign[] = [];
   readonly #tables = new Map<TableName, StagedTable<TableName>>();
 
@@ -88,10 +82,7 @@ export class StagedView implements View {
     return objectChanges(transaction).map((change) => this.#write(change, target));
   }
 
-  /**
-   * Stages an assignment. For a task that is already staged, the assignment is merged into the transaction that writes
-   * it.
-   */
+  /** Stages an assignment. If the task is already staged, the assignment joins the transaction that writes it. */
   #addAssign(assign: Assign, transaction: Transaction): readonly Changed[] | undefined {
     assert(transaction.changes.length === 1, 'an assignment must be the only change in its transaction');
     const changes: Changed[] = [];
@@ -311,16 +302,11 @@ export class StagedView implements View {
     if (after === undefined && this.#base.get(change.table, id) === undefined) draft.changes.delete(id);
     else draft.changes.set(id, preserveNewVersion(draft.changes.get(id), change));
     // The table and the objects come from the same change, so their types match.
-    return {
-      table: change.table,
-      id,
-      ...(before === undefined ? {} : { before }),
-      ...(after === undefined ? {} : { after }),
-    } as Changed;
+    return { table: change.table, id, ...(before && { before }), ...(after && { after }) } as Changed;
   }
 }
 
-/** The staged objects of one table. Indexing is deferred until the first query, because most passes never query what they wrote. */
+/** The staged objects of one table. They are indexed lazily, because most passes never query what they wrote. */
 class StagedTable<T extends TableName> {
   /** Writes since the last query; undefined marks a removal. */
   readonly unindexed = new Map<string, Tables[T] | undefined>();
@@ -352,10 +338,7 @@ function isEmpty(tasks: Iterable<Task>): boolean {
   return tasks[Symbol.iterator]().next().done === true;
 }
 
-/**
- * Preserves the `newVersion` flag of an earlier write, such as a rollback, because the later write includes its spec
- * change.
- */
+/** Keeps the `newVersion` flag of an earlier write, such as a rollback, whose spec the later write includes. */
 function preserveNewVersion(earlier: ObjectChange | undefined, change: ObjectChange): ObjectChange {
   if (change.kind === 'remove' || earlier?.kind !== 'put' || earlier.newVersion !== true) return change;
   return { ...change, newVersion: true };

@@ -4,9 +4,7 @@ const OBJECTS_PER_STEP = 64;
 /** Startup work split into steps, so that other work can run in between. */
 export type Steps = Iterable<unknown>;
 
-/**
- * Visits each object, yielding after every `OBJECTS_PER_STEP` objects. The underlying table may change between steps.
- */
+/** Visits each object, yielding after every `OBJECTS_PER_STEP` objects. The table may change between steps. */
 export function* eachInSteps<T>(objects: Iterable<T>, visit: (object: T) => void): Generator<undefined> {
   let remaining = OBJECTS_PER_STEP;
   for (const object of objects) {
@@ -17,10 +15,7 @@ export function* eachInSteps<T>(objects: Iterable<T>, visit: (object: T) => void
   }
 }
 
-/**
- * Interleaves several step sequences. Each step advances every unfinished sequence once, so that they all visit the
- * same objects at about the same time.
- */
+/** Advances every unfinished sequence once per step, so that they all visit the same objects at about the same time. */
 export function* interleave(sequences: readonly Steps[]): Generator<undefined> {
   let active = sequences.map((sequence) => sequence[Symbol.iterator]());
   while (active.length > 0) {

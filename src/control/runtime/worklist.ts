@@ -3,10 +3,7 @@ import { sizeOf, type Transaction } from '../../store/index.ts';
 import { Deadlines } from './deadlines.ts';
 import { type LoopContext, MAX_OBJECTS_PER_PASS } from './loop.ts';
 
-/**
- * Maximum number of changes per loop per pass; the rest is deferred. This keeps a pipeline pass below 20 ms (see the
- * `control` benchmark).
- */
+/** Maximum number of changes per loop per pass. It keeps a pipeline pass below 20 ms (see the `control` benchmark). */
 export const MAX_CHANGES_PER_PASS = 200;
 
 /**
@@ -15,10 +12,7 @@ export const MAX_CHANGES_PER_PASS = 200;
  */
 export const QUARANTINE_MS = 30_000;
 
-/**
- * Returns how many objects one key may examine: half of the remaining budget, so that later loops also make progress in
- * this pass.
- */
+/** Returns how many objects one key may examine: half of the remaining budget, so that later loops also progress. */
 export function budgetShare({ work }: LoopContext): number {
   return Math.ceil((work?.objectsLeft ?? MAX_OBJECTS_PER_PASS) / 2);
 }

@@ -12,17 +12,17 @@ export class Assignments {
 
   add(message: string, assignment: TaskPlacement): void {
     this.count++;
-    const places = this.#byMessage.get(message);
-    if (places === undefined) this.#byMessage.set(message, [assignment]);
-    else places.push(assignment);
+    const placements = this.#byMessage.get(message);
+    if (placements === undefined) this.#byMessage.set(message, [assignment]);
+    else placements.push(assignment);
   }
 
   /** Returns the batched transactions, with `at` as the store time of the assignments. */
   transactions(at: Instant): Transaction[] {
     const transactions: Transaction[] = [];
-    for (const [message, places] of this.#byMessage) {
-      for (let from = 0; from < places.length; from += MAX_CHANGES) {
-        const batch = places.length <= MAX_CHANGES ? places : places.slice(from, from + MAX_CHANGES);
+    for (const [message, placements] of this.#byMessage) {
+      for (let from = 0; from < placements.length; from += MAX_CHANGES) {
+        const batch = placements.length <= MAX_CHANGES ? placements : placements.slice(from, from + MAX_CHANGES);
         transactions.push({
           preconditions: [],
           changes: [{ kind: 'assign', table: 'task', message, at, placements: batch }],

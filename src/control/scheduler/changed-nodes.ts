@@ -1,10 +1,7 @@
 import type { BucketQueue } from './bucket-queue.ts';
 import type { Candidate } from './candidate.ts';
 
-/**
- * Number of changes retained beyond the node count. A reader that is further behind scans all nodes, which costs about
- * the same.
- */
+/** Changes retained beyond the node count. A reader that is further behind scans all nodes at about the same cost. */
 const RETAINED_CHANGES = 4_096;
 
 const none: readonly Candidate[] = [];
@@ -26,10 +23,7 @@ export class ChangedNodes {
     if (this.#changes.length > 2 * (nodes + RETAINED_CHANGES)) this.#trim(nodes + RETAINED_CHANGES);
   }
 
-  /**
-   * Returns the nodes that changed after the given sequence number, or `undefined` if the log no longer reaches back
-   * that far.
-   */
+  /** Returns the nodes that changed after a sequence number, or `undefined` if the log no longer reaches that far. */
   since(change: number): readonly Candidate[] | undefined {
     if (change === this.sequence) return none;
     if (change < this.#from) return undefined;
@@ -41,10 +35,7 @@ export class ChangedNodes {
     return changed;
   }
 
-  /**
-   * Updates a queue with the nodes that changed after the given sequence number. Returns false if the log no longer
-   * reaches back that far.
-   */
+  /** Updates a queue with the nodes changed after a sequence number. Returns false if the log was trimmed past it. */
   applyTo(queue: BucketQueue, change: number): boolean {
     if (change < this.#from) return false;
     for (let index = change - this.#from; index < this.#changes.length; index++) {

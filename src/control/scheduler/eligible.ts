@@ -4,9 +4,7 @@ import type { ChangedNodes } from './changed-nodes.ts';
 import { isEligible } from './filters.ts';
 import { ANY_NODE, type Requirements } from './requirements.ts';
 
-/**
- * Number of request kinds whose eligible nodes are cached, with LRU eviction. One entry takes 0.3 MB for 10,000 nodes.
- */
+/** Number of request kinds in the LRU cache of eligible nodes. One entry takes 0.3 MB for 10,000 nodes. */
 const MAX_KINDS = 32;
 
 /** The nodes that pass the static filters for one kind of request. Their remaining capacity is not considered. */
@@ -58,7 +56,6 @@ export class EligibleNodes {
     this.#anyNode = new EligibleSet(ANY_NODE, changedNodes);
   }
 
-  /** Removes all nodes. */
   clear(): void {
     this.#kinds.clear();
     this.#anyNode = new EligibleSet(ANY_NODE, this.#changedNodes);

@@ -5,10 +5,7 @@ import { isLive } from '../tasks/index.ts';
 import { type Request, requestKey } from './request.ts';
 import type { Chooser } from './spread.ts';
 
-/**
- * Number of dequeued tasks at which the list may be compacted. Copying the remainder then costs no more than dequeuing
- * did.
- */
+/** Number of dequeued tasks from which the list may be compacted. Copying then costs no more than dequeuing did. */
 const COMPACTION_THRESHOLD = 1_024;
 
 /** Why no node can take another task of a group, and the node set state for which that was determined. */
@@ -32,10 +29,7 @@ export class Group {
   /** Set if the group consists of a single preassigned task. */
   readonly preassignedTask: TaskId | undefined;
   blocked: Blocked | undefined;
-  /**
-   * The chooser from the previous pass, if that pass reached its change limit. It is valid while the node set is
-   * unchanged.
-   */
+  /** The previous pass's chooser, if that pass reached its change limit. It is valid until the node set changes. */
   chooser: { readonly chooser: Chooser; readonly epoch: number; readonly changeSequence: number } | undefined;
   /** Priority among blocked groups. The lowest value is retried first. */
   order: number;
@@ -54,10 +48,7 @@ export class Group {
   /** Index of the first task that has not been given the current reason. */
   #firstUnreported = 0;
   #reason: string | undefined;
-  /**
-   * Queued tasks that have been given a reason. A skipped task is removed, because it may return if its shutdown does
-   * not commit.
-   */
+  /** Queued tasks that have a reason. A skipped task is removed, because it returns if its shutdown is dropped. */
   #reported: Set<TaskId> | undefined;
 
   constructor(request: Request, order = 0, preassignedTask?: TaskId) {

@@ -73,7 +73,7 @@ class Scheduler implements Loop {
     for (const id of this.#quarantinedTasks.takeDue(context.now)) this.#dirtyTasks.add(id);
     out.push(...this.#syncTasks(view, context, changes, work));
     // Do not schedule, or add nodes, until all task changes are synced.
-    if (this.#hasDirtyTasks()) {
+    if (this.#dirtyTasks.size > 0) {
       this.#retry(changes);
       return out;
     }
@@ -87,17 +87,13 @@ class Scheduler implements Loop {
   }
 
   nextDeadline() {
-    const syncDeadline = this.#hasDirtyTasks() || this.#dirtyNodes.size > 0 ? Number.NEGATIVE_INFINITY : undefined;
+    const syncDeadline = this.#dirtyTasks.size + this.#dirtyNodes.size > 0 ? Number.NEGATIVE_INFINITY : undefined;
     return earliest(
       syncDeadline,
       this.#queue.nextDeadline(),
       this.#quarantinedNodes.next(),
       this.#quarantinedTasks.next(),
     );
-  }
-
-  #hasDirtyTasks(): boolean {
-    return this.#dirtyTasks.size > 0;
   }
 
   /** Most changes to assigned or running tasks do not affect the scheduler. */
@@ -152,10 +148,7 @@ class Scheduler implements Loop {
     return task;
   }
 
-  /**
-   * Records resources that the task releases through an uncommitted change. `released` is its previous entry, if its
-   * reservation shrank.
-   */
+  /** Records resources that the task releases before the commit. `released` is its previous entry, if that shrank. */
   #recordPendingRelease(
     view: View,
     task: Task | undefined,
@@ -218,10 +211,7 @@ class Scheduler implements Loop {
       if (group.blocked !== undefined && (changes.nodes || group.blocked.dependsOnTasks)) this.#queue.mark(group);
   }
 
-  /**
-   * Schedules a group. An assigned task leaves its group, and returns through a reverted change if the assignment is
-   * dropped.
-   */
+  /** Schedules a group. An assigned task leaves it, and returns through a reverted change if that is dropped. */
   #scheduleGroup(pass: SchedulingPass, group: Group): Decision {
     const { view, nodeSet } = pass;
     const first = group.first(view, nodeSet.hasTask, nodeSet.taskGeneration);

@@ -62,10 +62,7 @@ export class NodeSet {
     this.#epoch++;
   }
 
-  /**
-   * Adds a node during the initial load, before any task. A node that is removed and added again during the load is
-   * synced later.
-   */
+  /** Adds a node during the initial load, before any task. A node that is re-added meanwhile is synced later. */
   addNode(node: Node): void {
     if (this.#candidates.has(node.ID)) return;
     const candidate = this.#newCandidate(node);
@@ -73,10 +70,7 @@ export class NodeSet {
     this.#eligible.evaluate(candidate);
   }
 
-  /**
-   * Adds a task during the initial load. It must be called once per task, because it skips the lookup of an existing
-   * entry for speed.
-   */
+  /** Adds a task during the initial load. For speed, it does not look for an existing entry, so call it only once. */
   addTask(view: View, task: Task): void {
     const entry = createEntry(view, task, this.services);
     if (entry !== undefined) this.#addEntry(task.ID, entry);
@@ -96,10 +90,7 @@ export class NodeSet {
     return this.#eligible.get(requirements, this.#candidates);
   }
 
-  /**
-   * Syncs a node with the store. All task changes must be synced first, because a new node takes over the recorded
-   * entries of its tasks.
-   */
+  /** Syncs a node. Task changes must be synced first, because a new node takes over the entries of its tasks. */
   syncNode(view: View, id: NodeId, changes: SchedulingChanges): void {
     const node = view.get('node', id);
     const before = this.#candidates.get(id);
@@ -233,10 +224,7 @@ export function failedAt({ Status, NodeID, Slot, Internal }: Task, now: Instant)
   return counts ? Internal.AppliedAt : undefined;
 }
 
-/**
- * Identifies a task's service and spec version. Such tasks are scheduled as one group and tend to fail for the same
- * reasons.
- */
+/** Identifies a task's service and spec version. Such tasks form one group and tend to fail for the same reasons. */
 export function specKey(task: Task): string {
   return `${task.ServiceID}.${task.Internal.SpecVersion}`;
 }

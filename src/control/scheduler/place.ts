@@ -26,9 +26,7 @@ export interface SchedulingPass {
   readonly context: LoopContext;
 }
 
-/**
- * Assigns each task of a group to the best node at that point, and records the reason on the tasks that remain pending.
- */
+/** Assigns each task of a group to the currently best node, and records the reason on tasks that stay pending. */
 export function placeGroup(pass: SchedulingPass, group: Group): Decision {
   const { view, nodeSet, pendingReleases, assignments, context } = pass;
   const { request } = group;
@@ -86,10 +84,7 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
   return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err: text }, { transactions: [], placed: 0 });
 }
 
-/**
- * Returns the node chooser for a group. A blocked group is still blocked on unchanged nodes, so only the changed ones
- * are considered.
- */
+/** Returns a group's node chooser. For a blocked group, it considers only the nodes that changed since. */
 function chooserFor(nodeSet: NodeSet, group: Group, context: LoopContext): Chooser {
   const { chooser: cached, blocked, request } = group;
   group.chooser = undefined;
@@ -105,16 +100,13 @@ function chooserFor(nodeSet: NodeSet, group: Group, context: LoopContext): Choos
   return createChooser(eligible.all(), request, requestKey(request), context.now);
 }
 
-/**
- * Scans all nodes to explain why a group is blocked. The previous reason is reused if no node changed and no task was
- * assigned since.
- */
+/** Scans all nodes to explain why a group is blocked, unless no node changed and no task was assigned since. */
 function explainBlocked(nodeSet: NodeSet, group: Group, request: Request, hasPlaced: boolean) {
   const { blocked } = group;
-  const cached = blocked?.epoch === nodeSet.epoch && !hasPlaced ? blocked : explain(nodeSet.candidates(), request);
+  const reason = blocked?.epoch === nodeSet.epoch && !hasPlaced ? blocked : explain(nodeSet.candidates(), request);
   return {
-    dependsOnTasks: cached.dependsOnTasks,
-    text: cached.text,
+    dependsOnTasks: reason.dependsOnTasks,
+    text: reason.text,
     epoch: nodeSet.epoch,
     changeSequence: nodeSet.changedNodes.sequence,
   };

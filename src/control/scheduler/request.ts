@@ -4,10 +4,7 @@ import type { View } from '../../store/index.ts';
 import { networkRequirements, type Requirements, RequirementsInterner } from './requirements.ts';
 import { ServiceState } from './service-state.ts';
 
-/**
- * The scheduling request of a task template, created once per template. Its tasks are scheduled as one group and fail
- * for the same reasons.
- */
+/** The scheduling request of a task template. Its tasks are scheduled as one group and fail for the same reasons. */
 export interface Request {
   readonly service: ServiceState;
   readonly specVersion: number;
@@ -65,7 +62,6 @@ export class ServiceStates {
   }
 }
 
-/** Creates the scheduling request for a template. */
 export function createRequest(
   template: TaskTemplate,
   service = new ServiceState(template.ServiceID),

@@ -48,9 +48,7 @@ interface PlacementInputs {
   readonly networkNeeds: NetworkRequirements;
 }
 
-/**
- * Number of distinct requirement sets that are cached. A cache miss costs one comparison of 0.1 to 0.4 µs per entry.
- */
+/** Number of distinct requirement sets that are cached. A miss costs one comparison of 0.1 to 0.4 µs per entry. */
 const MAX_CACHED = 8;
 
 /**
@@ -165,10 +163,7 @@ type NetworkRequirements = Pick<Requirements, 'networkDrivers' | 'encryption' | 
 
 const noNetworks: NetworkRequirements = { networkDrivers: none, encryption: false, swarmNetworks: false };
 
-/**
- * Returns the requirements of a template's networks. They can be cached, because a network's driver and options never
- * change.
- */
+/** Returns the requirements of a template's networks. They can be cached, because a network's spec never changes. */
 export function networkRequirements(view: View, template: TaskTemplate): NetworkRequirements {
   const named = flatMapShared(template.Spec.Networks, ({ Target = '' }) => {
     const network = view.get('network', Target);

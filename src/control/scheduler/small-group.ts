@@ -8,10 +8,7 @@ import { type Chooser, createChooser } from './spread.ts';
 /** Number of nodes to probe for a task before falling back to sorting all nodes. */
 const MAX_PROBED_NODES = 64;
 
-/**
- * A group is small if there are at least this many nodes per task. Sorting the nodes then costs more than a search per
- * task.
- */
+/** With at least this many nodes per task, sorting the nodes costs more than a search per task. */
 const MIN_NODES_PER_TASK = 8;
 
 /** Returns whether a search per task is cheaper than sorting all nodes. */

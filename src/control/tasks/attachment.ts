@@ -94,7 +94,7 @@ export function describeAttachment(
     taskId,
     containerId,
     names,
-    nameServers: NameServers,
+    nameServers,
   }: {
     readonly taskId: TaskId;
     readonly containerId: string;
@@ -107,7 +107,7 @@ export function describeAttachment(
   const before = task?.Internal.Attachment;
   if (task === undefined || before === undefined || task.NodeID !== nodeId || isTerminal(task.Status.State))
     return undefined;
-  const nameServersField = NameServers !== undefined && { NameServers };
+  const nameServersField = nameServers !== undefined && { NameServers: nameServers };
   const Attachment = { ...before, ContainerID: containerId, Names: names, ...nameServersField };
   if (equalCanonical(before, Attachment)) return undefined;
   return replaceTask(task, { ...task, Internal: { ...task.Internal, Attachment } });

@@ -8,10 +8,7 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
-/**
- * Caches template comparisons. Templates are immutable, so each pair is compared once regardless of how many tasks use
- * it.
- */
+/** Caches template comparisons. Templates are immutable, so each pair is compared only once. */
 const comparisonCache = new WeakMap<
   TaskTemplate,
   { readonly current: TaskTemplate; readonly difference: TemplateDifference }

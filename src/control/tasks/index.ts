@@ -7,14 +7,7 @@
 export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './attachment.ts';
 export { isDirty } from './dirty.ts';
 export { canMigrateStartFirst, isMigrating } from './migration.ts';
-export {
-  batchCreations,
-  createOnNode,
-  createTask,
-  desiredStateAfterStart,
-  type NewTask,
-  type StartDelay,
-} from './new-task.ts';
+export { batchCreations, createOnNode, createTask, desiredStateAfterStart, type StartDelay } from './new-task.ts';
 export { constraintsOf, placementChanged } from './placement.ts';
 export {
   desiredStateChanged,
@@ -44,9 +37,8 @@ export {
   slotRefOf,
   tasksInSlot,
 } from './slot.ts';
-export { checkStartDelay, mayStillRun, STOP_WAIT_MS, startDelayFor, startDelayForSlot } from './start-delay.ts';
+export { checkStartDelay, startDelayFor, startDelayForSlot } from './start-delay.ts';
 export {
-  nodeUnchanged,
   put,
   replaceTask,
   specUnchanged,

@@ -39,16 +39,10 @@ export function createOnNode(
   };
 }
 
-/**
- * Transactions get smaller for every multiple of this many networks, because each network attachment adds up to 130
- * bytes to the Raft log entry.
- */
+/** Transactions shrink for every multiple of this many networks, because each attachment adds up to 130 bytes. */
 const NETWORKS_PER_BATCH_STEP = 25;
 
-/**
- * Splits task creations into independent transactions, each small enough to fit in one Raft log entry after addresses
- * are allocated.
- */
+/** Splits task creations into independent transactions that each fit in a Raft entry once addresses are allocated. */
 export function batchCreations(service: Service, creations: readonly Change[]): readonly Transaction[] {
   const networks = service.Spec.TaskTemplate?.Networks?.length ?? 0;
   const size = Math.max(1, Math.floor(MAX_CHANGES / (1 + Math.floor(networks / NETWORKS_PER_BATCH_STEP))));
@@ -58,10 +52,7 @@ export function batchCreations(service: Service, creations: readonly Change[]): 
   return transactions;
 }
 
-/**
- * Returns the change that creates a task from the service's current spec, in state `new`. A task of a global service is
- * created with its node already set.
- */
+/** Returns the change that creates a task from the service's current spec. A global task already has its node. */
 export function createTask(service: Service, { slotRef, startDelay, byUpdate }: NewTask, context: LoopContext): Change {
   const timestamp = timestampOf(context.now);
   const desired: DesiredState = startDelay === undefined ? desiredStateAfterStart(service) : 'ready';

@@ -2,13 +2,9 @@ import { type Constraint, type Node, parseConstraints, type TaskSpec } from '../
 
 const NO_CONSTRAINTS: readonly Constraint[] = [];
 
-/**
- * Caches parsed constraints. Specs are immutable, so each list is parsed once regardless of how many tasks and nodes it
- * is checked against.
- */
+/** Caches parsed constraints. Specs are immutable, so each list is parsed only once. */
 const constraintCache = new WeakMap<readonly string[], readonly Constraint[]>();
 
-/** Returns the parsed placement constraints of a task spec. */
 export function constraintsOf(spec: TaskSpec | undefined): readonly Constraint[] {
   const expressions = spec?.Placement?.Constraints;
   if (expressions === undefined || expressions.length === 0) return NO_CONSTRAINTS;
@@ -19,9 +15,7 @@ export function constraintsOf(spec: TaskSpec | undefined): readonly Constraint[]
   return constraints;
 }
 
-/**
- * Reports whether a node changed in a way that affects which tasks may run on it. A new session alone does not count.
- */
+/** Reports whether a node changed in a way that affects which tasks may run on it. A new session does not count. */
 export function placementChanged(before: Node | undefined, after: Node | undefined): boolean {
   return (
     before?.Spec !== after?.Spec ||

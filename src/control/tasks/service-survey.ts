@@ -10,10 +10,7 @@ interface ServiceSummary {
   historical: SlotSet | undefined;
   /** The spec version of the live tasks. */
   specVersion: number | undefined;
-  /**
-   * True if live tasks share a slot, are migrating or have different spec versions, or if a task changed during the
-   * scan.
-   */
+  /** True if live tasks share a slot, are migrating or differ in spec version, or if a task changed during the scan. */
   isInFlux: boolean;
 }
 

@@ -1,9 +1,6 @@
 import { desiredReplicas, type Service, serviceModeKind, type Task } from '../../model/index.ts';
 
-/**
- * The replica count from which a loop caches what it has read about a service. Smaller services are cheap to read
- * again, and there can be 100,000 of them.
- */
+/** The replica count from which loops cache a service's state. Smaller services are numerous and cheap to reread. */
 export const LARGE_SERVICE_REPLICAS = 100;
 
 /** Reports whether a service is global or has at least `LARGE_SERVICE_REPLICAS` replicas. */
@@ -23,10 +20,7 @@ export function isGlobalJob(service: Service): boolean {
   return serviceModeKind(service.Spec) === 'global-job';
 }
 
-/**
- * Reports whether a task belongs to the current iteration of its job. This is always true for services that are not
- * jobs.
- */
+/** Reports whether a task belongs to its job's current iteration. This is always true if the service is not a job. */
 export function isInCurrentIteration(service: Service, task: Task): boolean {
   return task.JobIteration?.Index === service.JobStatus?.JobIteration.Index;
 }

@@ -2,10 +2,7 @@ import type { NodeId, Service, ServiceId, Task } from '../../model/index.ts';
 import { compareStates, isTerminal } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
-/**
- * Identifies a slot: `<service>#<number>` in replicated modes, and `<service>@<node>` in global modes, where each node
- * is a slot.
- */
+/** Identifies a slot: `<service>#<number>` in replicated modes, and `<service>@<node>` in global modes. */
 export type SlotKey = string & { readonly brand: 'SlotKey' };
 
 /** A slot within a service: a slot number in replicated modes, or a node in global modes. */
@@ -27,7 +24,6 @@ export function slotKeyOf(task: Task): SlotKey {
   return slotKey(task.ServiceID, slotRefOf(task));
 }
 
-/** Splits a slot key into its service ID and slot. */
 export function parseSlotKey(key: SlotKey): { readonly serviceId: ServiceId; readonly slotRef: SlotRef } {
   const at = key.indexOf('@');
   if (at >= 0) {
@@ -47,10 +43,7 @@ export function tasksInSlot(view: View, serviceId: ServiceId, slotRef: SlotRef):
   return tasks;
 }
 
-/**
- * Reports whether the orchestrator wants this task to run, either now or after its start delay. A job's task is live
- * until it completes.
- */
+/** Reports whether a task is meant to run, now or after its start delay. A job's task is live until it completes. */
 export function isLive({ DesiredState, Status }: Task): boolean {
   if (DesiredState === 'complete') return Status.State !== 'complete';
   return DesiredState === 'ready' || DesiredState === 'running';
@@ -67,25 +60,18 @@ export function isShutdownReverted(before: Task | undefined, after: Task | undef
   );
 }
 
-/**
- * Reports whether a terminal state that the manager staged for a task (rejected or orphaned) was reverted because it
- * was not committed.
- */
+/** Reports whether a terminal state that the manager staged (rejected or orphaned) failed to commit. */
 export function isTerminationReverted(before: Task | undefined, after: Task | undefined): after is Task {
   return (
     before !== undefined && after !== undefined && isTerminal(before.Status.State) && !isTerminal(after.Status.State)
   );
 }
 
-/**
- * Reports whether a task cannot be running anywhere: it is in a terminal state, or it was never assigned and is no
- * longer live.
- */
+/** Reports whether a task cannot be running: it has terminated, or it was never assigned and is no longer live. */
 export function isFinished(task: Task): boolean {
   return isTerminal(task.Status.State) || (!isLive(task) && !isAssigned(task));
 }
 
-/** Reports whether the task has been assigned to a node. */
 export function isAssigned(task: Task): boolean {
   return compareStates(task.Status.State, 'assigned') >= 0;
 }

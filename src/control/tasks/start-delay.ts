@@ -4,10 +4,7 @@ import type { View } from '../../store/index.ts';
 import type { StartDelay } from './new-task.ts';
 import { isAssigned, newestOf } from './slot.ts';
 
-/**
- * How long a replacement waits for its predecessor to stop before it starts anyway, in milliseconds from the shutdown
- * request. Docker Swarm uses the same value.
- */
+/** How long after the shutdown request a replacement stops waiting for its predecessor, as in Docker Swarm. */
 export const STOP_WAIT_MS = 60_000;
 
 /** Reports whether the task may still be running on a node that can report when it stops. */
@@ -29,10 +26,7 @@ export function startDelayFor(view: View, task: Task, now: Instant, delayMs: num
   return { startAt: now + delayMs, startAfter: predecessor.ID, startBy: now + Math.max(delayMs, STOP_WAIT_MS) };
 }
 
-/**
- * Returns the start delay for a slot's first task of a new spec or job iteration. Like a replacement, it waits for the
- * slot's previous task to stop.
- */
+/** Returns the start delay for a slot's first task of a new spec or job run, which waits for the previous task. */
 export function startDelayForSlot(view: View, tasks: readonly Task[], now: Instant): StartDelay | undefined {
   // The newest task may have been abandoned before it started, while an older task is still stopping.
   const started = tasks.filter((task) => compareStates(task.Status.State, 'starting') >= 0 && mayStillRun(view, task));
@@ -55,9 +49,7 @@ function predecessorOf(view: View, task: Task): Task | undefined {
 export type StartDelayStatus =
   | {
       readonly due: true;
-      /**
-       * Set if the task is due only because this node is down. The node may come back before the start is committed.
-       */
+      /** Set if the task is due only because this node is down. The node may return before the start commits. */
       readonly downNode?: Node;
     }
   | { readonly due: false; readonly until: Instant };

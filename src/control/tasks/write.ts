@@ -1,7 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import {
   type DesiredState,
-  type Node,
   observedAt,
   type Service,
   type Task,
@@ -16,14 +15,6 @@ import type { LoopContext } from '../runtime/loop.ts';
 /** Returns a precondition that the task has not been written since it was read. */
 export function taskUnchanged(task: Task): Precondition {
   return { kind: 'revision', table: 'task', id: task.ID, revision: task.Internal.Revision };
-}
-
-/**
- * Returns a precondition that the node has not been written since it was read, so that it has not gone down or come
- * back.
- */
-export function nodeUnchanged(node: Node): Precondition {
-  return { kind: 'revision', table: 'node', id: node.ID, revision: node.Internal.Revision };
 }
 
 export function withPrecondition(transaction: Transaction, precondition: Precondition): Transaction {
@@ -44,10 +35,7 @@ export function replaceTask(task: Task, replacement: Task): Transaction {
   return { preconditions: [taskUnchanged(task)], changes: [put(replacement)] };
 }
 
-/**
- * Returns the task with its desired state advanced. A desired state never moves backward, so an earlier state leaves
- * the task unchanged.
- */
+/** Returns the task with its desired state advanced. An earlier state leaves the task unchanged. */
 export function withDesiredState(task: Task, state: DesiredState): Task {
   return taskStateOrder[state] > taskStateOrder[task.DesiredState] ? { ...task, DesiredState: state } : task;
 }
@@ -70,10 +58,7 @@ export function withObservedStatus(
   };
 }
 
-/**
- * Returns a transaction that requests the shutdown or removal of a task, or no transaction if that has already been
- * requested.
- */
+/** Returns a transaction that requests a task's shutdown or removal, unless that was already requested. */
 export function stopTask(task: Task, state: 'shutdown' | 'remove'): readonly Transaction[] {
   const stopped = withDesiredState(task, state);
   return stopped === task ? [] : [replaceTask(task, stopped)];
@@ -81,10 +66,7 @@ export function stopTask(task: Task, state: 'shutdown' | 'remove'): readonly Tra
 
 let cachedTimestamp: { readonly at: Instant; readonly text: Timestamp } = { at: 0, text: timestamp(0) };
 
-/**
- * Formats a store time as a timestamp. The last result is cached, because all writes of one reconcile pass use the same
- * time.
- */
+/** Formats a store time. The last result is cached, because all writes of one pass use the same time. */
 export function timestampOf(at: Instant): Timestamp {
   if (cachedTimestamp.at !== at) cachedTimestamp = { at, text: timestamp(at) };
   return cachedTimestamp.text;

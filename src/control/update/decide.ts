@@ -102,8 +102,7 @@ function replaceSlots(
     const transaction = replaceSlot(view, { service, slotRef, tasks, order }, context);
     transactions.push(transaction);
     changes += transaction.changes.length;
-    // The next reconcile pass sees the new task and reads the slot again. Until then, the slot counts against the
-    // parallelism.
+    // The slot counts against the parallelism until the next pass sees the new task and reads the slot again.
     rollout.progress.activate(key);
     rollout.markDirty(key);
   }

@@ -56,10 +56,7 @@ export function collectFailures(view: View, service: Service, rollout: Rollout):
   return failed.map(({ ID }) => ID);
 }
 
-/**
- * Reports whether the update monitors this task. As in Docker Swarm, tasks that the restart policy creates afterward
- * are not monitored.
- */
+/** Reports whether the update monitors this task. As in Docker Swarm, it does not monitor later restarts. */
 function isMonitored(view: View, service: Service, task: Task): boolean {
   if (task.Internal.ByUpdate === true) return true;
   const slot = tasksInSlot(view, service.ID, slotRefOf(task)).filter((other) =>
@@ -69,10 +66,7 @@ function isMonitored(view: View, service: Service, task: Task): boolean {
   return updateTask !== undefined && monitoredTask(updateTask, slot, view).ID === task.ID;
 }
 
-/**
- * Reports whether a task exited with code 0 under a restart policy that does not restart it. Docker Swarm counts this
- * as a failure, but Ruche does not.
- */
+/** Reports whether a task exited with code 0 and is not to be restarted. Swarm counts this as a failure. */
 function isSuccessfulExit(view: View, service: Service, task: Task): boolean {
   return task.Status.State === 'complete' && restartPolicy(taskSpec(view, service, task)).condition !== 'any';
 }

@@ -29,10 +29,7 @@ import { isPaused, isRolling } from './status.ts';
 export function updateLoop(): Loop {
   const services = new Worklist<ServiceId>('update');
   const rollouts = new Map<ServiceId, Rollout>();
-  /**
-   * The `SpecVersion` of each large service whose tasks are all up to date. Changing replicas or labels does not
-   * invalidate an entry.
-   */
+  /** The `SpecVersion` of each large service whose tasks are up to date. Replica and label changes keep it valid. */
   const upToDateVersions = new Map<ServiceId, number>();
   /** Set only during the initial scan after a leader election. */
   let survey: ServiceSurvey | undefined;

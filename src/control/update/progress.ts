@@ -72,18 +72,13 @@ export class UpdateProgress {
     this.#starting.add(key);
   }
 
-  /**
-   * Clears a slot's state before the slot is read again, but keeps the record of its new task. Returns whether the slot
-   * was active.
-   */
+  /** Clears a slot's state before a reread, except for its tracked task. Returns whether the slot was active. */
   reset(key: SlotKey): boolean {
     for (const slots of [this.#starting, this.#releaseTimes, this.#deadlines, this.#overdue]) slots.delete(key);
     return this.#active.delete(key);
   }
 
-  /**
-   * Tracks the new task of a slot. `observedSettledAt` is the time at which it started running or failed to, if it has.
-   */
+  /** Tracks a slot's new task. `observedSettledAt` is when it started running or failed to, if it has. */
   track(key: SlotKey, task: Task, observedSettledAt: Instant | undefined, wasActive: boolean): void {
     const before = this.settledAt(key, task.ID);
     if (before !== undefined && !wasActive) return;
@@ -105,10 +100,7 @@ export class UpdateProgress {
     return this.#releaseTimes.next();
   }
 
-  /**
-   * Returns the overdue tasks whose failure has not been recorded yet. The other overdue tasks count as settled at
-   * their deadline.
-   */
+  /** Returns the overdue tasks whose failure is not recorded yet. The others count as settled at their deadline. */
   overdueTasks(now: Instant, isRecorded: (task: TaskId) => boolean): readonly TaskId[] {
     for (const key of this.#deadlines.takeDue(now)) this.#overdue.add(key);
     const overdue: TaskId[] = [];

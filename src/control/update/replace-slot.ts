@@ -5,7 +5,7 @@ import type { LoopContext } from '../runtime/loop.ts';
 import {
   createTask,
   isLive,
-  isNewer,
+  newestOf,
   put,
   type SlotRef,
   specUnchanged,
@@ -47,10 +47,9 @@ export function replaceSlot(
 ): Transaction {
   const live = tasks.filter(isLive);
   if (order === 'start-first') {
-    // The slot may already have two tasks, for example during a migration off a drained node. Keep only one, so that it
-    // never has three.
+    // The slot may already have two tasks, for example during a migration. Keep one, so that it never has three.
     const viable = live.filter((task) => !isTerminal(task.Status.State));
-    const retained = newest(viable.filter(isRunning)) ?? newest(viable);
+    const retained = newestOf(viable.filter(isRunning)) ?? newestOf(viable);
     const others = viable.filter((task) => task !== retained);
     return {
       preconditions: [specUnchanged(service), ...others.map(taskUnchanged)],
@@ -84,23 +83,15 @@ export function finishSlot(
 ): readonly Transaction[] {
   const viable = live.filter((task) => !isTerminal(task.Status.State));
   const upToDate = viable.filter(isUpToDate);
-  // The up-to-date task has terminated but is still live, so it will be restarted. Keep the old task until the
-  // restarted one runs.
+  // The up-to-date task has terminated but will be restarted. Keep the old task until the restarted one runs.
   if (upToDate.length === 0 && live.some(isUpToDate)) return [];
   const mustWaitForRunning = rolloutPolicy(service).order === 'start-first' && upToDate.length > 0;
   const candidates = upToDate.length > 0 ? upToDate : viable;
-  const retained = newest(candidates.filter(isRunning)) ?? (mustWaitForRunning ? undefined : newest(candidates));
+  const retained = newestOf(candidates.filter(isRunning)) ?? (mustWaitForRunning ? undefined : newestOf(candidates));
   if (retained === undefined) return [];
   return live.filter((task) => task !== retained).flatMap((task) => stopTask(task, 'shutdown'));
 }
 
 function isRunning({ Status }: Task): boolean {
   return Status.State === 'running';
-}
-
-function newest(tasks: readonly Task[]): Task | undefined {
-  return tasks.reduce<Task | undefined>(
-    (best, task) => (best === undefined || isNewer(task, best) ? task : best),
-    undefined,
-  );
 }

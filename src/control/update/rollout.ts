@@ -59,9 +59,7 @@ export class Rollout {
     this.progress = new UpdateProgress(rolloutPolicy(service).delayMs, deadlineMs);
   }
 
-  /**
-   * Creates a rollout and starts its initial scan. A global service has one slot per node and is scanned immediately.
-   */
+  /** Creates a rollout and starts its initial scan. A global service is scanned immediately. */
   static create(view: View, service: Service, isGlobal: boolean): Rollout {
     const rollout = new Rollout(service, isGlobal);
     if (isGlobal) rollout.#scanNodes(view, service);
@@ -79,8 +77,8 @@ export class Rollout {
     return this.waiting.size + this.outdated.size + this.overlapping.size === 0;
   }
 
-  /** Continues the initial scan until about `limit` tasks have been visited, and returns the number visited. */
-  continueScan(view: View, service: Service, limit: number): number {
+  /** Continues the initial scan until about `limit` tasks have been visited. */
+  continueScan(view: View, service: Service, limit: number): void {
     let visited = 0;
     while (visited < limit) {
       const slot = this.#unscanned.pop();
@@ -90,7 +88,6 @@ export class Rollout {
       this.#scanSlot(view, service, slotKey(service.ID, { kind: 'slot', slot }), tasks);
     }
     this.scannedTasks += visited;
-    return visited;
   }
 
   #scanNodes(view: View, service: Service): void {
@@ -133,15 +130,13 @@ export class Rollout {
     const wasActive = this.progress.reset(key);
     for (const slots of [this.waiting, this.outdated, this.overlapping, this.unmonitored, this.#changedOverlaps])
       slots.delete(key);
-    // Ignore a task that is migrating off a drained node. It is stopped separately, and its replacement occupies the
-    // slot.
+    // Ignore a task that is migrating off a drained node. It stops separately, and its replacement has the slot.
     const live = tasks.filter((task) => isLive(task) && !isMigrating(task));
     const result = live.length > 0 ? undefined : finalTask(view, service, tasks);
     const occupants = result === undefined ? live : [result];
     const isUpToDate = (task: Task) => !isDirty(view, service, task);
     const updateTask = newestOf(tasks.filter((task) => task.Internal.ByUpdate === true && isUpToDate(task)));
-    // A task that was abandoned with its node counts against the parallelism until its shutdown is committed. See
-    // `settledTime`.
+    // An abandoned task counts against the parallelism until its shutdown commits. See `settledTime`.
     const isShutdownUncommitted =
       wasActive &&
       updateTask !== undefined &&

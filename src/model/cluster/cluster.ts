@@ -24,9 +24,7 @@ export const DEFAULT_DATA_PATH_PORT = 4789;
 /** Prefix length of the subnets that are allocated from the default address pool. */
 export const DEFAULT_SUBNET_SIZE = 24;
 
-/**
- * The cluster's settings. `POST /swarm/update` replaces all of them, whereas init merges the request over the defaults.
- */
+/** The cluster's settings. `POST /swarm/update` replaces them all, whereas init merges them over the defaults. */
 export const swarmSpecSchema = struct('Spec', {
   Name: string(),
   Labels: always(map(string())),
@@ -95,10 +93,7 @@ export type SwarmUnlockRequest = Static<typeof swarmUnlockRequestSchema>;
 export const backupRequestSchema = struct('BackupRequest', { Passphrase: string() });
 
 export interface ClusterInternal extends InternalMeta {
-  /**
-   * The root CA certificate and key, in PEM format. The key signs node certificates. It is encrypted with the Raft log
-   * and never exposed.
-   */
+  /** The root CA's certificate and signing key in PEM format. The key is encrypted at rest and never exposed. */
   readonly RootCACert: string;
   readonly RootCAKey: string;
   readonly WorkerJoinToken: string;
@@ -109,10 +104,7 @@ export interface ClusterInternal extends InternalMeta {
   readonly FormerRoots?: readonly FormerRoot[];
   /** Removed nodes that may still have a valid manager certificate. */
   readonly FormerManagers?: readonly FormerManager[];
-  /**
-   * The value of `Spec.CAConfig.ForceRotate` at the last root CA rotation. A different value in the spec requests a new
-   * rotation.
-   */
+  /** `Spec.CAConfig.ForceRotate` at the last root CA rotation. A different value in the spec requests a rotation. */
   readonly LastForcedRotation?: number;
   /** The `SWMKEY-1-…` key. Present while autolock is enabled. */
   readonly UnlockKey?: string;
@@ -122,10 +114,7 @@ export interface ClusterInternal extends InternalMeta {
   readonly FeatureLevel: number;
   /** A Ruche version that supports `FeatureLevel`. */
   readonly FeatureVersion?: string;
-  /**
-   * Set when so many nodes are lost together that rescheduling their tasks is paused. It remains until the next pause
-   * replaces it.
-   */
+  /** Set when so many nodes are lost together that rescheduling is paused. It remains until the next pause. */
   readonly EvictionPause?: {
     /** The store time at which the first node was lost. */
     readonly Since: Instant;
@@ -139,10 +128,7 @@ export interface ClusterInternal extends InternalMeta {
   readonly VxlanIdCooldowns?: readonly VxlanIdCooldown[];
 }
 
-/**
- * The new root CA, which already signs certificates. Certificates and keys are in PEM format. The tokens take effect
- * when the rotation completes.
- */
+/** The new root CA in PEM format, which already signs certificates. The tokens apply once the rotation completes. */
 export interface RootRotation {
   readonly CACert: string;
   readonly CAKey: string;
@@ -165,10 +151,7 @@ export interface FormerManager {
   readonly Until: Instant;
 }
 
-/**
- * The VXLAN IDs of a removed network. They cannot be reused until the network has no tasks left and the store time
- * `Until` has passed.
- */
+/** The VXLAN IDs of a removed network. They are reusable once it has no tasks and the store time `Until` has passed. */
 export interface VxlanIdCooldown {
   readonly Network: NetworkId;
   /** Whether the removed network was the ingress network. */

@@ -10,17 +10,12 @@ import type { ClusterInternal } from './cluster.ts';
  */
 export const featureLevels = { OldestLevel: 1, NewestLevel: 1 } as const satisfies Partial<RucheVersion>;
 
-/**
- * Returns the version that a node last reported. Versions that predate feature levels report nothing and support level
- * 1.
- */
+/** Returns the version that a node last reported. Versions that report nothing support level 1. */
 export function rucheVersionOf(description: NodeDescription | undefined): RucheVersion {
   return description?.Internal?.Ruche ?? { Version: '0.1.0', OldestLevel: 1, NewestLevel: 1 };
 }
 
-/**
- * Returns an error if a version does not support the cluster's feature level. The error says which version to install.
- */
+/** Returns an error, which names the version to install, if a version does not support the cluster's feature level. */
 export function featureLevelError(
   cluster: Pick<ClusterInternal, 'FeatureLevel' | 'FeatureVersion'> | undefined,
   { Version: version, OldestLevel: oldest, NewestLevel: newest }: RucheVersion,

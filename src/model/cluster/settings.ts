@@ -7,10 +7,7 @@ const DEFAULT_HEARTBEAT_MS = 1_000;
 const DEFAULT_CERTIFICATE_EXPIRY_MS = 90 * 24 * 3_600_000;
 const DEFAULT_SNAPSHOT_INTERVAL = 10_000;
 
-/**
- * Returns the number of tasks retained per slot, including the current one. A negative value retains all. If `POST
- * /swarm/update` omits the field, it is 0.
- */
+/** Returns the number of tasks retained per slot, including the current one. A negative value retains all. */
 export function taskHistoryLimit(spec: SwarmSpec): number {
   return Number(spec.Orchestration?.TaskHistoryRetentionLimit ?? 0);
 }
@@ -27,19 +24,13 @@ export function certificateExpiryMs(spec: SwarmSpec): number {
   return ms === 0 ? DEFAULT_CERTIFICATE_EXPIRY_MS : ms;
 }
 
-/**
- * Returns the number of Raft entries between snapshots. Swarm treats 0 as "never", which fills the disk, so Ruche uses
- * the default instead.
- */
+/** Returns the number of Raft entries between snapshots. 0 means the default; Swarm's "never" would fill the disk. */
 export function snapshotInterval(spec: SwarmSpec): number {
   const configured = Number(spec.Raft?.SnapshotInterval ?? 0);
   return configured === 0 ? DEFAULT_SNAPSHOT_INTERVAL : configured;
 }
 
-/**
- * Returns the number of Raft entries kept in memory after a snapshot, so that a slightly lagging follower can catch up
- * without one.
- */
+/** Returns the number of Raft entries kept in memory after a snapshot, so that a lagging follower can catch up. */
 export function entriesForSlowFollowers(spec: SwarmSpec): number {
   return Number(spec.Raft?.LogEntriesForSlowFollowers ?? 0);
 }

@@ -1,4 +1,3 @@
-import type { Static } from 'typebox';
 import {
   bool,
   int,
@@ -19,9 +18,7 @@ const weightDevice = struct('blkiodev.WeightDevice', { Path: string(), Weight: u
 const throttleDevice = struct('blkiodev.ThrottleDevice', { Path: string(), Rate: uint64() });
 const portBinding = struct('nat.PortBinding', { HostIp: string(), HostPort: string() });
 
-/**
- * Includes the fields that Ruche does not support, so that they are rejected by name instead of being silently dropped.
- */
+/** Includes the fields that Ruche does not support, so that they are rejected by name instead of being dropped. */
 const hostConfigSchema = struct('container.HostConfig', {
   Binds: list(string()),
   ContainerIDFile: string(),
@@ -158,7 +155,6 @@ export const containerCreateSchema = struct('container.CreateRequest', {
   HostConfig: hostConfigSchema,
   NetworkingConfig: struct('network.NetworkingConfig', { EndpointsConfig: map(endpointSettingsSchema) }),
 });
-export type ContainerCreateBody = Static<typeof containerCreateSchema>;
 
 /** The body of `POST /containers/{id}/exec`. */
 export const execCreateSchema = struct('container.ExecOptions', {

@@ -114,8 +114,7 @@ function printf(format: Value = '', ...values: readonly Value[]): string {
 function join(separator: Value = '', ...parts: readonly Value[]): string {
   const texts = parts.flatMap((part) => (Array.isArray(part) ? part : [part])).map(print);
   const separatorText = print(separator);
-  // Check the size up front, because this is the only function whose output can be thousands of times larger than its
-  // input.
+  // Check the size first, because only this function's output can be thousands of times larger than its input.
   if (separatorText.length * (texts.length - 1) > MAX_EXPANDED_CHARACTERS) throw new Error('the result is too large');
   return texts.join(separatorText);
 }

@@ -29,9 +29,7 @@ export type Operand =
 /** Go template keywords that container specs rarely need. They are rejected with an error that names them. */
 const unsupported = new Set(['range', 'define', 'template', 'block', 'break', 'continue', 'nil', 'call']);
 
-/**
- * Limits on nesting depth, because the parser is recursive. Each `if`, `with` and `else if` counts as one branch level.
- */
+/** Limits on nesting, because the parser is recursive. Each `if`, `with` and `else if` is one branch level. */
 const MAX_PARENTHESES = 32;
 const MAX_BRANCHES = 500;
 
@@ -41,8 +39,7 @@ export function parseTemplate(
   functions: ReadonlySet<string>,
   budget: TemplateBudget,
 ): readonly TemplateNode[] {
-  const parser = new Parser(text, functions, budget);
-  return parser.parse();
+  return new Parser(text, functions, budget).parse();
 }
 
 class Parser {
@@ -138,10 +135,7 @@ class Parser {
     return this.#fields(tokens, at + 1, { names: [token.text], at: token.at });
   }
 
-  /**
-   * Parses the fields that directly follow an operand. Go reports errors in a field chain at the position of its second
-   * element.
-   */
+  /** Parses the fields that follow an operand. Go reports errors in a field chain at its second element. */
   #fields(
     tokens: readonly Token[],
     from: number,

@@ -47,30 +47,18 @@ export interface GoTypeInfo {
   readonly presence?: Presence;
   /** Whether a single string is accepted in place of the list. */
   readonly acceptsSingleString?: boolean;
-  /**
-   * The API minor version that introduced the field. For older clients, the field is removed from both requests and
-   * responses.
-   */
+  /** The API minor version that added the field. It is removed from the requests and responses of older clients. */
   readonly since?: number;
-  /**
-   * Like `since`, but the field is only removed from the requests of older clients, as Docker does. All clients can
-   * read it.
-   */
+  /** Like `since`, but only requests from older clients lose the field, as in Docker. All clients can read it. */
   readonly writableSince?: number;
 }
 
-/**
- * Returns the Go type information of a schema. The cast is safe, because every model schema comes from the builders
- * below.
- */
+/** Returns a schema's Go type information. The cast is safe, because all model schemas come from the builders below. */
 export const goTypeInfo = (schema: TSchema): GoTypeInfo => schema as unknown as GoTypeInfo;
 
 const fieldLists = new WeakMap<GoTypeInfo, ReadonlyArray<readonly [name: string, info: GoTypeInfo]>>();
 
-/**
- * Returns the fields of a struct schema in order, or an empty list for other schemas. The result is cached, because
- * every API response iterates over it.
- */
+/** Returns a struct schema's fields in order, or none for other schemas. Every API response uses this cached list. */
 export function fieldsOf(info: GoTypeInfo): ReadonlyArray<readonly [name: string, info: GoTypeInfo]> {
   const cached = fieldLists.get(info);
   if (cached !== undefined) return cached;
@@ -103,10 +91,7 @@ export const fileMode = () => smallInteger('fs.FileMode');
 export const bytes = () => Unsafe<string>({ type: 'string', goType: '[]uint8', contentEncoding: 'base64' });
 /** An RFC 3339 time with up to nine fractional digits. */
 export const time = () => Unsafe<string>({ type: 'string', goType: 'time.Time', format: 'date-time' });
-/**
- * A named Go string type with known values. The decoder accepts any string, so that validation can report the invalid
- * value.
- */
+/** A named Go string type with known values. The decoder accepts any string, so that validation can report it. */
 export const stringEnum = <const T extends readonly string[]>(goName: string, ...values: T) =>
   Unsafe<T[number]>({ type: 'string', goType: 'string', goName, examples: values });
 export const list = <T extends TSchema>(items: T) => Unsafe<ReadonlyArray<Static<T>>>({ type: 'array', items });
@@ -119,10 +104,7 @@ export const map = <T extends TSchema>(values: T) =>
 type Fields = Readonly<Record<string, TSchema>>;
 type Struct<F extends Fields> = { readonly [K in keyof F]?: Static<F[K]> };
 
-/**
- * A Go struct. `goName` is its name in Go's error messages, such as `ServiceSpec`. Include the package unless it is
- * `swarm`.
- */
+/** A Go struct. `goName` is its name in Go's errors, such as `ServiceSpec`, with the package unless that is `swarm`. */
 export const struct = <F extends Fields>(goName: string, fields: F) =>
   Unsafe<Struct<F>>({
     type: 'object',

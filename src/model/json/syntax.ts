@@ -24,8 +24,7 @@ const MAX_DEPTH = 200;
 
 /** Parses one JSON document. Invalid input is rejected (400) with the message of Go's scanner. */
 export function parseJson(text: string, source: JsonSource = 'stream'): Json {
-  const reader = new Reader(text, source);
-  return reader.document();
+  return new Reader(text, source).document();
 }
 
 const NULL: Json = { kind: 'null' };

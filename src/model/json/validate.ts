@@ -15,8 +15,9 @@ const validators = new WeakMap<TSchema, { Check(value: unknown): boolean }>();
 /**
  * Validates a value against a JSON Schema and returns the first violation, or `undefined` if the value is valid.
  *
- * A schema is compiled on first use, so defining one adds nothing to start-up time. Violations are also located with compiled validators, because
- * TypeBox's error reporter interprets the schema and would let a large invalid message block the event loop.
+ * A schema is compiled on first use, so defining one adds nothing to start-up time. Violations are also located with
+ * compiled validators, because TypeBox's error reporter interprets the schema and would let a large invalid message
+ * block the event loop.
  */
 export function findViolation(schema: TSchema, value: unknown): SchemaViolation | undefined {
   return isValid(schema, value) ? undefined : locate(schema, value, '');

@@ -39,19 +39,21 @@ export function parseAddress(text: string): IpAddress | undefined {
   return { family: 6, value: value | (embedded?.value ?? 0n) };
 }
 
-/** Parses CIDR notation as Go's `net.ParseCIDR` does, and clears the host bits. Returns `undefined` if it is invalid. */
+/**
+ * Parses CIDR notation as Go's `net.ParseCIDR` does, and clears the host bits. Returns `undefined` if it is invalid.
+ */
 export function parsePrefix(text: string): Prefix | undefined {
   const [, host = '', length] = CIDR.exec(text) ?? [];
   const address = parseAddress(host);
   return address && prefixOf(address, Number(length));
 }
 
-/** Whether `parsePrefix` accepts the text. Much faster for IPv4, because agents validate every address that they receive. */
+/** Whether `parsePrefix` accepts the text. It is much faster for IPv4, because agents validate every address. */
 export function isCidr(text: string): boolean {
   return IPV4_CIDR.test(text) || parsePrefix(text) !== undefined;
 }
 
-/** The prefix of this length that contains the address, or `undefined` if the length is too large for the address family. */
+/** Returns the prefix of this length that contains the address, or `undefined` if the length is too large. */
 export function prefixOf({ family, value }: IpAddress, length: number): Prefix | undefined {
   if (length > BITS[family]) return undefined;
   const hostBits = BigInt(BITS[family] - length);
@@ -91,7 +93,7 @@ export function formatIpv4(value: number): string {
   return `${value >>> 24}.${(value >>> 16) & 255}.${(value >>> 8) & 255}.${value & 255}`;
 }
 
-/** The key by which a remote address is rate-limited: its IPv4 address, or its IPv6 /64, because one host controls at least that much. */
+/** Returns the rate limit key of a remote address: the IPv4 address, or the IPv6 /64, which one host controls. */
 export function rateLimitKey(address: string): string {
   const parsed = parseAddress(address.replace(/%.*$/, ''));
   if (parsed === undefined) return address;

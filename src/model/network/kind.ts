@@ -14,9 +14,7 @@ export const networkKind: Kind<Network> = {
 /** The API minor version that added `EnableIPv4` to networks. */
 const IPV4_FLAG_MINOR = 48;
 
-/**
- * Returns the API representation of a swarm network. The driver and subnets are empty until the network is allocated.
- */
+/** Returns the API representation of a swarm network. The driver and subnets are empty until it is allocated. */
 function presentNetwork(network: Network, apiMinor: number): ApiObject {
   const { Spec, Allocated } = network;
   const ipam = Allocated?.IPAM;

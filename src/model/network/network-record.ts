@@ -22,14 +22,9 @@ export interface NetworkRecord extends BaseRecord {
   /** The UDP port on which all nodes receive VXLAN traffic. */
   readonly DataPathPort: number;
   readonly Subnets: readonly string[];
-  /**
-   * The user-configured MTU in bytes. It applies to packets between nodes, or to the bridge of a node-local network.
-   */
+  /** The user-configured MTU in bytes, for packets between nodes or for the bridge of a node-local network. */
   readonly MTU?: number;
-  /**
-   * The MTU in bytes that works between any two nodes. Only set for the ingress network, where a node does not know all
-   * of its peers.
-   */
+  /** The MTU in bytes between any two nodes. Only set for ingress, where a node does not know all its peers. */
   readonly DataPathMTU?: number;
   readonly Internal: boolean;
   /** Whether this is the ingress network. */

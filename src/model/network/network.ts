@@ -35,10 +35,7 @@ export const networkCreateSchema = struct('types.NetworkCreateRequest', {
 });
 export type NetworkSpec = Static<typeof networkCreateSchema>;
 
-/**
- * The settings that are passed to a network driver. They are also all that a config-only network provides to other
- * networks.
- */
+/** The settings for a network driver. They are also all that a config-only network provides to other networks. */
 export type NetworkSettings = Pick<NetworkSpec, 'EnableIPv6' | 'IPAM' | 'Options'>;
 
 /** The addresses of a task or node in a network, in CIDR notation. There is one per address family. */
@@ -74,10 +71,7 @@ export interface Network extends Meta {
   readonly Internal: NetworkInternal;
 }
 
-/**
- * One of the two keys with which a node authenticates in encrypted networks. Key rotation alternates between the two
- * slots.
- */
+/** One of a node's two keys for encrypted networks. Key rotation alternates between the two slots. */
 export interface TunnelKey {
   readonly Slot: 0 | 1;
   /** A WireGuard public key: 32 bytes in base64. */

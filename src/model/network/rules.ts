@@ -23,19 +23,13 @@ export function cooldownEnd(endedAt: Instant): Instant {
   return endedAt + ADDRESS_COOLDOWN_MS;
 }
 
-/**
- * Networks that are really container network modes. Every node has them, and managers do not allocate addresses in
- * them.
- */
+/** Networks that are really container network modes. Every node has them, and they need no address allocation. */
 export const predefinedNetworks = ['host', 'bridge'] as const;
 
 /** The driver option that sets a network's MTU. */
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
 
-/**
- * MTU limits in bytes: the minimum for each address family, and the maximum that leaves room for VXLAN and tunnel
- * headers.
- */
+/** MTU limits in bytes. The maximum leaves room for VXLAN and tunnel headers. */
 export const MTU_LIMITS = { minIpv4: 68, minIpv6: 1_280, max: 65_000 } as const;
 
 /** The ID of the embedded engine's `bridge` network, in the format that Docker uses for local networks. */
@@ -50,10 +44,7 @@ export function isClusterWide(spec: NetworkSpec): boolean {
   return (spec.Driver ?? 'overlay') === 'overlay';
 }
 
-/**
- * Whether traffic between nodes must be encrypted. The presence of the `encrypted` option enables this, regardless of
- * its value.
- */
+/** Whether traffic between nodes must be encrypted. The `encrypted` option enables this regardless of its value. */
 export function isEncrypted({ Options }: NetworkSpec): boolean {
   return Options !== undefined && Object.hasOwn(Options, 'encrypted');
 }
@@ -63,9 +54,7 @@ export function usesIngress(spec: Pick<ServiceSpec, 'EndpointSpec'>): boolean {
   return (spec.EndpointSpec?.Ports ?? []).some(({ PublishMode }) => PublishMode !== 'host');
 }
 
-/**
- * Returns the VXLAN IDs that a network's options request, or an empty list if they should be allocated automatically.
- */
+/** Returns the VXLAN IDs that a network's options request, or an empty list for automatic allocation. */
 export function requestedVxlanIds(options: Readonly<Record<string, string>> | undefined): readonly number[] {
   const text = options?.[VXLAN_OPTION] ?? '';
   if (text === '') return [];

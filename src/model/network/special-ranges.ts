@@ -1,9 +1,6 @@
 import { formatPrefix, overlaps, type Prefix, parsePrefix } from './address.ts';
 
-/**
- * Special-purpose address ranges (RFC 6890). The kernel treats them specially, so containers could not be reached at
- * them.
- */
+/** Special-purpose address ranges (RFC 6890), in which the kernel would not let containers be reached. */
 const specialRanges = (
   [
     ['0.0.0.0/8', 'is reserved for unspecified addresses'],
@@ -20,10 +17,7 @@ const specialRanges = (
   return prefix === undefined ? [] : [{ prefix, purpose }];
 });
 
-/**
- * Returns why a prefix cannot be used for a network, phrased to follow the prefix in a sentence, or `undefined` if it
- * can be used.
- */
+/** Returns why a network cannot use a prefix, phrased to follow the prefix, or `undefined` if it can. */
 export function specialRangeConflict(prefix: Prefix): string | undefined {
   const found = specialRanges.find((range) => overlaps(range.prefix, prefix));
   return found && `overlaps ${formatPrefix(found.prefix)}, which ${found.purpose}`;

@@ -63,10 +63,7 @@ export function requestedSubnets(spec: NetworkSpec): readonly Prefix[] {
   return (spec.IPAM?.Config ?? []).flatMap(({ Subnet: subnet = '' }) => parsePrefix(subnet) ?? []);
 }
 
-/**
- * Deliberately rejects specs that Swarm accepts but never allocates, which leaves tasks pending forever without an
- * explanation.
- */
+/** Deliberately rejects specs that Swarm accepts but never allocates, which leaves tasks pending without a reason. */
 export function checkAllocatable(spec: NetworkSpec): void {
   if (spec.EnableIPv4 === false && spec.EnableIPv6 !== true) rejectSpec('IPv4 or IPv6 must be enabled');
   const subnets = requestedSubnets(spec);
@@ -126,10 +123,7 @@ function rejectSpec(problem: string): never {
   throw modelError('spec-unusable', { reason: `network: ${problem}` });
 }
 
-/**
- * Returns the number of VXLAN segments that the subnets need, which is at least one. The nth IPv4 subnet and the nth
- * IPv6 subnet share a segment.
- */
+/** Returns the number of VXLAN segments needed, at least one. The nth IPv4 and IPv6 subnets share a segment. */
 export function segmentCount(subnets: readonly Prefix[]): number {
   const countOfFamily = (family: 4 | 6) => subnets.filter((subnet) => subnet.family === family).length;
   return Math.max(1, countOfFamily(4), countOfFamily(6));

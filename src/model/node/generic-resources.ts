@@ -25,10 +25,7 @@ export function parseGenericResources(texts: readonly string[]): readonly Generi
   ];
 }
 
-/**
- * Returns the environment variables that tell a container about its generic resources, as in Docker:
- * `DOCKER_RESOURCE_GPU=UUID1,UUID2`.
- */
+/** Returns Docker's environment variables for generic resources, such as `DOCKER_RESOURCE_GPU=UUID1,UUID2`. */
 export function genericResourceEnv(resources: readonly GenericResource[]): readonly string[] {
   const values = new Map<string, string[]>();
   for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of resources) {

@@ -53,10 +53,7 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
      * it cannot join encrypted networks.
      */
     readonly TunnelKeys?: readonly TunnelKey[];
-    /**
-     * Ports such as `tcp/22` that all other nodes publish but this node cannot, because a local process listens on
-     * them.
-     */
+    /** Published ports such as `tcp/22` that this node cannot publish, because a local process listens on them. */
     readonly ConflictingPorts?: readonly string[];
     /** Set if the node cannot join overlay networks and forwards its published ports by itself. */
     readonly OverlayUnsupported?: true;
@@ -108,19 +105,11 @@ export interface NodeInternal extends InternalMeta {
   readonly SessionOwner?: NodeId;
   /** The store time in milliseconds at which the node was marked down. Its tasks are orphaned a day later. */
   readonly DownSince?: number;
-  /**
-   * The manager that marked the node down, and the number of nodes that this manager had lost at the time, including
-   * this one.
-   */
+  /** The manager that marked the node down, and how many nodes it had lost at the time, including this one. */
   readonly MarkedDown?: { readonly By: NodeId; readonly LostCount: number };
-  /**
-   * The certificates that the node may present: the one in use, followed by a newer one that it has not presented yet.
-   */
+  /** The certificates that the node may present: the one in use, then a newer one that it has not presented yet. */
   readonly Certificates?: readonly NodeCertificate[];
-  /**
-   * The wall-clock time in milliseconds at which the node's last manager certificate expires, regardless of who has
-   * that certificate now.
-   */
+  /** The wall-clock time in milliseconds at which the node's last manager certificate expires, whoever has it now. */
   readonly ManagerCertExpiry?: Instant;
   /** The `CertIssuerPublicKey` of the root CA from which the node must obtain a certificate. */
   readonly DesiredIssuer?: string;
@@ -137,10 +126,7 @@ export interface NodeCertificate {
 }
 
 export interface NodeAttachment extends NetworkAttachment {
-  /**
-   * The store time since which the node has run no tasks in the network. The attachment is released after a grace
-   * period.
-   */
+  /** The store time since which the node has had no tasks in the network. It is detached after a grace period. */
   readonly IdleSince?: Instant;
 }
 

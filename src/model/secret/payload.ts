@@ -22,9 +22,7 @@ export function payloadOf({ ID, Spec, Internal }: Secret | Config): Payload {
   return { ID, Data: Data ?? '', IsTemplate: Spec.Templating?.Name === 'golang' };
 }
 
-/**
- * Throws if an update of a secret or config changes anything but labels. The data may be omitted or resent unchanged.
- */
+/** Throws if an update of a secret or config changes more than labels. The data may be omitted or resent. */
 export function checkOnlyLabels(
   stored: { readonly Name?: string; readonly Data?: string },
   requested: { readonly Name?: string; readonly Data?: string },

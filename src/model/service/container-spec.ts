@@ -107,10 +107,7 @@ const privilegesSchema = struct('Privileges', {
   NoNewPrivileges: since(44, always(bool())),
 });
 
-/**
- * The container that a task runs. As in the Docker Engine API, `Command` is the entrypoint and `Args` are its
- * arguments.
- */
+/** The container that a task runs. As in the Docker API, `Command` is the entrypoint and `Args` are its arguments. */
 export const containerSpecSchema = struct('ContainerSpec', {
   Image: string(),
   Labels: map(string()),

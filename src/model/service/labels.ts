@@ -3,10 +3,7 @@ import { modelError } from '../errors.ts';
 import { nearestName } from '../names.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
-/**
- * The value type of a `ruche.` label. A `choice` must be one of `choices`, and a `mesh` value is parsed by
- * `parseMeshModes`.
- */
+/** The type of a `ruche.` label. A `choice` must be one of `choices`, and `parseMeshModes` parses a `mesh`. */
 export type LabelType = 'boolean' | 'integer' | 'duration' | 'text' | 'choice' | 'mesh';
 
 export interface LabelRule {
@@ -34,9 +31,7 @@ export type BalancingAlgorithm = (typeof balancingAlgorithms)[number];
 export const meshModes = ['keep', 'snat', 'local'] as const;
 export type MeshMode = (typeof meshModes)[number];
 
-/**
- * The service labels that enable features that Swarm does not have. Add a label only once its feature is implemented.
- */
+/** The service labels that enable features that Swarm does not have. Add a label only once it is implemented. */
 export const serviceLabels = {
   'ruche.drain.order': {
     type: 'choice',

@@ -16,10 +16,7 @@ export function serviceModeKind(spec: ServiceSpec): ServiceModeKind {
   return spec.Mode?.GlobalJob === undefined ? 'replicated' : 'global-job';
 }
 
-/**
- * Returns the number of slots of a replicated service, or the required completions of a replicated job. Returns 0 for
- * global modes.
- */
+/** Returns a replicated service's slots or a replicated job's required completions, and 0 for global modes. */
 export function desiredReplicas(spec: ServiceSpec): number {
   const job = spec.Mode?.ReplicatedJob;
   if (job !== undefined) return Number(job.TotalCompletions ?? maxConcurrent(spec));
@@ -87,10 +84,7 @@ export interface DrainRules {
   readonly timeoutMs: number;
 }
 
-/**
- * Returns how a service's tasks move off a drained node. The order follows the update config unless a label overrides
- * it.
- */
+/** Returns how tasks move off a drained node. The order follows the update config unless a label overrides it. */
 export function drainPolicy(spec: ServiceSpec): DrainRules {
   const order = labelValue(spec, 'ruche.drain.order');
   return {
@@ -99,7 +93,6 @@ export function drainPolicy(spec: ServiceSpec): DrainRules {
   };
 }
 
-/** Returns the service's load-balancing algorithm. */
 export function balancingAlgorithmOf(spec: ServiceSpec): BalancingAlgorithm {
   const requested = labelValue(spec, 'ruche.lb');
   return balancingAlgorithms.find((algorithm) => algorithm === requested) ?? 'round-robin';
@@ -116,10 +109,7 @@ export function unreachableTimeoutMs(spec: ServiceSpec): number {
   return nanosToMs(parseDuration(labelValue(spec, 'ruche.unreachable.timeout')) ?? 0);
 }
 
-/**
- * Returns how long a new task may take from creation to running during an update. `undefined` means no deadline, as in
- * Swarm.
- */
+/** Returns how long an update's new task may take from creation to running, or `undefined` for no limit as in Swarm. */
 export function updateDeadlineMs(spec: ServiceSpec): number | undefined {
   const deadline = parseDuration(labelValue(spec, 'ruche.update.deadline'));
   return deadline === undefined ? undefined : nanosToMs(deadline);
@@ -168,19 +158,13 @@ export function maxReplicasPerNode(spec: TaskSpec): number {
   return Number(spec.Placement?.MaxReplicas ?? 0);
 }
 
-/**
- * Returns the networks that a service's tasks join: those in the task template, or else those in the top-level field
- * used before API 1.44.
- */
+/** Returns the networks of the task template, or else those of the top-level field used before API 1.44. */
 export function taskNetworks(spec: ServiceSpec) {
   const fromTemplate = spec.TaskTemplate?.Networks ?? [];
   return fromTemplate.length > 0 ? fromTemplate : (spec.Networks ?? []);
 }
 
-/**
- * Returns the spec for a service's tasks. It always includes the networks, even if the client set them at the top
- * level.
- */
+/** Returns the spec for a service's tasks. It includes the networks even if the client set them at the top level. */
 export function taskSpecOf(spec: ServiceSpec): TaskSpec {
   const fromTemplate = spec.TaskTemplate ?? {};
   const networks = taskNetworks(spec);
@@ -189,10 +173,7 @@ export function taskSpecOf(spec: ServiceSpec): TaskSpec {
     : { ...fromTemplate, Networks: networks };
 }
 
-/**
- * Returns a spec with Swarm's defaults filled in, for `GET /services/{id}?insertDefaults=true`. The result must not be
- * stored.
- */
+/** Fills in Swarm's defaults for `GET /services/{id}?insertDefaults=true`. The result must not be stored. */
 export function withDefaults(spec: ServiceSpec): ServiceSpec {
   const { Name, Labels, TaskTemplate = {}, Mode, UpdateConfig, RollbackConfig, ...rest } = spec;
   const filled = {

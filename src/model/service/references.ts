@@ -15,19 +15,15 @@ interface FileReference extends Reference {
   readonly isRuntime: boolean;
 }
 
-/** Returns the secrets that a container spec references. */
 export function secretReferences(container: ContainerSpec): readonly Reference[] {
   return secretsOf(container).map(({ id, name }) => ({ id, name }));
 }
 
-/** Returns the configs that a container spec references. */
 export function configReferences(container: ContainerSpec): readonly Reference[] {
   return configsOf(container).map(({ id, name }) => ({ id, name }));
 }
 
-/**
- * Throws an error that lists all references for which `exists` returns false, like SwarmKit's `checkSecretExistence`.
- */
+/** Throws an error that lists all references that do not exist, like SwarmKit's `checkSecretExistence`. */
 export function checkReferencesExist(
   object: 'secret' | 'config',
   references: readonly Reference[],
@@ -39,10 +35,7 @@ export function checkReferencesExist(
   throw modelError('references-not-found', { object, names, isPlural: missing.length > 1 });
 }
 
-/**
- * Throws Swarm's "in use" error, listing the services, if the current spec of any service references the secret or
- * config.
- */
+/** Throws Swarm's "in use" error if the current spec of any service references the secret or config. */
 export function checkUnused(
   object: 'secret' | 'config',
   target: Reference,

@@ -22,7 +22,6 @@ const networkAttachmentSchema = struct('NetworkAttachmentConfig', {
   Aliases: list(string()),
   DriverOpts: map(string()),
 });
-export type NetworkAttachmentConfig = Static<typeof networkAttachmentSchema>;
 
 const placementSchema = struct('Placement', {
   Constraints: list(string()),

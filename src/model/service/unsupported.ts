@@ -1,14 +1,11 @@
 import type { ServiceSpec } from './service-spec.ts';
 
-/**
- * A service spec feature that may not be implemented. Unsupported features are rejected by name (501), never ignored.
- */
+/** A service spec feature that Ruche does not implement. It is rejected by name (501), never ignored. */
 interface Feature {
   /** The path of the field in the API. */
   readonly path: string;
   /** The corresponding `docker service` option. */
   readonly option: string;
-  readonly isSupported: boolean;
   /** A description of the feature for the error message. */
   readonly reason: string;
   readonly isUsed: (spec: ServiceSpec) => boolean;
@@ -18,57 +15,41 @@ const container = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec ?? {};
 const hasMount = (spec: ServiceSpec, type: string) => (container(spec).Mounts ?? []).some(({ Type }) => Type === type);
 const logDrivers = new Set(['', 'none', 'json-file', 'local']);
 
-/** Set `isSupported` when you implement a feature. */
-const features: readonly Feature[] = [
-  {
-    path: 'Mode.Global',
-    option: '--mode global',
-    isSupported: true,
-    reason: 'one task per node',
-    isUsed: ({ Mode }) => Mode?.Global !== undefined,
-  },
+const unsupportedFeatures: readonly Feature[] = [
   {
     path: 'TaskTemplate.PluginSpec',
     option: 'plugin services',
-    isSupported: false,
     reason: 'the plugin runtime',
     isUsed: ({ TaskTemplate }) => TaskTemplate?.PluginSpec !== undefined,
   },
   {
     path: 'TaskTemplate.ContainerSpec.Privileges.CredentialSpec',
     option: '--credential-spec',
-    isSupported: false,
     reason: 'credential specs, which only exist on Windows',
     isUsed: (spec) => container(spec).Privileges?.CredentialSpec !== undefined,
   },
   {
     path: 'TaskTemplate.ContainerSpec.Mounts.Type',
     option: '--mount type=cluster',
-    isSupported: false,
     reason: 'cluster volume mounts',
     isUsed: (spec) => hasMount(spec, 'cluster'),
   },
   {
     path: 'TaskTemplate.ContainerSpec.Mounts.Type',
     option: '--mount type=npipe',
-    isSupported: false,
     reason: 'named pipe mounts, which only exist on Windows',
     isUsed: (spec) => hasMount(spec, 'npipe'),
   },
   {
     path: 'TaskTemplate.LogDriver',
     option: '--log-driver',
-    isSupported: false,
     reason: 'log drivers other than json-file, local and none',
     isUsed: ({ TaskTemplate }) => !logDrivers.has(TaskTemplate?.LogDriver?.Name ?? ''),
   },
 ];
 
-/**
- * Returns the CLI option and API path of the first unsupported feature in a canonical spec, or `undefined` if there is
- * none.
- */
+/** Returns the CLI option and API path of the first unsupported feature in a canonical spec, if there is one. */
 export function findUnsupportedField(spec: ServiceSpec): string | undefined {
-  const missing = features.find((feature) => !feature.isSupported && feature.isUsed(spec));
+  const missing = unsupportedFeatures.find((feature) => feature.isUsed(spec));
   return missing === undefined ? undefined : `${missing.option} (${missing.path}: ${missing.reason})`;
 }

@@ -142,9 +142,7 @@ const tag = ':[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}';
 const digest = '@[A-Za-z][A-Za-z0-9]*(?:[-_+.][A-Za-z][A-Za-z0-9]*)*:[0-9a-fA-F]{32,}';
 const REFERENCE_PATTERN = new RegExp(`^((?:(?:${domain})/)?${component}(?:/${component})*)(?:${tag})?(?:${digest})?$`);
 
-/**
- * Whether a string is a valid image reference in the distribution/reference grammar, including Docker's short names.
- */
+/** Whether a string is a valid image reference in the distribution/reference grammar, including short names. */
 export function isImageName(text: string): boolean {
   // A string of 64 hex digits would be mistaken for an image ID.
   if (text.length > MAX_IMAGE_CHARACTERS || /^[a-f0-9]{64}$/.test(text)) return false;

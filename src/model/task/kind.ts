@@ -11,7 +11,7 @@ import { taskSpecView } from '../service/kind.ts';
 import { portConfigSchema, type TaskSpec, taskSpecSchema } from '../service/service-spec.ts';
 import { NO_SERVICE, type Task, type TaskAttachment } from './task.ts';
 
-/** Tasks are also indexed by service, slot and node. Those indexes are hot paths and have their own structure, the store's `TaskIndex`. */
+/** The store's `TaskIndex` also indexes tasks by service, slot and node, because those are hot paths. */
 export const taskKind: Kind<Task, 'startAfter'> = {
   indexes: { startAfter: (task) => task.Internal.StartAfter },
   requiredFields: Type.Union(

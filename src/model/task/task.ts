@@ -46,10 +46,7 @@ export interface TaskAttachment {
 export interface TaskInternal extends InternalMeta {
   /** Together with `ServiceID`, this is the key of the task's template. */
   readonly SpecVersion: number;
-  /**
-   * Store time at which the task entered its observed state. Later reports of the same state do not change it, and
-   * agent clocks are not used.
-   */
+  /** Store time at which the task entered its observed state. Repeated reports and agent clocks do not affect it. */
   readonly AppliedAt: Instant;
   /** Store time at which the task started running. Set when the task leaves the `running` state. */
   readonly RanSince?: Instant;
@@ -59,10 +56,7 @@ export interface TaskInternal extends InternalMeta {
   readonly StartAfter?: TaskId;
   /** For such a replacement: the store time at which it starts even if the older task has not stopped. */
   readonly StartBy?: Instant;
-  /**
-   * Set on tasks of replicated jobs. Their slots start at 0, so the slot number alone does not distinguish them from
-   * tasks of a global service.
-   */
+  /** Set on tasks of replicated jobs. Their slots start at 0, so they would otherwise look like global tasks. */
   readonly HasSlot?: true;
   /** The task leaves its drained node once another task in the slot is running, or at this store time at the latest. */
   readonly LeaveBy?: Instant;
@@ -81,10 +75,7 @@ export interface Task extends Meta {
   readonly Name?: string;
   readonly Labels?: Readonly<Record<string, string>>;
   readonly ServiceID: ServiceId;
-  /**
-   * 1 to n for replicated services and 0 to n-1 for replicated jobs. Always 0 for global services, where the node
-   * identifies the slot.
-   */
+  /** 1 to n for replicated services, 0 to n-1 for replicated jobs, and 0 for global services. */
   readonly Slot: number;
   readonly NodeID?: NodeId;
   readonly Status: TaskStatus;
@@ -96,19 +87,13 @@ export interface Task extends Meta {
   readonly Internal: TaskInternal;
 }
 
-/**
- * Returns the task's internal fields after `state` is observed at store time `now`. A repeated report of the current
- * state changes nothing.
- */
+/** Returns the task's internal fields after `state` is observed at store time `now`. Repeats change nothing. */
 export function observedAt({ Status, Internal }: Task, state: TaskState, now: Instant): TaskInternal {
   if (state === Status.State) return Internal;
   return { ...Internal, ...(Status.State === 'running' && { RanSince: Internal.AppliedAt }), AppliedAt: now };
 }
 
-/**
- * Returns the store time at which the task was first observed running, even if it has since stopped, or `undefined` if
- * it never ran.
- */
+/** Returns the store time at which the task was first seen running, even if it has stopped, or `undefined` if never. */
 export function runningSince({ Status, Internal }: Task): Instant | undefined {
   return Status.State === 'running' ? Internal.AppliedAt : Internal.RanSince;
 }

@@ -3,7 +3,7 @@ import { cluster, nodeObject, put, serviceObject, taskObject, write } from '../.
 import type { ConfigId, NodeId, TaskId } from '../../model/index.ts';
 import type { Change, Entry } from '../change.ts';
 import { Store } from '../store.ts';
-import { decodeEntry, encodeEntry, encodeTransaction, MAX_ENTRY_BYTES, splitTransaction } from './entry.ts';
+import { decodeEntry, encodeEntry, encodeTransaction, MAX_ENTRY_BYTES } from './entry.ts';
 import { snapshotSlices } from './snapshot.ts';
 
 const entryOf = (...changes: Change[]): Entry => ({
@@ -53,17 +53,6 @@ test('rejects a transaction that exceeds the limits', () => {
   expect(() => encodeTransaction({ preconditions: [], changes: Array(201).fill(removal) })).toThrow('201 changes');
   const large = serviceObject({ spec: { Labels: { large: 'x'.repeat(MAX_ENTRY_BYTES) } } });
   expect(() => encodeTransaction({ preconditions: [], changes: [put('service', large)] })).toThrow('too large');
-});
-
-test('splitTransaction keeps each change once, with the preconditions of its object', () => {
-  const changes = ['a', 'b', 'c'].map((id) => ({ kind: 'remove', table: 'task', id }) as const);
-  const own = { kind: 'revision', table: 'task', id: 'c', revision: 4 } as const;
-  const all = { kind: 'exists', table: 'service', id: 's' } as const;
-  expect(splitTransaction({ preconditions: [own, all], changes }, 2)).toEqual([
-    { preconditions: [all], changes: changes.slice(0, 2) },
-    { preconditions: [own, all], changes: changes.slice(2) },
-  ]);
-  expect(splitTransaction({ preconditions: [own], changes })).toEqual([{ preconditions: [own], changes }]);
 });
 
 test('a snapshot is unaffected by writes made while it is encoded', async () => {

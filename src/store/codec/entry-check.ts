@@ -37,8 +37,8 @@ const withSpec = Type.Object({ Spec: Type.Object({}) });
 const objectSchemas = new Map(writableTables.map((table) => [table, kinds[table].requiredFields ?? withSpec]));
 
 /**
- * Checks that a decoded entry has the fields that `Store.apply` reads. An entry that threw while being applied would throw again at
- * every restart, so it must never reach the Raft log.
+ * Checks that a decoded entry has the fields that `Store.apply` reads. An entry that threw while being applied would
+ * throw again at every restart, so it must never reach the Raft log.
  *
  * @throws `entry-inapplicable`, with the invalid field in the message.
  */

@@ -2,7 +2,6 @@ import { assert, type Instant, messageOf, type RucheError } from '../../base/ind
 import { packAssign, unpackAssign } from '../assign.ts';
 import { type Change, type Entry, MAX_CHANGES, type Precondition, sizeOf, type Transaction } from '../change.ts';
 import { storeError } from '../errors.ts';
-import { idOf } from '../tables.ts';
 import { packer } from './packer.ts';
 
 // entry: | u8 format version | u32 epoch | f64 store time in ms | u32 transaction count | transaction … |
@@ -73,9 +72,7 @@ export function joinEntry(header: EntryHeader, transactions: readonly Uint8Array
   return bytes;
 }
 
-/**
- * Returns a copy of the entry with another store time. The leader uses this to set its own time on forwarded proposals.
- */
+/** Returns a copy of the entry with another store time, which the leader sets on forwarded proposals. */
 export function withStoreTime(bytes: Uint8Array, storeTime: Instant): Uint8Array {
   // The entry is invalid, which the decoder will report.
   if (bytes.length < HEADER_BYTES) return bytes;
@@ -126,28 +123,4 @@ function decodeTransaction(body: Uint8Array): Transaction {
 
 function corruptEntry(problem: string, cause?: unknown): RucheError {
   return storeError('entry-corrupt', { problem, ...(cause === undefined ? {} : { cause }) });
-}
-
-/**
- * Splits a transaction whose changes need not be atomic into transactions of at most `limit` changes. A precondition
- * goes with the change to the same object, or with every batch if there is no such change.
- */
-export function splitTransaction({ preconditions, changes }: Transaction, limit = MAX_CHANGES): readonly Transaction[] {
-  if (changes.length <= limit) return [{ preconditions, changes }];
-  const batchByObject = new Map<string, number>();
-  const batches: { preconditions: Precondition[]; changes: Change[] }[] = [];
-  for (const [position, change] of changes.entries()) {
-    const batchIndex = Math.floor(position / limit);
-    batches[batchIndex] ??= { preconditions: [], changes: [] };
-    batches[batchIndex].changes.push(change);
-    if (change.kind !== 'assign')
-      batchByObject.set(`${change.table}/${change.kind === 'put' ? idOf(change.object) : change.id}`, batchIndex);
-  }
-  for (const precondition of preconditions) {
-    const batchIndex = 'id' in precondition ? batchByObject.get(`${precondition.table}/${precondition.id}`) : undefined;
-    for (const [number, batch] of batches.entries()) {
-      if (batchIndex === undefined || batchIndex === number) batch.preconditions.push(precondition);
-    }
-  }
-  return batches;
 }

@@ -42,10 +42,7 @@ export function captureState(rows: Rows, index: number, storeTime: Instant): Cap
   return { index, storeTime, tables: perTable((table) => rows[table].toArray()) };
 }
 
-/**
- * Lazily encodes the chunks of a snapshot. Each chunk takes a few milliseconds, so the caller should yield to the event
- * loop between chunks.
- */
+/** Lazily encodes a snapshot. Each chunk takes a few milliseconds, so the caller should yield between chunks. */
 export function* snapshotSlices(state: CapturedState): Generator<Uint8Array> {
   yield headerChunk(state);
   let objects = 0;
@@ -61,9 +58,7 @@ export function* snapshotSlices(state: CapturedState): Generator<Uint8Array> {
   yield new Uint8Array(packer.pack({ objects }));
 }
 
-/**
- * Decodes a snapshot and passes each object to `put`, table by table. Throws `snapshot-version` or `snapshot-corrupt`.
- */
+/** Passes each object of a snapshot to `put`, table by table. Throws `snapshot-version` or `snapshot-corrupt`. */
 export async function readSnapshot(
   chunks: AsyncIterable<Uint8Array>,
   put: (table: TableName, object: Tables[TableName]) => void,
@@ -105,10 +100,7 @@ function sliceFrom(rows: readonly Tables[TableName][], from: number): readonly T
   return rows.slice(from, to);
 }
 
-/**
- * Returns an upper bound on the encoded size, at three bytes per character. Keys count too, because a label name can be
- * large.
- */
+/** Returns an upper bound on the encoded size, at three bytes per character. Keys count, because they can be long. */
 function estimatedBytes(value: unknown): number {
   if (typeof value === 'string') return VALUE_BYTES + 3 * value.length;
   if (typeof value !== 'object' || value === null) return VALUE_BYTES;

@@ -1,7 +1,4 @@
-/**
- * Groups of up to this many IDs use an array, and larger groups use a set. A slot has up to six tasks; a node has
- * hundreds.
- */
+/** Groups of up to this many IDs use an array instead of a set. A slot has up to six tasks; a node has hundreds. */
 const MAX_ARRAY_SIZE = 8;
 
 type Group = string | string[] | Set<string>;
@@ -38,12 +35,6 @@ export class IdGroups<K> {
       group.delete(id);
       if (group.size === 0) this.#groups.delete(key);
     }
-  }
-
-  has(key: K, id: string): boolean {
-    const group = this.#groups.get(key);
-    if (group === undefined || typeof group === 'string') return group === id;
-    return Array.isArray(group) ? group.includes(id) : group.has(id);
   }
 
   get(key: K): Iterable<string> {

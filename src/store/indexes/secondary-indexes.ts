@@ -9,7 +9,7 @@ interface Index<T> {
   readonly ids: IdGroups<string>;
 }
 
-/** The name index and the indexes that a kind declares. Both the store and the staged view of the control loops use this class. */
+/** The name index and the indexes that a kind declares, for both the store and the control loops' staged view. */
 export class SecondaryIndexes<T extends TableName> {
   readonly #indexes: Index<Tables[T]>[];
   readonly #names = new IdGroups<string>();

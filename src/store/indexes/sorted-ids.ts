@@ -1,8 +1,6 @@
 import { assert } from '../../base/index.ts';
 
-/**
- * Maximum number of IDs per chunk. An insert moves about half of them (2 KiB), which is faster than the binary search.
- */
+/** Maximum number of IDs per chunk. An insert moves about half of them (2 KiB), faster than the binary search. */
 const MAX_CHUNK_SIZE = 512;
 
 /**
