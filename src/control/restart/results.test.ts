@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import type { ImageBehavior } from '../../../test/support/control/agents.ts';
 import { globalJob, globalWeb, job, toImage, toReplicas, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
 import type { ServiceSpec } from '../../model/index.ts';
 
-function setup(spec: ServiceSpec, nodes = 1, behavior: Parameters<World['agents']['setBehavior']>[1] = {}) {
+function setup(spec: ServiceSpec, nodes = 1, behavior: ImageBehavior = {}) {
   const world = new World();
   world.addNodes(nodes);
   world.agents.setBehavior('web:1', behavior);
