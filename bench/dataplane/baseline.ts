@@ -46,7 +46,7 @@ export class BaselineNetwork {
   }
 
   get serverNamespaces(): ServerNamespaces {
-    return { machine: this.#hostNamespace(SERVER), sandbox: this.#sandbox(SERVER), task: this.#task(SERVER) };
+    return { host: this.#hostNamespace(SERVER), sandbox: this.#sandbox(SERVER), task: this.#task(SERVER) };
   }
 
   get paths(): NetworkPaths {

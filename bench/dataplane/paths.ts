@@ -13,7 +13,7 @@ export interface NetworkPaths {
 }
 
 /** The network namespaces that a packet passes through on the server's node. */
-export type ServerNamespaces = Readonly<Record<'machine' | 'sandbox' | 'task', string>>;
+export type ServerNamespaces = Readonly<Record<'host' | 'sandbox' | 'task', string>>;
 
 export const PUBLISHED_PORT = 8080;
 export const TARGET_PORT = 80;

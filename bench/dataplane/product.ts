@@ -55,7 +55,7 @@ export class RucheNetwork {
   get serverNamespaces(): ServerNamespaces {
     const nodes = this.#nodes;
     return {
-      machine: nodes.hostNamespace(SERVER),
+      host: nodes.hostNamespace(SERVER),
       sandbox: sandboxName(nodes.owner(SERVER), OVERLAY_ID),
       task: nodes.namespace(SERVER),
     };
@@ -83,7 +83,7 @@ export class RucheNetwork {
   async measureRepair(command: string): Promise<number> {
     const stop = await this.#nodes.watchForDrift(SERVER);
     try {
-      await succeed('nsenter', [`--net=/run/netns/${this.serverNamespaces.machine}`, ...command.split(' ')]);
+      await succeed('nsenter', [`--net=/run/netns/${this.serverNamespaces.host}`, ...command.split(' ')]);
       const brokenAt = performance.now();
       await waitForServer(this.paths.meshLocal, 0.03);
       return performance.now() - brokenAt;

@@ -64,7 +64,7 @@ test('rejects a join with a wrong token or with the token of another swarm', asy
   const other = `SWMTKN-1-${'0'.repeat(49)}1-${token.slice(-25)}`;
   expect(await join(other)).toContain('remote CA does not match fingerprint. Expected: 00000');
   await expect.poll(() => worker.output).toMatch(/"code":"join-ca-mismatch".*failed to join the swarm/);
-  expect(await join(token, '127.0.0.1:9')).toMatch(/no manager .* at 127.0.0.1:9 .*ECONNREFUSED/);
+  expect(await join(token, '127.0.0.1:9')).toMatch(/failed to connect to a manager at 127.0.0.1:9 .*ECONNREFUSED/);
   expect((await worker.docker(['info', '--format', '{{.Swarm.LocalNodeState}}'])).stdout.trim()).toBe('inactive');
 
   await cluster.waitForStatus('node4', 'Down', 5_000);

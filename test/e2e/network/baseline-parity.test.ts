@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([product.stop(), baseline.stop()]));
 
-const NAMESPACE_KINDS = ['machine', 'sandbox', 'task'] as const;
+const NAMESPACE_KINDS = ['host', 'sandbox', 'task'] as const;
 const runInNamespace = (namespace: string, ...command: string[]) =>
   succeed('nsenter', [`--net=/run/netns/${namespace}`, ...command]);
 
@@ -81,10 +81,10 @@ test('adds only the expected filter chains and rules to the baseline, which has 
   const listAllFilterChains = ({ serverNamespaces }: RucheNetwork | BaselineNetwork) =>
     Promise.all(NAMESPACE_KINDS.map((kind) => listFilterChains(serverNamespaces[kind])));
   expect(await listAllFilterChains(baseline)).toEqual([[], [], []]);
-  const [hostNamespace, sandbox, task] = await listAllFilterChains(product);
-  expect({ hostNamespace, sandbox, task }).toMatchInlineSnapshot(`
+  const [host, sandbox, task] = await listAllFilterChains(product);
+  expect({ host, sandbox, task }).toMatchInlineSnapshot(`
     {
-      "hostNamespace": [
+      "host": [
         "inet forward: 7",
         "inet output: 2",
         "inet prerouting: 2",
