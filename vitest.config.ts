@@ -7,22 +7,22 @@ const shared = {
   testTimeout: 300_000,
   hookTimeout: 300_000,
   expect: { poll: { timeout: 60_000 } },
-  // Files of a thread share what they have loaded: loading it anew for each took longer than its tests.
+  // Test files in one thread share loaded modules, because reloading them takes longer than the tests themselves.
   isolate: false,
-  // Node.js loads the sources itself, as it does for tools and benches: a quarter less processor time than through Vite.
+  // Node.js loads the sources directly, which uses 25% less CPU time than loading them through Vite.
   experimental: { viteModuleRunner: false, nodeLoader: false },
 } as const;
 
-/** Has the clock of its thread for itself: what a test of others left to run there would ask for the real one. */
+/** The simulator replaces its thread's clock, so it cannot share a thread with tests that leave real timers running. */
 const simulator = 'test/sim/**/*.test.ts';
 
 export default defineConfig({
   test: {
-    // On two processors: half of the time goes to tests of whole nodes, which wait for their elections.
+    // Use more workers than CPUs, because tests of whole nodes spend much of their time waiting for elections.
     maxWorkers: 3,
     projects: [
       {
-        // As in the bundle: from its sources each of these threads would load hundreds of files.
+        // Use bundled helper threads, as production does. Each would otherwise load hundreds of source files.
         define: { BUNDLED_HELPERS: JSON.stringify(await bundleHelpers()) },
         test: {
           ...shared,
