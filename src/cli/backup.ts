@@ -31,7 +31,8 @@ export function registerBackup(program: Command): void {
       const socket = await resolveSocket(options, process.env.DOCKER_HOST);
       const Passphrase = options.passphraseFile && (await readPassphrase(options));
       await downloadTo(file, socket, '/ruche/backup', { Passphrase });
-      process.stdout.write(`Backup written to ${file}. To check it, run: ruche backup verify ${file}\n`);
+      const verify = `ruche backup verify ${file} --passphrase-file ${options.passphraseFile ?? '-'}`;
+      process.stdout.write(`Backup written to ${file}. To check it, run: ${verify}\n`);
     });
   backup
     .command('verify <file>')

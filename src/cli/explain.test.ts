@@ -54,8 +54,8 @@ test('lists nodes that fit first, then the others with their reasons', () => {
   });
   const full = { Filter: 'resource', Text: '2 CPUs requested, 1 free' };
   expect(formatPlacement([node('a', full), node('host2')]).split('\n')).toEqual([
-    'host2  fits  3 tasks, 1 of the service',
-    'a      no    3 tasks, 1 of the service',
+    'host2  fits  3 tasks, 1 from this service',
+    'a      no    3 tasks, 1 from this service',
     '             resource: 2 CPUs requested, 1 free',
   ]);
   expect(formatPlacement([{ ...node('host2'), Failures: 6, Avoided: true }]).split('\n')[1]).toBe(

@@ -49,7 +49,7 @@ export function formatPlacement(nodes: readonly NodePlacement[]): string {
   const sorted = nodes.toSorted((a, b) => Number(b.Fits) - Number(a.Fits));
   return sorted
     .flatMap(({ Hostname, Fits, Reasons, Tasks, TasksOfService, Failures, Avoided }) => [
-      `${Hostname.padEnd(width)}  ${Fits ? 'fits' : 'no  '}  ${Tasks} tasks, ${TasksOfService} of the service`,
+      `${Hostname.padEnd(width)}  ${Fits ? 'fits' : 'no  '}  ${Tasks} ${Tasks === 1 ? 'task' : 'tasks'}, ${TasksOfService} from this service`,
       ...(Avoided
         ? [`${indent}deprioritized: ${Failures} tasks with this spec failed here in the last 5 minutes`]
         : []),

@@ -28,9 +28,9 @@ test('assigns GPUs by name and explains which resource each node is missing', as
   expect(await cluster.runningTaskNodes('render')).toEqual(['node2', 'node2']);
   expect(await explain('render')).toBe(
     [
-      'node1  no    0 tasks, 0 of the service',
+      'node1  no    0 tasks, 0 from this service',
       '             resource: 1 gpu requested, 0 available',
-      'node2  no    2 tasks, 2 of the service',
+      'node2  no    2 tasks, 2 from this service',
       '             resource: 1 gpu requested, 0 available',
     ].join('\n'),
   );
@@ -41,7 +41,7 @@ test('assigns GPUs by name and explains which resource each node is missing', as
   expect(gpus.sort()).toEqual(['one', 'two']);
 
   await cluster.docker('service', 'scale', '--detach=true', 'render=1');
-  const isFree = async () => (await explain('render')).startsWith('node2  fits  1 tasks, 1 of the service');
+  const isFree = async () => (await explain('render')).startsWith('node2  fits  1 task, 1 from this service');
   await waitFor('a GPU is free again', isFree);
   const [explanation] = JSON.parse(await explain('render', '--json'));
   expect(explanation).toMatchObject({ Hostname: 'node1', Fits: false, Failures: 0, Avoided: false });
