@@ -38,6 +38,11 @@ export const rpcError = defineErrors({
     retryable: true,
     message: ({ reason }: { reason: string }) => `disconnected: ${reason}`,
   },
+  'peer-renewed': {
+    kind: 'unavailable',
+    retryable: true,
+    message: () => 'disconnected: the node renewed its certificate',
+  },
   'peer-version': {
     kind: 'invalid',
     message: ({ what, local, other, isOlder }: { what: string; local: string; other: string; isOlder: boolean }) =>
