@@ -10,6 +10,7 @@ import {
 } from '../model/index.ts';
 import type { RemoteManager, Transport } from '../rpc/index.ts';
 import { EngineWatcher } from './container/engine-watcher.ts';
+import { stopGraceMs } from './container/spec.ts';
 import { withDeadline } from './deadline.ts';
 import { type AgentLog, type AgentNetwork, type AgentStateStorage, noNetwork, type TaskFiles } from './dependencies.ts';
 import { agentError } from './errors.ts';
@@ -26,8 +27,8 @@ import { TaskManager } from './task/task-manager.ts';
 import { WorkQueue } from './task/work-queue.ts';
 
 const DESCRIBE_TIMEOUT_MS = 5000;
-/** How long `leave` waits for tasks to stop before it force-removes their containers. Swarm waits 15 s in total. */
-const LEAVE_TIMEOUT_MS = 60_000;
+/** How long `leave` waits beyond the tasks' grace periods before it force-removes their containers. */
+const LEAVE_MARGIN_MS = 50_000;
 const FORCED_REMOVE_TIMEOUT_MS = 30_000;
 const REMOVE_NETWORKS_TIMEOUT_MS = 30_000;
 
@@ -72,6 +73,8 @@ export interface Agent {
   stop(): Promise<void>;
   /** Stops and removes all of the node's tasks, clears their state, and stops the agent. */
   leave(): Promise<void>;
+  /** Returns the longest stop grace period of the node's tasks in milliseconds, or 0 if it has none. */
+  longestStopGraceMs(): number;
   /** Streams the logs of a task's container. Logs remain available after the container exits, until it is removed. */
   logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord>;
   /** The reason that the node has no session with a manager, or `undefined` if it has one. */
@@ -184,7 +187,8 @@ class NodeAgent implements Agent {
     this.#isLeaving = true;
     this.#stopSessions.abort(agentError('agent-stopped'));
     await this.#sessionLoop;
-    const limit = { what: 'stopping all tasks', timeoutMs: LEAVE_TIMEOUT_MS, signal: this.#stopping.signal };
+    const timeoutMs = this.longestStopGraceMs() + LEAVE_MARGIN_MS;
+    const limit = { what: 'stopping all tasks', timeoutMs, signal: this.#stopping.signal };
     try {
       await withDeadline(clock, limit, () => this.#taskManager.removeAll());
     } catch (error) {
@@ -216,6 +220,13 @@ class NodeAgent implements Agent {
     const containerOf = () => this.#taskManager.containerOf(taskId);
     const isKnown = () => this.#taskManager.tasks.has(taskId);
     return taskLogs({ clock, engine, containerOf, isKnown }, options, signal);
+  }
+
+  longestStopGraceMs(): number {
+    let longestMs = 0;
+    for (const { template } of this.#taskManager.tasks.values())
+      if (template !== undefined) longestMs = Math.max(longestMs, stopGraceMs(template));
+    return longestMs;
   }
 
   checkDescription(): void {

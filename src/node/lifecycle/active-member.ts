@@ -14,7 +14,7 @@ import { nodeAuthorizer } from '../identity/peer-authorization.ts';
 import { openPeers } from '../identity/peers.ts';
 import { fetchImage, serveImages } from '../images/image-exchange.ts';
 import { ImageSearch } from '../images/image-search.ts';
-import { AgentTransport, ReconnectBackoff } from './agent-transport.ts';
+import { AgentTransport, localTransport, ReconnectBackoff } from './agent-transport.ts';
 import { createAttachmentClient } from './attachments.ts';
 import { identifyManager, isTokenOf } from './join.ts';
 import { KnownManagers, managerAddress } from './known-managers.ts';
@@ -88,6 +88,7 @@ export class ActiveMember {
   #desiredCertificate: Parameters<CertificateRenewer['setDesired']> | undefined;
   #onClusterUpdate: (() => void) | undefined;
   #hasConnected = false;
+  #hasBeenWorker: boolean;
   #isRemoved = false;
   #isStopping = false;
 
@@ -97,6 +98,7 @@ export class ActiveMember {
     this.#options = options;
     this.#identity = identity;
     this.#member = member;
+    this.#hasBeenWorker = member.role === 'worker';
     this.#knownManagers = new KnownManagers(member.nodeId, member.managers, random);
     this.#peers = openPeers(context, {
       nodeId: member.nodeId,
@@ -112,9 +114,7 @@ export class ActiveMember {
         ),
     });
     this.#transport = new AgentTransport({
-      manager: () => this.manager,
-      ownAddress: member.advertiseHost,
-      schedule: context.schedule,
+      local: () => this.manager && localTransport(this.manager, member.advertiseHost, context.schedule),
       remote: agentTransport({ peers: this.#peers, clock, random, manager: () => this.#knownManagers.next() }),
       hasOthers: () => this.#knownManagers.hasOthers,
     });
@@ -223,6 +223,11 @@ export class ActiveMember {
     return this.#hasConnected;
   }
 
+  /** Whether this node has been a worker since this member started. */
+  get hasBeenWorker(): boolean {
+    return this.#hasBeenWorker;
+  }
+
   /** The key with which this node's keys are locked, if any. */
   get unlockKey(): string | undefined {
     return this.#identity.keys.lock?.unlockKey;
@@ -246,6 +251,11 @@ export class ActiveMember {
   /** The most recently reported list of all managers. */
   get managers(): readonly RemoteManager[] {
     return this.#knownManagers.all;
+  }
+
+  /** The longest time that a task on this node may take to stop, in milliseconds. */
+  get longestStopGraceMs(): number {
+    return this.#agent?.longestStopGraceMs() ?? 0;
   }
 
   report(): MemberReport {
@@ -436,6 +446,7 @@ export class ActiveMember {
 
   #persist(change: Partial<Member>): Promise<void> {
     this.#member = { ...this.#member, ...change };
+    this.#hasBeenWorker ||= change.role === 'worker';
     return this.#options.persist(this.#member);
   }
 }

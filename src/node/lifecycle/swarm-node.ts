@@ -31,7 +31,7 @@ const JOIN_TIMEOUT_MS = 20_000;
 /** How long after its start a manager's `swarm join` waits to become a Raft voter. It is below the API's request timeout. */
 const VOTER_TIMEOUT_MS = 15_000;
 
-/** How long `swarm leave` waits for the cleanup. It then fails, while the cleanup continues. It is below the API's request timeout. */
+/** How long `swarm leave` waits for the cleanup. It then fails, while the cleanup continues. The tasks' longest stop grace period is added to it. */
 const LEAVE_TIMEOUT_MS = 15_000;
 
 /**
@@ -139,7 +139,8 @@ export class SwarmNode implements SwarmControl, LogsPort {
 
   /** Rejects with `leave-timeout` if the cleanup is slow, for example because the engine hangs. The cleanup then continues. */
   leave(signal: AbortSignal): Promise<void> {
-    const timeout = { timeoutMs: LEAVE_TIMEOUT_MS, what: () => nodeError('leave-timeout') };
+    const timeoutMs = LEAVE_TIMEOUT_MS + (this.#supervisor.member?.longestStopGraceMs ?? 0);
+    const timeout = { timeoutMs, what: () => nodeError('leave-timeout') };
     return withTimeout(this.#context.clock, timeout, () =>
       this.#operations.run('leave', async () => {
         signal.throwIfAborted();
@@ -191,14 +192,16 @@ export class SwarmNode implements SwarmControl, LogsPort {
     return this.#supervisor.stop();
   }
 
-  #describe({ member, managers, role, hasConnected, isDemoted }: ActiveMember): SwarmMembership {
+  #describe({ member, managers, role, hasConnected, hasBeenWorker, isDemoted }: ActiveMember): SwarmMembership {
     const { nodeId, advertiseHost: nodeAddr, advertisePort } = member;
-    const isReady = role === 'manager' ? this.manager() !== undefined : hasConnected;
+    // A node stays active while its role changes. Only a node that starts as a manager waits for its manager component.
+    const isReady = this.manager() !== undefined || (hasConnected && (hasBeenWorker || isDemoted));
     if (!isReady) return { kind: 'pending', nodeId, nodeAddr, isManager: role === 'manager' && !isDemoted };
     const reported = managers.map((manager) => ({ NodeID: manager.nodeId, Addr: manager.address }));
     const remoteManagers =
       reported.length > 0 ? reported : [{ NodeID: nodeId, Addr: withPort(nodeAddr, advertisePort) }];
-    return { kind: 'active', role, nodeId, nodeAddr, remoteManagers, addresses: memberAddresses(member) };
+    const activeRole = isDemoted && this.manager() === undefined ? 'worker' : role;
+    return { kind: 'active', role: activeRole, nodeId, nodeAddr, remoteManagers, addresses: memberAddresses(member) };
   }
 
   #storedNode(nodeId: NodeId): Node | undefined {

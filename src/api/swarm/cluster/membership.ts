@@ -72,7 +72,9 @@ function rejectIfManager(ports: ApiPorts): void {
     if (membership.kind === 'locked') throw apiError('leave-locked');
     // A manager that is starting, failed or partitioned still counts toward quorum, and may have the only copy of the
     // state.
-    if ('isManager' in membership && membership.isManager === true) throw apiError('leave-manager');
+    const isManager =
+      membership.kind === 'active' ? membership.role === 'manager' : 'isManager' in membership && membership.isManager;
+    if (isManager === true) throw apiError('leave-manager');
     return;
   }
   const managers = [...view.list('node')].filter((node) => node.ManagerStatus !== undefined);

@@ -14,7 +14,7 @@ import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { parseVersionParam, plainStrictFlag } from '../../http/query.ts';
 import { type ApiResponse, empty, json } from '../../http/response.ts';
-import { type Route, route } from '../../http/route.ts';
+import { type Route, route, unboundedRoute } from '../../http/route.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
 import { commit, consistentView, requireManager } from '../manager-access.ts';
 import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
@@ -24,7 +24,8 @@ export function swarmRoutes(ports: ApiPorts): readonly Route[] {
   return [
     route('POST /swarm/init', 'cluster', 'create', (exchange) => initSwarm(ports, exchange)),
     route('POST /swarm/join', 'cluster', 'update', (exchange) => joinSwarm(ports, exchange)),
-    route('POST /swarm/leave', 'cluster', 'update', (exchange) => leaveSwarm(ports, exchange)),
+    // Leaving waits for the tasks' stop grace periods, and it has its own timeout.
+    unboundedRoute('POST /swarm/leave', 'cluster', 'update', (exchange) => leaveSwarm(ports, exchange)),
     // The response includes the join tokens, with which the caller could add a manager.
     route('GET /swarm', 'cluster', 'export', (exchange) => inspectSwarm(ports, exchange)),
     route('POST /swarm/update', 'cluster', 'update', (exchange) => updateSwarm(ports, exchange)),
