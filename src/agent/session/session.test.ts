@@ -227,7 +227,10 @@ test.each([
   const receivedRoles: string[] = [];
   const opening = { kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 1_000 } as const;
   const sessions = sessionsWith({
-    transport: memoryTransport((connection) => connection.send({ ...opening, epoch, managers: [], role: 'manager' })),
+    transport: memoryTransport((connection) => {
+      connection.onMessage(({ kind }) => kind === 'stopping' && connection.close('the stop was recorded'));
+      connection.send({ ...opening, epoch, managers: [], role: 'manager' });
+    }),
     fence: () => ({ epoch: 2, term: 1, index: 1 }),
     onClusterInfo: ({ role }) => receivedRoles.push(role),
   });
