@@ -214,6 +214,11 @@ export const apiError = defineErrors({
       `could not choose an IP address to advertise since this system has multiple addresses on ${where} (${first} and ${second})`,
   },
   'advertise-address-none': { kind: 'invalid', message: () => "could not find the system's IP address" },
+  'rejoin-availability': {
+    kind: 'invalid',
+    message: () =>
+      'this node is already part of the swarm and keeps its availability when it reconnects: omit --availability, and use "docker node update" on a manager',
+  },
   'remote-address-missing': { kind: 'invalid', message: () => 'at least 1 RemoteAddr is required to join' },
   'network-type-filter': {
     kind: 'internal',

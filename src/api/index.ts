@@ -24,4 +24,4 @@ export type {
   SwarmControl,
   SwarmMembership,
 } from './ports.ts';
-export { type AddressRequest, resolveAddresses } from './swarm/cluster/addresses.ts';
+export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';

@@ -9,6 +9,7 @@ export {
   backupRequestSchema,
   type Cluster,
   type ClusterInternal,
+  DEFAULT_ADDRESS_POOL,
   DEFAULT_DATA_PATH_PORT,
   type FormerManager,
   type RootRotation,
@@ -35,7 +36,13 @@ export {
   snapshotInterval,
   taskHistoryLimit,
 } from './cluster/settings.ts';
-export { acceptSwarmSpec, canonicalSwarmSpec, checkInitRequest, initialSwarmSpec } from './cluster/validate.ts';
+export {
+  acceptSwarmSpec,
+  canonicalSwarmSpec,
+  checkForceNewClusterRequest,
+  checkInitRequest,
+  initialSwarmSpec,
+} from './cluster/validate.ts';
 export {
   acceptConfigSpec,
   type Config,

@@ -110,6 +110,11 @@ export const nodeError = defineErrors({
     message: ({ directory }: { directory: string }) =>
       `no space left on device: free up space on the disk that contains ${directory}. Nothing was changed`,
   },
+  'rejoin-address-changed': {
+    kind: 'invalid',
+    message: ({ option, current }: { option: string; current: string }) =>
+      `this node is already part of the swarm and keeps its addresses when it reconnects: omit ${option} or set it to ${current}`,
+  },
   'leave-timeout': {
     kind: 'unavailable',
     retryable: true,

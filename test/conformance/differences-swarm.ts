@@ -53,6 +53,12 @@ export const swarmDifferences: readonly Difference[] = [
     reason:
       'managers sign certificates themselves, so an external CA is rejected with an error that explains what to do',
   },
+  {
+    group: 'swarm',
+    calls: ['swarm update: election tick changed'],
+    expectedMismatches: ['status: expected 200 got 400', /^message: .*Raft\.ElectionTick cannot be changed/],
+    reason: 'improvement: Docker stores the Raft ticks but does not use them',
+  },
   { group: 'swarm', calls: ['swarm update: trailing garbage'], expectedMismatches: trailing, reason: trailingReason },
   { group: 'nodes', calls: ['node update: trailing garbage'], expectedMismatches: trailing, reason: trailingReason },
   {

@@ -17,8 +17,16 @@ import { hostInterfaces, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
 import { nodeError } from '../errors.ts';
 import type { ActiveMember, MemberReport } from './active-member.ts';
+import { withFirstReachable } from './join.ts';
 import { MemberSupervisor } from './member-supervisor.ts';
-import { describeNewNode, joinSwarm, memberAddresses, newSwarm, withForceNewCluster } from './new-member.ts';
+import {
+  describeNewNode,
+  joinSwarm,
+  memberAddresses,
+  newSwarm,
+  requireSameAddresses,
+  withForceNewCluster,
+} from './new-member.ts';
 import { OperationLock } from './operation-lock.ts';
 import { type WaitOutcome, waitUntil } from './wait.ts';
 
@@ -117,13 +125,19 @@ export class SwarmNode implements SwarmControl, LogsPort {
 
   async join(join: ResolvedJoin, signal: AbortSignal): Promise<void> {
     const context = this.#context;
-    const { JoinToken: token = '', RemoteAddrs: [address = ''] = [] } = join.request;
+    const { JoinToken: token = '', RemoteAddrs: addresses = [] } = join.request;
     parseJoinToken(token);
     await this.#operations.run('join', async () => {
       const running = this.#supervisor.member;
-      if (running?.hasLostManagers(token)) return await running.rejoin(address, signal);
+      if (running?.hasLostManagers(token)) {
+        requireSameAddresses(running.member, join);
+        return await withFirstReachable(addresses, (address) => running.rejoin(address, signal));
+      }
       const voterDeadline = context.clock.now() + VOTER_TIMEOUT_MS;
-      const prepare = async () => joinSwarm(context, join, await describeNewNode(context, join, signal), signal);
+      const prepare = async () => {
+        const description = await describeNewNode(context, join, signal);
+        return await withFirstReachable(addresses, (address) => joinSwarm(context, join, address, description, signal));
+      };
       const { nodeId, role } = await this.#supervisor.enroll(prepare);
 
       const isActive = () => this.#supervisor.member?.hasConnected === true && this.membership().kind === 'active';
