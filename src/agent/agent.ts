@@ -10,7 +10,6 @@ import {
 } from '../model/index.ts';
 import type { RemoteManager, Transport } from '../rpc/index.ts';
 import { EngineWatcher } from './container/engine-watcher.ts';
-import { stopGraceMs } from './container/spec.ts';
 import { withDeadline } from './deadline.ts';
 import { type AgentLog, type AgentNetwork, type AgentStateStorage, noNetwork, type TaskFiles } from './dependencies.ts';
 import { agentError } from './errors.ts';
@@ -223,10 +222,7 @@ class NodeAgent implements Agent {
   }
 
   longestStopGraceMs(): number {
-    let longestMs = 0;
-    for (const { template } of this.#taskManager.tasks.values())
-      if (template !== undefined) longestMs = Math.max(longestMs, stopGraceMs(template));
-    return longestMs;
+    return this.#taskManager.longestStopGraceMs();
   }
 
   checkDescription(): void {

@@ -4,6 +4,7 @@ import { type ContainerId, compareStates, isTerminal, type NodeId, type TaskId }
 import type { AssignedTask, Assignments, Fence } from '../../rpc/index.ts';
 import { ContainerIndex } from '../container/container-index.ts';
 import { ContainerInspector } from '../container/inspector.ts';
+import { stopGraceMs } from '../container/spec.ts';
 import type { AgentLog, DataPlane, TaskFiles } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import { AssignmentCache } from '../session/assignment-cache.ts';
@@ -117,6 +118,14 @@ export class TaskManager {
   #updateDataPlane(): void {
     const update = this.#assignments.takeChangedRecords();
     if (update !== undefined) this.#options.dataPlane?.update(update, this.#options.nodeId);
+  }
+
+  /** Returns the longest stop grace period of the tasks in milliseconds, or 0 if there are none. */
+  longestStopGraceMs(): number {
+    let longestMs = 0;
+    for (const { template } of this.#entries.values())
+      if (template !== undefined) longestMs = Math.max(longestMs, stopGraceMs(template));
+    return longestMs;
   }
 
   /** A live view of the tasks on this node. */

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createRoot, type KeyedCertificate, readKeyFile } from '../../../src/ca/index.ts';
 import { type SwarmSpec, swarmSpecSchema } from '../../../src/model/index.ts';
+import { fieldsOf, goTypeInfo } from '../../../src/model/json/schema.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { Daemon } from '../../support/daemon.ts';
@@ -144,8 +145,8 @@ test('covers every field of the swarm spec', () => {
   // src/node/lifecycle/managers.test.ts observes the first field. The second applies to services.
   const coveredElsewhere = ['Raft.LogEntriesForSlowFollowers', 'TaskDefaults.LogDriver'];
   const covered = [...Object.keys(effects).flatMap((key) => key.split(' ')), ...rejected.map(([field]) => field)];
-  const fields = Object.entries(swarmSpecSchema.properties).flatMap(([name, schema]) =>
-    'properties' in schema ? Object.keys(schema.properties).map((field) => `${name}.${field}`) : name,
+  const fields = [...fieldsOf(goTypeInfo(swarmSpecSchema))].flatMap(([name, info]) =>
+    info.properties === undefined ? name : Object.keys(info.properties).map((field) => `${name}.${field}`),
   );
   expect(new Set([...covered, ...coveredElsewhere])).toEqual(new Set(fields));
 });
