@@ -40,7 +40,7 @@ export interface LocalNode {
 }
 
 /** The namespace and interface of a container's endpoint. */
-export type ContainerInterface = Pick<LocalTask, 'namespace' | 'interface' | 'otherNameServers'>;
+export type ContainerInterface = Pick<LocalTask, 'namespace' | 'interface' | 'hasEngineResolver' | 'otherNameServers'>;
 
 interface GroupedRecords {
   network: NetworkRecord | undefined;

@@ -129,6 +129,8 @@ export interface LocalTask {
   readonly hasDefaultRoute: boolean;
   /** Whether the task has no default route and reaches the DNS server through this network. */
   readonly hasDnsRoute: boolean;
+  /** Whether a Docker Engine runs its own DNS server in the task's namespace. */
+  readonly hasEngineResolver?: true;
   /** The DNS servers that a container queries instead of the node, if it was created before it joined the network. */
   readonly otherNameServers?: readonly string[];
 }

@@ -176,6 +176,7 @@ test('creates everything in stages, with load balancers last', () => {
         "r-web1 ip: link set dev eth0 mtu 1450 address 02:42:0a:00:01:03 up",
         "r-web1 ip: address replace 10.0.1.3/24 dev eth0",
         "r-web1 ip: route replace default via 10.0.1.2 onlink dev eth0",
+        "r-web1 ip: route replace 127.0.0.11 via 10.0.1.2 onlink dev eth0",
       ],
       [
         "r-net-demo bridge: fdb replace 02:42:0a:00:01:04 dev vx0 dst 192.0.2.2 self permanent",
@@ -241,6 +242,7 @@ test('creates everything in stages, with load balancers last', () => {
         "r-web1 nft:     type nat hook output priority -100;",
         "r-web1 nft:     meta l4proto { tcp, udp, sctp } ip daddr vmap @services4",
         "r-web1 nft:     meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6",
+        "r-web1 nft:     ip daddr 127.0.0.11 meta l4proto { tcp, udp } th dport 53 dnat ip to 169.254.255.53",
         "r-web1 nft:   }",
         "r-web1 nft: }",
         "r-web1 nft: add chain inet ruche_networks by_ruche",

@@ -137,7 +137,7 @@ function returnPathRules(nodes: readonly (readonly string[])[]): RuleSet {
  * the client would retry up to seconds later. Ending TIME_WAIT is the only effect of `tproxy` on a non-transparent
  * server, and a transparent server receives its own traffic anyway.
  *
- * @param isTracking Whether the task already tracks connections for load balancing. If so, only first packets are
+ * @param isTracking Whether the task already tracks connections for NAT. If so, only first packets are
  *   examined.
  */
 export function withTimeWaitReuse(rules: RuleSet, { subnets }: DesiredNetwork, isTracking: boolean): RuleSet {

@@ -332,11 +332,10 @@ test('publishes ports only on the configured addresses and loopback', () => {
   expect(machine?.join('\n')).toContain(`${where} vmap @host_ports`);
 });
 
-test('uses tproxy for an ingress task only if the kernel supports it, and needs no connection tracking', () => {
+test('uses tproxy for an ingress task only if the kernel supports it', () => {
   const desired = demoDesiredState(demoNetwork({ published: [] }));
   const rulesOf = (isTproxyMissing: boolean) => textsOf(planNode({ ...desired, isTproxyMissing }))['r-web1']?.at(-1);
   expect(rulesOf(false)).toContain('tproxy');
-  expect(rulesOf(false)).not.toMatch(/\b(ct|dnat)\b/);
   expect(rulesOf(true)).toMatch(/^table (?![\s\S]*tproxy)/);
 });
 
@@ -371,4 +370,11 @@ test('adds no route that overlaps an existing host route', () => {
     );
   expect(routes(['192.168.0.0/16'])).toEqual(['10.0.1.0/24']);
   for (const range of ['10.0.1.0/24', '10.0.0.0/16', '10.0.1.77/32']) expect(routes([range])).toEqual([]);
+});
+
+test('leaves 127.0.0.11 to a Docker Engine that has its own DNS server there', () => {
+  const network = demoNetwork();
+  const tasks = network.tasks.map((task) => ({ ...task, hasEngineResolver: true as const }));
+  expect(JSON.stringify(textsOf(planNode(demoDesiredState(network))))).toContain('127.0.0.11');
+  expect(JSON.stringify(textsOf(planNode(demoDesiredState({ ...network, tasks }))))).not.toContain('127.0.0.11');
 });

@@ -228,7 +228,11 @@ export class ContainerSandboxes {
     const name = this.#namespaceName(id);
     try {
       await this.#nameNamespace(name, pid);
-      const location = { namespace: name, ...(otherNameServers && { otherNameServers }) };
+      const location = {
+        namespace: name,
+        hasEngineResolver: true,
+        ...(otherNameServers && { otherNameServers }),
+      } as const;
       this.#containers.set(id, { ...container, sandboxes: await this.#addressesIn(location, names) });
       return true;
     } catch (error) {
