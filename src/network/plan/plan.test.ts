@@ -189,6 +189,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "link eth0 veth mtu 1450 mac 02:42:0a:00:01:03",
         "address 10.0.1.3/24 dev eth0",
         "route 4 default via 10.0.1.2 dev eth0",
+        "route 4 127.0.0.11 via 10.0.1.2 dev eth0",
         "table inet ruche_networks {
       map services4 { type ipv4_addr : verdict; elements = { 10.0.1.9 : goto to_demo_web_4 }; }
       map services6 { type ipv6_addr : verdict; }
@@ -199,6 +200,7 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         type nat hook output priority -100;
         meta l4proto { tcp, udp, sctp } ip daddr vmap @services4
         meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6
+        ip daddr 127.0.0.11 meta l4proto { tcp, udp } th dport 53 dnat ip to 169.254.255.53
       }
     }",
       ],
