@@ -11,6 +11,7 @@ interface NodePlacement {
   readonly TasksOfService: number;
   readonly Failures: number;
   readonly Avoided: boolean;
+  readonly Volumes?: ReadonlyArray<{ readonly Slot: number; readonly Text: string }>;
 }
 
 /** Registers `ruche explain`, which shows which nodes could run another task and why the others cannot. */
@@ -48,12 +49,13 @@ export function formatPlacement(nodes: readonly NodePlacement[]): string {
   const indent = ' '.repeat(width + 8);
   const sorted = nodes.toSorted((a, b) => Number(b.Fits) - Number(a.Fits));
   return sorted
-    .flatMap(({ Hostname, Fits, Reasons, Tasks, TasksOfService, Failures, Avoided }) => [
+    .flatMap(({ Hostname, Fits, Reasons, Tasks, TasksOfService, Failures, Avoided, Volumes = [] }) => [
       `${Hostname.padEnd(width)}  ${Fits ? 'fits' : 'no  '}  ${Tasks} ${Tasks === 1 ? 'task' : 'tasks'}, ${TasksOfService} from this service`,
       ...(Avoided
         ? [`${indent}deprioritized: ${Failures} tasks with this spec failed here in the last 5 minutes`]
         : []),
       ...Reasons.map(({ Filter, Text }) => `${indent}${Filter}: ${Text}`),
+      ...Volumes.map(({ Slot, Text }) => `${indent}slot ${Slot}: ${Text}`),
     ])
     .join('\n');
 }

@@ -13,6 +13,7 @@ import type { Loop } from './runtime/loop.ts';
 import { pipeline } from './runtime/pipeline.ts';
 import { scheduleLoop } from './scheduler/index.ts';
 import { updateLoop } from './update/index.ts';
+import { volumeLocationLoop } from './volumes/index.ts';
 
 /**
  * Creates the leader's control loops in execution order.
@@ -29,6 +30,7 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
 export function serviceLoops(): readonly Loop[] {
   return [
     evictionPauseLoop(),
+    volumeLocationLoop(),
     enforceLoop(),
     orphanLoop(),
     restartLoop(),

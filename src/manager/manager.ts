@@ -45,7 +45,7 @@ import { Admission, CertificateIssuer, MemberReconciler, RaftMembers, RemoteMana
 import { Proposer } from './proposer.ts';
 import { StoreClock } from './store-clock.ts';
 import { UptimeClock } from './uptime-clock.ts';
-import { warnOnEvictionPause, warnOnSubnetOverlaps } from './warnings.ts';
+import { warnOnEvictionPause, warnOnSubnetOverlaps, warnOnVolumeAffinity } from './warnings.ts';
 
 export interface ManagerOptions extends SnapshotHooks {
   readonly nodeId: NodeId;
@@ -252,6 +252,7 @@ export class Manager {
         if (!this.#isLeader) return;
         warnOnSubnetOverlaps(commit, this.#store, this.#logger);
         warnOnEvictionPause(commit, this.#logger);
+        warnOnVolumeAffinity(commit, this.#logger);
       }),
       this.#raftLog.onLeadership((leadership) => this.#onLeadershipChange(leadership)),
     );

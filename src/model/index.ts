@@ -194,6 +194,7 @@ export {
   meshModes,
   serviceLabels,
 } from './service/labels.ts';
+export { describeVolumes, localVolumeMounts, volumeAffinityOf } from './service/local-volumes.ts';
 export { cleanPath, type PayloadFile, payloadFiles } from './service/payload-files.ts';
 export {
   balancingAlgorithmOf,
@@ -243,6 +244,7 @@ export {
   type ContainerStatus,
   NO_SERVICE,
   NODE_ID_LABEL,
+  newVolumeNotice,
   observedAt,
   runningSince,
   SERVICE_ID_LABEL,
@@ -255,6 +257,7 @@ export {
   type TaskInternal,
   type TaskStatus,
   taskIdOf,
+  type VolumeNotice,
 } from './task/task.ts';
 export type { TaskTemplate } from './task-template/task-template.ts';
 export { INGRESS } from './task-template/task-template.ts';
@@ -274,3 +277,4 @@ export {
   type Volume,
   volumeCreateSchema,
 } from './volume/volume.ts';
+export { type VolumeLocation, type VolumeSite, volumeLocationId } from './volume/volume-location.ts';

@@ -171,4 +171,15 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     Spec: { Availability: 'active' },
     Internal: { Revision: 1 },
   },
+  volumeLocation: {
+    ID: 'service1:1',
+    ...meta,
+    ServiceID: 'service1' as ServiceId,
+    Slot: 1,
+    NodeID: 'node1' as NodeId,
+    Hostname: 'host1',
+    Volumes: ['data'],
+    TaskVersion: 1,
+    Internal: { Revision: 1 },
+  },
 };

@@ -80,6 +80,11 @@ export const filters: readonly Filter[] = [
 
 const staticFilters = filters.filter((filter) => !filter.dependsOnTasks);
 
+/** Returns whether a filter's result may change when tasks release their resources. */
+export function dependsOnTasks(name: FilterName): boolean {
+  return !staticFilters.some((filter) => filter.name === name);
+}
+
 /** Returns whether a node passes the static filters. `hasCapacity` checks the filters that depend on its tasks. */
 export function isEligible(candidate: Candidate, request: StaticRequest): boolean {
   for (const filter of staticFilters) if (!filter.passes(candidate, request)) return false;

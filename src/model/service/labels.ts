@@ -31,6 +31,10 @@ export type BalancingAlgorithm = (typeof balancingAlgorithms)[number];
 export const meshModes = ['keep', 'snat', 'local'] as const;
 export type MeshMode = (typeof meshModes)[number];
 
+/** How strongly a task is tied to the node that has its local volumes. */
+export const volumeAffinities = ['prefer', 'require', 'none'] as const;
+export type VolumeAffinity = (typeof volumeAffinities)[number];
+
 /** The service labels that enable features that Swarm does not have. Add a label only once it is implemented. */
 export const serviceLabels = {
   'ruche.drain.order': {
@@ -72,6 +76,13 @@ export const serviceLabels = {
     default: 'none',
     description:
       'Sets how long a new task may take from creation to running during an update. A task that takes longer counts as an update failure.',
+  },
+  'ruche.volume.affinity': {
+    type: 'choice',
+    choices: volumeAffinities,
+    default: 'prefer',
+    description:
+      'Controls whether a task with a writable local volume stays on the node that has its data. With prefer, it moves only if that node is not eligible or has been down for 60 seconds. With require, it never moves. With none, it is placed like any other task, as in Swarm.',
   },
 } as const satisfies Readonly<Record<string, LabelRule>>;
 

@@ -32,9 +32,15 @@ export const taskKind: Kind<Task, 'startAfter'> = {
     }));
     const { Attachment } = task.Internal;
     const Spec = Attachment === undefined ? taskSpecView(template?.Spec ?? {}) : attachmentSpec(Attachment);
-    return toApiObject(taskApiSchema, { ...task, Spec, NetworksAttachments }, apiMinor);
+    return toApiObject(taskApiSchema, { ...task, Spec, Status: statusView(task), NetworksAttachments }, apiMinor);
   },
 };
+
+/** Reports a move away from a local volume as an error, because `docker service ps` prints no other message. */
+function statusView({ Status, Internal: { VolumeNotice } }: Task): Task['Status'] {
+  if (VolumeNotice?.Kind !== 'moved') return Status;
+  return { ...Status, Err: Status.Err ? `${Status.Err}; ${VolumeNotice.Message}` : VolumeNotice.Message };
+}
 
 /** The API representation of a network inside a task, which differs from the response of `GET /networks`. */
 const attachedNetworkApiSchema = struct('Network', {

@@ -30,6 +30,7 @@ import { secretsWhereNeeded } from './secrets-where-needed.ts';
 import { startDelaysHonored } from './start-delays-honored.ts';
 import { statesAreMonotonic } from './states-are-monotonic.ts';
 import { stoppedAfterDraining } from './stopped-after-draining.ts';
+import { tasksStayWithVolumes } from './tasks-stay-with-volumes.ts';
 import { uniqueAllocations } from './unique-allocations.ts';
 import { updatesMatchConfig } from './updates-match-config.ts';
 import { updatesProgress } from './updates-progress.ts';
@@ -42,6 +43,7 @@ export const invariants: readonly Invariant[] = [
   reservationsFit,
   placementMatchesSpec,
   pendingOnlyWithoutCapacity,
+  tasksStayWithVolumes,
   uniqueAllocations,
   vxlanIdCooldown,
   noStuckWaiter,
