@@ -13,7 +13,7 @@ import { EngineWatcher } from './container/engine-watcher.ts';
 import { withDeadline } from './deadline.ts';
 import { type AgentLog, type AgentNetwork, type AgentStateStorage, noNetwork, type TaskFiles } from './dependencies.ts';
 import { agentError } from './errors.ts';
-import { type FetchImage, ImagePuller } from './images/image-puller.ts';
+import { type FetchImage, ImagePuller, type OnImagePulled } from './images/image-puller.ts';
 import { taskLogs } from './logs/task-logs.ts';
 import { PayloadCache } from './session/payload-cache.ts';
 import type { SessionClusterInfo } from './session/session.ts';
@@ -51,6 +51,7 @@ export interface AgentOptions {
   /** Never contact a registry for an image that is available locally. */
   readonly prefersLocalImages?: boolean;
   readonly fetchImage?: FetchImage;
+  readonly onImagePulled?: OnImagePulled;
   /** Called when a session opens, with the list of managers if the manager sent one. */
   readonly onSession?: (managers: readonly RemoteManager[] | undefined) => void;
   /**
@@ -114,8 +115,8 @@ class NodeAgent implements Agent {
     const { marks } = this.#saver;
     // An acknowledgment does not need its own write. It is persisted with the next one.
     this.#outbox = new StatusOutbox((taskId) => marks.markAcknowledged(taskId));
-    const { fetchImage: fetch, prefersLocalImages = false } = options;
-    this.#images = new ImagePuller({ engine, clock, queue: this.#queue, log, prefersLocalImages, fetch });
+    const { fetchImage: fetch, onImagePulled: onPulled, prefersLocalImages = false } = options;
+    this.#images = new ImagePuller({ engine, clock, queue: this.#queue, log, prefersLocalImages, fetch, onPulled });
     const payloads = new PayloadCache();
     this.#runner = new StepRunner({
       files,

@@ -1,5 +1,5 @@
 import { allocateLoop } from './allocator/index.ts';
-import { enforceLoop } from './enforcer/index.ts';
+import { diskPressureLoop, enforceLoop } from './enforcer/index.ts';
 import { evictionPauseLoop } from './eviction-pause/index.ts';
 import { featureLevelLoop } from './feature-level/index.ts';
 import { globalLoop } from './global/index.ts';
@@ -32,6 +32,7 @@ export function serviceLoops(): readonly Loop[] {
     evictionPauseLoop(),
     volumeLocationLoop(),
     enforceLoop(),
+    diskPressureLoop(),
     orphanLoop(),
     restartLoop(),
     replicateLoop(),

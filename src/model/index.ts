@@ -152,7 +152,9 @@ export {
   segmentCount,
 } from './network/validate.ts';
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';
+export { describeDiskPressure, diskPressureOf } from './node/disk-pressure.ts';
 export { genericResourceEnv, parseGenericResources } from './node/generic-resources.ts';
+export type { DiskPressure } from './node/node.ts';
 export {
   type DataPath,
   type Node,

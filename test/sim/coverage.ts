@@ -54,6 +54,8 @@ export const expectedCoverage: readonly string[] = [
   'response lost',
   'branch two tasks desired running in one slot',
   'branch delayed replacement started',
+  'branch task stayed with its volume',
+  'branch task left its volume',
   'branch drained task stopped after replacement',
   'branch drained task stopped at deadline',
   'branch recovered to the last applied entry',

@@ -1,4 +1,4 @@
-import { matchesConstraints } from '../../model/index.ts';
+import { diskPressureOf, matchesConstraints } from '../../model/index.ts';
 import type { Candidate } from './candidate.ts';
 import { unknownKeyHint } from './constraint-hint.ts';
 import type { Request } from './request.ts';
@@ -6,6 +6,7 @@ import { canonicalArchitecture } from './requirements.ts';
 
 export type FilterName =
   | 'ready'
+  | 'disk'
   | 'resource'
   | 'plugin'
   | 'encryption'
@@ -43,6 +44,12 @@ export const filters: readonly Filter[] = [
     passes: (candidate) => candidate.isReady,
     explain: (nodes) =>
       nodes === 1 ? '1 node not available for new tasks' : `${nodes} nodes not available for new tasks`,
+  },
+  {
+    name: 'disk',
+    dependsOnTasks: false,
+    passes: ({ node }) => diskPressureOf(node) === undefined,
+    explain: onNodes('disk pressure'),
   },
   { name: 'resource', dependsOnTasks: true, passes: hasResources, explain: onNodes('insufficient resources') },
   { name: 'plugin', dependsOnTasks: false, passes: hasPlugins, explain: onNodes('missing plugin') },

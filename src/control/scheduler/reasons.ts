@@ -1,4 +1,4 @@
-import { matchesConstraints } from '../../model/index.ts';
+import { describeDiskPressure, diskPressureOf, matchesConstraints } from '../../model/index.ts';
 import type { Candidate } from './candidate.ts';
 import { unknownKeyHint } from './constraint-hint.ts';
 import { type FilterName, filters } from './filters.ts';
@@ -23,6 +23,10 @@ const texts: Readonly<Record<FilterName, (candidate: Candidate, request: Request
     node.Status.State === 'ready'
       ? `node availability is ${node.Spec.Availability ?? 'active'}`
       : `node is ${node.Status.State}`,
+  disk: ({ node }) => {
+    const pressure = diskPressureOf(node);
+    return pressure === undefined ? '' : describeDiskPressure(pressure);
+  },
   resource: (candidate, { requirements }) => {
     const shortages: string[] = [];
     if (requirements.nanoCpus > 0 && requirements.nanoCpus > candidate.freeNanoCpus)

@@ -118,9 +118,12 @@ export function hostnameOf(view: View, site: VolumeSite): string {
   return view.get('node', site.NodeID)?.Description?.Hostname ?? site.Hostname;
 }
 
-/** The node's state is handled separately. */
+/**
+ * The node's state is handled separately. Disk pressure is ignored, because a database that fills its disk must not
+ * restart with an empty volume elsewhere.
+ */
 function appliesToVolumeNode({ filter }: Reason): boolean {
-  return filter !== 'ready';
+  return filter !== 'ready' && filter !== 'disk';
 }
 
 function joinReasons(reasons: readonly Reason[]): string {

@@ -100,6 +100,22 @@ export class DockerEngine implements Engine, ImageArchives {
     return image;
   }
 
+  async imageTags(id: string, signal: AbortSignal): Promise<readonly string[]> {
+    const path = `/images/${encodePathSegment(id)}/json`;
+    const image = await this.#connection.call({ method: 'GET', path, timeoutMs: this.#deadlines.queryMs, signal });
+    return (image as ImageInspect).RepoTags ?? []; // The Engine API defines this shape.
+  }
+
+  /** Removes a tag or an image without force, and keeps its parent images. */
+  async removeImage(reference: string, signal: AbortSignal): Promise<void> {
+    const call = {
+      method: 'DELETE',
+      path: `/images/${encodePathSegment(reference)}`,
+      query: { noprune: '1' },
+    } as const;
+    await this.#connection.call({ ...call, timeoutMs: this.#deadlines.removeMs, signal });
+  }
+
   async *saveImage(reference: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     const path = `/images/${encodePathSegment(reference)}/get`;
     const stream = await this.#connection.open({ method: 'GET', path, timeoutMs: this.#deadlines.pullStartMs, signal });
@@ -273,6 +289,7 @@ export class DockerEngine implements Engine, ImageArchives {
 
 interface ImageInspect {
   readonly Id: string;
+  readonly RepoTags?: readonly string[] | null;
   readonly RepoDigests?: readonly string[] | null;
   readonly Config?: { readonly StopSignal?: string } | null;
 }

@@ -7,6 +7,9 @@ import { agentTransport, certificateRenew, type Peers, type RemoteManager, rpcEr
 import type { Commit, Transaction } from '../../store/index.ts';
 import { withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
+import type { DiskReport } from '../disk/disk-monitor.ts';
+import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
+import { type NodeDisk, startNodeDisk } from '../disk/node-disk.ts';
 import { nodeError } from '../errors.ts';
 import { CertificateRenewer } from '../identity/certificate-renewer.ts';
 import { NodeIdentity } from '../identity/node-identity.ts';
@@ -63,6 +66,7 @@ export interface MemberReport {
   readonly certificateExpiry: Instant;
   /** The trusted root certificates, in PEM format. */
   readonly rootCertificates: readonly string[];
+  readonly disk?: DiskReport | undefined;
 }
 
 /** How long `rejoin` waits for a session with a manager. */
@@ -84,6 +88,7 @@ export class ActiveMember {
   readonly #reconnectBackoff = new ReconnectBackoff();
   #member: Member;
   #agent: Agent | undefined;
+  #disk: NodeDisk | undefined;
   /** The latest desired role and issuer from the cluster, for the certificate renewer. */
   #desiredCertificate: Parameters<CertificateRenewer['setDesired']> | undefined;
   #onClusterUpdate: (() => void) | undefined;
@@ -149,6 +154,7 @@ export class ActiveMember {
     const searchOptions = { ...context, ...context.node, nodeId: member.nodeId, peers: this.#peers };
     this.#search = new ImageSearch({ ...searchOptions, workers: () => this.#workers() });
     serveImages(this.#peers, { ...context.node, search: this.#search }, () => this.manager);
+    serveNeededImages(this.#peers, () => this.manager);
     identity.onChange((isRenewed) => this.#handleIdentityChange(isRenewed));
     const others = {
       peers: this.#peers,
@@ -169,6 +175,11 @@ export class ActiveMember {
     try {
       await active.#roles.start(bootstrap);
       if (member.forceNewCluster === true) await active.#persist({ forceNewCluster: false });
+      const disk = await startNodeDisk(context, {
+        isNeeded: (references) => active.#isImageNeeded(references),
+        onChange: () => active.#agent?.checkDescription(),
+      });
+      active.#disk = disk;
       const agent = createAgent({
         ...agentOptions,
         nodeId: member.nodeId,
@@ -183,8 +194,10 @@ export class ActiveMember {
             managerAddress: withPort(advertiseHost, advertisePort),
             dataPath: dataPathOf(advertiseHost, dataPathHost),
             network: context.node.network,
+            diskPressure: disk.monitor.report.pressure,
           });
         },
+        onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
         fetchImage: (reference, signal) =>
           fetchImage(
             { ...context, ...context.node, nodeId: member.nodeId, peers: active.#peers, search: active.#search },
@@ -269,6 +282,7 @@ export class ActiveMember {
       isCurrent: this.#component?.isCurrent === true,
       certificateExpiry,
       rootCertificates: this.#identity.roots(),
+      disk: this.#disk?.monitor.report,
     };
   }
 
@@ -361,7 +375,12 @@ export class ActiveMember {
     this.#options.context.node.useAttachments?.(undefined);
     const closed = this.#component?.closeListener();
     this.#peers.close('this node is stopping');
-    await Promise.all([closed, this.#search.close()]);
+    await Promise.all([closed, this.#search.close(), this.#disk?.stop()]);
+  }
+
+  #isImageNeeded(references: readonly string[]): Promise<boolean> {
+    const managers = { local: this.#authoritativeManager, others: this.#knownManagers.rotated() };
+    return queryImageNeeded({ peers: this.#peers, ...managers }, references);
   }
 
   #workers(): readonly NodeId[] {

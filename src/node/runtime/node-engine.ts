@@ -8,6 +8,8 @@ import type { AttachableNetwork, AttachedContainer } from '../../rpc/index.ts';
 export interface NodeEngine {
   readonly engine: Engine;
   readonly archives: ImageArchives;
+  /** Undefined for an engine that stores nothing on disk. */
+  readonly storage?: ImageStorage;
   /** The engine's container and image API endpoints. */
   readonly apiBackend: EngineBackend;
   /** The engine's data for `docker info` and `docker version`. */
@@ -19,6 +21,15 @@ export interface NodeEngine {
   /** Called when the daemon starts outside a swarm, so that the engine removes any leftover networks. */
   readonly onNoSwarm?: () => void;
   close(): Promise<void>;
+}
+
+/** Where an engine stores its data, and how to remove images from it. */
+export interface ImageStorage {
+  /** The directories that hold the engine's images, containers and volumes. */
+  readonly directories: readonly string[];
+  tagsOf(id: string, signal: AbortSignal): Promise<readonly string[]>;
+  /** Removes a tag or an image, like `docker rmi` without `--force`. Rejects if a container uses the image. */
+  removeImage(reference: string, signal: AbortSignal): Promise<void>;
 }
 
 /** Sends network attachment requests to the cluster on behalf of standalone containers. */

@@ -76,6 +76,11 @@ export async function openDocker({ configuration, clock, log }: EngineContext): 
   return {
     engine,
     archives: engine,
+    storage: {
+      directories: typeof initialInfo.DockerRootDir === 'string' ? [initialInfo.DockerRootDir] : [],
+      tagsOf: (id, signal) => engine.imageTags(id, signal),
+      removeImage: (reference, signal) => engine.removeImage(reference, signal),
+    },
     apiBackend: createDockerProxy(clientConnection, { nameServerFor: networks.nameServerFor }),
     info: {
       info: (signal) => infoCache.current(signal),

@@ -80,6 +80,11 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
   return {
     engine,
     archives: imageArchives(images),
+    storage: {
+      directories: [sharedImages === '' ? join(stateDirectory, 'images') : sharedImages],
+      tagsOf: async (id) => images.inspect(id).RepoTags,
+      removeImage: async (reference) => void (await images.remove(reference)),
+    },
     apiBackend: createEmbeddedBackend(engine, localImages(images), configNetworks),
     info: {
       info: () => embeddedInfo({ engine, images, configuration, version, now: clock.now() }),
