@@ -37,6 +37,12 @@ export function warnOnEvictionPause({ changes, storeTime }: Commit, log: Manager
   }
 }
 
+const VOLUME_EVENTS = {
+  waiting: 'task is waiting for the node that has its volumes',
+  moved: 'task moved away from its local volumes',
+  'stop-first': 'stopping the old task first to keep its replacement with its volumes',
+} as const;
+
 /** Logs a warning when a task waits for the node that has its local volumes, or moves away from that node. */
 export function warnOnVolumeAffinity({ changes }: Commit, log: ManagerLog): void {
   for (const { table, before, after } of changes) {
@@ -44,9 +50,6 @@ export function warnOnVolumeAffinity({ changes }: Commit, log: ManagerLog): void
     const notice = newVolumeNotice(before, after);
     if (notice === undefined) continue;
     const { Kind, ServiceName: service, Hostname: dataNode, Volumes: volumes, Message: detail } = notice;
-    log.warn(
-      { service, slot: after.Slot, taskId: after.ID, dataNode, volumes, detail },
-      Kind === 'moved' ? 'task moved away from its local volumes' : 'task is waiting for the node that has its volumes',
-    );
+    log.warn({ service, slot: after.Slot, taskId: after.ID, dataNode, volumes, detail }, VOLUME_EVENTS[Kind]);
   }
 }

@@ -147,6 +147,14 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       LeaveBy: NOW,
       Attachment: { Network: networkId, ContainerID: containerId, Names: ['shell'] },
       ByUpdate: true,
+      VolumeNotice: {
+        Kind: 'moved',
+        ServiceName: 'web',
+        NodeID: 'node2' as NodeId,
+        Hostname: 'host2',
+        Volumes: ['data'],
+        Message: 'data left on host2',
+      },
     },
   },
   network: {

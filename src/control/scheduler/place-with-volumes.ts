@@ -42,7 +42,10 @@ export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task)
         transactions: [
           {
             preconditions: [taskUnchanged(task), ...plan.tasks.map(taskUnchanged)],
-            changes: plan.tasks.map((old) => put(withDesiredState(old, 'shutdown'))),
+            changes: [
+              put(withNotice(task, noticeOf('stop-first', view, service, plan))),
+              ...plan.tasks.map((old) => put(withDesiredState(old, 'shutdown'))),
+            ],
           },
         ],
       };

@@ -43,9 +43,9 @@ export interface TaskAttachment {
   readonly Addresses?: readonly string[];
 }
 
-/** Reports that a task waits for the node that has its local volumes, or that it moved away from that node. */
+/** Reports that a task waits for the node with its local volumes, left it, or stops its predecessor to fit there. */
 export interface VolumeNotice {
-  readonly Kind: 'waiting' | 'moved';
+  readonly Kind: 'waiting' | 'moved' | 'stop-first';
   readonly ServiceName: string;
   /** The node that has the data. */
   readonly NodeID: NodeId;

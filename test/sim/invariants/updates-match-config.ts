@@ -117,6 +117,8 @@ function checkOrder(world: World, view: View, after: Task, changes: Commit['chan
     (other) => other.table === 'task' && other.before === undefined && isSuccessor(other.after, after),
   );
   if (!isUpdate) return;
+  // The node that has the slot's volume cannot run both tasks, and the successor reports this.
+  if (tasksInSameSlot(view, after).some(({ Internal }) => Internal.VolumeNotice?.Kind === 'stop-first')) return;
   // A shutdown in the same entry as a new spec was decided and applied before that spec.
   if (changes.some((other) => other.table === 'service' && other.id === service.ID && hasNewSpec(other))) return;
   const hasRunningTask = tasksInSameSlot(view, after).some(
