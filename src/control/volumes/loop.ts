@@ -41,21 +41,21 @@ export function volumeLocationLoop(): Loop {
   };
 
   const markLocation = ({ ServiceID, Slot }: VolumeLocation) => {
-    if (tracked.has(ServiceID)) slots.mark(slotKey(ServiceID, { kind: 'slot', slot: Slot }));
-    else removedServices.mark(ServiceID);
+    slots.mark(slotKey(ServiceID, { kind: 'slot', slot: Slot }));
+    removedServices.mark(ServiceID);
   };
 
   function* initialScan(view: View) {
-    const track = (id: ServiceId) => {
-      if (view.get('service', id) === undefined) removedServices.mark(id);
-      else tracked.add(id);
-    };
     const markTask = (task: Task) => {
       if (hasUsedLocalVolumes(view, task)) slots.mark(slotKeyOf(task));
     };
-    yield* eachInSteps(view.list('volumeLocation'), ({ ServiceID }) => track(ServiceID));
+    yield* eachInSteps(view.list('volumeLocation'), ({ ServiceID }) => {
+      tracked.add(ServiceID);
+      // The service may have been removed while there was no leader.
+      removedServices.mark(ServiceID);
+    });
     yield* eachInSteps(view.list('template'), ({ ServiceID, Spec }) => {
-      if (localVolumeMounts(Spec).length > 0) track(ServiceID);
+      if (localVolumeMounts(Spec).length > 0) tracked.add(ServiceID);
     });
     for (const id of [...tracked]) yield* eachInSteps(view.tasksOfService(id), markTask);
   }
