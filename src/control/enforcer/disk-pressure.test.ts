@@ -47,7 +47,10 @@ test('assigns no new tasks to a node under disk pressure, and keeps its running 
   expect(world.running(late)).toHaveLength(1);
 });
 
-test.each([false, true])('replaces a task that lacks space on another node (leader change: %s)', (changesLeader) => {
+test.each([
+  false,
+  true,
+])('replaces a task that is out of space on another node (leader change: %s)', (changesLeader) => {
   const { world, ID, full, other } = blockedTask(NO_SPACE);
   expect(only(world.live(ID)).NodeID).toBe(full);
   setPressure(world, full, true);

@@ -27,7 +27,7 @@ export function diskPressureLoop(): Loop {
   const tasks = new Worklist<TaskId>('disk-pressure');
 
   const markChanged = ({ table, before, after }: Changed) => {
-    if (table === 'task' && after !== undefined && lacksSpace(after)) tasks.mark(after.ID);
+    if (table === 'task' && after !== undefined && isOutOfSpace(after)) tasks.mark(after.ID);
     if (table === 'node' && after !== undefined && diskPressureOf(after) && !(before && diskPressureOf(before)))
       nodes.mark(after.ID);
   };
@@ -36,7 +36,7 @@ export function diskPressureLoop(): Loop {
     let scanned = 0;
     for (const task of view.tasksOfNode(id)) {
       scanned++;
-      if (lacksSpace(task)) tasks.mark(task.ID);
+      if (isOutOfSpace(task)) tasks.mark(task.ID);
     }
     return { transactions: [], scanned };
   };
@@ -64,7 +64,7 @@ export function diskPressureLoop(): Loop {
 }
 
 /** Reports whether the agent is retrying a step of the task's startup that failed for lack of disk space. */
-function lacksSpace(task: Task): boolean {
+function isOutOfSpace(task: Task): boolean {
   const { Err, State } = task.Status;
   if (Err === undefined || compareStates(State, 'starting') > 0) return false;
   return isAssigned(task) && isLive(task) && OUT_OF_SPACE.test(Err);
@@ -73,7 +73,7 @@ function lacksSpace(task: Task): boolean {
 function decideTask(view: View, task: Task | undefined, context: LoopContext): Decision {
   const node = view.get('node', task?.NodeID ?? '');
   const pressure = node && diskPressureOf(node);
-  if (task === undefined || pressure === undefined || !lacksSpace(task) || isWithItsData(view, task)) return settled;
+  if (task === undefined || pressure === undefined || !isOutOfSpace(task) || isWithItsData(view, task)) return settled;
   const status = { State: 'rejected', Message: task.Status.Message, Err: describeDiskPressure(pressure) } as const;
   return { transactions: [replaceTask(task, withObservedStatus(task, status, context))] };
 }

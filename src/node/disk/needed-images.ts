@@ -23,7 +23,7 @@ export function isImageNeeded(view: View, references: readonly string[]): boolea
   return false;
 }
 
-/** Answers other nodes' queries about needed images while this node runs a manager. */
+/** Handles other nodes' queries about needed images while this node runs a manager. */
 export function serveNeededImages(peers: Peers, manager: () => ImageSource | undefined): void {
   peers.handleCall(imageNeeded, async ({ references }) => {
     const local = manager();

@@ -14,7 +14,7 @@ export interface PulledImagesOptions {
   readonly engine: Pick<Engine, 'findImage'>;
   readonly storage: Pick<ImageStorage, 'tagsOf' | 'removeImage'>;
   readonly log: Pick<Log, 'debug' | 'info' | 'warn'>;
-  /** Reports whether a service needs an image with one of these references. Rejects if no manager can answer. */
+  /** Reports whether a service needs an image with one of these references. Rejects if no manager responds. */
   readonly isNeeded: (references: readonly string[]) => Promise<boolean>;
 }
 
