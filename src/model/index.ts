@@ -206,6 +206,7 @@ export {
   maxConcurrent,
   maxReplicasPerNode,
   meshModeOf,
+  publishesUnhealthyTasks,
   reservations,
   restartPolicy,
   rollbackPolicy,
@@ -261,6 +262,7 @@ export {
   taskIdOf,
   type VolumeNotice,
 } from './task/task.ts';
+export { taskTemplateContext } from './task/template-context.ts';
 export type { TaskTemplate } from './task-template/task-template.ts';
 export { INGRESS } from './task-template/task-template.ts';
 export {

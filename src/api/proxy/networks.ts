@@ -6,7 +6,7 @@ import {
   parseExact,
   rejectUnsupportedFields,
 } from '../../engine/docker/index.ts';
-import { encodeJson, hasNameServerInSubnets } from '../../model/index.ts';
+import { encodeJson } from '../../model/index.ts';
 import type { LocalNetworkRequest } from '../ports.ts';
 import { isContainerCreate, parseDocument } from './body-rules.ts';
 import type { Translation } from './translation.ts';
@@ -44,10 +44,9 @@ export async function forwardNetworkRequest(
   return await connection.call({ method, path: `${path}${query}`, ...payload, timeoutMs, signal });
 }
 
-/** The DNS server for containers on cluster networks, and the subnets of those networks. */
+/** The DNS server for containers on cluster networks. */
 export interface NetworkDnsConfig {
   readonly nameServer: string;
-  readonly subnets: readonly string[];
 }
 
 /** Creates the cluster networks among `networks` in the engine. Resolves with `undefined` if there are none. */
@@ -70,13 +69,20 @@ export async function withClusterDns(
   const networks = [...new Set(named)].filter((name) => !BUILT_IN_MODES.has(name) && !name.startsWith('container:'));
   const dnsConfig = networks.length === 0 ? undefined : await nameServerFor?.(networks);
   if (dnsConfig === undefined) return body;
-  const { nameServer, subnets } = dnsConfig;
+  const { nameServer } = dnsConfig;
   const requestedDns = getField(hostConfig, 'Dns');
   // A value that is not a list is left for the engine to reject.
   if (!isZero(requestedDns) && !Array.isArray(requestedDns)) return body;
   // A client that recreates a container from its inspect output already includes the embedded DNS server.
   const others = Array.isArray(requestedDns) ? requestedDns.filter((server) => server !== nameServer) : [];
-  const Dns = hasNameServerInSubnets(others.map(String), subnets) ? others : [nameServer, ...others];
+  const Dns = [nameServer, ...others];
+  // With `ndots` set, the engine's resolver does not forward names without a dot, such as service names.
+  const requestedOptions = getField(hostConfig, 'DnsOptions');
+  const options = Array.isArray(requestedOptions) && {
+    DnsOptions: requestedOptions.filter((option) => !String(option).startsWith('ndots:')),
+  };
   // Both have members, so they are objects.
-  return Buffer.from(encodeJson({ ...(document as object), HostConfig: { ...(hostConfig as object), Dns } }));
+  return Buffer.from(
+    encodeJson({ ...(document as object), HostConfig: { ...(hostConfig as object), Dns, ...options } }),
+  );
 }

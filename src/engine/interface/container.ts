@@ -84,6 +84,7 @@ export interface ContainerInspect {
     /** In seconds. */
     readonly StopTimeout?: number;
     readonly ExposedPorts?: Readonly<Record<string, unknown>>;
+    readonly Hostname?: string;
     /** The effective health check. Fields set on the container override those of its image. */
     readonly Healthcheck?: Healthcheck;
   };

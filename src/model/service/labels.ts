@@ -37,6 +37,12 @@ export type VolumeAffinity = (typeof volumeAffinities)[number];
 
 /** The service labels that enable features that Swarm does not have. Add a label only once it is implemented. */
 export const serviceLabels = {
+  'ruche.dns.publish-unhealthy': {
+    type: 'boolean',
+    default: 'false',
+    description:
+      'Lists tasks in DNS while they are starting, before their first successful health check, so that the members of a clustered application can find each other. The VIP and published ports still use only healthy tasks.',
+  },
   'ruche.drain.order': {
     type: 'choice',
     choices: ['stop-first', 'start-first'],

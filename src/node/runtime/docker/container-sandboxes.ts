@@ -282,14 +282,16 @@ export class ContainerSandboxes {
   }
 }
 
-/** Returns the container's DNS names by address, without the short ID that the engine adds as an alias. */
+/** Returns the container's DNS names by address, without the short ID, which is the default hostname and an alias. */
 function dnsNamesByAddress(
-  { Id, Name }: { readonly Id: string; readonly Name: string },
+  { Id, Name, Config }: Pick<ContainerInspect, 'Id' | 'Name' | 'Config'>,
   networks: readonly EngineAddresses[],
 ): NamedContainer['names'] {
   return new Map(
     networks.flatMap(({ IPAddress = '', GlobalIPv6Address = '', Aliases }) => {
-      const aliases = (Aliases ?? []).filter((alias) => !Id.startsWith(alias));
+      const aliases = [...(Aliases ?? []), Config.Hostname ?? ''].filter(
+        (alias) => alias !== '' && alias !== Id.slice(0, 12),
+      );
       const names = [...new Set([Name.replace('/', ''), ...aliases])];
       return [IPAddress, GlobalIPv6Address].filter((address) => address !== '').map((address) => [address, names]);
     }),
@@ -313,7 +315,12 @@ async function containerNameServers(
 ): Promise<ContainerNameServers> {
   const configured = HostConfig?.Dns ?? [];
   if (configured.includes(NAME_SERVER))
-    return { nameServers: upstreamNameServers(configured.filter((address) => address !== NAME_SERVER)) };
+    return {
+      nameServers: upstreamNameServers(
+        configured.filter((address) => address !== NAME_SERVER),
+        subnets,
+      ),
+    };
   // A container that runs a DNS server may itself be one of the node's upstream servers, which would cause a loop.
   if (hasNameServerInSubnets(configured, subnets) || '53/udp' in (Config.ExposedPorts ?? {})) return {};
   const servers = configured.length > 0 ? configured.filter(isExternalAddress) : await hostUpstreamServers();

@@ -145,9 +145,7 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
         requestedNetworks.add(id);
         await engineNetworks.ensure({ Network: id, Name: name, Subnets: subnets });
       }
-      return clusterNetworks.length > 0
-        ? { nameServer, subnets: clusterNetworks.flatMap(({ subnets }) => subnets) }
-        : undefined;
+      return clusterNetworks.length > 0 ? { nameServer } : undefined;
     },
     close: async () => {
       closing.abort();
