@@ -3,6 +3,7 @@ import type { FaultKind } from './plan/index.ts';
 const faults: readonly FaultKind[] = [
   'crash',
   'restart',
+  'renew',
   'powerLoss',
   'powerLossInSync',
   'pause',

@@ -52,6 +52,7 @@ function scaledDown(plan: Plan): Plan {
 test.each([
   ['join-storm', 'branch node moved to another manager'],
   ['dead-manager', 'branch node down'],
+  ['lifecycle', 'branch worker became a manager'],
   ['lost-quorum', 'branch new epoch'],
   ['restored-backup', 'branch new epoch'],
   ['removed-while-offline', 'branch removed node rejoined'],

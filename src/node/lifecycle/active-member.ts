@@ -83,7 +83,7 @@ export class ActiveMember {
   readonly #peers: Peers;
   readonly #transport: AgentTransport;
   readonly #renewer: CertificateRenewer;
-  readonly #roles: RoleReconciler;
+  readonly #roles: RoleReconciler<ManagerComponent>;
   readonly #search: ImageSearch;
   readonly #reconnectBackoff = new ReconnectBackoff();
   #member: Member;
@@ -415,7 +415,7 @@ export class ActiveMember {
   }
 
   #handleIdentityChange(isRenewed: boolean): void {
-    this.#component?.renew(this.#identity, isRenewed);
+    this.#component?.renew(isRenewed);
     if (!isRenewed) {
       // `docker swarm ca --rotate` waits until all nodes report their trust root.
       this.#agent?.checkDescription();

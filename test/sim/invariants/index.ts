@@ -13,6 +13,7 @@ import { historyWithinLimit } from './history-within-limit.ts';
 import { indexesMatchTables } from './indexes-match-tables.ts';
 import type { Invariant } from './invariant.ts';
 import { jobsMatchSpec } from './jobs-match-spec.ts';
+import { lifecycleRestartsNothing } from './lifecycle-restarts-nothing.ts';
 import { leadershipReturns, managersAgree, readsAreCurrent } from './managers-agree.ts';
 import { noInternalRejection } from './no-internal-rejection.ts';
 import { noStrayContainer } from './no-stray-container.ts';
@@ -59,6 +60,7 @@ export const invariants: readonly Invariant[] = [
   acknowledgedWritesPersist,
   historyWithinLimit,
   noStrayContainer,
+  lifecycleRestartsNothing,
   nodeStatusAccurate,
   drainedNodesEmpty,
   drainKeepsReplicas,
