@@ -142,7 +142,7 @@ async function nodeCertificate(daemon: Daemon): Promise<X509Certificate> {
 }
 
 test('covers every field of the swarm spec', () => {
-  // src/node/lifecycle/managers.test.ts observes the first field. The second applies to services.
+  // test/sim/multi-manager.test.ts observes the first field. The second applies to services.
   const coveredElsewhere = ['Raft.LogEntriesForSlowFollowers', 'TaskDefaults.LogDriver'];
   const covered = [...Object.keys(effects).flatMap((key) => key.split(' ')), ...rejected.map(([field]) => field)];
   const fields = [...fieldsOf(goTypeInfo(swarmSpecSchema))].flatMap(([name, info]) =>
