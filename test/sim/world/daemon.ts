@@ -2,11 +2,14 @@ import { type Agent, type AgentLog, createAgent, type SessionClusterInfo } from 
 import type { Clock, Random } from '../../../src/base/index.ts';
 import type { Manager, NewCertificate } from '../../../src/manager/index.ts';
 import { type NodeId, type NodeRole, type TaskId, taskIdOf } from '../../../src/model/index.ts';
-import { CertificateRenewer } from '../../../src/node/identity/certificate-renewer.ts';
-import { AgentTransport } from '../../../src/node/lifecycle/agent-transport.ts';
-import { KnownManagers } from '../../../src/node/lifecycle/known-managers.ts';
-import { RoleReconciler, type RoleReconcilerOptions } from '../../../src/node/lifecycle/role-reconciler.ts';
-import { isManagerNow } from '../../../src/node/lifecycle/role-requests.ts';
+import {
+  AgentTransport,
+  CertificateRenewer,
+  isManagerNow,
+  KnownManagers,
+  RoleReconciler,
+  type RoleReconcilerOptions,
+} from '../../../src/node/index.ts';
 import { type AgentConnection, certificateRenew, nodeRole } from '../../../src/rpc/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
 import { createClock, Process, type Timeline } from '../virtual/index.ts';

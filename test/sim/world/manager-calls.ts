@@ -1,8 +1,7 @@
 import { type Clock, messageOf, type Random, withTimeout } from '../../../src/base/index.ts';
 import type { Manager, QueryManager } from '../../../src/manager/index.ts';
 import type { NodeId } from '../../../src/model/index.ts';
-import { networksSync, rpcError } from '../../../src/rpc/index.ts';
-import type { CallMethod } from '../../../src/rpc/protocol/method.ts';
+import { type CallMethod, networksSync, rpcError } from '../../../src/rpc/index.ts';
 import type { Timeline } from '../virtual/index.ts';
 import { Channel, type Item } from './channel.ts';
 import type { Endpoint } from './network.ts';

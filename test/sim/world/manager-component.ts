@@ -1,7 +1,7 @@
 import { assert, type Cancel, type Clock } from '../../../src/base/index.ts';
 import { createLoops, serviceLoops } from '../../../src/control/index.ts';
 import { type Manager, startManager } from '../../../src/manager/index.ts';
-import type { RunningComponent } from '../../../src/node/lifecycle/role-reconciler.ts';
+import type { RunningComponent } from '../../../src/node/index.ts';
 import { type ClientMessage, localChannel, RaftServer, type ServerMessage } from '../../../src/replication/index.ts';
 import { openLog, type WriteAheadLog } from '../../../src/wal/index.ts';
 import { createClock, type Process } from '../virtual/index.ts';
