@@ -32,7 +32,7 @@ export interface Seams {
   readonly readBarrier: (manager: Manager) => Promise<void>;
   /** Injects a bug that acknowledges a request before it is committed. */
   readonly respondsEarly: boolean;
-  /** Whether the store shows certificate renewals. Otherwise the dispatcher cannot tell why a node reconnects. */
+  /** Whether the store shows certificate renewals. Otherwise the dispatcher does not expect the node to reconnect. */
   readonly recordsRenewals: boolean;
 }
 
