@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type ApiListener, bind, checkOrigin, secureListener } from './http/listeners.ts';
@@ -32,6 +33,8 @@ export interface Api {
 export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
   const journal = new EventJournal(ports);
   const stopping = new AbortController();
+  // Every open stream listens to this signal.
+  setMaxListeners(0, stopping.signal);
   const pipeline: Pipeline = {
     router: new Router(createRoutes(ports, journal)),
     middleware: [
@@ -56,8 +59,8 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
       stopping.abort();
       await Promise.all(
         servers.splice(0).map(async ({ server, unbind }) => {
-          await unbind();
-          await closeServer(server, graceMs);
+          // Close at once. A client whose exec stream was just cut must not get a response when it requests the exit code.
+          await Promise.all([closeServer(server, graceMs), unbind()]);
         }),
       );
     },

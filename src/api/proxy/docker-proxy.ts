@@ -100,7 +100,7 @@ async function translateRequest(
   const options = translated && (await withClusterDns(translation, translated, nameServerFor));
   const isStreamed = options === undefined && exchange.hasBody;
   const body = isStreamed ? exchange.bodyStream() : (options ?? null);
-  const headers = requestHeaders(exchange.request.headers, isStreamed);
+  const headers = requestHeaders(exchange.request, isStreamed);
   return { request: { method: exchange.route.method, path, headers, body }, options };
 }
 
@@ -161,7 +161,7 @@ async function proxyUpgrade(
   const request = {
     method: route.method,
     path: enginePath(translation, exchange),
-    headers: upgradeHeaders(exchange.request.headers),
+    headers: upgradeHeaders(exchange.request),
     body,
   };
   const { streamType, reply } = await withLivenessCheck(connection, probing, signal, async (attemptSignal) => ({

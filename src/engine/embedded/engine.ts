@@ -218,7 +218,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
   }
 
   async resizeContainer(id: ContainerId, rows: number, columns: number): Promise<void> {
-    return resizeContainer(this.#require(id), rows, columns);
+    return resizeContainer(await this.#requireAfterStart(id), rows, columns);
   }
 
   async containerStats(id: ContainerId): Promise<Readonly<Record<string, unknown>>> {
@@ -262,7 +262,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
   }
 
   async containerTop(id: ContainerId, psArguments: string): Promise<ContainerTop> {
-    return containerTop(this.#context, this.#require(id), psArguments);
+    return containerTop(this.#context, await this.#requireAfterStart(id), psArguments);
   }
 
   subscribe(listener: (message: EngineMessage | VolumeMessage) => void): () => void {
@@ -291,7 +291,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   async createExec(container: ContainerId, create: ExecCreate, signal: AbortSignal): Promise<ExecId> {
     signal.throwIfAborted();
-    return this.#execs.create(this.#require(container), create);
+    return this.#execs.create(await this.#requireAfterStart(container), create);
   }
 
   async startExec(id: ExecId, signal: AbortSignal): Promise<ExecStream> {
@@ -357,6 +357,13 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   #require(idOrName: string): Container {
     return this.#context.containers.require(idOrName);
+  }
+
+  /** Waits for a start that is queued or in progress, as Docker does before it checks that a container is running. */
+  async #requireAfterStart(idOrName: string): Promise<Container> {
+    const container = this.#require(idOrName);
+    if (!container.isRunning) await container.lock.run(async () => undefined);
+    return container;
   }
 
   #checkOpen(): void {

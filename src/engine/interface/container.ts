@@ -81,6 +81,8 @@ export interface ContainerInspect {
     readonly Labels?: Readonly<Record<string, string>>;
     readonly Image?: string;
     readonly Tty?: boolean;
+    readonly OpenStdin?: boolean;
+    readonly StdinOnce?: boolean;
     /** In seconds. */
     readonly StopTimeout?: number;
     readonly ExposedPorts?: Readonly<Record<string, unknown>>;
