@@ -7,7 +7,7 @@
  */
 export { createApi } from './api.ts';
 export { apiError } from './errors.ts';
-export { type ApiListener, checkListener, secureListener } from './http/listeners.ts';
+export { type ApiListener, checkListener, secureListener, socketGroupId } from './http/listeners.ts';
 export type {
   ApiEvent,
   ApiPorts,

@@ -83,6 +83,7 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
   },
   engine: oneOf('embedded', 'embedded', 'docker'),
   dockerSocket: path('/var/run/docker.sock'),
+  dockerSocketMount: oneOf('ruche', 'ruche', 'host'),
   listen: {
     default: [],
     expected: 'a list of addresses such as "127.0.0.1:2376"',

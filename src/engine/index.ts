@@ -25,6 +25,7 @@ export type {
   EngineImage,
   JoinedNetwork,
   PullOptions,
+  ResolveBindSource,
 } from './interface/engine.ts';
 export type { ExecCreate, ExecId, ExecStream, ProcessStream } from './interface/exec.ts';
 export type { ContainerListOptions, LocalEngine, PathStat } from './interface/local.ts';

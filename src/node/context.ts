@@ -21,6 +21,8 @@ export interface NodeConfig {
   readonly nodeGenericResources: readonly string[];
   readonly engine: 'embedded' | 'docker';
   readonly dockerSocket: string;
+  /** What a container gets when it mounts `/var/run/docker.sock`: Ruche's API, or the host's file at that path. */
+  readonly dockerSocketMount: 'ruche' | 'host';
   readonly insecureRegistries: readonly string[];
   readonly registryMirrors: readonly string[];
   readonly preferLocalImages: boolean;

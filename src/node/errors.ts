@@ -1,6 +1,11 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
 
 export const nodeError = defineErrors({
+  'api-relay-failed': {
+    kind: 'internal',
+    message: ({ path, reason }: { path: string; reason: string }) =>
+      `failed to create the API socket for containers at ${path}: ${reason}`,
+  },
   'image-not-assigned': {
     kind: 'forbidden',
     message: ({ image }: { image: string }) => `no task on this node uses image ${image}`,

@@ -15,6 +15,7 @@ export { requireSameEngine, requireSupportedLevel } from './lifecycle/preflight.
 export { RoleReconciler, type RoleReconcilerOptions, type RunningComponent } from './lifecycle/role-reconciler.ts';
 export { isManagerNow } from './lifecycle/role-requests.ts';
 export { SwarmNode } from './lifecycle/swarm-node.ts';
+export { ContainerApiSocket } from './runtime/api-socket/api-socket.ts';
 export { openDocker } from './runtime/docker/docker.ts';
 export { openEmbedded, ownerName } from './runtime/embedded/embedded.ts';
 export type { NodeEngine } from './runtime/node-engine.ts';

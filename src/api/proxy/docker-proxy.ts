@@ -9,12 +9,12 @@ import {
   readText,
   withLivenessCheck,
 } from '../../engine/docker/index.ts';
-import { engineError } from '../../engine/index.ts';
+import { engineError, type ResolveBindSource } from '../../engine/index.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { ApiResponse } from '../http/response.ts';
 import { failWith } from '../http/route.ts';
 import type { EngineBackend } from '../ports.ts';
-import { hasBodyRules, translateBody } from './body-rules.ts';
+import { hasBodyRules, translateBindSources, translateBody } from './body-rules.ts';
 import { requestHeaders, responseHeaders, upgradeHeaders } from './headers.ts';
 import { forwardNetworkRequest, type NameServerFor, withClusterDns } from './networks.ts';
 import { translateQuery } from './query-rules.ts';
@@ -33,12 +33,14 @@ export interface ProxyOptions {
   readonly probing?: LivenessOptions;
   /** Creates the named cluster networks in the engine, and returns the DNS server for containers on them. */
   readonly nameServerFor?: NameServerFor | undefined;
+  readonly resolveBindSource?: ResolveBindSource;
 }
 
 interface Upstream {
   readonly connection: EngineConnection;
   readonly probing: LivenessOptions;
   readonly nameServerFor: NameServerFor | undefined;
+  readonly resolveBindSource: ResolveBindSource;
 }
 
 /**
@@ -53,9 +55,9 @@ interface Upstream {
  */
 export function createDockerProxy(
   connection: EngineConnection,
-  { probing = defaultLivenessOptions, nameServerFor }: ProxyOptions = {},
+  { probing = defaultLivenessOptions, nameServerFor, resolveBindSource = async (source) => source }: ProxyOptions = {},
 ): EngineBackend {
-  const upstream = { connection, probing, nameServerFor };
+  const upstream = { connection, probing, nameServerFor, resolveBindSource };
   return {
     handlersFor(endpoint, { verb, response }) {
       if (verb === 'unknown') return undefined;
@@ -89,7 +91,7 @@ async function withVersionReset<T>(connection: EngineConnection, work: () => Pro
 
 /** Builds the request to the engine. `options` is the request body if it had to be read for translation. */
 async function translateRequest(
-  { nameServerFor }: Upstream,
+  { nameServerFor, resolveBindSource }: Upstream,
   translation: Translation,
   exchange: Exchange,
 ): Promise<{ readonly request: Omit<RawRequest, 'signal'>; readonly options: Buffer | undefined }> {
@@ -97,7 +99,8 @@ async function translateRequest(
   const translated = hasBodyRules(translation)
     ? translateBody(translation, await exchange.readBody(MAX_OPTIONS_BYTES))
     : undefined;
-  const options = translated && (await withClusterDns(translation, translated, nameServerFor));
+  const resolved = translated && (await translateBindSources(translation, translated, resolveBindSource));
+  const options = resolved && (await withClusterDns(translation, resolved, nameServerFor));
   const isStreamed = options === undefined && exchange.hasBody;
   const body = isStreamed ? exchange.bodyStream() : (options ?? null);
   const headers = requestHeaders(exchange.request, isStreamed);

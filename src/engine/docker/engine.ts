@@ -10,7 +10,15 @@ import type {
   ContainerLogOptions,
   ContainerLogRecord,
 } from '../interface/container.ts';
-import type { ContainerEndpoint, CreateOptions, Engine, EngineImage, PullOptions } from '../interface/engine.ts';
+import type {
+  ContainerEndpoint,
+  CreateOptions,
+  Engine,
+  EngineImage,
+  PullOptions,
+  ResolveBindSource,
+} from '../interface/engine.ts';
+import { withBindSources } from './bind-sources.ts';
 import { type EngineConnection, type EngineStream, encodePathSegment, type Query } from './connection.ts';
 import { toConnectionError } from './connection-errors.ts';
 import { describeEngine, type EngineInfo } from './describe.ts';
@@ -41,6 +49,7 @@ export class DockerEngine implements Engine, ImageArchives {
   readonly #deadlines: Deadlines;
   readonly #liveness: LivenessOptions;
   readonly #listInspector: ListInspector;
+  #resolveBindSource: ResolveBindSource = async (source) => source;
 
   private constructor(connection: EngineConnection, deadlines: Deadlines, liveness: LivenessOptions, cores: number) {
     this.#connection = connection;
@@ -65,6 +74,11 @@ export class DockerEngine implements Engine, ImageArchives {
     const allDeadlines = { ...defaultDeadlines, ...deadlines };
     const { Resources } = await new DockerEngine(connection, allDeadlines, liveness, 1).describe(signal);
     return new DockerEngine(connection, allDeadlines, liveness, Number(Resources?.NanoCPUs ?? 0) / 1_000_000_000);
+  }
+
+  /** Applies `resolve` to the bind mounts of the containers that are created from now on. */
+  useBindSources(resolve: ResolveBindSource): void {
+    this.#resolveBindSource = resolve;
   }
 
   async describe(signal: AbortSignal): Promise<NodeDescription> {
@@ -137,7 +151,8 @@ export class DockerEngine implements Engine, ImageArchives {
     const { negotiated } = await this.#connection.versions(signal);
     rejectUnsupportedFields(create, containerCreateFields, negotiated);
     const [first, ...others] = endpoints;
-    const body = first === undefined ? create : withNetwork(create, first);
+    const resolved = await withBindSources(create, this.#resolveBindSource);
+    const body = first === undefined ? resolved : withNetwork(resolved, first);
     const call = { method: 'POST', path: '/containers/create', query: { name }, body } as const;
     try {
       const created = await this.#connection.call({ ...call, timeoutMs: this.#deadlines.createMs, signal });

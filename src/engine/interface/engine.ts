@@ -101,3 +101,6 @@ export interface EngineImage {
   readonly repoDigests: readonly string[];
   readonly stopSignal?: string;
 }
+
+/** Returns the host path to mount for the source of a bind mount. The daemon uses it to substitute its API socket. */
+export type ResolveBindSource = (source: string) => Promise<string>;

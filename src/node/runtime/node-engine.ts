@@ -3,6 +3,7 @@ import type { EngineBackend, EngineInfoPort } from '../../api/index.ts';
 import type { Engine, ImageArchives } from '../../engine/index.ts';
 import type { NetworkId, TaskId } from '../../model/index.ts';
 import type { AttachableNetwork, AttachedContainer } from '../../rpc/index.ts';
+import type { SocketUsers } from './api-socket/api-socket.ts';
 
 /** A container engine, together with everything that the rest of the daemon needs from it. */
 export interface NodeEngine {
@@ -30,6 +31,11 @@ export interface ImageStorage {
   tagsOf(id: string, signal: AbortSignal): Promise<readonly string[]>;
   /** Removes a tag or an image, like `docker rmi` without `--force`. Rejects if a container uses the image. */
   removeImage(reference: string, signal: AbortSignal): Promise<void>;
+}
+
+/** An engine that runs containers on this host, where they can mount the API socket. */
+export interface HostEngine extends NodeEngine {
+  readonly socketUsers: SocketUsers;
 }
 
 /** Sends network attachment requests to the cluster on behalf of standalone containers. */
