@@ -59,7 +59,7 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
       stopping.abort();
       await Promise.all(
         servers.splice(0).map(async ({ server, unbind }) => {
-          // Close at once. A client whose exec stream was just cut must not get a response when it requests the exit code.
+          // Close immediately. A client whose exec stream was just cut must not get a response when it requests the exit code.
           await Promise.all([closeServer(server, graceMs), unbind()]);
         }),
       );

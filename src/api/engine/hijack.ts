@@ -72,7 +72,7 @@ export async function bridgeConnection(stream: ProcessStream, connection: Connec
 }
 
 /**
- * Ends the output, and later closes a connection that the client leaves open. Closing it at once with unread input would
+ * Ends the output, and later closes a connection that the client leaves open. Closing it immediately with unread input would
  * reset it, and the client would lose the end of the output.
  */
 function endOutput(socket: Duplex): void {

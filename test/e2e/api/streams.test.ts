@@ -59,7 +59,7 @@ class Client {
       ...(upgrade === '' ? [] : ['Connection: Upgrade', `Upgrade: ${upgrade}`]),
     ];
     const conversation = new Conversation(socket, socket);
-    await conversation.say(`${request} HTTP/1.1\r\n${headers.join('\r\n')}\r\n\r\n${body}`, '\r\n\r\n');
+    await conversation.send(`${request} HTTP/1.1\r\n${headers.join('\r\n')}\r\n\r\n${body}`, '\r\n\r\n');
     return conversation;
   }
 
@@ -68,7 +68,7 @@ class Client {
     const create = { Cmd: ['sh', '-c', ECHO_LINES], Tty: true, AttachStdin: true, AttachStdout: true, DetachKeys };
     const { Id } = (await apiCallOk(this.daemon.socket, 'POST', '/containers/box/exec', create)) as { Id: string };
     const stream = await this.open(`POST /exec/${Id}/start`, '{"Tty":true}', 'tcp');
-    await stream.say('', 'ready');
+    await stream.send('', 'ready');
     return { id: Id, stream };
   }
 }
@@ -87,7 +87,7 @@ class Conversation {
   }
 
   /** Sends `text` and waits until `expected` has been received. */
-  async say(text: string, expected: string): Promise<void> {
+  async send(text: string, expected: string): Promise<void> {
     this.#input.write(text, 'latin1');
     await expect.poll(() => this.received, { timeout: 60_000 }).toContain(expected);
   }
@@ -99,7 +99,7 @@ class Conversation {
   }
 
   /** Sends `text` and waits for the end of the output. */
-  async sayLast(text: string): Promise<void> {
+  async sendLast(text: string): Promise<void> {
     this.#input.write(text, 'latin1');
     await this.ended;
   }
@@ -127,22 +127,22 @@ const cases: Readonly<Record<string, (client: Client) => Promise<void>>> = {
     const { id, stream } = await client.execWithTty();
     expect((await client.open(`POST /exec/${id}/resize?h=31&w=97`)).received).toMatch(/^HTTP\/1.1 20[01]/);
     await waitFor('the terminal has the new size', async () => {
-      await stream.say('size\n', 'got size');
+      await stream.send('size\n', 'got size');
       return stream.received.includes('got size 31 97.');
     });
-    await stream.sayLast('\x10\x11');
+    await stream.sendLast('\x10\x11');
   },
   'exec with custom detach keys passes the default keys to the process': async (client) => {
     const { stream } = await client.execWithTty('ctrl-x');
-    await stream.say('\x10\x11a\n', 'got \x10a');
-    await stream.sayLast('\x18');
+    await stream.send('\x10\x11a\n', 'got \x10a');
+    await stream.sendLast('\x18');
   },
   'detaching the CLI from exec leaves the process running': async (client) => {
     const file = `/tmp/${uniqueName()}`;
     const script = `echo ready; until [ -e ${file} ]; do sleep 0.1; done; echo ignored; rm ${file}`;
     const terminal = client.inTerminal(`exec -it box sh -c '${script}'`);
-    await terminal.say('', 'ready');
-    await terminal.sayLast('\x10\x11');
+    await terminal.send('', 'ready');
+    await terminal.sendLast('\x10\x11');
     await client.daemon.dockerOk([
       'exec',
       'box',
@@ -155,17 +155,17 @@ const cases: Readonly<Record<string, (client: Client) => Promise<void>>> = {
     const id = await client.daemon.dockerOk(['run', '-dit', '--network=none', 'busybox', 'sh', '-c', ECHO_LINES]);
     const attach = `POST /containers/${id}/attach?stream=1&stdin=1&stdout=1`;
     const first = await client.open(`${attach}&detachKeys=ctrl-x`, '', 'tcp');
-    await first.say('one\n', 'got one');
+    await first.send('one\n', 'got one');
     await client.open(`POST /containers/${id}/resize?h=32&w=98`);
-    await first.sayLast('\x18');
-    await (await client.open(attach, '', 'tcp')).say('two\n', 'got two 32 98.');
+    await first.sendLast('\x18');
+    await (await client.open(attach, '', 'tcp')).send('two\n', 'got two 32 98.');
   },
   'attach ends with its input if the container keeps stdin open': async (client) => {
     const id = await client.daemon.dockerOk(['run', '-di', '--network=none', 'busybox', 'cat']);
     const attach = `POST /containers/${id}/attach?stream=1&stdin=1&stdout=1`;
     for (const line of ['one\n', 'two\n']) {
       const stream = await client.open(attach, '', 'tcp');
-      await stream.say(line, line);
+      await stream.send(line, line);
       await stream.halfClose();
     }
   },
@@ -185,7 +185,7 @@ const cases: Readonly<Record<string, (client: Client) => Promise<void>>> = {
     const events = await client.open('GET /events');
     const name = uniqueName();
     await apiCallOk(client.daemon.socket, 'POST', '/volumes/create', { Name: name });
-    await events.say('', name);
+    await events.send('', name);
   },
   'builds work with the Docker Engine, and the embedded engine rejects them': async (client) => {
     const context = await mkdtemp(join(client.daemon.directory, 'build-'));
@@ -203,7 +203,7 @@ const cases: Readonly<Record<string, (client: Client) => Promise<void>>> = {
     const stream = await client.open('POST /grpc', '', 'h2c');
     expect(stream.received).toMatch(client.engine === 'docker' ? /^HTTP\/1.1 101/ : /^HTTP\/1.1 501/);
     // The server acknowledges the client's SETTINGS frame.
-    if (client.engine === 'docker') await stream.say(HTTP2_PREFACE, '\0\0\0\x04\x01\0\0\0\0');
+    if (client.engine === 'docker') await stream.send(HTTP2_PREFACE, '\0\0\0\x04\x01\0\0\0\0');
   },
 };
 

@@ -9,7 +9,7 @@ export const UPSTREAM_NAME = 'upstream';
 /** The same limit as that of an API listener. */
 const MAX_CONNECTIONS = 4096;
 const RETRY_MS = 100;
-/** How long input is discarded after the last output. Closing at once would reset a client that is still writing. */
+/** How long input is discarded after the last output. Closing immediately would reset a client that is still writing. */
 const LINGER_MS = 5_000;
 
 /**
