@@ -160,6 +160,8 @@ export interface VxlanIdCooldown {
   /** Whether the removed network was the ingress network. */
   readonly IsIngress?: true;
   readonly Ids: readonly number[];
+  /** The network's subnets. The allocator chooses them for a new network only if no other subnet is free. */
+  readonly Subnets?: readonly string[];
   readonly Until: Instant;
 }
 

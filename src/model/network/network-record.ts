@@ -33,6 +33,8 @@ export interface NetworkRecord extends BaseRecord {
   readonly Encrypted?: true;
   /** Set for a node-local network, which has no subnets or VXLAN ID in this record. */
   readonly Driver?: NodeDriver;
+  /** Set by the node itself on a removed network, which it keeps until its tasks on that network have stopped. */
+  readonly IsRemoved?: true;
 }
 
 /** The driver and settings of a node-local network. */

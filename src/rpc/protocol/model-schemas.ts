@@ -146,7 +146,7 @@ export const endpointRecord = typed<EndpointRecord>(
         Internal: bool,
         Ingress: bool,
       },
-      { MTU: count, DataPathMTU: count, Encrypted: oneOf(true), Driver: nodeDriver },
+      { MTU: count, DataPathMTU: count, Encrypted: oneOf(true), Driver: nodeDriver, IsRemoved: oneOf(true) },
     ),
     object(
       { Kind: oneOf('node'), Network: networkId, ID: nodeId, Addresses: list(cidr), DataPathAddr: nonEmpty },
