@@ -157,7 +157,7 @@ export function serviceRecords(
   const aliases = new Map<string, readonly string[]>();
   for (const { Target = '', Aliases = [] } of taskNetworks(Spec)) {
     if (isPredefinedNetwork(Target)) continue;
-    aliases.set(Target, Aliases);
+    aliases.set(Target, [...(aliases.get(Target) ?? []), ...Aliases]);
     // The target was resolved to a network ID when the spec was accepted.
     addresses.set(Target as NetworkId, []);
   }
