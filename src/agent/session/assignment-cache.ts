@@ -97,7 +97,7 @@ export class AssignmentCache implements AppliedAssignments {
 
   /** Applies endpoint record changes. The last chunk of a complete set also removes the records that the set omits. */
   #applyRecords({ kind, chunk, records = [], removedRecords = [] }: Assignments, isLast: boolean): void {
-    // A node that is attached to a network again receives all of its records anew.
+    // A node that is attached to a network again receives a full set of its records.
     for (const { Kind, Network } of records)
       if (Kind === 'network' && this.#removedNetworks.has(Network)) this.#dropNetwork(Network);
     for (const record of records) {

@@ -4,6 +4,7 @@ import { type DesiredNetwork, type DesiredNetworks, hasNetworks, type LocalTask 
 import { dockerNameServerItems, dockerNameServerRule, servesDockerNameServer } from './docker-dns-address.ts';
 import { hostRules, idleHostRules } from './host-rules.ts';
 import type { Item } from './items.ts';
+import { hostLimits, natSysctls } from './kernel-defaults.ts';
 import { clientRules, dnsRedirectRules, fallbackRules, hasFallback } from './load-balancer.ts';
 import { meshRules, withTimeWaitReuse } from './mesh.ts';
 import { HOST_NAMESPACE, sandboxName } from './names.ts';
@@ -33,14 +34,14 @@ export function planNode(desired: DesiredNetworks): NodePlan {
     else found.push(...items);
   };
   const { isolatedLinks = [] } = desired;
-  if (hasNetworks(desired)) add(HOST_NAMESPACE, [...hostSysctls, tableItem(hostRules(desired))]);
+  if (hasNetworks(desired)) add(HOST_NAMESPACE, [...hostSysctls, ...hostLimits, tableItem(hostRules(desired))]);
   else if (isolatedLinks.length > 0) add(HOST_NAMESPACE, [tableItem(idleHostRules(isolatedLinks))]);
   for (const network of [...desired.networks].sort(byId)) {
     // The node cannot be the gateway until it has an address on the network.
     if (network.nodeAddresses.length === 0) continue;
     add(HOST_NAMESPACE, hostUplinkItems(network, desired.hostRoutes));
     const sandbox = sandboxName(desired.owner, network.id);
-    add(sandbox, [...sandboxItems(network, desired), tableItem(bridgeFilterRules(network))]);
+    add(sandbox, [...sandboxItems(network, desired), ...natSysctls, tableItem(bridgeFilterRules(network))]);
     if (network.published !== undefined) add(sandbox, meshRules(network).map(tableItem));
     if (hasFallback(network)) add(sandbox, [tableItem(fallbackRules(network))]);
     for (const task of network.tasks)
@@ -66,7 +67,8 @@ export function planNode(desired: DesiredNetworks): NodePlan {
     const key = [...networks.map(({ id }) => id), ...dnsRules].join();
     const rules = rulesByKey.get(key) ?? tableItem(taskRules(networks, dnsRules, desired));
     rulesByKey.set(key, rules);
-    add(namespace, [rules]);
+    const isBalancing = networks.some(({ published }) => published === undefined);
+    add(namespace, [...(isBalancing ? natSysctls : []), rules]);
   }
   return plan;
 }
