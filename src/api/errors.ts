@@ -224,6 +224,10 @@ export const apiError = defineErrors({
     kind: 'internal',
     message: ({ value }: { value: string }) => `invalid filter: 'type'='${value}'`,
   },
+  'network-dangling-filter-repeated': {
+    kind: 'invalid',
+    message: () => 'got more than one value for filter key "dangling"',
+  },
   'network-dangling-filter': {
     kind: 'invalid',
     message: () => `invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`,
@@ -304,6 +308,15 @@ export const apiError = defineErrors({
     message: ({ name }: { name: string }) =>
       `could not find the corresponding predefined swarm network: network ${name} not found`,
   },
+  'container-already-attached': {
+    kind: 'conflict',
+    message: ({ name, network }: { name: string; network: string }) =>
+      `${name} is already attached to network ${network}`,
+  },
+  'network-name-reserved': {
+    kind: 'forbidden',
+    message: ({ name }: { name: string }) => `operation is not permitted on predefined ${name} network `,
+  },
   'network-predefined': {
     kind: 'forbidden',
     message: ({ name }: { name: string }) => `${name} is a pre-defined network and cannot be removed`,
@@ -349,6 +362,7 @@ export const apiError = defineErrors({
     message: ({ value }: { value: string }) => `unrecognized rollback option ${value}`,
   },
   'logs-no-stream': { kind: 'internal', message: () => 'Bad parameters: you must choose at least one stream' },
+  'container-logs-no-stream': { kind: 'invalid', message: () => 'Bad parameters: you must choose at least one stream' },
   'logs-bad-tail': { kind: 'internal', message: () => 'tail value must be a positive integer or "all"' },
   'logs-negative-tail': { kind: 'internal', message: () => 'negative tail values not supported' },
   'logs-bad-since': {

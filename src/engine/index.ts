@@ -6,7 +6,9 @@
  * - Engine adapters do not depend on services, the store or each other.
  */
 
+export { localNetworkId } from './embedded/containers/networks.ts';
 export { embeddedError } from './embedded/errors.ts';
+export { parseFlagValues } from './embedded/filters.ts';
 export { imageError } from './embedded/images/errors.ts';
 export { engineError } from './errors.ts';
 export { type ImageArchives, type PeerFetchResult, parseImageId } from './interface/archives.ts';

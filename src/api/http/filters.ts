@@ -42,6 +42,11 @@ export function anyValue(filters: Filters, key: string, test: (value: string) =>
   return values === undefined || values.length === 0 || values.some(test);
 }
 
+/** Returns whether `pattern` is a part of `name`. `^` and `$` anchor it, which is how clients request an exact match. */
+export function matchesNamePattern(name: string, pattern: string): boolean {
+  return `^${name}$`.includes(pattern);
+}
+
 /**
  * Returns whether `labels` match every value of `key`. `name` requires the label to exist, and `name=value` requires
  * that value. If a name is repeated, the last value wins, as in Swarm.

@@ -15,6 +15,8 @@ import type { ApiResponse } from '../http/response.ts';
 import { failWith } from '../http/route.ts';
 import type { EngineBackend } from '../ports.ts';
 import { hasBodyRules, translateBindSources, translateBody } from './body-rules.ts';
+import { ClusterNetworkIds } from './cluster-network-ids.ts';
+import { adaptContainerRead } from './containers.ts';
 import { requestHeaders, responseHeaders, upgradeHeaders } from './headers.ts';
 import { forwardNetworkRequest, type NameServerFor, withClusterDns } from './networks.ts';
 import { translateQuery } from './query-rules.ts';
@@ -41,6 +43,7 @@ interface Upstream {
   readonly probing: LivenessOptions;
   readonly nameServerFor: NameServerFor | undefined;
   readonly resolveBindSource: ResolveBindSource;
+  readonly networkIds: ClusterNetworkIds;
 }
 
 /**
@@ -57,7 +60,8 @@ export function createDockerProxy(
   connection: EngineConnection,
   { probing = defaultLivenessOptions, nameServerFor, resolveBindSource = async (source) => source }: ProxyOptions = {},
 ): EngineBackend {
-  const upstream = { connection, probing, nameServerFor, resolveBindSource };
+  const networkIds = new ClusterNetworkIds(connection);
+  const upstream = { connection, probing, nameServerFor, resolveBindSource, networkIds };
   return {
     handlersFor(endpoint, { verb, response }) {
       if (verb === 'unknown') return undefined;
@@ -75,7 +79,7 @@ export function createDockerProxy(
       return response === 'upgrade' ? { handle, upgrade } : { handle };
     },
     requestNetworks: (request) =>
-      withVersionReset(connection, () => forwardNetworkRequest(connection, request, nameServerFor)),
+      withVersionReset(connection, () => forwardNetworkRequest(connection, request, networkIds, nameServerFor)),
   };
 }
 
@@ -94,8 +98,9 @@ async function translateRequest(
   { nameServerFor, resolveBindSource }: Upstream,
   translation: Translation,
   exchange: Exchange,
+  query?: string,
 ): Promise<{ readonly request: Omit<RawRequest, 'signal'>; readonly options: Buffer | undefined }> {
-  const path = enginePath(translation, exchange);
+  const path = enginePath(translation, exchange, query);
   const translated = hasBodyRules(translation)
     ? translateBody(translation, await exchange.readBody(MAX_OPTIONS_BYTES))
     : undefined;
@@ -109,16 +114,19 @@ async function translateRequest(
 
 /** Buffers the whole response, so that the client gets a proper error if the engine hangs or exits midway. */
 async function proxyDocument(upstream: Upstream, translation: Translation, exchange: Exchange): Promise<ApiResponse> {
-  const { connection, probing } = upstream;
-  const { request } = await translateRequest(upstream, translation, exchange);
+  const { connection, probing, networkIds } = upstream;
+  const read = await adaptContainerRead(translation, exchange.target.query, networkIds, exchange.signal);
+  const { request } = await translateRequest(upstream, translation, exchange, read?.query);
   const reply = await withLivenessCheck(connection, probing, exchange.signal, (signal) =>
     connection.forwardBuffered({ ...request, signal }),
   );
   const headers = responseHeaders(reply.headers);
-  if (reply.statusCode !== 200 || !hasResponseRules(translation)) {
+  if (reply.statusCode !== 200 || (read === undefined && !hasResponseRules(translation))) {
     return { kind: 'bytes', status: reply.statusCode, headers, body: reply.body };
   }
-  const body = Buffer.from(translateResponse(translation, reply.body.toString('utf8')));
+  const text = reply.body.toString('utf8');
+  const translated = hasResponseRules(translation) ? translateResponse(translation, text) : text;
+  const body = Buffer.from((await read?.rewrite(translated)) ?? translated);
   return { kind: 'bytes', status: 200, headers: { ...headers, 'content-length': String(body.length) }, body };
 }
 
@@ -207,7 +215,7 @@ async function proxyUpgrade(
   };
 }
 
-function enginePath(translation: Translation, { target }: Exchange): string {
-  const query = translateQuery(translation, target.query);
+function enginePath(translation: Translation, { target }: Exchange, requestedQuery = target.query): string {
+  const query = translateQuery(translation, requestedQuery);
   return `/v${formatApiVersion(translation.engine)}${target.rawPath}${query === '' ? '' : `?${query}`}`;
 }

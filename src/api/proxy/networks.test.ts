@@ -14,6 +14,7 @@ async function dnsServersFor(Dns: readonly string[] | undefined): Promise<unknow
   const body = Buffer.from(JSON.stringify({ Image: 'web', HostConfig: { NetworkMode: 'disco', Dns } }));
   const translated = await withClusterDns(create, body, async () => ({
     nameServer: embeddedDns,
+    names: new Map([['disco', 'disco']]),
   }));
   return JSON.parse(translated.toString()).HostConfig.Dns;
 }
@@ -27,6 +28,17 @@ test('puts the embedded DNS server first, without duplicating it for a recreated
 test('drops ndots, which would stop the engine from forwarding service names', async () => {
   const HostConfig = { NetworkMode: 'disco', DnsOptions: ['ndots:2', 'timeout:1'] };
   const body = Buffer.from(JSON.stringify({ Image: 'web', HostConfig }));
-  const translated = await withClusterDns(create, body, async () => ({ nameServer: embeddedDns }));
+  const translated = await withClusterDns(create, body, async () => ({ nameServer: embeddedDns, names: new Map() }));
   expect(JSON.parse(translated.toString()).HostConfig.DnsOptions).toEqual(['timeout:1']);
+});
+
+test('replaces the ID of a cluster network with its name, which the engine knows', async () => {
+  const NetworkingConfig = { EndpointsConfig: { abc123: { Aliases: ['db'] }, local: {} } };
+  const body = Buffer.from(JSON.stringify({ HostConfig: { NetworkMode: 'abc123' }, NetworkingConfig }));
+  const names = new Map([['abc123', 'disco']]);
+  const translated = JSON.parse(
+    String(await withClusterDns(create, body, async () => ({ nameServer: embeddedDns, names }))),
+  );
+  expect(translated.HostConfig.NetworkMode).toBe('disco');
+  expect(translated.NetworkingConfig.EndpointsConfig).toEqual({ disco: { Aliases: ['db'] }, local: {} });
 });

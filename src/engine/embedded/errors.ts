@@ -128,7 +128,7 @@ export const embeddedError = defineErrors({
   'container-top-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
   'container-filter-invalid': {
     kind: 'invalid',
-    message: ({ name, value }: { name: string; value: string }) => `invalid filter '${name}=${value}'`,
+    message: ({ filter }: { filter: string }) => `Invalid filter '${filter}'`,
   },
   'exec-unknown': { kind: 'notFound', message: ({ id }: { id: string }) => `No such exec instance: ${id}` },
   'exec-no-command': { kind: 'invalid', message: () => 'No exec command specified' },

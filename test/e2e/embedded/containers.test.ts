@@ -478,7 +478,7 @@ describe('listing', () => {
     expect(ids(false, { status: ['created'], name: ['just-'] })).toEqual([created]);
     expect(ids(true, { id: [running.slice(0, 12)] })).toEqual([running]);
     expect(ids(true, { ancestor: ['busybox'], since: [running] }).length).toBeLessThanOrEqual(1);
-    expect(() => ids(true, { nonsense: ['1'] })).toThrow("invalid filter 'nonsense=1'");
+    expect(() => ids(true, { nonsense: ['1'] })).toThrow("Invalid filter 'nonsense'");
     expect(engine.listContainerSummaries({ all: false, filters: { id: [running] } })).toMatchObject([
       {
         Image: 'busybox',

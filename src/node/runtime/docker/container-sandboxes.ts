@@ -123,6 +123,21 @@ export class ContainerSandboxes {
     }
   }
 
+  /**
+   * Forgets an address if its container has exited, even if the engine has not reported that yet. This checks the
+   * namespace instead of the engine, because the engine may be waiting for the caller.
+   */
+  async forgetIfExited(address: string): Promise<void> {
+    const holder = [...this.#containers.values()].find(({ sandboxes }) => sandboxes.has(address));
+    if (holder === undefined) return;
+    const name = this.#namespaceName(holder.id);
+    const pids = await this.#options.run(
+      ['sh', '-s'],
+      `[ ! -e ${NETNS_DIRECTORY}/${name} ] || ip netns pids ${name}\n`,
+    );
+    if (pids.trim() === '') this.forget(address);
+  }
+
   /** Resolves when all events received so far have been processed. */
   settled(): Promise<void> {
     return this.#queue;

@@ -57,7 +57,10 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     attachments: () => attachments,
     onAllocate: (address) => sandboxes.forget(address),
   });
-  const links = new ContainerLinks({ networks, standalone, run, clock, log });
+  const links = new ContainerLinks({
+    ...{ networks, standalone, run, clock, log },
+    forgetIfExited: (address) => sandboxes.forgetIfExited(address),
+  });
   plugin.serve(links);
   const engineNetworks = new EngineNetworks({ connection, driver: owner, log });
   const sandboxes = new ContainerSandboxes({
@@ -145,7 +148,10 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
         requestedNetworks.add(id);
         await engineNetworks.ensure({ Network: id, Name: name, Subnets: subnets });
       }
-      return clusterNetworks.length > 0 ? { nameServer } : undefined;
+      const resolved = found.flatMap((network, index) =>
+        network ? [[names[index] ?? '', network.name] as const] : [],
+      );
+      return resolved.length > 0 ? { nameServer, names: new Map(resolved) } : undefined;
     },
     close: async () => {
       closing.abort();
