@@ -477,7 +477,7 @@ describe('listing', () => {
     expect(ids(true, { label: ['tier', 'x=1'] })).toEqual([running]);
     expect(ids(false, { status: ['created'], name: ['just-'] })).toEqual([created]);
     expect(ids(true, { id: [running.slice(0, 12)] })).toEqual([running]);
-    expect(ids(true, { ancestor: ['busybox'], since: [running] }).length).toBeLessThanOrEqual(1);
+    expect(ids(true, { since: [running] })).toEqual([created]);
     expect(() => ids(true, { nonsense: ['1'] })).toThrow("Invalid filter 'nonsense'");
     expect(engine.listContainerSummaries({ all: false, filters: { id: [running] } })).toMatchObject([
       {
