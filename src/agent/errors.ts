@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatMs } from '../base/index.ts';
 
 export const agentError = defineErrors({
   'mount-target-relative': {
@@ -93,7 +93,7 @@ export const agentError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ image, timeoutMs }: { image: string; timeoutMs: number }) =>
-      `pulling ${image}: no data from the registry for ${timeoutMs} ms`,
+      `pulling ${image}: no data from the registry for ${formatMs(timeoutMs)}`,
   },
   'session-lost': {
     kind: 'unavailable',

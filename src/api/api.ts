@@ -9,6 +9,7 @@ import { createHttpServer } from './http/server.ts';
 import type { ApiPorts } from './ports.ts';
 import { routeTable } from './routes.ts';
 import { EventJournal } from './swarm/events/journal.ts';
+import { explainNoLeader } from './swarm/manager-access.ts';
 
 /** When the API stops, in-flight responses get this long to finish before their connections are closed. */
 const STOP_GRACE_MS = 5_000;
@@ -42,6 +43,7 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
       checkOrigin,
       ...(ports.timeRequest ? [measureLatency(ports.timeRequest)] : []),
     ],
+    explainError: (error, signal) => explainNoLeader(ports.swarm, error, signal),
     log: ports.log,
     stopping: stopping.signal,
   };

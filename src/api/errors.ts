@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatBytes, formatList, formatMs } from '../base/index.ts';
 
 /** Errors of the HTTP API. Messages that Docker also has keep its wording, because clients match on them. */
 export const apiError = defineErrors({
@@ -66,11 +66,12 @@ export const apiError = defineErrors({
   'body-too-large': {
     kind: 'invalid',
     message: ({ limitBytes }: { limitBytes: number }) =>
-      `http: request body too large: the limit for this endpoint is ${limitBytes} bytes`,
+      `http: request body too large: the limit for this endpoint is ${formatBytes(limitBytes)}`,
   },
   'body-too-slow': {
     kind: 'invalid',
-    message: ({ timeoutMs }: { timeoutMs: number }) => `the request body was not received within ${timeoutMs} ms`,
+    message: ({ timeoutMs }: { timeoutMs: number }) =>
+      `the request body was not received within ${formatMs(timeoutMs)}`,
   },
   'upgrade-body-chunked': {
     kind: 'invalid',
@@ -323,8 +324,18 @@ export const apiError = defineErrors({
   },
   'object-ambiguous': {
     kind: 'invalid',
-    message: ({ object, id, matches }: { object: string; id: string; matches: number }) =>
-      `${object} ${id} is ambiguous (${matches} matches found)`,
+    message: ({
+      object,
+      id,
+      matches,
+      candidates,
+    }: {
+      object: string;
+      id: string;
+      matches: number;
+      candidates?: readonly string[];
+    }) =>
+      `${object} ${id} is ambiguous (${matches} matches found)${candidates === undefined ? '' : `: use one of these IDs: ${formatList(candidates)}`}`,
   },
   'update-out-of-sequence': { kind: 'internal', rpc: 'Unknown', message: () => 'update out of sequence' },
   'payload-name-taken': {

@@ -40,7 +40,12 @@ export async function fetchPlacement(socket: string, name: string): Promise<ApiR
   const id = encodeURIComponent(name);
   const serviceResponse = await callApi(socket, `/ruche/services/${id}/placement`);
   if (serviceResponse.ok || serviceResponse.status !== 404) return serviceResponse;
-  return callApi(socket, `/ruche/tasks/${id}/placement`);
+  const taskResponse = await callApi(socket, `/ruche/tasks/${id}/placement`);
+  if (taskResponse.ok || taskResponse.status !== 404) return taskResponse;
+  return {
+    ...taskResponse,
+    message: `no service or task matches ${JSON.stringify(name)}; to list the services, run: docker service ls`,
+  };
 }
 
 /** Formats one line per node, followed by one line per reason. Nodes that fit come first. */

@@ -1,4 +1,4 @@
-import { messageOf, type RucheError } from '../../base/index.ts';
+import { formatBytes, messageOf, type RucheError } from '../../base/index.ts';
 import { type Json, parseJson } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 
@@ -22,7 +22,7 @@ export function parseFilters(query: URLSearchParams, malformed: MalformedCode = 
   const text = query.get('filters') ?? '';
   if (text === '') return none;
   if (Buffer.byteLength(text) > MAX_FILTER_BYTES) {
-    throw apiError(malformed, { reason: `filters are longer than ${MAX_FILTER_BYTES} bytes` });
+    throw apiError(malformed, { reason: `filters are longer than ${formatBytes(MAX_FILTER_BYTES)}` });
   }
   const parsed = parse(text, malformed);
   if (parsed.kind === 'null') return none;

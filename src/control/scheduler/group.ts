@@ -13,6 +13,7 @@ export interface Blocked {
   /** Whether resources freed by other tasks may unblock the group. */
   readonly dependsOnTasks: boolean;
   readonly text: string;
+  readonly advice: string;
   readonly epoch: number;
   readonly changeSequence: number;
 }

@@ -77,7 +77,7 @@ function placeAnywhere(
   if (candidate !== undefined) return assign(pass, group, withNotice(task, moved), candidate, conditions);
   group.blocked = explainBlocked(nodeSet, group, group.request, false);
   const location = moved === undefined ? '' : `; the task's data is on ${moved.Hostname}`;
-  const Err = `${noSuitableNode(group.blocked.text)}${location}`;
+  const Err = `${noSuitableNode(group.blocked.text)}${group.blocked.advice}${location}`;
   return { transactions: stayPending(task, { Message: PENDING_MESSAGE, Err }, context) };
 }
 

@@ -45,7 +45,7 @@ export function placeGroup(pass: SchedulingPass, group: Group): Decision {
     const candidate = chooser.best();
     if (candidate === undefined) {
       group.blocked = explainBlocked(nodeSet, group, request, placed > 0);
-      const Err = noSuitableNode(group.blocked.text);
+      const Err = noSuitableNode(group.blocked.text) + group.blocked.advice;
       return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err }, { transactions: others, placed });
     }
     const conditions = pendingReleases.preconditions(candidate, request);
@@ -71,7 +71,7 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
   const { epoch } = nodeSet;
   const changeSequence = nodeSet.changedNodes.sequence;
   if (candidate === undefined) {
-    group.blocked = { dependsOnTasks: false, text: '', epoch, changeSequence };
+    group.blocked = { dependsOnTasks: false, text: '', advice: '', epoch, changeSequence };
     return settled;
   }
   if (isEligible(candidate, request) && hasCapacity(candidate, request)) {
@@ -82,9 +82,9 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
     assignBatched(pass, task, candidate, request, CONFIRMED_MESSAGE);
     return settled;
   }
-  const { text, dependsOnTasks } = explain([candidate], request);
-  group.blocked = { dependsOnTasks, text, epoch, changeSequence };
-  return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err: text }, { transactions: [], placed: 0 });
+  const { text, advice, dependsOnTasks } = explain([candidate], request);
+  group.blocked = { dependsOnTasks, text, advice, epoch, changeSequence };
+  return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err: text + advice }, { transactions: [], placed: 0 });
 }
 
 /** Returns a group's node chooser. For a blocked group, it considers only the nodes that changed since. */
@@ -110,6 +110,7 @@ export function explainBlocked(nodeSet: NodeSet, group: Group, request: Request,
   return {
     dependsOnTasks: reason.dependsOnTasks,
     text: reason.text,
+    advice: reason.advice,
     epoch: nodeSet.epoch,
     changeSequence: nodeSet.changedNodes.sequence,
   };

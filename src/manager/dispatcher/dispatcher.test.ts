@@ -218,7 +218,7 @@ test('closes a connection that does not open a session', async () => {
   const silent = connect();
   clock.advance(10_000);
   await settle();
-  expect(silent.closed).toBe('no session was opened within 10000 ms');
+  expect(silent.closed).toBe('no session was opened within 10 s');
 });
 
 test('marks a node down after three missed heartbeat periods, and ready on a new session', async () => {

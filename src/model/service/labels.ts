@@ -119,7 +119,7 @@ export function checkLabels(labels: Readonly<Record<string, string>>, rules: Rul
 
 /** Returns a description of the expected value if `value` violates the rule, or `undefined` if it is valid. */
 function validateValue({ type, choices = [], mustBePositive }: LabelRule, value: string): string | undefined {
-  if (type === 'choice') return choices.includes(value) ? undefined : choices.join(' or ');
+  if (type === 'choice') return choices.includes(value) ? undefined : `one of ${choices.join(', ')}`;
   if (mustBePositive === true && parseDuration(value) === 0) return 'a positive duration such as 1m30s';
   const { isValid, expected } = valueValidators[type];
   return isValid(value) ? undefined : expected;

@@ -196,12 +196,14 @@ describe('ruche.* labels', () => {
 
   test('must have values of the right type, while other labels are not checked', () => {
     expect(() => checkLabels({ 'ruche.weight': '3', 'traefik.x': '' }, rules)).not.toThrow();
-    expect(() => checkLabels({ 'ruche.weight': 'many' }, rules)).toThrow('is not an integer');
-    expect(() => checkLabels({ 'ruche.drain.order': 'start-last' })).toThrow('is not stop-first or start-first');
-    expect(() => checkLabels({ 'ruche.drain.timeout': '10' })).toThrow('is not a duration such as 1m30s');
+    expect(() => checkLabels({ 'ruche.weight': 'many' }, rules)).toThrow('must be an integer');
+    expect(() => checkLabels({ 'ruche.drain.order': 'start-last' })).toThrow(
+      'must be one of stop-first, start-first, not "start-last"',
+    );
+    expect(() => checkLabels({ 'ruche.drain.timeout': '10' })).toThrow('must be a duration such as 1m30s');
     expect(() => checkLabels({ 'ruche.drain.timeout': '0' })).not.toThrow();
     for (const zero of ['0', '0s'])
-      expect(() => checkLabels({ 'ruche.update.deadline': zero })).toThrow('is not a positive duration');
+      expect(() => checkLabels({ 'ruche.update.deadline': zero })).toThrow('must be a positive duration');
   });
 });
 

@@ -1,4 +1,4 @@
-import { baseError } from '../../../base/index.ts';
+import { baseError, formatBytes } from '../../../base/index.ts';
 import {
   checkReferencesExist,
   configReferences,
@@ -75,7 +75,7 @@ export function serviceWarnings(spec: ServiceSpec): readonly string[] {
     );
   if (limit.memoryBytes > 0 && reserved.memoryBytes > limit.memoryBytes)
     warnings.push(
-      `--reserve-memory (${reserved.memoryBytes} bytes) is above --limit-memory (${limit.memoryBytes} bytes): nodes will reserve memory that the task cannot use`,
+      `--reserve-memory (${formatBytes(reserved.memoryBytes)}) is above --limit-memory (${formatBytes(limit.memoryBytes)}): nodes will reserve memory that the task cannot use`,
     );
   return [...warnings, ...volumeWarnings(spec)];
 }
