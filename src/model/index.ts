@@ -148,6 +148,7 @@ export {
   acceptNetworkSpec,
   canonicalNetworkSpec,
   checkAllocatable,
+  checkEffective,
   requestedSubnets,
   segmentCount,
 } from './network/validate.ts';

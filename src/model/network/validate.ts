@@ -44,7 +44,6 @@ export function acceptNetworkSpec(
   const spec = canonicalNetworkSpec(requested, apiMinor);
   if (spec.ConfigFrom?.Network !== undefined) checkConfigFrom(spec);
   if (isClusterWide(spec) || driver === 'bridge') checkAllocatable(spec);
-  checkEffective(spec);
   return spec;
 }
 
@@ -56,8 +55,8 @@ const overlayOptions = ['encrypted', MTU_OPTION, VXLAN_OPTION];
  */
 const DRIVER_SETTING = /^com\.docker\.|encrypt|secure|mtu|vxlan/i;
 
-/** Deliberately rejects settings that Swarm accepts but that would have no effect. */
-function checkEffective(spec: NetworkSpec): void {
+/** Deliberately rejects settings of a swarm network that Swarm accepts but that would have no effect. */
+export function checkEffective(spec: NetworkSpec): void {
   const { Driver, EnableIPv4, Ingress, Internal, IPAM, Options = {} } = spec;
   if (Driver === 'host' || Driver === 'null')
     rejectSpec(

@@ -1,6 +1,7 @@
 import { findOverlappingBlock, nodeBlocks } from '../../../control/index.ts';
 import {
   acceptNetworkSpec,
+  checkEffective,
   formatPrefix,
   isClusterWide,
   isEncrypted,
@@ -39,6 +40,7 @@ export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promis
   requireManagerForNetwork(ports.swarm, requested);
   const manager = requireManager(ports.swarm);
   const spec = acceptNetworkSpec(requested, exchange.apiMinor, (driver) => hasDriver(manager.view(), driver));
+  checkEffective(spec);
   await checkLocalNameFree(ports, exchange, spec.Name ?? '');
   const id = newId(ports.random) as NetworkId;
   await commit(ports.swarm, exchange.signal, 'the network', (view, now) =>
