@@ -24,6 +24,7 @@ export {
   isAssigned,
   isCreatedForCurrentSpec,
   isFinished,
+  isKnownToRun,
   isLive,
   isNewer,
   isShutdownReverted,
