@@ -45,4 +45,4 @@ export { revertedChanges } from './runtime/reverted-changes.ts';
 export { runSteps } from './runtime/steps.ts';
 export { explainNode, explainVolumes, type NodeExplanation, type VolumeExplanation } from './scheduler/index.ts';
 export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './tasks/index.ts';
-export { isDirty } from './update/index.ts';
+export { isDirty, rollBackSpec, updateSpec } from './update/index.ts';

@@ -189,6 +189,7 @@ export type {
   RestartPolicy,
 } from './service/container-spec.ts';
 export { canKeepTask, type TemplateDifference, templateDifference } from './service/dirty.ts';
+export { isEquivalentSpec } from './service/equivalence.ts';
 export {
   type BalancingAlgorithm,
   balancingAlgorithms,

@@ -83,6 +83,8 @@ export function rollBack(service: Service, message: string, context: LoopContext
     Credentials: _credentials,
     PreviousSpecVersion: _before,
     Rollout: _failed,
+    SpecUnfinished: _unfinished,
+    PreviousSpecUnfinished: _previousUnfinished,
     ...internal
   } = service.Internal;
   const restored: Service = {

@@ -178,7 +178,7 @@ describe('an existing task', () => {
   });
 
   test.each([
-    ['reordered environment variables', template({ ContainerSpec: { Image: 'a', Env: ['B', 'A'] } })],
+    ['a changed environment', template({ ContainerSpec: { Image: 'a', Env: ['B', 'C'] } })],
     ['a forced update', template({ ...old.Spec, ForceUpdate: 1 })],
     ['a changed endpoint spec', template(old.Spec, { EndpointSpec: { Mode: 'dnsrr' } })],
   ])('is replaced after %s', (_name, changed) => {
