@@ -123,6 +123,8 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       PreviousSpecVersion: 1,
       Credentials: { RegistryAuth: 'auth' },
       PreviousCredentials: { RegistryAuth: 'previous auth' },
+      SpecUnfinished: true,
+      PreviousSpecUnfinished: true,
       Rollout: { Version: 1, Slots: 2, Failed: [taskId] },
     },
   },
