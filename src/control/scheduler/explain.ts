@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { describeVolumes, type Node, type NodeId, type ServiceId } from '../../model/index.ts';
+import { describeVolumes, type Node, type NodeId, type ServiceId, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isLive, newestOf } from '../tasks/index.ts';
 import { findVolumeSite } from '../volumes/index.ts';
@@ -49,6 +49,18 @@ export function explainNode(
     failures,
     isAvoided: failures >= FAILURE_THRESHOLD,
   };
+}
+
+/** Reports whether a node could take a task if it ran only those of its tasks that `remains` selects. */
+export function fitsOnNode(view: View, node: Node, task: Task, remains: (other: Task) => boolean): boolean {
+  const candidate = new Candidate(node);
+  const services = new ServiceStates();
+  for (const other of view.tasksOfNode(node.ID)) {
+    const entry = remains(other) ? createEntry(view, other, services) : undefined;
+    if (entry !== undefined) candidate.reserve(entry);
+  }
+  const request = services.requestForTask(view, task);
+  return request !== undefined && rejectionReasons(candidate, request).length === 0;
 }
 
 /** A statement about the local volumes of a slot, and the node that it refers to. That node may have been removed. */
