@@ -21,6 +21,11 @@ export const agentError = defineErrors({
   },
   'mount-tmpfs-source': { kind: 'invalid', message: () => 'invalid tmpfs source, source must be empty' },
   'mount-type': { kind: 'invalid', message: ({ type }: { type: string }) => `invalid MountType: "${type}"` },
+  'volume-config-changed': {
+    kind: 'conflict',
+    message: ({ name, difference }: { name: string; difference: string }) =>
+      `volume ${name} already exists on this node with ${difference}, and a volume cannot be changed: use a new volume name in the service, or remove the volume and its containers from this node`,
+  },
   'payload-pending': {
     kind: 'unavailable',
     retryable: true,

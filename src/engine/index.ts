@@ -25,6 +25,7 @@ export type {
   CreateOptions,
   Engine,
   EngineImage,
+  EngineVolume,
   JoinedNetwork,
   PullOptions,
   ResolveBindSource,

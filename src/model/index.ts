@@ -54,7 +54,7 @@ export { containerCreateSchema, execCreateSchema } from './container/create.ts';
 export { formatDuration, msToNanos, nanosToMs, parseDuration } from './duration.ts';
 export { modelError } from './errors.ts';
 export { TemplateBudget } from './go-template/budget.ts';
-export { expandTemplate, type TemplateContext } from './go-template/expand.ts';
+export { expandFields, expandTemplate, type TemplateContext } from './go-template/expand.ts';
 export {
   type ClusterId,
   type ConfigId,
@@ -190,6 +190,7 @@ export type {
 } from './service/container-spec.ts';
 export { canKeepTask, type TemplateDifference, templateDifference } from './service/dirty.ts';
 export { isEquivalentSpec } from './service/equivalence.ts';
+export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export {
   type BalancingAlgorithm,
   balancingAlgorithms,
@@ -199,6 +200,7 @@ export {
   serviceLabels,
 } from './service/labels.ts';
 export { describeVolumes, localVolumeMounts, volumeAffinityOf } from './service/local-volumes.ts';
+export { fileLogOptionsProblem, LOG_ATTRIBUTE_OPTIONS, parseLogFlag, parseLogSize } from './service/log-options.ts';
 export { cleanPath, type PayloadFile, payloadFiles } from './service/payload-files.ts';
 export {
   balancingAlgorithmOf,

@@ -35,7 +35,7 @@ export type {
 export { LINK_PREFIX, sandboxName } from './plan/names.ts';
 export { type NodePlan, planNode } from './plan/plan.ts';
 export { DOCTOR_TABLE, tableName } from './plan/rules.ts';
-export { NAME_SERVER } from './plan/uplink.ts';
+export { hostAddressFor, NAME_SERVER } from './plan/uplink.ts';
 export { TUNNEL_OVERHEAD, tunnelAddress, tunnelNamespace } from './plan/wireguard.ts';
 export { RelayedPorts } from './ports/relayed-ports.ts';
 export type { RecoveredAllocations } from './task-allocations.ts';

@@ -59,6 +59,18 @@ export const swarmDifferences: readonly Difference[] = [
     expectedMismatches: ['status: expected 200 got 400', /^message: .*Raft\.ElectionTick cannot be changed/],
     reason: 'improvement: Docker stores the Raft ticks but does not use them',
   },
+  {
+    group: 'swarm',
+    calls: ['swarm update: TaskDefaults.LogDriver', 'swarm inspect after TaskDefaults'],
+    expectedMismatches: [
+      'status: expected 200 got 400',
+      /^message: .*TaskDefaults\.LogDriver is not supported/,
+      /^contentType: /,
+      // The rejected update also leaves the rest of the spec unchanged.
+      /^\.(Version\.Index|Spec\.(Orchestration|Raft|Dispatcher|CAConfig)\.\w+): /,
+    ],
+    reason: 'improvement: Docker accepts a default log driver but does not use it',
+  },
   { group: 'swarm', calls: ['swarm update: trailing garbage'], expectedMismatches: trailing, reason: trailingReason },
   { group: 'nodes', calls: ['node update: trailing garbage'], expectedMismatches: trailing, reason: trailingReason },
   {

@@ -231,7 +231,7 @@ async function logs(engine: LocalEngine, exchange: Exchange): Promise<ApiRespons
     kind: 'stream',
     status: 200,
     contentType: streamContentType(isRaw, exchange.apiMinor),
-    chunks: containerLogFrames(engine.logs(Id, options, exchange.signal), { isRaw, ...request }),
+    chunks: containerLogFrames(engine.logs(Id, options, exchange.signal), { ...request, isRaw }),
   };
 }
 
@@ -297,8 +297,9 @@ async function* containerLogFrames(
   format: { readonly isRaw: boolean; readonly timestamps: boolean; readonly details?: boolean },
 ): AsyncGenerator<Uint8Array> {
   for await (const record of records) {
+    const time = format.timestamps ? `${fixedNanoseconds(record.at)} ` : '';
     // Clients that request details expect a space after them, even if there are none.
-    const prefix = `${format.timestamps ? `${fixedNanoseconds(record.at)} ` : ''}${format.details ? ' ' : ''}`;
+    const prefix = format.details ? `${time}${record.attributes ?? ''} ` : time;
     const line = prefix === '' ? record.bytes : Buffer.concat([Buffer.from(prefix), record.bytes]);
     yield format.isRaw ? line : frame(record.stream, line);
   }

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { messageOf, RucheError } from '../../base/index.ts';
-import type { ContainerId, NodeDescription } from '../../model/index.ts';
+import { type ContainerId, LOG_ATTRIBUTE_OPTIONS, type NodeDescription } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
 import type { ImageArchives } from '../interface/archives.ts';
 import type {
@@ -15,13 +15,14 @@ import type {
   CreateOptions,
   Engine,
   EngineImage,
+  EngineVolume,
   PullOptions,
   ResolveBindSource,
 } from '../interface/engine.ts';
 import { withBindSources } from './bind-sources.ts';
 import { type EngineConnection, type EngineStream, encodePathSegment, type Query } from './connection.ts';
 import { toConnectionError } from './connection-errors.ts';
-import { describeEngine, type EngineInfo } from './describe.ts';
+import { describeEngine, type EngineInfo, type ManagedPlugin } from './describe.ts';
 import { containerCreateFields, rejectUnsupportedFields } from './field-versions.ts';
 import type { ListedContainer } from './list-inspector.ts';
 import { ListInspector } from './list-inspector.ts';
@@ -82,7 +83,20 @@ export class DockerEngine implements Engine, ImageArchives {
   }
 
   async describe(signal: AbortSignal): Promise<NodeDescription> {
-    return describeEngine(this.#connection.address, await this.#info(signal));
+    const info = await this.#info(signal);
+    const call = { method: 'GET', path: '/plugins', timeoutMs: this.#deadlines.queryMs, signal } as const;
+    // The Engine API defines this shape.
+    const plugins = (await ignoreNotFound(this.#connection.call(call))) as readonly ManagedPlugin[] | null | undefined;
+    return describeEngine(this.#connection.address, info, plugins ?? []);
+  }
+
+  async findVolume(name: string, signal: AbortSignal): Promise<EngineVolume | undefined> {
+    const path = `/volumes/${encodePathSegment(name)}`;
+    const timeoutMs = this.#deadlines.queryMs;
+    const found = await ignoreNotFound(this.#connection.call({ method: 'GET', path, timeoutMs, signal }));
+    // The Engine API defines this shape.
+    const volume = found as { readonly Driver: string; readonly Options?: EngineVolume['options'] | null } | undefined;
+    return volume && { driver: volume.Driver, options: volume.Options ?? {} };
   }
 
   async findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {
@@ -150,6 +164,7 @@ export class DockerEngine implements Engine, ImageArchives {
     if (networkNamespace !== undefined) throw engineError('engine-network-namespace');
     const { negotiated } = await this.#connection.versions(signal);
     rejectUnsupportedFields(create, containerCreateFields, negotiated);
+    await this.#checkSelinuxLabels(create, signal);
     const [first, ...others] = endpoints;
     const resolved = await withBindSources(create, this.#resolveBindSource);
     const body = first === undefined ? resolved : withNetwork(resolved, first);
@@ -157,7 +172,13 @@ export class DockerEngine implements Engine, ImageArchives {
     try {
       const created = await this.#connection.call({ ...call, timeoutMs: this.#deadlines.createMs, signal });
       // The Engine API defines this shape.
-      const { Id } = created as { readonly Id: ContainerId };
+      const { Id, Warnings } = created as { readonly Id: ContainerId; readonly Warnings?: readonly string[] | null };
+      // The engine only warns when it drops a resource limit that the kernel does not support.
+      const warning = Warnings?.find((text) => /limit(ation)? discarded/i.test(text));
+      if (warning !== undefined) {
+        await this.removeContainer(Id, signal);
+        throw engineError('engine-limit-unsupported', { warning });
+      }
       await this.#connectNetworks(Id, others, signal);
       return Id;
     } catch (error) {
@@ -165,6 +186,13 @@ export class DockerEngine implements Engine, ImageArchives {
         hasErrorCode(error, 'engine-returned-conflict') && messageOf(error).includes('already in use');
       throw isNameConflict ? engineError('container-name-taken', { name, cause: error }) : error;
     }
+  }
+
+  /** An engine without SELinux support would ignore the labels. */
+  async #checkSelinuxLabels({ HostConfig }: ContainerCreate, signal: AbortSignal): Promise<void> {
+    if (!HostConfig?.SecurityOpt?.some((option) => /^label=(?!disable$)/.test(option))) return;
+    const { SecurityOptions } = await this.#info(signal);
+    if (!SecurityOptions?.includes('name=selinux')) throw engineError('engine-selinux-disabled');
   }
 
   /** Connects the other networks, because API < 1.44 accepts only one at creation. Removes the container on failure. */
@@ -252,11 +280,14 @@ export class DockerEngine implements Engine, ImageArchives {
     if (signal.aborted) return;
     try {
       // A user is waiting for the logs, so detect a hung engine sooner than the deadlines would.
-      const { hasTerminal, stream } = await withLivenessCheck(this.#connection, this.#liveness, signal, (aliveSignal) =>
-        this.#openLogs(id, options, aliveSignal),
+      const { hasTerminal, hasAttributes, stream } = await withLivenessCheck(
+        this.#connection,
+        this.#liveness,
+        signal,
+        (aliveSignal) => this.#openLogs(id, options, aliveSignal),
       );
       const records = hasTerminal ? terminalRecords : framedRecords;
-      yield* records(this.#connection.address, this.#chunks(stream, signal));
+      yield* records(this.#connection.address, this.#chunks(stream, signal), hasAttributes);
     } catch (error) {
       if (!signal.aborted) throw error;
     }
@@ -271,8 +302,11 @@ export class DockerEngine implements Engine, ImageArchives {
     if (container === undefined) throw engineError('engine-returned-not-found', { text: `No such container: ${id}` });
     const path = `/containers/${encodePathSegment(id)}/logs`;
     const timeoutMs = this.#deadlines.queryMs;
-    const stream = await this.#connection.open({ method: 'GET', path, query: logQuery(options), timeoutMs, signal });
-    return { hasTerminal: container.Config.Tty === true, stream };
+    const logOptions = container.HostConfig?.LogConfig?.Config ?? {};
+    const hasAttributes = LOG_ATTRIBUTE_OPTIONS.some((name) => name in logOptions);
+    const query = { ...logQuery(options), ...(hasAttributes && { details: '1' }) };
+    const stream = await this.#connection.open({ method: 'GET', path, query, timeoutMs, signal });
+    return { hasTerminal: container.Config.Tty === true, hasAttributes, stream };
   }
 
   async #info(signal: AbortSignal): Promise<EngineInfo> {

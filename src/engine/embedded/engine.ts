@@ -9,7 +9,7 @@ import type {
   ContainerLogOptions,
   ContainerLogRecord,
 } from '../interface/container.ts';
-import type { CreateOptions, EngineImage, PullOptions } from '../interface/engine.ts';
+import type { CreateOptions, EngineImage, EngineVolume, PullOptions } from '../interface/engine.ts';
 import type { ExecCreate, ExecId, ExecInspect, ExecStream, ProcessStream } from '../interface/exec.ts';
 import type {
   AttachOptions,
@@ -85,6 +85,13 @@ function toEngineImage(image: ResolvedImage): EngineImage {
   return { id, repoDigests, ...(config.StopSignal ? { stopSignal: config.StopSignal } : {}) };
 }
 
+async function* withAttributes(
+  records: AsyncIterable<ContainerLogRecord>,
+  attributes: string,
+): AsyncGenerator<ContainerLogRecord> {
+  for await (const record of records) yield { ...record, attributes };
+}
+
 const RESOLVED = Promise.resolve();
 
 class EmbeddedEngineImpl implements EmbeddedEngine {
@@ -140,6 +147,12 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     return toEngineImage(await this.#context.images.pull(reference, options));
   }
 
+  async findVolume(name: string, signal: AbortSignal): Promise<EngineVolume | undefined> {
+    signal.throwIfAborted();
+    const options = this.#context.volumes.optionsOf(name);
+    return options && { driver: 'local', options };
+  }
+
   async createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
     this.#checkOpen();
     return abortable(createContainer(this.#context, name, create, options), options.signal);
@@ -191,7 +204,9 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
   logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord> {
     const container = this.#require(id);
     if (container.record.log.driver === 'none') throw embeddedError('container-logs-unreadable');
-    return readLog(logSource(container), options, signal);
+    const records = readLog(logSource(container), options, signal);
+    const { attributes } = container.record.log;
+    return attributes === undefined ? records : withAttributes(records, attributes);
   }
 
   listContainerSummaries(options: ContainerListOptions): readonly Readonly<Record<string, unknown>>[] {

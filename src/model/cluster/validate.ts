@@ -21,8 +21,8 @@ const MIN_HEARTBEAT_NS = 100_000_000;
 const MAX_SUBNET_SIZE = 29;
 
 /**
- * Returns the canonical spec for `POST /swarm/update`, in which omitted fields become zero. The default log driver is
- * dropped, as in Swarm. The signing certificate and key are never stored in the spec.
+ * Returns the canonical spec for `POST /swarm/update`, in which omitted fields become zero. The signing certificate
+ * and key are never stored in the spec.
  */
 export function canonicalSwarmSpec(spec: SwarmSpec, apiMinor?: number): SwarmSpec {
   const { TaskDefaults: _, CAConfig = {}, ...rest } = canonical(swarmSpecSchema, spec, apiMinor);
@@ -68,11 +68,21 @@ export function initialSwarmSpec(
  */
 export function acceptSwarmSpec(requested: SwarmSpec, apiMinor?: number): SwarmSpec {
   checkSwarmName(requested);
+  checkTaskDefaults(requested);
   checkExternalAuthorities(requested);
   checkSettings(requested);
   checkRaftTicks(requested);
   checkClusterLabels(requested);
   return canonicalSwarmSpec(requested, apiMinor);
+}
+
+/** Docker accepts a default log driver and then ignores it. */
+function checkTaskDefaults({ TaskDefaults }: SwarmSpec): void {
+  const { Name = '', Options = {} } = TaskDefaults?.LogDriver ?? {};
+  if (Name !== '' || Object.keys(Options).length > 0)
+    throw modelError('spec-unusable', {
+      reason: 'TaskDefaults.LogDriver is not supported: set --log-driver on each service instead',
+    });
 }
 
 function checkSwarmName(spec: SwarmSpec): void {
@@ -112,6 +122,7 @@ function checkRaftTicks(spec: SwarmSpec): void {
 export function checkInitRequest(request: SwarmInitRequest): void {
   const spec = request.Spec ?? {};
   checkSwarmName(spec);
+  checkTaskDefaults(spec);
   checkRaftTicks(spec);
   checkClusterLabels(spec);
   const port = request.DataPathPort ?? 0;

@@ -211,9 +211,6 @@ describe('unsupported features', () => {
   test('are reported by name', () => {
     const withTask = (overrides: TaskSpec) =>
       accepted(service({ TaskTemplate: { ...service().TaskTemplate, ...overrides } }));
-    expect(findUnsupportedField(withTask({ LogDriver: { Name: 'syslog' } }))).toBe(
-      '--log-driver (TaskTemplate.LogDriver: log drivers other than json-file, local and none)',
-    );
     const mounting = (type: 'cluster' | 'npipe') =>
       withTask({ ContainerSpec: { Image: 'a', Mounts: [{ Type: type, Source: 's', Target: '/t' }] } });
     expect(findUnsupportedField(mounting('cluster'))).toContain('--mount type=cluster');

@@ -344,11 +344,13 @@ describe('container configuration', () => {
     await engine.removeContainer(id, stepTimeout());
   });
 
-  test("lowers ulimits that exceed the daemon's own limits instead of failing", async () => {
-    const { stdout } = await runShell(engine, 'grep "open files" /proc/self/limits', {
-      HostConfig: { Ulimits: [{ Name: 'nofile', Soft: 100, Hard: 99_999_999 }] },
-    });
-    expect(stdout).toMatch(/Max open files\s+100\s+\d+/);
+  test("rejects a ulimit above the host's ceiling, and uses the ceiling for an unlimited nofile", async () => {
+    const showLimit = (Hard: number) =>
+      runShell(engine, 'grep "open files" /proc/self/limits', {
+        HostConfig: { Ulimits: [{ Name: 'nofile', Soft: 100, Hard }] },
+      });
+    await expect(showLimit(2 ** 40)).rejects.toThrow('this node allows at most');
+    expect((await showLimit(-1)).stdout).toMatch(/Max open files\s+100\s+\d+/);
   });
 
   test('runs init as PID 1, which forwards signals', async () => {

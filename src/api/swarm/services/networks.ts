@@ -28,6 +28,7 @@ export function withNetworkIds(view: View, spec: ServiceSpec): ServiceSpec {
     Target: resolveTarget(view, attachment.Target ?? ''),
   }));
   for (const { Target, DriverOpts = {} } of resolved) checkDriverOptions(view, Target, Object.keys(DriverOpts));
+  if (resolved.some(({ Target }) => Target === 'host')) checkHostNetworkSysctls(spec);
   if ((spec.TaskTemplate?.Networks ?? []).length === 0) return { ...spec, Networks: resolved };
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks: resolved } };
 }
@@ -42,6 +43,14 @@ function checkDriverOptions(view: View, target: string, names: readonly string[]
   if (name !== undefined)
     throw modelError('spec-unusable', {
       reason: `network ${spec?.Name ?? target}: the attachment option ${name} is not supported; remove driver-opt, and use --sysctl for interface settings`,
+    });
+}
+
+function checkHostNetworkSysctls(spec: ServiceSpec): void {
+  const name = Object.keys(spec.TaskTemplate?.ContainerSpec?.Sysctls ?? {}).find((key) => key.startsWith('net'));
+  if (name !== undefined)
+    throw modelError('spec-unusable', {
+      reason: `ContainerSpec: sysctl ${name} cannot be set on the host network; set it on the nodes instead`,
     });
 }
 

@@ -17,6 +17,7 @@ import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
 import { commit, requireManager } from '../manager-access.ts';
+import { driverWarnings } from './driver-warnings.ts';
 import { readServiceSpec, registryCredentials, resolveSpec, serviceWarnings, specPreconditions } from './spec.ts';
 
 const PLACEHOLDER_NAME = 'unnamed';
@@ -43,7 +44,7 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
     const service = findObject(view, 'service', exchange.param('id'));
     const rollback = exchange.query.get('rollback') ?? '';
     const registryAuthFrom = exchange.query.get('registryAuthFrom') ?? '';
-    warnings = newWarnings(service.Spec, spec);
+    warnings = [...newWarnings(service.Spec, spec), ...driverWarnings(view, spec, service.Spec)];
     return decideUpdate(view, service, timestamp(now), {
       spec,
       name: requested.Name ?? '',
