@@ -20,6 +20,16 @@ export const swarmDifferences: readonly Difference[] = [
   },
   {
     group: 'init',
+    calls: ['swarm init: SubnetSize 30 without pool'],
+    expectedMismatches: [
+      'status: expected 200 got 500',
+      'message: expected undefined got "subnet size is out of range: 30"',
+    ],
+    reason:
+      'improvement: the subnet size also applies to the default pool, so Ruche validates it without a custom pool',
+  },
+  {
+    group: 'init',
     calls: ['swarm join: malformed token'],
     expectedMismatches: ['status: expected 500 got 400'],
     reason: 'improvement: a malformed token is a client error',
@@ -56,7 +66,11 @@ export const swarmDifferences: readonly Difference[] = [
   {
     group: 'swarm',
     calls: ['swarm update: election tick changed'],
-    expectedMismatches: ['status: expected 200 got 400', /^message: .*Raft\.ElectionTick cannot be changed/],
+    expectedMismatches: [
+      'status: expected 200 got 400',
+      /^message: .*Raft\.ElectionTick cannot be changed/,
+      'contentType: expected  got application/json',
+    ],
     reason: 'improvement: Docker stores the Raft ticks but does not use them',
   },
   {
