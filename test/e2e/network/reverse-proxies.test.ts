@@ -98,7 +98,7 @@ describe(
       await createService(
         'traefik',
         ...words(`--constraint node.hostname==node1 -p ${TRAEFIK_PORT}:80`),
-        ...bindMounts([traefik, '/var/run/docker.sock']),
+        ...bindMounts([traefik, '/lib', '/lib64', '/var/run/docker.sock']),
         ...['busybox', traefik, '--entrypoints.web.address=:80'],
         ...words(
           '--providers.swarm.exposedByDefault=false --providers.swarm.network=web --providers.swarm.refreshSeconds=2',
