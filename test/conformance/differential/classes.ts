@@ -175,13 +175,17 @@ export const classes: readonly DifferenceClass[] = [
       message(/Conflict\. The container name/, /^"Conflict\. The container name/),
       message(/^"Renaming a container with the same name/, /is already named/),
       message(/^"Unrecognised filter value for health/, /^"Invalid filter 'health=/),
+      message(/^"Cannot kill container: .* is not running/, /is not running/),
+      message(/is already paused/, /is already paused/),
+      message(/^"cannot start a paused container/, /is paused: unpause it first/),
       message(/^"strconv\.ParseInt/, /^"could not parse since timestamp/),
     ),
   },
   {
     name: 'client-error-status',
-    request: /^\w+ \/containers\//,
+    request: /^\w+ \/containers\/|^POST \/networks\/.*\/connect/,
     matches: anyOf(
+      status(/^500 .* not manually attachable$/, /^403 .* not manually attachable$/),
       status(/^500 (strconv\.Atoi|error while looking up for expose)/, /^400 Invalid filter/),
       status(/^500 no such container/, /^404 No such container/),
       status(/^500 Container .* is not paused/, /^409 Container .* is not paused/),
@@ -196,8 +200,12 @@ export const classes: readonly DifferenceClass[] = [
   },
   {
     name: 'error-order',
-    request: /^POST \/services\/.*\/update/,
-    matches: status(/^500 network .* not found$/, /^404 service .* not found$/),
+    request: /^POST \/services\/.*\/update|^GET \/containers\/.*\/logs/,
+    matches: anyOf(
+      status(/^500 network .* not found$/, /^404 service .* not found$/),
+      status(/^404 service .* not found$/, /^400 .*InvalidArgument/),
+      status(/^404 No such container/, /^500 could not parse since/),
+    ),
   },
   {
     name: 'early-attach-check',
@@ -220,6 +228,45 @@ export const classes: readonly DifferenceClass[] = [
   {
     name: 'endpoint-mode',
     request: /^GET \/services/,
-    matches: field(/\.Endpoint\.Spec\.Mode$/, /^(absent|"vip"|"dnsrr")$/, /^"(vip|dnsrr)"$/),
+    matches: field(/\.Endpoint\.Spec\.Mode$/, /^(absent|"vip")$/, /^(absent|"vip")$/),
+  },
+  {
+    name: 'combined-filters',
+    request:
+      /^GET \/(secrets|configs)\?(?=.*"id":)(?=.*"names?":)|^GET \/(secrets|configs)\?(?=.*"name":)(?=.*"names":)/,
+    matches: field(/\]$/, ANY, /^absent$/),
+  },
+  {
+    name: 'idle-network',
+    request: /^GET \/networks/,
+    matches: field(/\.Peers$|\.Containers\.lb-[\w-]+$/, ANY, /^absent$/),
+  },
+  {
+    name: 'exposed-ports',
+    engine: 'docker',
+    request: CONTAINER_READ,
+    matches: anyOf(
+      field(/^\.NetworkSettings\.Ports\.\d+\/(tcp|udp)$/, /^null$/, /^absent$/),
+      field(/\]\.Ports$/, /^(?!.*PublicPort)/, /^\[\]$/),
+    ),
+  },
+  {
+    name: 'repeated-connect',
+    engine: 'docker',
+    request: CONTAINER_READ,
+    matches: anyOf(
+      field(/-network\d+x\.Aliases\.\d$/, /^"second"$/, /^"alias"$/),
+      field(/-network\d+x\.NetworkID$/, /^""$/, /^"<id of /),
+    ),
+  },
+  {
+    name: 'disconnect',
+    engine: 'docker',
+    request: /^POST \/networks\/.*\/disconnect|^docker network disconnect/,
+    matches: anyOf(
+      message(/network <(short )?id of /, /(is not connected to (the )?network d\d|network d\S+ not found)/),
+      status(/^404 network .* not found$/, /^500 container .* is not connected to network/),
+      status(/^(500|1) .*is not connected to the network <(short )?id of /, /^(200|0) /),
+    ),
   },
 ];

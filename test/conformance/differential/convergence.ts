@@ -54,6 +54,7 @@ interface Container {
   readonly Id: string;
   readonly Names: readonly string[];
   readonly State: string;
+  readonly NetworkSettings: { readonly Networks: object };
 }
 
 export interface Listed {
@@ -104,8 +105,9 @@ export class Convergence {
         const work = await this.#serviceWork(object as Service);
         if (work !== undefined) return `${work} ${name}`;
       }
-      if (kind === 'container' && (object as Container).State === 'running' && !(await this.#hasLogged(id)))
-        return `log the output of ${name}`;
+      if (kind !== 'container' || (object as Container).State !== 'running') continue;
+      if (!(await this.#hasLogged(id))) return `log the output of ${name}`;
+      if (!(await this.#isListedByNetworks(object as Container))) return `list ${name} in its networks`;
     }
     return undefined;
   }
@@ -117,6 +119,15 @@ export class Convergence {
     const tasks = await list<Task>(this.#socket, '/tasks', { service: [service.ID] });
     const states = tasks.map(({ Status }) => `${Status.State} ${Status.Err ?? ''}`.trim());
     return hasConverged(service, tasks) ? undefined : `settle the tasks (${states.join(', ')}) of`;
+  }
+
+  /** A node reports a standalone container to the managers just after it has started. */
+  async #isListedByNetworks({ Id, NetworkSettings }: Container): Promise<boolean> {
+    for (const name of Object.keys(NetworkSettings.Networks).filter((network) => network.startsWith(this.#prefix))) {
+      const { status, body } = await apiCall(this.#socket, 'GET', `${API_PREFIX}/networks/${name}`);
+      if (status === 200 && !JSON.stringify(body).includes(Id)) return false;
+    }
+    return true;
   }
 
   /** Each run of a container logs `READY_LINE` once. */

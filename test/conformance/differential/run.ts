@@ -141,6 +141,6 @@ export class Server {
 /** Returns the kinds of objects that a step can create or change, in the order in which they converge. */
 function affectedKinds(step: Step): readonly ObjectKind[] {
   const noun = step.kind === 'cli' ? step.args[0] : /^\/(\w+)s\//.exec(step.path)?.[1];
-  if (noun === 'run') return ['container'];
+  if (noun === 'run' || describeStep(step).includes('connect')) return ['container'];
   return noun === 'service' && /-app\d/.test(describeStep(step)) ? ['service', 'container'] : [noun as ObjectKind];
 }
