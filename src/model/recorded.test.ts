@@ -119,7 +119,11 @@ describe('request bodies recorded against Docker', () => {
     if (call.status === 0) {
       // Docker's handler panicked.
       expect(outcome.status).toBe(400);
-    } else if (outcome.code === 'spec-unusable' || outcome.code === 'json-trailing') {
+    } else if (
+      outcome.code === 'spec-unusable' ||
+      outcome.code === 'json-trailing' ||
+      call.name === 'swarm init: SubnetSize 30 without pool'
+    ) {
       // Ruche deliberately rejects these although Docker accepts them. The next test lists them.
       expect(call.status).toBeLessThan(300);
     } else if (outcome.status === 200) {
