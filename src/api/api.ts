@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type ApiListener, bind, checkOrigin, secureListener } from './http/listeners.ts';
@@ -9,7 +8,6 @@ import { createHttpServer } from './http/server.ts';
 import type { ApiPorts } from './ports.ts';
 import { routeTable } from './routes.ts';
 import { EventJournal } from './swarm/events/journal.ts';
-import { explainNoLeader } from './swarm/manager-access.ts';
 
 /** When the API stops, in-flight responses get this long to finish before their connections are closed. */
 const STOP_GRACE_MS = 5_000;
@@ -34,8 +32,6 @@ export interface Api {
 export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
   const journal = new EventJournal(ports);
   const stopping = new AbortController();
-  // Every open stream listens to this signal.
-  setMaxListeners(0, stopping.signal);
   const pipeline: Pipeline = {
     router: new Router(createRoutes(ports, journal)),
     middleware: [
@@ -43,7 +39,6 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
       checkOrigin,
       ...(ports.timeRequest ? [measureLatency(ports.timeRequest)] : []),
     ],
-    explainError: (error, signal) => explainNoLeader(ports.swarm, error, signal),
     log: ports.log,
     stopping: stopping.signal,
   };
@@ -61,8 +56,8 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
       stopping.abort();
       await Promise.all(
         servers.splice(0).map(async ({ server, unbind }) => {
-          // Close immediately. A client whose exec stream was just cut must not get a response when it requests the exit code.
-          await Promise.all([closeServer(server, graceMs), unbind()]);
+          await unbind();
+          await closeServer(server, graceMs);
         }),
       );
     },

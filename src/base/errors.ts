@@ -5,8 +5,6 @@
  * `defineErrors`. A violated invariant is a bug, and `assert` reports it as `AssertionFailed`.
  */
 
-import { formatMs } from './format.ts';
-
 const ERROR_KINDS = [
   'invalid',
   'unauthorized',
@@ -145,8 +143,7 @@ export const baseError = defineErrors({
   'deadline-exceeded': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ what, timeoutMs }: { what: string; timeoutMs: number }) =>
-      `${what} took longer than ${formatMs(timeoutMs)}`,
+    message: ({ what, timeoutMs }: { what: string; timeoutMs: number }) => `${what} took longer than ${timeoutMs} ms`,
   },
   'queue-full': {
     kind: 'unavailable',

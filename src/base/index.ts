@@ -25,6 +25,5 @@ export {
   serializeError,
   unreachable,
 } from './errors.ts';
-export { formatBytes, formatList, formatMs, formatShellArgument } from './format.ts';
 export { IdMap } from './id-map.ts';
 export type { Random } from './random.ts';

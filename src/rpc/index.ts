@@ -15,7 +15,6 @@ export {
   imageArchive,
   imageExists,
   imageFetch,
-  imageNeeded,
   managerResign,
   type NetworksChange,
   networkAttach,

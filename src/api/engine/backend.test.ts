@@ -42,7 +42,6 @@ function uppercaseEcho(tty: boolean): ExecStream {
     },
     close: () => calls.push('closed'),
     exitCode: Promise.resolve(0),
-    kill: async () => void calls.push('killed'),
   };
 }
 
@@ -62,7 +61,6 @@ function engine(overrides: Partial<LocalEngine>): LocalEngine {
     },
     inspectContainer: async (id) => (id === 'c1' ? running : undefined),
     keepVolumes: async () => undefined,
-    inspectExec: () => undefined,
     ...overrides,
   };
   return fake as LocalEngine;

@@ -3,5 +3,5 @@
  * were lost together that a network partition is more likely than host failures.
  */
 
-export { evictionPauseEnd, evictionTime } from './down-nodes.ts';
+export { evictionTime } from './down-nodes.ts';
 export { evictionPauseLoop } from './loop.ts';

@@ -24,7 +24,6 @@ export {
   isAssigned,
   isCreatedForCurrentSpec,
   isFinished,
-  isKnownToRun,
   isLive,
   isNewer,
   isShutdownReverted,
@@ -38,7 +37,7 @@ export {
   slotRefOf,
   tasksInSlot,
 } from './slot.ts';
-export { checkStartDelay, mayStillRun, STOP_WAIT_MS, startDelayFor, startDelayForSlot } from './start-delay.ts';
+export { checkStartDelay, startDelayFor, startDelayForSlot } from './start-delay.ts';
 export {
   put,
   replaceTask,

@@ -180,10 +180,7 @@ export class DriftPoller {
 
 function watchedState(plan: NodePlan): Watched {
   const sysctls = [...plan].flatMap(([namespace, items]) => {
-    // A replaced kernel default needs no polling, because other values are left alone.
-    const values = sysctlItems(items)
-      .filter(({ kernelDefault }) => kernelDefault === undefined)
-      .map(({ name, value }) => [name, value] as const);
+    const values = sysctlItems(items).map(({ name, value }) => [name, value] as const);
     return values.length === 0 ? [] : [[namespace, new Map(values)] as const];
   });
   return {

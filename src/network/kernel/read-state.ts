@@ -7,11 +7,7 @@ import { FAMILIES, type RuleSet, type TableFamily, tableName } from '../plan/rul
  * nft table as an empty line.
  */
 export function readStateScript(planned: readonly Item[]): string {
-  // The shell's `read` starts no process, but it gets only the first digit of a sysctl.
-  const sysctls = sysctlItems(planned).map(({ name, kernelDefault }) => {
-    const read = kernelDefault === undefined ? 'read v < $f' : 'v=$(cat $f)';
-    return `f=/proc/sys/net/${name}; v=; [ ! -e $f ] || ${read}; printf '%s ' "\${v:--}"; `;
-  });
+  const files = sysctlItems(planned).map(({ name }) => `/proc/sys/net/${name}`);
   return [
     // Starting a process costs more than a query, so queries are batched. The address listing includes link details. A
     // batch can list routes of only one family.
@@ -19,8 +15,7 @@ export function readStateScript(planned: readonly Item[]): string {
     'ip -j -6 route',
     // Forwarding entries of an unplanned device are deleted with the device, so they need not be read.
     planned.some((item) => item.kind === 'link' && item.type === 'vxlan') ? 'bridge -j fdb' : 'echo',
-    // The shell's `read` would get only the first digit, because a numeric sysctl must be read in one call.
-    `${sysctls.join('')}echo`,
+    `for f in ${files.join(' ')}; do v=; [ ! -e $f ] || read v < $f; printf '%s ' "\${v:--}"; done; echo`,
     // nft lists one table per run, and most namespaces have at most one table.
     'tables=$(nft list tables 2> /dev/null)',
     ...FAMILIES.map(tableName).map(
@@ -121,8 +116,7 @@ export function parseState({ text, planned, isManaged, knownRules }: ParseStateO
   const found = values.trim().split(' ');
   const sysctls = settings.map((setting, index) => {
     const value = found[index];
-    const isChosen = setting.kernelDefault !== undefined && value !== setting.kernelDefault;
-    return value === undefined || value === '-' || isChosen ? setting : { ...setting, value };
+    return value === undefined || value === '-' ? setting : { ...setting, value };
   });
   const rules = FAMILIES.flatMap((family, index): readonly Item[] => {
     const listing = tables[index] ?? '';

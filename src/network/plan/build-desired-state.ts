@@ -37,12 +37,10 @@ export interface LocalNode {
   /** The containers by address, for an engine that creates their namespaces itself. */
   readonly containers?: ReadonlyMap<string, ContainerInterface>;
   readonly publishAddresses?: readonly string[];
-  /** The nodes that do not respond to this node's probes. */
-  readonly unreachableNodes?: ReadonlySet<NodeId>;
 }
 
 /** The namespace and interface of a container's endpoint. */
-export type ContainerInterface = Pick<LocalTask, 'namespace' | 'interface' | 'hasEngineResolver' | 'otherNameServers'>;
+export type ContainerInterface = Pick<LocalTask, 'namespace' | 'interface' | 'otherNameServers'>;
 
 interface GroupedRecords {
   network: NetworkRecord | undefined;
@@ -114,11 +112,8 @@ export function buildDesiredState(
   );
   const routes = chooseTaskRoutes(all, self);
   const networks = all.flatMap(({ network, ...rest }) =>
-    // Every node receives the ingress network, but it is not needed until a service publishes a port. The tasks of a
-    // removed service need it until they have stopped.
-    network === undefined ||
-    network.Driver !== undefined ||
-    (network.Ingress && rest.services.length + rest.tasks.length === 0)
+    // Every node receives the ingress network, but it is not needed until a service publishes a port.
+    network === undefined || network.Driver !== undefined || (network.Ingress && rest.services.length === 0)
       ? []
       : [buildNetwork(network, rest, self, routes)],
   );
@@ -259,13 +254,9 @@ function buildNetwork(
     }),
     remote: [
       ...others.map(({ Addresses, destination }) => ({ addresses: Addresses, node: destination })),
-      ...tasks.flatMap(({ NodeID, Addresses, IsServing }) => {
+      ...tasks.flatMap(({ NodeID, Addresses }) => {
         const node = byId.get(NodeID);
-        if (node === undefined) return [];
-        const endpoint = { addresses: Addresses, node: node.destination, gateway: node.Addresses, nodeId: NodeID };
-        return [
-          !IsServing && self.unreachableNodes?.has(NodeID) ? { ...endpoint, isUnreachable: true as const } : endpoint,
-        ];
+        return node === undefined ? [] : [{ addresses: Addresses, node: node.destination, gateway: node.Addresses }];
       }),
     ],
     services: services.map((service) => ({

@@ -187,8 +187,7 @@ function fdbCommands(
 }
 
 /** A sysctl that this kernel does not have is skipped. */
-function sysctlCommand({ name, value, kernelDefault }: Sysctl): Command {
+function sysctlCommand({ name, value }: Sysctl): Command {
   const file = `/proc/sys/net/${name}`;
-  const isChosen = kernelDefault === undefined ? '' : ` || ! grep -qx ${kernelDefault} ${file}`;
-  return { program: 'sh', line: `[ ! -e ${file} ]${isChosen} || echo ${value} > ${file}` };
+  return { program: 'sh', line: `[ ! -e ${file} ] || echo ${value} > ${file}` };
 }

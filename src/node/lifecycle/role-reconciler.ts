@@ -4,7 +4,6 @@ import { osError } from '../../os/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
-import type { NodeIdentity } from '../identity/node-identity.ts';
 import type { KnownManagers } from './known-managers.ts';
 import type { ManagerComponent, ManagerComponentOptions } from './manager-component.ts';
 import type { Member } from './member-file.ts';
@@ -27,22 +26,14 @@ const REPROMOTION_DELAY_MS = 3_000;
  */
 const DEMOTION_CONFIRM_DELAY_MS = 6_000;
 
-/** What the reconciler needs from a running manager component. */
-export type RunningComponent = Pick<
-  ManagerComponent,
-  'manager' | 'isCurrent' | 'renew' | 'setManagers' | 'stop' | 'closeListener'
->;
-
-export interface RoleReconcilerOptions<Component = RunningComponent>
-  extends Pick<ManagerComponentOptions, 'persist' | 'onCurrent'> {
-  readonly identity: Pick<NodeIdentity, 'certificateInfo' | 'unlock'>;
+export interface RoleReconcilerOptions extends Pick<ManagerComponentOptions, 'identity' | 'persist' | 'onCurrent'> {
   readonly context: Pick<MemberContext, 'clock' | 'log'>;
   readonly directory: Pick<SwarmDirectory, 'logDirectory' | 'hasLog' | 'removeLog'>;
   readonly peers: Pick<Peers, 'call'>;
   /** Starts the manager component. It leaves nothing running if it rejects. */
   readonly startManager: (
     options: Pick<ManagerComponentOptions, 'member' | 'managers' | 'bootstrap' | 'onRemoved' | 'onCurrent'>,
-  ) => Promise<Component>;
+  ) => Promise<ManagerComponent>;
   readonly member: () => Member;
   readonly knownManagers: KnownManagers;
   /** Called after the manager component has stopped and the Raft log has been removed. */
@@ -55,9 +46,9 @@ export interface RoleReconcilerOptions<Component = RunningComponent>
  * A worker has no Raft log, and a log from an earlier epoch is discarded. A manager that has lost its log stays out of
  * Raft until the other managers have removed it.
  */
-export class RoleReconciler<Component extends RunningComponent> {
-  readonly #options: RoleReconcilerOptions<Component>;
-  #component: Component | undefined;
+export class RoleReconciler {
+  readonly #options: RoleReconcilerOptions;
+  #component: ManagerComponent | undefined;
   #desiredRole: NodeRole | undefined;
   #desiredEpoch: number | undefined;
   /** When the desired role last changed. */
@@ -74,12 +65,12 @@ export class RoleReconciler<Component extends RunningComponent> {
   #cancelRetry: Cancel = () => undefined;
   readonly #stopping = new AbortController();
 
-  constructor(options: RoleReconcilerOptions<Component>) {
+  constructor(options: RoleReconcilerOptions) {
     this.#options = options;
   }
 
   /** The manager component, while it is running. */
-  get component(): Component | undefined {
+  get component(): ManagerComponent | undefined {
     return this.#component;
   }
 
@@ -253,7 +244,7 @@ export class RoleReconciler<Component extends RunningComponent> {
       },
     });
     // Apply the changes that arrived during startup. Peers would reject an outdated certificate.
-    this.#component.renew(identity.certificateInfo.fingerprint !== fingerprint);
+    this.#component.renew(identity, identity.certificateInfo.fingerprint !== fingerprint);
     this.#component.setManagers(knownManagers.all);
   }
 

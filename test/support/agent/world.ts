@@ -82,10 +82,7 @@ export class ScriptedManager {
   readonly transport = memoryTransport((connection) => {
     if (!this.isUp) throw new Error('no manager');
     this.#connection = connection;
-    connection.onMessage((message) => {
-      this.#receive(message);
-      if (message.kind === 'stopping') connection.close('the stop was recorded');
-    });
+    connection.onMessage((message) => this.#receive(message));
   });
 
   assign(assignments: Assignments): void {

@@ -13,7 +13,7 @@ import type { Calls, TrafficCalls, TrafficPlan } from './client.ts';
 const PORT = 8080;
 const DNS_SERVER = '169.254.255.53';
 /** The host's Node.js binary, its libraries, and the server script. */
-export const MOUNTS = ['/usr', '/lib', '/lib64', process.execPath, import.meta.dirname];
+const MOUNTS = ['/usr', '/lib', '/lib64', process.execPath, import.meta.dirname];
 
 /** With autogroup scheduling, `nice` only applies within a session, so the session's priority is raised too. */
 const RAISE_AUTOGROUP_PRIORITY = '[ ! -e /proc/self/autogroup ] || echo -15 > /proc/self/autogroup; exec "$@"';
@@ -130,8 +130,7 @@ async function startServer(): Promise<{ readonly child: ChildProcess; readonly p
   return { child, port };
 }
 
-/** Starts the load. After SIGTERM, the client's output is its `TrafficCalls` as JSON. */
-export function startClient(prefix: readonly string[], plan: TrafficPlan): Client {
+function startClient(prefix: readonly string[], plan: TrafficPlan): Client {
   const [program = '', ...args] = [
     ...HIGH_PRIORITY_PREFIX,
     ...prefix,
@@ -156,12 +155,7 @@ async function pidOf(swarm: LabSwarm, service: string): Promise<string> {
   throw new Error(`no host is running a task of ${service}`);
 }
 
-export async function waitForConvergence(
-  swarm: LabSwarm,
-  name: string,
-  replicas: number,
-  host = 'node1',
-): Promise<void> {
+async function waitForConvergence(swarm: LabSwarm, name: string, replicas: number, host = 'node1'): Promise<void> {
   const socket = swarm.socketOf(host);
   const filters = encodeURIComponent(JSON.stringify({ service: [name] }));
   const isSettled = async () => {

@@ -20,24 +20,17 @@ import { ExecSession, failedStream, START_FAILED_EXIT_CODE } from './session.ts'
 /** The maximum number of execs to retain. The oldest finished execs are evicted first. Health checks create many. */
 const MAX_RETAINED_EXECS = 1000;
 
-/** Marks the directory of an exec that does not depend on the daemon. */
-const INDEPENDENT_SUFFIX = '-independent';
-
 interface Exec {
   readonly id: ExecId;
   readonly container: Container;
   readonly create: ExecCreate;
   session?: ExecSession;
   isStarted: boolean;
-  outlivesDaemon?: boolean;
   pid: number;
   exitCode: number | null;
 }
 
-/**
- * Tracks exec processes. An exec that was started without a client or a terminal outlives the daemon. The others write
- * to the daemon's pipes, so they are killed when it stops, or at the next startup after a crash.
- */
+/** Tracks exec processes. They do not outlive the daemon: those left by a crash are killed at the next startup. */
 export class ExecTable {
   readonly #context: EngineContext;
   readonly #directory: string;
@@ -54,9 +47,8 @@ export class ExecTable {
     for (const name of await readdir(this.#directory)) {
       const pid = Number(await readIfExists(join(this.#directory, name, 'pid')));
       const container = name.slice(0, 64);
-      const isAbandoned = pid > 0 && !name.endsWith(INDEPENDENT_SUFFIX);
       // The PID may have been reused, so kill the process only if it is in the container's cgroup.
-      if (isAbandoned && (await readIfExists(`/proc/${pid}/cgroup`))?.includes(container)) killNow(pid);
+      if (pid > 0 && (await readIfExists(`/proc/${pid}/cgroup`))?.includes(container)) killNow(pid);
       await rm(join(this.#directory, name), { recursive: true, force: true });
     }
   }
@@ -135,8 +127,7 @@ export class ExecTable {
   }
 
   async close(): Promise<void> {
-    const dependent = [...this.#execs.values()].filter((exec) => exec.outlivesDaemon !== true);
-    await Promise.all(dependent.map((exec) => exec.session?.kill()));
+    await Promise.all([...this.#execs.values()].map((exec) => exec.session?.kill()));
   }
 
   #require(id: ExecId): Exec {
@@ -156,9 +147,7 @@ export class ExecTable {
   async #run(exec: Exec, isDetached: boolean): Promise<ExecSession> {
     const { id, container, create } = exec;
     exec.isStarted = true;
-    exec.outlivesDaemon = isDetached && create.Tty !== true;
-    const suffix = exec.outlivesDaemon ? INDEPENDENT_SUFFIX : '';
-    const directory = join(this.#directory, `${container.record.id}-${id.slice(0, 16)}${suffix}`);
+    const directory = join(this.#directory, `${container.record.id}-${id.slice(0, 16)}`);
     try {
       await mkdir(directory, { mode: 0o700 });
       await writeFile(join(directory, 'process.json'), await this.#encodeProcessSpec(exec));
@@ -177,7 +166,6 @@ export class ExecTable {
       stdin: create.AttachStdin === true && !isDetached,
       stdout: create.AttachStdout === true && !isDetached,
       stderr: create.AttachStderr === true && !isDetached,
-      outlivesDaemon: exec.outlivesDaemon,
       ...(create.ConsoleSize === undefined ? {} : { size: create.ConsoleSize }),
     });
     exec.session = session;

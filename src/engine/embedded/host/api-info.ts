@@ -1,5 +1,4 @@
 import type { NodeDescription } from '../../../model/index.ts';
-import { LOG_DRIVERS } from '../logs/settings.ts';
 import type { HostInfo } from './host-info.ts';
 
 /** The host's cgroup and security features, as reported to API clients. */
@@ -37,7 +36,7 @@ export function describeNode(host: HostInfo, version: string, labels: readonly s
       EngineVersion: version,
       ...(labels.length > 0 && { Labels: Object.fromEntries(labels.map(splitLabel)) }),
       Plugins: [
-        ...LOG_DRIVERS.map((Name) => ({ Type: 'Log', Name })),
+        { Type: 'Log', Name: 'json-file' },
         ...['bridge', 'ipvlan', 'macvlan', 'overlay'].map((Name) => ({ Type: 'Network', Name })),
         { Type: 'Volume', Name: 'local' },
       ],

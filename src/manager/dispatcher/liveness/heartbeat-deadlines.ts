@@ -19,13 +19,14 @@ export interface HeartbeatDeadlinesOptions {
 /**
  * Tracks the time by which each node must send a heartbeat.
  *
- * One timer runs for the earliest deadline. A heartbeat only postpones a deadline, so it leaves the timer alone, and the
- * deadlines of healthy nodes are scanned about once per timeout.
+ * Deadlines are kept in insertion order. Nearly all nodes have the same timeout, so expired deadlines are at the front
+ * and a check visits only those. A deadline with a shorter timeout than earlier entries does not fire until they expire
+ * or are renewed.
  */
 export class HeartbeatDeadlines {
   readonly #options: HeartbeatDeadlinesOptions;
   readonly #deadlines = new Map<NodeId, Instant>();
-  #timer: { readonly at: Instant; readonly cancel: Cancel } | undefined;
+  #cancelTimer: Cancel | undefined;
 
   constructor(options: HeartbeatDeadlinesOptions) {
     this.#options = options;
@@ -37,9 +38,9 @@ export class HeartbeatDeadlines {
 
   /** Sets a node's deadline, replacing any previous one. */
   set(nodeId: NodeId, timeoutMs: number): void {
-    const deadline = this.#options.uptimeNow() + timeoutMs;
-    this.#deadlines.set(nodeId, deadline);
-    this.#wakeBy(deadline);
+    this.#deadlines.delete(nodeId);
+    this.#deadlines.set(nodeId, this.#options.uptimeNow() + timeoutMs);
+    if (this.#cancelTimer === undefined) this.#scheduleTimer();
   }
 
   delete(nodeId: NodeId): void {
@@ -48,36 +49,37 @@ export class HeartbeatDeadlines {
 
   clear(): void {
     this.#deadlines.clear();
-    this.#timer?.cancel();
-    this.#timer = undefined;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
   }
 
   #expire(): void {
-    const { uptimeNow, periodMs, onExpired } = this.#options;
-    this.#timer = undefined;
-    const now = uptimeNow();
-    const missingNodes = this.#countUntil(now + periodMs());
-    let earliest = Number.POSITIVE_INFINITY;
+    const now = this.#options.uptimeNow();
+    const missingNodes = this.#countUntil(now + this.#options.periodMs());
     for (const [nodeId, deadline] of this.#deadlines) {
-      if (deadline > now) earliest = Math.min(earliest, deadline);
-      else {
-        this.#deadlines.delete(nodeId);
-        onExpired(nodeId, missingNodes);
-      }
+      if (deadline > now) break;
+      this.#deadlines.delete(nodeId);
+      this.#options.onExpired(nodeId, missingNodes);
     }
-    this.#wakeBy(earliest);
+    this.#scheduleTimer();
   }
 
   #countUntil(deadline: Instant): number {
     let count = 0;
-    for (const other of this.#deadlines.values()) if (other <= deadline) count++;
+    for (const other of this.#deadlines.values()) {
+      if (other > deadline) break;
+      count++;
+    }
     return count;
   }
 
-  #wakeBy(at: Instant): void {
-    if (at >= (this.#timer?.at ?? Number.POSITIVE_INFINITY)) return;
-    const { clock, uptimeNow } = this.#options;
-    this.#timer?.cancel();
-    this.#timer = { at, cancel: clock.after(Math.max(1, at - uptimeNow()), () => this.#expire()) };
+  #scheduleTimer(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+    for (const deadline of this.#deadlines.values()) {
+      const sleepMs = Math.max(1, deadline - this.#options.uptimeNow());
+      this.#cancelTimer = this.#options.clock.after(sleepMs, () => this.#expire());
+      return;
+    }
   }
 }

@@ -74,8 +74,7 @@ export class SessionManager {
         return;
       case 'stopping':
         this.onClosed(session);
-        // The agent waits for this acknowledgment before its daemon exits.
-        void liveness.markStopped(session.nodeId).then(() => session.closeConnection('the stop was recorded'));
+        liveness.markStopped(session.nodeId);
         return;
       case 'applied':
         session.recordApplied(message.fence);

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { join } from 'node:path';
+import { join, resolve as resolvePath } from 'node:path';
 import { createEmbeddedBackend } from '../../../api/engine/index.ts';
 import type { ApiEvent } from '../../../api/index.ts';
 import {
@@ -9,11 +9,10 @@ import {
   proxyFromEnvironment,
 } from '../../../engine/embedded/images/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine } from '../../../engine/embedded/index.ts';
-import type { ImageArchives, ResolveBindSource } from '../../../engine/index.ts';
+import type { ImageArchives } from '../../../engine/index.ts';
 import { NodeBridges } from '../../../network/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
-import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
-import type { HostEngine } from '../node-engine.ts';
+import type { NodeEngine } from '../node-engine.ts';
 import { type CommandRunner, hostRoutes, openTunnelKeys } from '../node-networks.ts';
 import { overlayUnsupportedReason } from '../relayed-networks.ts';
 import { ConfigNetworks } from './config-networks.ts';
@@ -22,7 +21,7 @@ import { localImages } from './local-images.ts';
 import { taskNamespaces } from './task-namespaces.ts';
 
 /** Opens the embedded engine and adopts the containers that an earlier daemon left. */
-export async function openEmbedded(context: EngineContext, resolveBindSource: ResolveBindSource): Promise<HostEngine> {
+export async function openEmbedded(context: EngineContext): Promise<NodeEngine> {
   const { configuration, clock, random, log, version } = context;
   const { stateDirectory, sharedImages, insecureRegistries, registryMirrors } = configuration;
   const watchers = new Set<(event: ApiEvent) => void>();
@@ -55,7 +54,7 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
     log,
     version,
     labels: configuration.labels,
-    resolveBindSource,
+    apiSocket: resolvePath(configuration.socket),
     cgroupParent: ownerName(stateDirectory),
     bootIdFile: configuration.bootIdFile,
   });
@@ -81,11 +80,6 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
   return {
     engine,
     archives: imageArchives(images),
-    storage: {
-      directories: [sharedImages === '' ? join(stateDirectory, 'images') : sharedImages],
-      tagsOf: async (id) => images.inspect(id).RepoTags,
-      removeImage: async (reference) => void (await images.remove(reference)),
-    },
     apiBackend: createEmbeddedBackend(engine, localImages(images), configNetworks),
     info: {
       info: () => embeddedInfo({ engine, images, configuration, version, now: clock.now() }),
@@ -99,7 +93,6 @@ export async function openEmbedded(context: EngineContext, resolveBindSource: Re
       },
     },
     components: engine.components,
-    socketUsers: embeddedSocketUsers(engine),
     network: taskNamespaces({ ...namespaces, engine, unsupportedReason, tunnelKeys, configNetworks, bridges }),
     close: async () => {
       await engine.close();

@@ -1,12 +1,7 @@
 import { type AgentNetwork, type DataPlane, publishedPorts, type TaskNetwork } from '../../../agent/index.ts';
 import { messageOf } from '../../../base/index.ts';
 import { type EndpointRecord, isId, type TaskId } from '../../../model/index.ts';
-import {
-  DeviceLinks,
-  hostAddressFor,
-  type NodeBridges,
-  recoverDefaultBridgeAddresses,
-} from '../../../network/index.ts';
+import { DeviceLinks, type NodeBridges, recoverDefaultBridgeAddresses } from '../../../network/index.ts';
 import { type OpenNetworksOptions, openNetworks } from '../node-networks.ts';
 import {
   addressesOfTasks,
@@ -78,7 +73,7 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
         });
         hasDefaultRoute ||= providesDefaultRoute;
       }
-      return { ...sandbox, hostAddress: hostAddressFor(records.some(({ Ingress }) => Ingress)) };
+      return sandbox;
     },
     release: (taskId) => networks.release(taskId),
     endpoints: () => [],
