@@ -3,6 +3,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Files that take minutes. They start first, so that the run does not end with a single busy worker. */
 const SLOWEST = [
+  'conformance/differential',
   'chaos/daemon-kill',
   'demos/demo-updates',
   'conformance/cli-commands',

@@ -29,6 +29,12 @@ const packages = {
     ['ethtool', 'reads interface offload settings in tests', ['/usr/sbin/ethtool', '/sbin/ethtool']],
     ['zstd', 'compresses image layers in tests', ['/usr/bin/zstd']],
   ],
+  full: [
+    ['nginx-light', 'runs as a reverse proxy in tests', ['/usr/sbin/nginx']],
+    ['postgresql-15', 'runs as a stateful service in tests', ['/usr/lib/postgresql/15/bin/postgres']],
+    ['openssh-server', 'serves the SSH transport in tests', ['/usr/sbin/sshd']],
+    ['openssh-client', 'connects the docker CLI over SSH in tests', ['/usr/bin/ssh']],
+  ],
   bench: [
     ['etcd-server', 'provides the baseline for the Raft benchmark', ['/usr/bin/etcd']],
     ['wrk', 'generates HTTP load in network benchmarks', ['/usr/bin/wrk']],
@@ -37,10 +43,15 @@ const packages = {
 };
 
 /** The other purposes whose packages each purpose also requires. */
-const prerequisites = { build: [], start: [], test: ['start'], bench: ['start', 'test'] };
+const prerequisites = { build: [], start: [], test: ['start'], full: ['start', 'test'], bench: ['start', 'test'] };
 
 /** Packages that start a system service when they are installed. Ruche does not need the service and disables it. */
-const services = { 'etcd-server': 'etcd' };
+const services = {
+  'etcd-server': 'etcd',
+  'nginx-light': 'nginx',
+  'postgresql-15': 'postgresql',
+  'openssh-server': 'ssh',
+};
 
 /** The npm packages that are allowed to run install scripts. */
 const installScriptAllowlist = [];
@@ -82,7 +93,7 @@ async function installSystemPackages(required) {
   for (const [name, description] of missing) log(`  ${name.padEnd(34)}${description}`);
   if (!existsSync('/usr/bin/apt-get')) fail('install them with the system package manager, then try again');
   if (process.getuid() !== 0) {
-    if (purpose === 'test' || purpose === 'bench')
+    if (purpose !== 'start')
       return log(`anything that requires them will be skipped. To install them, run: sudo ${command}`);
     fail(`install them, then try again: sudo ${command}`);
   }

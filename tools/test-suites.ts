@@ -20,6 +20,7 @@ export const simulatorSuites: ReadonlyMap<string, string> = new Map([
   ['sim-three-managers', '--seeds 200 --managers 3 --require-coverage'],
   ['sim-one-manager', '--seeds 200 --require-coverage'],
   ['sim-self-test', '--self-test'],
+  ['sim-lifecycle', '--plan lifecycle --seeds 30'],
   ['sim-join-storm', '--plan join-storm --seeds 3'],
   ['sim-retained-tasks', '--plan retained-tasks --seeds 3'],
 ]);

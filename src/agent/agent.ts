@@ -13,7 +13,7 @@ import { EngineWatcher } from './container/engine-watcher.ts';
 import { withDeadline } from './deadline.ts';
 import { type AgentLog, type AgentNetwork, type AgentStateStorage, noNetwork, type TaskFiles } from './dependencies.ts';
 import { agentError } from './errors.ts';
-import { type FetchImage, ImagePuller } from './images/image-puller.ts';
+import { type FetchImage, ImagePuller, type OnImagePulled } from './images/image-puller.ts';
 import { taskLogs } from './logs/task-logs.ts';
 import { PayloadCache } from './session/payload-cache.ts';
 import type { SessionClusterInfo } from './session/session.ts';
@@ -26,8 +26,8 @@ import { TaskManager } from './task/task-manager.ts';
 import { WorkQueue } from './task/work-queue.ts';
 
 const DESCRIBE_TIMEOUT_MS = 5000;
-/** How long `leave` waits for tasks to stop before it force-removes their containers. Swarm waits 15 s in total. */
-const LEAVE_TIMEOUT_MS = 60_000;
+/** How long `leave` waits beyond the tasks' grace periods before it force-removes their containers. */
+const LEAVE_MARGIN_MS = 50_000;
 const FORCED_REMOVE_TIMEOUT_MS = 30_000;
 const REMOVE_NETWORKS_TIMEOUT_MS = 30_000;
 
@@ -51,6 +51,7 @@ export interface AgentOptions {
   /** Never contact a registry for an image that is available locally. */
   readonly prefersLocalImages?: boolean;
   readonly fetchImage?: FetchImage;
+  readonly onImagePulled?: OnImagePulled;
   /** Called when a session opens, with the list of managers if the manager sent one. */
   readonly onSession?: (managers: readonly RemoteManager[] | undefined) => void;
   /**
@@ -72,6 +73,8 @@ export interface Agent {
   stop(): Promise<void>;
   /** Stops and removes all of the node's tasks, clears their state, and stops the agent. */
   leave(): Promise<void>;
+  /** Returns the longest stop grace period of the node's tasks in milliseconds, or 0 if it has none. */
+  longestStopGraceMs(): number;
   /** Streams the logs of a task's container. Logs remain available after the container exits, until it is removed. */
   logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord>;
   /** The reason that the node has no session with a manager, or `undefined` if it has one. */
@@ -112,8 +115,8 @@ class NodeAgent implements Agent {
     const { marks } = this.#saver;
     // An acknowledgment does not need its own write. It is persisted with the next one.
     this.#outbox = new StatusOutbox((taskId) => marks.markAcknowledged(taskId));
-    const { fetchImage: fetch, prefersLocalImages = false } = options;
-    this.#images = new ImagePuller({ engine, clock, queue: this.#queue, log, prefersLocalImages, fetch });
+    const { fetchImage: fetch, onImagePulled: onPulled, prefersLocalImages = false } = options;
+    this.#images = new ImagePuller({ engine, clock, queue: this.#queue, log, prefersLocalImages, fetch, onPulled });
     const payloads = new PayloadCache();
     this.#runner = new StepRunner({
       files,
@@ -184,7 +187,8 @@ class NodeAgent implements Agent {
     this.#isLeaving = true;
     this.#stopSessions.abort(agentError('agent-stopped'));
     await this.#sessionLoop;
-    const limit = { what: 'stopping all tasks', timeoutMs: LEAVE_TIMEOUT_MS, signal: this.#stopping.signal };
+    const timeoutMs = this.longestStopGraceMs() + LEAVE_MARGIN_MS;
+    const limit = { what: 'stopping all tasks', timeoutMs, signal: this.#stopping.signal };
     try {
       await withDeadline(clock, limit, () => this.#taskManager.removeAll());
     } catch (error) {
@@ -216,6 +220,10 @@ class NodeAgent implements Agent {
     const containerOf = () => this.#taskManager.containerOf(taskId);
     const isKnown = () => this.#taskManager.tasks.has(taskId);
     return taskLogs({ clock, engine, containerOf, isKnown }, options, signal);
+  }
+
+  longestStopGraceMs(): number {
+    return this.#taskManager.longestStopGraceMs();
   }
 
   checkDescription(): void {

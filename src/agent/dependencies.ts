@@ -26,6 +26,8 @@ export interface TaskSandbox {
   readonly ports: readonly PortConfig[];
   /** The task's own IP addresses. */
   readonly addresses?: readonly string[];
+  /** The address at which the task reaches its node. Omitted if the engine knows it. */
+  readonly hostAddress?: string;
   /** The networks that the task is attached to, as the engine should report them. */
   readonly networks?: readonly JoinedNetwork[];
   /**

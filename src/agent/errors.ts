@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatMs } from '../base/index.ts';
 
 export const agentError = defineErrors({
   'mount-target-relative': {
@@ -21,6 +21,11 @@ export const agentError = defineErrors({
   },
   'mount-tmpfs-source': { kind: 'invalid', message: () => 'invalid tmpfs source, source must be empty' },
   'mount-type': { kind: 'invalid', message: ({ type }: { type: string }) => `invalid MountType: "${type}"` },
+  'volume-config-changed': {
+    kind: 'conflict',
+    message: ({ name, difference }: { name: string; difference: string }) =>
+      `volume ${name} already exists on this node with ${difference}, and a volume cannot be changed: use a new volume name in the service, or remove the volume and its containers from this node`,
+  },
   'payload-pending': {
     kind: 'unavailable',
     retryable: true,
@@ -93,7 +98,7 @@ export const agentError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ image, timeoutMs }: { image: string; timeoutMs: number }) =>
-      `pulling ${image}: no data from the registry for ${timeoutMs} ms`,
+      `pulling ${image}: no data from the registry for ${formatMs(timeoutMs)}`,
   },
   'session-lost': {
     kind: 'unavailable',

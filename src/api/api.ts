@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type ApiListener, bind, checkOrigin, secureListener } from './http/listeners.ts';
@@ -8,6 +9,7 @@ import { createHttpServer } from './http/server.ts';
 import type { ApiPorts } from './ports.ts';
 import { routeTable } from './routes.ts';
 import { EventJournal } from './swarm/events/journal.ts';
+import { explainNoLeader } from './swarm/manager-access.ts';
 
 /** When the API stops, in-flight responses get this long to finish before their connections are closed. */
 const STOP_GRACE_MS = 5_000;
@@ -32,6 +34,8 @@ export interface Api {
 export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
   const journal = new EventJournal(ports);
   const stopping = new AbortController();
+  // Every open stream listens to this signal.
+  setMaxListeners(0, stopping.signal);
   const pipeline: Pipeline = {
     router: new Router(createRoutes(ports, journal)),
     middleware: [
@@ -39,6 +43,7 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
       checkOrigin,
       ...(ports.timeRequest ? [measureLatency(ports.timeRequest)] : []),
     ],
+    explainError: (error, signal) => explainNoLeader(ports.swarm, error, signal),
     log: ports.log,
     stopping: stopping.signal,
   };
@@ -56,8 +61,8 @@ export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
       stopping.abort();
       await Promise.all(
         servers.splice(0).map(async ({ server, unbind }) => {
-          await unbind();
-          await closeServer(server, graceMs);
+          // Close immediately. A client whose exec stream was just cut must not get a response when it requests the exit code.
+          await Promise.all([closeServer(server, graceMs), unbind()]);
         }),
       );
     },

@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatBytes, formatList, formatMs } from '../base/index.ts';
 
 /** Errors of the HTTP API. Messages that Docker also has keep its wording, because clients match on them. */
 export const apiError = defineErrors({
@@ -66,11 +66,12 @@ export const apiError = defineErrors({
   'body-too-large': {
     kind: 'invalid',
     message: ({ limitBytes }: { limitBytes: number }) =>
-      `http: request body too large: the limit for this endpoint is ${limitBytes} bytes`,
+      `http: request body too large: the limit for this endpoint is ${formatBytes(limitBytes)}`,
   },
   'body-too-slow': {
     kind: 'invalid',
-    message: ({ timeoutMs }: { timeoutMs: number }) => `the request body was not received within ${timeoutMs} ms`,
+    message: ({ timeoutMs }: { timeoutMs: number }) =>
+      `the request body was not received within ${formatMs(timeoutMs)}`,
   },
   'upgrade-body-chunked': {
     kind: 'invalid',
@@ -214,10 +215,19 @@ export const apiError = defineErrors({
       `could not choose an IP address to advertise since this system has multiple addresses on ${where} (${first} and ${second})`,
   },
   'advertise-address-none': { kind: 'invalid', message: () => "could not find the system's IP address" },
+  'rejoin-availability': {
+    kind: 'invalid',
+    message: () =>
+      'this node is already part of the swarm and keeps its availability when it reconnects: omit --availability, and use "docker node update" on a manager',
+  },
   'remote-address-missing': { kind: 'invalid', message: () => 'at least 1 RemoteAddr is required to join' },
   'network-type-filter': {
     kind: 'internal',
     message: ({ value }: { value: string }) => `invalid filter: 'type'='${value}'`,
+  },
+  'network-dangling-filter-repeated': {
+    kind: 'invalid',
+    message: () => 'got more than one value for filter key "dangling"',
   },
   'network-dangling-filter': {
     kind: 'invalid',
@@ -299,14 +309,33 @@ export const apiError = defineErrors({
     message: ({ name }: { name: string }) =>
       `could not find the corresponding predefined swarm network: network ${name} not found`,
   },
+  'container-already-attached': {
+    kind: 'conflict',
+    message: ({ name, network }: { name: string; network: string }) =>
+      `${name} is already attached to network ${network}`,
+  },
+  'network-name-reserved': {
+    kind: 'forbidden',
+    message: ({ name }: { name: string }) => `operation is not permitted on predefined ${name} network `,
+  },
   'network-predefined': {
     kind: 'forbidden',
     message: ({ name }: { name: string }) => `${name} is a pre-defined network and cannot be removed`,
   },
   'object-ambiguous': {
     kind: 'invalid',
-    message: ({ object, id, matches }: { object: string; id: string; matches: number }) =>
-      `${object} ${id} is ambiguous (${matches} matches found)`,
+    message: ({
+      object,
+      id,
+      matches,
+      candidates,
+    }: {
+      object: string;
+      id: string;
+      matches: number;
+      candidates?: readonly string[];
+    }) =>
+      `${object} ${id} is ambiguous (${matches} matches found)${candidates === undefined ? '' : `: use one of these IDs: ${formatList(candidates)}`}`,
   },
   'update-out-of-sequence': { kind: 'internal', rpc: 'Unknown', message: () => 'update out of sequence' },
   'payload-name-taken': {
@@ -344,6 +373,7 @@ export const apiError = defineErrors({
     message: ({ value }: { value: string }) => `unrecognized rollback option ${value}`,
   },
   'logs-no-stream': { kind: 'internal', message: () => 'Bad parameters: you must choose at least one stream' },
+  'container-logs-no-stream': { kind: 'invalid', message: () => 'Bad parameters: you must choose at least one stream' },
   'logs-bad-tail': { kind: 'internal', message: () => 'tail value must be a positive integer or "all"' },
   'logs-negative-tail': { kind: 'internal', message: () => 'negative tail values not supported' },
   'logs-bad-since': {

@@ -7,7 +7,7 @@
  */
 export { createApi } from './api.ts';
 export { apiError } from './errors.ts';
-export { type ApiListener, checkListener, secureListener } from './http/listeners.ts';
+export { type ApiListener, checkListener, secureListener, socketGroupId } from './http/listeners.ts';
 export type {
   ApiEvent,
   ApiPorts,
@@ -24,4 +24,4 @@ export type {
   SwarmControl,
   SwarmMembership,
 } from './ports.ts';
-export { type AddressRequest, resolveAddresses } from './swarm/cluster/addresses.ts';
+export { type AddressRequest, DEFAULT_LISTEN_ADDR, resolveAddresses } from './swarm/cluster/addresses.ts';

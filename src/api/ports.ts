@@ -2,6 +2,7 @@ import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../engine/index.ts';
 import type {
   Cluster,
+  Node,
   NodeId,
   NodeNetworkAttachment,
   NodeRole,
@@ -32,6 +33,8 @@ export interface ManagerPort {
   watch(listener: (commit: Commit) => void): Cancel;
   /** Returns the current leader as seen by this node. */
   leader(): NodeId | undefined;
+  /** Probes the other managers and returns those that do not respond. */
+  unreachableManagers(signal: AbortSignal): Promise<readonly Node[]>;
   /** Returns this manager's estimate of the current store time, in milliseconds. */
   storeNow(): Instant;
 }

@@ -5,6 +5,8 @@
  * `defineErrors`. A violated invariant is a bug, and `assert` reports it as `AssertionFailed`.
  */
 
+import { formatMs } from './format.ts';
+
 const ERROR_KINDS = [
   'invalid',
   'unauthorized',
@@ -143,7 +145,8 @@ export const baseError = defineErrors({
   'deadline-exceeded': {
     kind: 'unavailable',
     retryable: true,
-    message: ({ what, timeoutMs }: { what: string; timeoutMs: number }) => `${what} took longer than ${timeoutMs} ms`,
+    message: ({ what, timeoutMs }: { what: string; timeoutMs: number }) =>
+      `${what} took longer than ${formatMs(timeoutMs)}`,
   },
   'queue-full': {
     kind: 'unavailable',

@@ -25,5 +25,6 @@ export {
   serializeError,
   unreachable,
 } from './errors.ts';
+export { formatBytes, formatList, formatMs, formatShellArgument } from './format.ts';
 export { IdMap } from './id-map.ts';
 export type { Random } from './random.ts';

@@ -1,7 +1,9 @@
-import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { constants, existsSync } from 'node:fs';
+import { access, readFile, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
+import { formatShellArgument, messageOf } from '../base/index.ts';
 import { downloadTo } from '../client/index.ts';
 import { readConfiguration, restoreOnHost } from '../daemon/index.ts';
 import { type BackupSummary, readBackup } from '../node/index.ts';
@@ -28,17 +30,19 @@ export function registerBackup(program: Command): void {
     )
     .action(async (file: string, options: PassphraseOption & SocketOptions) => {
       if (existsSync(file)) throw new Error(`${file} already exists; choose another file name or remove it`);
+      if (!existsSync(dirname(file)))
+        throw new Error(`the directory ${dirname(file)} does not exist; create it or choose another path`);
       const socket = await resolveSocket(options, process.env.DOCKER_HOST);
       const Passphrase = options.passphraseFile && (await readPassphrase(options));
       await downloadTo(file, socket, '/ruche/backup', { Passphrase });
-      const verify = `ruche backup verify ${file} --passphrase-file ${options.passphraseFile ?? '-'}`;
-      process.stdout.write(`Backup written to ${file}. To check it, run: ${verify}\n`);
+      process.stdout.write(`Backup written to ${file}. ${verifyInstructions(file, socket, options)}\n`);
     });
   backup
     .command('verify <file>')
     .description('Check the integrity of a backup and summarize its contents')
     .option(passphraseFile, "File with the backup's passphrase or unlock key, or - for stdin (required)")
     .action(async (file: string, options: PassphraseOption) => {
+      await requireReadable('backup', file);
       const summary = await readBackup(file, await readPassphrase(options));
       process.stdout.write(`${file} is valid: ${formatSummary(summary)}\n`);
     });
@@ -63,6 +67,7 @@ export function registerBackup(program: Command): void {
     )
     .option(passphraseFile, "File with the backup's passphrase or unlock key, or - for stdin (required)")
     .action(async (file: string, options: PassphraseOption & RestoreFlags) => {
+      await requireReadable('backup', file);
       const { config, state, advertiseAddr = '', listenAddr, force: isForced } = options;
       const flags = state === undefined ? {} : { stateDirectory: { flag: '--state', value: state } };
       const configuration = await readConfiguration(config, flags);
@@ -81,9 +86,30 @@ interface RestoreFlags {
   readonly force: boolean;
 }
 
+/** Returns a command that verifies a new backup. It gets the passphrase from the same source as the backup did. */
+export function verifyInstructions(file: string, socket: string, { passphraseFile }: PassphraseOption): string {
+  const verify = `ruche backup verify ${formatShellArgument(file)} --passphrase-file ${formatShellArgument(passphraseFile ?? '-')}`;
+  if (passphraseFile === '-') return `To check it, pipe the passphrase into: ${verify}`;
+  if (passphraseFile !== undefined) return `To check it, run: ${verify}`;
+  const unlockKey = `docker -H ${formatShellArgument(`unix://${socket}`)} swarm unlock-key -q`;
+  return `It is encrypted with the swarm's current unlock key. To check it, run: ${unlockKey} | ${verify}`;
+}
+
+async function requireReadable(what: string, file: string): Promise<void> {
+  try {
+    await access(file, constants.R_OK);
+  } catch (cause) {
+    const isMissing = cause instanceof Error && 'code' in cause && cause.code === 'ENOENT';
+    const problem = isMissing ? 'does not exist; check the path' : `cannot be read (${messageOf(cause)})`;
+    throw new Error(`the ${what} ${file} ${problem}`, { cause });
+  }
+  if ((await stat(file)).isDirectory()) throw new Error(`the ${what} ${file} is a directory; specify a file`);
+}
+
 async function readPassphrase({ passphraseFile: file }: PassphraseOption): Promise<string> {
   if (file === undefined)
     throw new Error('--passphrase-file is required: specify a file with the passphrase or unlock key, or - for stdin');
+  if (file !== '-') await requireReadable('passphrase file', file);
   const contents = file === '-' ? await text(process.stdin) : await readFile(file, 'utf8');
   const passphrase = contents.replace(/\r?\n$/, '');
   if (passphrase === '') throw new Error(`the passphrase in ${file} is empty`);

@@ -26,7 +26,11 @@ test('falls back to a task lookup and escapes the name', async () => {
     paths.push(url);
     response.writeHead(404).end(JSON.stringify({ message: `${paths.length}` }));
   });
-  expect(result).toEqual({ ok: false, status: 404, message: '2' });
+  expect(result).toEqual({
+    ok: false,
+    status: 404,
+    message: expect.stringContaining('no service or task matches "a/../b?c"'),
+  });
   expect(paths).toEqual(['services', 'tasks'].map((kind) => `/ruche/${kind}/a%2F..%2Fb%3Fc/placement`));
 });
 

@@ -11,6 +11,7 @@ interface NodePlacement {
   readonly TasksOfService: number;
   readonly Failures: number;
   readonly Avoided: boolean;
+  readonly Volumes?: ReadonlyArray<{ readonly Slot: number; readonly Text: string }>;
 }
 
 /** Registers `ruche explain`, which shows which nodes could run another task and why the others cannot. */
@@ -39,7 +40,12 @@ export async function fetchPlacement(socket: string, name: string): Promise<ApiR
   const id = encodeURIComponent(name);
   const serviceResponse = await callApi(socket, `/ruche/services/${id}/placement`);
   if (serviceResponse.ok || serviceResponse.status !== 404) return serviceResponse;
-  return callApi(socket, `/ruche/tasks/${id}/placement`);
+  const taskResponse = await callApi(socket, `/ruche/tasks/${id}/placement`);
+  if (taskResponse.ok || taskResponse.status !== 404) return taskResponse;
+  return {
+    ...taskResponse,
+    message: `no service or task matches ${JSON.stringify(name)}; to list the services, run: docker service ls`,
+  };
 }
 
 /** Formats one line per node, followed by one line per reason. Nodes that fit come first. */
@@ -48,12 +54,13 @@ export function formatPlacement(nodes: readonly NodePlacement[]): string {
   const indent = ' '.repeat(width + 8);
   const sorted = nodes.toSorted((a, b) => Number(b.Fits) - Number(a.Fits));
   return sorted
-    .flatMap(({ Hostname, Fits, Reasons, Tasks, TasksOfService, Failures, Avoided }) => [
+    .flatMap(({ Hostname, Fits, Reasons, Tasks, TasksOfService, Failures, Avoided, Volumes = [] }) => [
       `${Hostname.padEnd(width)}  ${Fits ? 'fits' : 'no  '}  ${Tasks} ${Tasks === 1 ? 'task' : 'tasks'}, ${TasksOfService} from this service`,
       ...(Avoided
         ? [`${indent}deprioritized: ${Failures} tasks with this spec failed here in the last 5 minutes`]
         : []),
       ...Reasons.map(({ Filter, Text }) => `${indent}${Filter}: ${Text}`),
+      ...Volumes.map(({ Slot, Text }) => `${indent}slot ${Slot}: ${Text}`),
     ])
     .join('\n');
 }

@@ -6,6 +6,7 @@
  * - `update` runs rolling updates, and `restart` replaces tasks that have stopped.
  * - `enforcer` evicts tasks that no longer fit their node.
  * - `allocator` assigns addresses and ports, and `scheduler` assigns nodes.
+ * - `volumes` records which node has the local volumes of each slot.
  * - `reaper` prunes task history, and `members` plans Raft membership.
  *
  * All loops follow these rules:
@@ -42,6 +43,6 @@ export {
 export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
 export { revertedChanges } from './runtime/reverted-changes.ts';
 export { runSteps } from './runtime/steps.ts';
-export { explainNode, type NodeExplanation } from './scheduler/index.ts';
+export { explainNode, explainVolumes, type NodeExplanation, type VolumeExplanation } from './scheduler/index.ts';
 export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './tasks/index.ts';
-export { isDirty } from './update/index.ts';
+export { isDirty, rollBackSpec, updateSpec } from './update/index.ts';

@@ -1,5 +1,5 @@
 import { allocateLoop } from './allocator/index.ts';
-import { enforceLoop } from './enforcer/index.ts';
+import { diskPressureLoop, enforceLoop } from './enforcer/index.ts';
 import { evictionPauseLoop } from './eviction-pause/index.ts';
 import { featureLevelLoop } from './feature-level/index.ts';
 import { globalLoop } from './global/index.ts';
@@ -13,6 +13,7 @@ import type { Loop } from './runtime/loop.ts';
 import { pipeline } from './runtime/pipeline.ts';
 import { scheduleLoop } from './scheduler/index.ts';
 import { updateLoop } from './update/index.ts';
+import { volumeLocationLoop } from './volumes/index.ts';
 
 /**
  * Creates the leader's control loops in execution order.
@@ -29,7 +30,9 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
 export function serviceLoops(): readonly Loop[] {
   return [
     evictionPauseLoop(),
+    volumeLocationLoop(),
     enforceLoop(),
+    diskPressureLoop(),
     orphanLoop(),
     restartLoop(),
     replicateLoop(),

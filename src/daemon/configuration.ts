@@ -83,6 +83,7 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
   },
   engine: oneOf('embedded', 'embedded', 'docker'),
   dockerSocket: path('/var/run/docker.sock'),
+  dockerSocketMount: oneOf('ruche', 'ruche', 'host'),
   listen: {
     default: [],
     expected: 'a list of addresses such as "127.0.0.1:2376"',
@@ -101,6 +102,16 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
   insecureRegistries: stringList('registries such as "registry.example:5000"'),
   registryMirrors: stringList('URLs such as "https://mirror.example"'),
   preferLocalImages: flag(),
+  diskPressurePercent: {
+    default: 10,
+    expected: 'a percentage from 0 to 50, where 0 turns off disk pressure detection',
+    accepts: (value) => typeof value === 'number' && value >= 0 && value <= 50,
+  },
+  diskPressureBytes: {
+    default: 2 * 1024 ** 3,
+    expected: 'a whole number of bytes, where 0 turns off disk pressure detection',
+    accepts: (value) => typeof value === 'number' && value >= 0 && Number.isSafeInteger(value),
+  },
   sharedImages: optionalPath(),
   bootIdFile: optionalPath(),
   labels: stringList('labels such as "zone=a"'),

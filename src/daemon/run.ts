@@ -1,9 +1,17 @@
 import { existsSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { release } from 'node:os';
-import { type ApiListener, checkListener, createApi, type EngineInfoPort, type SwarmMembership } from '../api/index.ts';
+import {
+  type ApiListener,
+  checkListener,
+  createApi,
+  type EngineInfoPort,
+  type SwarmMembership,
+  socketGroupId,
+} from '../api/index.ts';
 import {
   backupPort,
+  ContainerApiSocket,
   ensureDirectory,
   lockState,
   type NodeEngine,
@@ -73,8 +81,13 @@ async function start(
   if (metricsServer !== undefined) shutdown.add('metrics', () => metricsServer.stop());
 
   const context = { ...systemEnvironment(), configuration, log, version };
-  const node = configuration.engine === 'docker' ? await openDocker(context) : await openEmbedded(context);
+  const groupId = await socketGroupId(listeners.find(({ kind }) => kind === 'unix'));
+  const apiSocket = new ContainerApiSocket({ ...context, groupId });
+  const openEngine = configuration.engine === 'docker' ? openDocker : openEmbedded;
+  const node = await openEngine(context, apiSocket.resolveBindSource);
   shutdown.add('engine', () => node.close());
+  await apiSocket.open(node.socketUsers);
+  shutdown.add('API socket of containers', () => apiSocket.close());
 
   const swarm = await SwarmNode.open({
     ...context,

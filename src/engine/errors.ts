@@ -55,6 +55,16 @@ export const engineError = defineErrors({
     message: ({ field, required, supported }: { field: string; required: string; supported: string }) =>
       `${field} requires Docker Engine API ${required}, but the engine on this node supports ${supported}; remove the field or upgrade the engine`,
   },
+  'engine-limit-unsupported': {
+    kind: 'notImplemented',
+    message: ({ warning }: { warning: string }) =>
+      `the Docker Engine on this node cannot apply a resource limit; remove the limit or enable its cgroup controller: ${warning}`,
+  },
+  'engine-selinux-disabled': {
+    kind: 'notImplemented',
+    message: () =>
+      'SELinux labels cannot be applied on this node; remove them, or use a Docker Engine that runs with --selinux-enabled',
+  },
   'engine-network-namespace': {
     kind: 'notImplemented',
     message: () => 'the Docker Engine creates its own network namespaces and cannot join one by path',

@@ -28,13 +28,14 @@ export class Attachments {
     this.#options = options;
   }
 
-  /** Looks up a network by name or ID and returns zero or one results. Throws if the network is not attachable. */
+  /** Looks up a network by ID, name or unique ID prefix. Returns zero or one results. Throws if it is not attachable. */
   async find(name: string): Promise<readonly AttachableNetwork[]> {
     const { manager } = this.#options;
     await manager.readBarrier();
     const view = manager.view();
-    const network = view.get('network', name) ?? view.byName('network', name).find(({ Spec }) => Spec.Name === name);
-    if (network === undefined) return [];
+    const exact = view.get('network', name) ?? view.byName('network', name).find(({ Spec }) => Spec.Name === name);
+    const [network, ...others] = exact === undefined ? view.byIdPrefix('network', name) : [exact];
+    if (network === undefined || others.length > 0) return [];
     requireAttachable(network);
     return [toAttachableNetwork(network)];
   }

@@ -3,6 +3,7 @@ import { affectsMembership } from '../control/index.ts';
 import {
   type Cluster,
   type ClusterId,
+  DEFAULT_ADDRESS_POOL,
   DEFAULT_DATA_PATH_PORT,
   initialSwarmSpec,
   type Network,
@@ -17,8 +18,6 @@ import {
 } from '../model/index.ts';
 import type { Change, Transaction, View } from '../store/index.ts';
 
-/** Docker Swarm's default address pool, used if `swarm init` does not specify one. */
-const DEFAULT_ADDRESS_POOL = ['10.0.0.0/8'];
 const DEFAULT_SUBNET_SIZE = 24;
 
 /** The cluster's certificate authority, as created by `ca/`. The root certificate and key are PEM-encoded. */
@@ -83,6 +82,8 @@ function initialCluster({ request, clusterId, authority, description }: Bootstra
   // This is the only node, so the cluster can start at its newest feature level.
   const { Version, NewestLevel } = rucheVersionOf(description);
   const { DefaultAddrPool = [], SubnetSize = 0, DataPathPort = 0 } = request;
+  // The root is new, so the next update must not take this value for a request to rotate it.
+  const LastForcedRotation = Number(request.Spec?.CAConfig?.ForceRotate ?? 0);
   return {
     ...UNSET_METADATA,
     ID: clusterId,
@@ -99,6 +100,7 @@ function initialCluster({ request, clusterId, authority, description }: Bootstra
       WorkerJoinToken: authority.workerJoinToken,
       ManagerJoinToken: authority.managerJoinToken,
       ...(authority.unlockKey !== undefined && { UnlockKey: authority.unlockKey }),
+      ...(LastForcedRotation !== 0 && { LastForcedRotation }),
       Epoch: 1,
       FeatureLevel: NewestLevel,
       FeatureVersion: Version,

@@ -7,6 +7,7 @@ import {
   type Random,
   RucheError,
   type Stopwatch,
+  withTimeout,
 } from '../base/index.ts';
 import { createLoops, demoteNode, type Loop, type QuarantineReport } from '../control/index.ts';
 import {
@@ -14,6 +15,7 @@ import {
   type KindName,
   kindNames,
   kinds,
+  type Node,
   type NodeId,
   type NodeState,
   oldSnapshots,
@@ -45,7 +47,10 @@ import { Admission, CertificateIssuer, MemberReconciler, RaftMembers, RemoteMana
 import { Proposer } from './proposer.ts';
 import { StoreClock } from './store-clock.ts';
 import { UptimeClock } from './uptime-clock.ts';
-import { warnOnEvictionPause, warnOnSubnetOverlaps } from './warnings.ts';
+import { warnOnEvictionPause, warnOnSubnetOverlaps, warnOnVolumeAffinity } from './warnings.ts';
+
+/** How long an error response waits to learn which managers are online. */
+const PROBE_TIMEOUT_MS = 500;
 
 export interface ManagerOptions extends SnapshotHooks {
   readonly nodeId: NodeId;
@@ -158,6 +163,7 @@ interface ManagerDependencies {
 export class Manager {
   readonly #members: RaftMembers;
   readonly #removal: Promise<void>;
+  readonly #probeManager: (id: NodeId, signal: AbortSignal) => Promise<unknown>;
   readonly #memberReconciler: MemberReconciler;
   readonly #nodeId: NodeId;
   readonly #logger: ManagerLog;
@@ -198,6 +204,10 @@ export class Manager {
     const { timeCommit } = options;
     this.#proposer = new Proposer({ log, machine, view: store, clock, storeNow, nextTurn: yieldTurn, timeCommit });
     this.#removal = removal;
+    this.#probeManager = (id, signal) =>
+      withTimeout(clock, { what: `probing manager ${id}`, timeoutMs: PROBE_TIMEOUT_MS, signal }, async (inner) =>
+        options.queryManager?.(id, { index: 0, networks: [] }, inner),
+      );
     const shared = { ...options, view: store, proposer: this.#proposer, storeNow, uptimeNow, nextTurn: yieldTurn };
     const pinView = () => machine.pause();
     this.#runners = (options.loops ?? createLoops()).map((loop) => new LoopRunner({ ...shared, pinView, loop }));
@@ -252,6 +262,7 @@ export class Manager {
         if (!this.#isLeader) return;
         warnOnSubnetOverlaps(commit, this.#store, this.#logger);
         warnOnEvictionPause(commit, this.#logger);
+        warnOnVolumeAffinity(commit, this.#logger);
       }),
       this.#raftLog.onLeadership((leadership) => this.#onLeadershipChange(leadership)),
     );
@@ -342,6 +353,18 @@ export class Manager {
   /** Calls the listener after each leadership change, until canceled. */
   onLeadership(listener: (leadership: Leadership) => void): Cancel {
     return this.#raftLog.onLeadership(listener);
+  }
+
+  /** Probes the other managers and returns those that do not respond. Unlike their stored status, this needs no leader. */
+  async unreachableManagers(signal: AbortSignal): Promise<readonly Node[]> {
+    const others = [...this.#store.list('node')].filter(
+      ({ ID, ManagerStatus }) => ManagerStatus !== undefined && ID !== this.#nodeId,
+    );
+    const probes = await Promise.allSettled(others.map(({ ID }) => this.#probeManager(ID, signal)));
+    // A manager that reports that it has no leader is online.
+    const isOnline = (probe: PromiseSettledResult<unknown> | undefined) =>
+      probe?.status !== 'rejected' || (probe.reason instanceof RucheError && probe.reason.code === 'no-leader');
+    return others.filter((_node, index) => !isOnline(probes[index]));
   }
 
   /** Returns the ID of the node that this manager believes to be the leader. */

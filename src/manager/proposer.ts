@@ -1,4 +1,13 @@
-import { assert, baseError, type Cancel, type Clock, type Instant, RucheError, type Stopwatch } from '../base/index.ts';
+import {
+  assert,
+  baseError,
+  type Cancel,
+  type Clock,
+  formatBytes,
+  type Instant,
+  RucheError,
+  type Stopwatch,
+} from '../base/index.ts';
 import { raftError } from '../raft/index.ts';
 import { type NextTurn, type ReplicatedLog, replicationError, type StoreStateMachine } from '../replication/index.ts';
 import {
@@ -105,8 +114,8 @@ export class Proposer {
     const bytes = encodeTransaction(transaction);
     if (kind === 'request' && bytes.length > MAX_REQUEST_BYTES)
       throw storeError('transaction-too-large', {
-        size: `${bytes.length} bytes`,
-        limit: `${MAX_REQUEST_BYTES} bytes`,
+        size: `${formatBytes(bytes.length)}`,
+        limit: `${formatBytes(MAX_REQUEST_BYTES)}`,
       });
     const error = this.#admissionError(queue, bytes.length);
     if (error !== undefined) throw error;

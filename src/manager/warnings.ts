@@ -1,4 +1,5 @@
 import { newOverlaps } from '../control/index.ts';
+import { newVolumeNotice } from '../model/index.ts';
 import type { ManagerLog } from '../replication/index.ts';
 import type { Commit, View } from '../store/index.ts';
 
@@ -33,5 +34,22 @@ export function warnOnEvictionPause({ changes, storeTime }: Commit, log: Manager
     if (pause === undefined || table !== 'cluster' || pause === before?.Internal.EvictionPause) continue;
     const { Lost: lost, Total: total, Until } = pause;
     log.warn({ lost, total, pauseMs: Until - storeTime }, 'many nodes were lost at once; task eviction is paused');
+  }
+}
+
+const VOLUME_EVENTS = {
+  waiting: 'task is waiting for the node that has its volumes',
+  moved: 'task moved away from its local volumes',
+  'stop-first': 'stopping the old task first to keep its replacement with its volumes',
+} as const;
+
+/** Logs a warning when a task waits for the node that has its local volumes, or moves away from that node. */
+export function warnOnVolumeAffinity({ changes }: Commit, log: ManagerLog): void {
+  for (const { table, before, after } of changes) {
+    if (table !== 'task' || after === undefined) continue;
+    const notice = newVolumeNotice(before, after);
+    if (notice === undefined) continue;
+    const { Kind, ServiceName: service, Hostname: dataNode, Volumes: volumes, Message: detail } = notice;
+    log.warn({ service, slot: after.Slot, taskId: after.ID, dataNode, volumes, detail }, VOLUME_EVENTS[Kind]);
   }
 }

@@ -181,7 +181,7 @@ export const modelError = defineErrors({
   ),
   'label-value-invalid': invalidArgument(
     ({ label, value, expected }: { label: string; value: string; expected: string }) =>
-      `label ${label}: ${JSON.stringify(value)} is not ${expected}`,
+      `label ${label} must be ${expected}, not ${JSON.stringify(value)}`,
   ),
 
   // Nodes, secrets, configs.

@@ -9,6 +9,7 @@ export {
   backupRequestSchema,
   type Cluster,
   type ClusterInternal,
+  DEFAULT_ADDRESS_POOL,
   DEFAULT_DATA_PATH_PORT,
   type FormerManager,
   type RootRotation,
@@ -35,7 +36,13 @@ export {
   snapshotInterval,
   taskHistoryLimit,
 } from './cluster/settings.ts';
-export { acceptSwarmSpec, canonicalSwarmSpec, checkInitRequest, initialSwarmSpec } from './cluster/validate.ts';
+export {
+  acceptSwarmSpec,
+  canonicalSwarmSpec,
+  checkForceNewClusterRequest,
+  checkInitRequest,
+  initialSwarmSpec,
+} from './cluster/validate.ts';
 export {
   acceptConfigSpec,
   type Config,
@@ -47,7 +54,7 @@ export { containerCreateSchema, execCreateSchema } from './container/create.ts';
 export { formatDuration, msToNanos, nanosToMs, parseDuration } from './duration.ts';
 export { modelError } from './errors.ts';
 export { TemplateBudget } from './go-template/budget.ts';
-export { expandTemplate, type TemplateContext } from './go-template/expand.ts';
+export { expandFields, expandTemplate, type TemplateContext } from './go-template/expand.ts';
 export {
   type ClusterId,
   type ConfigId,
@@ -141,11 +148,14 @@ export {
   acceptNetworkSpec,
   canonicalNetworkSpec,
   checkAllocatable,
+  checkEffective,
   requestedSubnets,
   segmentCount,
 } from './network/validate.ts';
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';
+export { describeDiskPressure, diskPressureOf } from './node/disk-pressure.ts';
 export { genericResourceEnv, parseGenericResources } from './node/generic-resources.ts';
+export type { DiskPressure } from './node/node.ts';
 export {
   type DataPath,
   type Node,
@@ -179,6 +189,8 @@ export type {
   RestartPolicy,
 } from './service/container-spec.ts';
 export { canKeepTask, type TemplateDifference, templateDifference } from './service/dirty.ts';
+export { isEquivalentSpec } from './service/equivalence.ts';
+export { HOST_GATEWAY, isNamespacedSysctl, parseHostEntry } from './service/feasibility.ts';
 export {
   type BalancingAlgorithm,
   balancingAlgorithms,
@@ -187,6 +199,8 @@ export {
   meshModes,
   serviceLabels,
 } from './service/labels.ts';
+export { describeVolumes, localVolumeMounts, volumeAffinityOf } from './service/local-volumes.ts';
+export { fileLogOptionsProblem, LOG_ATTRIBUTE_OPTIONS, parseLogFlag, parseLogSize } from './service/log-options.ts';
 export { cleanPath, type PayloadFile, payloadFiles } from './service/payload-files.ts';
 export {
   balancingAlgorithmOf,
@@ -196,6 +210,7 @@ export {
   maxConcurrent,
   maxReplicasPerNode,
   meshModeOf,
+  publishesUnhealthyTasks,
   reservations,
   restartPolicy,
   rollbackPolicy,
@@ -236,6 +251,7 @@ export {
   type ContainerStatus,
   NO_SERVICE,
   NODE_ID_LABEL,
+  newVolumeNotice,
   observedAt,
   runningSince,
   SERVICE_ID_LABEL,
@@ -248,7 +264,9 @@ export {
   type TaskInternal,
   type TaskStatus,
   taskIdOf,
+  type VolumeNotice,
 } from './task/task.ts';
+export { taskTemplateContext } from './task/template-context.ts';
 export type { TaskTemplate } from './task-template/task-template.ts';
 export { INGRESS } from './task-template/task-template.ts';
 export {
@@ -267,3 +285,4 @@ export {
   type Volume,
   volumeCreateSchema,
 } from './volume/volume.ts';
+export { type VolumeLocation, type VolumeSite, volumeLocationId } from './volume/volume-location.ts';

@@ -10,6 +10,7 @@ import { serviceKind } from './service/kind.ts';
 import { taskKind } from './task/kind.ts';
 import { taskTemplateKind } from './task-template/task-template.ts';
 import { volumeKind } from './volume/volume.ts';
+import { volumeLocationKind } from './volume/volume-location.ts';
 
 /**
  * Every kind of stored object. This is the only list of them; docs/checklists/new-kind.md explains how to add one.
@@ -27,6 +28,7 @@ const registry = {
   secret: secretKind,
   config: configKind,
   volume: volumeKind,
+  volumeLocation: volumeLocationKind,
 };
 
 type Registry = typeof registry;

@@ -119,7 +119,11 @@ describe('request bodies recorded against Docker', () => {
     if (call.status === 0) {
       // Docker's handler panicked.
       expect(outcome.status).toBe(400);
-    } else if (outcome.code === 'spec-unusable' || outcome.code === 'json-trailing') {
+    } else if (
+      outcome.code === 'spec-unusable' ||
+      outcome.code === 'json-trailing' ||
+      call.name === 'swarm init: SubnetSize 30 without pool'
+    ) {
       // Ruche deliberately rejects these although Docker accepts them. The next test lists them.
       expect(call.status).toBeLessThan(300);
     } else if (outcome.status === 200) {
@@ -137,20 +141,36 @@ describe('request bodies recorded against Docker', () => {
     const rejected = calls.filter((call) => call.status > 0 && call.status < 300 && outcomeOf(call).status >= 300);
     expect(rejected.map((call) => outcomeOf(call).message).sort()).toMatchInlineSnapshot(`
       [
+        "rpc error: code = InvalidArgument desc = ContainerSpec: a group needs a name or an ID",
         "rpc error: code = InvalidArgument desc = ContainerSpec: a mount can't have the target /",
         "rpc error: code = InvalidArgument desc = ContainerSpec: a mount needs a Target",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: bind mount at /x: VolumeOptions do not apply to this mount type; remove them or change the type",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: bind mount at /x: the source "" must be an absolute path",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: bind mount at /x: the source "a" must be an absolute path",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: bind mount at /x: the source "a" must be an absolute path",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: config one needs a File, because only credential specs use Runtime",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: environment variable 2 has no name: use NAME=value",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: invalid host "x": use an IP address or host-gateway, and a name",
         "rpc error: code = InvalidArgument desc = ContainerSpec: invalid stop signal SIGFOO",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: isolation foo is only supported on Windows",
         "rpc error: code = InvalidArgument desc = ContainerSpec: isolation hyperv is only supported on Windows",
         "rpc error: code = InvalidArgument desc = ContainerSpec: mount target x must be an absolute path",
         "rpc error: code = InvalidArgument desc = ContainerSpec: name server x is not an IP address",
         "rpc error: code = InvalidArgument desc = ContainerSpec: sysctl kernel.nope is not namespaced and cannot be set in a container",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: the stop grace period cannot be negative",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: tmpfs mount at /x: the size cannot be negative",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: tmpfs mount at /x: the source must be empty",
         "rpc error: code = InvalidArgument desc = ContainerSpec: ulimit nofile: the soft limit (10) is above the hard limit (5)",
         "rpc error: code = InvalidArgument desc = ContainerSpec: unknown capability FOO",
         "rpc error: code = InvalidArgument desc = ContainerSpec: unknown health check type "FOO": use CMD, CMD-SHELL or NONE",
         "rpc error: code = InvalidArgument desc = ContainerSpec: unknown ulimit foo",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: volume mount at /v: the driver option o requires the option device",
+        "rpc error: code = InvalidArgument desc = ContainerSpec: volume mount at /x: the source /abs is a path, not a volume name; use type=bind",
         "rpc error: code = InvalidArgument desc = EndpointSpec: a port needs a TargetPort",
         "rpc error: code = InvalidArgument desc = EndpointSpec: a port needs a TargetPort",
         "rpc error: code = InvalidArgument desc = EndpointSpec: published port 70000 is above 65535",
+        "rpc error: code = InvalidArgument desc = Raft.ElectionTick cannot be changed: omit it or set it to 10",
+        "rpc error: code = InvalidArgument desc = TaskDefaults.LogDriver is not supported: set --log-driver on each service instead",
         "rpc error: code = InvalidArgument desc = TaskSpec: a generic resource cannot be negative",
         "rpc error: code = InvalidArgument desc = TaskSpec: generic resources must be reserved by count, not by name",
         "rpc error: code = InvalidArgument desc = TaskSpec: invalid pids limit -5: use 0 or -1 for no limit",
@@ -162,6 +182,7 @@ describe('request bodies recorded against Docker', () => {
         "rpc error: code = InvalidArgument desc = network: subnets 10.51.0.0/24 and 10.51.0.0/24 overlap",
         "rpc error: code = InvalidArgument desc = unknown templating driver "jinja": only golang is supported",
         "rpc error: code = InvalidArgument desc = unknown templating driver "jinja": only golang is supported",
+        "subnet size is out of range: 30",
         "unexpected content after JSON",
         "unexpected content after JSON",
         "unexpected content after JSON",

@@ -3,6 +3,7 @@
  * - `NodeNetworks` is the entry point. `NetworkReconciler` applies its `NetworkState` whenever `ReconcileLoop` runs a pass.
  * - `plan/` is pure. It turns the desired state into a plan for the kernel, and diffs that against the actual state.
  * - `kernel/`, `firewall/` and `wireguard/` read and change the host with system tools, in batches.
+ * - `peers/` detects unreachable nodes without the managers.
  * - `netd/` is a process that outlives the daemon. It runs the DNS server (`dns/`) and binds published ports (`ports/`).
  */
 
@@ -21,6 +22,7 @@ export { type Follow, KernelWatch } from './kernel/watch.ts';
 export { NetdSupervisor } from './netd/supervisor.ts';
 export { NodeBridges } from './node-bridges.ts';
 export { NodeNetworks, type NodeNetworksOptions } from './node-networks.ts';
+export { probeAddress } from './peers/probe.ts';
 export type { ContainerInterface } from './plan/build-desired-state.ts';
 export { flushStaleConnections } from './plan/conntrack.ts';
 export { recoverDefaultBridgeAddresses } from './plan/default-bridge.ts';
@@ -33,7 +35,7 @@ export type {
 export { LINK_PREFIX, sandboxName } from './plan/names.ts';
 export { type NodePlan, planNode } from './plan/plan.ts';
 export { DOCTOR_TABLE, tableName } from './plan/rules.ts';
-export { NAME_SERVER } from './plan/uplink.ts';
+export { hostAddressFor, NAME_SERVER } from './plan/uplink.ts';
 export { TUNNEL_OVERHEAD, tunnelAddress, tunnelNamespace } from './plan/wireguard.ts';
 export { RelayedPorts } from './ports/relayed-ports.ts';
 export type { RecoveredAllocations } from './task-allocations.ts';

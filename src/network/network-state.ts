@@ -2,6 +2,8 @@ import type { EndpointRecord, NetworkId, NodeId, TaskInNetwork } from '../model/
 import { buildDesiredState, type ContainerInterface, localTaskEndpoints } from './plan/build-desired-state.ts';
 import type { DesiredNetworks, LocalTunnel } from './plan/desired-state.ts';
 import { stripPrefixLength } from './plan/names.ts';
+import { withoutUnreachableBackends } from './plan/peer-probes.ts';
+import { withoutBlockedNetworks } from './plan/removed-networks.ts';
 import { desiredStateWithoutNft } from './plan/without-nft.ts';
 import type { PortReservations } from './ports/reservations.ts';
 import { type RecoveredAllocations, TaskAllocator } from './task-allocations.ts';
@@ -22,6 +24,8 @@ export class NetworkState {
   /** A live map of the managers' records. */
   records: ReadonlyMap<string, EndpointRecord> = new Map();
   nodeId = '' as NodeId;
+  /** A live view of the nodes that do not respond to probes. */
+  unreachableNodes: ReadonlySet<NodeId> = new Set();
   readonly ports: PortReservations;
   readonly allocations: TaskAllocator;
   /** The namespaces that a Docker Engine created for containers, by task address. */
@@ -73,9 +77,19 @@ export class NetworkState {
       if (Addresses.some((address) => this.hasContainer(stripPrefixLength(address)))) this.allocations.markRunning(ID);
   }
 
+  /** The records from which load balancers and DNS are configured. */
+  effectiveRecords(): ReadonlyMap<string, EndpointRecord> {
+    return withoutUnreachableBackends(withoutBlockedNetworks(this.records), this.unreachableNodes);
+  }
+
   desired(tunnels?: readonly LocalTunnel[]): DesiredNetworks {
     const { isNftMissing, owner, publishAddresses } = this.#options;
-    const self = { owner, nodeId: this.nodeId, tunnels, containers: this.#containers, publishAddresses };
-    return (isNftMissing ? desiredStateWithoutNft : buildDesiredState)(this.records.values(), self, this.allocations);
+    const { nodeId, unreachableNodes } = this;
+    const self = { owner, nodeId, tunnels, containers: this.#containers, publishAddresses, unreachableNodes };
+    return (isNftMissing ? desiredStateWithoutNft : buildDesiredState)(
+      this.effectiveRecords().values(),
+      self,
+      this.allocations,
+    );
   }
 }

@@ -7,10 +7,12 @@ import type { NetworkKernel } from './kernel/kernel.ts';
 import type { KernelWatch } from './kernel/watch.ts';
 import type { NetdConfig, NetdSupervisor } from './netd/supervisor.ts';
 import type { NetworkState, NetworkStateOptions } from './network-state.ts';
+import { PeerMonitor, type PeerMonitorOptions } from './peers/monitor.ts';
 import { PendingJoins } from './pending-joins.ts';
 import { localTunnelKeys, taskNamespace } from './plan/build-desired-state.ts';
 import { flushStaleConnections } from './plan/conntrack.ts';
 import { type DesiredNetworks, hasLinks, hasNetworks } from './plan/desired-state.ts';
+import { probePaths } from './plan/peer-probes.ts';
 import { planNode, watchedPlan } from './plan/plan.ts';
 import { isEncrypted } from './plan/wireguard.ts';
 import { planWithoutNft, relayWithHostPorts } from './plan/without-nft.ts';
@@ -30,6 +32,7 @@ const EXCLUDED_RESYNC_MS = 30_000;
 export interface ReconcilerOptions extends Omit<NetworkStateOptions, 'loadAllocations'> {
   /** Whether the kernel supports tproxy. Called for each change. */
   readonly hasTproxy: () => Promise<boolean>;
+  readonly probe: PeerMonitorOptions['probe'];
   readonly kernel: Pick<
     NetworkKernel,
     'reconcile' | 'runAll' | 'waitForLinksUp' | 'invalidate' | 'hasSandboxes' | 'excluded' | 'exclusionCause'
@@ -59,6 +62,7 @@ export class NetworkReconciler {
   readonly #loop: ReconcileLoop;
   readonly #joins = new PendingJoins();
   readonly #ingressPorts: IngressPorts;
+  readonly #peers: PeerMonitor;
   #applied: DesiredNetworks | undefined;
   /** The kernel is left alone until this daemon or an earlier one has had a network. */
   #hasHadNetworks = false;
@@ -78,6 +82,16 @@ export class NetworkReconciler {
       // Unwatched namespaces have only a link to the host, so they are normally not worth reading.
       onResync: () => this.resync(kernel.excluded.size > 0 ? undefined : watch.namespaces),
     });
+    this.#peers = new PeerMonitor({
+      clock,
+      probe: options.probe,
+      onChange: (nodeId, isReachable) => {
+        if (isReachable) log.warn({ nodeId }, 'node is reachable again; resuming connections to its tasks');
+        else log.warn({ nodeId }, 'node is unreachable on the data path; sending new connections to other nodes');
+        this.#loop.trigger();
+      },
+    });
+    state.unreachableNodes = this.#peers.unreachable;
     this.#ingressPorts = new IngressPorts(state.ports, (ports) => {
       if (ports.length > 0) log.warn({ ports }, 'cannot publish ports that other processes on this host are using');
       onPortConflicts();
@@ -141,6 +155,7 @@ export class NetworkReconciler {
   close(): void {
     const { firewall, hostLock, netd, watch } = this.#options;
     this.#loop.close();
+    this.#peers.setPeers(new Map());
     netd.close();
     watch.close();
     firewall.close();
@@ -250,12 +265,14 @@ export class NetworkReconciler {
     const servesIngress = desired.networks.some(({ published, tasks }) => published !== undefined && tasks.length > 0);
     const isTproxyMissing = servesIngress && !(await hasTproxy());
     const host = { isolatedLinks: this.#isolatedLinks, hasFirewall: firewall.isPresent, isTproxyMissing };
-    const plan = isNftMissing ? planWithoutNft(desired) : planNode({ ...desired, ...host, hostRoutes: hostRoutes() });
+    const onHost = { ...desired, ...host, hostRoutes: isNftMissing ? [] : hostRoutes() };
+    const plan = isNftMissing ? planWithoutNft(desired) : planNode(onHost);
     if (this.#needsRules(desired)) watch.expect(watchedPlan(plan, desired));
     else watch.close();
     await kernel.reconcile(plan);
     await kernel.runAll(flushStaleConnections(this.#applied, desired));
     this.#applied = desired;
+    if (!this.#loop.isClosed) this.#peers.setPeers(probePaths(onHost));
   }
 
   /** Rules are needed even without networks for as long as IP forwarding is enabled on Ruche's behalf. */
@@ -274,7 +291,8 @@ export class NetworkReconciler {
 
   #netdConfig(): NetdConfig {
     const { isNftMissing, publishAddresses: addresses } = this.#options;
-    const { records, nodeId, ports } = this.#state;
+    const { nodeId, ports } = this.#state;
+    const records = this.#state.effectiveRecords();
     const isLinked = this.#applied !== undefined && hasLinks(this.#applied);
     // The relay follows the desired state, because the netd of an earlier daemon is configured before anything is applied.
     const relay = isNftMissing ? relayWithHostPorts(this.#state.desired()) : undefined;

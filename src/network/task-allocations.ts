@@ -1,4 +1,4 @@
-import type { PortConfig, TaskId } from '../model/index.ts';
+import { type PortConfig, portKey, type TaskId } from '../model/index.ts';
 import { networkError } from './errors.ts';
 import { DEFAULT_BRIDGE_SIZE, defaultBridgeAddress } from './plan/default-bridge.ts';
 import type { LocalAllocations } from './plan/desired-state.ts';
@@ -75,11 +75,17 @@ export class TaskAllocator implements LocalAllocations {
   async allocatePorts(id: TaskId, requested: readonly PortConfig[]): Promise<readonly PortConfig[]> {
     const existing = this.hostPorts.get(id);
     if (existing !== undefined || requested.length === 0) return existing ?? [];
+    const ports = (this.#recoveredPorts.get(id) ?? requested).map((port) => ({ Protocol: 'tcp' as const, ...port }));
+    // Fixed ports are reserved in one request, because a range may have thousands of them.
+    const fixed = ports.filter(({ PublishedPort = 0 }) => PublishedPort !== 0);
+    const conflicts = await this.#reservations.reserve(id, fixed.map(portKey));
     const allocated: PortConfig[] = [];
     try {
-      for (const port of this.#recoveredPorts.get(id) ?? requested) allocated.push(await this.#allocatePort(id, port));
+      const taken = fixed.find((port) => conflicts.has(portKey(port)));
+      if (taken !== undefined) throw portInUse(taken);
+      for (const port of ports) allocated.push(port.PublishedPort ? port : await this.#allocateFreePort(id, port));
     } catch (error) {
-      this.#reservations.release(allocated.map(portKey));
+      this.#reservations.release([...fixed, ...allocated].map(portKey).filter((key) => !conflicts.has(key)));
       throw error;
     }
     this.hostPorts.set(id, allocated);
@@ -119,17 +125,16 @@ export class TaskAllocator implements LocalAllocations {
     this.#usedAddresses.add(address);
   }
 
-  async #allocatePort(id: TaskId, port: PortConfig): Promise<PortConfig> {
-    const { Protocol = 'tcp', PublishedPort = 0 } = port;
+  async #allocateFreePort(id: TaskId, port: PortConfig): Promise<PortConfig> {
     // Retry, because another process may bind the chosen port first.
-    for (let attemptsLeft = PublishedPort === 0 ? MAX_ATTEMPTS : 1; attemptsLeft > 0; attemptsLeft--) {
-      const allocated = { ...port, Protocol, PublishedPort: PublishedPort || (await this.#findFreePort(Protocol)) };
+    for (let attemptsLeft = MAX_ATTEMPTS; attemptsLeft > 0; attemptsLeft--) {
+      const allocated = { ...port, PublishedPort: await this.#findFreePort(port.Protocol ?? 'tcp') };
       if ((await this.#reservations.reserve(id, [portKey(allocated)])).size === 0) return allocated;
     }
-    throw networkError('host-port-in-use', { port: PublishedPort, protocol: Protocol });
+    throw portInUse(port);
   }
 }
 
-function portKey({ Protocol = 'tcp', PublishedPort = 0 }: PortConfig): string {
-  return `${Protocol}/${PublishedPort}`;
+function portInUse({ Protocol: protocol = 'tcp', PublishedPort: port = 0 }: PortConfig): Error {
+  return networkError('host-port-in-use', { port, protocol });
 }

@@ -21,9 +21,14 @@ export interface NodeConfig {
   readonly nodeGenericResources: readonly string[];
   readonly engine: 'embedded' | 'docker';
   readonly dockerSocket: string;
+  /** What a container gets when it mounts `/var/run/docker.sock`: Ruche's API, or the host's file at that path. */
+  readonly dockerSocketMount: 'ruche' | 'host';
   readonly insecureRegistries: readonly string[];
   readonly registryMirrors: readonly string[];
   readonly preferLocalImages: boolean;
+  /** The node is under disk pressure while its free space is below both limits. A limit of 0 turns this off. */
+  readonly diskPressurePercent: number;
+  readonly diskPressureBytes: number;
   /** An image directory shared by the daemons on this host. If empty, images are in the state directory. */
   readonly sharedImages: string;
   /**

@@ -1,6 +1,11 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
 
 export const nodeError = defineErrors({
+  'api-relay-failed': {
+    kind: 'internal',
+    message: ({ path, reason }: { path: string; reason: string }) =>
+      `failed to create the API socket for containers at ${path}: ${reason}`,
+  },
   'image-not-assigned': {
     kind: 'forbidden',
     message: ({ image }: { image: string }) => `no task on this node uses image ${image}`,
@@ -109,6 +114,11 @@ export const nodeError = defineErrors({
     retryable: true,
     message: ({ directory }: { directory: string }) =>
       `no space left on device: free up space on the disk that contains ${directory}. Nothing was changed`,
+  },
+  'rejoin-address-changed': {
+    kind: 'invalid',
+    message: ({ option, current }: { option: string; current: string }) =>
+      `this node is already part of the swarm and keeps its addresses when it reconnects: omit ${option} or set it to ${current}`,
   },
   'leave-timeout': {
     kind: 'unavailable',

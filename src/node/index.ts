@@ -7,9 +7,15 @@ export { hostInterfaces, isAddress, isAddressOrPort, splitAddress, splitAddressO
 export { type BackupSummary, backupPort, readBackup, restoreBackup } from './backup/backup.ts';
 export type { NodeConfig, NodeEnvironment } from './context.ts';
 export { nodeError } from './errors.ts';
+export { CertificateRenewer } from './identity/certificate-renewer.ts';
 export type { MemberReport } from './lifecycle/active-member.ts';
+export { AgentTransport } from './lifecycle/agent-transport.ts';
+export { KnownManagers } from './lifecycle/known-managers.ts';
 export { requireSameEngine, requireSupportedLevel } from './lifecycle/preflight.ts';
+export { RoleReconciler, type RoleReconcilerOptions, type RunningComponent } from './lifecycle/role-reconciler.ts';
+export { isManagerNow } from './lifecycle/role-requests.ts';
 export { SwarmNode } from './lifecycle/swarm-node.ts';
+export { ContainerApiSocket } from './runtime/api-socket/api-socket.ts';
 export { openDocker } from './runtime/docker/docker.ts';
 export { openEmbedded, ownerName } from './runtime/embedded/embedded.ts';
 export type { NodeEngine } from './runtime/node-engine.ts';

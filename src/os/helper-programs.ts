@@ -10,6 +10,7 @@ import { findByArguments, ifExists } from './processes.ts';
  */
 export const HELPER_ENTRIES = {
   netd: 'src/network/netd/main.ts',
+  'api-relay': 'src/node/runtime/api-socket/relay-main.ts',
   launcher: 'src/engine/embedded/host/launcher-main.ts',
   'file-worker': 'src/engine/embedded/host/file-worker-main.ts',
   raft: 'src/daemon/raft-thread-main.ts',

@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatBytes } from '../base/index.ts';
 
 export const raftError = defineErrors({
   'not-leader': {
@@ -27,7 +27,7 @@ export const raftError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ backlogBytes, limitBytes }: { backlogBytes: number; limitBytes: number }) =>
-      `${backlogBytes} bytes of changes are waiting for a quorum of managers to persist them (the limit is ${limitBytes}); nothing was changed, try again`,
+      `${formatBytes(backlogBytes)} of changes are waiting for a quorum of managers to persist them (the limit is ${formatBytes(limitBytes)}); nothing was changed, try again`,
   },
   'voters-changing': {
     kind: 'unavailable',

@@ -1,10 +1,10 @@
-import { type CodeOf, defineErrors, type RucheError } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatBytes, type RucheError } from '../base/index.ts';
 
 export const rpcError = defineErrors({
   'message-too-large': {
     kind: 'invalid',
     message: ({ kind, sizeBytes, limitBytes }: { kind: string; sizeBytes: number; limitBytes: number }) =>
-      `message ${kind} is ${sizeBytes} bytes, which exceeds the limit of ${limitBytes}: split it`,
+      `message ${kind} is ${formatBytes(sizeBytes)}, which exceeds the limit of ${formatBytes(limitBytes)}: split it`,
   },
   'message-version': {
     kind: 'invalid',
@@ -37,6 +37,11 @@ export const rpcError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ reason }: { reason: string }) => `disconnected: ${reason}`,
+  },
+  'peer-renewed': {
+    kind: 'unavailable',
+    retryable: true,
+    message: () => 'disconnected: the node renewed its certificate',
   },
   'peer-version': {
     kind: 'invalid',

@@ -15,6 +15,7 @@ export {
   imageArchive,
   imageExists,
   imageFetch,
+  imageNeeded,
   managerResign,
   type NetworksChange,
   networkAttach,

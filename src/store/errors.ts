@@ -33,8 +33,11 @@ export const storeError = defineErrors({
     kind: 'internal',
     rpc: 'Unknown',
     retryable: true,
-    message: () =>
-      "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.",
+    message: ({ unreachable }: { unreachable?: string }) =>
+      "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online." +
+      (unreachable === undefined
+        ? ''
+        : ` This node cannot reach these managers: ${unreachable}. Start them or restore the network. If they are lost for good, run "docker swarm init --force-new-cluster" on this node.`),
   },
   'concurrent-update': {
     kind: 'unavailable',

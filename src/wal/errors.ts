@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatBytes } from '../base/index.ts';
 
 export const walError = defineErrors({
   'log-disk-full': {
@@ -33,7 +33,7 @@ export const walError = defineErrors({
   'log-entry-too-large': {
     kind: 'invalid',
     message: ({ sizeBytes, limitBytes }: { sizeBytes: number; limitBytes: number }) =>
-      `an entry of ${sizeBytes} bytes exceeds the limit of ${limitBytes} bytes`,
+      `an entry of ${formatBytes(sizeBytes)} exceeds the limit of ${formatBytes(limitBytes)}`,
   },
   'snapshot-replaced': {
     kind: 'unavailable',

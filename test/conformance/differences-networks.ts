@@ -106,6 +106,12 @@ export const networkDifferences: readonly Difference[] = [
   },
   {
     group: 'networks',
+    calls: ['networks list: name substring'],
+    expectedMismatches: [': 0 items expected, got 1'],
+    reason: 'improvement: the name filter matches any part of a name, as Docker documents and does for local networks',
+  },
+  {
+    group: 'networks',
     calls: ['network prune with swarm networks'],
     expectedMismatches: [': 15 items expected, got 12'],
     reason: neverAllocatedReason,

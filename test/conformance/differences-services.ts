@@ -4,6 +4,9 @@ const invalidSpecReason = 'improvement: Docker accepts specs that can never work
 
 const create = (...names: readonly string[]) => names.map((name) => `service create: ${name}`);
 
+/** The mismatches for a call on a service that Ruche refused to create. */
+const neverCreated = ['status: expected 200 got 404', /^message: .*service \S+ not found/, /^contentType: /];
+
 const creation: readonly Difference[] = [
   {
     group: 'service-create',
@@ -21,6 +24,19 @@ const creation: readonly Difference[] = [
       'mount no target',
       'mount relative target',
       'mount target root',
+      'mount no type',
+      'mount bind relative source',
+      'mount bind no source',
+      'mount bind with VolumeOptions',
+      'mount tmpfs with source',
+      'mount tmpfs negative size',
+      'mount volume slash source',
+      'env no equals',
+      'hosts bad',
+      'user empty groups',
+      'stop grace negative',
+      'isolation bad',
+      'mounts of each type',
       'stop signal bad',
       'dns bad',
       'sysctl bad',
@@ -35,15 +51,21 @@ const creation: readonly Difference[] = [
   },
   {
     group: 'service-create',
-    calls: create('mount npipe', 'mount npipe good'),
-    expectedMismatches: notImplemented,
-    reason: 'named pipes exist on Windows only',
+    calls: ['service inspect: mounts of each type', 'service delete: mounts of each type'],
+    expectedMismatches: neverCreated,
+    reason: `${invalidSpecReason}; this one has the volume option "o" without a device`,
+  },
+  {
+    group: 'configs',
+    calls: [...create('config ref: runtime only'), 'config delete: service with runtime config'],
+    expectedMismatches: [...rejectedAsInvalid, ...neverCreated],
+    reason: 'improvement: Docker accepts a runtime config without a credential spec, and then does not use it',
   },
   {
     group: 'service-create',
-    calls: create('log driver unknown'),
+    calls: create('mount npipe', 'mount npipe good'),
     expectedMismatches: notImplemented,
-    reason: 'log drivers other than json-file, local and none are not implemented yet',
+    reason: 'named pipes exist on Windows only',
   },
   {
     group: 'service-create',

@@ -20,6 +20,16 @@ export const swarmDifferences: readonly Difference[] = [
   },
   {
     group: 'init',
+    calls: ['swarm init: SubnetSize 30 without pool'],
+    expectedMismatches: [
+      'status: expected 200 got 500',
+      'message: expected undefined got "subnet size is out of range: 30"',
+    ],
+    reason:
+      'improvement: the subnet size also applies to the default pool, so Ruche validates it without a custom pool',
+  },
+  {
+    group: 'init',
     calls: ['swarm join: malformed token'],
     expectedMismatches: ['status: expected 500 got 400'],
     reason: 'improvement: a malformed token is a client error',
@@ -52,6 +62,28 @@ export const swarmDifferences: readonly Difference[] = [
     expectedMismatches: [...notImplemented, /^message: .*external CAs .* are not supported/],
     reason:
       'managers sign certificates themselves, so an external CA is rejected with an error that explains what to do',
+  },
+  {
+    group: 'swarm',
+    calls: ['swarm update: election tick changed'],
+    expectedMismatches: [
+      'status: expected 200 got 400',
+      /^message: .*Raft\.ElectionTick cannot be changed/,
+      'contentType: expected  got application/json',
+    ],
+    reason: 'improvement: Docker stores the Raft ticks but does not use them',
+  },
+  {
+    group: 'swarm',
+    calls: ['swarm update: TaskDefaults.LogDriver', 'swarm inspect after TaskDefaults'],
+    expectedMismatches: [
+      'status: expected 200 got 400',
+      /^message: .*TaskDefaults\.LogDriver is not supported/,
+      /^contentType: /,
+      // The rejected update also leaves the rest of the spec unchanged.
+      /^\.(Version\.Index|Spec\.(Orchestration|Raft|Dispatcher|CAConfig)\.\w+): /,
+    ],
+    reason: 'improvement: Docker accepts a default log driver but does not use it',
   },
   { group: 'swarm', calls: ['swarm update: trailing garbage'], expectedMismatches: trailing, reason: trailingReason },
   { group: 'nodes', calls: ['node update: trailing garbage'], expectedMismatches: trailing, reason: trailingReason },

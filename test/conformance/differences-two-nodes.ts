@@ -6,6 +6,12 @@ const group = 'two-nodes';
 export const twoNodesDifferences: readonly Difference[] = [
   {
     group,
+    calls: ['node inspect: ambiguous hostname'],
+    expectedMismatches: [/^message: .* got "node \S+ is ambiguous \(2 matches found\): use one of these IDs: /],
+    reason: "improvement: Docker's message is followed by the IDs of the matching nodes",
+  },
+  {
+    group,
     calls: ['worker: ping'],
     expectedMismatches: [
       versionHeader,

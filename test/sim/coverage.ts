@@ -3,6 +3,7 @@ import type { FaultKind } from './plan/index.ts';
 const faults: readonly FaultKind[] = [
   'crash',
   'restart',
+  'renew',
   'powerLoss',
   'powerLossInSync',
   'pause',
@@ -54,6 +55,8 @@ export const expectedCoverage: readonly string[] = [
   'response lost',
   'branch two tasks desired running in one slot',
   'branch delayed replacement started',
+  'branch task stayed with its volume',
+  'branch task left its volume',
   'branch drained task stopped after replacement',
   'branch drained task stopped at deadline',
   'branch recovered to the last applied entry',

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { clusterPlan, generateScenario, namedPlans, type Plan, withoutMixes } from './plan/index.ts';
+import { lifecyclePlan } from './plan/named-plans.ts';
 import { runScenario } from './run.ts';
 import { defaultSeams } from './world/seams.ts';
 
@@ -65,6 +66,13 @@ test.each([
   expect([...counts.keys()]).toContain(expectedCounter);
 });
 
+test('restarts no task during joins, role changes, renewals, restarts and leaves', async () => {
+  const plan = { ...lifecyclePlan, faultPhaseMs: 45_000, events: lifecyclePlan.events.slice(0, 2) };
+  const { failure, counts } = await runScenario({ scenario: generateScenario(plan, 1) });
+  expect(failure).toBeUndefined();
+  expect([...counts.keys()]).toEqual(expect.arrayContaining(['message stopping', 'log certificate renewed']));
+});
+
 test('detects stale reads when the read barrier is disabled', async () => {
   const seams = { ...defaultSeams, readBarrier: () => Promise.resolve() };
   let violated: string | undefined;
@@ -96,4 +104,20 @@ test("reconnects only the leader's own agents when the leader is killed", async 
   const sessionsOnLeader = before.filter(([, host]) => host === 'manager1').length - 1;
   expect(sessionsOnLeader).toBeLessThan(9);
   expect(after).toHaveLength(2 * sessionsOnLeader);
+});
+
+test.each([
+  [1, true],
+  [10_000, false],
+])('with %i entries kept for slow followers, a returning manager needs a snapshot: %s', async (entries, isNeeded) => {
+  const plan: Plan = {
+    ...shortPlan(3),
+    cluster: { ...clusterPlan(3).cluster, workers: 0, snapshotEntries: 5, slowFollowerEntries: entries },
+    workload: { everyMs: 1_000, services: 2 },
+    faults: [],
+    events: [{ atMs: 0, fault: { kind: 'crash', node: 'manager3', forMs: 15_000 } }],
+  };
+  const { failure, counts } = await runScenario({ scenario: generateScenario(plan, 1), untilMs: 25_000 });
+  expect(failure).toBeUndefined();
+  expect(counts.has('log snapshot installed')).toBe(isNeeded);
 });

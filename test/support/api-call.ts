@@ -4,6 +4,7 @@ export interface ApiResponse {
   readonly status: number;
   /** The parsed body for JSON responses, or the raw text otherwise. */
   readonly body: unknown;
+  readonly bytes: Buffer;
   readonly headers: Record<string, unknown>;
 }
 
@@ -20,11 +21,13 @@ export function apiCall(socketPath: string, method: string, path: string, body?:
       response.on('data', (chunk: Buffer) => chunks.push(chunk));
       response.on('error', reject);
       response.on('end', () => {
-        const text = Buffer.concat(chunks).toString();
+        const bytes = Buffer.concat(chunks);
+        const text = bytes.toString();
         const isJson = String(response.headers['content-type']).includes('json') && text !== '';
         resolve({
           status: response.statusCode ?? 0,
           body: isJson ? JSON.parse(text) : text,
+          bytes,
           headers: response.headers,
         });
       });

@@ -50,11 +50,17 @@ export interface Dockerd {
  * @param name A short name that is unique on this host.
  * @param network The namespace of the Ruche daemon that uses this engine, for tests with cluster networks. Defaults to
  *   a private one.
+ * @param prepareDataRoot Runs before the engine starts, for example to mount a small file system. `stop` unmounts it.
  */
-export async function startDockerd(name = 'e2e', network?: NetworkNamespace): Promise<Dockerd> {
+export async function startDockerd(
+  name = 'e2e',
+  network?: NetworkNamespace,
+  prepareDataRoot?: (path: string) => Promise<void>,
+): Promise<Dockerd> {
   const directory = await mkdtemp(join(tmpdir(), `ruche-docker-${name}-`));
   const dockerd = new DockerdProcess(directory, `ruche-docker-${name}-${directory.slice(-6)}`, network);
   try {
+    await prepareDataRoot?.(join(directory, 'data'));
     await dockerd.start();
     return dockerd;
   } catch (error) {

@@ -155,7 +155,12 @@ function nodeAddresses({ kernelState }: SwarmHost, { Id, IPAM }: ApiNetwork): re
 function meshLines(swarm: ConvergedSwarm, { Id }: ApiNetwork): readonly string[] {
   return swarm.services.flatMap((service) =>
     meshPorts(service).flatMap((port) => {
-      const chain = `port_${port.Protocol}_${port.PublishedPort}`;
+      // Consecutive ports share the chain of the first one.
+      const keys = new Set(meshPorts(service).map(portKey));
+      let first = port.PublishedPort ?? 0;
+      while (keys.has(portKey({ ...port, PublishedPort: first - 1 }))) first--;
+      const chain = `port_${port.Protocol}_${first}`;
+      if (first !== port.PublishedPort) return [`element inet published ${portKey(port)} ${chain}`];
       return [
         `element inet published ${portKey(port)} ${chain}`,
         ...backendsOf(swarm, service, Id).map((address) => `backend inet ${chain} ${address}`),

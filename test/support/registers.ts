@@ -126,7 +126,7 @@ export class Registers {
     } catch (error) {
       // The daemon was not listening, so the request definitely had no effect.
       if (error instanceof Error && 'code' in error && ['ECONNREFUSED', 'ENOENT'].includes(String(error.code)))
-        return { status: 502, body: '', headers: {} };
+        return { status: 502, body: '', bytes: Buffer.alloc(0), headers: {} };
       return undefined;
     }
   }

@@ -28,11 +28,11 @@ test('drops ndots in forwarded mode so that the engine forwards service names', 
   });
 });
 
-test("leaves the configuration unchanged if a name server is on one of the task's networks", () => {
-  for (const server of ['10.0.1.53', 'fd00::53']) {
-    const config = { Dns: ['192.0.2.1', server], DnsOptions: ['ndots:2'] };
-    expect(withServiceDiscovery(config, addresses, embeddedDns, 'direct')).toEqual(config);
-    expect(withServiceDiscovery(config, addresses, embeddedDns, 'forwarded')).toEqual(config);
-  }
+test("keeps all name servers after the embedded one if one of them is on the task's networks", () => {
+  for (const server of ['10.0.1.53', 'fd00::53'])
+    for (const mode of ['direct', 'forwarded'] as const) {
+      const { Dns } = withServiceDiscovery({ Dns: ['192.0.2.1', server] }, addresses, embeddedDns, mode);
+      expect(Dns).toEqual([embeddedDns, '192.0.2.1', server]);
+    }
   expect(withServiceDiscovery({ Dns: ['10.0.2.53'] }, addresses, embeddedDns, 'direct').Dns).toEqual([embeddedDns]);
 });

@@ -9,7 +9,8 @@ export type DnsMode = 'forwarded' | 'direct';
  *
  * That server forwards all other queries to the service's configured name servers. Loopback name servers stay in the
  * container's list, because only the container can reach them. If a configured name server is on one of the task's own
- * networks, the configuration is left unchanged.
+ * networks, all of them stay in the list. The embedded server then refuses external names, so that the resolver moves
+ * on to the next server.
  *
  * @param addresses The task's addresses, in CIDR notation.
  */
@@ -20,10 +21,9 @@ export function withServiceDiscovery(
   mode: DnsMode,
 ): HostConfig {
   const { Dns = [], DnsOptions = [] } = config;
-  if (hasNameServerInSubnets(Dns, addresses)) return config;
   return {
     ...config,
-    Dns: [nameServer, ...Dns.filter(isLoopbackAddress)],
+    Dns: [nameServer, ...(hasNameServerInSubnets(Dns, addresses) ? Dns : Dns.filter(isLoopbackAddress))],
     DnsOptions:
       mode === 'direct' ? withDefaultNdots(DnsOptions) : DnsOptions.filter((option) => !isNdotsOption(option)),
   };

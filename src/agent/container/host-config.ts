@@ -1,6 +1,15 @@
 import { baseError } from '../../base/index.ts';
-import type { HostConfig } from '../../engine/index.ts';
-import type { ContainerSpec, Integer, Mount, ResourceRequirements, TaskTemplate } from '../../model/index.ts';
+import type { ContainerCreate, HostConfig } from '../../engine/index.ts';
+import {
+  type ContainerSpec,
+  HOST_GATEWAY,
+  type Integer,
+  type Mount,
+  parseHostEntry,
+  parseLogFlag,
+  type ResourceRequirements,
+  type TaskTemplate,
+} from '../../model/index.ts';
 import { agentError } from '../errors.ts';
 import { nonEmpty, nonZero, optionalField } from './optional-fields.ts';
 
@@ -15,7 +24,6 @@ const NETWORK_MODES: readonly string[] = ['host', 'none', 'bridge'];
  */
 export function hostConfig(task: TaskSpec, spec: ContainerSpec): HostConfig {
   const mounts = containerMounts(spec.Mounts ?? []);
-  const logDriver = task.LogDriver?.Name;
   return {
     ...limits(task.Resources),
     ...optionalField('NetworkMode', networkMode(task)),
@@ -34,10 +42,16 @@ export function hostConfig(task: TaskSpec, spec: ContainerSpec): HostConfig {
     ...optionalField('Mounts', nonEmpty(mounts)),
     ...optionalField('OomScoreAdj', nonZero(spec.OomScoreAdj)),
     ...optionalField('Isolation', spec.Isolation === 'default' ? undefined : spec.Isolation),
-    ...(logDriver === undefined || logDriver === ''
-      ? {}
-      : { LogConfig: { Type: logDriver, Config: task.LogDriver?.Options ?? {} } }),
+    ...optionalField('LogConfig', logConfig(task.LogDriver ?? {})),
   };
+}
+
+/** Options without a driver name apply to the engine's default driver. */
+function logConfig({ Name = '', Options = {} }: NonNullable<TaskSpec['LogDriver']>): HostConfig['LogConfig'] {
+  if (Name === '' && Object.keys(Options).length === 0) return undefined;
+  // Docker Engine does not rotate `json-file` logs by default, and then refuses to start with `compress`.
+  const needsRotation = Name === 'json-file' && parseLogFlag(Options.compress ?? '') === true;
+  return { Type: Name, Config: needsRotation ? { 'max-size': '10m', 'max-file': '3', ...Options } : Options };
 }
 
 function limits(resources: ResourceRequirements | undefined): HostConfig {
@@ -66,10 +80,18 @@ export function networkMode(task: TaskSpec): string | undefined {
   );
 }
 
-/** Converts `IP hostname [alias ...]` to the engine's `hostname:IP`. Like Swarm, it ignores the aliases. */
+/** Converts `IP hostname [alias ...]` to the engine's `hostname:IP`, with one entry for each name. */
 function extraHost(entry: string): readonly string[] {
-  const [address, name] = entry.trim().split(/\s+/);
-  return address === undefined || name === undefined ? [] : [`${name}:${address}`];
+  const { address, names } = parseHostEntry(entry);
+  return names.map((name) => `${name}:${address}`);
+}
+
+/** Replaces `host-gateway` in the extra hosts. Without an address, the engine resolves the name itself. */
+export function withHostGateway(create: ContainerCreate, address: string | undefined): ContainerCreate {
+  const hosts = create.HostConfig?.ExtraHosts;
+  if (address === undefined || hosts === undefined) return create;
+  const ExtraHosts = hosts.map((entry) => entry.replace(`:${HOST_GATEWAY}`, `:${address}`));
+  return { ...create, HostConfig: { ...create.HostConfig, ExtraHosts } };
 }
 
 function securityOptions(privileges: ContainerSpec['Privileges']): readonly string[] {

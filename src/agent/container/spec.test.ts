@@ -75,7 +75,7 @@ describe('planContainer', () => {
       GroupAdd: ['audio'],
       ReadonlyRootfs: true,
       Init: true,
-      ExtraHosts: ['db:10.0.0.1'],
+      ExtraHosts: ['db:10.0.0.1', 'other:10.0.0.1'],
       Dns: ['1.1.1.1'],
       DnsSearch: ['x'],
       DnsOptions: ['ndots:1'],

@@ -17,6 +17,7 @@ import {
   type TaskTemplate,
   type TemplateContext,
   taskDisplayName,
+  taskTemplateContext,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
 import { agentError } from '../errors.ts';
@@ -41,7 +42,7 @@ export interface ContainerPlan {
  */
 export function planContainer(task: AssignedTask, template: TaskTemplate, node: NodeDescription): ContainerPlan {
   const name = containerName(task, template);
-  const context = templateContext(task, template, node);
+  const context = taskTemplateContext(task, template, node);
   const spec = expandContainer(runnableSpec(template), context);
   const stopTimeout = spec.StopGracePeriod === undefined ? undefined : stopGraceMs(template) / 1000;
   const create: ContainerCreate = {
@@ -93,20 +94,4 @@ function swarmLabels(task: AssignedTask, template: TaskTemplate, name: string): 
     [SERVICE_ID_LABEL]: task.ServiceID,
     [SERVICE_NAME_LABEL]: template.ServiceName,
   };
-}
-
-function templateContext(task: AssignedTask, template: TaskTemplate, node: NodeDescription): TemplateContext {
-  return {
-    Service: { ID: task.ServiceID, Name: template.ServiceName, Labels: template.ServiceLabels ?? {} },
-    Node: {
-      ID: task.NodeID,
-      Hostname: node.Hostname ?? '',
-      Platform: { Architecture: node.Platform?.Architecture ?? '', OS: node.Platform?.OS ?? '' },
-    },
-    Task: { ID: task.ID, Name: containerName(task, template), Slot: slotName(task) },
-  };
-}
-
-function slotName({ Slot, NodeID }: AssignedTask): string {
-  return Slot === 0 ? NodeID : String(Slot);
 }

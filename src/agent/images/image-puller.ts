@@ -36,7 +36,11 @@ export interface ImagePullerOptions {
   readonly prefersLocalImages: boolean;
   /** Fetches an image from another node instead of a registry. */
   readonly fetch?: FetchImage | undefined;
+  readonly onPulled?: OnImagePulled | undefined;
 }
+
+/** Called after each successful pull. `previous` is the local image that the reference resolved to before. */
+export type OnImagePulled = (reference: string, image: EngineImage, previous: EngineImage | undefined) => void;
 
 export type FetchImage = (reference: string, signal: AbortSignal) => Promise<PeerFetchResult>;
 
@@ -153,7 +157,7 @@ export class ImagePuller {
     signal: AbortSignal,
   ): Promise<void> {
     const { clock } = this.#options;
-    const pull = this.#sharedPull(reference, credentials);
+    const pull = this.#sharedPull(reference, credentials, local);
     const what = `pulling ${reference}`;
     const timeoutMs = local?.repoDigests.length === 0 ? LOCAL_BUILD_TIMEOUT_MS : REGISTRY_TIMEOUT_MS;
     const responded = withDeadline(clock, { what, timeoutMs, signal }, () =>
@@ -169,7 +173,7 @@ export class ImagePuller {
     await withDeadline(clock, { what, timeoutMs: PULL_TIMEOUT_MS, signal }, () => pull.done);
   }
 
-  #sharedPull(reference: string, credentials: PullCredentials | undefined): SharedPull {
+  #sharedPull(reference: string, credentials: PullCredentials | undefined, local: EngineImage | undefined): SharedPull {
     const key = `${reference}\n${credentials?.RegistryAuth ?? ''}`;
     const existing = this.#pulls.get(key);
     if (existing !== undefined) return existing;
@@ -178,7 +182,10 @@ export class ImagePuller {
     const pull = { done, firstResponse: response.promise };
     this.#pulls.set(key, pull);
     const forget = () => void this.#pulls.delete(key);
-    done.then(forget, forget);
+    done.then((image) => {
+      forget();
+      this.#options.onPulled?.(reference, image, local);
+    }, forget);
     return pull;
   }
 

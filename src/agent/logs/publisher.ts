@@ -121,7 +121,7 @@ class OutgoingStream {
 
   #add(record: ContainerLogRecord): void {
     this.#batch.push(record);
-    this.#batchBytes += record.bytes.byteLength + RECORD_OVERHEAD_BYTES;
+    this.#batchBytes += record.bytes.byteLength + (record.attributes?.length ?? 0) + RECORD_OVERHEAD_BYTES;
     if (this.#batchBytes >= BATCH_BYTES) this.#flush();
     else if (this.#batch.length === 1)
       this.#cancelFlush = this.#clock.after(BATCH_WAIT_MS, () => {

@@ -2,6 +2,7 @@ import {
   type EndpointRecord,
   endpointRecordKey,
   equalCanonical,
+  type NetworkId,
   type TaskId,
   type TaskTemplate,
 } from '../../model/index.ts';
@@ -23,11 +24,16 @@ export class AssignmentCache implements AppliedAssignments {
   #templates = new Map<string, TaskTemplate>();
   #endpointRecords = new Map<string, EndpointRecord>();
   #recordsChanged = false;
+  readonly #isNetworkInUse: (id: NetworkId) => boolean;
+  /** The networks whose records have `IsRemoved` set. */
+  #removedNetworks = new Set<NetworkId>();
   #partialSet:
     | { readonly fence: Fence; nextChunk: number; readonly tasks: Set<TaskId>; readonly endpointRecords: Set<string> }
     | undefined;
 
-  constructor(marks: DirtyTracker) {
+  /** @param isNetworkInUse Whether a local task that has not stopped yet is attached to the network. */
+  constructor(marks: DirtyTracker, isNetworkInUse: (id: NetworkId) => boolean) {
+    this.#isNetworkInUse = isNetworkInUse;
     this.#marks = marks;
   }
 
@@ -60,6 +66,9 @@ export class AssignmentCache implements AppliedAssignments {
   ): void {
     this.#fence = fence;
     this.#endpointRecords = new Map(endpointRecords.map((record) => [endpointRecordKey(record), record]));
+    this.#removedNetworks = new Set(
+      endpointRecords.flatMap((record) => (record.Kind === 'network' && record.IsRemoved ? record.Network : [])),
+    );
     this.#tasks = new Map(tasks.map((task) => [task.ID, task]));
     this.#templates = new Map(templates.map((template) => [templateKey(template), template]));
     this.#recordsChanged = true;
@@ -88,6 +97,9 @@ export class AssignmentCache implements AppliedAssignments {
 
   /** Applies endpoint record changes. The last chunk of a complete set also removes the records that the set omits. */
   #applyRecords({ kind, chunk, records = [], removedRecords = [] }: Assignments, isLast: boolean): void {
+    // A node that is attached to a network again receives a full set of its records.
+    for (const { Kind, Network } of records)
+      if (Kind === 'network' && this.#removedNetworks.has(Network)) this.#dropNetwork(Network);
     for (const record of records) {
       const key = endpointRecordKey(record);
       if (equalCanonical(this.#endpointRecords.get(key), record)) continue;
@@ -95,12 +107,6 @@ export class AssignmentCache implements AppliedAssignments {
       this.#markRecordChanged(key);
     }
     this.#removeRecords(removedRecords);
-    // Removing a network also removes all records on that network.
-    const networks = new Set(removedRecords);
-    if (removedRecords.some((key) => !key.includes(' ')))
-      this.#removeRecords(
-        [...this.#endpointRecords].flatMap(([key, { Network }]) => (networks.has(Network) ? key : [])),
-      );
     if (kind !== 'complete' || !isLast) return;
     const referenced = new Set(records.map(endpointRecordKey));
     // A single-chunk set may follow an interrupted set, whose records must not be counted.
@@ -110,8 +116,43 @@ export class AssignmentCache implements AppliedAssignments {
     );
   }
 
+  /**
+   * Removes records. Removing a network also removes all records on it. If local tasks still use the network, its records
+   * stay until `releaseNetworks`, so that the tasks keep their links, DNS and peers while they shut down.
+   */
   #removeRecords(keys: readonly string[]): void {
-    for (const key of keys) if (this.#endpointRecords.delete(key)) this.#markRecordChanged(key);
+    for (const key of keys) {
+      const record = this.#endpointRecords.get(key);
+      if (record?.Kind !== 'network' || record.IsRemoved) continue;
+      if (this.#isNetworkInUse(record.Network)) {
+        this.#removedNetworks.add(record.Network);
+        this.#endpointRecords.set(key, { ...record, IsRemoved: true });
+        this.#markRecordChanged(key);
+      } else this.#dropNetwork(record.Network);
+    }
+    for (const key of keys) {
+      const record = this.#endpointRecords.get(key);
+      if (record !== undefined && !this.#removedNetworks.has(record.Network)) this.#deleteRecord(key);
+      // Records may still arrive after their network's removal. The manager then removes the network once more.
+      else if (record === undefined && !key.includes(' ')) this.#dropNetwork(key as NetworkId);
+    }
+  }
+
+  /** Drops the removed networks that no local task uses anymore. Returns whether there were any. */
+  releaseNetworks(): boolean {
+    const unused = [...this.#removedNetworks].filter((id) => !this.#isNetworkInUse(id));
+    for (const id of unused) this.#dropNetwork(id);
+    return unused.length > 0;
+  }
+
+  #dropNetwork(id: NetworkId): void {
+    this.#removedNetworks.delete(id);
+    for (const [key, { Network }] of this.#endpointRecords) if (Network === id) this.#deleteRecord(key);
+  }
+
+  #deleteRecord(key: string): void {
+    this.#endpointRecords.delete(key);
+    this.#markRecordChanged(key);
   }
 
   #markRecordChanged(key: string): void {

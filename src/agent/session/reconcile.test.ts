@@ -5,7 +5,7 @@ import { DirtyTracker } from '../state/dirty-tracker.ts';
 import { AssignmentCache } from './assignment-cache.ts';
 import { compareFences } from './reconcile.ts';
 
-const emptyCache = () => new AssignmentCache(new DirtyTracker());
+const emptyCache = () => new AssignmentCache(new DirtyTracker(), () => false);
 
 function cacheWith(index: number, ids: readonly string[]): AssignmentCache {
   const cache = emptyCache();

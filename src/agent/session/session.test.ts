@@ -197,7 +197,10 @@ test.each([true, false])('notifies the manager on stop only if the agent will re
   const messageKinds: string[] = [];
   const sessions = sessionsWith({
     transport: memoryTransport((connection) => {
-      connection.onMessage(({ kind }) => messageKinds.push(kind));
+      connection.onMessage(({ kind }) => {
+        messageKinds.push(kind);
+        if (kind === 'stopping') connection.close('the stop was recorded');
+      });
       connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 1_000 });
     }),
     willRestart: () => willRestart,
@@ -224,7 +227,10 @@ test.each([
   const receivedRoles: string[] = [];
   const opening = { kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 1_000 } as const;
   const sessions = sessionsWith({
-    transport: memoryTransport((connection) => connection.send({ ...opening, epoch, managers: [], role: 'manager' })),
+    transport: memoryTransport((connection) => {
+      connection.onMessage(({ kind }) => kind === 'stopping' && connection.close('the stop was recorded'));
+      connection.send({ ...opening, epoch, managers: [], role: 'manager' });
+    }),
     fence: () => ({ epoch: 2, term: 1, index: 1 }),
     onClusterInfo: ({ role }) => receivedRoles.push(role),
   });
@@ -262,4 +268,26 @@ test('keeps the session and sends heartbeats while a large message is arriving',
   expect(seen.isLost).toBe(true);
   stopping.abort();
   await running;
+});
+
+test('keeps the connection open on stop until the manager acknowledges or the wait times out', async () => {
+  const clock = new ManualClock();
+  const stopping = new AbortController();
+  const { agent, manager } = memoryPair();
+  let isClosed = false;
+  manager.onMessage(() => undefined);
+  manager.onClose(() => {
+    isClosed = true;
+  });
+  manager.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 1_000 });
+  const sessions = sessionsWith({ clock, transport: { connect: async () => agent } });
+  const running = sessions.run(stopping.signal);
+  await expect.poll(() => sessions.problem).toBeUndefined();
+  stopping.abort();
+  clock.advance(2_999);
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(isClosed).toBe(false);
+  clock.advance(1);
+  await running;
+  await expect.poll(() => isClosed).toBe(true);
 });

@@ -35,6 +35,8 @@ export const MAX_BATCH_STATUSES = 1024;
 const ACK_TIMEOUT_MS = 10_000;
 /** Delay between attempts to persist assignments before acknowledging them, in milliseconds. */
 const SAVE_RETRY_MS = 1000;
+/** How long a stopping agent waits for its manager to record the stop, in milliseconds. It covers a leader election. */
+const STOP_ACK_TIMEOUT_MS = 3000;
 
 export interface SessionOptions {
   readonly nodeId: NodeId;
@@ -100,6 +102,8 @@ export class Session {
   /** The batch that is awaiting acknowledgment. The next batch is sent only after that. */
   #sent: { readonly batch: number; readonly entries: readonly OutboxEntry[] } | undefined;
   #isSendScheduled = false;
+  /** Ends the wait for the manager to acknowledge a graceful stop. */
+  #onStopAcknowledged: Cancel | undefined;
   /** The serialized description that was last sent to the manager. */
   #sentDescription = '';
 
@@ -124,19 +128,17 @@ export class Session {
 
   async run(description: NodeDescription, signal: AbortSignal): Promise<SessionEnd> {
     const { address, bootId, nodeId, outbox, fence } = this.#options;
-    const stop = () => {
-      const sessionId = this.#id;
-      if (sessionId !== undefined && this.#options.willRestart())
-        this.#runGuarded('sending the stop notification', () => this.#connection.send({ kind: 'stopping', sessionId }));
-      this.#close('the agent is stopping');
-    };
+    const stop = () => this.#stop();
     signal.addEventListener('abort', stop, { once: true });
     // If the signal aborted after the connection was made, the listener never fires and nothing would end the session.
     if (signal.aborted) stop();
     this.#connection.onMessage((message) =>
       this.#runGuarded(`handling a message of kind ${message.kind}`, () => this.#receive(message)),
     );
-    this.#connection.onClose((reason) => this.#close(reason));
+    this.#connection.onClose((reason) => {
+      this.#onStopAcknowledged?.();
+      this.#close(reason);
+    });
     outbox.onPending(() => this.#scheduleSend());
     const appliedFence = fence();
     this.#sentDescription = serialize(description);
@@ -368,12 +370,46 @@ export class Session {
     });
   }
 
+  /**
+   * Ends the session because the agent is stopping. An agent that will restart first notifies the manager, which
+   * acknowledges by closing the connection. Without that wait, the daemon could exit before the message is sent, and the
+   * node would be marked down after three heartbeat periods.
+   */
+  #stop(): void {
+    const { clock, log, willRestart } = this.#options;
+    const reason = 'the agent is stopping';
+    const sessionId = this.#id;
+    if (sessionId === undefined || !willRestart()) {
+      this.#close(reason);
+      return;
+    }
+    this.#runGuarded('sending the stop notification', () => this.#connection.send({ kind: 'stopping', sessionId }));
+    if (this.#closed.signal.aborted) return;
+    this.#cancelWork(reason);
+    const cancelTimeout = clock.after(STOP_ACK_TIMEOUT_MS, () => {
+      log.warn({}, 'the manager did not acknowledge the shutdown; this node may be marked down early');
+      this.#finish(reason, false);
+    });
+    this.#onStopAcknowledged = () => {
+      cancelTimeout();
+      this.#finish(reason, false);
+    };
+  }
+
   #close(reason: string, removed = false): void {
     if (this.#closed.signal.aborted) return;
+    this.#cancelWork(reason);
+    this.#finish(reason, removed);
+  }
+
+  #cancelWork(reason: string): void {
     this.#timers.clear();
     this.#fullSync.cancelRetry();
     this.#logs.closeAll();
     this.#closed.abort(agentError('session-lost', { reason }));
+  }
+
+  #finish(reason: string, removed: boolean): void {
     this.#connection.close(reason);
     this.#ended.resolve({ reason, removed, wasOpen: this.#id !== undefined });
   }

@@ -9,7 +9,7 @@ import { TaskManagerState } from './task-manager-state.ts';
 // Found by the simulator, seed 506.
 test('persists a template that arrives before its tasks, even if a snapshot is written in between', () => {
   const marks = new DirtyTracker();
-  const assignments = new AssignmentCache(marks);
+  const assignments = new AssignmentCache(marks, () => false);
   const state = new TaskManagerState({
     nodeId: 'node1' as NodeId,
     bootId: () => 'boot',

@@ -2,6 +2,7 @@ import { isRetryable, messageOf, RucheError } from '../../base/index.ts';
 import type { ContainerCreate, ContainerInspect, Engine } from '../../engine/index.ts';
 import {
   type ContainerId,
+  type Mount,
   type NetworkId,
   type NodeDescription,
   type PortConfig,
@@ -12,10 +13,11 @@ import {
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
 import { withServiceDiscovery } from '../container/dns-config.ts';
-import { bindSources, networkMode } from '../container/host-config.ts';
+import { bindSources, networkMode, withHostGateway } from '../container/host-config.ts';
 import { hostPorts, withPorts, withPortsLabel } from '../container/host-ports.ts';
 import { planContainer, stopGraceMs } from '../container/spec.ts';
 import { type PrepareFilesOptions, prepareTaskFiles } from '../container/task-files.ts';
+import { checkExistingVolume, configuredVolumes } from '../container/volume-config.ts';
 import { withDeadline } from '../deadline.ts';
 import type { TaskNetwork, TaskSandbox } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
@@ -161,10 +163,14 @@ export class StepRunner {
     const plan = planContainer(target.task, template, await describe(signal));
     await this.#checkBindSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
     return queue.run('create', signal, async () => {
+      await this.#checkVolumes(plan.create.HostConfig?.Mounts ?? [], signal);
       const mounted =
         plan.files.length === 0 ? plan.create : await prepareTaskFiles(this.#options, target.task.ID, plan, signal);
       const sandbox = await this.#prepareNetwork(target, signal);
-      const bound = withPorts(mounted, sandbox?.ports ?? hostPorts(template.EndpointSpec));
+      const bound = withPorts(
+        withHostGateway(mounted, sandbox?.hostAddress),
+        sandbox?.ports ?? hostPorts(template.EndpointSpec),
+      );
       const isEngineNamespace = sandbox !== undefined && sandbox.path === undefined;
       const create = isEngineNamespace ? withPortsLabel(bound) : bound;
       return this.#createInSandbox(target, plan.name, create, sandbox, signal);
@@ -321,6 +327,15 @@ export class StepRunner {
   async #prepareAfterRelease(taskId: TaskId, ...request: SandboxRequest): Promise<TaskSandbox | undefined> {
     await Promise.allSettled([this.#releases.get(taskId)]);
     return this.#options.network.prepare(taskId, ...request);
+  }
+
+  async #checkVolumes(mounts: readonly Mount[], signal: AbortSignal): Promise<void> {
+    const { clock, engine } = this.#options;
+    for (const [name, config] of configuredVolumes(mounts)) {
+      const deadline = { what: `inspecting volume ${name}`, timeoutMs: INSPECT_TIMEOUT_MS, signal };
+      const existing = await withDeadline(clock, deadline, (inner) => engine.findVolume(name, inner));
+      if (existing !== undefined) checkExistingVolume(name, config, existing);
+    }
   }
 
   async #checkBindSources(sources: readonly string[]): Promise<void> {

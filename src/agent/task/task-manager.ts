@@ -1,9 +1,17 @@
 import { AssertionFailed, type Clock, isRetryable, messageOf, RucheError } from '../../base/index.ts';
 import type { ContainerEvent, ContainerInspect } from '../../engine/index.ts';
-import { type ContainerId, compareStates, isTerminal, type NodeId, type TaskId } from '../../model/index.ts';
+import {
+  type ContainerId,
+  compareStates,
+  isTerminal,
+  type NetworkId,
+  type NodeId,
+  type TaskId,
+} from '../../model/index.ts';
 import type { AssignedTask, Assignments, Fence } from '../../rpc/index.ts';
 import { ContainerIndex } from '../container/container-index.ts';
 import { ContainerInspector } from '../container/inspector.ts';
+import { stopGraceMs } from '../container/spec.ts';
 import type { AgentLog, DataPlane, TaskFiles } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import { AssignmentCache } from '../session/assignment-cache.ts';
@@ -85,7 +93,7 @@ export class TaskManager {
     });
     this.#reports = new StatusReporter({ ...options, isAssigned: (id) => this.#assignments.tasks.has(id) });
     this.#savedBootId = options.bootId;
-    this.#assignments = new AssignmentCache(options.marks);
+    this.#assignments = new AssignmentCache(options.marks, (id) => this.#isNetworkInUse(id));
     this.state = new TaskManagerState({
       nodeId: options.nodeId,
       // Keep the old boot ID until the first listing, which reports the containers that the reboot killed.
@@ -112,11 +120,34 @@ export class TaskManager {
       if (status !== undefined && !isAcknowledged) this.#reports.defer(assigned.ID, status);
       this.#addTask(status === undefined ? assigned : { ...assigned, Status: status }, true);
     }
+    this.#releaseNetworks();
+  }
+
+  #isNetworkInUse(id: NetworkId): boolean {
+    for (const { task, machine } of this.#entries.values())
+      if (!isTerminal(machine.status.State) && task.NetworksAttachments?.some(({ Network }) => Network === id))
+        return true;
+    return false;
+  }
+
+  /** Tears down the removed networks whose last local task has stopped. */
+  #releaseNetworks(): void {
+    if (!this.#assignments.releaseNetworks()) return;
+    this.#updateDataPlane();
+    this.#options.touch();
   }
 
   #updateDataPlane(): void {
     const update = this.#assignments.takeChangedRecords();
     if (update !== undefined) this.#options.dataPlane?.update(update, this.#options.nodeId);
+  }
+
+  /** Returns the longest stop grace period of the tasks in milliseconds, or 0 if there are none. */
+  longestStopGraceMs(): number {
+    let longestMs = 0;
+    for (const { template } of this.#entries.values())
+      if (template !== undefined) longestMs = Math.max(longestMs, stopGraceMs(template));
+    return longestMs;
   }
 
   /** A live view of the tasks on this node. */
@@ -322,6 +353,7 @@ export class TaskManager {
         return;
       case 'release':
         this.#cleanup.onFinished(entry.task.ID);
+        this.#releaseNetworks();
         return;
       case 'forget':
         this.#forget(entry);
@@ -358,6 +390,7 @@ export class TaskManager {
     this.#entries.delete(ID);
     this.#containers.delete(ID);
     this.#cleanup.onRemoved(ID);
+    this.#releaseNetworks();
     const reassigned = this.#assignments.tasks.get(ID);
     if (reassigned !== undefined) {
       this.#options.marks.markTask(ID);

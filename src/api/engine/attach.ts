@@ -4,17 +4,19 @@ import type { Exchange } from '../http/exchange.ts';
 import { flag } from '../http/query.ts';
 import { streamContentType } from '../http/raw-stream.ts';
 import type { ApiResponse } from '../http/response.ts';
-import { hijack, processOutput } from './hijack.ts';
+import { parseDetachKeys } from './detach-keys.ts';
+import { type HijackOptions, hijack, processOutput } from './hijack.ts';
 
 /** Attaches to a container. Like Docker, it validates the detach keys before looking up the container. */
 async function attach(
   engine: LocalEngine,
   exchange: Exchange,
-): Promise<{ readonly stream: ProcessStream; readonly isRaw: boolean }> {
+): Promise<HijackOptions & { readonly stream: ProcessStream }> {
   const { query, signal } = exchange;
   const id = exchange.param('id');
   const keys = query.get('detachKeys') ?? '';
-  if (keys !== '' && !isValidDetachKeys(keys)) throw apiError('container-detach-keys-invalid', { keys });
+  const detachKeys = parseDetachKeys(keys);
+  if (detachKeys === undefined) throw apiError('container-detach-keys-invalid', { keys });
   const container = await engine.inspectContainer(id, signal);
   if (container === undefined) throw engineError('api-no-such-container', { id });
   const options = {
@@ -25,13 +27,15 @@ async function attach(
     stream: flag(query, 'stream'),
   };
   const stream = await engine.attachContainer(container.Id, options, signal);
-  return { stream, isRaw: container.Config.Tty === true };
+  const { Tty = false, OpenStdin = false, StdinOnce = false } = container.Config;
+  const keepsInputOpen = options.stream && options.stdin && OpenStdin && (Tty || !StdinOnce);
+  return { stream, isRaw: Tty, detachKeys, keepsInputOpen };
 }
 
 /** Attaches over an upgraded connection, as the docker CLI does. */
 export async function attachUpgraded(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
-  const { stream, isRaw } = await attach(engine, exchange);
-  return hijack(stream, isRaw, exchange.apiMinor);
+  const { stream, ...options } = await attach(engine, exchange);
+  return hijack(stream, options, exchange.apiMinor);
 }
 
 /** Attaches without an upgrade, as curl does. The request body is the input and the response body is the output. */
@@ -48,13 +52,4 @@ export async function attachStreaming(engine: LocalEngine, exchange: Exchange): 
 async function pipeInput(stream: ProcessStream, body: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const bytes of body) await stream.write(bytes);
   stream.endInput();
-}
-
-/**
- * Returns whether `text` is a valid Docker detach key sequence: a comma-separated list of single characters, or of
- * `ctrl-` followed by a letter or one of `@ [ \ ] ^ _`. Clients detect the sequence themselves, so the server only
- * validates it.
- */
-export function isValidDetachKeys(text: string): boolean {
-  return text.split(',').every((key) => [...key].length === 1 || /^ctrl-[a-z@[\\\]^_]$/.test(key));
 }

@@ -42,6 +42,7 @@ function uppercaseEcho(tty: boolean): ExecStream {
     },
     close: () => calls.push('closed'),
     exitCode: Promise.resolve(0),
+    kill: async () => void calls.push('killed'),
   };
 }
 
@@ -61,6 +62,7 @@ function engine(overrides: Partial<LocalEngine>): LocalEngine {
     },
     inspectContainer: async (id) => (id === 'c1' ? running : undefined),
     keepVolumes: async () => undefined,
+    inspectExec: () => undefined,
     ...overrides,
   };
   return fake as LocalEngine;

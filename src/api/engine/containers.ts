@@ -1,3 +1,4 @@
+import { RucheError } from '../../base/index.ts';
 import { type ContainerInspect, type ContainerLogRecord, engineError, type LocalEngine } from '../../engine/index.ts';
 import {
   type ContainerId,
@@ -15,7 +16,7 @@ import { flag } from '../http/query.ts';
 import { frame, streamContentType } from '../http/raw-stream.ts';
 import { type ApiResponse, empty, json } from '../http/response.ts';
 import { fixedNanoseconds } from '../swarm/logs/log-frames.ts';
-import { parseLogRequest } from '../swarm/logs/log-options.ts';
+import { parseContainerLogRequest } from '../swarm/logs/log-options.ts';
 import { ContainerSizes } from './container-sizes.ts';
 import type { LocalImages } from './local-images.ts';
 
@@ -32,7 +33,7 @@ const UNLIMITED_GRACE_MS = 365 * 24 * 3_600_000;
 export function containerHandlers(engine: LocalEngine, images: LocalImages): EngineHandlers {
   const sizes = new ContainerSizes(engine, images);
   return {
-    'GET /containers/json': async (exchange) => json(await listContainers(engine, sizes, exchange)),
+    'GET /containers/json': async (exchange) => json(await listContainers(engine, images, sizes, exchange)),
     'GET /containers/{id}/json': async (exchange) => json(await inspectWithSize(engine, sizes, exchange)),
     'GET /containers/{id}/top': async (exchange) =>
       json(await engine.containerTop(resolveId(engine, exchange), exchange.query.get('ps_args') ?? '')),
@@ -63,13 +64,25 @@ const resolveId = (engine: LocalEngine, exchange: Exchange): ContainerId => engi
 
 async function listContainers(
   engine: LocalEngine,
+  images: LocalImages,
   sizes: ContainerSizes,
   { query, signal }: Exchange,
 ): Promise<readonly object[]> {
   const limit = integerParam(query, 'limit') ?? 0;
   const filters = Object.fromEntries(parseFilters(query));
+  if (filters.ancestor !== undefined) filters.ancestor = filters.ancestor.map((name) => imageIdOf(images, name));
   const options = { all: flag(query, 'all') || limit > 0, filters, ...(limit > 0 && { limit }) };
   return flag(query, 'size') ? await sizes.list(options, signal) : engine.listContainerSummaries(options);
+}
+
+/** Returns the ID of a local image. As in Docker, an unknown name is not an error but matches no container. */
+function imageIdOf(images: LocalImages, name: string): string {
+  try {
+    return (images.inspect(name) as { readonly Id: string }).Id; // The Engine API defines this shape.
+  } catch (error) {
+    if (error instanceof RucheError && ['notFound', 'invalid'].includes(error.kind)) return name;
+    throw error;
+  }
 }
 
 async function inspectWithSize(engine: LocalEngine, sizes: ContainerSizes, exchange: Exchange): Promise<object> {
@@ -209,7 +222,7 @@ async function* waitBody(status: Promise<number>): AsyncGenerator<string> {
 }
 
 async function logs(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
-  const request = parseLogRequest(exchange.query);
+  const request = parseContainerLogRequest(exchange.query);
   const { Id, Config } = await inspect(engine, exchange);
   const isRaw = Config.Tty === true;
   const until = exchange.query.get('until') ?? '';
@@ -218,7 +231,7 @@ async function logs(engine: LocalEngine, exchange: Exchange): Promise<ApiRespons
     kind: 'stream',
     status: 200,
     contentType: streamContentType(isRaw, exchange.apiMinor),
-    chunks: containerLogFrames(engine.logs(Id, options, exchange.signal), { isRaw, timestamps: request.timestamps }),
+    chunks: containerLogFrames(engine.logs(Id, options, exchange.signal), { ...request, isRaw }),
   };
 }
 
@@ -281,11 +294,13 @@ export function terminalSize(query: URLSearchParams): { readonly rows: number; r
 /** Encodes log records as a multiplexed stream, or as raw bytes for a container with a TTY. */
 async function* containerLogFrames(
   records: AsyncIterable<ContainerLogRecord>,
-  format: { readonly isRaw: boolean; readonly timestamps: boolean },
+  format: { readonly isRaw: boolean; readonly timestamps: boolean; readonly details?: boolean },
 ): AsyncGenerator<Uint8Array> {
   for await (const record of records) {
-    const time = format.timestamps ? Buffer.from(`${fixedNanoseconds(record.at)} `) : undefined;
-    const line = time === undefined ? record.bytes : Buffer.concat([time, record.bytes]);
+    const time = format.timestamps ? `${fixedNanoseconds(record.at)} ` : '';
+    // Clients that request details expect a space after them, even if there are none.
+    const prefix = format.details ? `${time}${record.attributes ?? ''} ` : time;
+    const line = prefix === '' ? record.bytes : Buffer.concat([Buffer.from(prefix), record.bytes]);
     yield format.isRaw ? line : frame(record.stream, line);
   }
 }

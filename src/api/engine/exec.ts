@@ -5,8 +5,8 @@ import { apiError } from '../errors.ts';
 import { MAX_SPEC_BYTES, readDocument, readObject } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { type ApiResponse, empty, json } from '../http/response.ts';
-import { isValidDetachKeys } from './attach.ts';
 import { terminalSize } from './containers.ts';
+import { parseDetachKeys } from './detach-keys.ts';
 import { hijack, processOutput } from './hijack.ts';
 
 export function execHandlers(engine: LocalEngine): EngineHandlers {
@@ -52,14 +52,18 @@ async function start(engine: LocalEngine, exchange: Exchange): Promise<ApiRespon
 
 /** Starts the process on an upgraded connection, as the docker CLI does. */
 export async function startExecUpgraded(engine: LocalEngine, exchange: Exchange, body: Buffer): Promise<ApiResponse> {
-  const { size, tty } = readExecStart(readObject(body));
-  const stream = await engine.startExec(execIdParam(exchange), exchange.signal);
+  const { detach, size, tty } = readExecStart(readObject(body));
+  if (detach) return start(engine, exchange);
+  const id = execIdParam(exchange);
+  const { DetachKeys = '', OpenStdin = false } = engine.inspectExec(id) ?? {};
+  const stream = await engine.startExec(id, exchange.signal);
   try {
     if (size !== undefined) await stream.resize(size.rows, size.columns);
   } catch {
     // The process has already exited and its terminal is closed. The client must still receive its output.
   }
-  return hijack(stream, tty, exchange.apiMinor);
+  const options = { isRaw: tty, detachKeys: parseDetachKeys(DetachKeys), keepsInputOpen: tty && OpenStdin };
+  return hijack(stream, options, exchange.apiMinor);
 }
 
 function readExecStart(body: Record<string, unknown>): {
@@ -81,7 +85,12 @@ async function readExecCreate(exchange: Exchange): Promise<ExecCreate> {
     ...create
   } = await readDocument(exchange, execCreateSchema, MAX_SPEC_BYTES);
   if (Cmd.length === 0) throw apiError('exec-without-command');
-  if (keys !== '' && !isValidDetachKeys(keys)) throw apiError('exec-detach-keys-invalid', { keys });
+  if (parseDetachKeys(keys) === undefined) throw apiError('exec-detach-keys-invalid', { keys });
   const [height = 0, width = 0] = size.map(Number);
-  return { ...create, Cmd, ...(height > 0 && width > 0 && { ConsoleSize: [height, width] }) };
+  return {
+    ...create,
+    Cmd,
+    ...(keys !== '' && { DetachKeys: keys }),
+    ...(height > 0 && width > 0 && { ConsoleSize: [height, width] }),
+  };
 }

@@ -73,6 +73,23 @@ describe('a hijacked connection to an idle process', () => {
     await bridged;
   });
 
+  test.each([
+    ['ends the connection at the detach keys of a TTY', true, 'a'],
+    ['treats the detach keys as data without a TTY', false, 'axyb'],
+  ])('%s', async (_title, isRaw, expected) => {
+    const { stream, outputText, inputEnded } = silentProcess();
+    let input = '';
+    const write = async (bytes: Uint8Array) => {
+      input += Buffer.from(bytes).toString();
+    };
+    const connection = { socket, head: Buffer.from('ax'), isRaw, detachKeys: Buffer.from('xy') };
+    const bridged = bridgeConnection({ ...stream, write }, connection);
+    client.resume().end('yb');
+    void inputEnded.then(() => outputText.resolve('input ended'));
+    await bridged;
+    expect([input, await outputText.promise]).toEqual([expected, isRaw ? 'closed' : 'input ended']);
+  });
+
   test('does not leak socket listeners while waiting for a slow client', async () => {
     const { stream } = silentProcess();
     let maxListeners = 0;
@@ -82,7 +99,7 @@ describe('a hijacked connection to an idle process', () => {
         maxListeners = Math.max(maxListeners, socket.listenerCount('close'), socket.listenerCount('error'));
       }
     }
-    client.resume();
+    client.resume().once('end', () => client.end());
     await bridgeConnection({ ...stream, output: output() }, { socket, head: Buffer.alloc(0), isRaw: true });
     expect(maxListeners).toBeLessThan(8);
   });

@@ -3,6 +3,8 @@ import type { ExecStream, ProcessStream } from '../../engine/index.ts';
 import { frame, streamContentType } from '../http/raw-stream.ts';
 import type { ApiResponse } from '../http/response.ts';
 import { waitForDrain } from '../http/response-writer.ts';
+import { destroyAfterLinger } from '../http/socket-errors.ts';
+import { DetachScanner } from './detach-keys.ts';
 
 /** How often an idle, half-closed connection is probed to detect that the client has fully disconnected. */
 const DISCONNECT_PROBE_MS = 1000;
@@ -20,14 +22,29 @@ export async function* processOutput(stream: ProcessStream | ExecStream, isRaw: 
   }
 }
 
-/** Returns the response that connects the client to a process. `isRaw` is true for a TTY, which uses no frames. */
-export function hijack(stream: ProcessStream, isRaw: boolean, apiMinor: number): ApiResponse {
+export interface HijackOptions {
+  /** True for a TTY, which uses no frames. */
+  readonly isRaw: boolean;
+  /** The input that disconnects the client. As in Docker, it applies only to a TTY. */
+  readonly detachKeys?: Uint8Array | undefined;
+  /** True if the process's input stays open for later clients. As in Docker, a half-close then disconnects the client. */
+  readonly keepsInputOpen?: boolean;
+}
+
+interface Connection extends HijackOptions {
+  readonly socket: Duplex;
+  /** The input that arrived together with the request. */
+  readonly head: Buffer;
+}
+
+/** Returns the response that connects the client to a process. */
+export function hijack(stream: ProcessStream, options: HijackOptions, apiMinor: number): ApiResponse {
   return {
     kind: 'upgrade',
     status: 101,
     statusText: 'UPGRADED',
-    headers: { 'Content-Type': streamContentType(isRaw, apiMinor), Connection: 'Upgrade', Upgrade: 'tcp' },
-    takeOver: (socket, head) => bridgeConnection(stream, { socket, head, isRaw }),
+    headers: { 'Content-Type': streamContentType(options.isRaw, apiMinor), Connection: 'Upgrade', Upgrade: 'tcp' },
+    takeOver: (socket, head) => bridgeConnection(stream, { ...options, socket, head }),
   };
 }
 
@@ -35,27 +52,33 @@ export function hijack(stream: ProcessStream, isRaw: boolean, apiMinor: number):
  * Connects a process to a hijacked connection, with backpressure in both directions.
  *
  * A half-close by the client ends the input and leaves the output open. The connection is closed when the output ends.
- * If the client disconnects, the process stream is closed even if it is idle.
+ * If the client disconnects or types the detach keys, the process stream is closed even if it is idle.
  */
-export async function bridgeConnection(
-  stream: ProcessStream,
-  connection: { readonly socket: Duplex; readonly head: Buffer; readonly isRaw: boolean },
-): Promise<void> {
-  const { socket, head, isRaw } = connection;
+export async function bridgeConnection(stream: ProcessStream, connection: Connection): Promise<void> {
+  const { socket, isRaw } = connection;
   // If the process exits before the client has sent everything, discard the remaining input and keep delivering output.
-  const piping = pipeInput(stream, socket, head).catch(() => socket.resume());
+  const piping = pipeInput(stream, connection).catch(() => socket.resume());
   const stopWatching = onDisconnect(socket, () => stream.close());
   try {
     for await (const bytes of processOutput(stream, isRaw)) {
-      if (socket.destroyed) return;
+      if (!socket.writable) return;
       if (!socket.write(bytes) && !(await waitForDrain(socket))) return;
     }
   } finally {
     stopWatching();
-    // All output has been sent. Destroy the socket, because the client might never close its side.
-    socket.end(() => socket.destroy());
+    endOutput(socket);
     await piping;
   }
+}
+
+/**
+ * Ends the output, and later closes a connection that the client leaves open. Closing it immediately with unread input would
+ * reset it, and the client would lose the end of the output.
+ */
+function endOutput(socket: Duplex): void {
+  socket.end(() => {
+    if (!socket.destroyed) destroyAfterLinger(socket);
+  });
 }
 
 /**
@@ -77,14 +100,20 @@ function onDisconnect(socket: Duplex, callback: () => void): () => void {
 }
 
 /** Copies the client's input to the process with backpressure. A half-close ends the input. */
-async function pipeInput(stream: ProcessStream, socket: Duplex, head: Buffer): Promise<void> {
-  if (head.length > 0) await stream.write(head);
-  for (;;) {
-    const chunk = await nextChunk(socket);
-    if (chunk === undefined) break;
-    await stream.write(chunk);
+async function pipeInput(stream: ProcessStream, connection: Connection): Promise<void> {
+  const { socket, head, isRaw, detachKeys, keepsInputOpen } = connection;
+  const scanner = isRaw && detachKeys !== undefined ? new DetachScanner(detachKeys) : undefined;
+  const detach = () => {
+    endOutput(socket.resume());
+    stream.close();
+  };
+  for (let chunk: Uint8Array | undefined = head; chunk !== undefined; chunk = await nextChunk(socket)) {
+    const { input, isDetached } = scanner?.scan(chunk) ?? { input: chunk, isDetached: false };
+    if (input.length > 0) await stream.write(input);
+    if (isDetached) return detach();
   }
-  stream.endInput();
+  if (keepsInputOpen) detach();
+  else stream.endInput();
 }
 
 /** Reads the next chunk, or `undefined` at the end. Unlike an async iterator, it leaves the socket writable. */

@@ -19,7 +19,7 @@ interface ListedEndpoint {
   readonly GlobalIPv6PrefixLen: number;
 }
 
-/** Returns the swarm networks that running containers on this node are attached to, each with its containers. */
+/** Returns the networks that running containers on this node are attached to, each with its containers. */
 export function joinedNetworks(running: readonly ListedContainer[]): readonly ApiNetwork[] {
   const networks = new Map<string, ApiNetwork>();
   for (const { Id, Names, NetworkSettings } of running)

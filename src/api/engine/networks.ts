@@ -1,10 +1,9 @@
-import { createHash } from 'node:crypto';
 import { baseError } from '../../base/index.ts';
 import { controlError } from '../../control/index.ts';
-import type { LocalEngine } from '../../engine/index.ts';
-import { acceptNetworkSpec, LOCAL_BRIDGE_ID, modelError, type NetworkSpec } from '../../model/index.ts';
+import { type LocalEngine, localNetworkId } from '../../engine/index.ts';
+import { acceptNetworkSpec, modelError, type NetworkSpec } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
-import { anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
+import { anyValue, type Filters, labelsMatch, matchesNamePattern, parseFilters } from '../http/filters.ts';
 import type { LocalNetworkRequest } from '../ports.ts';
 import { type ApiNetwork, syntheticNetwork } from '../swarm/networks/synthetic-network.ts';
 import { joinedNetworks, type ListedContainer } from './joined-networks.ts';
@@ -42,7 +41,7 @@ export async function handleLocalNetworkRequest(
   // The summaries are in Engine API format.
   const running = (await engine.listContainerSummaries({ all: false, filters: {} })) as readonly ListedContainer[];
   const joined = joinedNetworks(running);
-  const swarmNetworks = joined.filter(({ Id }) => Id !== LOCAL_BRIDGE_ID);
+  const swarmNetworks = joined.filter(({ Name }) => !predefinedNetworks.some((predefined) => predefined.Name === Name));
   const all = [...predefinedNetworks.map(describe), ...configNetworks.all.map(describeConfig), ...swarmNetworks];
   if (name === '') return applyFilters(all, parseFilters(query));
   const network = find(all, name);
@@ -52,11 +51,7 @@ export async function handleLocalNetworkRequest(
     if (!network.ConfigOnly) throw apiError('network-predefined', { name: network.Name });
     return await configNetworks.change((networks) => networks.filter(({ Spec }) => Spec.Name !== network.Name));
   }
-  if (network.Id === LOCAL_BRIDGE_ID)
-    return { ...network, Containers: joined.find(({ Id }) => Id === LOCAL_BRIDGE_ID)?.Containers ?? {} };
-  return network.Scope === 'swarm' || network.ConfigOnly
-    ? network
-    : { ...network, Containers: attachedContainers(running, network.Name) };
+  return { ...network, Containers: joined.find(({ Id }) => Id === network.Id)?.Containers ?? {} };
 }
 
 async function create(configNetworks: ConfigNetworkStore, { body = '{}' }: LocalNetworkRequest): Promise<object> {
@@ -66,7 +61,7 @@ async function create(configNetworks: ConfigNetworkStore, { body = '{}' }: Local
     if (predefinedNetworks.some((existing) => existing.Name === Name))
       throw apiError('network-name-taken', { name: Name });
     await addConfigNetwork(configNetworks, spec, new Date().toISOString());
-    return { Id: networkIdFor(Name), Warning: '' };
+    return { Id: localNetworkId(Name), Warning: '' };
   }
   if (!knownDrivers.has(Driver)) throw modelError('network-driver-unknown', { name: Driver });
   const what = `creating local networks (docker network create --driver ${Driver || 'bridge'})`;
@@ -74,28 +69,23 @@ async function create(configNetworks: ConfigNetworkStore, { body = '{}' }: Local
 }
 
 function describe({ Name, Driver }: (typeof predefinedNetworks)[number]) {
-  const Id = networkIdFor(Name);
+  const Id = localNetworkId(Name);
   return syntheticNetwork({ Name, Id, Scope: 'local', Driver, ipamDriver: 'default', Options: {}, Labels: {} });
 }
 
 function describeConfig({ Created, Spec }: ConfigNetwork): ApiNetwork {
   const { EnableIPv6 = false, IPAM, Labels = {}, Name = '', Options = {} } = Spec;
   const base = syntheticNetwork({
-    ...{ Name, Id: networkIdFor(Name), Scope: 'local', Driver: 'null', ipamDriver: 'default' },
+    ...{ Name, Id: localNetworkId(Name), Scope: 'local', Driver: 'null', ipamDriver: 'default' },
     ...{ Options, Labels },
   });
   return { ...base, Created, EnableIPv6, IPAM: { ...base.IPAM, Config: IPAM?.Config ?? [] }, ConfigOnly: true };
 }
 
-function networkIdFor(name: string): string {
-  if (name === 'bridge') return LOCAL_BRIDGE_ID;
-  return createHash('sha256').update(`ruche network ${name}`).digest('hex');
-}
-
 function applyFilters(all: readonly ApiNetwork[], filters: Filters): readonly ApiNetwork[] {
   return all.filter(
     ({ Name, Id, Driver, Scope, Labels, ConfigOnly }) =>
-      anyValue(filters, 'name', (value) => Name.includes(value)) &&
+      anyValue(filters, 'name', (value) => matchesNamePattern(Name, value)) &&
       anyValue(filters, 'id', (value) => Id.includes(value)) &&
       anyValue(filters, 'driver', (value) => Driver === value) &&
       anyValue(filters, 'scope', (value) => Scope === value) &&
@@ -109,18 +99,6 @@ function applyFilters(all: readonly ApiNetwork[], filters: Filters): readonly Ap
 function find(all: readonly ApiNetwork[], nameOrId: string): ApiNetwork | undefined {
   const exact = all.find(({ Name, Id }) => Name === nameOrId || Id === nameOrId);
   return exact ?? (/^[0-9a-f]{4,}$/.test(nameOrId) ? all.find(({ Id }) => Id.startsWith(nameOrId)) : undefined);
-}
-
-/** Returns the running containers on `host` or `none`. One that has no networks and no host mode is on `none`. */
-function attachedContainers(running: readonly ListedContainer[], network: string): Readonly<Record<string, object>> {
-  const addresses = { EndpointID: '', MacAddress: '', IPv4Address: '', IPv6Address: '' };
-  const isAttached = ({ HostConfig, NetworkSettings }: ListedContainer) =>
-    network === 'host'
-      ? HostConfig.NetworkMode === 'host'
-      : HostConfig.NetworkMode !== 'host' && Object.keys(NetworkSettings.Networks).length === 0;
-  return Object.fromEntries(
-    running.filter(isAttached).map(({ Id, Names }) => [Id, { Name: Names[0]?.slice(1) ?? '', ...addresses }]),
-  );
 }
 
 /** A config-only network, which supplies this node's settings to node-local networks. */

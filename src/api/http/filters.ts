@@ -1,4 +1,4 @@
-import { messageOf, type RucheError } from '../../base/index.ts';
+import { formatBytes, messageOf, type RucheError } from '../../base/index.ts';
 import { type Json, parseJson } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 
@@ -22,7 +22,7 @@ export function parseFilters(query: URLSearchParams, malformed: MalformedCode = 
   const text = query.get('filters') ?? '';
   if (text === '') return none;
   if (Buffer.byteLength(text) > MAX_FILTER_BYTES) {
-    throw apiError(malformed, { reason: `filters are longer than ${MAX_FILTER_BYTES} bytes` });
+    throw apiError(malformed, { reason: `filters are longer than ${formatBytes(MAX_FILTER_BYTES)}` });
   }
   const parsed = parse(text, malformed);
   if (parsed.kind === 'null') return none;
@@ -40,6 +40,11 @@ export function allowKeys(filters: Filters, ...allowed: readonly string[]): void
 export function anyValue(filters: Filters, key: string, test: (value: string) => boolean): boolean {
   const values = filters.get(key);
   return values === undefined || values.length === 0 || values.some(test);
+}
+
+/** Returns whether `pattern` is a part of `name`. `^` and `$` anchor it, which is how clients request an exact match. */
+export function matchesNamePattern(name: string, pattern: string): boolean {
+  return `^${name}$`.includes(pattern);
 }
 
 /**

@@ -87,7 +87,7 @@ export async function bind(server: Server, listener: ApiListener): Promise<() =>
     return async () => undefined;
   }
   const { path } = listener;
-  const gid = listener.group === undefined ? undefined : await groupId(listener.group);
+  const gid = await socketGroupId(listener);
   await checkSocketPath(path);
   const tempDir = await mkdtemp(`${path}.`);
   try {
@@ -171,6 +171,11 @@ function isInUse(path: string): Promise<boolean> {
     probe.once('connect', () => finish(true));
     probe.once('error', () => finish(false));
   });
+}
+
+/** Returns the ID of the group that owns a Unix listener's socket, or `undefined` if the listener names none. */
+export async function socketGroupId(listener: ApiListener | undefined): Promise<number | undefined> {
+  return listener?.kind === 'unix' && listener.group !== undefined ? groupId(listener.group) : undefined;
 }
 
 async function groupId(group: string): Promise<number> {

@@ -38,6 +38,8 @@ export interface Pipeline {
   readonly router: Router;
   /** The first middleware is the outermost one. */
   readonly middleware: readonly Middleware[];
+  /** Adds details to an error before it is sent to the client. It must not reject. */
+  readonly explainError?: (error: unknown, signal: AbortSignal) => Promise<unknown>;
   readonly log: ApiLog;
   /** Aborted when the API stops. */
   readonly stopping: AbortSignal;
@@ -80,7 +82,8 @@ export function runPipeline(pipeline: Pipeline, route: Route, exchange: Exchange
       if (middleware === undefined) return await dispatch(route, exchange, pipeline.stopping);
       return await middleware(exchange, () => run(index + 1));
     } catch (error) {
-      return errorResponse(error, exchange, pipeline.log);
+      const explained = (await pipeline.explainError?.(error, exchange.signal)) ?? error;
+      return errorResponse(explained, exchange, pipeline.log);
     }
   };
   return run(0);

@@ -241,7 +241,7 @@ describe('answers', () => {
       const reply = call('GET', '/never');
       await received;
       vi.advanceTimersByTime(ACTION_TIMEOUT_MS);
-      expect(await reply).toMatchObject({ status: 503, text: expect.stringContaining('took longer than 20000 ms') });
+      expect(await reply).toMatchObject({ status: 503, text: expect.stringContaining('took longer than 20 s') });
       expect(abortedWith).toContain('GET /never took longer');
     } finally {
       vi.useRealTimers();

@@ -1,7 +1,7 @@
 import http, { type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import https from 'node:https';
 import type { Socket } from 'node:net';
-import type { Duplex } from 'node:stream';
+import { addAbortSignal, type Duplex } from 'node:stream';
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import { RucheError } from '../../base/index.ts';
 import { readUpgradeBody } from './body.ts';
@@ -23,6 +23,9 @@ const HEADERS_TIMEOUT_MS = 10_000;
 
 /** How often connections are checked against the headers timeout. */
 const HEADERS_CHECK_MS = 5_000;
+
+/** The idle time before TCP keepalive probes start, as in Go. They end the streams of clients that have vanished. */
+const KEEPALIVE_DELAY_MS = 15_000;
 
 const MAX_HEADER_BYTES = 64 * 1024;
 
@@ -46,6 +49,8 @@ export function createHttpServer(options: HttpOptions): Server {
     requestTimeout: 0,
     // Never close idle connections on a timer. Go clients fail a POST if the connection closes just as they reuse it.
     keepAliveTimeout: 0,
+    keepAlive: true,
+    keepAliveInitialDelay: KEEPALIVE_DELAY_MS,
     shouldUpgradeCallback: (request: IncomingMessage) => resolveRequest(router, request).route.upgrade !== undefined,
   };
   const limiter = new ConnectionLimiter(MAX_CONNECTIONS);
@@ -61,9 +66,11 @@ export function createHttpServer(options: HttpOptions): Server {
     });
     void serve(options, request, response);
   };
+  // A client without input half-closes a raw stream and then reads the output. Only plain HTTP allows that by default.
+  const tlsSettings = { ...settings, handshakeTimeout: HEADERS_TIMEOUT_MS, allowHalfOpen: true };
   const server =
     transport.kind === 'tls'
-      ? https.createServer({ ...settings, handshakeTimeout: HEADERS_TIMEOUT_MS, ...transport.tls }, listener)
+      ? https.createServer({ ...tlsSettings, ...transport.tls }, listener)
       : http.createServer(settings, listener);
   server.maxConnections = MAX_SOCKETS;
   server.on(transport.kind === 'tls' ? 'secureConnection' : 'connection', (socket: Duplex) => limiter.admit(socket));
@@ -139,7 +146,8 @@ async function serveUpgrade(
     const response = await handle(options, { request, output: socket, readUpgradeBody: readBody });
     if (response.kind === 'upgrade') {
       socket.write(formatHead(response.status, response.statusText, { ...options.standard, ...response.headers }));
-      await response.takeOver(socket, remainder);
+      // The HTTP server cannot close an upgraded connection, but it waits for it when it stops.
+      await response.takeOver(addAbortSignal(options.stopping, socket), remainder);
     } else if (!socket.destroyed) {
       // Unread input is discarded, so that the server notices when the client closes the connection.
       endWithResponse(socket.resume(), serialize(response, options.standard));

@@ -8,8 +8,9 @@ import {
   isZero,
   parseExact,
   rejectUnsupportedFields,
+  withBindSources,
 } from '../../engine/docker/index.ts';
-import { engineError } from '../../engine/index.ts';
+import { engineError, type ResolveBindSource } from '../../engine/index.ts';
 import { encodeJson } from '../../model/index.ts';
 import { isNewerClient, onlyClientHas, type Translation } from './translation.ts';
 
@@ -44,6 +45,17 @@ export function translateBody(translation: Translation, body: Buffer): Buffer {
   if (translation.endpoint !== 'POST /containers/create' || !onlyClientHas(translation, ENDPOINT_MAC_ADDRESS))
     return body;
   return withContainerMacAddress(parsed, translation) ?? body;
+}
+
+/** Applies `resolve` to the bind mounts of a new container. Returns any other request body unchanged. */
+export async function translateBindSources(
+  translation: Translation,
+  body: Buffer,
+  resolve: ResolveBindSource,
+): Promise<Buffer> {
+  const parsed = isContainerCreate(translation) ? parseDocument(body) : undefined;
+  const resolved = await withBindSources(parsed, resolve);
+  return resolved === parsed ? body : Buffer.from(encodeJson(resolved));
 }
 
 export const isContainerCreate = (translation: Translation) => translation.endpoint === 'POST /containers/create';

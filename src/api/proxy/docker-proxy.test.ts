@@ -51,7 +51,7 @@ async function serve(options: StubOptions, probing?: LivenessOptions): Promise<n
 interface RequestOptions {
   readonly method?: string;
   readonly body?: string;
-  readonly headers?: Readonly<Record<string, string>>;
+  readonly headers?: Readonly<Record<string, string | string[]>>;
 }
 
 function sendRequest(port: number, path: string, options: RequestOptions = {}): Promise<IncomingMessage> {
@@ -210,6 +210,14 @@ describe('streams', () => {
     expect(reply.headers['x-length']).toBe('500000');
     expect(reply.text).toBe(body);
     expect(stub.endpointCalls()[0]?.headers).toMatchObject({ 'x-registry-auth': 'secret' });
+  });
+
+  test('keeps repeated request headers separate', async () => {
+    const port = await serve({
+      handle: (_call, response) => void response.end(`${response.req.headersDistinct['x-method']?.length}`),
+    });
+    const reply = await fetchText(port, '/v1.51/build', { method: 'POST', headers: { 'x-method': ['a', 'b'] } });
+    expect(reply.text).toBe('2');
   });
 
   test('sends the headers before the first byte of the body', async () => {

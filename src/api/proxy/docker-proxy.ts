@@ -9,12 +9,14 @@ import {
   readText,
   withLivenessCheck,
 } from '../../engine/docker/index.ts';
-import { engineError } from '../../engine/index.ts';
+import { engineError, type ResolveBindSource } from '../../engine/index.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { ApiResponse } from '../http/response.ts';
 import { failWith } from '../http/route.ts';
 import type { EngineBackend } from '../ports.ts';
-import { hasBodyRules, translateBody } from './body-rules.ts';
+import { hasBodyRules, translateBindSources, translateBody } from './body-rules.ts';
+import { ClusterNetworkIds } from './cluster-network-ids.ts';
+import { adaptContainerRead } from './containers.ts';
 import { requestHeaders, responseHeaders, upgradeHeaders } from './headers.ts';
 import { forwardNetworkRequest, type NameServerFor, withClusterDns } from './networks.ts';
 import { translateQuery } from './query-rules.ts';
@@ -33,12 +35,15 @@ export interface ProxyOptions {
   readonly probing?: LivenessOptions;
   /** Creates the named cluster networks in the engine, and returns the DNS server for containers on them. */
   readonly nameServerFor?: NameServerFor | undefined;
+  readonly resolveBindSource?: ResolveBindSource;
 }
 
 interface Upstream {
   readonly connection: EngineConnection;
   readonly probing: LivenessOptions;
   readonly nameServerFor: NameServerFor | undefined;
+  readonly resolveBindSource: ResolveBindSource;
+  readonly networkIds: ClusterNetworkIds;
 }
 
 /**
@@ -53,9 +58,10 @@ interface Upstream {
  */
 export function createDockerProxy(
   connection: EngineConnection,
-  { probing = defaultLivenessOptions, nameServerFor }: ProxyOptions = {},
+  { probing = defaultLivenessOptions, nameServerFor, resolveBindSource = async (source) => source }: ProxyOptions = {},
 ): EngineBackend {
-  const upstream = { connection, probing, nameServerFor };
+  const networkIds = new ClusterNetworkIds(connection);
+  const upstream = { connection, probing, nameServerFor, resolveBindSource, networkIds };
   return {
     handlersFor(endpoint, { verb, response }) {
       if (verb === 'unknown') return undefined;
@@ -73,7 +79,7 @@ export function createDockerProxy(
       return response === 'upgrade' ? { handle, upgrade } : { handle };
     },
     requestNetworks: (request) =>
-      withVersionReset(connection, () => forwardNetworkRequest(connection, request, nameServerFor)),
+      withVersionReset(connection, () => forwardNetworkRequest(connection, request, networkIds, nameServerFor)),
   };
 }
 
@@ -89,33 +95,38 @@ async function withVersionReset<T>(connection: EngineConnection, work: () => Pro
 
 /** Builds the request to the engine. `options` is the request body if it had to be read for translation. */
 async function translateRequest(
-  { nameServerFor }: Upstream,
+  { nameServerFor, resolveBindSource }: Upstream,
   translation: Translation,
   exchange: Exchange,
+  query?: string,
 ): Promise<{ readonly request: Omit<RawRequest, 'signal'>; readonly options: Buffer | undefined }> {
-  const path = enginePath(translation, exchange);
+  const path = enginePath(translation, exchange, query);
   const translated = hasBodyRules(translation)
     ? translateBody(translation, await exchange.readBody(MAX_OPTIONS_BYTES))
     : undefined;
-  const options = translated && (await withClusterDns(translation, translated, nameServerFor));
+  const resolved = translated && (await translateBindSources(translation, translated, resolveBindSource));
+  const options = resolved && (await withClusterDns(translation, resolved, nameServerFor));
   const isStreamed = options === undefined && exchange.hasBody;
   const body = isStreamed ? exchange.bodyStream() : (options ?? null);
-  const headers = requestHeaders(exchange.request.headers, isStreamed);
+  const headers = requestHeaders(exchange.request, isStreamed);
   return { request: { method: exchange.route.method, path, headers, body }, options };
 }
 
 /** Buffers the whole response, so that the client gets a proper error if the engine hangs or exits midway. */
 async function proxyDocument(upstream: Upstream, translation: Translation, exchange: Exchange): Promise<ApiResponse> {
-  const { connection, probing } = upstream;
-  const { request } = await translateRequest(upstream, translation, exchange);
+  const { connection, probing, networkIds } = upstream;
+  const read = await adaptContainerRead(translation, exchange.target.query, networkIds, exchange.signal);
+  const { request } = await translateRequest(upstream, translation, exchange, read?.query);
   const reply = await withLivenessCheck(connection, probing, exchange.signal, (signal) =>
     connection.forwardBuffered({ ...request, signal }),
   );
   const headers = responseHeaders(reply.headers);
-  if (reply.statusCode !== 200 || !hasResponseRules(translation)) {
+  if (reply.statusCode !== 200 || (read === undefined && !hasResponseRules(translation))) {
     return { kind: 'bytes', status: reply.statusCode, headers, body: reply.body };
   }
-  const body = Buffer.from(translateResponse(translation, reply.body.toString('utf8')));
+  const text = reply.body.toString('utf8');
+  const translated = hasResponseRules(translation) ? translateResponse(translation, text) : text;
+  const body = Buffer.from((await read?.rewrite(translated)) ?? translated);
   return { kind: 'bytes', status: 200, headers: { ...headers, 'content-length': String(body.length) }, body };
 }
 
@@ -161,7 +172,7 @@ async function proxyUpgrade(
   const request = {
     method: route.method,
     path: enginePath(translation, exchange),
-    headers: upgradeHeaders(exchange.request.headers),
+    headers: upgradeHeaders(exchange.request),
     body,
   };
   const { streamType, reply } = await withLivenessCheck(connection, probing, signal, async (attemptSignal) => ({
@@ -204,7 +215,7 @@ async function proxyUpgrade(
   };
 }
 
-function enginePath(translation: Translation, { target }: Exchange): string {
-  const query = translateQuery(translation, target.query);
+function enginePath(translation: Translation, { target }: Exchange, requestedQuery = target.query): string {
+  const query = translateQuery(translation, requestedQuery);
   return `/v${formatApiVersion(translation.engine)}${target.rawPath}${query === '' ? '' : `?${query}`}`;
 }

@@ -1,4 +1,4 @@
-import type { IncomingHttpHeaders } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 
 export type ForwardedHeaders = Record<string, string | string[]>;
 
@@ -19,18 +19,29 @@ const engineHeaders = new Set([
   'builder-version',
 ]);
 
-/** Returns the client's headers to forward to the engine. `Content-Length` is dropped unless `hasBody` is true. */
-export function requestHeaders(headers: IncomingHttpHeaders, hasBody: boolean): ForwardedHeaders {
-  return filterHeaders(headers, (name) => !hopHeaders.has(name) && (hasBody || name !== 'content-length'));
+/**
+ * Returns the client's headers to forward to the engine. `Content-Length` is dropped unless `hasBody` is true.
+ *
+ * A repeated header stays repeated. BuildKit sends one header per session method and does not split values at commas.
+ */
+export function requestHeaders({ headersDistinct }: IncomingMessage, hasBody: boolean): ForwardedHeaders {
+  const headers = Object.entries(headersDistinct).map(([name, values]) => [
+    name,
+    values?.length === 1 ? values[0] : values,
+  ]);
+  return filterHeaders(
+    Object.fromEntries(headers),
+    (name) => !hopHeaders.has(name) && (hasBody || name !== 'content-length'),
+  );
 }
 
 /** Returns the headers for an upgrade request to the engine, including the protocol that the client requested. */
-export function upgradeHeaders(headers: IncomingHttpHeaders): ForwardedHeaders {
+export function upgradeHeaders(request: IncomingMessage): ForwardedHeaders {
   return {
-    ...requestHeaders(headers, false),
+    ...requestHeaders(request, false),
     host: 'docker',
     connection: 'Upgrade',
-    upgrade: headers.upgrade ?? 'tcp',
+    upgrade: request.headers.upgrade ?? 'tcp',
   };
 }
 

@@ -14,7 +14,7 @@ async function dnsServersFor(Dns: readonly string[] | undefined): Promise<unknow
   const body = Buffer.from(JSON.stringify({ Image: 'web', HostConfig: { NetworkMode: 'disco', Dns } }));
   const translated = await withClusterDns(create, body, async () => ({
     nameServer: embeddedDns,
-    subnets: ['10.0.1.0/24'],
+    names: new Map([['disco', 'disco']]),
   }));
   return JSON.parse(translated.toString()).HostConfig.Dns;
 }
@@ -25,7 +25,20 @@ test('puts the embedded DNS server first, without duplicating it for a recreated
   expect(await dnsServersFor([embeddedDns, '192.0.2.1'])).toEqual([embeddedDns, '192.0.2.1']);
 });
 
-test('omits the embedded DNS server if a custom server is on the same network, which only the container can reach', async () => {
-  expect(await dnsServersFor(['10.0.1.53'])).toEqual(['10.0.1.53']);
-  expect(await dnsServersFor([embeddedDns, '192.0.2.1', '10.0.1.53'])).toEqual(['192.0.2.1', '10.0.1.53']);
+test('drops ndots, which would stop the engine from forwarding service names', async () => {
+  const HostConfig = { NetworkMode: 'disco', DnsOptions: ['ndots:2', 'timeout:1'] };
+  const body = Buffer.from(JSON.stringify({ Image: 'web', HostConfig }));
+  const translated = await withClusterDns(create, body, async () => ({ nameServer: embeddedDns, names: new Map() }));
+  expect(JSON.parse(translated.toString()).HostConfig.DnsOptions).toEqual(['timeout:1']);
+});
+
+test('replaces the ID of a cluster network with its name, which the engine knows', async () => {
+  const NetworkingConfig = { EndpointsConfig: { abc123: { Aliases: ['db'] }, local: {} } };
+  const body = Buffer.from(JSON.stringify({ HostConfig: { NetworkMode: 'abc123' }, NetworkingConfig }));
+  const names = new Map([['abc123', 'disco']]);
+  const translated = JSON.parse(
+    String(await withClusterDns(create, body, async () => ({ nameServer: embeddedDns, names }))),
+  );
+  expect(translated.HostConfig.NetworkMode).toBe('disco');
+  expect(translated.NetworkingConfig.EndpointsConfig).toEqual({ disco: { Aliases: ['db'] }, local: {} });
 });

@@ -1,3 +1,4 @@
+import { RucheError } from '../../base/index.ts';
 import {
   type EngineConnection,
   type FieldRule,
@@ -6,9 +7,11 @@ import {
   parseExact,
   rejectUnsupportedFields,
 } from '../../engine/docker/index.ts';
-import { encodeJson, hasNameServerInSubnets } from '../../model/index.ts';
+import { encodeJson } from '../../model/index.ts';
+import { apiError } from '../errors.ts';
 import type { LocalNetworkRequest } from '../ports.ts';
 import { isContainerCreate, parseDocument } from './body-rules.ts';
+import type { ClusterNetworkIds } from './cluster-network-ids.ts';
 import type { Translation } from './translation.ts';
 
 /** Timeout for changing a network, in milliseconds. A driver can take many seconds on a busy host. */
@@ -24,9 +27,11 @@ const createFields: readonly FieldRule[] = [{ path: 'EnableIPv4', minApiMinor: 4
 export async function forwardNetworkRequest(
   connection: EngineConnection,
   request: LocalNetworkRequest,
+  networkIds: ClusterNetworkIds,
   nameServerFor?: NameServerFor,
 ): Promise<unknown> {
-  const { method, path, query, body, signal } = request;
+  const { method, query, body, signal } = request;
+  let { path } = request;
   const parsed: unknown = body === undefined ? undefined : parseExact(body);
   if (path === '/networks/create') {
     const { negotiated } = await connection.versions(signal);
@@ -36,18 +41,52 @@ export async function forwardNetworkRequest(
   if (connectedNetwork !== undefined) {
     // Inspect the container first, because Docker reports container errors before network errors.
     const container = encodeURIComponent(String(getField(parsed, 'Container') ?? ''));
-    await connection.call({ method: 'GET', path: `/containers/${container}/json`, timeoutMs: READ_TIMEOUT_MS, signal });
-    await nameServerFor?.([decodeURIComponent(connectedNetwork)]);
+    const inspect = {
+      method: 'GET',
+      path: `/containers/${container}/json`,
+      timeoutMs: READ_TIMEOUT_MS,
+      signal,
+    } as const;
+    const inspected = await connection.call(inspect);
+    const network = decodeURIComponent(connectedNetwork);
+    const name = (await nameServerFor?.([network]))?.names.get(network);
+    if (name !== undefined) rejectSecondEndpoint(inspected, name);
+    // The engine does not look up the network of a stopped container, so it would store an ID that it cannot use.
+    if (name !== undefined) path = `/networks/${encodeURIComponent(name)}/connect`;
   }
   const payload = parsed === undefined ? {} : { body: parsed };
   const timeoutMs = method === 'GET' ? READ_TIMEOUT_MS : TIMEOUT_MS;
-  return await connection.call({ method, path: `${path}${query}`, ...payload, timeoutMs, signal });
+  const send = (target: string) =>
+    connection.call({ method, path: `${target}${query}`, ...payload, timeoutMs, signal });
+  try {
+    return await send(path);
+  } catch (error) {
+    const [, network, action = ''] = /^\/networks\/([^/]+)(\/(?:dis)?connect)?$/.exec(path) ?? [];
+    if (network === undefined || method === 'DELETE' || !isMissingNetwork(error, network)) throw error;
+    // The client may have used the ID of a cluster network, which the engine does not know.
+    const [engineId, ...others] = await networkIds.toEngineIds([network], signal);
+    if (engineId === undefined || others.length > 0) throw error;
+    return await send(`/networks/${engineId}${action}`);
+  }
 }
 
-/** The DNS server for containers on cluster networks, and the subnets of those networks. */
+/** The engine would report a name conflict with status 403, because it treats the network as a local one. */
+function rejectSecondEndpoint(container: unknown, network: string): void {
+  const endpoint = getField(getField(getField(container, 'NetworkSettings'), 'Networks'), network);
+  if (isZero(getField(endpoint, 'EndpointID'))) return;
+  throw apiError('container-already-attached', { name: String(getField(container, 'Name')).slice(1), network });
+}
+
+/** The status of this error depends on the endpoint and on the engine's version, but the message does not. */
+function isMissingNetwork(error: unknown, network: string): boolean {
+  return error instanceof RucheError && error.message.includes(`network ${network} not found`);
+}
+
+/** The DNS server for containers on cluster networks. */
 export interface NetworkDnsConfig {
   readonly nameServer: string;
-  readonly subnets: readonly string[];
+  /** The name of each of those networks, by the name, ID or ID prefix that the client used. */
+  readonly names: ReadonlyMap<string, string>;
 }
 
 /** Creates the cluster networks among `networks` in the engine. Resolves with `undefined` if there are none. */
@@ -56,7 +95,10 @@ export type NameServerFor = (networks: readonly string[]) => Promise<NetworkDnsC
 /** Network modes that do not name a user-defined network. */
 const BUILT_IN_MODES = new Set(['', 'default', 'bridge', 'host', 'none']);
 
-/** Adds the embedded DNS server to a standalone container on a cluster network, so that it resolves service names. */
+/**
+ * Adds the embedded DNS server to a standalone container on a cluster network, so that it resolves service names.
+ * It also replaces the IDs of cluster networks with their names, because the engine knows only the names.
+ */
 export async function withClusterDns(
   translation: Translation,
   body: Buffer,
@@ -70,13 +112,23 @@ export async function withClusterDns(
   const networks = [...new Set(named)].filter((name) => !BUILT_IN_MODES.has(name) && !name.startsWith('container:'));
   const dnsConfig = networks.length === 0 ? undefined : await nameServerFor?.(networks);
   if (dnsConfig === undefined) return body;
-  const { nameServer, subnets } = dnsConfig;
+  const { nameServer, names } = dnsConfig;
   const requestedDns = getField(hostConfig, 'Dns');
   // A value that is not a list is left for the engine to reject.
   if (!isZero(requestedDns) && !Array.isArray(requestedDns)) return body;
   // A client that recreates a container from its inspect output already includes the embedded DNS server.
   const others = Array.isArray(requestedDns) ? requestedDns.filter((server) => server !== nameServer) : [];
-  const Dns = hasNameServerInSubnets(others.map(String), subnets) ? others : [nameServer, ...others];
+  const Dns = [nameServer, ...others];
+  // With `ndots` set, the engine's resolver does not forward names without a dot, such as service names.
+  const requestedOptions = getField(hostConfig, 'DnsOptions');
+  const options = Array.isArray(requestedOptions) && {
+    DnsOptions: requestedOptions.filter((option) => !String(option).startsWith('ndots:')),
+  };
+  const NetworkMode = names.get(named[0] ?? '');
+  const EndpointsConfig = Object.fromEntries(
+    Object.entries(endpoints ?? {}).map(([network, endpoint]) => [names.get(network) ?? network, endpoint]),
+  );
   // Both have members, so they are objects.
-  return Buffer.from(encodeJson({ ...(document as object), HostConfig: { ...(hostConfig as object), Dns } }));
+  const HostConfig = { ...(hostConfig as object), Dns, ...options, ...(NetworkMode !== undefined && { NetworkMode }) };
+  return Buffer.from(encodeJson({ ...(document as object), HostConfig, NetworkingConfig: { EndpointsConfig } }));
 }

@@ -58,7 +58,9 @@ describe('findObject', () => {
     expect(() => findObject(store, 'service', 'we')).toThrow(expect.objectContaining({ kind: 'notFound' }));
     expect(() => findObject(store, 'service', '')).toThrow('service  not found');
     expect(() => findObject(store, 'service', 'aaa')).toThrow('service aaa is ambiguous (2 matches found)');
-    expect(() => findObject(store, 'node', 'twin')).toThrow('node twin is ambiguous (2 matches found)');
+    expect(() => findObject(store, 'node', 'twin')).toThrow(
+      /^node twin is ambiguous \(2 matches found\): use one of these IDs: \w+ \(\w.*\), \w+ \(\w.*\)$/,
+    );
   });
 
   test('finds a task by its display name, and keeps the name after the service is removed', () => {

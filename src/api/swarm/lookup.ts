@@ -1,3 +1,4 @@
+import type { RucheError } from '../../base/index.ts';
 import { controlError } from '../../control/index.ts';
 import { kinds, nameOf, taskDisplayName } from '../../model/index.ts';
 import type { TableName, Tables, View } from '../../store/index.ts';
@@ -37,9 +38,27 @@ function findTasksByName(view: View, name: string): readonly Tables['task'][] {
   return task !== undefined && taskName(view, task) === name ? [task] : [];
 }
 
-function requireSingle<T>(object: string, id: string, found: readonly T[]): T {
+function requireSingle<T extends TableName>(object: T, id: string, found: ReadonlyArray<Tables[T]>): Tables[T] {
   const [first] = found;
   if (first === undefined) throw controlError('object-not-found', { object, id });
-  if (found.length > 1) throw apiError('object-ambiguous', { object, id, matches: found.length });
+  if (found.length > 1) throw ambiguousError(object, id, found);
   return first;
+}
+
+/** Returns the error for a reference that matches several objects. It lists their IDs and what tells them apart. */
+export function ambiguousError<T extends TableName>(
+  object: T,
+  id: string,
+  found: ReadonlyArray<Tables[T]>,
+): RucheError {
+  const describe = (match: Tables[T]) => {
+    // A node that has rejoined shares its hostname with its former entry, which is down.
+    const { State, Addr } =
+      object === 'node' ? (match as Tables['node']).Status : { State: undefined, Addr: undefined };
+    const details = [nameOf(object, match), State, Addr].filter((detail) => detail && detail !== id);
+    // Only kinds that have an ID can be looked up by reference.
+    const { ID } = match as { readonly ID: string };
+    return details.length === 0 ? ID : `${ID} (${details.join(' ')})`;
+  };
+  return apiError('object-ambiguous', { object, id, matches: found.length, candidates: found.map(describe).sort() });
 }

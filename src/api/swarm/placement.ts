@@ -1,5 +1,5 @@
-import { explainNode, type NodeExplanation } from '../../control/index.ts';
-import type { Node, ServiceId } from '../../model/index.ts';
+import { explainNode, explainVolumes, type NodeExplanation, type VolumeExplanation } from '../../control/index.ts';
+import type { NodeId, ServiceId } from '../../model/index.ts';
 import { type ApiResponse, list } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
@@ -9,7 +9,7 @@ import { consistentView, requireManager } from './manager-access.ts';
 /**
  * Ruche-specific routes that explain whether each node could run another task of a service, or of a task's spec. The
  * response has one entry per node: `{ID, Hostname, Fits, Reasons: [{Filter, Text}], Tasks, TasksOfService, Failures,
- * Avoided}`.
+ * Avoided, Volumes: [{Slot, Text}]}`. A removed node is listed if it has data of the service.
  */
 export function placementRoutes(ports: ApiPorts): readonly Route[] {
   return [
@@ -20,8 +20,8 @@ export function placementRoutes(ports: ApiPorts): readonly Route[] {
     }),
     route('GET /ruche/tasks/{id}/placement', 'task', 'read', async (exchange) => {
       const view = await consistentView(ports.swarm, exchange.signal);
-      const { ServiceID, Internal } = findObject(view, 'task', exchange.param('id'));
-      return placementResponse(ports, { serviceId: ServiceID, specVersion: Internal.SpecVersion });
+      const { ServiceID, Slot, Internal } = findObject(view, 'task', exchange.param('id'));
+      return placementResponse(ports, { serviceId: ServiceID, specVersion: Internal.SpecVersion }, Slot);
     }),
   ];
 }
@@ -29,26 +29,50 @@ export function placementRoutes(ports: ApiPorts): readonly Route[] {
 function placementResponse(
   ports: ApiPorts,
   spec: { readonly serviceId: ServiceId; readonly specVersion: number },
+  onlySlot?: number,
 ): ApiResponse {
   const manager = requireManager(ports.swarm);
-  return list([...manager.view().list('node')], ({ ID }) => {
+  const volumesByNode = Map.groupBy(
+    explainVolumes(manager.view(), spec.serviceId).filter(({ slot }) => onlySlot === undefined || slot === onlySlot),
+    ({ nodeId }) => nodeId,
+  );
+  const nodeIds = new Set([...Array.from(manager.view().list('node'), ({ ID }) => ID), ...volumesByNode.keys()]);
+  return list([...nodeIds], (ID) => {
     // Get a new view for each node, because the list may yield to other work between items.
     const view = manager.view();
     const node = view.get('node', ID);
-    const explanation = node && explainNode(view, node, spec, manager.storeNow());
-    return node === undefined || explanation === undefined ? undefined : toApiPlacement(node, explanation);
+    const volumes = volumesByNode.get(ID) ?? [];
+    const hostname = node === undefined ? volumes[0]?.hostname : (node.Description?.Hostname ?? '');
+    const explanation = node === undefined ? REMOVED_NODE : explainNode(view, node, spec, manager.storeNow());
+    return hostname === undefined || explanation === undefined
+      ? undefined
+      : toApiPlacement(ID, hostname, explanation, volumes);
   });
 }
 
-function toApiPlacement(node: Node, { reasons, tasks, tasksOfService, failures, isAvoided }: NodeExplanation) {
+const REMOVED_NODE: NodeExplanation = {
+  reasons: [{ filter: 'ready', text: 'node was removed' }],
+  tasks: 0,
+  tasksOfService: 0,
+  failures: 0,
+  isAvoided: false,
+};
+
+function toApiPlacement(
+  ID: NodeId,
+  Hostname: string,
+  { reasons, tasks, tasksOfService, failures, isAvoided }: NodeExplanation,
+  volumes: readonly VolumeExplanation[],
+) {
   return {
-    ID: node.ID,
-    Hostname: node.Description?.Hostname ?? '',
+    ID,
+    Hostname,
     Fits: reasons.length === 0,
     Reasons: reasons.map(({ filter, text }) => ({ Filter: filter, Text: text })),
     Tasks: tasks,
     TasksOfService: tasksOfService,
     Failures: failures,
     Avoided: isAvoided,
+    ...(volumes.length > 0 && { Volumes: volumes.map(({ slot, text }) => ({ Slot: slot, Text: text })) }),
   };
 }

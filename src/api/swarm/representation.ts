@@ -1,4 +1,4 @@
-import { type Node, present, type Task } from '../../model/index.ts';
+import { describeDiskPressure, diskPressureOf, type Node, present, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { ManagerPort } from '../ports.ts';
 import { statusWithPortConflicts } from './port-conflicts.ts';
@@ -12,11 +12,28 @@ export function toApiTask(view: View, task: Task, apiMinor: number): ApiObject {
   return present('task', task, apiMinor, { template, networkOf: (id) => view.get('network', id) });
 }
 
-/** Converts a node, adding the leader flag and any port conflicts. */
-export function toApiNode(manager: ManagerPort, node: Node, apiMinor: number): ApiObject {
-  const Status = statusWithPortConflicts(node);
-  if (node.ManagerStatus === undefined) return present('node', { ...node, Status }, apiMinor);
+/** Converts a node, adding the leader flag, any port conflicts and disk pressure. */
+export function toApiNode(manager: ManagerPort, stored: Node, apiMinor: number): ApiObject {
+  const node = withDiskPressure({ ...stored, Status: statusWithPortConflicts(stored) });
+  if (node.ManagerStatus === undefined) return present('node', node, apiMinor);
   const { Leader: _, ...status } = node.ManagerStatus;
   const ManagerStatus = manager.leader() === node.ID ? { Leader: true, ...status } : status;
-  return present('node', { ...node, Status, ManagerStatus }, apiMinor);
+  return present('node', { ...node, ManagerStatus }, apiMinor);
+}
+
+/**
+ * Reports disk pressure in the status message, and after the engine version. `docker node ls` does not print the
+ * message, and scripts compare its other columns with fixed values.
+ */
+function withDiskPressure(node: Node): Node {
+  const { Description, Status } = node;
+  const pressure = diskPressureOf(node);
+  if (pressure === undefined || Status.State !== 'ready') return node;
+  const EngineVersion = `${Description?.Engine?.EngineVersion ?? ''} (disk pressure)`;
+  const Message = [describeDiskPressure(pressure), Status.Message].filter(Boolean).join('; ');
+  return {
+    ...node,
+    Description: { ...Description, Engine: { ...Description?.Engine, EngineVersion } },
+    Status: { ...Status, Message },
+  };
 }

@@ -264,6 +264,18 @@ describe('services', () => {
     expect(portsOf(b.ID)).toEqual([30_002, 30_004]);
   });
 
+  test('never get a dynamic port whose number is one of their fixed ports', () => {
+    const world = new World();
+    world.createNetwork({ Name: 'ingress', Ingress: true });
+    const { ID } = world.createService(web(0, publish([80, 8080], [80], [81, 30_000])));
+    world.settle();
+    world.changeLeader();
+    world.settle();
+    expect(world.service(ID).Endpoint?.Ports?.map(({ PublishedPort }) => PublishedPort)).toEqual([
+      8080, 30_001, 30_000,
+    ]);
+  });
+
   test('that publish ports join the ingress network, along with their tasks and all nodes', () => {
     const world = new World();
     const nodes = world.addNodes(2);

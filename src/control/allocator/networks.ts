@@ -4,6 +4,7 @@ import {
   isClusterWide,
   type Network,
   type NetworkSpec,
+  type Prefix,
   parsePrefix,
   requestedVxlanIds,
   segmentCount,
@@ -51,7 +52,8 @@ function planAllocation(view: View, { Spec }: Network, state: NetworkState): Res
     if (typeof requested === 'number') {
       const pools = addressPools(view, requested);
       const own = config.flatMap(({ Subnet = '' }) => parsePrefix(Subnet) ?? []);
-      const subnet = freeSubnet(pools, [...state.subnets(), ...own, ...blocks.map(({ prefix }) => prefix)]);
+      const inUse = [...state.subnets(), ...own, ...blocks.map(({ prefix }) => prefix)];
+      const subnet = freeSubnet(pools, [...inUse, ...removedSubnets(view)]) ?? freeSubnet(pools, inUse);
       if (subnet === undefined) return { waiting: poolsExhaustedReason(pools, requested, blocks) };
       config.push({ Subnet: formatPrefix(subnet), Gateway: SubnetPool.defaultGateway({ subnet }) });
     } else {
@@ -80,6 +82,12 @@ function requestedSubnets(spec: NetworkSpec): ReadonlyArray<SubnetConfig | Famil
   const ipv4 = specified.length === 0 && spec.EnableIPv4 !== false ? ([4] as const) : [];
   const ipv6 = spec.EnableIPv6 === true && !hasIpv6 ? ([6] as const) : [];
   return [...specified, ...ipv4, ...ipv6];
+}
+
+/** Returns the subnets of removed networks whose tasks may still be stopping. Nodes keep those networks until then. */
+function removedSubnets(view: View): readonly Prefix[] {
+  const cooldowns = view.cluster()?.Internal.VxlanIdCooldowns ?? [];
+  return cooldowns.flatMap(({ Subnets = [] }) => Subnets.flatMap((subnet) => parsePrefix(subnet) ?? []));
 }
 
 function subnetConflict(

@@ -1,4 +1,4 @@
-import type { PortConfig, Service } from '../../model/index.ts';
+import { type PortConfig, portKey, type Service } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { PortState } from './port-state.ts';
 
@@ -13,12 +13,22 @@ export type PublishedPorts = { readonly ports: readonly PortConfig[] } | { reado
  */
 export function publishedPorts(view: View, service: Service, state: PortState): PublishedPorts {
   const requested = service.Spec.EndpointSpec?.Ports ?? [];
-  const existingPorts = [...(service.Endpoint?.Ports ?? [])];
+  // A dynamic port must not get a number that another port of this service requests.
+  const fixed = new Set(requested.map(portKey));
+  const existingPorts = (service.Endpoint?.Ports ?? []).filter((port) => !fixed.has(portKey(port)));
   const chosen: PortConfig[] = [];
   const ports: PortConfig[] = [];
   const wait = (waiting: string) => {
     for (const { Protocol: protocol = 'tcp', PublishedPort = 0 } of chosen) state.deallocate(protocol, PublishedPort);
     return { waiting };
+  };
+  const allocate = (port: PortConfig): number | undefined => {
+    for (;;) {
+      const PublishedPort = state.allocate(port.Protocol ?? 'tcp');
+      if (PublishedPort === undefined) return undefined;
+      chosen.push({ ...port, PublishedPort });
+      if (!fixed.has(portKey({ ...port, PublishedPort }))) return PublishedPort;
+    }
   };
   for (const port of requested) {
     if (port.PublishMode === 'host') {
@@ -33,11 +43,9 @@ export function publishedPorts(view: View, service: Service, state: PortState): 
     } else {
       const index = existingPorts.findIndex((existing) => isSamePort(existing, port));
       const previous = index < 0 ? undefined : existingPorts.splice(index, 1)[0]?.PublishedPort;
-      const number = previous ?? state.allocate(port.Protocol ?? 'tcp');
+      const number = previous ?? allocate(port);
       if (number === undefined) return wait(`all dynamic ${port.Protocol} ports are in use`);
-      const published = { ...port, PublishedPort: number };
-      if (previous === undefined) chosen.push(published);
-      ports.push(published);
+      ports.push({ ...port, PublishedPort: number });
     }
   }
   // The caller claims these ports again with `setOwned`.

@@ -34,6 +34,7 @@ export function networkRemoval(view: View, network: Network, now: Instant): Tran
   const entry = {
     Network: id,
     Ids,
+    Subnets: (Allocated?.IPAM.Config ?? []).flatMap(({ Subnet }) => Subnet ?? []),
     Until: cooldownEnd(now),
     ...(Spec.Ingress === true && { IsIngress: true as const }),
   };

@@ -3,4 +3,6 @@
  * It marks them as rejected, and the restart policy reschedules them. Other loops handle paused, drained and down
  * nodes.
  */
+
+export { diskPressureLoop } from './disk-pressure.ts';
 export { enforceLoop } from './loop.ts';

@@ -54,7 +54,11 @@ export function evictionTime(view: View, service: Service, node: Node, task: Tas
   const { DownSince: since } = node.Internal;
   if (node.Status.State !== 'down' || since === undefined || node.Spec.Availability === 'drain') return 0;
   if (task.Status.State !== 'running') return 0;
+  return Math.max(evictionPauseEnd(view, since), since + unreachableTimeoutMs(service.Spec));
+}
+
+/** Returns the end of the eviction pause that covers a node that went down at `since`, or 0 if none does. */
+export function evictionPauseEnd(view: View, since: Instant): Instant {
   const pause = view.cluster()?.Internal.EvictionPause;
-  const isPaused = pause !== undefined && pause.Since <= since && since < pause.Until;
-  return Math.max(isPaused ? pause.Until : 0, since + unreachableTimeoutMs(service.Spec));
+  return pause !== undefined && pause.Since <= since && since < pause.Until ? pause.Until : 0;
 }

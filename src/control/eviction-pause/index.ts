@@ -3,5 +3,5 @@
  * were lost together that a network partition is more likely than host failures.
  */
 
-export { evictionTime } from './down-nodes.ts';
+export { evictionPauseEnd, evictionTime } from './down-nodes.ts';
 export { evictionPauseLoop } from './loop.ts';

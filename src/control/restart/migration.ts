@@ -6,6 +6,7 @@ import { type Decision, settled } from '../runtime/worklist.ts';
 import {
   createTask,
   isDirty,
+  isKnownToRun,
   isLive,
   isMigrating,
   isNewer,
@@ -38,7 +39,9 @@ export function decideMigration(view: View, service: Service, task: Task, contex
   const slot = tasksInSlot(view, task.ServiceID, slotRefOf(task));
   const others = slot.filter((other) => other.ID !== task.ID && isLive(other));
   // If both tasks are on drained nodes, the newer one is replaced last.
-  const replacement = others.find((other) => isUp(view, other) && (!isOnDrained(view, other) || isNewer(other, task)));
+  const replacement = others.find(
+    (other) => isKnownToRun(view, other) && (!isOnDrained(view, other) || isNewer(other, task)),
+  );
   if (replacement !== undefined) return { transactions: [finishMigration(task, replacement)] };
   const leaveBy = task.Internal.LeaveBy ?? context.now + drainPolicy(service.Spec).timeoutMs;
   if (context.now >= leaveBy) return undefined;
@@ -57,7 +60,7 @@ export function decideCanceledMigration(view: View, service: Service, task: Task
   const others = tasksInSlot(view, task.ServiceID, slotRefOf(task)).filter(
     (other) => other.ID !== task.ID && isLive(other),
   );
-  const isReplaced = others.some((other) => isUp(view, other) && !isOnDrained(view, other));
+  const isReplaced = others.some((other) => isKnownToRun(view, other) && !isOnDrained(view, other));
   const isExpired = context.now >= (task.Internal.LeaveBy ?? context.now);
   if (isReplaced || (isExpired && others.length > 0)) return { transactions: stopTask(task, 'shutdown') };
   if (others.length > 0 && isDirty(view, service, task)) return { transactions: [], recheckAt: task.Internal.LeaveBy };
@@ -78,12 +81,6 @@ export function hasSuccessor(view: View, task: Task): boolean {
   return tasksInSlot(view, task.ServiceID, slotRefOf(task)).some(
     (other) => isLive(other) && !isTerminal(other.Status.State) && isNewer(other, task),
   );
-}
-
-/** Returns whether a task is running on a node that exists and is not down. */
-function isUp(view: View, { NodeID, Status }: Task): boolean {
-  const node = view.get('node', NodeID ?? '');
-  return Status.State === 'running' && node !== undefined && node.Status.State !== 'down';
 }
 
 function isOnDrained(view: View, { NodeID }: Task): boolean {

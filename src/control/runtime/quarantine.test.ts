@@ -4,7 +4,7 @@ import { type ClusterInput, cluster } from '../../../test/support/store/fixtures
 import { AssertionFailed } from '../../base/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { allocateLoop } from '../allocator/index.ts';
-import { enforceLoop } from '../enforcer/index.ts';
+import { diskPressureLoop, enforceLoop } from '../enforcer/index.ts';
 import { globalLoop } from '../global/index.ts';
 import { globalJobLoop, replicatedJobLoop } from '../jobs/index.ts';
 import { serviceLoops } from '../loops.ts';
@@ -14,6 +14,7 @@ import { replicateLoop } from '../replicated/index.ts';
 import { restartLoop } from '../restart/index.ts';
 import { scheduleLoop } from '../scheduler/index.ts';
 import { updateLoop } from '../update/index.ts';
+import { volumeLocationLoop } from '../volumes/index.ts';
 import type { Loop, QuarantineReport } from './loop.ts';
 import { runSteps } from './steps.ts';
 import { QUARANTINE_MS } from './worklist.ts';
@@ -71,6 +72,29 @@ const onNode = (state: 'ready' | 'down', overrides: object): ClusterInput => ({
 
 const cases: Readonly<Record<string, Case>> = {
   enforce: { loop: enforceLoop, input: onNode('ready', {}), bad: 'bad', good: 'on good' },
+  'disk-pressure': {
+    loop: diskPressureLoop,
+    input: twoTasks({ state: 'preparing', node: 'node1', status: { Err: 'no space left on device' } }, [
+      { description: { Internal: { DiskPressure: { Path: '/', Resource: 'space' } } } },
+    ]),
+    bad: 'bad',
+    good: 'good',
+  },
+  volumes: {
+    loop: volumeLocationLoop,
+    input: {
+      nodes: 1,
+      storeTime: NOW,
+      services: ['bad', 'good'].map((id) => ({
+        id,
+        name: id,
+        spec: { TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] } } },
+      })),
+      tasks: ['bad', 'good'].map((service) => ({ service, slot: 1, state: 'running', node: 'node1' })),
+    },
+    bad: 'bad',
+    good: 'good',
+  },
   orphan: { loop: orphanLoop, input: onNode('down', { internal: { DownSince: 0 } }), bad: 'bad', good: 'on good' },
   restart: { loop: restartLoop, input: twoTasks({ state: 'failed', node: 'node1' }), bad: 'bad', good: 'good' },
   replicate: { loop: replicateLoop, input: twoServices(), bad: 'bad', good: 'good' },

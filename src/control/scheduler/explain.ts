@@ -1,6 +1,8 @@
 import type { Instant } from '../../base/index.ts';
-import type { Node, ServiceId } from '../../model/index.ts';
+import { describeVolumes, type Node, type NodeId, type ServiceId, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { isLive, newestOf } from '../tasks/index.ts';
+import { findVolumeSite } from '../volumes/index.ts';
 import { Candidate, FAILURE_THRESHOLD } from './candidate.ts';
 import { createEntry, failedAt, specKey } from './node-set.ts';
 import { type Reason, rejectionReasons } from './reasons.ts';
@@ -47,4 +49,46 @@ export function explainNode(
     failures,
     isAvoided: failures >= FAILURE_THRESHOLD,
   };
+}
+
+/** Reports whether a node could take a task if it ran only those of its tasks that `remains` selects. */
+export function fitsOnNode(view: View, node: Node, task: Task, remains: (other: Task) => boolean): boolean {
+  const candidate = new Candidate(node);
+  const services = new ServiceStates();
+  for (const other of view.tasksOfNode(node.ID)) {
+    const entry = remains(other) ? createEntry(view, other, services) : undefined;
+    if (entry !== undefined) candidate.reserve(entry);
+  }
+  const request = services.requestForTask(view, task);
+  return request !== undefined && rejectionReasons(candidate, request).length === 0;
+}
+
+/** A statement about the local volumes of a slot, and the node that it refers to. That node may have been removed. */
+export interface VolumeExplanation {
+  readonly nodeId: NodeId;
+  readonly hostname: string;
+  readonly slot: number;
+  readonly text: string;
+}
+
+/** Explains where the data of a service's slots is, what their tasks wait for, and where moved tasks left data. */
+export function explainVolumes(view: View, serviceId: ServiceId): readonly VolumeExplanation[] {
+  const slots = [...view.find('volumeLocation', 'service', serviceId)].map(({ Slot }) => Slot).sort((a, b) => a - b);
+  return slots.flatMap((slot) => {
+    const site = findVolumeSite(view, serviceId, slot);
+    if (site === undefined) return [];
+    const at = ({ NodeID, Hostname }: { NodeID: NodeId; Hostname: string }, text: string) => ({
+      nodeId: NodeID,
+      hostname: Hostname,
+      slot,
+      text,
+    });
+    const task = newestOf([...view.tasksOfSlot(serviceId, slot)].filter(isLive));
+    const notice = task?.Internal.VolumeNotice;
+    const explanations = [at(site, `last ran here with ${describeVolumes(site.Volumes)}`)];
+    if (notice?.Kind === 'moved') explanations.push(at(notice, notice.Message));
+    if (task?.Status.State === 'pending')
+      explanations.push(at(site, `task ${task.ID} is pending: ${task.Status.Err ?? task.Status.Message}`));
+    return explanations;
+  });
 }

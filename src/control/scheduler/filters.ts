@@ -1,4 +1,5 @@
-import { matchesConstraints } from '../../model/index.ts';
+import { formatList } from '../../base/index.ts';
+import { diskPressureOf, matchesConstraints } from '../../model/index.ts';
 import type { Candidate } from './candidate.ts';
 import { unknownKeyHint } from './constraint-hint.ts';
 import type { Request } from './request.ts';
@@ -6,6 +7,7 @@ import { canonicalArchitecture } from './requirements.ts';
 
 export type FilterName =
   | 'ready'
+  | 'disk'
   | 'resource'
   | 'plugin'
   | 'encryption'
@@ -27,10 +29,17 @@ interface FilterOf<DependsOnTasks, Input> {
   readonly dependsOnTasks: DependsOnTasks;
   readonly passes: (candidate: Candidate, request: Input) => boolean;
   readonly explain: (nodes: number) => string;
+  /** Names the cause and the fix where Swarm's message does not. It must not change while the same nodes are rejected. */
+  readonly advise?: (rejected: readonly Candidate[], request: Request) => string;
 }
 
 const onNodes = (description: string) => (nodes: number) =>
   nodes === 1 ? `${description} on 1 node` : `${description} on ${nodes} nodes`;
+
+const hostnames = (candidates: readonly Candidate[]) =>
+  formatList(candidates.map(({ node }) => node.Description?.Hostname ?? node.ID).sort());
+
+const runDoctor = (rejected: readonly Candidate[]) => `run "ruche doctor" on ${hostnames(rejected)}`;
 
 /**
  * The filters, in SwarmKit's order and with its messages, which clients match. A node is attributed to the first filter
@@ -44,14 +53,30 @@ export const filters: readonly Filter[] = [
     explain: (nodes) =>
       nodes === 1 ? '1 node not available for new tasks' : `${nodes} nodes not available for new tasks`,
   },
+  {
+    name: 'disk',
+    dependsOnTasks: false,
+    passes: ({ node }) => diskPressureOf(node) === undefined,
+    explain: onNodes('disk pressure'),
+  },
   { name: 'resource', dependsOnTasks: true, passes: hasResources, explain: onNodes('insufficient resources') },
-  { name: 'plugin', dependsOnTasks: false, passes: hasPlugins, explain: onNodes('missing plugin') },
+  {
+    name: 'plugin',
+    dependsOnTasks: false,
+    passes: hasPlugins,
+    explain: onNodes('missing plugin'),
+    advise: (rejected, request) => {
+      const drivers = new Set(rejected.flatMap((candidate) => missingPlugins(candidate, request)));
+      return `install ${[...drivers].sort().join(' and ')} on ${hostnames(rejected)}, or use another driver`;
+    },
+  },
   {
     name: 'encryption',
     dependsOnTasks: false,
     passes: ({ node }, { requirements }) =>
       !requirements.encryption || node.Description?.Internal?.TunnelKeys !== undefined,
     explain: onNodes('WireGuard unavailable for the encrypted network'),
+    advise: runDoctor,
   },
   {
     name: 'networks',
@@ -59,6 +84,7 @@ export const filters: readonly Filter[] = [
     passes: ({ node }, { requirements }) =>
       !requirements.swarmNetworks || node.Description?.Internal?.OverlayUnsupported !== true,
     explain: onNodes('swarm networks unavailable without root and nft'),
+    advise: runDoctor,
   },
   {
     name: 'constraint',
@@ -67,7 +93,14 @@ export const filters: readonly Filter[] = [
       constraints.length === 0 || matchesConstraints(constraints, node),
     explain: onNodes('scheduling constraints not satisfied'),
   },
-  { name: 'platform', dependsOnTasks: false, passes: hasPlatform, explain: onNodes('unsupported platform') },
+  {
+    name: 'platform',
+    dependsOnTasks: false,
+    passes: hasPlatform,
+    explain: onNodes('unsupported platform'),
+    advise: (rejected, { requirements: { platforms } }) =>
+      `the image supports only ${formatList(platforms.map(({ os, architecture }) => `${os}/${architecture}`))}; use one that is built for ${hostnames(rejected)}`,
+  },
   { name: 'hostPort', dependsOnTasks: true, passes: hasPorts, explain: onNodes('host-mode port already in use') },
   {
     name: 'maxReplicas',
@@ -79,6 +112,11 @@ export const filters: readonly Filter[] = [
 ];
 
 const staticFilters = filters.filter((filter) => !filter.dependsOnTasks);
+
+/** Returns whether a filter's result may change when tasks release their resources. */
+export function dependsOnTasks(name: FilterName): boolean {
+  return !staticFilters.some((filter) => filter.name === name);
+}
 
 /** Returns whether a node passes the static filters. `hasCapacity` checks the filters that depend on its tasks. */
 export function isEligible(candidate: Candidate, request: StaticRequest): boolean {
@@ -107,22 +145,32 @@ function hasPorts(candidate: Candidate, { requirements }: Request): boolean {
   return true;
 }
 
-/**
- * Checks the drivers that the node's engine lists. A node that reports no plugins, or none of the log or network type,
- * is assumed to have them.
- */
-function hasPlugins({ node }: Candidate, { requirements }: StaticRequest): boolean {
-  const { volumeDrivers, networkDrivers, logDriver } = requirements;
+function hasPlugins(candidate: Candidate, request: StaticRequest): boolean {
+  const { volumeDrivers, networkDrivers, logDriver } = request.requirements;
   if (volumeDrivers.length + networkDrivers.length === 0 && logDriver === undefined) return true;
+  return missingPlugins(candidate, request).length === 0;
+}
+
+/**
+ * Describes the required drivers that the node's engine does not list. A node that reports no plugins, or none of the
+ * log or network type, is assumed to have them.
+ */
+export function missingPlugins({ node }: Candidate, { requirements }: StaticRequest): readonly string[] {
+  const { volumeDrivers, networkDrivers, logDriver = '' } = requirements;
   const plugins = node.Description?.Engine?.Plugins;
-  if (plugins === undefined) return true;
-  const has = (type: string, name: string) =>
-    plugins.some(({ Type, Name }) => Type === type && (Name === name || Name === `${name}:latest`));
-  if (!volumeDrivers.every((name) => has('Volume', name))) return false;
-  const listsNetworks = networkDrivers.length > 0 && plugins.some(({ Type }) => Type === 'Network');
-  if (listsNetworks && !networkDrivers.every((name) => has('Network', name))) return false;
-  if (logDriver === undefined || logDriver === '' || logDriver === 'none') return true;
-  return !plugins.some(({ Type }) => Type === 'Log') || has('Log', logDriver);
+  if (plugins === undefined) return [];
+  const lists = (type: string) => plugins.some(({ Type }) => Type === type);
+  const missing = (type: string, names: readonly string[]) =>
+    names
+      .filter(
+        (name) => !plugins.some(({ Type, Name }) => Type === type && (Name === name || Name === `${name}:latest`)),
+      )
+      .map((name) => `${type.toLowerCase()} driver ${name}`);
+  return [
+    ...missing('Volume', volumeDrivers),
+    ...(lists('Network') ? missing('Network', networkDrivers) : []),
+    ...(lists('Log') && logDriver !== '' && logDriver !== 'none' ? missing('Log', [logDriver]) : []),
+  ];
 }
 
 function hasPlatform({ node }: Candidate, { requirements: { platforms } }: StaticRequest): boolean {
@@ -136,21 +184,26 @@ function hasPlatform({ node }: Candidate, { requirements: { platforms } }: Stati
 
 /**
  * Explains why none of the nodes can take the task. Each node is attributed to the first filter that it fails, and the
- * most frequent filter comes first.
+ * most frequent filter comes first. `advice` is empty or a suffix for the end of the message.
  */
-export function explain(candidates: Iterable<Candidate>, request: Request): { text: string; dependsOnTasks: boolean } {
-  const tallies = filters.map((filter) => ({ filter, nodes: 0 }));
+export function explain(
+  candidates: Iterable<Candidate>,
+  request: Request,
+): { text: string; advice: string; dependsOnTasks: boolean } {
+  const tallies = filters.map((filter) => ({ filter, nodes: [] as Candidate[] }));
   for (const candidate of candidates) {
     const tally = tallies.find(({ filter }) => !filter.passes(candidate, request));
-    if (tally !== undefined) tally.nodes++;
+    if (tally !== undefined) tally.nodes.push(candidate);
   }
-  const failed = tallies.filter(({ nodes }) => nodes > 0).sort((a, b) => b.nodes - a.nodes);
-  const texts = failed.map(({ filter, nodes }) => filter.explain(nodes));
+  const failed = tallies.filter(({ nodes }) => nodes.length > 0).sort((a, b) => b.nodes.length - a.nodes.length);
+  const texts = failed.map(({ filter, nodes }) => filter.explain(nodes.length));
+  const advice = failed.flatMap(({ filter, nodes }) => filter.advise?.(nodes, request) ?? []);
   // The hint goes in the error, not in the status message, because `docker service ps` shows only the error.
   const hint =
     failed.some(({ filter }) => filter.name === 'constraint') && unknownKeyHint(request.requirements.constraints);
   return {
     text: (hint ? [...texts, hint] : texts).join('; '),
+    advice: advice.length === 0 ? '' : `: ${advice.join('; ')}`,
     dependsOnTasks: failed.some(({ filter }) => filter.dependsOnTasks),
   };
 }

@@ -17,7 +17,8 @@ export class GroupQueue {
   readonly #loop: string;
   #marked: Group[] = [];
   #next = 0;
-  readonly #quarantine = new Deadlines<Group>();
+  /** Groups that are quarantined, or that wait for a deadline. */
+  readonly #deadlines = new Deadlines<Group>();
 
   constructor(loop: string) {
     this.#loop = loop;
@@ -32,16 +33,16 @@ export class GroupQueue {
   clear(): void {
     this.#marked = [];
     this.#next = 0;
-    this.#quarantine.clear();
+    this.#deadlines.clear();
   }
 
   nextDeadline(): Instant | undefined {
-    return this.#next < this.#marked.length ? Number.NEGATIVE_INFINITY : this.#quarantine.next();
+    return this.#next < this.#marked.length ? Number.NEGATIVE_INFINITY : this.#deadlines.next();
   }
 
   /** Schedules groups in order until the pass reaches its change limit, which includes `assignments`. */
   decide(context: LoopContext, out: Transaction[], assignments: Assignments, decide: (group: Group) => Decision): void {
-    for (const group of this.#quarantine.takeDue(context.now)) this.mark(group);
+    for (const group of this.#deadlines.takeDue(context.now)) this.mark(group);
     const work = context.work ?? { objectsLeft: MAX_OBJECTS_PER_PASS };
     let changes = 0;
     const unfinished: Group[] = [];
@@ -51,7 +52,7 @@ export class GroupQueue {
       this.#next++;
       group.isMarked = false;
       if (context.now < group.quarantinedUntil) {
-        this.#quarantine.set(group, group.quarantinedUntil);
+        this.#deadlines.set(group, group.quarantinedUntil);
         continue;
       }
       const decision = this.#tryDecide(group, context, decide);
@@ -61,6 +62,7 @@ export class GroupQueue {
         out.push(transaction);
       }
       if (decision.more === true) unfinished.push(group);
+      if (decision.recheckAt !== undefined) this.#deadlines.set(group, decision.recheckAt);
     }
     this.#compact();
     for (const group of unfinished) this.mark(group);
@@ -78,7 +80,7 @@ export class GroupQueue {
     } catch (error) {
       const until = context.now + QUARANTINE_MS;
       group.quarantinedUntil = until;
-      this.#quarantine.set(group, until);
+      this.#deadlines.set(group, until);
       context.onQuarantined?.({ loop: this.#loop, key: group.key, error, until });
       return { transactions: [] };
     }

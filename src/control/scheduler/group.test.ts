@@ -5,7 +5,7 @@ import type { Task } from '../../model/index.ts';
 import { Group } from './group.ts';
 import { createRequest } from './request.ts';
 
-const blocked = { dependsOnTasks: true, text: 'insufficient resources', epoch: 0, changeSequence: 0 };
+const blocked = { dependsOnTasks: true, advice: '', text: 'insufficient resources', epoch: 0, changeSequence: 0 };
 
 /** Creates a group of pending tasks and a view that counts lookups. */
 function pendingGroup(count: number) {

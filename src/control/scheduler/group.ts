@@ -13,6 +13,7 @@ export interface Blocked {
   /** Whether resources freed by other tasks may unblock the group. */
   readonly dependsOnTasks: boolean;
   readonly text: string;
+  readonly advice: string;
   readonly epoch: number;
   readonly changeSequence: number;
 }
@@ -26,8 +27,8 @@ export interface Blocked {
 export class Group {
   /** The scheduling request that all its tasks share. */
   readonly request: Request;
-  /** Set if the group consists of a single preassigned task. */
-  readonly preassignedTask: TaskId | undefined;
+  /** Set if the group stands for a single task, which is preassigned or follows its local volumes. */
+  readonly onlyTask: TaskId | undefined;
   blocked: Blocked | undefined;
   /** The previous pass's chooser, if that pass reached its change limit. It is valid until the node set changes. */
   chooser: { readonly chooser: Chooser; readonly epoch: number; readonly changeSequence: number } | undefined;
@@ -51,15 +52,15 @@ export class Group {
   /** Queued tasks that have a reason. A skipped task is removed, because it returns if its shutdown is dropped. */
   #reported: Set<TaskId> | undefined;
 
-  constructor(request: Request, order = 0, preassignedTask?: TaskId) {
+  constructor(request: Request, order = 0, onlyTask?: TaskId) {
     this.request = request;
     this.order = order;
-    this.preassignedTask = preassignedTask;
+    this.onlyTask = onlyTask;
   }
 
   /** Identifies the group in quarantine reports. */
   get key(): string {
-    return this.preassignedTask ?? requestKey(this.request);
+    return this.onlyTask ?? requestKey(this.request);
   }
 
   get size(): number {

@@ -5,12 +5,14 @@ import { type Loop, type LoopContext, MAX_OBJECTS_PER_PASS, type WorkBudget } fr
 import { eachInSteps, type Steps } from '../runtime/steps.ts';
 import { type Decision, earliest, QUARANTINE_MS, settled } from '../runtime/worklist.ts';
 import { isAssigned, isLive, replaceTask, withObservedStatus } from '../tasks/index.ts';
+import { hasSlotHistory } from '../volumes/index.ts';
 import { Assignments } from './assignments.ts';
 import { Group } from './group.ts';
 import { GroupQueue } from './group-queue.ts';
 import { entryMatches, NodeSet, type SchedulingChanges, type TaskEntry } from './node-set.ts';
 import { PendingReleases } from './pending-releases.ts';
 import { confirmPreassigned, placeGroup, type SchedulingPass } from './place.ts';
+import { placeWithVolumes } from './place-with-volumes.ts';
 import type { Request } from './request.ts';
 
 /**
@@ -31,6 +33,10 @@ class Scheduler implements Loop {
   readonly #pendingReleases = new PendingReleases();
   /** The groups of preassigned tasks. Other groups are stored in their service's state. */
   readonly #preassigned = new Map<TaskId, Group>();
+  /** The groups of tasks that may have to follow their local volumes. Each has one task. */
+  readonly #withVolumes = new Map<TaskId, Group>();
+  /** These groups go first, so that no other task takes the capacity that their predecessors release. */
+  readonly #volumeQueue = new GroupQueue('schedule');
   /** Groups that could not be scheduled. */
   readonly #blocked = new Set<Group>();
   /** The last priority given to a group, when it was created or made progress. */
@@ -44,6 +50,8 @@ class Scheduler implements Loop {
   start(view: View): Steps {
     this.#queue.clear();
     this.#preassigned.clear();
+    this.#withVolumes.clear();
+    this.#volumeQueue.clear();
     this.#blocked.clear();
     this.#quarantinedNodes.clear();
     this.#quarantinedTasks.clear();
@@ -57,6 +65,9 @@ class Scheduler implements Loop {
     for (const changed of commit.changes) {
       if (changed.table === 'node') this.#dirtyNodes.add(changed.id as NodeId);
       if (changed.table === 'task') this.#markTask(changed.id as TaskId, changed.after);
+      if (changed.table === 'service' && changed.before?.Spec.Labels !== changed.after?.Spec.Labels)
+        for (const group of this.#withVolumes.values())
+          if (group.request.service.id === changed.id) this.#volumeQueue.mark(group);
       if (changed.table === 'template') {
         const template = changed.after ?? changed.before;
         if (template !== undefined) this.#nodeSet.services.invalidate(template.ServiceID);
@@ -81,7 +92,9 @@ class Scheduler implements Loop {
     this.#retry(changes);
     const assignments = new Assignments();
     const pass = { view, nodeSet: this.#nodeSet, pendingReleases: this.#pendingReleases, assignments, context };
-    this.#queue.decide(context, out, assignments, (group) => this.#scheduleGroup(pass, group));
+    this.#volumeQueue.decide(context, out, assignments, (group) => this.#scheduleWithVolumes(pass, group));
+    if (this.#volumeQueue.nextDeadline() !== Number.NEGATIVE_INFINITY)
+      this.#queue.decide(context, out, assignments, (group) => this.#scheduleGroup(pass, group));
     out.push(...assignments.transactions(context.now));
     return out;
   }
@@ -91,6 +104,7 @@ class Scheduler implements Loop {
     return earliest(
       syncDeadline,
       this.#queue.nextDeadline(),
+      this.#volumeQueue.nextDeadline(),
       this.#quarantinedNodes.next(),
       this.#quarantinedTasks.next(),
     );
@@ -189,8 +203,31 @@ class Scheduler implements Loop {
     if (task.Status.State !== 'pending' || !isLive(task)) return;
     const request = this.#nodeSet.services.requestForTask(view, task);
     if (request === undefined) return;
+    if (request.requirements.hasLocalVolumes && this.#enqueueWithVolumes(view, task, request)) return;
     const group = this.#groupOf(task, request);
     if (group.add(task, mayBeQueued, this.#nodeSet.taskGeneration)) this.#queue.mark(group);
+  }
+
+  /** Gives a task its own group if its slot may have data on a node. The first task of a slot needs none. */
+  #enqueueWithVolumes(view: View, task: Task, request: Request): boolean {
+    let group = this.#withVolumes.get(task.ID);
+    if (group === undefined) {
+      if (task.NodeID !== undefined || !hasSlotHistory(view, task)) return false;
+      group = new Group(request, ++this.#lastOrder, task.ID);
+      this.#withVolumes.set(task.ID, group);
+    }
+    this.#volumeQueue.mark(group);
+    return true;
+  }
+
+  #scheduleWithVolumes(pass: SchedulingPass, group: Group): Decision {
+    const id = group.onlyTask;
+    if (id === undefined || this.#withVolumes.get(id) !== group) return settled;
+    const task = pass.view.get('task', id);
+    const isPending = task?.Status.State === 'pending' && isLive(task) && !pass.nodeSet.hasTask(id);
+    const decision = isPending ? placeWithVolumes(pass, group, task) : settled;
+    if (!isPending || pass.nodeSet.hasTask(id)) this.#withVolumes.delete(id);
+    return decision;
   }
 
   #groupOf(task: Task, request: Request): Group {
@@ -206,6 +243,7 @@ class Scheduler implements Loop {
   /** Requeues the blocked groups that the changes may unblock, longest waiting first. */
   #retry(changes: SchedulingChanges): void {
     if (!changes.nodes && !changes.capacity) return;
+    for (const group of this.#withVolumes.values()) this.#volumeQueue.mark(group);
     const waiting = [...this.#blocked].sort((a, b) => a.order - b.order);
     for (const group of waiting)
       if (group.blocked !== undefined && (changes.nodes || group.blocked.dependsOnTasks)) this.#queue.mark(group);
@@ -220,7 +258,7 @@ class Scheduler implements Loop {
       return settled;
     }
     const waiting = group.size;
-    const decision = group.preassignedTask === undefined ? placeGroup(pass, group) : confirmPreassigned(pass, group);
+    const decision = group.onlyTask === undefined ? placeGroup(pass, group) : confirmPreassigned(pass, group);
     if (group.size === 0) {
       this.#drop(group);
       return decision;
@@ -234,8 +272,8 @@ class Scheduler implements Loop {
 
   #drop(group: Group): void {
     this.#blocked.delete(group);
-    if (group.preassignedTask !== undefined) {
-      this.#preassigned.delete(group.preassignedTask);
+    if (group.onlyTask !== undefined) {
+      this.#preassigned.delete(group.onlyTask);
       return;
     }
     group.request.service.drop(group);

@@ -14,7 +14,7 @@ import { type Request, requestKey } from './request.ts';
 import { isSmallGroup, SmallGroupChooser } from './small-group.ts';
 import { type Chooser, createChooser } from './spread.ts';
 
-const PLACED_MESSAGE = 'scheduler assigned task to node';
+export const PLACED_MESSAGE = 'scheduler assigned task to node';
 const CONFIRMED_MESSAGE = 'scheduler confirmed task can run on preassigned node';
 
 /** The state of one scheduling pass. */
@@ -45,8 +45,7 @@ export function placeGroup(pass: SchedulingPass, group: Group): Decision {
     const candidate = chooser.best();
     if (candidate === undefined) {
       group.blocked = explainBlocked(nodeSet, group, request, placed > 0);
-      const { text } = group.blocked;
-      const Err = text === '' ? 'no suitable node' : `no suitable node (${text})`;
+      const Err = noSuitableNode(group.blocked.text) + group.blocked.advice;
       return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err }, { transactions: others, placed });
     }
     const conditions = pendingReleases.preconditions(candidate, request);
@@ -56,6 +55,10 @@ export function placeGroup(pass: SchedulingPass, group: Group): Decision {
     chooser.placed();
     group.dequeue();
   }
+}
+
+export function noSuitableNode(reasons: string): string {
+  return reasons === '' ? 'no suitable node' : `no suitable node (${reasons})`;
 }
 
 /** Confirms that a preassigned task can run on its node, or records why it must wait. */
@@ -68,7 +71,7 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
   const { epoch } = nodeSet;
   const changeSequence = nodeSet.changedNodes.sequence;
   if (candidate === undefined) {
-    group.blocked = { dependsOnTasks: false, text: '', epoch, changeSequence };
+    group.blocked = { dependsOnTasks: false, text: '', advice: '', epoch, changeSequence };
     return settled;
   }
   if (isEligible(candidate, request) && hasCapacity(candidate, request)) {
@@ -79,13 +82,13 @@ export function confirmPreassigned(pass: SchedulingPass, group: Group): Decision
     assignBatched(pass, task, candidate, request, CONFIRMED_MESSAGE);
     return settled;
   }
-  const { text, dependsOnTasks } = explain([candidate], request);
-  group.blocked = { dependsOnTasks, text, epoch, changeSequence };
-  return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err: text }, { transactions: [], placed: 0 });
+  const { text, advice, dependsOnTasks } = explain([candidate], request);
+  group.blocked = { dependsOnTasks, text, advice, epoch, changeSequence };
+  return reportBlocked(pass, group, { Message: PENDING_MESSAGE, Err: text + advice }, { transactions: [], placed: 0 });
 }
 
 /** Returns a group's node chooser. For a blocked group, it considers only the nodes that changed since. */
-function chooserFor(nodeSet: NodeSet, group: Group, context: LoopContext): Chooser {
+export function chooserFor(nodeSet: NodeSet, group: Group, context: LoopContext): Chooser {
   const { chooser: cached, blocked, request } = group;
   group.chooser = undefined;
   if (cached?.epoch === nodeSet.epoch && cached.changeSequence === nodeSet.changedNodes.sequence) return cached.chooser;
@@ -101,12 +104,13 @@ function chooserFor(nodeSet: NodeSet, group: Group, context: LoopContext): Choos
 }
 
 /** Scans all nodes to explain why a group is blocked, unless no node changed and no task was assigned since. */
-function explainBlocked(nodeSet: NodeSet, group: Group, request: Request, hasPlaced: boolean) {
+export function explainBlocked(nodeSet: NodeSet, group: Group, request: Request, hasPlaced: boolean) {
   const { blocked } = group;
   const reason = blocked?.epoch === nodeSet.epoch && !hasPlaced ? blocked : explain(nodeSet.candidates(), request);
   return {
     dependsOnTasks: reason.dependsOnTasks,
     text: reason.text,
+    advice: reason.advice,
     epoch: nodeSet.epoch,
     changeSequence: nodeSet.changedNodes.sequence,
   };
@@ -143,7 +147,7 @@ function assignBatched(
 }
 
 /** Assigns one task in its own transaction, with extra preconditions and the generic resources selected for it. */
-function assignIndividually(
+export function assignIndividually(
   { nodeSet, context }: SchedulingPass,
   task: Task,
   candidate: Candidate,
@@ -166,7 +170,7 @@ function assignIndividually(
   };
 }
 
-function stayPending(task: Task, { Message, Err }: { Message: string; Err: string }, context: LoopContext) {
+export function stayPending(task: Task, { Message, Err }: { Message: string; Err?: string }, context: LoopContext) {
   if (task.Status.Message === Message && task.Status.Err === Err) return [];
   return [replaceTask(task, withObservedStatus(task, { State: 'pending', Message, Err }, context))];
 }

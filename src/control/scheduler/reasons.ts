@@ -1,7 +1,8 @@
-import { matchesConstraints } from '../../model/index.ts';
+import { formatBytes } from '../../base/index.ts';
+import { describeDiskPressure, diskPressureOf, matchesConstraints } from '../../model/index.ts';
 import type { Candidate } from './candidate.ts';
 import { unknownKeyHint } from './constraint-hint.ts';
-import { type FilterName, filters } from './filters.ts';
+import { type FilterName, filters, missingPlugins } from './filters.ts';
 import type { Request } from './request.ts';
 
 /** The reason why one filter rejects a node. */
@@ -23,21 +24,24 @@ const texts: Readonly<Record<FilterName, (candidate: Candidate, request: Request
     node.Status.State === 'ready'
       ? `node availability is ${node.Spec.Availability ?? 'active'}`
       : `node is ${node.Status.State}`,
+  disk: ({ node }) => {
+    const pressure = diskPressureOf(node);
+    return pressure === undefined ? '' : describeDiskPressure(pressure);
+  },
   resource: (candidate, { requirements }) => {
     const shortages: string[] = [];
     if (requirements.nanoCpus > 0 && requirements.nanoCpus > candidate.freeNanoCpus)
       shortages.push(`${requirements.nanoCpus / 1e9} CPUs requested, ${candidate.freeNanoCpus / 1e9} available`);
     if (requirements.memoryBytes > 0 && requirements.memoryBytes > candidate.freeMemoryBytes)
-      shortages.push(`${requirements.memoryBytes} bytes of memory requested, ${candidate.freeMemoryBytes} available`);
+      shortages.push(
+        `${formatBytes(requirements.memoryBytes)} of memory requested, ${formatBytes(candidate.freeMemoryBytes)} available`,
+      );
     for (const { kind, amount } of requirements.generic)
       if (!candidate.generic.has(kind, amount))
         shortages.push(`${amount} ${kind} requested, ${candidate.generic.free(kind)} available`);
     return shortages.join('; ');
   },
-  plugin: (_candidate, { requirements: { networkDrivers, volumeDrivers, logDriver } }) => {
-    const required = [...networkDrivers, ...volumeDrivers, ...(logDriver === undefined ? [] : [logDriver])];
-    return `the node is missing one of these plugins: ${required.join(', ')}`;
-  },
+  plugin: (candidate, request) => `the node does not have ${missingPlugins(candidate, request).join(' and ')}`,
   encryption: () =>
     "WireGuard is unavailable, but the service's encrypted network requires it (run `ruche doctor` on the node for instructions)",
   networks: () => 'swarm networks are unavailable: they require nft and a daemon that runs as root',

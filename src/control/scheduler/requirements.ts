@@ -2,6 +2,7 @@ import {
   type Constraint,
   equalCanonical,
   isEncrypted,
+  localVolumeMounts,
   maxReplicasPerNode,
   type Network,
   parseConstraints,
@@ -25,6 +26,8 @@ export interface Requirements {
   readonly constraints: readonly Constraint[];
   readonly platforms: ReadonlyArray<{ readonly architecture: string; readonly os: string }>;
   readonly volumeDrivers: readonly string[];
+  /** Whether the task writes to named local volumes, which tie its slot to a node. */
+  readonly hasLocalVolumes: boolean;
   readonly logDriver: string | undefined;
   /** The drivers of the task's networks, except for overlay, which every node has. */
   readonly networkDrivers: readonly string[];
@@ -44,6 +47,7 @@ export interface Requirements {
 interface PlacementInputs {
   readonly spec: Pick<TaskSpec, 'Placement' | 'Resources' | 'LogDriver'>;
   readonly volumeDrivers: readonly string[];
+  readonly hasLocalVolumes: boolean;
   readonly hostPorts: readonly string[];
   readonly networkNeeds: NetworkRequirements;
 }
@@ -80,6 +84,7 @@ function isSame(a: PlacementInputs, b: PlacementInputs): boolean {
     equalCanonical(a.spec.Resources?.Reservations, b.spec.Resources?.Reservations) &&
     a.spec.LogDriver?.Name === b.spec.LogDriver?.Name &&
     equalCanonical(a.volumeDrivers, b.volumeDrivers) &&
+    a.hasLocalVolumes === b.hasLocalVolumes &&
     equalCanonical(a.hostPorts, b.hostPorts) &&
     equalCanonical(a.networkNeeds, b.networkNeeds)
   );
@@ -94,6 +99,7 @@ export const ANY_NODE: Requirements = {
   constraints: none,
   platforms: none,
   volumeDrivers: none,
+  hasLocalVolumes: false,
   logDriver: undefined,
   networkDrivers: none,
   encryption: false,
@@ -116,6 +122,7 @@ function placementInputs(template: TaskTemplate, networkNeeds: NetworkRequiremen
   return {
     spec: Spec,
     volumeDrivers: volumeDrivers(template),
+    hasLocalVolumes: localVolumeMounts(Spec).length > 0,
     hostPorts: flatMapShared(EndpointSpec?.Ports, ({ Protocol, PublishMode, PublishedPort = 0 }) =>
       PublishMode === 'host' && PublishedPort > 0 ? [`${Protocol ?? 'tcp'}/${PublishedPort}`] : none,
     ),
@@ -123,7 +130,8 @@ function placementInputs(template: TaskTemplate, networkNeeds: NetworkRequiremen
   };
 }
 
-function parseRequirements({ spec, volumeDrivers, hostPorts, networkNeeds }: PlacementInputs): Requirements {
+function parseRequirements(inputs: PlacementInputs): Requirements {
+  const { spec, volumeDrivers, hasLocalVolumes, hostPorts, networkNeeds } = inputs;
   const { Placement } = spec;
   const reserved = reservations(spec);
   const staticRequirements: StaticRequirements = {
@@ -143,6 +151,7 @@ function parseRequirements({ spec, volumeDrivers, hostPorts, networkNeeds }: Pla
     generic: flatMapShared(reserved.generic, ({ DiscreteResourceSpec: discrete }) =>
       discrete === undefined ? [] : [{ kind: discrete.Kind ?? '', amount: Number(discrete.Value ?? 0) }],
     ),
+    hasLocalVolumes,
     hostPorts,
     maxReplicas: maxReplicasPerNode(spec),
     spread: flatMapShared(Placement?.Preferences, ({ Spread }) => parseSpread(Spread?.SpreadDescriptor ?? '')),

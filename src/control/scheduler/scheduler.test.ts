@@ -102,14 +102,22 @@ test('reports an unsupported platform and a missing plugin', () => {
     web(1, { TaskTemplate: { Placement: { Platforms: [{ Architecture: 'arm64', OS: 'linux' }] } } }),
   );
   world.settle();
-  expect(errors(world.tasks(ID))).toEqual(['no suitable node (unsupported platform on 1 node)']);
+  expect(errors(world.tasks(ID))).toEqual([
+    expect.stringMatching(
+      /^no suitable node \(unsupported platform on 1 node\): the image supports only \S+; use one that is built for \w+$/,
+    ),
+  ]);
   world.changeNode(node.ID, (before) => ({
     ...before,
     Description: { ...before.Description, Engine: { Plugins: [{ Type: 'Log', Name: 'json-file' }] } },
   }));
   const other = world.createService(web(1, { Name: 'api', TaskTemplate: { LogDriver: { Name: 'gelf' } } }));
   world.settle();
-  expect(errors(world.tasks(other.ID))).toEqual(['no suitable node (missing plugin on 1 node)']);
+  expect(errors(world.tasks(other.ID))).toEqual([
+    expect.stringMatching(
+      /^no suitable node \(missing plugin on 1 node\): install \w+ driver \S+ on \w+, or use another driver$/,
+    ),
+  ]);
 });
 
 test("requires the node to list a network's driver as a plugin", () => {
@@ -126,7 +134,7 @@ test("requires the node to list a network's driver as a plugin", () => {
   world.settle();
   const spec = { serviceId: ID, specVersion: world.service(ID).Internal.SpecVersion };
   const reasons = (node: Node) => explainNode(world.view, world.node(node.ID), spec, world.clock.now())?.reasons;
-  expect(reasons(plain)).toEqual([{ filter: 'plugin', text: 'the node is missing one of these plugins: weave' }]);
+  expect(reasons(plain)).toEqual([{ filter: 'plugin', text: 'the node does not have network driver weave' }]);
   expect(reasons(capable)).toEqual([]);
   for (const { NodeID } of world.tasks(ID)) expect(NodeID).toBe(capable.ID);
 });
@@ -138,7 +146,9 @@ test('schedules tasks of an encrypted network only on nodes that support encrypt
   const { ID } = world.createService(web(2, { TaskTemplate: { Networks: [{ Target: network.ID }] } }));
   world.settle();
   expect(errors(world.tasks(ID))).toEqual([
-    'no suitable node (WireGuard unavailable for the encrypted network on 2 nodes)',
+    expect.stringMatching(
+      /^no suitable node \(WireGuard unavailable for the encrypted network on 2 nodes\): run "ruche doctor" on \w+, \w+$/,
+    ),
   ]);
   world.changeNode(capable.ID, (node) => ({
     ...node,
@@ -164,7 +174,9 @@ test('does not schedule tasks with swarm networks on nodes that do not support t
   const published = world.createService(web(1, { Name: 'api', EndpointSpec: { Ports: [{ TargetPort: 80 }] } }));
   world.settle();
   expect(errors(world.tasks(ID))).toEqual([
-    'no suitable node (swarm networks unavailable without root and nft on 1 node)',
+    expect.stringMatching(
+      /^no suitable node \(swarm networks unavailable without root and nft on 1 node\): run "ruche doctor" on \w+$/,
+    ),
   ]);
   for (const { NodeID } of world.tasks(published.ID)) expect(NodeID).toBe(node.ID);
 });

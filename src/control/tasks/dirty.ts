@@ -7,6 +7,7 @@ import {
   templateDifference,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { isAssigned } from './slot.ts';
 
 /** Caches template comparisons. Templates are immutable, so each pair is compared only once. */
 const comparisonCache = new WeakMap<
@@ -26,7 +27,8 @@ export function isDirty(view: View, service: Service, task: Task): boolean {
   const old = view.template(service.ID, task.Internal.SpecVersion);
   const current = view.template(service.ID, service.Internal.SpecVersion);
   if (old === undefined || current === undefined) return true;
-  const node = task.NodeID === undefined ? undefined : view.get('node', task.NodeID);
+  // A global task has a node from the start, but its old placement may be the reason why it is still pending.
+  const node = task.NodeID === undefined || !isAssigned(task) ? undefined : view.get('node', task.NodeID);
   return !canKeepTask(compare(old, current), current, node);
 }
 

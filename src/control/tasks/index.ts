@@ -24,6 +24,7 @@ export {
   isAssigned,
   isCreatedForCurrentSpec,
   isFinished,
+  isKnownToRun,
   isLive,
   isNewer,
   isShutdownReverted,
@@ -37,7 +38,7 @@ export {
   slotRefOf,
   tasksInSlot,
 } from './slot.ts';
-export { checkStartDelay, startDelayFor, startDelayForSlot } from './start-delay.ts';
+export { checkStartDelay, mayStillRun, STOP_WAIT_MS, startDelayFor, startDelayForSlot } from './start-delay.ts';
 export {
   put,
   replaceTask,

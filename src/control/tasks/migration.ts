@@ -1,4 +1,11 @@
-import { drainPolicy, type Node, type Service, type Task } from '../../model/index.ts';
+import {
+  drainPolicy,
+  localVolumeMounts,
+  type Node,
+  type Service,
+  type Task,
+  volumeAffinityOf,
+} from '../../model/index.ts';
 import { constraintsOf } from './placement.ts';
 import { isReplicated } from './service.ts';
 import { isLive, slotRefOf } from './slot.ts';
@@ -13,7 +20,7 @@ export function isMigrating(task: Task): boolean {
  * start-first drain order and must not be pinned to the node.
  *
  * A fixed host port pins a service, because the replacement might not find the port free on any other node until the
- * old task stops. A volume does not, because each node has its own volume of that name.
+ * old task stops. A local volume pins it only if the service requires volume affinity.
  */
 export function canMigrateStartFirst(service: Service, task: Task, node: Node | undefined): boolean {
   if (node?.Spec.Availability !== 'drain') return false;
@@ -23,6 +30,7 @@ export function canMigrateStartFirst(service: Service, task: Task, node: Node | 
 }
 
 function isPinned({ Spec }: Service): boolean {
+  if (volumeAffinityOf(Spec) === 'require' && localVolumeMounts(Spec.TaskTemplate).length > 0) return true;
   const hasHostPort = (Spec.EndpointSpec?.Ports ?? []).some(
     ({ PublishMode, PublishedPort = 0 }) => PublishMode === 'host' && PublishedPort !== 0,
   );

@@ -97,3 +97,10 @@ export function isNewer(a: Task, b: Task): boolean {
   const createdB = b.Version.Index === 0 ? Number.POSITIVE_INFINITY : b.Version.Index;
   return createdA > createdB;
 }
+
+/** Reports whether a task is running on a node that is up. A task on a down node only keeps its last reported state. */
+export function isKnownToRun(view: View, { NodeID, Status }: Task): boolean {
+  if (Status.State !== 'running') return false;
+  const node = view.get('node', NodeID ?? '');
+  return node !== undefined && node.Status.State !== 'down';
+}

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { World } from '../../../test/support/control/world.ts';
-import { acceptServiceSpec, type ServiceSpec, serviceSpecSchema } from '../../model/index.ts';
+import { type ServiceSpec, serviceSpecSchema } from '../../model/index.ts';
 
 /** The JSON Schema of a field, as the schema builders produce it. */
 interface FieldSchema {
@@ -33,7 +33,9 @@ function sample(fieldSchema: FieldSchema): unknown {
   if (fieldSchema.type === 'boolean') return true;
   if (fieldSchema.type === 'number') return 0.5;
   if (fieldSchema.type === 'integer') return 7;
-  return fieldSchema.goType === '[]uint8' ? 'aGVsbG8=' : (fieldSchema.examples?.at(-1) ?? 'node.role==worker');
+  if (fieldSchema.goType === '[]uint8') return 'aGVsbG8=';
+  // An explicit default is not a change, and `any` is the default restart condition.
+  return fieldSchema.examples?.findLast((value) => value !== 'any') ?? 'node.role==worker';
 }
 
 /** Returns the spec with one field changed. A list of structs gets an additional element that has only this field. */
@@ -116,49 +118,12 @@ describe('changing a service field', () => {
   });
 });
 
-const withContainer = (overrides: object): ServiceSpec => ({
-  ...base,
-  TaskTemplate: { ...base.TaskTemplate, ContainerSpec: { ...base.TaskTemplate?.ContainerSpec, ...overrides } },
-});
 const withTask = (overrides: object): ServiceSpec => ({
   ...base,
   TaskTemplate: { ...base.TaskTemplate, ...overrides },
 });
 
-const orders: ReadonlyArray<readonly [string, ServiceSpec, ServiceSpec, typeof keeps]> = [
-  ['environment', base, withContainer({ Env: ['B=2', 'A=1'] }), replaces],
-  [
-    'capabilities',
-    withContainer({ CapabilityAdd: ['CAP_CHOWN', 'CAP_KILL'] }),
-    withContainer({ CapabilityAdd: ['CAP_KILL', 'CAP_CHOWN'] }),
-    replaces,
-  ],
-  ['container labels', base, withContainer({ Labels: { y: '2', x: '1' } }), keeps],
-  ['service labels', { ...base, Labels: { a: '', b: '' } }, { ...base, Labels: { b: '', a: '' } }, keeps],
-  [
-    'constraints',
-    withTask({ Placement: { Constraints: ['node.role==worker', 'node.id!=x1'] } }),
-    withTask({ Placement: { Constraints: ['node.id!=x1', 'node.role==worker'] } }),
-    keeps,
-  ],
-];
-
-test.each(orders)('reordering %s replaces tasks only if the order is significant', (_what, before, after, expected) => {
-  expect(outcome(acceptServiceSpec(before, 51), acceptServiceSpec(after, 51))).toEqual(expected);
-});
-
 test('removing the constraints of a service keeps its tasks', () => {
   const before = withTask({ Placement: { Constraints: ['node.role==worker'] } });
   expect(outcome(before, base)).toEqual(keeps);
-});
-
-test.each([
-  ['empty lists', withContainer({ Args: [], Mounts: [] })],
-  ['empty strings', withContainer({ Dir: '', User: '' })],
-  ['empty structs', withTask({ Networks: [], Resources: { Limits: {} } })],
-])('adding %s replaces tasks only if Docker Swarm would', (_what, after) => {
-  expect(outcome(acceptServiceSpec(base, 51), acceptServiceSpec(after, 51))).toEqual(
-    // An empty struct is a non-nil pointer in Docker Swarm, so it counts as a change.
-    after.TaskTemplate?.Resources === undefined ? keeps : replaces,
-  );
 });

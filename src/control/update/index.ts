@@ -11,4 +11,5 @@ export { isDirty } from '../tasks/index.ts';
 export { updateLoop } from './loop.ts';
 export { monitoredTask } from './monitored-task.ts';
 export { replaceSlot } from './replace-slot.ts';
+export { rollBackSpec, updateSpec } from './spec-change.ts';
 export { isRolling, isUpdateUnfinished } from './status.ts';

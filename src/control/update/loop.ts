@@ -1,9 +1,9 @@
-import type { NodeId, ServiceId } from '../../model/index.ts';
+import type { NodeId, Service, ServiceId } from '../../model/index.ts';
 import type { Changed, View } from '../../store/index.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
-import { budgetShare, type Decision, settled, Worklist } from '../runtime/worklist.ts';
+import { budgetShare, type Decision, earliest, settled, Worklist } from '../runtime/worklist.ts';
 import {
   desiredStateChanged,
   isGlobal,
@@ -17,6 +17,7 @@ import {
 } from '../tasks/index.ts';
 import { decideUpdate, resolveOverlaps } from './decide.ts';
 import { terminatedTaskIn } from './failure.ts';
+import { decideFallback } from './fallback.ts';
 import { Rollout } from './rollout.ts';
 import { isPaused, isRolling } from './status.ts';
 
@@ -87,7 +88,7 @@ export function updateLoop(): Loop {
     }
     const decision = isPaused(service)
       ? resolveOverlaps(view, service, rollout, context.committed ?? view)
-      : decideUpdate(view, service, rollout, context);
+      : advance(view, service, rollout, context);
     const isInProgress =
       rollout.overlapping.size > 0 || (!isPaused(service) && (isRolling(service) || decision.transactions.length > 0));
     if (isInProgress) rollouts.set(id, rollout);
@@ -119,4 +120,11 @@ export function updateLoop(): Loop {
     mark: markChanged,
     decide,
   });
+}
+
+/** Advances an update. Blocked slots are handled only when there is no other change, which could conflict. */
+function advance(view: View, service: Service, rollout: Rollout, context: LoopContext): Decision {
+  const decision = decideUpdate(view, service, rollout, context);
+  const next = decision.transactions.length > 0 ? decision : decideFallback(view, service, rollout, context);
+  return { ...decision, ...next, recheckAt: earliest(decision.recheckAt, rollout.blocked.next()) };
 }

@@ -1,7 +1,9 @@
 import { isTerminal, type Service, type Task, updateDeadlineMs } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { finalTask, isFinalTask, mayRunGlobal } from '../restart/index.ts';
+import { Deadlines } from '../runtime/deadlines.ts';
 import {
+  isAssigned,
   isCreatedForCurrentSpec,
   isDirty,
   isLive,
@@ -45,6 +47,8 @@ export class Rollout {
    * once its new task has run or failed, although the old task stays until a new one runs.
    */
   readonly unmonitored = new Set<SlotKey>();
+  /** Overlapping slots whose new task cannot be allocated or scheduled, and when to check each for a fallback. */
+  readonly blocked = new Deadlines<SlotKey>();
   readonly progress: UpdateProgress;
   /** Overlapping slots that changed since the last call to `takeChangedOverlaps`. */
   readonly #changedOverlaps = new Set<SlotKey>();
@@ -130,6 +134,7 @@ export class Rollout {
     const wasActive = this.progress.reset(key);
     for (const slots of [this.waiting, this.outdated, this.overlapping, this.unmonitored, this.#changedOverlaps])
       slots.delete(key);
+    this.blocked.delete(key);
     // Ignore a task that is migrating off a drained node. It stops separately, and its replacement has the slot.
     const live = tasks.filter((task) => isLive(task) && !isMigrating(task));
     const result = live.length > 0 ? undefined : finalTask(view, service, tasks);
@@ -161,6 +166,7 @@ export class Rollout {
     }
     if (live.length > 1) {
       this.overlapping.add(key);
+      if (live.some(isBlocked)) this.blocked.set(key, 0);
       if (updateTask === undefined || !this.progress.isTracking(key, updateTask.ID)) this.unmonitored.add(key);
       this.#changedOverlaps.add(key);
     } else if (upToDate === 0 && occupants.length > 0) {
@@ -169,6 +175,11 @@ export class Rollout {
       (isReplaceable ? this.waiting : this.outdated).add(key);
     }
   }
+}
+
+/** Reports whether a task is due to start, but the allocator or the scheduler has reported why it cannot. */
+export function isBlocked(task: Task): boolean {
+  return task.DesiredState === 'running' && !isAssigned(task) && task.Status.Err !== undefined;
 }
 
 /**

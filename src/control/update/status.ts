@@ -41,13 +41,28 @@ export function startRollout(service: Service, slots: number, context: LoopConte
   return putIfUnchanged('service', { ...service, UpdateStatus: status, Internal: { ...service.Internal, Rollout } });
 }
 
+const FALLBACK_NOTE = ' (start-first fell back to stop-first, because an old task blocked its replacement)';
+
+function hasFallenBack(service: Service): boolean {
+  return statusOf(service).Message.endsWith(FALLBACK_NOTE);
+}
+
+/** Adds to the status message that a slot was updated with stop-first, unless the message already says so. */
+export function recordFallback(service: Service): readonly Transaction[] {
+  if (!isRolling(service) || hasFallenBack(service)) return [];
+  const status = statusOf(service);
+  return [
+    putIfUnchanged('service', { ...service, UpdateStatus: { ...status, Message: status.Message + FALLBACK_NOTE } }),
+  ];
+}
+
 /** Marks the update or rollback as completed. */
 export function completeRollout(service: Service, context: LoopContext): Transaction {
   const rolledBack = service.UpdateStatus?.State === 'rollback_started';
   const UpdateStatus: UpdateStatus = {
     ...statusOf(service),
     State: rolledBack ? 'rollback_completed' : 'completed',
-    Message: rolledBack ? 'rollback completed' : 'update completed',
+    Message: `${rolledBack ? 'rollback' : 'update'} completed${hasFallenBack(service) ? FALLBACK_NOTE : ''}`,
     CompletedAt: timestamp(context.now),
   };
   return putIfUnchanged('service', { ...service, UpdateStatus });
@@ -83,6 +98,8 @@ export function rollBack(service: Service, message: string, context: LoopContext
     Credentials: _credentials,
     PreviousSpecVersion: _before,
     Rollout: _failed,
+    SpecUnfinished: _unfinished,
+    PreviousSpecUnfinished: _previousUnfinished,
     ...internal
   } = service.Internal;
   const restored: Service = {

@@ -14,6 +14,7 @@ export function nodeMetrics({ version, metrics, isReady, member }: ScrapeInput):
       isReady,
     ),
     ...(member === undefined ? [] : memberMetrics(member)),
+    ...(member?.disk === undefined ? [] : diskMetrics(member.disk)),
     {
       name: 'ruche_api_request_seconds',
       help: 'Latency of swarm API requests, excluding pings and streaming requests',
@@ -38,6 +39,18 @@ function memberMetrics({ sessionProblem, certificateExpiry, rootCertificates }: 
         ...roots.map((expiresAt) => ({ labels: { certificate: 'root' }, value: expiresAt / 1000 })),
       ],
     ),
+  ];
+}
+
+function diskMetrics({ pressure, usage }: NonNullable<MemberReport['disk']>): Metric[] {
+  const free = Array.from(usage, ([path, { freeBytes }]) => ({ labels: { path }, value: freeBytes }));
+  return [
+    gauge(
+      'ruche_disk_pressure',
+      'Whether this node is low on disk space and accepts no new tasks',
+      pressure !== undefined,
+    ),
+    gauge('ruche_disk_free_bytes', 'Free space on the file system of each data directory', free),
   ];
 }
 

@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
 import type { Dispatcher, Pool } from 'undici';
-import { baseError, messageOf, type RucheError } from '../../base/index.ts';
+import { baseError, formatBytes, messageOf, type RucheError } from '../../base/index.ts';
 import { encodeJson } from '../../model/index.ts';
 import { abortable } from '../abortable.ts';
 import { engineError } from '../errors.ts';
@@ -277,7 +277,7 @@ async function readBytes(body: Readable, limitBytes: number): Promise<Buffer> {
   let size = 0;
   for await (const chunk of body as AsyncIterable<Buffer>) {
     size += chunk.length;
-    if (size > limitBytes) throw new Error(`the response is larger than ${limitBytes} bytes`);
+    if (size > limitBytes) throw new Error(`the response is larger than ${formatBytes(limitBytes)}`);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks, size);

@@ -15,14 +15,27 @@ export interface EngineInfo {
   readonly Labels?: readonly string[] | null;
   readonly Plugins?: Readonly<Record<string, readonly string[] | null>>;
   readonly GenericResources?: NonNullable<NodeDescription['Resources']>['GenericResources'] | null;
+  readonly SecurityOptions?: readonly string[] | null;
   readonly Swarm?: { readonly LocalNodeState?: string };
+}
+
+/** An entry of `GET /plugins`. `GET /info` omits these plugins, which `docker plugin install` adds. */
+export interface ManagedPlugin {
+  readonly Name: string;
+  readonly Enabled: boolean;
+  /** Each type has the form `docker.logdriver/1.0`. */
+  readonly Config?: { readonly Interface?: { readonly Types?: readonly string[] | null } };
 }
 
 /** The plugin types that a node description lists. As in Docker Swarm, `Network` always includes `overlay`. */
 const pluginTypes = ['Volume', 'Network', 'Authorization', 'Log'] as const;
 
 /** Converts the engine's info into a swarm node description. Throws if the engine is already in swarm mode. */
-export function describeEngine(address: string, info: EngineInfo): NodeDescription {
+export function describeEngine(
+  address: string,
+  info: EngineInfo,
+  managed: readonly ManagedPlugin[] = [],
+): NodeDescription {
   const state = info.Swarm?.LocalNodeState;
   if (state !== undefined && state !== '' && state !== 'inactive')
     throw engineError('engine-in-swarm-mode', { address });
@@ -37,7 +50,7 @@ export function describeEngine(address: string, info: EngineInfo): NodeDescripti
     Engine: {
       EngineVersion: info.ServerVersion ?? '',
       ...(info.Labels && info.Labels.length > 0 && { Labels: parseLabels(info.Labels) }),
-      Plugins: listPlugins(info.Plugins ?? {}),
+      Plugins: listPlugins(info.Plugins ?? {}, managed),
     },
   };
 }
@@ -51,9 +64,15 @@ function parseLabels(pairs: readonly string[]): Readonly<Record<string, string>>
   );
 }
 
-function listPlugins(plugins: NonNullable<EngineInfo['Plugins']>): { readonly Type: string; readonly Name: string }[] {
+function listPlugins(
+  plugins: NonNullable<EngineInfo['Plugins']>,
+  managed: readonly ManagedPlugin[],
+): { readonly Type: string; readonly Name: string }[] {
   const entries = pluginTypes.flatMap((Type) => {
     const names = new Set([...(Type === 'Network' ? ['overlay'] : []), ...(plugins[Type] ?? [])]);
+    const prefix = Type === 'Authorization' ? 'docker.authz/' : `docker.${Type.toLowerCase()}driver/`;
+    for (const { Name, Enabled, Config } of managed)
+      if (Enabled && Config?.Interface?.Types?.some((type) => type.startsWith(prefix))) names.add(Name);
     return [...names].map((Name) => ({ Type, Name }));
   });
   return entries.sort((a, b) => compare(a.Type, b.Type) || compare(a.Name, b.Name));

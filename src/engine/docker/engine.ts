@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { messageOf, RucheError } from '../../base/index.ts';
-import type { ContainerId, NodeDescription } from '../../model/index.ts';
+import { type ContainerId, LOG_ATTRIBUTE_OPTIONS, type NodeDescription } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
 import type { ImageArchives } from '../interface/archives.ts';
 import type {
@@ -10,10 +10,19 @@ import type {
   ContainerLogOptions,
   ContainerLogRecord,
 } from '../interface/container.ts';
-import type { ContainerEndpoint, CreateOptions, Engine, EngineImage, PullOptions } from '../interface/engine.ts';
+import type {
+  ContainerEndpoint,
+  CreateOptions,
+  Engine,
+  EngineImage,
+  EngineVolume,
+  PullOptions,
+  ResolveBindSource,
+} from '../interface/engine.ts';
+import { withBindSources } from './bind-sources.ts';
 import { type EngineConnection, type EngineStream, encodePathSegment, type Query } from './connection.ts';
 import { toConnectionError } from './connection-errors.ts';
-import { describeEngine, type EngineInfo } from './describe.ts';
+import { describeEngine, type EngineInfo, type ManagedPlugin } from './describe.ts';
 import { containerCreateFields, rejectUnsupportedFields } from './field-versions.ts';
 import type { ListedContainer } from './list-inspector.ts';
 import { ListInspector } from './list-inspector.ts';
@@ -41,6 +50,7 @@ export class DockerEngine implements Engine, ImageArchives {
   readonly #deadlines: Deadlines;
   readonly #liveness: LivenessOptions;
   readonly #listInspector: ListInspector;
+  #resolveBindSource: ResolveBindSource = async (source) => source;
 
   private constructor(connection: EngineConnection, deadlines: Deadlines, liveness: LivenessOptions, cores: number) {
     this.#connection = connection;
@@ -67,8 +77,26 @@ export class DockerEngine implements Engine, ImageArchives {
     return new DockerEngine(connection, allDeadlines, liveness, Number(Resources?.NanoCPUs ?? 0) / 1_000_000_000);
   }
 
+  /** Applies `resolve` to the bind mounts of the containers that are created from now on. */
+  useBindSources(resolve: ResolveBindSource): void {
+    this.#resolveBindSource = resolve;
+  }
+
   async describe(signal: AbortSignal): Promise<NodeDescription> {
-    return describeEngine(this.#connection.address, await this.#info(signal));
+    const info = await this.#info(signal);
+    const call = { method: 'GET', path: '/plugins', timeoutMs: this.#deadlines.queryMs, signal } as const;
+    // The Engine API defines this shape.
+    const plugins = (await ignoreNotFound(this.#connection.call(call))) as readonly ManagedPlugin[] | null | undefined;
+    return describeEngine(this.#connection.address, info, plugins ?? []);
+  }
+
+  async findVolume(name: string, signal: AbortSignal): Promise<EngineVolume | undefined> {
+    const path = `/volumes/${encodePathSegment(name)}`;
+    const timeoutMs = this.#deadlines.queryMs;
+    const found = await ignoreNotFound(this.#connection.call({ method: 'GET', path, timeoutMs, signal }));
+    // The Engine API defines this shape.
+    const volume = found as { readonly Driver: string; readonly Options?: EngineVolume['options'] | null } | undefined;
+    return volume && { driver: volume.Driver, options: volume.Options ?? {} };
   }
 
   async findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {
@@ -100,6 +128,22 @@ export class DockerEngine implements Engine, ImageArchives {
     return image;
   }
 
+  async imageTags(id: string, signal: AbortSignal): Promise<readonly string[]> {
+    const path = `/images/${encodePathSegment(id)}/json`;
+    const image = await this.#connection.call({ method: 'GET', path, timeoutMs: this.#deadlines.queryMs, signal });
+    return (image as ImageInspect).RepoTags ?? []; // The Engine API defines this shape.
+  }
+
+  /** Removes a tag or an image without force, and keeps its parent images. */
+  async removeImage(reference: string, signal: AbortSignal): Promise<void> {
+    const call = {
+      method: 'DELETE',
+      path: `/images/${encodePathSegment(reference)}`,
+      query: { noprune: '1' },
+    } as const;
+    await this.#connection.call({ ...call, timeoutMs: this.#deadlines.removeMs, signal });
+  }
+
   async *saveImage(reference: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     const path = `/images/${encodePathSegment(reference)}/get`;
     const stream = await this.#connection.open({ method: 'GET', path, timeoutMs: this.#deadlines.pullStartMs, signal });
@@ -120,13 +164,21 @@ export class DockerEngine implements Engine, ImageArchives {
     if (networkNamespace !== undefined) throw engineError('engine-network-namespace');
     const { negotiated } = await this.#connection.versions(signal);
     rejectUnsupportedFields(create, containerCreateFields, negotiated);
+    await this.#checkSelinuxLabels(create, signal);
     const [first, ...others] = endpoints;
-    const body = first === undefined ? create : withNetwork(create, first);
+    const resolved = await withBindSources(create, this.#resolveBindSource);
+    const body = first === undefined ? resolved : withNetwork(resolved, first);
     const call = { method: 'POST', path: '/containers/create', query: { name }, body } as const;
     try {
       const created = await this.#connection.call({ ...call, timeoutMs: this.#deadlines.createMs, signal });
       // The Engine API defines this shape.
-      const { Id } = created as { readonly Id: ContainerId };
+      const { Id, Warnings } = created as { readonly Id: ContainerId; readonly Warnings?: readonly string[] | null };
+      // The engine only warns when it drops a resource limit that the kernel does not support.
+      const warning = Warnings?.find((text) => /limit(ation)? discarded/i.test(text));
+      if (warning !== undefined) {
+        await this.removeContainer(Id, signal);
+        throw engineError('engine-limit-unsupported', { warning });
+      }
       await this.#connectNetworks(Id, others, signal);
       return Id;
     } catch (error) {
@@ -134,6 +186,13 @@ export class DockerEngine implements Engine, ImageArchives {
         hasErrorCode(error, 'engine-returned-conflict') && messageOf(error).includes('already in use');
       throw isNameConflict ? engineError('container-name-taken', { name, cause: error }) : error;
     }
+  }
+
+  /** An engine without SELinux support would ignore the labels. */
+  async #checkSelinuxLabels({ HostConfig }: ContainerCreate, signal: AbortSignal): Promise<void> {
+    if (!HostConfig?.SecurityOpt?.some((option) => /^label=(?!disable$)/.test(option))) return;
+    const { SecurityOptions } = await this.#info(signal);
+    if (!SecurityOptions?.includes('name=selinux')) throw engineError('engine-selinux-disabled');
   }
 
   /** Connects the other networks, because API < 1.44 accepts only one at creation. Removes the container on failure. */
@@ -221,11 +280,14 @@ export class DockerEngine implements Engine, ImageArchives {
     if (signal.aborted) return;
     try {
       // A user is waiting for the logs, so detect a hung engine sooner than the deadlines would.
-      const { hasTerminal, stream } = await withLivenessCheck(this.#connection, this.#liveness, signal, (aliveSignal) =>
-        this.#openLogs(id, options, aliveSignal),
+      const { hasTerminal, hasAttributes, stream } = await withLivenessCheck(
+        this.#connection,
+        this.#liveness,
+        signal,
+        (aliveSignal) => this.#openLogs(id, options, aliveSignal),
       );
       const records = hasTerminal ? terminalRecords : framedRecords;
-      yield* records(this.#connection.address, this.#chunks(stream, signal));
+      yield* records(this.#connection.address, this.#chunks(stream, signal), hasAttributes);
     } catch (error) {
       if (!signal.aborted) throw error;
     }
@@ -240,8 +302,11 @@ export class DockerEngine implements Engine, ImageArchives {
     if (container === undefined) throw engineError('engine-returned-not-found', { text: `No such container: ${id}` });
     const path = `/containers/${encodePathSegment(id)}/logs`;
     const timeoutMs = this.#deadlines.queryMs;
-    const stream = await this.#connection.open({ method: 'GET', path, query: logQuery(options), timeoutMs, signal });
-    return { hasTerminal: container.Config.Tty === true, stream };
+    const logOptions = container.HostConfig?.LogConfig?.Config ?? {};
+    const hasAttributes = LOG_ATTRIBUTE_OPTIONS.some((name) => name in logOptions);
+    const query = { ...logQuery(options), ...(hasAttributes && { details: '1' }) };
+    const stream = await this.#connection.open({ method: 'GET', path, query, timeoutMs, signal });
+    return { hasTerminal: container.Config.Tty === true, hasAttributes, stream };
   }
 
   async #info(signal: AbortSignal): Promise<EngineInfo> {
@@ -273,6 +338,7 @@ export class DockerEngine implements Engine, ImageArchives {
 
 interface ImageInspect {
   readonly Id: string;
+  readonly RepoTags?: readonly string[] | null;
   readonly RepoDigests?: readonly string[] | null;
   readonly Config?: { readonly StopSignal?: string } | null;
 }

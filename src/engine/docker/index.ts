@@ -8,6 +8,7 @@
  */
 export { type EngineAddress, parseEngineAddress } from './address.ts';
 export { type ApiVersions, formatApiVersion } from './api-version.ts';
+export { withBindSources } from './bind-sources.ts';
 export { EngineConnection, encodePathSegment, type RawRequest, readText } from './connection.ts';
 export { timeoutError } from './connection-errors.ts';
 export { type Deadlines, DockerEngine } from './engine.ts';

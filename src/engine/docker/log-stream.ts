@@ -9,7 +9,7 @@ import type { ContainerLogRecord } from '../interface/container.ts';
  *
  * With `timestamps`, each payload starts with an RFC 3339 time with nanoseconds and a space. With a TTY, the output is
  * not framed. Each line then starts with a timestamp, as does each further chunk of a line that exceeds the engine's
- * buffer.
+ * buffer. With `details`, the line's attributes and another space follow each timestamp.
  */
 const HEADER_BYTES = 8;
 
@@ -29,6 +29,7 @@ const MAX_TIMESTAMP_BYTES = 36;
 export async function* framedRecords(
   address: string,
   chunks: AsyncIterable<Uint8Array>,
+  hasDetails = false,
 ): AsyncGenerator<ContainerLogRecord> {
   let buffered: Buffer = Buffer.alloc(0);
   for await (const chunk of chunks) {
@@ -44,7 +45,7 @@ export async function* framedRecords(
       const bytes = buffered.subarray(offset + HEADER_BYTES, end);
       offset = end;
       if (streamType === 3) throw engineError('engine-returned-unavailable', { text: bytes.toString('utf8').trim() });
-      yield parseRecord(address, streamType === 2 ? 'stderr' : 'stdout', bytes);
+      yield parseRecord(address, streamType === 2 ? 'stderr' : 'stdout', bytes, hasDetails);
     }
     buffered = buffered.subarray(offset);
   }
@@ -55,25 +56,27 @@ export async function* framedRecords(
 export async function* terminalRecords(
   address: string,
   chunks: AsyncIterable<Uint8Array>,
+  hasDetails = false,
 ): AsyncGenerator<ContainerLogRecord> {
   let buffered: Buffer = Buffer.alloc(0);
   for await (const chunk of chunks) {
     buffered = Buffer.concat([buffered, chunk]);
-    for (let end = recordEnd(buffered, false); end > 0; end = recordEnd(buffered, false)) {
-      yield parseRecord(address, 'stdout', buffered.subarray(0, end));
+    for (let end = recordEnd(buffered, false, hasDetails); end > 0; end = recordEnd(buffered, false, hasDetails)) {
+      yield parseRecord(address, 'stdout', buffered.subarray(0, end), hasDetails);
       buffered = buffered.subarray(end);
     }
   }
   while (buffered.length > 0) {
-    const end = recordEnd(buffered, true);
-    yield parseRecord(address, 'stdout', buffered.subarray(0, end));
+    const end = recordEnd(buffered, true, hasDetails);
+    yield parseRecord(address, 'stdout', buffered.subarray(0, end), hasDetails);
     buffered = buffered.subarray(end);
   }
 }
 
 /** Returns the end offset of the first record, or 0 if more data is needed. */
-function recordEnd(bytes: Buffer, isEof: boolean): number {
-  const start = bytes.indexOf(SPACE) + 1;
+function recordEnd(bytes: Buffer, isEof: boolean, hasDetails: boolean): number {
+  const afterTimestamp = bytes.indexOf(SPACE) + 1;
+  const start = hasDetails ? bytes.indexOf(SPACE, afterTimestamp) + 1 : afterTimestamp;
   if (start === 0) return isEof ? bytes.length : 0;
   const newline = bytes.indexOf(NEWLINE, start);
   const lineEnd = newline < 0 ? bytes.length : newline + 1;
@@ -83,10 +86,20 @@ function recordEnd(bytes: Buffer, isEof: boolean): number {
   return isEof || isCertain ? lineEnd : 0;
 }
 
-function parseRecord(address: string, stream: ContainerLogRecord['stream'], bytes: Buffer): ContainerLogRecord {
+function parseRecord(
+  address: string,
+  stream: ContainerLogRecord['stream'],
+  bytes: Buffer,
+  hasDetails: boolean,
+): ContainerLogRecord {
   const end = timestampLength(bytes);
   if (end === 0) throw malformed(address, 'a line has no timestamp');
-  return { stream, at: bytes.toString('latin1', 0, end), bytes: bytes.subarray(end + 1) };
+  const at = bytes.toString('latin1', 0, end);
+  if (!hasDetails) return { stream, at, bytes: bytes.subarray(end + 1) };
+  const detailsEnd = bytes.indexOf(SPACE, end + 1);
+  if (detailsEnd < 0) throw malformed(address, 'a line has no attributes');
+  const attributes = bytes.toString('latin1', end + 1, detailsEnd);
+  return { stream, at, bytes: bytes.subarray(detailsEnd + 1), ...(attributes !== '' && { attributes }) };
 }
 
 const timestampPattern =

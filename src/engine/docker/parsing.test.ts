@@ -174,3 +174,21 @@ describe('logs', () => {
     }
   }
 });
+
+test('lists the enabled managed plugins as drivers of the node', () => {
+  const plugin = (Name: string, type: string, Enabled = true) => ({
+    Name,
+    Enabled,
+    Config: { Interface: { Types: [type] } },
+  });
+  const managed = [
+    plugin('loki:latest', 'docker.logdriver/1.0'),
+    plugin('rclone:latest', 'docker.volumedriver/1.0'),
+    plugin('disabled:latest', 'docker.logdriver/1.0', false),
+  ];
+  expect(describeEngine('test', {}, managed).Engine?.Plugins).toEqual([
+    { Type: 'Log', Name: 'loki:latest' },
+    { Type: 'Network', Name: 'overlay' },
+    { Type: 'Volume', Name: 'rclone:latest' },
+  ]);
+});

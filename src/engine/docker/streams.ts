@@ -1,4 +1,4 @@
-import { messageOf, type RucheError } from '../../base/index.ts';
+import { formatBytes, messageOf, type RucheError } from '../../base/index.ts';
 import type { ContainerId } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
 import type { ContainerEvent } from '../interface/container.ts';
@@ -18,7 +18,8 @@ export async function* jsonLines(
   for await (const chunk of chunks) {
     const lines = (remainder + decoder.decode(chunk, { stream: true })).split('\n');
     remainder = lines.pop() ?? '';
-    if (remainder.length > MAX_LINE_BYTES) throw malformed(source, `a line is longer than ${MAX_LINE_BYTES} bytes`);
+    if (remainder.length > MAX_LINE_BYTES)
+      throw malformed(source, `a line is longer than ${formatBytes(MAX_LINE_BYTES)}`);
     for (const line of lines) if (line.trim() !== '') yield parseLine(source, line);
   }
   if (remainder.trim() !== '') yield parseLine(source, remainder);

@@ -1,4 +1,5 @@
 import type { Clock, Random, Semaphore } from '../../base/index.ts';
+import type { ResolveBindSource } from '../interface/engine.ts';
 import type { AutoRemover } from './containers/auto-remove.ts';
 import type { Journal } from './containers/journal.ts';
 import type { ContainerTable } from './containers/table.ts';
@@ -27,8 +28,7 @@ export interface EngineContext {
   readonly log: EngineLogger;
   readonly host: HostInfo;
   readonly runDirectory: string;
-  /** The daemon's API socket. Containers that mount the Docker socket get this one. */
-  readonly apiSocket?: string;
+  readonly resolveBindSource?: ResolveBindSource | undefined;
   readonly files: FileWorker;
   readonly journal: Journal;
   readonly containers: ContainerTable;

@@ -1,6 +1,7 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, type Random, Semaphore } from '../../base/index.ts';
+import type { ResolveBindSource } from '../interface/engine.ts';
 import { AutoRemover } from './containers/auto-remove.ts';
 import { Journal } from './containers/journal.ts';
 import { ContainerTable } from './containers/table.ts';
@@ -34,8 +35,7 @@ export interface EmbeddedEngineOptions {
   readonly version: string;
   /** Engine labels for the node description, each as `key=value`. */
   readonly labels?: readonly string[];
-  /** The daemon's API socket, for containers that mount the Docker socket. */
-  readonly apiSocket?: string;
+  readonly resolveBindSource?: ResolveBindSource;
   /** The parent cgroup of all containers. Each engine on a host needs its own. */
   readonly cgroupParent?: string;
   /** Overrides the boot ID on a host that shares its kernel with other hosts. See `readBoot`. */
@@ -77,7 +77,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     log: options.log,
     host,
     runDirectory,
-    ...(options.apiSocket !== undefined && { apiSocket: options.apiSocket }),
+    resolveBindSource: options.resolveBindSource,
     files,
     journal: new Journal(directories.containers, files),
     containers: new ContainerTable(),

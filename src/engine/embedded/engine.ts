@@ -9,7 +9,7 @@ import type {
   ContainerLogOptions,
   ContainerLogRecord,
 } from '../interface/container.ts';
-import type { CreateOptions, EngineImage, PullOptions } from '../interface/engine.ts';
+import type { CreateOptions, EngineImage, EngineVolume, PullOptions } from '../interface/engine.ts';
 import type { ExecCreate, ExecId, ExecInspect, ExecStream, ProcessStream } from '../interface/exec.ts';
 import type {
   AttachOptions,
@@ -85,6 +85,13 @@ function toEngineImage(image: ResolvedImage): EngineImage {
   return { id, repoDigests, ...(config.StopSignal ? { stopSignal: config.StopSignal } : {}) };
 }
 
+async function* withAttributes(
+  records: AsyncIterable<ContainerLogRecord>,
+  attributes: string,
+): AsyncGenerator<ContainerLogRecord> {
+  for await (const record of records) yield { ...record, attributes };
+}
+
 const RESOLVED = Promise.resolve();
 
 class EmbeddedEngineImpl implements EmbeddedEngine {
@@ -140,6 +147,12 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     return toEngineImage(await this.#context.images.pull(reference, options));
   }
 
+  async findVolume(name: string, signal: AbortSignal): Promise<EngineVolume | undefined> {
+    signal.throwIfAborted();
+    const options = this.#context.volumes.optionsOf(name);
+    return options && { driver: 'local', options };
+  }
+
   async createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
     this.#checkOpen();
     return abortable(createContainer(this.#context, name, create, options), options.signal);
@@ -191,7 +204,9 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
   logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord> {
     const container = this.#require(id);
     if (container.record.log.driver === 'none') throw embeddedError('container-logs-unreadable');
-    return readLog(logSource(container), options, signal);
+    const records = readLog(logSource(container), options, signal);
+    const { attributes } = container.record.log;
+    return attributes === undefined ? records : withAttributes(records, attributes);
   }
 
   listContainerSummaries(options: ContainerListOptions): readonly Readonly<Record<string, unknown>>[] {
@@ -218,7 +233,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
   }
 
   async resizeContainer(id: ContainerId, rows: number, columns: number): Promise<void> {
-    return resizeContainer(this.#require(id), rows, columns);
+    return resizeContainer(await this.#requireAfterStart(id), rows, columns);
   }
 
   async containerStats(id: ContainerId): Promise<Readonly<Record<string, unknown>>> {
@@ -262,7 +277,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
   }
 
   async containerTop(id: ContainerId, psArguments: string): Promise<ContainerTop> {
-    return containerTop(this.#context, this.#require(id), psArguments);
+    return containerTop(this.#context, await this.#requireAfterStart(id), psArguments);
   }
 
   subscribe(listener: (message: EngineMessage | VolumeMessage) => void): () => void {
@@ -291,7 +306,7 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   async createExec(container: ContainerId, create: ExecCreate, signal: AbortSignal): Promise<ExecId> {
     signal.throwIfAborted();
-    return this.#execs.create(this.#require(container), create);
+    return this.#execs.create(await this.#requireAfterStart(container), create);
   }
 
   async startExec(id: ExecId, signal: AbortSignal): Promise<ExecStream> {
@@ -357,6 +372,13 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
 
   #require(idOrName: string): Container {
     return this.#context.containers.require(idOrName);
+  }
+
+  /** Waits for a start that is queued or in progress, as Docker does before it checks that a container is running. */
+  async #requireAfterStart(idOrName: string): Promise<Container> {
+    const container = this.#require(idOrName);
+    if (!container.isRunning) await container.lock.run(async () => undefined);
+    return container;
   }
 
   #checkOpen(): void {

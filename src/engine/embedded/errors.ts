@@ -65,7 +65,7 @@ export const embeddedError = defineErrors({
   'container-host-gateway': {
     kind: 'notImplemented',
     message: ({ entry }: { entry: string }) =>
-      `--add-host ${entry} is not implemented yet on the embedded engine: specify an IP address, or run Ruche with a Docker Engine`,
+      `--add-host ${entry} cannot work, because this container has only a loopback interface: use --network host, or run it as a service`,
   },
   'container-host-entry-invalid': {
     kind: 'invalid',
@@ -76,6 +76,12 @@ export const embeddedError = defineErrors({
     message: ({ type, reason }: { type: string; reason: string }) =>
       `invalid mount config for type "${type}": ${reason}`,
   },
+  'container-mount-not-shared': {
+    kind: 'invalid',
+    message: ({ source, mountPoint, required }: { source: string; mountPoint: string; required: string }) =>
+      `path ${source} is mounted on ${mountPoint} but it is not a ${required} mount: run "mount --make-shared ${mountPoint}" on this node`,
+  },
+  'container-log-config-invalid': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'container-mount-duplicate': {
     kind: 'invalid',
     message: ({ target }: { target: string }) => `Duplicate mount point: ${target}`,
@@ -128,7 +134,7 @@ export const embeddedError = defineErrors({
   'container-top-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
   'container-filter-invalid': {
     kind: 'invalid',
-    message: ({ name, value }: { name: string; value: string }) => `invalid filter '${name}=${value}'`,
+    message: ({ filter }: { filter: string }) => `Invalid filter '${filter}'`,
   },
   'exec-unknown': { kind: 'notFound', message: ({ id }: { id: string }) => `No such exec instance: ${id}` },
   'exec-no-command': { kind: 'invalid', message: () => 'No exec command specified' },

@@ -81,13 +81,16 @@ export interface ContainerInspect {
     readonly Labels?: Readonly<Record<string, string>>;
     readonly Image?: string;
     readonly Tty?: boolean;
+    readonly OpenStdin?: boolean;
+    readonly StdinOnce?: boolean;
     /** In seconds. */
     readonly StopTimeout?: number;
     readonly ExposedPorts?: Readonly<Record<string, unknown>>;
+    readonly Hostname?: string;
     /** The effective health check. Fields set on the container override those of its image. */
     readonly Healthcheck?: Healthcheck;
   };
-  readonly HostConfig?: Pick<HostConfig, 'PortBindings' | 'Dns'>;
+  readonly HostConfig?: Pick<HostConfig, 'PortBindings' | 'Dns' | 'LogConfig'>;
   readonly NetworkSettings?: Readonly<Record<string, unknown>> & {
     /** Maps each container port to the host ports on which it is published. */
     readonly Ports?: Readonly<Record<string, ReadonlyArray<{ readonly HostPort?: string }> | null>> | null;
@@ -130,6 +133,8 @@ export interface ContainerLogRecord {
   /** An RFC 3339 timestamp with nanosecond precision. */
   readonly at: string;
   readonly bytes: Uint8Array;
+  /** The attributes from log options such as `tag`, as URL-encoded `name=value` pairs that are separated by commas. */
+  readonly attributes?: string;
 }
 
 export interface ContainerLogOptions {

@@ -36,6 +36,8 @@ export interface Engine {
   /** Looks up a local image by name, digest or ID. Returns `undefined` if the engine does not have it. */
   findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined>;
   pullImage(reference: string, options: PullOptions): Promise<EngineImage>;
+  /** Returns `undefined` if the engine has no volume with this name. */
+  findVolume(name: string, signal: AbortSignal): Promise<EngineVolume | undefined>;
   /**
    * Creates the container without starting it.
    *
@@ -100,4 +102,13 @@ export interface EngineImage {
   readonly id: string;
   readonly repoDigests: readonly string[];
   readonly stopSignal?: string;
+}
+
+/** Returns the host path to mount for the source of a bind mount. The daemon uses it to substitute its API socket. */
+export type ResolveBindSource = (source: string) => Promise<string>;
+
+/** The driver and the driver options with which a volume was created. */
+export interface EngineVolume {
+  readonly driver: string;
+  readonly options: Readonly<Record<string, string>>;
 }

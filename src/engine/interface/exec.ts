@@ -38,13 +38,15 @@ export interface ProcessStream {
   readonly output: AsyncIterable<OutputFrame>;
   /** Resizes the TTY. Has no effect if the process does not have one. */
   resize(rows: number, columns: number): Promise<void>;
-  /** Disconnects the client. This kills an exec process, but an attached container keeps running. */
+  /** Disconnects the client. As in Docker, the process keeps running, and its further output is discarded. */
   close(): void;
 }
 
 export interface ExecStream extends ProcessStream {
   /** Resolves with the exit code of the process, or 128 plus the signal number if a signal terminated it. */
   readonly exitCode: Promise<number>;
+  /** Kills the process and discards its unread output. */
+  kill(): Promise<void>;
 }
 
 /** The response of `GET /exec/{id}/json`. */

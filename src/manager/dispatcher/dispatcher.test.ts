@@ -218,7 +218,7 @@ test('closes a connection that does not open a session', async () => {
   const silent = connect();
   clock.advance(10_000);
   await settle();
-  expect(silent.closed).toBe('no session was opened within 10000 ms');
+  expect(silent.closed).toBe('no session was opened within 10 s');
 });
 
 test('marks a node down after three missed heartbeat periods, and ready on a new session', async () => {
@@ -338,6 +338,24 @@ test('rate-limits a node that opens sessions repeatedly', async () => {
   expect(await tryOpen()).toMatch(/^ended node node1 exceeded rate limit .* copy of its state directory/);
   clock.advance(1);
   expect(await tryOpen()).toBe('session');
+});
+
+test('gives a node with a new certificate time to reconnect, and does not rate-limit it', async () => {
+  const { store, clock, join } = setUp();
+  await join();
+  for (let renewal = 0; renewal < 6; renewal++) {
+    const { Internal, ...current } = node(store);
+    const Certificates = [{ Fingerprint: `certificate ${renewal}`, ValidFrom: 0, ValidUntil: 1 }];
+    write(store, [put('node', { ...current, Internal: { ...Internal, Certificates } })]);
+    clock.advance(5_000);
+    await settle();
+    expect(node(store).Status.State).toBe('ready');
+    const { joinedSessionId } = await join();
+    expect(node(store).Internal.SessionID).toBe(joinedSessionId);
+  }
+  clock.advance(3_000);
+  await settle();
+  expect(node(store).Status.State).toBe('down');
 });
 
 test('writes a node only when it has changed', async () => {

@@ -1,5 +1,5 @@
 import { messageOf } from '../../base/index.ts';
-import type { NodeId, TaskId } from '../../model/index.ts';
+import type { Node, NodeId, TaskId } from '../../model/index.ts';
 import type { Fence, LogOptions, LogRecord, ManagerConnection } from '../../rpc/index.ts';
 import type { Changed, Commit } from '../../store/index.ts';
 import { AssignmentPublisher } from './assignments/publisher.ts';
@@ -161,14 +161,31 @@ export class Dispatcher {
       if (this.#sessions.has(changed.after?.NodeID)) this.drainer.onTaskChanged(changed);
     } else if (changed.table === 'node') {
       const { before, after } = changed;
+      if (before !== undefined && after !== undefined) this.#allowPlannedReconnect(before, after);
       if (after !== undefined) this.#sessionManager.onNodeChanged(before, after);
       else if (before !== undefined) this.#onNodeRemoved(before.ID);
       this.drainer.onNodeChanged(before, after);
     }
   }
 
+  /** Keeps a routine operation that replaces the node's session from counting as a failure or as flapping. */
+  #allowPlannedReconnect(before: Node, after: Node): void {
+    const isDemoted = before.Internal.Role === 'manager' && after.Internal.Role === 'worker';
+    const willReconnect = isDemoted || hasNewCertificate(before, after);
+    if (willReconnect) this.#liveness.expectReconnect(after.ID);
+    // The node's daemon or its manager has stopped.
+    const isReleased = before.Status.State === 'ready' && ['disconnected', 'unknown'].includes(after.Status.State);
+    if (willReconnect || isReleased) this.#acceptor.resetRateLimit(after.ID);
+  }
+
   #onNodeRemoved(nodeId: NodeId): void {
     this.#sessionManager.onNodeRemoved(nodeId);
     this.#acceptor.resetRateLimit(nodeId);
   }
+}
+
+function hasNewCertificate({ Internal: before }: Node, { Internal: after }: Node): boolean {
+  if (before.Certificates === after.Certificates) return false;
+  const known = new Set(before.Certificates?.map(({ Fingerprint }) => Fingerprint));
+  return (after.Certificates ?? []).some(({ Fingerprint }) => !known.has(Fingerprint));
 }

@@ -21,6 +21,9 @@ import type { InternalMeta, Meta } from '../meta.ts';
 /** The UDP port for VXLAN traffic, unless `docker swarm init --data-path-port` sets another. */
 export const DEFAULT_DATA_PATH_PORT = 4789;
 
+/** Docker Swarm's default address pool, used if `swarm init` does not specify one. */
+export const DEFAULT_ADDRESS_POOL: readonly string[] = ['10.0.0.0/8'];
+
 /** Prefix length of the subnets that are allocated from the default address pool. */
 export const DEFAULT_SUBNET_SIZE = 24;
 
@@ -157,6 +160,8 @@ export interface VxlanIdCooldown {
   /** Whether the removed network was the ingress network. */
   readonly IsIngress?: true;
   readonly Ids: readonly number[];
+  /** The network's subnets. The allocator chooses them for a new network only if no other subnet is free. */
+  readonly Subnets?: readonly string[];
   readonly Until: Instant;
 }
 

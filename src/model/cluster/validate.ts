@@ -5,7 +5,14 @@ import { canonical } from '../json/canonical.ts';
 import { parsePrefix } from '../network/address.ts';
 import { specialRangeConflict } from '../network/special-ranges.ts';
 import { isAvailability } from '../node/validate.ts';
-import { DEFAULT_SUBNET_SIZE, type SwarmInitRequest, type SwarmSpec, swarmSpecSchema } from './cluster.ts';
+import {
+  type Cluster,
+  DEFAULT_ADDRESS_POOL,
+  DEFAULT_SUBNET_SIZE,
+  type SwarmInitRequest,
+  type SwarmSpec,
+  swarmSpecSchema,
+} from './cluster.ts';
 import { checkClusterLabels, defaultSwarmSpec } from './settings.ts';
 
 const MIN_CERTIFICATE_EXPIRY_NS = 3_600_000_000_000;
@@ -14,8 +21,8 @@ const MIN_HEARTBEAT_NS = 100_000_000;
 const MAX_SUBNET_SIZE = 29;
 
 /**
- * Returns the canonical spec for `POST /swarm/update`, in which omitted fields become zero. The default log driver is
- * dropped, as in Swarm. The signing certificate and key are never stored in the spec.
+ * Returns the canonical spec for `POST /swarm/update`, in which omitted fields become zero. The signing certificate
+ * and key are never stored in the spec.
  */
 export function canonicalSwarmSpec(spec: SwarmSpec, apiMinor?: number): SwarmSpec {
   const { TaskDefaults: _, CAConfig = {}, ...rest } = canonical(swarmSpecSchema, spec, apiMinor);
@@ -29,18 +36,28 @@ export function canonicalSwarmSpec(spec: SwarmSpec, apiMinor?: number): SwarmSpe
   });
 }
 
-/** Returns the spec of a new swarm: the nonzero fields of the init request, merged over the defaults. */
-export function initialSwarmSpec(requested: SwarmSpec, autoLockManagers = false, apiMinor?: number): SwarmSpec {
+/**
+ * Returns the spec that results from an init request: its nonzero fields, merged over `base`. That is the current spec
+ * for `--force-new-cluster`. Autolock stays enabled if it is in `base`, because a request cannot omit that field.
+ */
+export function initialSwarmSpec(
+  requested: SwarmSpec,
+  autoLockManagers = false,
+  apiMinor?: number,
+  base: SwarmSpec = defaultSwarmSpec,
+): SwarmSpec {
   const canonicalSpec = canonical(swarmSpecSchema, requested, apiMinor);
   const EncryptionConfig = {
-    AutoLockManagers: autoLockManagers || canonicalSpec.EncryptionConfig?.AutoLockManagers === true,
+    AutoLockManagers: autoLockManagers || [canonicalSpec, base].some((spec) => spec.EncryptionConfig?.AutoLockManagers),
   };
   return canonicalSwarmSpec({
+    ...base,
     ...canonicalSpec,
-    Orchestration: { ...defaultSwarmSpec.Orchestration, ...canonicalSpec.Orchestration },
-    Raft: { ...defaultSwarmSpec.Raft, ...canonicalSpec.Raft },
-    Dispatcher: { ...defaultSwarmSpec.Dispatcher, ...canonicalSpec.Dispatcher },
-    CAConfig: { ...defaultSwarmSpec.CAConfig, ...canonicalSpec.CAConfig },
+    Labels: { ...base.Labels, ...canonicalSpec.Labels },
+    Orchestration: { ...base.Orchestration, ...canonicalSpec.Orchestration },
+    Raft: { ...base.Raft, ...canonicalSpec.Raft },
+    Dispatcher: { ...base.Dispatcher, ...canonicalSpec.Dispatcher },
+    CAConfig: { ...base.CAConfig, ...canonicalSpec.CAConfig },
     EncryptionConfig,
   });
 }
@@ -51,10 +68,21 @@ export function initialSwarmSpec(requested: SwarmSpec, autoLockManagers = false,
  */
 export function acceptSwarmSpec(requested: SwarmSpec, apiMinor?: number): SwarmSpec {
   checkSwarmName(requested);
+  checkTaskDefaults(requested);
   checkExternalAuthorities(requested);
   checkSettings(requested);
+  checkRaftTicks(requested);
   checkClusterLabels(requested);
   return canonicalSwarmSpec(requested, apiMinor);
+}
+
+/** Docker accepts a default log driver and then ignores it. */
+function checkTaskDefaults({ TaskDefaults }: SwarmSpec): void {
+  const { Name = '', Options = {} } = TaskDefaults?.LogDriver ?? {};
+  if (Name !== '' || Object.keys(Options).length > 0)
+    throw modelError('spec-unusable', {
+      reason: 'TaskDefaults.LogDriver is not supported: set --log-driver on each service instead',
+    });
 }
 
 function checkSwarmName(spec: SwarmSpec): void {
@@ -81,13 +109,26 @@ function checkSettings(spec: SwarmSpec): void {
   }
 }
 
+/** Docker stores other values and ignores them. Ruche rejects them, because its Raft timing is fixed too. */
+function checkRaftTicks(spec: SwarmSpec): void {
+  for (const field of ['ElectionTick', 'HeartbeatTick'] as const) {
+    const [value, fixed] = [spec.Raft?.[field] ?? 0, defaultSwarmSpec.Raft?.[field]];
+    if (value !== 0 && value !== fixed)
+      throw modelError('spec-unusable', { reason: `Raft.${field} cannot be changed: omit it or set it to ${fixed}` });
+  }
+}
+
 /** Validates an init request, except for its addresses. Errors have the same status codes as Docker's (400 and 500). */
 export function checkInitRequest(request: SwarmInitRequest): void {
   const spec = request.Spec ?? {};
   checkSwarmName(spec);
+  checkTaskDefaults(spec);
+  checkRaftTicks(spec);
+  checkClusterLabels(spec);
   const port = request.DataPathPort ?? 0;
   if (port !== 0 && (port < 1024 || port > 49_151)) throw modelError('data-path-port-invalid', { port });
-  checkAddressPools(request.DefaultAddrPool ?? [], request.SubnetSize ?? 0);
+  const { DefaultAddrPool: pools = [], SubnetSize = 0 } = request;
+  checkAddressPools(pools.length > 0 ? pools : DEFAULT_ADDRESS_POOL, SubnetSize);
   const availability: string = request.Availability ?? '';
   if (availability !== '' && !isAvailability(availability))
     throw modelError('init-availability', { value: availability });
@@ -98,6 +139,21 @@ export function checkInitRequest(request: SwarmInitRequest): void {
     if (!(cause instanceof RucheError)) throw cause;
     throw modelError('init-settings-invalid', { reason: cause.message, cause });
   }
+}
+
+/** Rejects the options of `--force-new-cluster` that would change settings on which existing networks depend. */
+export function checkForceNewClusterRequest(request: SwarmInitRequest, cluster: Cluster): void {
+  const { DefaultAddrPool: pools = [], SubnetSize = 0, DataPathPort = 0 } = request;
+  const requireUnchanged = (option: string, requested: string | number, current: string | number): void => {
+    if (requested === current) return;
+    const reason = `--force-new-cluster cannot change ${option}, because the existing networks depend on it: omit the option or set it to ${current}`;
+    throw modelError('spec-unusable', { reason });
+  };
+  if (pools.length > 0) requireUnchanged('--default-addr-pool', pools.join(), cluster.DefaultAddrPool.join());
+  // The Docker CLI sends the default size if the option is omitted.
+  if (SubnetSize !== 0 && SubnetSize !== DEFAULT_SUBNET_SIZE)
+    requireUnchanged('--default-addr-pool-mask-length', SubnetSize, cluster.SubnetSize);
+  if (DataPathPort !== 0) requireUnchanged('--data-path-port', DataPathPort, cluster.DataPathPort);
 }
 
 function checkAddressPools(pools: readonly string[], subnetSize: number): void {

@@ -44,6 +44,13 @@ export function expandTemplate(
   return new Evaluator(text, functions, budget).evaluate(nodes, rootValue(context));
 }
 
+/** Like `expandTemplate`, for a template over other data than a task. `type` is the data's name in error messages. */
+export function expandFields(text: string, type: string, fields: StructValue['fields']): string {
+  const budget = new TemplateBudget();
+  const nodes = parseTemplate(text, new Set(Object.keys(builtins)), budget);
+  return new Evaluator(text, builtins, budget).evaluate(nodes, { type, fields });
+}
+
 function rootValue({ Service, Node, Task }: TemplateContext): StructValue {
   const Labels = new Map(Object.entries(Service.Labels ?? {}));
   return {

@@ -120,9 +120,14 @@ export function hasNameServerInSubnets(nameServers: readonly string[], subnets: 
 
 /**
  * Returns the configured DNS servers to which the node forwards a container's queries. Loopback servers are excluded,
- * because only the container can reach them. Returns `undefined` if none are configured, in which case the host's
- * servers are used.
+ * because only the container can reach them. The same applies to a server in one of the container's `subnets`, and the
+ * container then queries all of its servers itself, in their order. Returns `undefined` if none are configured, in
+ * which case the host's servers are used.
  */
-export function upstreamNameServers(nameServers: readonly string[]): readonly string[] | undefined {
+export function upstreamNameServers(
+  nameServers: readonly string[],
+  subnets: readonly string[],
+): readonly string[] | undefined {
+  if (hasNameServerInSubnets(nameServers, subnets)) return [];
   return nameServers.length === 0 ? undefined : nameServers.filter((address) => !isLoopbackAddress(address));
 }

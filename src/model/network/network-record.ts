@@ -33,6 +33,8 @@ export interface NetworkRecord extends BaseRecord {
   readonly Encrypted?: true;
   /** Set for a node-local network, which has no subnets or VXLAN ID in this record. */
   readonly Driver?: NodeDriver;
+  /** Set by the node itself on a removed network, which it keeps until its tasks on that network have stopped. */
+  readonly IsRemoved?: true;
 }
 
 /** The driver and settings of a node-local network. */
@@ -76,11 +78,18 @@ export interface TaskInNetwork extends BaseRecord {
   readonly Slot: number;
   /** Whether the task receives connections for its service. */
   readonly IsServing: boolean;
-  /** The name by which the task's container identifies itself. Only set while the task is serving. */
+  /** Set if the task is still starting but already has DNS records, because of `ruche.dns.publish-unhealthy`. */
+  readonly IsPublishedEarly?: true;
+  /** The short ID of the task's container, which is its default hostname. Only set while the task has DNS records. */
   readonly Container?: string;
-  /** For a standalone container, its name and its aliases in this network. */
+  /** The custom hostname of a service's task, with templates expanded. Only set while the task has DNS records. */
+  readonly Hostname?: string;
+  /** For a standalone container, its name, its aliases in this network and its hostname. */
   readonly Names?: readonly string[];
-  /** The DNS servers to which the node forwards the task's external queries. If absent, the host's servers are used. */
+  /**
+   * The DNS servers to which the node forwards the task's external queries. If absent, the host's servers are used. If
+   * empty, only the task itself can reach its servers.
+   */
   readonly NameServers?: readonly string[];
 }
 
@@ -89,6 +98,8 @@ export interface ServiceInNetwork extends BaseRecord {
   readonly ID: ServiceId;
   /** The service's name and its aliases in this network. */
   readonly Names: readonly string[];
+  /** The stack that the service belongs to, if any. */
+  readonly Stack?: string;
   readonly VirtualIPs: readonly string[];
   readonly Balance: BalancingAlgorithm;
   /** The ports that every node publishes. Only used in the ingress network. */

@@ -11,7 +11,7 @@ import {
   prefixSize,
 } from './address.ts';
 import { type NetworkSpec, networkCreateSchema } from './network.ts';
-import { isClusterWide, MTU_LIMITS, MTU_OPTION, requestedVxlanIds } from './rules.ts';
+import { isClusterWide, MTU_LIMITS, MTU_OPTION, requestedVxlanIds, VXLAN_OPTION } from './rules.ts';
 import { specialRangeConflict } from './special-ranges.ts';
 
 const drivers = new Set(['overlay', 'bridge', 'macvlan', 'ipvlan', 'host', 'null']);
@@ -45,6 +45,34 @@ export function acceptNetworkSpec(
   if (spec.ConfigFrom?.Network !== undefined) checkConfigFrom(spec);
   if (isClusterWide(spec) || driver === 'bridge') checkAllocatable(spec);
   return spec;
+}
+
+const overlayOptions = ['encrypted', MTU_OPTION, VXLAN_OPTION];
+
+/**
+ * Matches the option names that users expect a driver to act on: Docker's own, and misspellings of the overlay options.
+ * Other names are stored as metadata, as in Docker.
+ */
+const DRIVER_SETTING = /^com\.docker\.|encrypt|secure|mtu|vxlan/i;
+
+/** Deliberately rejects settings of a swarm network that Swarm accepts but that would have no effect. */
+export function checkEffective(spec: NetworkSpec): void {
+  const { Driver, EnableIPv4, Ingress, Internal, IPAM, Options = {} } = spec;
+  if (Driver === 'host' || Driver === 'null')
+    rejectSpec(
+      `the ${Driver} driver cannot create networks: use the predefined network ${Driver === 'host' ? 'host' : 'none'}`,
+    );
+  if (!isClusterWide(spec)) return;
+  const unknown = Object.keys(Options).find((name) => DRIVER_SETTING.test(name) && !overlayOptions.includes(name));
+  if (unknown !== undefined)
+    rejectSpec(`overlay networks have no option ${unknown}: the options are ${overlayOptions.join(', ')}`);
+  const [ipamOption] = Object.keys(IPAM?.Options ?? {});
+  if (ipamOption !== undefined) rejectSpec(`the default IPAM driver has no options: remove --ipam-opt ${ipamOption}`);
+  if (Ingress === true && Internal === true)
+    rejectSpec('published ports would be unreachable on an internal ingress network: remove --internal');
+  const subnets = requestedSubnets(spec);
+  if (Ingress === true && (EnableIPv4 === false || (subnets.length > 0 && subnets.every(({ family }) => family === 6))))
+    rejectSpec('the ingress network needs an IPv4 subnet');
 }
 
 /**

@@ -2,6 +2,7 @@ import { toApiObject } from '../json/api-form.ts';
 import { always, bool, string, struct } from '../json/schema.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
 import { metaFields } from '../meta.ts';
+import { diskPressureOf } from './disk-pressure.ts';
 import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
 
 export const nodeKind: Kind<Node> = {
@@ -13,11 +14,16 @@ export const nodeKind: Kind<Node> = {
       ...changedAttribute('availability', before.Spec.Availability, after.Spec.Availability),
       ...changedAttribute('role', before.Spec.Role, after.Spec.Role),
       ...changedAttribute('state', before.Status.State, after.Status.State),
+      ...changedAttribute('diskpressure', diskPressureAttribute(before), diskPressureAttribute(after)),
       ...changedAttribute('leader', leaderAttribute(before), leaderAttribute(after)),
       ...changedAttribute('reachability', before.ManagerStatus?.Reachability, after.ManagerStatus?.Reachability),
     }),
   },
 };
+
+function diskPressureAttribute(node: Node): string {
+  return String(diskPressureOf(node) !== undefined);
+}
 
 function leaderAttribute({ ManagerStatus }: Node): string | undefined {
   return ManagerStatus === undefined ? undefined : String(ManagerStatus.Leader === true);

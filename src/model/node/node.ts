@@ -57,8 +57,16 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly ConflictingPorts?: readonly string[];
     /** Set if the node cannot join overlay networks and forwards its published ports by itself. */
     readonly OverlayUnsupported?: true;
+    /** Set while the node is low on disk space. It accepts no new tasks. */
+    readonly DiskPressure?: DiskPressure;
   };
 };
+
+/** The directory whose file system is nearly full. The amount is omitted, because every change is a Raft write. */
+export interface DiskPressure {
+  readonly Path: string;
+  readonly Resource: 'space' | 'inodes';
+}
 
 /** The path that a node's overlay traffic takes to other nodes. */
 export interface DataPath {

@@ -52,15 +52,15 @@ function canonicalTask(task: TaskSpec): TaskSpec {
 
 function canonicalContainer(container: ContainerSpec): ContainerSpec {
   const { Isolation, Mounts, ...rest } = container;
-  const isolation = Isolation?.toLowerCase();
+  const isolation = lowercaseOr(Isolation, 'default');
   return {
     ...rest,
     ...(Mounts && { Mounts: Mounts.map(canonicalMount) }),
-    ...((isolation === 'process' || isolation === 'hyperv') && { Isolation: isolation }),
+    ...(isolation !== 'default' && { Isolation: isolation }),
   };
 }
 
-/** Swarm keeps only two of the bind options, and drops `Consistency`. */
+/** As in Swarm, `Consistency` is dropped, because it has no meaning on Linux. */
 function canonicalMount(mount: Mount): Mount {
   const { Consistency: _, BindOptions, Type, ...rest } = mount;
   const Propagation = lowercaseOr(BindOptions?.Propagation, 'rprivate');
@@ -68,7 +68,7 @@ function canonicalMount(mount: Mount): Mount {
     ...rest,
     Type: lowercaseOr(Type, 'bind'),
     ...(BindOptions && {
-      BindOptions: { Propagation, ...(BindOptions.NonRecursive === true && { NonRecursive: true }) },
+      BindOptions: { ...BindOptions, Propagation },
     }),
   };
 }

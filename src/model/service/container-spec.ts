@@ -29,9 +29,9 @@ export const mountSchema = struct('mount.Mount', {
   BindOptions: struct('mount.BindOptions', {
     Propagation: stringEnum('mount.Propagation', 'private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'),
     NonRecursive: bool(),
-    CreateMountpoint: bool(),
-    ReadOnlyNonRecursive: bool(),
-    ReadOnlyForceRecursive: bool(),
+    CreateMountpoint: since(42, bool()),
+    ReadOnlyNonRecursive: since(44, bool()),
+    ReadOnlyForceRecursive: since(44, bool()),
   }),
   VolumeOptions: struct('mount.VolumeOptions', {
     NoCopy: bool(),

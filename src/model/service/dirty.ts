@@ -2,17 +2,18 @@ import { equalCanonical } from '../json/canonical.ts';
 import { matchesConstraints, parseConstraints } from '../node/constraint.ts';
 import type { Node } from '../node/node.ts';
 import type { TaskTemplate } from '../task-template/task-template.ts';
+import { normalPlacement, normalTask } from './equivalence.ts';
 
 /** How two task templates of a service differ. `placement` means that they differ in placement only. */
 export type TemplateDifference = 'none' | 'placement' | 'other';
 
-/** Compares the parts of two templates that affect tasks. The service's name and labels are ignored. */
+/** Compares the normal forms of two templates. The service's name and labels are ignored. */
 export function templateDifference(old: TaskTemplate, current: TaskTemplate): TemplateDifference {
-  if (!equalCanonical(old.EndpointSpec, current.EndpointSpec)) return 'other';
-  const { Placement: oldPlacement, ...oldRest } = old.Spec;
-  const { Placement, ...rest } = current.Spec;
-  if (!equalCanonical(oldRest, rest)) return 'other';
-  return equalCanonical(oldPlacement, Placement) ? 'none' : 'placement';
+  if (!equalCanonical(normalTask(old.Spec, old.EndpointSpec), normalTask(current.Spec, current.EndpointSpec)))
+    return 'other';
+  return equalCanonical(normalPlacement(old.Spec.Placement), normalPlacement(current.Spec.Placement))
+    ? 'none'
+    : 'placement';
 }
 
 /**

@@ -1,7 +1,9 @@
 import { modelError } from '../errors.ts';
 import { parseAddress } from '../network/address.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
-import type { ServiceSpec } from './service-spec.ts';
+import { fileLogOptionsProblem } from './log-options.ts';
+import { mountsProblem } from './mount-checks.ts';
+import type { ServiceSpec, TaskSpec } from './service-spec.ts';
 
 const MAX_PORT = 65_535;
 /**
@@ -9,6 +11,15 @@ const MAX_PORT = 65_535;
  * times the size that the `scale` benchmark measures. Without it, a typo could exhaust the memory of all managers.
  */
 const MAX_REPLICAS = 100_000;
+/** The smallest limits that an engine can apply. Swarm's own checks allow smaller ones. */
+const MIN_MEMORY_LIMIT_BYTES = 6 * 1024 * 1024;
+const MIN_CPU_LIMIT_NANOS = 10_000_000;
+/** The kernel's limits. */
+const MAX_HOSTNAME_LENGTH = 64;
+const MAX_OOM_SCORE_ADJ = 1000;
+
+/** In `ContainerSpec.Hosts`, this name stands for an address of the task's node. */
+export const HOST_GATEWAY = 'host-gateway';
 
 /**
  * Deliberately rejects specs that Swarm accepts although their tasks could never run or would not behave as specified.
@@ -27,7 +38,15 @@ export function checkFeasible(spec: ServiceSpec): void {
   const task = spec.TaskTemplate ?? {};
   checkRollback(spec);
   checkResources(task.Resources ?? {});
+  checkLogDriver(task.LogDriver ?? {});
+  if (task.NetworkAttachmentSpec !== undefined) rejectSpec('TaskSpec: a service cannot have a NetworkAttachmentSpec');
   if (task.ContainerSpec !== undefined) checkContainer(task.ContainerSpec);
+}
+
+/** The options of other drivers, and of the node's default driver, are left for the node to check. */
+function checkLogDriver({ Name, Options = {} }: NonNullable<TaskSpec['LogDriver']>): void {
+  const problem = Name === 'json-file' || Name === 'local' ? fileLogOptionsProblem(Options) : undefined;
+  if (problem !== undefined) rejectSpec(`TaskSpec: ${problem}`);
 }
 
 function rejectSpec(reason: string): never {
@@ -42,6 +61,9 @@ function checkRollback({ RollbackConfig: config = {} }: ServiceSpec): void {
 }
 
 function checkResources({ Limits = {}, Reservations = {} }: ResourceRequirements): void {
+  const { MemoryBytes = MIN_MEMORY_LIMIT_BYTES, NanoCPUs = MIN_CPU_LIMIT_NANOS } = Limits;
+  if (MemoryBytes < MIN_MEMORY_LIMIT_BYTES) rejectSpec('TaskSpec: a memory limit must be at least 6MiB');
+  if (NanoCPUs < MIN_CPU_LIMIT_NANOS) rejectSpec('TaskSpec: a CPU limit must be at least 0.01');
   if ((Limits.Pids ?? 0) < -1) rejectSpec(`TaskSpec: invalid pids limit ${Limits.Pids}: use 0 or -1 for no limit`);
   for (const { NamedResourceSpec, DiscreteResourceSpec } of Reservations.GenericResources ?? []) {
     if (NamedResourceSpec === undefined && DiscreteResourceSpec === undefined) {
@@ -77,12 +99,13 @@ const ulimits = new Set(
 
 function checkContainer(container: ContainerSpec): void {
   checkHealthcheck(container.Healthcheck ?? {});
-  for (const { Target: target = '', Type: type } of container.Mounts ?? []) {
-    if (target === '') rejectSpec('ContainerSpec: a mount needs a Target');
-    const isLiteralPath = type !== 'npipe' && !target.includes('{{');
-    if (isLiteralPath && !target.startsWith('/'))
-      rejectSpec(`ContainerSpec: mount target ${target} must be an absolute path`);
-    if (isLiteralPath && /^\/+$/.test(target)) rejectSpec("ContainerSpec: a mount can't have the target /");
+  const problem =
+    mountsProblem(container.Mounts ?? []) ?? processProblem(container) ?? privilegesProblem(container.Privileges ?? {});
+  if (problem !== undefined) rejectSpec(`ContainerSpec: ${problem}`);
+  for (const entry of container.Hosts ?? []) checkHostEntry(entry);
+  for (const { Runtime, ConfigName } of container.Configs ?? []) {
+    if (Runtime !== undefined && container.Privileges?.CredentialSpec === undefined)
+      rejectSpec(`ContainerSpec: config ${ConfigName} needs a File, because only credential specs use Runtime`);
   }
   const signal = container.StopSignal ?? '';
   if (signal !== '' && !isSignal(signal)) rejectSpec(`ContainerSpec: invalid stop signal ${signal}`);
@@ -102,10 +125,66 @@ function checkContainer(container: ContainerSpec): void {
     if (parseAddress(address) === undefined) rejectSpec(`ContainerSpec: name server ${address} is not an IP address`);
   }
   for (const key of Object.keys(container.Sysctls ?? {})) {
-    if (!/^(net|fs\.mqueue|kernel\.(shm|msg|sem|domainname))[._/a-z0-9-]*$/i.test(key)) {
+    if (!isNamespacedSysctl(key)) {
       rejectSpec(`ContainerSpec: sysctl ${key} is not namespaced and cannot be set in a container`);
     }
   }
+}
+
+/** Reports whether a sysctl affects only the container's own network, IPC or UTS namespace. runc sets no others. */
+export function isNamespacedSysctl(name: string): boolean {
+  const namespaced =
+    /^((net|fs\.mqueue)\.[\w.-]+|kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced|domainname))$/;
+  const dotted = name.replaceAll('/', '.');
+  return namespaced.test(dotted) && !dotted.includes('..');
+}
+
+function processProblem(container: ContainerSpec): string | undefined {
+  const { Env = [], Dir = '/', Hostname = '', Groups = [], OomScoreAdj = 0, StopGracePeriod = 0 } = container;
+  const unnamed = Env.findIndex((entry) => entry === '' || entry.startsWith('='));
+  if (unnamed >= 0) return `environment variable ${unnamed + 1} has no name: use NAME=value`;
+  if (!Dir.startsWith('/')) return `the working directory ${Dir} must be an absolute path`;
+  if (Hostname.length > MAX_HOSTNAME_LENGTH && !Hostname.includes('{{'))
+    return `the hostname ${Hostname} is longer than ${MAX_HOSTNAME_LENGTH} characters`;
+  if (Groups.includes('')) return 'a group needs a name or an ID';
+  if (Math.abs(Number(OomScoreAdj)) > MAX_OOM_SCORE_ADJ)
+    return `OomScoreAdj ${OomScoreAdj} must be between -${MAX_OOM_SCORE_ADJ} and ${MAX_OOM_SCORE_ADJ}`;
+  return StopGracePeriod < 0 ? 'the stop grace period cannot be negative' : undefined;
+}
+
+function privilegesProblem(privileges: NonNullable<ContainerSpec['Privileges']>): string | undefined {
+  const { Seccomp: { Mode, Profile } = {}, SELinuxContext: { Disable, ...labels } = {} } = privileges;
+  if (Disable && Object.values(labels).some((label) => label !== ''))
+    return 'SELinuxContext cannot both disable labeling and set a label';
+  if (Mode !== 'custom')
+    return Profile === undefined ? undefined : 'a seccomp profile requires the seccomp mode custom';
+  return isSeccompProfile(Profile ?? '')
+    ? undefined
+    : 'the seccomp mode custom requires a JSON profile with a defaultAction';
+}
+
+function isSeccompProfile(base64: string): boolean {
+  try {
+    const profile: unknown = JSON.parse(atob(base64));
+    return typeof profile === 'object' && profile !== null && 'defaultAction' in profile;
+  } catch {
+    return false;
+  }
+}
+
+/** Splits an entry of `ContainerSpec.Hosts`, which has the format of a line in /etc/hosts. */
+export function parseHostEntry(entry: string): { readonly address: string; readonly names: readonly string[] } {
+  const [address = '', ...names] = entry.trim().split(/\s+/);
+  return { address: address.replace(/^\[(.*)\]$/, '$1'), names };
+}
+
+function checkHostEntry(entry: string): void {
+  const { address, names } = parseHostEntry(entry);
+  const isAddress = address === HOST_GATEWAY || parseAddress(address) !== undefined;
+  if (!isAddress || names.length === 0 || names.some((name) => /[:=]/.test(name)))
+    rejectSpec(
+      `ContainerSpec: invalid host ${JSON.stringify(entry)}: use an IP address or ${HOST_GATEWAY}, and a name`,
+    );
 }
 
 /** Docker accepts a health check of an unknown type but never runs it. A check without a command would always fail. */
@@ -119,5 +198,5 @@ function checkHealthcheck({ Test: [kind, ...command] = [] }: Healthcheck): void 
 function isSignal(name: string): boolean {
   if (/^\d+$/.test(name)) return Number(name) >= 1 && Number(name) <= 64;
   const shortName = name.toUpperCase().replace(/^SIG/, '');
-  return signals.has(shortName) || /^RTM(IN|AX)([+-]\d{1,2})?$/.test(shortName);
+  return signals.has(shortName) || /^RT(MIN(\+([1-9]|1[0-5]))?|MAX(-([1-9]|1[0-4]))?)$/.test(shortName);
 }

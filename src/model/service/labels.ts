@@ -31,8 +31,18 @@ export type BalancingAlgorithm = (typeof balancingAlgorithms)[number];
 export const meshModes = ['keep', 'snat', 'local'] as const;
 export type MeshMode = (typeof meshModes)[number];
 
+/** How strongly a task is tied to the node that has its local volumes. */
+export const volumeAffinities = ['prefer', 'require', 'none'] as const;
+export type VolumeAffinity = (typeof volumeAffinities)[number];
+
 /** The service labels that enable features that Swarm does not have. Add a label only once it is implemented. */
 export const serviceLabels = {
+  'ruche.dns.publish-unhealthy': {
+    type: 'boolean',
+    default: 'false',
+    description:
+      'Lists tasks in DNS while they are starting, before their first successful health check, so that the members of a clustered application can find each other. The VIP and published ports still use only healthy tasks.',
+  },
   'ruche.drain.order': {
     type: 'choice',
     choices: ['stop-first', 'start-first'],
@@ -73,6 +83,13 @@ export const serviceLabels = {
     description:
       'Sets how long a new task may take from creation to running during an update. A task that takes longer counts as an update failure.',
   },
+  'ruche.volume.affinity': {
+    type: 'choice',
+    choices: volumeAffinities,
+    default: 'prefer',
+    description:
+      'Controls whether a task with a writable local volume stays on the node that has its data. With prefer, it moves only if that node is not eligible or has been down for 60 seconds. With require, it never moves. With none, it is placed like any other task, as in Swarm.',
+  },
 } as const satisfies Readonly<Record<string, LabelRule>>;
 
 type Rules = Readonly<Record<string, LabelRule>>;
@@ -102,7 +119,7 @@ export function checkLabels(labels: Readonly<Record<string, string>>, rules: Rul
 
 /** Returns a description of the expected value if `value` violates the rule, or `undefined` if it is valid. */
 function validateValue({ type, choices = [], mustBePositive }: LabelRule, value: string): string | undefined {
-  if (type === 'choice') return choices.includes(value) ? undefined : choices.join(' or ');
+  if (type === 'choice') return choices.includes(value) ? undefined : `one of ${choices.join(', ')}`;
   if (mustBePositive === true && parseDuration(value) === 0) return 'a positive duration such as 1m30s';
   const { isValid, expected } = valueValidators[type];
   return isValid(value) ? undefined : expected;

@@ -202,3 +202,8 @@ function rolloutWithDefaults(config: UpdateConfig | undefined, monitor: number):
   const base = config ?? { Parallelism: 1 };
   return { FailureAction: 'pause', Order: 'stop-first', ...base, Monitor: config?.Monitor ?? monitor };
 }
+
+/** Whether the service's tasks have DNS records while they are starting. */
+export function publishesUnhealthyTasks(spec: ServiceSpec): boolean {
+  return labelValue(spec, 'ruche.dns.publish-unhealthy') === 'true';
+}

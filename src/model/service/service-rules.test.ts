@@ -178,7 +178,7 @@ describe('an existing task', () => {
   });
 
   test.each([
-    ['reordered environment variables', template({ ContainerSpec: { Image: 'a', Env: ['B', 'A'] } })],
+    ['a changed environment', template({ ContainerSpec: { Image: 'a', Env: ['B', 'C'] } })],
     ['a forced update', template({ ...old.Spec, ForceUpdate: 1 })],
     ['a changed endpoint spec', template(old.Spec, { EndpointSpec: { Mode: 'dnsrr' } })],
   ])('is replaced after %s', (_name, changed) => {
@@ -196,12 +196,14 @@ describe('ruche.* labels', () => {
 
   test('must have values of the right type, while other labels are not checked', () => {
     expect(() => checkLabels({ 'ruche.weight': '3', 'traefik.x': '' }, rules)).not.toThrow();
-    expect(() => checkLabels({ 'ruche.weight': 'many' }, rules)).toThrow('is not an integer');
-    expect(() => checkLabels({ 'ruche.drain.order': 'start-last' })).toThrow('is not stop-first or start-first');
-    expect(() => checkLabels({ 'ruche.drain.timeout': '10' })).toThrow('is not a duration such as 1m30s');
+    expect(() => checkLabels({ 'ruche.weight': 'many' }, rules)).toThrow('must be an integer');
+    expect(() => checkLabels({ 'ruche.drain.order': 'start-last' })).toThrow(
+      'must be one of stop-first, start-first, not "start-last"',
+    );
+    expect(() => checkLabels({ 'ruche.drain.timeout': '10' })).toThrow('must be a duration such as 1m30s');
     expect(() => checkLabels({ 'ruche.drain.timeout': '0' })).not.toThrow();
     for (const zero of ['0', '0s'])
-      expect(() => checkLabels({ 'ruche.update.deadline': zero })).toThrow('is not a positive duration');
+      expect(() => checkLabels({ 'ruche.update.deadline': zero })).toThrow('must be a positive duration');
   });
 });
 
@@ -209,9 +211,6 @@ describe('unsupported features', () => {
   test('are reported by name', () => {
     const withTask = (overrides: TaskSpec) =>
       accepted(service({ TaskTemplate: { ...service().TaskTemplate, ...overrides } }));
-    expect(findUnsupportedField(withTask({ LogDriver: { Name: 'syslog' } }))).toBe(
-      '--log-driver (TaskTemplate.LogDriver: log drivers other than json-file, local and none)',
-    );
     const mounting = (type: 'cluster' | 'npipe') =>
       withTask({ ContainerSpec: { Image: 'a', Mounts: [{ Type: type, Source: 's', Target: '/t' }] } });
     expect(findUnsupportedField(mounting('cluster'))).toContain('--mount type=cluster');

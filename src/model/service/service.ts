@@ -41,6 +41,10 @@ export interface ServiceInternal extends InternalMeta {
   readonly PreviousSpecVersion?: number;
   readonly Credentials?: PullCredentials;
   readonly PreviousCredentials?: PullCredentials;
+  /** The spec was sent again after its rollout had failed or before it finished, which cleared `UpdateStatus`. */
+  readonly SpecUnfinished?: true;
+  /** A manual rollback saved a `PreviousSpec` whose rollout had failed or was unfinished. */
+  readonly PreviousSpecUnfinished?: true;
   /** The progress of the current spec's rollout. A new spec starts a new rollout. */
   readonly Rollout?: Rollout;
 }

@@ -13,7 +13,6 @@ interface Feature {
 
 const container = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec ?? {};
 const hasMount = (spec: ServiceSpec, type: string) => (container(spec).Mounts ?? []).some(({ Type }) => Type === type);
-const logDrivers = new Set(['', 'none', 'json-file', 'local']);
 
 const unsupportedFeatures: readonly Feature[] = [
   {
@@ -39,12 +38,6 @@ const unsupportedFeatures: readonly Feature[] = [
     option: '--mount type=npipe',
     reason: 'named pipe mounts, which only exist on Windows',
     isUsed: (spec) => hasMount(spec, 'npipe'),
-  },
-  {
-    path: 'TaskTemplate.LogDriver',
-    option: '--log-driver',
-    reason: 'log drivers other than json-file, local and none',
-    isUsed: ({ TaskTemplate }) => !logDrivers.has(TaskTemplate?.LogDriver?.Name ?? ''),
   },
 ];
 

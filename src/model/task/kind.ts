@@ -32,9 +32,20 @@ export const taskKind: Kind<Task, 'startAfter'> = {
     }));
     const { Attachment } = task.Internal;
     const Spec = Attachment === undefined ? taskSpecView(template?.Spec ?? {}) : attachmentSpec(Attachment);
-    return toApiObject(taskApiSchema, { ...task, Spec, NetworksAttachments }, apiMinor);
+    return toApiObject(taskApiSchema, { ...task, Spec, Status: statusView(task), NetworksAttachments }, apiMinor);
   },
 };
+
+/** Reports a move away from a local volume as an error, because `docker service ps` prints no other message. */
+function statusView({ Status, Internal: { VolumeNotice } }: Task): Task['Status'] {
+  if (VolumeNotice?.Kind !== 'moved') return Status;
+  return { ...Status, Err: Status.Err ? `${Status.Err}; ${VolumeNotice.Message}` : VolumeNotice.Message };
+}
+
+const ipamOptionsSchema = struct('IPAMOptions', {
+  Driver: always(struct('Driver', { Name: string(), Options: map(string()) })),
+  Configs: list(struct('IPAMConfig', { Subnet: string(), Range: string(), Gateway: string() })),
+});
 
 /** The API representation of a network inside a task, which differs from the response of `GET /networks`. */
 const attachedNetworkApiSchema = struct('Network', {
@@ -48,14 +59,12 @@ const attachedNetworkApiSchema = struct('Network', {
       Internal: bool(),
       Attachable: bool(),
       Ingress: bool(),
+      IPAMOptions: ipamOptionsSchema,
       Scope: string(),
     }),
   ),
   DriverState: always(struct('Driver', { Name: string(), Options: map(string()) })),
-  IPAMOptions: struct('IPAMOptions', {
-    Driver: always(struct('Driver', { Name: string(), Options: map(string()) })),
-    Configs: list(struct('IPAMConfig', { Subnet: string(), Range: string(), Gateway: string() })),
-  }),
+  IPAMOptions: ipamOptionsSchema,
 });
 
 const taskApiSchema = struct('Task', {
@@ -105,6 +114,9 @@ function attachedNetwork(ID: NetworkId, network: Network | undefined) {
       ...Spec,
       DriverConfiguration: { Name, ...(Spec.Options && { Options: Spec.Options }) },
       IPv6Enabled: Spec.EnableIPv6 ?? false,
+      ...(Spec.IPAM && {
+        IPAMOptions: { Driver: { Name: Spec.IPAM.Driver || 'default' }, ...(Spec.IPAM.Config?.length && { Configs }) },
+      }),
       Scope: 'swarm',
     },
     DriverState: { Name, ...(Allocated?.Options && { Options: Allocated.Options }) },

@@ -43,6 +43,17 @@ export interface TaskAttachment {
   readonly Addresses?: readonly string[];
 }
 
+/** Reports that a task waits for the node with its local volumes, left it, or stops its predecessor to fit there. */
+export interface VolumeNotice {
+  readonly Kind: 'waiting' | 'moved' | 'stop-first';
+  readonly ServiceName: string;
+  /** The node that has the data. */
+  readonly NodeID: NodeId;
+  readonly Hostname: string;
+  readonly Volumes: readonly string[];
+  readonly Message: string;
+}
+
 export interface TaskInternal extends InternalMeta {
   /** Together with `ServiceID`, this is the key of the task's template. */
   readonly SpecVersion: number;
@@ -67,6 +78,8 @@ export interface TaskInternal extends InternalMeta {
    * the update if the task was created after that service version.
    */
   readonly ByUpdate?: true;
+  /** Set by the scheduler. It is not part of the status, because the agent's reports replace the status. */
+  readonly VolumeNotice?: VolumeNotice;
 }
 
 /** One attempt to run a slot's container. Its spec is `templates[ServiceID, Internal.SpecVersion]`. */
@@ -96,6 +109,12 @@ export function observedAt({ Status, Internal }: Task, state: TaskState, now: In
 /** Returns the store time at which the task was first seen running, even if it has stopped, or `undefined` if never. */
 export function runningSince({ Status, Internal }: Task): Instant | undefined {
   return Status.State === 'running' ? Internal.AppliedAt : Internal.RanSince;
+}
+
+/** Returns the volume notice that a change to a task added, for events and the log. */
+export function newVolumeNotice(before: Task | undefined, after: Task | undefined): VolumeNotice | undefined {
+  const notice = after?.Internal.VolumeNotice;
+  return notice === undefined || notice.Message === before?.Internal.VolumeNotice?.Message ? undefined : notice;
 }
 
 /** Labels that identify a task's container. As in Swarm, they override user labels with the same name. */

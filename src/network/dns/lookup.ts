@@ -1,12 +1,15 @@
 import { type PublishedPortRecord, parsePrefix, type ServiceId } from '../../model/index.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
 import { type Answer, codes, labelsOf, nameData, type Query, types, wireName } from './message.ts';
-import type { DnsRecords } from './records.ts';
-import { taskDnsName, type Zone, type ZoneTask } from './zone.ts';
+import type { DnsClient, DnsRecords } from './records.ts';
+import { addressesOf, type NameOwners, taskDnsName, type Zone, type ZoneTask } from './zone.ts';
 
 export const nxDomain: Answer = { code: codes.nxDomain, records: [] };
 /** The answer when no upstream server responds. */
 export const serverFailure: Answer = { code: codes.serverFailure, records: [] };
+
+/** The answer that makes a client's resolver try its next server. */
+export const refused: Answer = { code: codes.refused, records: [] };
 
 const REVERSE = wireName('arpa');
 const UNDERSCORE = '_'.charCodeAt(0);
@@ -14,40 +17,57 @@ const UNDERSCORE = '_'.charCodeAt(0);
 const ID_LENGTH = 25;
 
 /**
- * Answers a query from a task on these networks, or returns `undefined` if the query must be forwarded. Names that can
+ * Answers a query from a local task, or returns `undefined` if the query must be forwarded. Names that can
  * only belong to the cluster are never forwarded, even if they do not exist. This is a hot path (see the `dns`
  * benchmark).
  */
-export function lookup(recordStore: DnsRecords, networks: readonly Zone[], query: Query): Answer | undefined {
+export function lookup(recordStore: DnsRecords, client: DnsClient, query: Query): Answer | undefined {
   const { name, type } = query;
   if (!query.isInternet) return undefined;
-  for (const network of networks) {
-    const found = network.servesNames ? network.addresses(name) : undefined;
-    if (found !== undefined) return { code: codes.noError, records: found.filter((record) => record.type === type) };
-  }
-  if (name.charCodeAt(1) === UNDERSCORE) return lookupSrv(recordStore, networks, query);
-  if (name.endsWith(REVERSE)) return lookupPtr(networks, query);
+  const owners = findOwners(client, name);
+  if (owners !== undefined)
+    return { code: codes.noError, records: addressesOf(owners).filter((record) => record.type === type) };
+  if (name.charCodeAt(1) === UNDERSCORE) return lookupSrv(recordStore, client, query);
+  if (name.endsWith(REVERSE)) return lookupPtr(client.zones, query);
   // No public top-level domain is as long as a task ID, so this is the name of a task that no longer exists.
   return name.charCodeAt(name.length - ID_LENGTH - 1) === ID_LENGTH ? nxDomain : undefined;
 }
 
+/** Searches the client's networks for a name, first as it is and then as `NAME.NETWORK`. The client's own stack wins. */
+function findOwners({ zones, stack }: DnsClient, name: string): NameOwners | undefined {
+  const search = (find: (zone: Zone, inStack?: string) => NameOwners | undefined) =>
+    (stack === undefined ? undefined : firstOwners(zones, (zone) => find(zone, stack))) ?? firstOwners(zones, find);
+  return (
+    search((zone, inStack) => zone.find(name, inStack)) ??
+    search((zone, inStack) => {
+      const shortName = zone.withoutNetworkName(name);
+      return shortName === undefined ? undefined : zone.find(shortName, inStack);
+    })
+  );
+}
+
+function firstOwners(zones: readonly Zone[], find: (zone: Zone) => NameOwners | undefined): NameOwners | undefined {
+  for (const zone of zones) {
+    const owners = zone.servesNames ? find(zone) : undefined;
+    if (owners !== undefined) return owners;
+  }
+  return undefined;
+}
+
 /** Answers an SRV query such as `_http._tcp.web`, whose first label is a port's name or published number. */
-function lookupSrv(recordStore: DnsRecords, networks: readonly Zone[], { name, type }: Query): Answer | undefined {
+function lookupSrv(recordStore: DnsRecords, client: DnsClient, { name, type }: Query): Answer | undefined {
   const [port = '', protocol = '', ...host] = labelsOf(name);
   const matches = ({ Name, Protocol, PublishedPort }: PublishedPortRecord) =>
     protocol === `_${Protocol}` && (port === `_${PublishedPort}` || port === `_${Name?.toLowerCase()}`);
-  for (const network of networks) {
-    const targets = network.servesNames ? srvTargets(network, host.join('.')) : undefined;
-    if (targets === undefined) continue;
-    const records = targets.flatMap(({ service, target }) =>
-      recordStore
-        .portsOf(service)
-        .filter(matches)
-        .map(({ TargetPort }) => ({ type: types.SRV, data: srvData(TargetPort, target) })),
-    );
-    return records.length === 0 ? nxDomain : { code: codes.noError, records: type === types.SRV ? records : [] };
-  }
-  return undefined;
+  const owners = findOwners(client, wireName(host.join('.')));
+  if (owners === undefined) return undefined;
+  const records = srvTargets(owners, host.join('.')).flatMap(({ service, target }) =>
+    recordStore
+      .portsOf(service)
+      .filter(matches)
+      .map(({ TargetPort }) => ({ type: types.SRV, data: srvData(TargetPort, target) })),
+  );
+  return records.length === 0 ? nxDomain : { code: codes.noError, records: type === types.SRV ? records : [] };
 }
 
 interface Target {
@@ -55,19 +75,14 @@ interface Target {
   readonly target: string;
 }
 
-/** Returns the service if it has a VIP, or else its tasks. Returns `undefined` if the name is not in the zone. */
-function srvTargets(network: Zone, host: string): readonly Target[] | undefined {
-  const name = wireName(host);
+/** Returns each service that has a VIP, and the tasks of all other owners. */
+function srvTargets(owners: NameOwners, host: string): readonly Target[] {
   const taskTargets = (tasks: Iterable<ZoneTask>): readonly Target[] =>
     [...tasks].map((task) => ({ service: task.record.ServiceID, target: taskDnsName(task) ?? '' }));
-  const services = [...network.services(name)];
-  if (services.length === 0) {
-    const tasks = network.tasks(name);
-    return tasks && taskTargets(tasks);
-  }
-  return services.flatMap(({ record, vips, tasks }) =>
+  const serviceTargets = owners.services.flatMap(({ record, vips, tasks }) =>
     record !== undefined && vips.length > 0 ? [{ service: record.ID, target: host }] : taskTargets(tasks.values()),
   );
+  return [...serviceTargets, ...taskTargets(owners.tasks)];
 }
 
 // SRV record data: | u16 priority | u16 weight | u16 port | name |

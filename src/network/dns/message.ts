@@ -16,7 +16,14 @@ const OPT = 41;
 const CLASS_IN = 1;
 
 /** DNS response codes (RCODE). */
-export const codes = { noError: 0, formatError: 1, serverFailure: 2, nxDomain: 3, notImplemented: 4 } as const;
+export const codes = {
+  noError: 0,
+  formatError: 1,
+  serverFailure: 2,
+  nxDomain: 3,
+  notImplemented: 4,
+  refused: 5,
+} as const;
 
 /** The UDP payload limit for clients without EDNS, and the limit for all clients, which avoids IP fragmentation. */
 const DEFAULT_UDP_BYTES = 512;

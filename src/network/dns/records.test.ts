@@ -112,7 +112,7 @@ test("resolves a task by its name and by its container's hostname", () => {
 
 test('resolves a standalone container by its name and aliases', () => {
   for (const name of ['mine', 'DB', 'cbyhand20000']) expect(resolve(web, name)).toEqual(['10.0.1.51']);
-  expect(resolve(web, '51.1.0.10.in-addr.arpa', 'PTR')).toEqual(['mine']);
+  expect(resolve(web, '51.1.0.10.in-addr.arpa', 'PTR')).toEqual(['mine.front']);
   expect(resolve(data, 'mine')).toBe('NXDOMAIN');
 });
 
@@ -132,11 +132,11 @@ test('forwards all queries of a task without networks', () => {
 });
 
 test("answers reverse queries and does not forward those for the client's subnets", () => {
-  expect(resolve(web, '22.1.0.10.in-addr.arpa', 'PTR')).toEqual([`shop.2.${idOf('shop2')}`]);
-  expect(resolve(web, '2.1.0.10.in-addr.arpa', 'PTR')).toEqual(['web']);
+  expect(resolve(web, '22.1.0.10.in-addr.arpa', 'PTR')).toEqual([`shop.2.${idOf('shop2')}.front`]);
+  expect(resolve(web, '2.1.0.10.in-addr.arpa', 'PTR')).toEqual(['web.front']);
   expect(resolve(web, '2.1.0.10.in-addr.arpa', 'A')).toEqual([]);
   const six = `${'2'.padEnd(28, '0').split('').join('.')}.0.0.d.f.ip6.arpa`;
-  expect(resolve(web, six, 'PTR')).toEqual(['web']);
+  expect(resolve(web, six, 'PTR')).toEqual(['web.front']);
   expect(resolve(web, '99.1.0.10.in-addr.arpa', 'PTR')).toBe('NXDOMAIN');
   expect(resolve(shop, '9.2.0.10.in-addr.arpa', 'PTR')).toBe('forwarded upstream');
   expect(resolve(web, '53.255.254.169.in-addr.arpa', 'PTR')).toBe('NXDOMAIN');
@@ -171,8 +171,8 @@ test("uses a task's custom DNS servers for queries from any of its addresses", (
     [...records, withNameServers(task(front, 'own1', '10.0.1.61')), withNameServers(task(back, 'own1', '10.0.2.61'))],
   );
   for (const address of ['10.0.1.61', '10.0.2.61', 'fd00::61'])
-    expect(recordStore.nameServersOf(address)).toEqual(['192.0.2.53']);
-  expect(recordStore.nameServersOf(shop)).toBeUndefined();
+    expect(recordStore.clientAt(address)?.nameServers).toEqual(['192.0.2.53']);
+  expect(recordStore.clientAt(shop)?.nameServers).toBeUndefined();
 });
 
 test('applies incremental and full updates', () => {
@@ -192,4 +192,71 @@ test('applies incremental and full updates', () => {
   expect(resolveUpdated(shop, '11.1.0.10.in-addr.arpa', 'PTR')).toBe('NXDOMAIN');
   changing.update({ nodeId, isFull: true, changed: [], removed: [] });
   expect(resolveUpdated(shop, 'shop')).toBe('no answer');
+});
+
+/** Returns a lookup function for the common records with these additions and replacements. */
+function lookupWith(...changed: EndpointRecord[]) {
+  const other = new Resolver({ clock: new ManualClock(), servers: async () => [] });
+  other.update({ nodeId: 'here' as NodeId, isFull: true, changed: [...records, ...changed], removed: [] });
+  return createLookup(other);
+}
+const withFields = (record: EndpointRecord, fields: Partial<TaskInNetwork>) =>
+  ({ ...record, ...fields }) as EndpointRecord;
+
+test('resolves every name with the suffix of its network, if the client is on that network', () => {
+  expect(resolve(web, 'web.front')).toEqual(['10.0.1.2']);
+  expect(resolve(web, 'Web.BACK')).toEqual(['10.0.2.2']);
+  expect(resolve(web, 'tasks.web.back')).toEqual(['10.0.2.11']);
+  for (const name of [`shop.2.${idOf('shop2')}.front`, 'cshop2000000.front'])
+    expect(resolve(web, name)).toEqual(['10.0.1.22']);
+  expect(resolve(web, 'mine.front')).toEqual(['10.0.1.51']);
+  expect(resolve(shop, '_http._tcp.web.front', 'SRV')).toEqual(['web.front:80']);
+  for (const name of ['web.back', 'web.ingress', 'front']) expect(resolve(shop, name)).toBe('forwarded upstream');
+});
+
+test('resolves a hostname to all tasks that have it, unless a service has that name', () => {
+  const lookUp = lookupWith(
+    withFields(task(front, 'shop1', '10.0.1.21'), { Hostname: 'Member.example.org' }),
+    withFields(task(front, 'shop2', '10.0.1.22'), { Hostname: 'member.example.org' }),
+    withFields(task(front, 'web1', '10.0.1.11'), { Hostname: 'web' }),
+  );
+  expect(lookUp(web, 'member.example.org')).toEqual(['10.0.1.21', '10.0.1.22']);
+  expect(lookUp(web, 'cshop2000000')).toEqual(['10.0.1.22']);
+  expect(lookUp(shop, 'web')).toEqual(['10.0.1.2']);
+});
+
+test('returns both a service and a standalone container that share an alias', () => {
+  expect(lookupWith(service(front, 'sql', ['10.0.1.7/24'], 'db'))(web, 'db')).toEqual(['10.0.1.51', '10.0.1.7']);
+});
+
+test('searches external networks before internal ones, and then by name', () => {
+  const renamed = (id: NetworkId, subnet: string, Name: string) => ({ ...network(id, subnet), Name });
+  expect(resolve(web, 'web')).toEqual(['10.0.1.2']);
+  expect(lookupWith(renamed(back, '10.0.2.0/24', 'a'))(web, 'web')).toEqual(['10.0.2.2']);
+  expect(lookupWith(renamed(back, '10.0.2.0/24', 'z'))(web, 'web')).toEqual(['10.0.1.2']);
+});
+
+test("prefers the services of the client's own stack, on any of its networks", () => {
+  const lookUp = lookupWith(
+    { ...service(front, 'web', ['10.0.1.2/24']), Stack: 'a' },
+    { ...service(front, 'a_cache', ['10.0.1.5/24'], 'cache'), Stack: 'a' },
+    { ...service(front, 'b_cache', ['10.0.1.6/24'], 'cache', 'store'), Stack: 'b' },
+    { ...service(back, 'data', ['10.0.2.9/24'], 'store'), Stack: 'a' },
+  );
+  for (const name of ['cache', 'cache.front']) expect(lookUp(web, name)).toEqual(['10.0.1.5']);
+  expect(lookUp(web, 'store')).toEqual(['10.0.2.9']);
+  expect(lookUp(web, 'tasks.store')).toEqual(['10.0.2.31']);
+  for (const name of ['b_cache', 'store.front']) expect(lookUp(web, name)).toEqual(['10.0.1.6']);
+  expect(lookUp(shop, 'cache')).toEqual(['10.0.1.5', '10.0.1.6']);
+});
+
+test('lists a starting task that is published early', () => {
+  const lookUp = lookupWith(withFields(task(front, 'web2', '10.0.1.12', false), { IsPublishedEarly: true }));
+  expect(lookUp(shop, 'tasks.web')).toEqual(['10.0.1.11', '10.0.1.12']);
+});
+
+test('refuses external names if only the task can reach its DNS servers, and still resolves services', () => {
+  const lookUp = lookupWith(withFields(task(back, 'data1', '10.0.2.31'), { NameServers: [] }));
+  for (const name of ['example.org', 'printer']) expect(lookUp(data, name)).toBe('REFUSED');
+  expect(lookUp(data, 'web')).toEqual(['10.0.2.2']);
 });

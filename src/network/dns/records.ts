@@ -14,6 +14,15 @@ import { Zone } from './zone.ts';
 /** A task's endpoints, sorted by interface index. */
 type Endpoints = readonly TaskInNetwork[];
 
+/** A local task that sends queries. */
+export interface DnsClient {
+  /** The zones of the task's networks. If several zones have a name, the first one wins. */
+  readonly zones: readonly Zone[];
+  readonly stack?: string | undefined;
+  /** See `TaskInNetwork.NameServers`. */
+  readonly nameServers?: readonly string[] | undefined;
+}
+
 /** The DNS records for a node's tasks. A task can resolve only the services and tasks on its own networks. */
 export class DnsRecords {
   readonly #nodeId: NodeId;
@@ -40,14 +49,20 @@ export class DnsRecords {
     }
   }
 
-  /** Returns the zones of the local task that has this address. If several zones have a name, the first one wins. */
-  zonesFor(address: string): readonly Zone[] | undefined {
-    return this.#byAddress.get(address)?.flatMap(({ Network }) => this.#zones.get(Network) ?? []);
-  }
-
-  /** Returns the custom DNS servers of the task that has this address, or `undefined` if it has none. */
-  nameServersOf(address: string): readonly string[] | undefined {
-    return this.#byAddress.get(address)?.[0]?.NameServers;
+  /** Returns the local task that has this address. */
+  clientAt(address: string): DnsClient | undefined {
+    const endpoints = this.#byAddress.get(address);
+    const [first] = endpoints ?? [];
+    if (endpoints === undefined || first === undefined) return undefined;
+    const zones: Zone[] = [];
+    let stack: string | undefined;
+    for (const { Network } of endpoints) {
+      const zone = this.#zones.get(Network);
+      if (zone === undefined) continue;
+      zones.push(zone);
+      stack ??= zone.stackOf(first.ServiceID);
+    }
+    return { zones: zones.sort(Zone.compare), stack, nameServers: first.NameServers };
   }
 
   portsOf(service: ServiceId): readonly PublishedPortRecord[] {

@@ -4,19 +4,18 @@ import type { UpdateRecords } from '../netd/protocol.ts';
 import { DEFAULT_BRIDGE_SUBNET } from '../plan/default-bridge.ts';
 import { subnetContains } from '../plan/names.ts';
 import { Forwarder, type ForwardRequest } from './forwarder.ts';
-import { lookup, nxDomain, serverFailure } from './lookup.ts';
-import { MAX_TCP_BYTES, type Query, readQuery, writeErrorResponse, writeResponse } from './message.ts';
-import { DnsRecords } from './records.ts';
+import { lookup, nxDomain, refused, serverFailure } from './lookup.ts';
+import { type Answer, MAX_TCP_BYTES, type Query, readQuery, writeErrorResponse, writeResponse } from './message.ts';
+import { type DnsClient, DnsRecords } from './records.ts';
 import { type ServerAddress, toServerAddresses } from './resolv-conf.ts';
-import type { Zone } from './zone.ts';
 
 /** The timeout for upstream servers. Clients give up after 5 seconds and should receive an error before that. */
 const FORWARD_TIMEOUT_MS = 4_500;
 /** The timeout for a single-label name, which is more often a service that does not exist yet than a LAN host. */
 const SINGLE_LABEL_TIMEOUT_MS = 300;
 
-/** The zones of a task without networks, which can resolve only external names. */
-const noZones: readonly Zone[] = [];
+/** A task without networks, which can resolve only external names. */
+const defaultBridgeTask: DnsClient = { zones: [] };
 
 export interface ResolverOptions {
   readonly clock: Clock;
@@ -44,33 +43,41 @@ export class Resolver {
    * address. This is a hot path (see the `dns` benchmark).
    */
   resolve(message: Buffer, client: string, isTcp: boolean): Buffer | undefined | Promise<Buffer> {
-    const zones =
-      this.#records.zonesFor(client) ?? (subnetContains(DEFAULT_BRIDGE_SUBNET, client) ? noZones : undefined);
+    const task =
+      this.#records.clientAt(client) ?? (subnetContains(DEFAULT_BRIDGE_SUBNET, client) ? defaultBridgeTask : undefined);
     // The server is only for tasks, so other clients are ignored.
-    if (zones === undefined) return undefined;
+    if (task === undefined) return undefined;
     const query = readQuery(message);
     if (query === undefined) return writeErrorResponse(message);
-    const localAnswer = lookup(this.#records, zones, query);
-    const answer =
-      localAnswer ??
-      (zones === noZones || zones.some(({ allowsForwarding }) => allowsForwarding) ? undefined : nxDomain);
+    const answer = lookup(this.#records, task, query) ?? answerWithoutForwarding(task);
     if (answer !== undefined) {
       const maxBytes = isTcp ? MAX_TCP_BYTES : query.maxBytes;
       return writeResponse(message, query, answer, { maxBytes, rotation: this.#rotation++ });
     }
-    return this.#forward(query, { message, client, isTcp });
+    return this.#forward(query, {
+      message,
+      client,
+      isTcp,
+      servers: task.nameServers && toServerAddresses(task.nameServers),
+    });
   }
 
-  async #forward(query: Query, request: Omit<ForwardRequest, 'timeoutMs' | 'servers'>): Promise<Buffer> {
+  async #forward(query: Query, request: Omit<ForwardRequest, 'timeoutMs'>): Promise<Buffer> {
     const hasDot = query.name.length > query.name.charCodeAt(0) + 1;
-    const customServers = this.#records.nameServersOf(request.client);
-    const servers = customServers && toServerAddresses(customServers);
     const timeoutMs = hasDot ? FORWARD_TIMEOUT_MS : SINGLE_LABEL_TIMEOUT_MS;
-    const answer = await this.#forwarder.forward({ ...request, timeoutMs, servers });
+    const answer = await this.#forwarder.forward({ ...request, timeoutMs });
     if (answer !== undefined) return answer;
     return writeResponse(request.message, query, hasDot ? serverFailure : nxDomain, {
       maxBytes: MAX_TCP_BYTES,
       rotation: 0,
     });
   }
+}
+
+/** Returns the answer for an external name if the node does not forward the task's queries. */
+function answerWithoutForwarding(task: DnsClient): Answer | undefined {
+  if (task.nameServers?.length === 0) return refused;
+  return task === defaultBridgeTask || task.zones.some(({ allowsForwarding }) => allowsForwarding)
+    ? undefined
+    : nxDomain;
 }

@@ -10,6 +10,7 @@ import {
   type TaskInNetwork,
   taskDisplayName,
 } from '../../model/index.ts';
+import { NO_VXLAN } from '../plan/desired-state.ts';
 import { stripPrefixLength } from '../plan/names.ts';
 import { type ResourceRecord, types, wireName } from './message.ts';
 
@@ -44,7 +45,7 @@ export interface ZoneService {
   record?: ServiceInNetwork;
   /** The service's VIP records. Empty if its name resolves to its tasks (DNS round robin). */
   vips: readonly ResourceRecord[];
-  /** The tasks that accept connections. */
+  /** The tasks that have DNS records. */
   readonly tasks: Map<TaskId, ZoneTask>;
 }
 
@@ -54,18 +55,26 @@ export interface ZoneTask {
   readonly addresses: readonly ResourceRecord[];
 }
 
+/** The services and the individual tasks that a name refers to. */
+export interface NameOwners {
+  readonly services: readonly ZoneService[];
+  readonly tasks: readonly ZoneTask[];
+}
+
 /** The DNS names of one network. Updates are incremental, so their cost does not depend on the size of the zone. */
 export class Zone {
   readonly #services = new Map<ServiceId, ZoneService>();
   readonly #tasks = new Map<string, ZoneTask>();
   readonly #byName = new MultiMap<ZoneService>();
-  /** Tasks by the short container ID, which is their default hostname. */
-  readonly #byContainer = new Map<string, ZoneTask>();
-  /** Standalone containers by name and alias. */
+  /** Tasks by their short container ID and by their custom hostname, which replicas may share. */
+  readonly #byHostname = new MultiMap<ZoneTask>();
+  /** Standalone containers by name, alias and hostname. */
   readonly #byContainerName = new MultiMap<ZoneTask>();
   readonly #byAddress = new Map<string, ZoneService | ZoneTask>();
   #network: NetworkRecord | undefined;
   #subnets: readonly Prefix[] = [];
+  #suffix = '';
+  #sortKey = '';
 
   get isEmpty(): boolean {
     return this.#network === undefined && this.#services.size === 0;
@@ -81,6 +90,17 @@ export class Zone {
     return this.#network?.Internal === false;
   }
 
+  /** Orders zones as Docker searches them: overlay before node-local, external before internal, and then by name. */
+  static compare(a: Zone, b: Zone): number {
+    return Number(a.#sortKey > b.#sortKey) - Number(a.#sortKey < b.#sortKey);
+  }
+
+  /** Returns the first part of a name of the form `NAME.NETWORK`, or `undefined` if it does not name this network. */
+  withoutNetworkName(name: string): string | undefined {
+    const length = name.length - this.#suffix.length;
+    return length > 0 && name.endsWith(this.#suffix) ? name.slice(0, length) : undefined;
+  }
+
   /** Whether the address is in one of this network's subnets, which means that no upstream server can resolve it. */
   containsAddress(address: Prefix): boolean {
     return this.#subnets.some((subnet) => overlaps(subnet, address));
@@ -88,6 +108,8 @@ export class Zone {
 
   setNetwork(record: NetworkRecord | undefined): void {
     this.#network = record;
+    this.#suffix = wireName(record?.Name ?? '');
+    this.#sortKey = `${Number(record?.VxlanID === NO_VXLAN)}${Number(record?.Internal)}${record?.Name}`;
     this.#subnets = record?.Subnets.flatMap((subnet) => parsePrefix(subnet) ?? []) ?? [];
   }
 
@@ -103,7 +125,7 @@ export class Zone {
     this.#deleteIfEmpty(id, service);
   }
 
-  /** Only tasks that accept connections are resolvable. */
+  /** Only tasks that accept connections are resolvable, unless their service publishes them early. */
   setTask(id: TaskId, record: TaskInNetwork | undefined): void {
     const before = this.#tasks.get(id);
     if (before !== undefined) {
@@ -111,56 +133,51 @@ export class Zone {
       this.#tasks.delete(id);
       service.tasks.delete(id);
       for (const { data } of addresses) this.#byAddress.delete(keyOf(data));
-      this.#byContainer.delete(wireName(before.record.Container ?? ''));
+      for (const name of hostnamesOf(before.record)) this.#byHostname.delete(name, before);
       for (const name of before.record.Names ?? []) this.#byContainerName.delete(wireName(name), before);
       this.#deleteIfEmpty(before.record.ServiceID, service);
     }
-    if (record === undefined || !record.IsServing) return;
+    if (record === undefined || !(record.IsServing || record.IsPublishedEarly)) return;
     const service = this.#getOrCreateService(record.ServiceID);
     const task: ZoneTask = { record, service, addresses: addressRecords(record.Addresses) };
     this.#tasks.set(id, task);
     service.tasks.set(id, task);
     for (const { data } of task.addresses) this.#byAddress.set(keyOf(data), task);
-    if (record.Container !== undefined) this.#byContainer.set(wireName(record.Container), task);
+    for (const name of hostnamesOf(record)) this.#byHostname.add(name, task);
     for (const name of record.Names ?? []) this.#byContainerName.add(wireName(name), task);
   }
 
-  /** Returns the address records for a name, or `undefined` if the name is not in this zone. */
-  addresses(name: string): readonly ResourceRecord[] | undefined {
-    const services = this.#byName.get(name);
-    if (services.size > 0) {
-      const lists = [...services].map((service) =>
-        service.vips.length > 0 ? service.vips : taskAddressRecords(service),
-      );
-      return lists.length === 1 ? lists[0] : lists.flat();
-    }
-    const tasks = this.tasks(name);
-    return tasks?.flatMap(({ addresses }) => addresses);
-  }
-
-  /** Returns the services that have this name or alias. */
-  services(name: string): ReadonlySet<ZoneService> {
-    return this.#byName.get(name);
-  }
-
-  /** Resolves `tasks.SERVICE`, a task name, a standalone container's name, or a container ID to tasks. */
-  tasks(name: string): readonly ZoneTask[] | undefined {
+  /**
+   * Returns the owners of a name, or `undefined` if the name is not in this zone. A hostname never adds a task to the
+   * name of a service, because clients would then bypass the service's VIP.
+   *
+   * @param stack Restricts the search to the services of this stack and their tasks.
+   */
+  find(name: string, stack?: string): NameOwners | undefined {
+    const services = servicesInStack(this.#byName.get(name), stack);
+    const containers = stack === undefined ? [...this.#byContainerName.get(name)] : [];
+    if (services.length + containers.length > 0) return { services, tasks: containers };
     if (name.startsWith(TASKS_PREFIX)) {
-      const services = this.#byName.get(name.slice(TASKS_PREFIX.length));
-      if (services.size > 0) return [...services].flatMap(({ tasks }) => [...tasks.values()]);
+      const listed = servicesInStack(this.#byName.get(name.slice(TASKS_PREFIX.length)), stack);
+      if (listed.length > 0) return { services, tasks: listed.flatMap(({ tasks }) => [...tasks.values()]) };
     }
     const task = this.#tasks.get(name.slice(-TASK_ID_LENGTH));
-    if (task !== undefined && wireName(taskDnsName(task) ?? '') === name) return [task];
-    const named = this.#byContainerName.get(name);
-    if (named.size > 0) return [...named];
-    const found = this.#byContainer.get(name);
-    return found === undefined ? undefined : [found];
+    const named =
+      task !== undefined && wireName(taskDnsName(task) ?? '') === name ? [task] : this.#byHostname.get(name);
+    const tasks = [...named].filter(({ service }) => isInStack(service, stack));
+    return tasks.length > 0 ? { services, tasks } : undefined;
   }
 
-  /** Returns the name of the service or task that has this address. */
+  stackOf(service: ServiceId): string | undefined {
+    return this.#services.get(service)?.record?.Stack;
+  }
+
+  /** Returns the name of the service or task that has this address, followed by the network's name as in Docker. */
   nameOf(address: string): string | undefined {
     const owner = this.#byAddress.get(keyOf(addressData(address)));
-    return owner !== undefined && 'service' in owner ? taskDnsName(owner) : owner?.record?.Names[0];
+    const name = owner !== undefined && 'service' in owner ? taskDnsName(owner) : owner?.record?.Names[0];
+    if (name === undefined) return undefined;
+    return `${name}.${this.#network?.Name}`;
   }
 
   #getOrCreateService(id: ServiceId): ZoneService {
@@ -182,8 +199,26 @@ export function taskDnsName({ record: { ID, Slot, NodeID, Names }, service }: Zo
   return ServiceName === undefined ? Names?.[0] : taskDisplayName({ ID, Slot, NodeID, ServiceName });
 }
 
-function taskAddressRecords({ tasks }: ZoneService): readonly ResourceRecord[] {
-  return [...tasks.values()].flatMap(({ addresses }) => addresses);
+/** Returns the address records of a name's owners. A service without a VIP contributes the addresses of its tasks. */
+export function addressesOf({ services, tasks }: NameOwners): readonly ResourceRecord[] {
+  const records: ResourceRecord[] = [];
+  for (const service of services)
+    if (service.vips.length > 0) records.push(...service.vips);
+    else for (const { addresses } of service.tasks.values()) records.push(...addresses);
+  for (const { addresses } of tasks) records.push(...addresses);
+  return records;
+}
+
+function isInStack({ record }: ZoneService, stack: string | undefined): boolean {
+  return stack === undefined || record?.Stack === stack;
+}
+
+function servicesInStack(services: ReadonlySet<ZoneService>, stack: string | undefined): readonly ZoneService[] {
+  return [...services].filter((service) => isInStack(service, stack));
+}
+
+function hostnamesOf({ Container, Hostname }: TaskInNetwork): readonly string[] {
+  return [Container, Hostname].filter((name) => name !== undefined).map(wireName);
 }
 
 function addressRecords(texts: readonly string[]): readonly ResourceRecord[] {

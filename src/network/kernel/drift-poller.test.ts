@@ -31,7 +31,8 @@ function setUp(plan: NodePlan) {
   const clock = new ManualClock();
   const files = new Map<string, { value: string }>();
   for (const [namespace, items] of plan)
-    for (const { name, value } of sysctlItems(items)) files.set(`${namespace} ${name}`, { value });
+    for (const { name, value, kernelDefault } of sysctlItems(items))
+      if (kernelDefault === undefined) files.set(`${namespace} ${name}`, { value });
   const kernel = { open: 0, processes: 0, hasBridges: true, tunnels: async () => `4790 ${peer('y')}${peer('x')}\n` };
   const reports: (readonly string[])[] = [];
   const warnings: unknown[] = [];

@@ -180,7 +180,10 @@ export class DriftPoller {
 
 function watchedState(plan: NodePlan): Watched {
   const sysctls = [...plan].flatMap(([namespace, items]) => {
-    const values = sysctlItems(items).map(({ name, value }) => [name, value] as const);
+    // A replaced kernel default needs no polling, because other values are left alone.
+    const values = sysctlItems(items)
+      .filter(({ kernelDefault }) => kernelDefault === undefined)
+      .map(({ name, value }) => [name, value] as const);
     return values.length === 0 ? [] : [[namespace, new Map(values)] as const];
   });
   return {

@@ -7,7 +7,11 @@ import { FAMILIES, type RuleSet, type TableFamily, tableName } from '../plan/rul
  * nft table as an empty line.
  */
 export function readStateScript(planned: readonly Item[]): string {
-  const files = sysctlItems(planned).map(({ name }) => `/proc/sys/net/${name}`);
+  // The shell's `read` starts no process, but it gets only the first digit of a sysctl.
+  const sysctls = sysctlItems(planned).map(({ name, kernelDefault }) => {
+    const read = kernelDefault === undefined ? 'read v < $f' : 'v=$(cat $f)';
+    return `f=/proc/sys/net/${name}; v=; [ ! -e $f ] || ${read}; printf '%s ' "\${v:--}"; `;
+  });
   return [
     // Starting a process costs more than a query, so queries are batched. The address listing includes link details. A
     // batch can list routes of only one family.
@@ -15,7 +19,8 @@ export function readStateScript(planned: readonly Item[]): string {
     'ip -j -6 route',
     // Forwarding entries of an unplanned device are deleted with the device, so they need not be read.
     planned.some((item) => item.kind === 'link' && item.type === 'vxlan') ? 'bridge -j fdb' : 'echo',
-    `for f in ${files.join(' ')}; do v=; [ ! -e $f ] || read v < $f; printf '%s ' "\${v:--}"; done; echo`,
+    // The shell's `read` would get only the first digit, because a numeric sysctl must be read in one call.
+    `${sysctls.join('')}echo`,
     // nft lists one table per run, and most namespaces have at most one table.
     'tables=$(nft list tables 2> /dev/null)',
     ...FAMILIES.map(tableName).map(
@@ -116,7 +121,8 @@ export function parseState({ text, planned, isManaged, knownRules }: ParseStateO
   const found = values.trim().split(' ');
   const sysctls = settings.map((setting, index) => {
     const value = found[index];
-    return value === undefined || value === '-' ? setting : { ...setting, value };
+    const isChosen = setting.kernelDefault !== undefined && value !== setting.kernelDefault;
+    return value === undefined || value === '-' || isChosen ? setting : { ...setting, value };
   });
   const rules = FAMILIES.flatMap((family, index): readonly Item[] => {
     const listing = tables[index] ?? '';

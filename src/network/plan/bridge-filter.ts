@@ -36,10 +36,12 @@ export function bridgeFilterRules({ tasks, remote, published }: DesiredNetwork):
 }
 
 const ingressIsolationRules = [
-  'type filter hook forward priority 0; policy drop;',
+  'type filter hook forward priority 0;',
   'oifname "vx0" ip daddr @nodes accept',
   // The VXLAN device answers ARP requests itself.
   'ether type arp accept',
+  // A drop policy would also apply while the table is being replaced, when the old chain is empty but still attached.
+  'drop',
 ];
 
 function taskChainName(task: string): string {

@@ -37,10 +37,12 @@ export interface LocalNode {
   /** The containers by address, for an engine that creates their namespaces itself. */
   readonly containers?: ReadonlyMap<string, ContainerInterface>;
   readonly publishAddresses?: readonly string[];
+  /** The nodes that do not respond to this node's probes. */
+  readonly unreachableNodes?: ReadonlySet<NodeId>;
 }
 
 /** The namespace and interface of a container's endpoint. */
-export type ContainerInterface = Pick<LocalTask, 'namespace' | 'interface' | 'otherNameServers'>;
+export type ContainerInterface = Pick<LocalTask, 'namespace' | 'interface' | 'hasEngineResolver' | 'otherNameServers'>;
 
 interface GroupedRecords {
   network: NetworkRecord | undefined;
@@ -112,8 +114,11 @@ export function buildDesiredState(
   );
   const routes = chooseTaskRoutes(all, self);
   const networks = all.flatMap(({ network, ...rest }) =>
-    // Every node receives the ingress network, but it is not needed until a service publishes a port.
-    network === undefined || network.Driver !== undefined || (network.Ingress && rest.services.length === 0)
+    // Every node receives the ingress network, but it is not needed until a service publishes a port. The tasks of a
+    // removed service need it until they have stopped.
+    network === undefined ||
+    network.Driver !== undefined ||
+    (network.Ingress && rest.services.length + rest.tasks.length === 0)
       ? []
       : [buildNetwork(network, rest, self, routes)],
   );
@@ -254,9 +259,13 @@ function buildNetwork(
     }),
     remote: [
       ...others.map(({ Addresses, destination }) => ({ addresses: Addresses, node: destination })),
-      ...tasks.flatMap(({ NodeID, Addresses }) => {
+      ...tasks.flatMap(({ NodeID, Addresses, IsServing }) => {
         const node = byId.get(NodeID);
-        return node === undefined ? [] : [{ addresses: Addresses, node: node.destination, gateway: node.Addresses }];
+        if (node === undefined) return [];
+        const endpoint = { addresses: Addresses, node: node.destination, gateway: node.Addresses, nodeId: NodeID };
+        return [
+          !IsServing && self.unreachableNodes?.has(NodeID) ? { ...endpoint, isUnreachable: true as const } : endpoint,
+        ];
       }),
     ],
     services: services.map((service) => ({

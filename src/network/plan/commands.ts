@@ -187,7 +187,8 @@ function fdbCommands(
 }
 
 /** A sysctl that this kernel does not have is skipped. */
-function sysctlCommand({ name, value }: Sysctl): Command {
+function sysctlCommand({ name, value, kernelDefault }: Sysctl): Command {
   const file = `/proc/sys/net/${name}`;
-  return { program: 'sh', line: `[ ! -e ${file} ] || echo ${value} > ${file}` };
+  const isChosen = kernelDefault === undefined ? '' : ` || ! grep -qx ${kernelDefault} ${file}`;
+  return { program: 'sh', line: `[ ! -e ${file} ]${isChosen} || echo ${value} > ${file}` };
 }

@@ -22,18 +22,18 @@ export function flushStaleConnections(before: DesiredNetworks | undefined, after
     const previous = earlier.get(network.id);
     if (previous === undefined) continue;
     const removedTasks = [...taskAddresses(previous).difference(taskAddresses(network))].map(deleteByReplySource);
-    const newlyServed = [...servedAddresses(network).difference(servedAddresses(previous))].map(
-      (vip) => `${deleteByReplySource(vip)} -p udp`,
-    );
+    const newlyServed = [...servedAddresses(network).difference(servedAddresses(previous))].map(deleteUdpByReplySource);
+    // TCP connections are kept, because they survive if the node returns.
+    const unreachable = [...unreachableAddresses(network).difference(unreachableAddresses(previous))];
+    const lostTasks = [...removedTasks, ...unreachable.map(deleteUdpByReplySource)];
     const isMesh = network.published !== undefined;
-    for (const { namespace } of network.tasks)
-      flush(namespace, isMesh ? removedTasks : [...removedTasks, ...newlyServed]);
+    for (const { namespace } of network.tasks) flush(namespace, isMesh ? removedTasks : [...lostTasks, ...newlyServed]);
     const sandbox = sandboxName(after.owner, network.id);
-    if (hasFallback(network)) flush(sandbox, [...removedTasks, ...newlyServed]);
+    if (hasFallback(network)) flush(sandbox, [...lostTasks, ...newlyServed]);
     if (!isMesh) continue;
-    flush(sandbox, removedTasks);
+    flush(sandbox, lostTasks);
     if (!servedPorts(network).isSubsetOf(servedPorts(previous)))
-      flush(sandbox, [`${deleteByReplySource(uplinkAddresses(network).sandbox)} -p udp`]);
+      flush(sandbox, [deleteUdpByReplySource(uplinkAddresses(network).sandbox)]);
   }
   flush(HOST_NAMESPACE, [...staleUdpFlows(before, after), ...staleDataPathFlows(before, after)]);
   return [...lines].flatMap(([namespace, commands]) => batch('sh', namespace, commands));
@@ -50,22 +50,42 @@ function servedPorts({ published = [] }: DesiredNetwork): Set<number> {
   );
 }
 
-/** Returns the commands that delete UDP flows to host ports whose destination has changed. */
+/** Each `conntrack` command scans the kernel's whole table, which takes about 10 ms. */
+const MAX_DELETIONS_BY_PORT = 32;
+
+/**
+ * An awk program that prints the commands that delete stale flows. Its input is the host's addresses, then lines of the
+ * form `stale PORT DESTINATION`, and then the conntrack listing. If many ports have stale flows, it deletes all flows to
+ * their destinations instead. The next packet of a flow that was still valid recreates its entry.
+ */
+const SELECT_STALE_FLOWS = [
+  'NF == 1 { own[$1] = 1 }',
+  '$1 == "stale" { stale[$2] = $3 }',
+  '$1 == "udp" { port = substr($7, 7); to = substr($8 ~ /^src=/ ? $8 : $9, 5);',
+  'if (!(port in stale) || !(stale[port] == to || stale[port] == "host" && to in own)) next;',
+  'flow = to " --dport " port; if (!(flow in flows)) count++; flows[flow] = 1; destinations[to] = 1 }',
+  `END { command = "conntrack -D -f ipv4 -p udp -r "; if (count > ${MAX_DELETIONS_BY_PORT})`,
+  'for (to in destinations) print command to; else for (flow in flows) print command flow }',
+].join(' ');
+
+/**
+ * Returns the command that deletes UDP flows to host ports whose destination has changed. It lists the flows once, so
+ * its duration does not depend on the number of ports.
+ */
 function staleUdpFlows(before: DesiredNetworks | undefined, after: DesiredNetworks): readonly string[] {
   const [oldDestinations, newDestinations] = [
     udpPortDestinations(before ?? { networks: [], hostPorts: [] }),
     udpPortDestinations(after),
   ];
-  return [...new Set([...oldDestinations.keys(), ...newDestinations.keys()])].flatMap((port) => {
+  const stale = [...new Set([...oldDestinations.keys(), ...newDestinations.keys()])].flatMap((port) => {
     const previous = oldDestinations.get(port);
-    if (previous === newDestinations.get(port)) return [];
-    const toPort = `conntrack -D -f ipv4 -p udp --dport ${port}`;
     // If the port was not forwarded before, delete only the flows that the host itself received. Flows that an earlier
     // daemon forwarded, and flows to other hosts, are preserved.
-    return previous === undefined
-      ? `for own in $(${LIST_HOST_ADDRESSES}); do ${toPort} -r $own; done`
-      : `${toPort} --dst-nat`;
+    return previous === newDestinations.get(port) ? [] : `${port} ${previous?.split(':')[0] ?? 'host'}`;
   });
+  if (stale.length === 0) return [];
+  const input = `${LIST_HOST_ADDRESSES}; printf 'stale %s %s\\n' ${stale.join(' ')}; conntrack -L -f ipv4 -p udp`;
+  return [`{ ${input}; } | awk '${SELECT_STALE_FLOWS}' | sh`];
 }
 
 /**
@@ -88,12 +108,24 @@ function udpPortDestinations({
   networks,
   hostPorts,
 }: Pick<DesiredNetworks, 'networks' | 'hostPorts'>): ReadonlyMap<number, string> {
-  const ports = [...hostPorts, ...networks.flatMap(({ published = [] }) => published)];
-  return new Map(
-    ports
-      .filter(({ protocol }) => protocol === 'udp')
-      .map((port) => [port.published, 'address' in port ? `${port.address}:${port.target}` : 'mesh']),
+  const meshPorts = networks.flatMap((network) =>
+    (network.published ?? []).map((port) => ({ ...port, destination: uplinkAddresses(network).sandbox })),
   );
+  const ports = [
+    ...hostPorts.map((port) => ({ ...port, destination: `${port.address}:${port.target}` })),
+    ...meshPorts,
+  ];
+  return new Map(ports.filter(({ protocol }) => protocol === 'udp').map((port) => [port.published, port.destination]));
+}
+
+function unreachableAddresses({ remote }: DesiredNetwork): Set<string> {
+  return new Set(
+    remote.flatMap(({ addresses, isUnreachable }) => (isUnreachable ? addresses.map(stripPrefixLength) : [])),
+  );
+}
+
+function deleteUdpByReplySource(address: string): string {
+  return `${deleteByReplySource(address)} -p udp`;
 }
 
 function taskAddresses({ tasks, remote }: DesiredNetwork): Set<string> {

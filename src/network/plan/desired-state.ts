@@ -1,4 +1,12 @@
-import type { BalancingAlgorithm, NetworkId, PortConfig, ServiceId, TaskId, TunnelKey } from '../../model/index.ts';
+import type {
+  BalancingAlgorithm,
+  NetworkId,
+  NodeId,
+  PortConfig,
+  ServiceId,
+  TaskId,
+  TunnelKey,
+} from '../../model/index.ts';
 import type { RelayConfig } from '../ports/backends.ts';
 
 export type Protocol = 'tcp' | 'udp' | 'sctp';
@@ -129,6 +137,8 @@ export interface LocalTask {
   readonly hasDefaultRoute: boolean;
   /** Whether the task has no default route and reaches the DNS server through this network. */
   readonly hasDnsRoute: boolean;
+  /** Whether a Docker Engine runs its own DNS server in the task's namespace. */
+  readonly hasEngineResolver?: true;
   /** The DNS servers that a container queries instead of the node, if it was created before it joined the network. */
   readonly otherNameServers?: readonly string[];
 }
@@ -140,6 +150,10 @@ export interface RemoteEndpoint {
   readonly node: string;
   /** Set for tasks only: the addresses of the task's node on the network. */
   readonly gateway?: readonly string[];
+  /** Set for tasks only: the ID of the task's node. */
+  readonly nodeId?: NodeId;
+  /** Set for a task that gets no new connections and whose node does not respond to probes. */
+  readonly isUnreachable?: true;
 }
 
 /** The backends of a load balancer and its algorithm. */

@@ -86,6 +86,8 @@ export interface Sysctl {
   readonly kind: 'setting';
   readonly name: string;
   readonly value: string;
+  /** If set, only this value is replaced. Any other value was chosen by an administrator or a service, and is kept. */
+  readonly kernelDefault?: string;
 }
 
 /** One of Ruche's nft tables. */

@@ -1,5 +1,6 @@
 import type { BackendPool, DesiredNetwork, DesiredService, LocalTask } from './desired-state.ts';
 import { familyOf, isIpv4, stripPrefixLength } from './names.ts';
+import { hasRemoteTasks, PROBE_MATCH, probeSnatRules } from './peer-probes.ts';
 import type { RuleSet } from './rules.ts';
 import { NAME_SERVER } from './uplink.ts';
 
@@ -14,6 +15,9 @@ const FAMILIES = [
  */
 export function clientRules(networks: readonly DesiredNetwork[], dnsRules: readonly string[] = []): RuleSet {
   return loadBalancerRules(networks, [
+    // The kernel tracks connections only while some rule needs it. Without this rule, established connections would lose
+    // their translation as soon as no service has a backend, although the backends may still be shutting down.
+    ...(networks.length === 0 ? [] : [['keep_conntrack', ['ct state new return']] as const]),
     ['to_services', ['type nat hook output priority -100;', ...toServices, ...dnsRules]],
   ]);
 }
@@ -47,16 +51,24 @@ export function fallbackRules(network: DesiredNetwork): RuleSet {
     [network],
     [
       // Traffic that leaves the network or comes from the host is neither balanced nor tracked.
-      ['skip_conntrack', ['type filter hook prerouting priority raw;', ...within, 'notrack']],
+      ['skip_conntrack', ['type filter hook prerouting priority raw;', ...within, `${PROBE_MATCH} accept`, 'notrack']],
       ['to_services', ['type nat hook prerouting priority dstnat;', ...toServices]],
-      ['snat_to_node', ['type nat hook postrouting priority srcnat;', ...network.nodeAddresses.map(snatRule)]],
+      [
+        'snat_to_node',
+        [
+          'type nat hook postrouting priority srcnat;',
+          ...network.nodeAddresses.map(snatRule),
+          ...probeSnatRules(network),
+        ],
+      ],
     ],
   );
 }
 
-/** Whether the network has any VIPs for `fallbackRules` to balance. */
-export function hasFallback({ published, services }: DesiredNetwork): boolean {
-  return published === undefined && services.some(({ vips }) => vips.length > 0);
+/** Whether the network needs `fallbackRules`, to balance its VIPs or to pass probes to other nodes. */
+export function hasFallback(network: DesiredNetwork): boolean {
+  const { published, services } = network;
+  return published === undefined && (services.some(({ vips }) => vips.length > 0) || hasRemoteTasks(network));
 }
 
 function snatRule(address: string): string {
@@ -97,17 +109,22 @@ function serviceChainName({ id }: DesiredNetwork, service: DesiredService, famil
 
 /** Without backends, the packet reaches the VIP itself, where nothing listens, so the client is rejected. */
 function dnatRules(service: DesiredService, family: 4 | 6, name: string): readonly string[] {
-  const target = backendExpression(service, family);
-  return target === undefined ? [] : [`dnat ${name} to ${target}`];
+  return backendExpressions(service, family).map((target) => `dnat ${name} to ${target}`);
 }
 
-/** Returns the nft expression that picks a backend for each connection, or `undefined` if there are no backends. */
-export function backendExpression({ balance, backends }: BackendPool, family: 4 | 6): string | undefined {
+/**
+ * Returns the nft expressions that pick a backend for each connection, one per rule. There are none without backends.
+ *
+ * The second expression is a constant. A packet that is in the old chain at the moment of an update can miss in the old
+ * map, and its connection would otherwise be refused.
+ */
+export function backendExpressions({ balance, backends }: BackendPool, family: 4 | 6): readonly string[] {
   const targets = backends
     .flatMap((addresses) => addresses.filter((address) => familyOf(address) === family).slice(0, 1))
     .map(stripPrefixLength)
     .sort();
-  if (targets.length === 0) return undefined;
+  const [first] = targets;
+  if (first === undefined) return [];
   const choices = targets.map((target, index) => `${index} : ${target}`).join(', ');
   const count = `mod ${targets.length}`;
   const chosen = {
@@ -116,5 +133,5 @@ export function backendExpression({ balance, backends }: BackendPool, family: 4 
     // All nodes use the same seed, so a client reaches the same task through any node.
     source: `jhash ${family === 4 ? 'ip' : 'ip6'} saddr ${count} seed 0x1`,
   }[balance];
-  return `${chosen} map { ${choices} }`;
+  return [`${chosen} map { ${choices} }`, first];
 }

@@ -1,8 +1,9 @@
 import { deriveMac, parseAddress } from '../../model/index.ts';
 import type { DesiredNetwork, PublishedPort } from './desired-state.ts';
 import type { Item } from './items.ts';
-import { backendExpression } from './load-balancer.ts';
+import { backendExpressions } from './load-balancer.ts';
 import { isIpv4, stripPrefixLength } from './names.ts';
+import { probeSnatRules } from './peer-probes.ts';
 import { type NftSet, preallocated, type RuleSet } from './rules.ts';
 import { uplinkAddresses } from './uplink.ts';
 
@@ -47,12 +48,18 @@ export function meshRules(network: DesiredNetwork): readonly RuleSet[] {
   const map = (type: string, elements: readonly string[]): NftSet => ({ kind: 'map', type, elements });
   const address = stripPrefixLength(nodeAddresses.find(isIpv4) ?? '');
   const marks = nodes.map((node) => `${deriveMac(node)} : ${hex(nodeMark(node))}`);
-  const ports = published.map((port) => `${port.protocol} . ${port.published} : goto ${portChainName(port)}`);
+  const ranges = portRanges(published);
+  const keyOf = ({ protocol, published }: PublishedPort) => `${protocol} . ${published}`;
+  const ports = ranges.flatMap((range) => range.map((port) => `${keyOf(port)} : goto ${portChainName(range[0])}`));
+  const targets = ranges.flatMap((range) =>
+    range.length > 1 ? range.map((port) => `${keyOf(port)} : ${port.target}`) : [],
+  );
   const packets: RuleSet = {
     family: 'inet',
     sets: new Map([
       ['nodes', map('ether_addr : mark', marks)],
       ['published', map('inet_proto . inet_service : verdict', ports)],
+      ['range_targets', map('inet_proto . inet_service : inet_service', targets)],
     ]),
     chains: new Map([
       [
@@ -91,9 +98,10 @@ export function meshRules(network: DesiredNetwork): readonly RuleSet[] {
           'type nat hook postrouting priority srcnat;',
           `oifname "br0" ip saddr ${uplinkAddresses(network).host} snat ip to ${address}`,
           `oifname "br0" ct mark & ${hex(SNAT_MARK)} != 0 snat ip to ${address}`,
+          ...probeSnatRules(network),
         ],
       ],
-      ...published.map((port) => [portChainName(port), portRules(port)] as const),
+      ...ranges.map((range) => [portChainName(range[0]), portRules(range)] as const),
     ]),
   };
   return [packets, returnPathRules(nodes)];
@@ -137,7 +145,7 @@ function returnPathRules(nodes: readonly (readonly string[])[]): RuleSet {
  * the client would retry up to seconds later. Ending TIME_WAIT is the only effect of `tproxy` on a non-transparent
  * server, and a transparent server receives its own traffic anyway.
  *
- * @param isTracking Whether the task already tracks connections for load balancing. If so, only first packets are
+ * @param isTracking Whether the task already tracks connections for NAT. If so, only first packets are
  *   examined.
  */
 export function withTimeWaitReuse(rules: RuleSet, { subnets }: DesiredNetwork, isTracking: boolean): RuleSet {
@@ -155,11 +163,32 @@ function portChainName({ protocol, published }: PublishedPort): string {
   return `port_${protocol}_${published}`;
 }
 
-function portRules(port: PublishedPort): readonly string[] {
-  const target = backendExpression(port, 4);
-  if (target === undefined) return [];
-  const snatMark = port.preservesClientIp ? [] : [`ct mark set ct mark | ${hex(SNAT_MARK)}`];
-  return [...snatMark, `meta l4proto ${port.protocol} dnat ip to ${target}:${port.target}`];
+type PortRange = readonly [PublishedPort, ...PublishedPort[]];
+
+/**
+ * Groups the consecutive ports of each service. A range shares one chain, so the cost of a backend change does not depend
+ * on its length.
+ */
+function portRanges(ports: readonly PublishedPort[]): readonly PortRange[] {
+  const ranges: Array<[PublishedPort, ...PublishedPort[]]> = [];
+  for (const port of ports.toSorted((a, b) => a.protocol.localeCompare(b.protocol) || a.published - b.published)) {
+    const range = ranges.at(-1);
+    const last = range?.at(-1);
+    // The ports of one service share their list of backends.
+    const isSamePool = last?.backends === port.backends && last.preservesClientIp === port.preservesClientIp;
+    if (isSamePool && last.protocol === port.protocol && last.published + 1 === port.published) range?.push(port);
+    else ranges.push([port]);
+  }
+  return ranges;
+}
+
+function portRules(range: PortRange): readonly string[] {
+  const [port] = range;
+  const target = range.length === 1 ? `:${port.target}` : ' : meta l4proto . th dport map @range_targets';
+  const rules = backendExpressions(port, 4).map(
+    (backend) => `meta l4proto ${port.protocol} dnat ip to ${backend}${target}`,
+  );
+  return port.preservesClientIp || rules.length === 0 ? rules : [`ct mark set ct mark | ${hex(SNAT_MARK)}`, ...rules];
 }
 
 /** The last 24 bits of a node's address are unique within the network. */

@@ -13,6 +13,11 @@ test('plans a sandbox with static forwarding entries for a network with a local 
     {
       "machine": [
         "setting ipv4/ip_forward = 1",
+        "setting netfilter/nf_conntrack_tcp_timeout_close_wait = 3600",
+        "setting ipv4/neigh/default/gc_thresh2 = 32768",
+        "setting ipv4/neigh/default/gc_thresh3 = 65536",
+        "setting ipv6/neigh/default/gc_thresh2 = 32768",
+        "setting ipv6/neigh/default/gc_thresh3 = 65536",
         "table inet ruche_networks {
       set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
       set encrypted { type ipv4_addr; flags interval; }
@@ -146,6 +151,8 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "route 4 default via 169.254.255.1 dev gw",
         "forwarding 02:42:0a:00:01:04 dev vx0 to 192.0.2.2",
         "neighbor 10.0.1.4 dev vx0 at 02:42:0a:00:01:04",
+        "setting netfilter/nf_conntrack_tcp_timeout_close_wait = 3600",
+        "setting netfilter/nf_conntrack_tcp_be_liberal = 1",
         "table bridge ruche_networks {
       map tasks { type ifname : verdict; size 256; elements = { "tweb1" : goto from_web1 }; }
       chain from_tasks {
@@ -169,14 +176,17 @@ test('plans a sandbox with static forwarding entries for a network with a local 
       chain skip_conntrack {
         type filter hook prerouting priority raw;
         iifname "br0" ip daddr 10.0.1.0/24 accept
+        iifname "gw" ip saddr 169.254.255.53 tcp dport 9 accept
         notrack
       }
       chain snat_to_node {
         type nat hook postrouting priority srcnat;
         meta nfproto ipv4 ct status dnat snat ip to 10.0.1.2
+        iifname "gw" ip saddr 169.254.255.53 tcp dport 9 snat ip to 10.0.1.2
       }
       chain to_demo_web_4 {
         dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }
+        dnat ip to 10.0.1.3
       }
       chain to_services {
         type nat hook prerouting priority dstnat;
@@ -189,16 +199,24 @@ test('plans a sandbox with static forwarding entries for a network with a local 
         "link eth0 veth mtu 1450 mac 02:42:0a:00:01:03",
         "address 10.0.1.3/24 dev eth0",
         "route 4 default via 10.0.1.2 dev eth0",
+        "route 4 127.0.0.11 via 10.0.1.2 dev eth0",
+        "setting netfilter/nf_conntrack_tcp_timeout_close_wait = 3600",
+        "setting netfilter/nf_conntrack_tcp_be_liberal = 1",
         "table inet ruche_networks {
       map services4 { type ipv4_addr : verdict; elements = { 10.0.1.9 : goto to_demo_web_4 }; }
       map services6 { type ipv6_addr : verdict; }
+      chain keep_conntrack {
+        ct state new return
+      }
       chain to_demo_web_4 {
         dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }
+        dnat ip to 10.0.1.3
       }
       chain to_services {
         type nat hook output priority -100;
         meta l4proto { tcp, udp, sctp } ip daddr vmap @services4
         meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6
+        ip daddr 127.0.0.11 meta l4proto { tcp, udp } th dport 53 dnat ip to 169.254.255.53
       }
     }",
       ],
@@ -234,6 +252,11 @@ test('forwards a host port to a task without networks', () => {
     {
       "machine": [
         "setting ipv4/ip_forward = 1",
+        "setting netfilter/nf_conntrack_tcp_timeout_close_wait = 3600",
+        "setting ipv4/neigh/default/gc_thresh2 = 32768",
+        "setting ipv4/neigh/default/gc_thresh3 = 65536",
+        "setting ipv6/neigh/default/gc_thresh2 = 32768",
+        "setting ipv6/neigh/default/gc_thresh3 = 65536",
         "table inet ruche_networks {
       set dns_clients { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
       set encrypted { type ipv4_addr; flags interval; }
@@ -332,11 +355,10 @@ test('publishes ports only on the configured addresses and loopback', () => {
   expect(machine?.join('\n')).toContain(`${where} vmap @host_ports`);
 });
 
-test('uses tproxy for an ingress task only if the kernel supports it, and needs no connection tracking', () => {
+test('uses tproxy for an ingress task only if the kernel supports it', () => {
   const desired = demoDesiredState(demoNetwork({ published: [] }));
   const rulesOf = (isTproxyMissing: boolean) => textsOf(planNode({ ...desired, isTproxyMissing }))['r-web1']?.at(-1);
   expect(rulesOf(false)).toContain('tproxy');
-  expect(rulesOf(false)).not.toMatch(/\b(ct|dnat)\b/);
   expect(rulesOf(true)).toMatch(/^table (?![\s\S]*tproxy)/);
 });
 
@@ -358,6 +380,7 @@ test('forwards a published SCTP port like TCP and UDP ports', () => {
       "map published { type inet_proto . inet_service : verdict; elements = { sctp . 9899 : goto port_sctp_9899 }; }",
       "chain port_sctp_9899 {",
       "meta l4proto sctp dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }:99",
+      "meta l4proto sctp dnat ip to 10.0.1.3:99",
       "meta l4proto { tcp, udp, sctp } ip daddr vmap @services4",
       "meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6",
     ]
@@ -371,4 +394,11 @@ test('adds no route that overlaps an existing host route', () => {
     );
   expect(routes(['192.168.0.0/16'])).toEqual(['10.0.1.0/24']);
   for (const range of ['10.0.1.0/24', '10.0.0.0/16', '10.0.1.77/32']) expect(routes([range])).toEqual([]);
+});
+
+test('leaves 127.0.0.11 to a Docker Engine that has its own DNS server there', () => {
+  const network = demoNetwork();
+  const tasks = network.tasks.map((task) => ({ ...task, hasEngineResolver: true as const }));
+  expect(JSON.stringify(textsOf(planNode(demoDesiredState(network))))).toContain('127.0.0.11');
+  expect(JSON.stringify(textsOf(planNode(demoDesiredState({ ...network, tasks }))))).not.toContain('127.0.0.11');
 });

@@ -1,8 +1,10 @@
 import { bridgeFilterRules } from './bridge-filter.ts';
 import { defaultBridgeItems } from './default-bridge.ts';
-import { type DesiredNetwork, type DesiredNetworks, hasNetworks } from './desired-state.ts';
+import { type DesiredNetwork, type DesiredNetworks, hasNetworks, type LocalTask } from './desired-state.ts';
+import { dockerNameServerItems, dockerNameServerRule, servesDockerNameServer } from './docker-dns-address.ts';
 import { hostRules, idleHostRules } from './host-rules.ts';
 import type { Item } from './items.ts';
+import { hostLimits, natSysctls } from './kernel-defaults.ts';
 import { clientRules, dnsRedirectRules, fallbackRules, hasFallback } from './load-balancer.ts';
 import { meshRules, withTimeWaitReuse } from './mesh.ts';
 import { HOST_NAMESPACE, sandboxName } from './names.ts';
@@ -32,17 +34,18 @@ export function planNode(desired: DesiredNetworks): NodePlan {
     else found.push(...items);
   };
   const { isolatedLinks = [] } = desired;
-  if (hasNetworks(desired)) add(HOST_NAMESPACE, [...hostSysctls, tableItem(hostRules(desired))]);
+  if (hasNetworks(desired)) add(HOST_NAMESPACE, [...hostSysctls, ...hostLimits, tableItem(hostRules(desired))]);
   else if (isolatedLinks.length > 0) add(HOST_NAMESPACE, [tableItem(idleHostRules(isolatedLinks))]);
   for (const network of [...desired.networks].sort(byId)) {
     // The node cannot be the gateway until it has an address on the network.
     if (network.nodeAddresses.length === 0) continue;
     add(HOST_NAMESPACE, hostUplinkItems(network, desired.hostRoutes));
     const sandbox = sandboxName(desired.owner, network.id);
-    add(sandbox, [...sandboxItems(network, desired), tableItem(bridgeFilterRules(network))]);
+    add(sandbox, [...sandboxItems(network, desired), ...natSysctls, tableItem(bridgeFilterRules(network))]);
     if (network.published !== undefined) add(sandbox, meshRules(network).map(tableItem));
     if (hasFallback(network)) add(sandbox, [tableItem(fallbackRules(network))]);
-    for (const task of network.tasks) add(task.namespace, taskItems(network, task));
+    for (const task of network.tasks)
+      add(task.namespace, [...taskItems(network, task), ...dockerNameServerItems(network, task)]);
   }
   if (desired.networks.some((network) => network.nodeAddresses.length > 0 && isEncrypted(network)))
     add(tunnelNamespace(desired.owner), tunnelItems(desired));
@@ -52,11 +55,11 @@ export function planNode(desired: DesiredNetworks): NodePlan {
     add(HOST_NAMESPACE, items.host);
     add(task.namespace, items.task);
   }
-  // The node does not forward DNS queries for tasks that are only on internal networks.
-  const withDefaultRoute = desired.networks.flatMap(({ tasks }) =>
-    tasks.filter(({ hasDefaultRoute }) => hasDefaultRoute),
+  const dnsRulesByNamespace = new Map(
+    desired.networks
+      .flatMap(({ tasks }) => tasks.filter(({ hasDefaultRoute, hasDnsRoute }) => hasDefaultRoute || hasDnsRoute))
+      .map((task) => [task.namespace, dnsRulesOf(task)]),
   );
-  const dnsRulesByNamespace = new Map(withDefaultRoute.map((task) => [task.namespace, dnsRedirectRules(task)]));
   // Tasks on the same networks share one rule set, which is built and compared only once.
   const rulesByKey = new Map<string, Item>();
   for (const [namespace, networks] of networksByTaskNamespace(desired)) {
@@ -64,9 +67,19 @@ export function planNode(desired: DesiredNetworks): NodePlan {
     const key = [...networks.map(({ id }) => id), ...dnsRules].join();
     const rules = rulesByKey.get(key) ?? tableItem(taskRules(networks, dnsRules, desired));
     rulesByKey.set(key, rules);
-    add(namespace, [rules]);
+    const isBalancing = networks.some(({ published }) => published === undefined);
+    add(namespace, [...(isBalancing ? natSysctls : []), rules]);
   }
   return plan;
+}
+
+/** Returns the rules that redirect a task's DNS queries to the node, given its endpoint that leads to the DNS server. */
+function dnsRulesOf(task: LocalTask): readonly string[] {
+  return [
+    ...(servesDockerNameServer(task) ? [dockerNameServerRule] : []),
+    // The node does not forward DNS queries for tasks that are only on internal networks.
+    ...(task.hasDefaultRoute ? dnsRedirectRules(task) : []),
+  ];
 }
 
 /** Returns the rules for a task's namespace. The ingress network is inbound only, so it is not load-balanced. */
@@ -78,7 +91,8 @@ function taskRules(
   const mesh = networks.find(({ published }) => published !== undefined);
   const others = networks.filter((network) => network !== mesh);
   const rules = clientRules(others, dnsRules);
-  return mesh === undefined || isTproxyMissing === true ? rules : withTimeWaitReuse(rules, mesh, others.length > 0);
+  if (mesh === undefined || isTproxyMissing === true) return rules;
+  return withTimeWaitReuse(rules, mesh, others.length > 0 || dnsRules.length > 0);
 }
 
 function networksByTaskNamespace({ networks }: DesiredNetworks): ReadonlyMap<string, readonly DesiredNetwork[]> {

@@ -1,6 +1,17 @@
 import { expect, test } from 'vitest';
-import type { EndpointRecord, MeshMode, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
+import {
+  type EndpointRecord,
+  endpointRecordKey,
+  type MeshMode,
+  type NetworkId,
+  type NodeId,
+  type ServiceId,
+  type TaskId,
+} from '../../model/index.ts';
 import { buildDesiredState } from './build-desired-state.ts';
+import { flushStaleConnections } from './conntrack.ts';
+import { probePaths, withoutUnreachableBackends } from './peer-probes.ts';
+import { withoutBlockedNetworks } from './removed-networks.ts';
 
 const Network = 'ingress' as NetworkId;
 const [here, there] = ['here' as NodeId, 'there' as NodeId];
@@ -52,4 +63,64 @@ test.each([
 ] as const)('chooses the backends and client address handling for mesh mode %s', (mode, preservesClientIp, backends) => {
   const { networks } = buildDesiredState(records(mode), { owner: 'r', nodeId: here }, noAllocations);
   expect(networks[0]?.published).toMatchObject([{ preservesClientIp, backends: backends.map((address) => [address]) }]);
+});
+
+const byKey = (list: readonly EndpointRecord[]) => new Map(list.map((record) => [endpointRecordKey(record), record]));
+const nodes = [here, there].map(
+  (ID, index): EndpointRecord => ({
+    Kind: 'node',
+    Network,
+    ID,
+    Addresses: [`10.0.0.1${index}/24`],
+    DataPathAddr: `192.0.2.${index + 1}`,
+  }),
+);
+
+function desiredWithout(...unreachable: readonly NodeId[]) {
+  const unreachableNodes = new Set(unreachable);
+  const effective = withoutUnreachableBackends(byKey([...records('keep'), ...nodes]), unreachableNodes);
+  return buildDesiredState(effective.values(), { owner: 'r', nodeId: here, unreachableNodes }, noAllocations);
+}
+
+test('excludes the backends on an unreachable node and rebalances their UDP flows, but keeps probing the node', () => {
+  const desired = desiredWithout(there);
+  expect(desired.networks[0]?.published).toMatchObject([{ backends: [['10.0.0.3/24']] }]);
+  expect(flushStaleConnections(desiredWithout(), desired)).toMatchObject([
+    { namespace: 'r-net-ingress', text: expect.stringContaining('-r 10.0.0.4 -p udp') },
+  ]);
+  expect(probePaths(desired)).toEqual(new Map([[there, [{ peer: '10.0.0.11', self: '10.0.0.10' }]]]));
+});
+
+test('keeps the last backends of a service even if their nodes are unreachable', () => {
+  expect(desiredWithout(here, there).networks[0]?.published?.[0]?.backends).toHaveLength(2);
+});
+
+test('sends no probes into a subnet that the host routes elsewhere', () => {
+  expect(probePaths({ ...desiredWithout(), hostRoutes: ['10.0.0.0/16'] }).size).toBe(0);
+});
+
+test('keeps the ingress network for the tasks of a removed service', () => {
+  const remaining = records('keep').filter(({ Kind }) => Kind !== 'service');
+  const { networks } = buildDesiredState(remaining, { owner: 'r', nodeId: here }, noAllocations);
+  expect(networks).toMatchObject([{ published: [], tasks: [{ hasDefaultRoute: true }] }]);
+});
+
+test('delays a network whose subnet overlaps a removed network with stopping tasks', () => {
+  const network = (id: string, subnet: string) =>
+    ({
+      Kind: 'network',
+      Network: id as NetworkId,
+      Name: id,
+      VxlanID: 4097,
+      DataPathPort: 4789,
+      Subnets: [subnet],
+      Internal: false,
+      Ingress: false,
+    }) as const;
+  const all = [
+    { ...network('old', '10.1.0.0/24'), IsRemoved: true } as const,
+    network('new', '10.1.0.0/16'),
+    network('other', '10.2.0.0/24'),
+  ];
+  expect([...withoutBlockedNetworks(byKey(all)).keys()]).toEqual(['old', 'other']);
 });

@@ -65,7 +65,7 @@ export function portItem(task: LocalTask, mtu: number): Veth {
   return { kind: 'link', type: 'veth', name: bridgePortName(task.id), mtu, master: 'br0', peer };
 }
 
-function interfaceName(task: LocalTask): string {
+export function interfaceName(task: LocalTask): string {
   return `eth${task.interface}`;
 }
 

@@ -24,6 +24,11 @@ export function uplinkAddresses({ published }: Pick<DesiredNetwork, 'published'>
   return published === undefined ? defaultUplinkAddresses : ingressUplinkAddresses;
 }
 
+/** Returns an address of the host that exists for as long as a task does, and that the task can connect to. */
+export function hostAddressFor(isOnIngress: boolean): string {
+  return (isOnIngress ? ingressUplinkAddresses : defaultUplinkAddresses).host;
+}
+
 /** The address of the embedded DNS server. The host has this address while any network exists. */
 export const NAME_SERVER = '169.254.255.53';
 

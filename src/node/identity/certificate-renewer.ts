@@ -15,6 +15,8 @@ export interface CertificateRenewerOptions {
   readonly identity: Pick<NodeIdentity, 'certificateInfo' | 'identity' | 'tlsInfo' | 'renew'>;
   /** Sends a certificate signing request to a manager. */
   readonly requestCertificate: (request: string) => Promise<NewCertificate>;
+  /** Generates a key and its signing request. The simulator replaces it, because key generation is not deterministic. */
+  readonly createRequest?: typeof newSigningRequest;
   readonly clock: Clock;
   readonly wall: Pick<Clock, 'now'>;
   readonly random: Random;
@@ -92,12 +94,12 @@ export class CertificateRenewer {
   }
 
   async #renew(reason: string): Promise<void> {
-    const { identity, requestCertificate, random, log } = this.#options;
+    const { identity, requestCertificate, createRequest = newSigningRequest, random, log } = this.#options;
     this.#isRenewing = true;
     const desired = this.#desired;
     let delayMs = 0;
     try {
-      const { request, privateKey } = await newSigningRequest();
+      const { request, privateKey } = await createRequest();
       const response = await requestCertificate(request);
       if (!this.#isStopped) await identity.renew({ ...response, privateKey });
       this.#failures = 0;

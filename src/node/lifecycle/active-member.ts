@@ -7,6 +7,9 @@ import { agentTransport, certificateRenew, type Peers, type RemoteManager, rpcEr
 import type { Commit, Transaction } from '../../store/index.ts';
 import { withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
+import type { DiskReport } from '../disk/disk-monitor.ts';
+import { queryImageNeeded, serveNeededImages } from '../disk/needed-images.ts';
+import { type NodeDisk, startNodeDisk } from '../disk/node-disk.ts';
 import { nodeError } from '../errors.ts';
 import { CertificateRenewer } from '../identity/certificate-renewer.ts';
 import { NodeIdentity } from '../identity/node-identity.ts';
@@ -14,7 +17,7 @@ import { nodeAuthorizer } from '../identity/peer-authorization.ts';
 import { openPeers } from '../identity/peers.ts';
 import { fetchImage, serveImages } from '../images/image-exchange.ts';
 import { ImageSearch } from '../images/image-search.ts';
-import { AgentTransport, ReconnectBackoff } from './agent-transport.ts';
+import { AgentTransport, localTransport, ReconnectBackoff } from './agent-transport.ts';
 import { createAttachmentClient } from './attachments.ts';
 import { identifyManager, isTokenOf } from './join.ts';
 import { KnownManagers, managerAddress } from './known-managers.ts';
@@ -63,6 +66,7 @@ export interface MemberReport {
   readonly certificateExpiry: Instant;
   /** The trusted root certificates, in PEM format. */
   readonly rootCertificates: readonly string[];
+  readonly disk?: DiskReport | undefined;
 }
 
 /** How long `rejoin` waits for a session with a manager. */
@@ -79,15 +83,17 @@ export class ActiveMember {
   readonly #peers: Peers;
   readonly #transport: AgentTransport;
   readonly #renewer: CertificateRenewer;
-  readonly #roles: RoleReconciler;
+  readonly #roles: RoleReconciler<ManagerComponent>;
   readonly #search: ImageSearch;
   readonly #reconnectBackoff = new ReconnectBackoff();
   #member: Member;
   #agent: Agent | undefined;
+  #disk: NodeDisk | undefined;
   /** The latest desired role and issuer from the cluster, for the certificate renewer. */
   #desiredCertificate: Parameters<CertificateRenewer['setDesired']> | undefined;
   #onClusterUpdate: (() => void) | undefined;
   #hasConnected = false;
+  #hasBeenWorker: boolean;
   #isRemoved = false;
   #isStopping = false;
 
@@ -97,6 +103,7 @@ export class ActiveMember {
     this.#options = options;
     this.#identity = identity;
     this.#member = member;
+    this.#hasBeenWorker = member.role === 'worker';
     this.#knownManagers = new KnownManagers(member.nodeId, member.managers, random);
     this.#peers = openPeers(context, {
       nodeId: member.nodeId,
@@ -112,9 +119,7 @@ export class ActiveMember {
         ),
     });
     this.#transport = new AgentTransport({
-      manager: () => this.manager,
-      ownAddress: member.advertiseHost,
-      schedule: context.schedule,
+      local: () => this.manager && localTransport(this.manager, member.advertiseHost, context.schedule),
       remote: agentTransport({ peers: this.#peers, clock, random, manager: () => this.#knownManagers.next() }),
       hasOthers: () => this.#knownManagers.hasOthers,
     });
@@ -149,6 +154,7 @@ export class ActiveMember {
     const searchOptions = { ...context, ...context.node, nodeId: member.nodeId, peers: this.#peers };
     this.#search = new ImageSearch({ ...searchOptions, workers: () => this.#workers() });
     serveImages(this.#peers, { ...context.node, search: this.#search }, () => this.manager);
+    serveNeededImages(this.#peers, () => this.manager);
     identity.onChange((isRenewed) => this.#handleIdentityChange(isRenewed));
     const others = {
       peers: this.#peers,
@@ -169,6 +175,11 @@ export class ActiveMember {
     try {
       await active.#roles.start(bootstrap);
       if (member.forceNewCluster === true) await active.#persist({ forceNewCluster: false });
+      const disk = await startNodeDisk(context, {
+        isNeeded: (references) => active.#isImageNeeded(references),
+        onChange: () => active.#agent?.checkDescription(),
+      });
+      active.#disk = disk;
       const agent = createAgent({
         ...agentOptions,
         nodeId: member.nodeId,
@@ -183,8 +194,10 @@ export class ActiveMember {
             managerAddress: withPort(advertiseHost, advertisePort),
             dataPath: dataPathOf(advertiseHost, dataPathHost),
             network: context.node.network,
+            diskPressure: disk.monitor.report.pressure,
           });
         },
+        onImagePulled: (...pull) => disk.pulledImages?.record(...pull),
         fetchImage: (reference, signal) =>
           fetchImage(
             { ...context, ...context.node, nodeId: member.nodeId, peers: active.#peers, search: active.#search },
@@ -223,6 +236,11 @@ export class ActiveMember {
     return this.#hasConnected;
   }
 
+  /** Whether this node has been a worker since this member started. */
+  get hasBeenWorker(): boolean {
+    return this.#hasBeenWorker;
+  }
+
   /** The key with which this node's keys are locked, if any. */
   get unlockKey(): string | undefined {
     return this.#identity.keys.lock?.unlockKey;
@@ -248,6 +266,11 @@ export class ActiveMember {
     return this.#knownManagers.all;
   }
 
+  /** The longest time that a task on this node may take to stop, in milliseconds. */
+  get longestStopGraceMs(): number {
+    return this.#agent?.longestStopGraceMs() ?? 0;
+  }
+
   report(): MemberReport {
     const { nodeId, clusterId, validUntil: certificateExpiry } = this.#identity.certificateInfo;
     return {
@@ -259,6 +282,7 @@ export class ActiveMember {
       isCurrent: this.#component?.isCurrent === true,
       certificateExpiry,
       rootCertificates: this.#identity.roots(),
+      disk: this.#disk?.monitor.report,
     };
   }
 
@@ -351,7 +375,12 @@ export class ActiveMember {
     this.#options.context.node.useAttachments?.(undefined);
     const closed = this.#component?.closeListener();
     this.#peers.close('this node is stopping');
-    await Promise.all([closed, this.#search.close()]);
+    await Promise.all([closed, this.#search.close(), this.#disk?.stop()]);
+  }
+
+  #isImageNeeded(references: readonly string[]): Promise<boolean> {
+    const managers = { local: this.#authoritativeManager, others: this.#knownManagers.rotated() };
+    return queryImageNeeded({ peers: this.#peers, ...managers }, references);
   }
 
   #workers(): readonly NodeId[] {
@@ -386,7 +415,7 @@ export class ActiveMember {
   }
 
   #handleIdentityChange(isRenewed: boolean): void {
-    this.#component?.renew(this.#identity, isRenewed);
+    this.#component?.renew(isRenewed);
     if (!isRenewed) {
       // `docker swarm ca --rotate` waits until all nodes report their trust root.
       this.#agent?.checkDescription();
@@ -436,6 +465,7 @@ export class ActiveMember {
 
   #persist(change: Partial<Member>): Promise<void> {
     this.#member = { ...this.#member, ...change };
+    this.#hasBeenWorker ||= change.role === 'worker';
     return this.#options.persist(this.#member);
   }
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { memoryTransport } from '../../rpc/index.ts';
-import { AgentTransport, ReconnectBackoff } from './agent-transport.ts';
+import { AgentTransport, localTransport, ReconnectBackoff } from './agent-transport.ts';
 
 const { signal } = new AbortController();
 
@@ -9,9 +9,7 @@ test('alternates between the local and a remote manager, and returns to the loca
   let [isManager, hasOthers] = [false, true];
   const localManager = { acceptAgent: () => connections.push('own') };
   const transport = new AgentTransport({
-    manager: () => (isManager ? localManager : undefined),
-    ownAddress: '192.0.2.1',
-    schedule: queueMicrotask,
+    local: () => (isManager ? localTransport(localManager, '192.0.2.1', queueMicrotask) : undefined),
     remote: memoryTransport(() => connections.push('other')),
     hasOthers: () => hasOthers,
   });
@@ -34,9 +32,7 @@ test('closes a connection that was being established when the agent was redirect
   const events: string[] = [];
   let target = 'former';
   const transport = new AgentTransport({
-    manager: () => undefined,
-    ownAddress: '192.0.2.1',
-    schedule: queueMicrotask,
+    local: () => undefined,
     remote: {
       connect: (connectSignal) => {
         const name = target;

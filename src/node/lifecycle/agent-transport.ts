@@ -3,13 +3,9 @@ import type { Manager } from '../../manager/index.ts';
 import { type AgentConnection, memoryTransport, type Schedule, type Transport } from '../../rpc/index.ts';
 
 export interface AgentTransportOptions {
-  /** Returns the local manager, while this node runs one. */
-  readonly manager: () => Pick<Manager, 'acceptAgent'> | undefined;
-  /** This node's address, without a port. */
-  readonly ownAddress: string;
+  /** Returns the transport to the local manager, while this node runs one. */
+  readonly local: () => Transport | undefined;
   readonly remote: Transport;
-  /** Delivers messages to and from the local manager. */
-  readonly schedule: Schedule;
   /** Reports whether there are other managers to connect to. */
   readonly hasOthers: () => boolean;
 }
@@ -57,15 +53,19 @@ export class AgentTransport implements Transport {
 
   async #connectNext(signal: AbortSignal): Promise<AgentConnection> {
     this.#redirectReason = undefined;
-    const { manager, remote, hasOthers, schedule, ownAddress: address } = this.#options;
-    const localManager = manager();
-    const useLocal = localManager !== undefined && (this.#isLocalNext || !hasOthers());
+    const { remote, hasOthers } = this.#options;
+    const local = this.#options.local();
+    const useLocal = local !== undefined && (this.#isLocalNext || !hasOthers());
     this.#isLocalNext = !useLocal;
     if (!useLocal) return await remote.connect(signal);
-    const transport = memoryTransport((connection) => localManager.acceptAgent(connection, { address }), schedule);
-    this.#localConnection = await transport.connect(signal);
+    this.#localConnection = await local.connect(signal);
     return this.#localConnection;
   }
+}
+
+/** Returns an in-process transport to this node's own manager. `address` is this node's address, without a port. */
+export function localTransport(manager: Pick<Manager, 'acceptAgent'>, address: string, schedule: Schedule): Transport {
+  return memoryTransport((connection) => manager.acceptAgent(connection, { address }), schedule);
 }
 
 /**

@@ -142,3 +142,19 @@ export async function identifyManager(
     throw nodeError('join-unreachable', { address, reason: messageOf(cause), cause });
   }
 }
+
+/** Calls `attempt` with each manager address in turn until one is reachable. Rejects with the error of the last attempt. */
+export async function withFirstReachable<T>(
+  addresses: readonly string[],
+  attempt: (address: string) => Promise<T>,
+): Promise<T> {
+  const [address = '', ...others] = addresses;
+  try {
+    return await attempt(address);
+  } catch (error) {
+    const isUnreachable =
+      error instanceof RucheError && ['connection-refused', 'join-unreachable'].includes(error.code);
+    if (!isUnreachable || others.length === 0) throw error;
+    return await withFirstReachable(others, attempt);
+  }
+}

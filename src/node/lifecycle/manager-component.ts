@@ -32,7 +32,7 @@ export interface ManagerComponentOptions {
   readonly onForbidden: (by: NodeId) => void;
 }
 
-interface Running extends Pick<ManagerComponentOptions, 'peers' | 'onCurrent'> {
+interface Running extends Pick<ManagerComponentOptions, 'identity' | 'peers' | 'onCurrent'> {
   readonly clock: Clock;
   readonly manager: Manager;
   readonly thread: RaftThread;
@@ -88,7 +88,8 @@ export class ManagerComponent {
       manager.watch(onCommit);
       trackFeatureLevel(manager, options.member, { persist: options.persist, log });
       const autolock = new AutolockReconciler({ identity, manager, clock, log });
-      running = { clock, peers, onCurrent: options.onCurrent, manager, thread, peerTracker, syncStore, autolock };
+      const { onCurrent } = options;
+      running = { clock, identity, peers, onCurrent, manager, thread, peerTracker, syncStore, autolock };
       return new ManagerComponent(running);
     } catch (error) {
       await thread.close();
@@ -110,8 +111,9 @@ export class ManagerComponent {
   }
 
   /** Applies the node's current certificate and roots to new connections. */
-  renew(identity: NodeIdentity, isRenewed: boolean): void {
-    this.#running.thread.renew({ identity: identity.identity(), roots: identity.roots() }, isRenewed);
+  renew(isRenewed: boolean): void {
+    const { identity, thread } = this.#running;
+    thread.renew({ identity: identity.identity(), roots: identity.roots() }, isRenewed);
   }
 
   /** Records the manager addresses that the cluster reported. */

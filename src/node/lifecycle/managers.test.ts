@@ -102,13 +102,16 @@ test('a node that joins as a manager is a voter when the join returns', async ()
   expect(statusOf(second, idOf(second))?.Reachability).toBe('reachable');
 });
 
-test('promotes a running worker to manager and demotes it again', async () => {
+test('promotes a running worker to manager and demotes it again, and the node stays active throughout', async () => {
   const listen = uniqueListenAddress();
   const first = await nodes.open('node1');
   await first.init(initAt(listen), signal);
   const second = await nodes.open('node2');
   await joinAs('worker', second, first, listen.address);
   const id = idOf(second);
+  const states = new Set<string>();
+  const sampler = setInterval(() => states.add(second.membership().kind), 1);
+  onTestFinished(() => clearInterval(sampler));
   await setRole(first, id, 'manager');
   await expect.poll(() => statusOf(first, id)?.Reachability).toBe('reachable');
   await expect.poll(() => second.membership()).toMatchObject({ kind: 'active', role: 'manager' });
@@ -125,6 +128,7 @@ test('promotes a running worker to manager and demotes it again', async () => {
 
   await setRole(first, id, 'manager');
   await expect.poll(() => hasService(second, 'alone')).toBe(true);
+  expect([...states]).toEqual(['active']);
 });
 
 test('a manager that was demoted while offline returns as a worker, even if its manager component cannot start', async () => {

@@ -1,4 +1,4 @@
-import type { NodeAddresses, ResolvedInit, ResolvedJoin } from '../../api/index.ts';
+import { DEFAULT_LISTEN_ADDR, type NodeAddresses, type ResolvedInit, type ResolvedJoin } from '../../api/index.ts';
 import { RucheError } from '../../base/index.ts';
 import {
   certificateEntry,
@@ -28,6 +28,7 @@ import type { Transaction } from '../../store/index.ts';
 import { DATA_KEY_BYTES } from '../../wal/index.ts';
 import { hostInterfaces, parseRemoteAddress, probeListen, splitAddress, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
+import { nodeError } from '../errors.ts';
 import { rootAuthorizer } from '../identity/peer-authorization.ts';
 import { commonPeerOptions, tlsCredentialsOf } from '../identity/peers.ts';
 import { interfaceOf } from './address-change.ts';
@@ -109,15 +110,16 @@ export async function newSwarm(
   return { member, keys, bootstrap: firstEntry };
 }
 
-/** Joins a swarm through a manager and returns the resulting member and keys. */
+/** Joins a swarm through the manager at `remoteAddress` and returns the resulting member and keys. */
 export async function joinSwarm(
   context: Context,
   { request, listen, advertise, dataPathHost }: ResolvedJoin,
+  remoteAddress: string,
   description: NodeDescription,
   signal: AbortSignal,
 ): Promise<NewMember> {
   const { clock, wall, random, configuration } = context;
-  const remote = parseRemoteAddress(request.RemoteAddrs?.[0] ?? '');
+  const remote = parseRemoteAddress(remoteAddress);
   const transport = joinTransport({
     ...commonPeerOptions(context),
     address: remote,
@@ -166,6 +168,20 @@ export function withForceNewCluster(
   epoch: number,
 ): Member {
   return { ...member, ...addressFields(member.nodeId, init), managers: [], forceNewCluster: true, epoch };
+}
+
+/** Rejects a request to reconnect `member` that names other addresses than the member has. */
+export function requireSameAddresses(member: Member, { request, listen, advertise, dataPathHost }: ResolvedJoin): void {
+  const requireSame = (option: string, requested: string, current: string): void => {
+    if (requested !== current) throw nodeError('rejoin-address-changed', { option, current });
+  };
+  const { listenHost, listenPort, advertiseHost, advertisePort } = member;
+  // The Docker CLI sends the default listen address if the option is omitted.
+  if (request.ListenAddr && request.ListenAddr !== DEFAULT_LISTEN_ADDR)
+    requireSame('--listen-addr', withPort(listen.host, listen.port), withPort(listenHost, listenPort));
+  if (request.AdvertiseAddr && advertise !== undefined)
+    requireSame('--advertise-addr', withPort(advertise.host, advertise.port), withPort(advertiseHost, advertisePort));
+  if (dataPathHost !== undefined) requireSame('--data-path-addr', dataPathHost, member.dataPathHost ?? advertiseHost);
 }
 
 /** Returns a member's listen, advertise and data path addresses. */

@@ -1,6 +1,7 @@
 import type { AgentNetwork } from '../../agent/index.ts';
 import {
   type DataPath,
+  type DiskPressure,
   featureLevels,
   type NodeDescription,
   parseGenericResources,
@@ -18,6 +19,7 @@ export interface InternalDetails {
   readonly managerAddress: string | undefined;
   readonly network: Pick<AgentNetwork, 'status'>;
   readonly dataPath?: DataPath;
+  readonly diskPressure?: DiskPressure | undefined;
 }
 
 /** Limits the reported port conflicts. A longer list usually means that a port range was published by mistake. */
@@ -32,7 +34,7 @@ export const rucheVersion = (version: string): RucheVersion => ({ Version: versi
  */
 export function withInternal(
   described: Partial<NodeDescription>,
-  { version, managerAddress: ManagerAddr, network, dataPath: DataPath }: InternalDetails,
+  { version, managerAddress: ManagerAddr, network, dataPath: DataPath, diskPressure: DiskPressure }: InternalDetails,
 ): Partial<NodeDescription> {
   const TunnelKeys = network.status.tunnelKeys();
   const ConflictingPorts = network.status.portConflicts().slice(0, MAX_REPORTED_CONFLICTS);
@@ -46,6 +48,7 @@ export function withInternal(
       ...(TunnelKeys !== undefined && { TunnelKeys }),
       ...(ConflictingPorts.length > 0 && { ConflictingPorts }),
       ...(!network.status.supportsOverlay && { OverlayUnsupported: true }),
+      ...(DiskPressure !== undefined && { DiskPressure }),
     },
   };
 }

@@ -4,6 +4,7 @@ import { osError } from '../../os/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
+import type { NodeIdentity } from '../identity/node-identity.ts';
 import type { KnownManagers } from './known-managers.ts';
 import type { ManagerComponent, ManagerComponentOptions } from './manager-component.ts';
 import type { Member } from './member-file.ts';
@@ -26,14 +27,22 @@ const REPROMOTION_DELAY_MS = 3_000;
  */
 const DEMOTION_CONFIRM_DELAY_MS = 6_000;
 
-export interface RoleReconcilerOptions extends Pick<ManagerComponentOptions, 'identity' | 'persist' | 'onCurrent'> {
+/** What the reconciler needs from a running manager component. */
+export type RunningComponent = Pick<
+  ManagerComponent,
+  'manager' | 'isCurrent' | 'renew' | 'setManagers' | 'stop' | 'closeListener'
+>;
+
+export interface RoleReconcilerOptions<Component = RunningComponent>
+  extends Pick<ManagerComponentOptions, 'persist' | 'onCurrent'> {
+  readonly identity: Pick<NodeIdentity, 'certificateInfo' | 'unlock'>;
   readonly context: Pick<MemberContext, 'clock' | 'log'>;
   readonly directory: Pick<SwarmDirectory, 'logDirectory' | 'hasLog' | 'removeLog'>;
   readonly peers: Pick<Peers, 'call'>;
   /** Starts the manager component. It leaves nothing running if it rejects. */
   readonly startManager: (
     options: Pick<ManagerComponentOptions, 'member' | 'managers' | 'bootstrap' | 'onRemoved' | 'onCurrent'>,
-  ) => Promise<ManagerComponent>;
+  ) => Promise<Component>;
   readonly member: () => Member;
   readonly knownManagers: KnownManagers;
   /** Called after the manager component has stopped and the Raft log has been removed. */
@@ -46,9 +55,9 @@ export interface RoleReconcilerOptions extends Pick<ManagerComponentOptions, 'id
  * A worker has no Raft log, and a log from an earlier epoch is discarded. A manager that has lost its log stays out of
  * Raft until the other managers have removed it.
  */
-export class RoleReconciler {
-  readonly #options: RoleReconcilerOptions;
-  #component: ManagerComponent | undefined;
+export class RoleReconciler<Component extends RunningComponent> {
+  readonly #options: RoleReconcilerOptions<Component>;
+  #component: Component | undefined;
   #desiredRole: NodeRole | undefined;
   #desiredEpoch: number | undefined;
   /** When the desired role last changed. */
@@ -65,12 +74,12 @@ export class RoleReconciler {
   #cancelRetry: Cancel = () => undefined;
   readonly #stopping = new AbortController();
 
-  constructor(options: RoleReconcilerOptions) {
+  constructor(options: RoleReconcilerOptions<Component>) {
     this.#options = options;
   }
 
   /** The manager component, while it is running. */
-  get component(): ManagerComponent | undefined {
+  get component(): Component | undefined {
     return this.#component;
   }
 
@@ -244,7 +253,7 @@ export class RoleReconciler {
       },
     });
     // Apply the changes that arrived during startup. Peers would reject an outdated certificate.
-    this.#component.renew(identity, identity.certificateInfo.fingerprint !== fingerprint);
+    this.#component.renew(identity.certificateInfo.fingerprint !== fingerprint);
     this.#component.setManagers(knownManagers.all);
   }
 

@@ -17,8 +17,16 @@ import { hostInterfaces, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
 import { nodeError } from '../errors.ts';
 import type { ActiveMember, MemberReport } from './active-member.ts';
+import { withFirstReachable } from './join.ts';
 import { MemberSupervisor } from './member-supervisor.ts';
-import { describeNewNode, joinSwarm, memberAddresses, newSwarm, withForceNewCluster } from './new-member.ts';
+import {
+  describeNewNode,
+  joinSwarm,
+  memberAddresses,
+  newSwarm,
+  requireSameAddresses,
+  withForceNewCluster,
+} from './new-member.ts';
 import { OperationLock } from './operation-lock.ts';
 import { type WaitOutcome, waitUntil } from './wait.ts';
 
@@ -31,7 +39,7 @@ const JOIN_TIMEOUT_MS = 20_000;
 /** How long after its start a manager's `swarm join` waits to become a Raft voter. It is below the API's request timeout. */
 const VOTER_TIMEOUT_MS = 15_000;
 
-/** How long `swarm leave` waits for the cleanup. It then fails, while the cleanup continues. It is below the API's request timeout. */
+/** How long `swarm leave` waits for the cleanup. It then fails, while the cleanup continues. The tasks' longest stop grace period is added to it. */
 const LEAVE_TIMEOUT_MS = 15_000;
 
 /**
@@ -117,13 +125,19 @@ export class SwarmNode implements SwarmControl, LogsPort {
 
   async join(join: ResolvedJoin, signal: AbortSignal): Promise<void> {
     const context = this.#context;
-    const { JoinToken: token = '', RemoteAddrs: [address = ''] = [] } = join.request;
+    const { JoinToken: token = '', RemoteAddrs: addresses = [] } = join.request;
     parseJoinToken(token);
     await this.#operations.run('join', async () => {
       const running = this.#supervisor.member;
-      if (running?.hasLostManagers(token)) return await running.rejoin(address, signal);
+      if (running?.hasLostManagers(token)) {
+        requireSameAddresses(running.member, join);
+        return await withFirstReachable(addresses, (address) => running.rejoin(address, signal));
+      }
       const voterDeadline = context.clock.now() + VOTER_TIMEOUT_MS;
-      const prepare = async () => joinSwarm(context, join, await describeNewNode(context, join, signal), signal);
+      const prepare = async () => {
+        const description = await describeNewNode(context, join, signal);
+        return await withFirstReachable(addresses, (address) => joinSwarm(context, join, address, description, signal));
+      };
       const { nodeId, role } = await this.#supervisor.enroll(prepare);
 
       const isActive = () => this.#supervisor.member?.hasConnected === true && this.membership().kind === 'active';
@@ -139,7 +153,8 @@ export class SwarmNode implements SwarmControl, LogsPort {
 
   /** Rejects with `leave-timeout` if the cleanup is slow, for example because the engine hangs. The cleanup then continues. */
   leave(signal: AbortSignal): Promise<void> {
-    const timeout = { timeoutMs: LEAVE_TIMEOUT_MS, what: () => nodeError('leave-timeout') };
+    const timeoutMs = LEAVE_TIMEOUT_MS + (this.#supervisor.member?.longestStopGraceMs ?? 0);
+    const timeout = { timeoutMs, what: () => nodeError('leave-timeout') };
     return withTimeout(this.#context.clock, timeout, () =>
       this.#operations.run('leave', async () => {
         signal.throwIfAborted();
@@ -191,14 +206,16 @@ export class SwarmNode implements SwarmControl, LogsPort {
     return this.#supervisor.stop();
   }
 
-  #describe({ member, managers, role, hasConnected, isDemoted }: ActiveMember): SwarmMembership {
+  #describe({ member, managers, role, hasConnected, hasBeenWorker, isDemoted }: ActiveMember): SwarmMembership {
     const { nodeId, advertiseHost: nodeAddr, advertisePort } = member;
-    const isReady = role === 'manager' ? this.manager() !== undefined : hasConnected;
+    // A node stays active while its role changes. Only a node that starts as a manager waits for its manager component.
+    const isReady = this.manager() !== undefined || (hasConnected && (hasBeenWorker || isDemoted));
     if (!isReady) return { kind: 'pending', nodeId, nodeAddr, isManager: role === 'manager' && !isDemoted };
     const reported = managers.map((manager) => ({ NodeID: manager.nodeId, Addr: manager.address }));
     const remoteManagers =
       reported.length > 0 ? reported : [{ NodeID: nodeId, Addr: withPort(nodeAddr, advertisePort) }];
-    return { kind: 'active', role, nodeId, nodeAddr, remoteManagers, addresses: memberAddresses(member) };
+    const activeRole = isDemoted && this.manager() === undefined ? 'worker' : role;
+    return { kind: 'active', role: activeRole, nodeId, nodeAddr, remoteManagers, addresses: memberAddresses(member) };
   }
 
   #storedNode(nodeId: NodeId): Node | undefined {

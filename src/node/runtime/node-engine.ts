@@ -3,11 +3,14 @@ import type { EngineBackend, EngineInfoPort } from '../../api/index.ts';
 import type { Engine, ImageArchives } from '../../engine/index.ts';
 import type { NetworkId, TaskId } from '../../model/index.ts';
 import type { AttachableNetwork, AttachedContainer } from '../../rpc/index.ts';
+import type { SocketUsers } from './api-socket/api-socket.ts';
 
 /** A container engine, together with everything that the rest of the daemon needs from it. */
 export interface NodeEngine {
   readonly engine: Engine;
   readonly archives: ImageArchives;
+  /** Undefined for an engine that stores nothing on disk. */
+  readonly storage?: ImageStorage;
   /** The engine's container and image API endpoints. */
   readonly apiBackend: EngineBackend;
   /** The engine's data for `docker info` and `docker version`. */
@@ -19,6 +22,20 @@ export interface NodeEngine {
   /** Called when the daemon starts outside a swarm, so that the engine removes any leftover networks. */
   readonly onNoSwarm?: () => void;
   close(): Promise<void>;
+}
+
+/** Where an engine stores its data, and how to remove images from it. */
+export interface ImageStorage {
+  /** The directories that hold the engine's images, containers and volumes. */
+  readonly directories: readonly string[];
+  tagsOf(id: string, signal: AbortSignal): Promise<readonly string[]>;
+  /** Removes a tag or an image, like `docker rmi` without `--force`. Rejects if a container uses the image. */
+  removeImage(reference: string, signal: AbortSignal): Promise<void>;
+}
+
+/** An engine that runs containers on this host, where they can mount the API socket. */
+export interface HostEngine extends NodeEngine {
+  readonly socketUsers: SocketUsers;
 }
 
 /** Sends network attachment requests to the cluster on behalf of standalone containers. */

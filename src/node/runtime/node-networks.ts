@@ -16,6 +16,7 @@ import {
   NetworkNamespaces,
   NodeNetworks,
   type NodeNetworksOptions,
+  probeAddress,
   type RunWithInput,
   TunnelKeys,
 } from '../../network/index.ts';
@@ -89,7 +90,17 @@ export function openNetworks(options: OpenNetworksOptions): OpenNetworks {
     ? noopFirewall
     : new Firewall({ run: runWithInput, clock, log, onChange: () => onDrift([]) });
   const hasTproxy = tproxyProbe({ run: (command, input = '') => runWithInput(command, input), clock, log });
-  const dependencies = { namespaces, kernel, hostLock, watch, firewall, netd, hasTproxy, isNftMissing };
+  const dependencies = {
+    namespaces,
+    kernel,
+    hostLock,
+    watch,
+    firewall,
+    netd,
+    hasTproxy,
+    isNftMissing,
+    probe: probeAddress,
+  };
   const settings = { owner, publishAddresses, hostRoutes, loadAllocations, tunnelKeys };
   const networks = new NodeNetworks({ ...settings, ...dependencies, clock, log });
   const status: NetworkStatus = {

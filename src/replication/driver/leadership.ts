@@ -1,4 +1,4 @@
-import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
+import { type Cancel, type Clock, formatMs, messageOf } from '../../base/index.ts';
 import type { Entry, MemberId } from '../../raft/index.ts';
 import { type Leadership, LeadershipNotifier } from '../replicated-log.ts';
 import type { ManagerLog } from '../runtime.ts';
@@ -77,7 +77,7 @@ export class LeadershipTracker {
     }
     await new Promise<void>((resolve) => {
       const cancelTimer = clock.after(TRANSFER_TIMEOUT_MS, () => {
-        logFailure(`no member took over within ${TRANSFER_TIMEOUT_MS} ms`);
+        logFailure(`no member took over within ${formatMs(TRANSFER_TIMEOUT_MS)}`);
         done();
       });
       const unsubscribe = this.subscribe(({ leader }) => {

@@ -26,6 +26,7 @@ test('each method has the expected channel and allowed callers', () => {
     'image.archive bulk: worker manager',
     'image.exists control: manager',
     'image.fetch bulk: manager',
+    'image.needed control: worker manager',
   ]);
 });
 

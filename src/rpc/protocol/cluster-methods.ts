@@ -64,6 +64,17 @@ export const imageExists = callMethod({
   timeoutMs: 5_000,
 });
 
+/** Checks whether a service needs an image with one of these references, now or for a rollback. */
+export const imageNeeded = callMethod({
+  name: 'image.needed',
+  callers: ['worker', 'manager'],
+  channel: 'control',
+  maxConcurrent: 2,
+  request: packed(object({ references: list(nonEmpty, 128) })),
+  response: packed(object({ isNeeded: bool })),
+  timeoutMs: 10_000,
+});
+
 /** Fetches an image archive from a worker. The manager treats the archive as untrusted. */
 export const imageFetch: typeof imageArchive = { ...imageArchive, name: 'image.fetch', callers: ['manager'] };
 
@@ -223,4 +234,5 @@ export const clusterMethods: readonly Method[] = [
   imageArchive,
   imageExists,
   imageFetch,
+  imageNeeded,
 ];

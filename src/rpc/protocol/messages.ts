@@ -121,12 +121,18 @@ export const logOptions = object(
 /** Selects part of a task's logs. */
 export type LogOptions = Static<typeof logOptions>;
 
-export const logRecord = object({
-  stream: oneOf('stdout', 'stderr'),
-  /** RFC 3339 with nanoseconds. */
-  at: nonEmpty,
-  bytes,
-});
+export const logRecord = object(
+  {
+    stream: oneOf('stdout', 'stderr'),
+    /** RFC 3339 with nanoseconds. */
+    at: nonEmpty,
+    bytes,
+  },
+  {
+    /** The log driver's attributes, as URL-encoded `name=value` pairs that are separated by commas. */
+    attributes: text,
+  },
+);
 /** One line of a task's logs, or part of a long line. */
 export type LogRecord = Static<typeof logRecord>;
 

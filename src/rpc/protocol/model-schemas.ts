@@ -146,7 +146,7 @@ export const endpointRecord = typed<EndpointRecord>(
         Internal: bool,
         Ingress: bool,
       },
-      { MTU: count, DataPathMTU: count, Encrypted: oneOf(true), Driver: nodeDriver },
+      { MTU: count, DataPathMTU: count, Encrypted: oneOf(true), Driver: nodeDriver, IsRemoved: oneOf(true) },
     ),
     object(
       { Kind: oneOf('node'), Network: networkId, ID: nodeId, Addresses: list(cidr), DataPathAddr: nonEmpty },
@@ -164,16 +164,19 @@ export const endpointRecord = typed<EndpointRecord>(
         Slot: count,
         IsServing: bool,
       },
-      { Container: text, Names: list(text), NameServers: list(text) },
+      { IsPublishedEarly: oneOf(true), Container: text, Hostname: text, Names: list(text), NameServers: list(text) },
     ),
-    object({
-      Kind: oneOf('service'),
-      Network: networkId,
-      ID: string<ServiceId>({ minLength: 1 }),
-      Names: list(text),
-      VirtualIPs: list(cidr),
-      Balance: oneOf(...balancingAlgorithms),
-      Ports: list(publishedPort),
-    }),
+    object(
+      {
+        Kind: oneOf('service'),
+        Network: networkId,
+        ID: string<ServiceId>({ minLength: 1 }),
+        Names: list(text),
+        VirtualIPs: list(cidr),
+        Balance: oneOf(...balancingAlgorithms),
+        Ports: list(publishedPort),
+      },
+      { Stack: text },
+    ),
   ),
 );

@@ -1,4 +1,4 @@
-import { assert, type Instant, messageOf, type RucheError } from '../../base/index.ts';
+import { assert, formatBytes, type Instant, messageOf, type RucheError } from '../../base/index.ts';
 import { packAssign, unpackAssign } from '../assign.ts';
 import { type Change, type Entry, MAX_CHANGES, type Precondition, sizeOf, type Transaction } from '../change.ts';
 import { storeError } from '../errors.ts';
@@ -40,8 +40,8 @@ export function encodeTransaction(transaction: Transaction): Uint8Array {
   const body = packer.pack([preconditions, packed]);
   if (body.length > MAX_TRANSACTION_BYTES) {
     throw storeError('transaction-too-large', {
-      size: `${body.length} bytes`,
-      limit: `${MAX_TRANSACTION_BYTES} bytes`,
+      size: `${formatBytes(body.length)}`,
+      limit: `${formatBytes(MAX_TRANSACTION_BYTES)}`,
     });
   }
   return Buffer.from(body);

@@ -52,6 +52,10 @@ export class MemoryManager implements ManagerPort {
     return this.#self;
   }
 
+  async unreachableManagers(): Promise<readonly never[]> {
+    return [];
+  }
+
   storeNow(): number {
     return this.#clock.now();
   }

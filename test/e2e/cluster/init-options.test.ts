@@ -36,6 +36,11 @@ test('swarm init requires --advertise-addr on a host with several addresses', as
   expect([status, stderr]).toEqual([1, expect.stringMatching(/could not choose an IP address.*--advertise-addr/)]);
 });
 
+test('swarm init rejects a subnet size that the default address pool cannot use', async () => {
+  const args = ['swarm', 'init', '--advertise-addr', 'eth0', '--default-addr-pool-mask-length', '31'];
+  expect((await daemon(0).docker(args)).status).toBe(1);
+});
+
 test('applies the interface, port and availability options of init and join', async () => {
   const addressFlags = '--advertise-addr eth0 --listen-addr eth0:2400 --data-path-addr data --data-path-port 7789';
   const pools = '--default-addr-pool 10.99.0.0/16 --default-addr-pool-mask-length 26';

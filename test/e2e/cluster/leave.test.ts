@@ -1,4 +1,4 @@
-import { access, readdir } from 'node:fs/promises';
+import { access, mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { importBusybox } from '../../support/busybox.ts';
@@ -69,3 +69,15 @@ test('rejects leave and init while a leave is in progress, and accepts init afte
   expect(await daemon.dockerOk(['service', 'ls', '-q'])).toBe('');
   await daemon.dockerOk(['swarm', 'leave', '--force']);
 });
+
+test("waits for a task whose shutdown takes longer than the API's request timeout", async () => {
+  await daemon.initSwarm();
+  const script = 'trap "sleep 21; touch /out/finished; exit 0" TERM; touch /out/started; sleep 9999 & wait';
+  const out = join(daemon.directory, 'out');
+  await mkdir(out);
+  const flags = ['-qd', '--stop-grace-period', '2m', '--mount', `type=bind,src=${out},dst=/out`];
+  await daemon.dockerOk(['service', 'create', ...flags, 'busybox', 'sh', '-c', script]);
+  await waitFor('the task has started', () => exists(join(out, 'started')));
+  await daemon.dockerOk(['swarm', 'leave', '--force'], { timeoutMs: 60_000 });
+  expect(await exists(join(out, 'finished'))).toBe(true);
+}, 90_000);

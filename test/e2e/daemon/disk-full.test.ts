@@ -191,7 +191,9 @@ describe('on a full disk', () => {
       'busybox',
       ...runUntilStopped(),
     ]);
-    await waitFor('the task reports the error', async () => /no space left/i.test(await taskErrors('squeezed')));
+    await waitFor('the task reports the error', async () =>
+      /no space left|disk pressure/i.test(await taskErrors('squeezed')),
+    );
     await freeSpace();
     await waitFor('the task is running', async () => /^Running/m.test(await taskErrors('squeezed')), 40_000);
   });

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { findLab, hostPaths, type Lab, labHostAddress } from '../../../src/lab/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
@@ -130,11 +129,9 @@ test('a visualizer service reaches the API at /var/run/docker.sock', async () =>
     `docker service create --name visualizer --mode global --constraint node.role==manager ${mount} busybox sleep 1000`,
   );
   const [container] = (await runOk('node1', 'docker ps -q')).split('\n');
-  const [{ State, Mounts }] = JSON.parse(await runOk('node1', `docker inspect ${container}`));
-  // If the host runs a Docker Engine, its socket is mounted instead.
-  expect(Mounts[0].Source).toBe(existsSync('/var/run/docker.sock') ? '/var/run/docker.sock' : rucheSocket);
+  const [{ State }] = JSON.parse(await runOk('node1', `docker inspect ${container}`));
   const inside = `/proc/${State.Pid}/root/var/run/docker.sock`;
-  expect(await apiCallOk(inside, 'GET', '/version')).toMatchObject({ Os: 'linux' });
+  expect(await apiCallOk(inside, 'GET', '/info')).toMatchObject({ Name: 'node1' });
   await runOk('node1', 'docker service rm visualizer');
 });
 
@@ -149,9 +146,9 @@ test('three managers survive the loss of one, and report the lost quorum when tw
   await labOk(['kill', '--lab', name, 'node3']);
   const noLeader =
     "rpc error: code = Unknown desc = The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.";
-  expect(await runFails('node2', 'docker node ls')).toBe(noLeader);
+  expect(await runFails('node2', 'docker node ls')).toContain(`${noLeader} This node cannot reach these managers: `);
   const detectedAt = performance.now();
-  expect(await runFails('node2', 'docker service ls')).toBe(noLeader);
+  expect(await runFails('node2', 'docker service ls')).toContain(noLeader);
   expect(await runOk('node2', "docker info --format '{{.Swarm.Error}}'")).toBe(noLeader);
   // Once the manager knows that there is no leader, requests fail without waiting for one.
   expect(performance.now() - detectedAt).toBeLessThan(3_000);

@@ -121,7 +121,7 @@ test('warns if the reservation exceeds the limit', async () => {
   const { all } = await runShell(
     `docker service create --detach --limit-memory 1g --reserve-memory 2g --name odd ${slip}`,
   );
-  expect(all).toContain('--reserve-memory (2147483648 bytes) is above --limit-memory (1073741824 bytes)');
+  expect(all).toContain('--reserve-memory (2 GiB) is above --limit-memory (1 GiB)');
 });
 
 test('a replicated service runs its replica count, and a global service runs one task per node', async () => {

@@ -344,11 +344,13 @@ describe('container configuration', () => {
     await engine.removeContainer(id, stepTimeout());
   });
 
-  test("lowers ulimits that exceed the daemon's own limits instead of failing", async () => {
-    const { stdout } = await runShell(engine, 'grep "open files" /proc/self/limits', {
-      HostConfig: { Ulimits: [{ Name: 'nofile', Soft: 100, Hard: 99_999_999 }] },
-    });
-    expect(stdout).toMatch(/Max open files\s+100\s+\d+/);
+  test("rejects a ulimit above the host's ceiling, and uses the ceiling for an unlimited nofile", async () => {
+    const showLimit = (Hard: number) =>
+      runShell(engine, 'grep "open files" /proc/self/limits', {
+        HostConfig: { Ulimits: [{ Name: 'nofile', Soft: 100, Hard }] },
+      });
+    await expect(showLimit(2 ** 40)).rejects.toThrow('this node allows at most');
+    expect((await showLimit(-1)).stdout).toMatch(/Max open files\s+100\s+\d+/);
   });
 
   test('runs init as PID 1, which forwards signals', async () => {
@@ -477,8 +479,8 @@ describe('listing', () => {
     expect(ids(true, { label: ['tier', 'x=1'] })).toEqual([running]);
     expect(ids(false, { status: ['created'], name: ['just-'] })).toEqual([created]);
     expect(ids(true, { id: [running.slice(0, 12)] })).toEqual([running]);
-    expect(ids(true, { ancestor: ['busybox'], since: [running] }).length).toBeLessThanOrEqual(1);
-    expect(() => ids(true, { nonsense: ['1'] })).toThrow("invalid filter 'nonsense=1'");
+    expect(ids(true, { since: [running] })).toEqual([created]);
+    expect(() => ids(true, { nonsense: ['1'] })).toThrow("Invalid filter 'nonsense'");
     expect(engine.listContainerSummaries({ all: false, filters: { id: [running] } })).toMatchObject([
       {
         Image: 'busybox',

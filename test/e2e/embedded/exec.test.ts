@@ -154,11 +154,27 @@ describe('exec without a terminal', () => {
     expect(engine.inspectExec(id)).toMatchObject({ Running: false, ExitCode: 9 });
   });
 
-  test('kills the process when the client disconnects', async () => {
-    const { stream } = await start({ ...attached, Cmd: ['sh', '-c', 'echo up; sleep 777'] });
+  test('ends the input and discards the output when the client disconnects', async () => {
+    const script = 'echo up; cat; head -c 8000000 /dev/zero; exit 4';
+    const { stream } = await start({ ...attached, AttachStdin: true, Cmd: ['sh', '-c', script] });
     await readUntil(stream.output[Symbol.asyncIterator](), (text) => text.includes('up'));
     stream.close();
-    expect(await stream.exitCode).toBe(137);
+    expect(await stream.exitCode).toBe(4);
+  });
+
+  test('waits for a container that is starting', async () => {
+    const id = await engine.createContainer(
+      'starting',
+      { Image: 'busybox', Cmd: ['sleep', '777'] },
+      { signal: stepTimeout() },
+    );
+    const linked = Promise.withResolvers<void>();
+    const starting = engine.startContainer(id, stepTimeout(), linked.promise);
+    const creating = engine.createExec(id, { ...attached, Cmd: ['echo', 'inside'] }, stepTimeout());
+    linked.resolve();
+    expect((await collect(await engine.startExec(await creating, stepTimeout()))).stdout).toBe('inside\n');
+    await starting;
+    await engine.removeContainer(id, stepTimeout());
   });
 
   test('rejects an empty command, a privileged exec and a container that is not running', async () => {
@@ -210,10 +226,10 @@ describe('exec with a terminal', () => {
     expect(await stream.exitCode).toBe(0);
   });
 
-  test('kills the process when the client disconnects', async () => {
+  test('kills the process on request', async () => {
     const { stream } = await start({ ...attached, Tty: true, Cmd: ['sleep', '778'] });
     const drained = collect(stream);
-    stream.close();
+    await stream.kill();
     expect(await stream.exitCode).not.toBe(0);
     await drained;
   });

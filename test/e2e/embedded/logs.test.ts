@@ -163,7 +163,5 @@ test('rejects reading logs with the none driver, and names unsupported drivers a
   await expect(runToCompletion('true', {}, 'syslog')).rejects.toThrow(
     /--log-driver syslog \(HostConfig.LogConfig.Type\)/,
   );
-  await expect(runToCompletion('true', { labels: 'x' })).rejects.toThrow(
-    /--log-opt labels=x \(HostConfig.LogConfig.Config\)/,
-  );
+  await expect(runToCompletion('true', { color: 'x' })).rejects.toThrow('unknown log option color');
 });

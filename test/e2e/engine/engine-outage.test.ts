@@ -136,7 +136,7 @@ describe('Docker Engine outage', requiresDockerd, () => {
       const waiting = expectWithin(ENGINE_RESPONSE_LIMIT_MS, () => daemon.get('/containers/json'));
       await expectInfoAndNodes(
         INFO_RESPONSE_LIMIT_MS,
-        /WARNING: Cannot connect to the Docker Engine at unix:.*docker\.sock: the engine is not responding \(GET \/info took longer than 2000 ms\)/,
+        /WARNING: Cannot connect to the Docker Engine at unix:.*docker\.sock: the engine is not responding \(GET \/info took longer than 2 s\)/,
       );
       await expectWithin(SWARM_RESPONSE_LIMIT_MS, () => daemon.get('/services'));
       await create('patient', 1);

@@ -64,7 +64,7 @@ const waitForNewNetd = (oldPid: number | undefined) =>
     return pid !== undefined && pid !== oldPid && others.length === 0;
   });
 
-test("inspect shows a container's overlay address, and the container queries a DNS server on its own network directly", async () => {
+test("inspect shows a container's overlay address, and the container lists a DNS server on its own network second", async () => {
   const [id = ''] = (await daemon.dockerOk(['ps', '-q', '--filter', 'network=inner'])).split('\n');
   const format = '{{range $name, $network := .NetworkSettings.Networks}}{{$name}} {{$network.IPAddress}}{{end}}';
   const inspected = await daemon.dockerOk(['inspect', '--format', format, id]);
@@ -72,7 +72,7 @@ test("inspect shows a container's overlay address, and the container queries a D
   expect(inspected.split(' ')[0]).toBe('inner');
   expect(stdout.split(' ')).toContain(inspected.split(' ')[1]);
   const resolvConf = await daemon.dockerOk(['exec', id, 'cat', '/etc/resolv.conf']);
-  expect(resolvConf.match(/^nameserver .*$/gm)).toEqual([`nameserver ${INTERNAL_SERVER}`]);
+  expect(resolvConf.match(/^nameserver .*$/gm)).toEqual([`nameserver ${NAME_SERVER}`, `nameserver ${INTERNAL_SERVER}`]);
 });
 
 /** Allows time for a daemon to start on a host with heavy CPU load. See `Daemon.launch`. */
@@ -118,6 +118,17 @@ test('answers queries over TCP and resolves container hostnames', async () => {
   ).split('\n');
   expect(ownAddress).toBe(task);
   expect(pinged).toContain('PING asker (10.215.0.');
+});
+
+test.each([
+  'asker',
+  'hidden',
+])("answers UDP and TCP queries from %s at Docker's address, 127.0.0.11", async (service) => {
+  const namespace = await taskNamespace(service);
+  const vip = await resolveOverTcp(namespace, NAME_SERVER, service);
+  expect(vip).toMatch(/^10\.21[56]\.0\.\d+$/);
+  expect(await resolveOverTcp(namespace, '127.0.0.11', service)).toBe(vip);
+  expect(await startDnsPoller(namespace, '127.0.0.11', service)()).toMatchObject({ lost: 0, answers: [vip] });
 });
 
 test("forwards external names to the host's DNS server, even a local one, or to the service's, except on internal networks", async () => {

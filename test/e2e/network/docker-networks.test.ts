@@ -345,5 +345,19 @@ describe(
       await expect.poll(plugin.networks).toEqual([{}]);
       await node.dockerOk(['network', 'rm', 'first-use']);
     });
+
+    test('disconnects running and stopped standalone containers when their node leaves the swarm', async () => {
+      const node = cluster.node('node2');
+      await docker('network', 'create', '-d', 'overlay', '--attachable', 'last');
+      const flags = ['-d', '--network', 'last', '--stop-signal', 'KILL'];
+      for (const name of ['stays', 'stopped'])
+        await node.dockerOk(['run', ...flags, '--name', name, 'busybox', 'sleep', '9999']);
+      await node.dockerOk(['stop', 'stopped']);
+      await node.dockerOk(['swarm', 'leave']);
+      await node.dockerOk(['start', 'stopped']);
+      const format = '{{.State.Running}} {{len .NetworkSettings.Networks}}';
+      expect(await node.dockerOk(['inspect', '-f', format, 'stays', 'stopped'])).toBe('true 0\ntrue 0');
+      expect(await node.dockerOk(['network', 'ls', '-q', '--filter', 'name=last'])).toBe('');
+    });
   },
 );

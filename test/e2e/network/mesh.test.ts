@@ -192,6 +192,38 @@ test('routes a UDP flow to a task even if the flow started before the port was p
   expect(await request()).toMatch(/^task/);
 });
 
+test('forwards each port of a large range to its own target, including flows that started earlier', async () => {
+  const desired = desiredNetworks(1, nodes);
+  const pool = { backends: [taskAddresses(SUBNETS, 2)], balance: 'round-robin', preservesClientIp: true } as const;
+  const published = Array.from(
+    { length: 2_000 },
+    (_, index): PublishedPort => ({ ...pool, protocol: 'udp', published: 22_001 + index, target: 1 + index }),
+  );
+  const request = () => nodes.requestFromFixedPort(nodes.bridgeNamespace, `${nodeAddress(1)}:22053`);
+  expect(await request()).toBe('');
+  // There are too many stale flows to delete them port by port.
+  await nodes.outside('bash', '-c', 'for port in {23001..23100}; do echo x > /dev/udp/$0/$port; done', nodeAddress(1));
+  await nodes.apply(1, { ...desired, networks: desired.networks.map((network) => ({ ...network, published })) });
+  expect(await request()).toBe('task2');
+  await nodes.apply(1);
+  expect(await request()).toBe('');
+});
+
+test('replaces the conntrack timeout for half-closed connections, unless an administrator has changed it', async () => {
+  const name = 'net.netfilter.nf_conntrack_tcp_timeout_close_wait';
+  const read = async (namespace: string) => (await nodes.in(namespace, ['sysctl', '-n', name])).stdout.trim();
+  expect([await read(nodes.hostNamespace(1)), await read(sandboxName(nodes.owner(1), INGRESS))]).toEqual([
+    '3600',
+    '3600',
+  ]);
+  await nodes.onHost(1, 'sysctl', `${name}=600`);
+  await nodes.resync(1);
+  expect(await read(nodes.hostNamespace(1))).toBe('600');
+  await nodes.onHost(1, 'sysctl', `${name}=60`);
+  await nodes.resync(1);
+  expect(await read(nodes.hostNamespace(1))).toBe('3600');
+});
+
 test("redirects a UDP flow on a host-mode port to the port's new task", async () => {
   const request = async (target: number) => {
     const hostPorts = [{ protocol: 'udp', published: 514, address: '10.78.0.11', target }] as const;

@@ -126,7 +126,7 @@ test(
   2 * FLOOD_TIMEOUT_MS,
 );
 
-test('runs 50 concurrent execs, and kills an exec whose client disconnects', async () => {
+test('runs 50 concurrent execs, and ends the input of an exec whose client disconnects', async () => {
   await service('host', ['--stop-grace-period', '0s'], 'sleep 1000');
   const id = await waitForContainer('host');
   const execIds = await Promise.all(
@@ -147,7 +147,7 @@ test('runs 50 concurrent execs, and kills an exec whose client disconnects', asy
   expect(codes).toEqual(execIds.map((_, i) => i));
   expect((await fixture.daemon.call('POST', `/exec/${execIds[0]}/start`, { Detach: true })).status).toBe(409);
 
-  const body = { AttachStdin: true, AttachStdout: true, Cmd: ['sleep', '500'] };
+  const body = { AttachStdin: true, AttachStdout: true, Cmd: ['tail', '-n', '500'] };
   const { Id } = (await fixture.daemon.call('POST', `/containers/${id}/exec`, body)).body as { Id: string };
   const processes = () => docker('exec', id, 'ps', '-o', 'args');
   const client = connect(fixture.daemon.socket);
@@ -156,9 +156,9 @@ test('runs 50 concurrent execs, and kills an exec whose client disconnects', asy
   client.write(
     `POST /exec/${Id}/start HTTP/1.1\r\nHost: d\r\n${upgrade}\r\nContent-Length: ${start.length}\r\n\r\n${start}`,
   );
-  await waitFor('the exec process is running', async () => (await processes()).includes('sleep 500'));
+  await waitFor('the exec process is running', async () => (await processes()).includes('tail -n 500'));
   client.destroy();
-  await waitFor('the exec process has exited', async () => !(await processes()).includes('sleep 500'));
+  await waitFor('the exec process has exited', async () => !(await processes()).includes('tail -n 500'));
   await docker('service', 'rm', 'host');
 });
 

@@ -1,5 +1,5 @@
 import type { Random } from '../../../src/base/index.ts';
-import type { FaultKind } from '../plan/index.ts';
+import type { FaultKind, Plan } from '../plan/index.ts';
 import type { Seams } from '../world/seams.ts';
 
 /**
@@ -10,6 +10,8 @@ export interface Bug {
   /** Stable identifier, used by `--bug` and in CI. It also seeds the bug's random stream. */
   readonly name: string;
   readonly description: string;
+  /** The plan that exposes the bug, if the default plan does not. */
+  readonly plan?: Plan;
   /** Number of managers needed to expose the bug. Defaults to the number in the plan. */
   readonly managers?: number;
   /**

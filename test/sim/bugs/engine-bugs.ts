@@ -8,6 +8,7 @@ function engineWith(engine: Engine, overrides: Partial<Engine>): Engine {
     startParallelism: engine.startParallelism,
     describe: (signal) => engine.describe(signal),
     findImage: (reference, signal) => engine.findImage(reference, signal),
+    findVolume: (name, signal) => engine.findVolume(name, signal),
     pullImage: (reference, options) => engine.pullImage(reference, options),
     createContainer: (name, create, options) => engine.createContainer(name, create, options),
     startContainer: (id, signal) => engine.startContainer(id, signal),

@@ -5,6 +5,7 @@ import { clockBugs } from './clock-bugs.ts';
 import { clusterBugs } from './cluster-bugs.ts';
 import { engineBugs } from './engine-bugs.ts';
 import { jobBugs } from './job-bugs.ts';
+import { lifecycleBugs } from './lifecycle-bugs.ts';
 import { logBugs } from './log-bugs.ts';
 import { loopBugs } from './loop-bugs.ts';
 import { messageBugs } from './message-bugs.ts';
@@ -27,6 +28,7 @@ export const bugs: readonly Bug[] = [
   ...engineBugs,
   ...clockBugs,
   ...clusterBugs,
+  ...lifecycleBugs,
 ];
 
 /** Returns the seams that inject the bug into the run with the given seed. */

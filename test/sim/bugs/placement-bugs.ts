@@ -19,6 +19,11 @@ function withoutMaxReplicas(template: TaskTemplate): TaskTemplate {
   return { ...template, Spec: { ...template.Spec, Placement } };
 }
 
+function withoutMounts(template: TaskTemplate): TaskTemplate {
+  const { Mounts: _mounts, ...ContainerSpec } = template.Spec.ContainerSpec ?? {};
+  return { ...template, Spec: { ...template.Spec, ContainerSpec } };
+}
+
 function withoutHostPorts(template: TaskTemplate): TaskTemplate {
   const Ports = (template.EndpointSpec?.Ports ?? []).filter(({ PublishMode }) => PublishMode !== 'host');
   return { ...template, EndpointSpec: { ...template.EndpointSpec, Ports } };
@@ -53,6 +58,11 @@ function isTaskShutdownOrDeletion({ table, after }: Changed): boolean {
 
 /** Bugs in task placement and resource assignment. */
 export const placementBugs: readonly Bug[] = [
+  {
+    name: 'ignored-volumes',
+    description: 'the loops do not see the volumes that tasks mount',
+    seams: () => ({ loops: mapReadTemplates(withoutMounts) }),
+  },
   {
     name: 'mistaken-labels',
     description: 'the loops treat every node as having the label disk=ssd',

@@ -4,8 +4,8 @@ import type { Fault } from '../plan/fault.ts';
 import { type Micros, ms, type Process, randomStream, withProbability } from '../virtual/index.ts';
 import { describeHardware } from '../world/hardware.ts';
 import type { Host } from '../world/host.ts';
-import { nextVersion } from '../world/versions.ts';
 import type { World } from '../world/world.ts';
+import { isRoutine, leaveSwarm, restartDaemon } from './lifecycle.ts';
 import { forceNewCluster, takeBackup } from './recovery.ts';
 
 /** A lost message stalls its connection. Both ends can take this long to detect the stall. */
@@ -43,7 +43,8 @@ function injectFault(world: World, host: Host, fault: Fault): void {
   world.count(`fault ${kind}`);
   world.trace.record(node, `fault ${kind} ${JSON.stringify(parameters)}`);
   const duration: Micros = 'forMs' in fault ? ms(fault.forMs) : 0;
-  host.markFaultyUntil(world.timeline.now + duration + (kind === 'loss' ? LOSS_DETECTION_TIME : 0));
+  if (isRoutine(world, fault)) host.markBusyUntil(world.timeline.now + duration);
+  else host.markFaultyUntil(world.timeline.now + duration + (kind === 'loss' ? LOSS_DETECTION_TIME : 0));
   const revert = startFault(world, host, fault, duration);
   if (revert === undefined) return;
   world.timeline.after(duration, () => {
@@ -60,15 +61,13 @@ function startFault(world: World, host: Host, fault: Fault, duration: Micros): (
       world.kill(host, { resetsConnections: true });
       return () => world.start(host);
     case 'restart':
-    case 'upgrade': {
-      const version = fault.kind === 'upgrade' ? nextVersion(world, host) : host.version;
-      world.stop(host, () => {
-        host.version = version;
-        host.markFaultyUntil(world.timeline.now + duration);
-        world.timeline.after(duration, () => world.start(host));
-      });
+    case 'upgrade':
+      return restartDaemon(world, host, duration, fault.kind === 'upgrade');
+    case 'renew':
+      world.daemon(host)?.renewCertificate(fault.count);
       return undefined;
-    }
+    case 'leave':
+      return leaveSwarm(world, host);
     case 'powerLoss':
       return losePower(world, host);
     case 'powerLossInSync':

@@ -13,6 +13,7 @@ import { historyWithinLimit } from './history-within-limit.ts';
 import { indexesMatchTables } from './indexes-match-tables.ts';
 import type { Invariant } from './invariant.ts';
 import { jobsMatchSpec } from './jobs-match-spec.ts';
+import { lifecycleRestartsNothing } from './lifecycle-restarts-nothing.ts';
 import { leadershipReturns, managersAgree, readsAreCurrent } from './managers-agree.ts';
 import { noInternalRejection } from './no-internal-rejection.ts';
 import { noStrayContainer } from './no-stray-container.ts';
@@ -30,6 +31,7 @@ import { secretsWhereNeeded } from './secrets-where-needed.ts';
 import { startDelaysHonored } from './start-delays-honored.ts';
 import { statesAreMonotonic } from './states-are-monotonic.ts';
 import { stoppedAfterDraining } from './stopped-after-draining.ts';
+import { tasksStayWithVolumes } from './tasks-stay-with-volumes.ts';
 import { uniqueAllocations } from './unique-allocations.ts';
 import { updatesMatchConfig } from './updates-match-config.ts';
 import { updatesProgress } from './updates-progress.ts';
@@ -42,6 +44,7 @@ export const invariants: readonly Invariant[] = [
   reservationsFit,
   placementMatchesSpec,
   pendingOnlyWithoutCapacity,
+  tasksStayWithVolumes,
   uniqueAllocations,
   vxlanIdCooldown,
   noStuckWaiter,
@@ -57,6 +60,7 @@ export const invariants: readonly Invariant[] = [
   acknowledgedWritesPersist,
   historyWithinLimit,
   noStrayContainer,
+  lifecycleRestartsNothing,
   nodeStatusAccurate,
   drainedNodesEmpty,
   drainKeepsReplicas,

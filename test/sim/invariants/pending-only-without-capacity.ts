@@ -4,6 +4,7 @@ import { type Micros, ms } from '../virtual/index.ts';
 import { hasCapacityFor, isDesired, type NodeUsage, nodeUsage, templateOf } from './capacity.ts';
 import type { Invariant } from './invariant.ts';
 import { slotName } from './slots.ts';
+import { isStoppingOn, requiredDataNode } from './tasks-stay-with-volumes.ts';
 
 /**
  * How long a task may stay pending while a node could accept it and no fault affects a manager. The scheduler normally
@@ -59,7 +60,9 @@ export const pendingOnlyWithoutCapacity: Invariant = {
 function findSuitableNode(view: View, task: Task, usageByNode: Map<NodeId, NodeUsage>): Node | undefined {
   const template = templateOf(view, task);
   if (template === undefined) return undefined;
+  const dataNode = requiredDataNode(view, task);
   for (const node of view.list('node')) {
+    if (dataNode !== undefined && (dataNode !== node.ID || isStoppingOn(view, node))) continue;
     if (task.NodeID !== undefined && task.NodeID !== node.ID) continue;
     const usage = usageByNode.get(node.ID) ?? nodeUsage(view, node.ID);
     usageByNode.set(node.ID, usage);

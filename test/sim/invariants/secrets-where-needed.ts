@@ -35,7 +35,8 @@ export const secretsWhereNeeded: Invariant = {
         if (kind !== 'started' || taskId === undefined) return;
         // A canceled start may still take effect.
         if (world.view()?.get('task', taskId)?.DesiredState !== 'running') return;
-        for (const [index, { Target = '' }] of (host.engine.container(id)?.create.HostConfig?.Mounts ?? []).entries()) {
+        const mounts = host.engine.container(id)?.create.HostConfig?.Mounts ?? [];
+        for (const [index, { Target = '' }] of mounts.filter(({ Type }) => Type !== 'volume').entries()) {
           const content = Buffer.from(host.files.filesByTask.get(taskId)?.[index]?.bytes ?? []).toString();
           if (content !== secretContent(Target.replace('/run/secrets/', '')))
             world.fail(name, `task ${taskId} starts on ${host.name} with "${content}" in ${Target}`);

@@ -109,14 +109,16 @@ function isPastDeadline(instant: number, service: Service, task: Task): boolean 
   return instant - (parseInstant(task.CreatedAt) ?? 0) >= deadlineMs;
 }
 
-/** Checks that a start-first update never leaves a slot without a running task. */
+/** Checks that a start-first update never leaves a slot without a running task, unless it reports a fallback. */
 function checkOrder(world: World, view: View, after: Task, changes: Commit['changes']): void {
   const service = view.get('service', after.ServiceID);
   if (service === undefined || activePolicy(service).order !== 'start-first') return;
   const isUpdate = changes.some(
     (other) => other.table === 'task' && other.before === undefined && isSuccessor(other.after, after),
   );
-  if (!isUpdate) return;
+  if (!isUpdate || changes.some((other) => isFallbackFor(other, after))) return;
+  // The node that has the slot's volume cannot run both tasks, and the successor reports this.
+  if (tasksInSameSlot(view, after).some(({ Internal }) => Internal.VolumeNotice?.Kind === 'stop-first')) return;
   // A shutdown in the same entry as a new spec was decided and applied before that spec.
   if (changes.some((other) => other.table === 'service' && other.id === service.ID && hasNewSpec(other))) return;
   const hasRunningTask = tasksInSameSlot(view, after).some(
@@ -129,6 +131,14 @@ function checkOrder(world: World, view: View, after: Task, changes: Commit['chan
 /** Returns whether the node's tasks are shut down regardless of any update. */
 function isUnavailable(node: Node | undefined): boolean {
   return node === undefined || node.Status.State === 'down' || node.Spec.Availability === 'drain';
+}
+
+/** Returns whether a change gives up on a successor that could not be placed, and reports the fallback on it. */
+function isFallbackFor(changed: Changed, predecessor: Task): boolean {
+  if (changed.table !== 'task' || changed.before === undefined || !isSuccessor(changed.after, predecessor))
+    return false;
+  const wasUnassigned = compareStates(changed.before.Status.State, 'assigned') < 0;
+  return wasUnassigned && changed.after?.Status.Err?.startsWith('fell back to stop-first') === true;
 }
 
 function hasNewSpec({ before, after }: Extract<Changed, { readonly table: 'service' }>): boolean {

@@ -55,6 +55,7 @@ export const defaultPlan: Plan = {
     { kind: 'reduceResources', everyMs: 120_000, on: 'workers', forMs: [10_000, 60_000], fraction: 0.2 },
     // Simulates a failed network switch, which disconnects all workers at the same time.
     { kind: 'partition', everyMs: 300_000, on: 'allWorkers', forMs: [1_000, 25_000] },
+    { kind: 'renew', everyMs: 120_000, on: 'any', count: [1, 6] },
   ],
   mixes: [
     // All faults together.

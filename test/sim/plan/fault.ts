@@ -22,6 +22,10 @@ export const faultSchema = Type.Union([
   fault('restart', { forMs }),
   /** Like `restart`, but installs the next version if all hosts already run the current one. */
   fault('upgrade', { forMs }),
+  /** Renews the node's certificate `count` times in quick succession, as consecutive CA rotations do. */
+  fault('renew', { count: Type.Integer({ minimum: 1 }) }),
+  /** Runs `swarm leave` on a worker. An operator then removes its node, and the host joins again. */
+  fault('leave', {}),
   /** Cuts the power and reboots the host after `forMs`. Unsynced sectors are lost or torn, and all containers stop. */
   fault('powerLoss', { forMs }),
   /** Like `powerLoss`, but immediately before or after the next sync at `point`. */

@@ -35,6 +35,23 @@ const job: ServiceParams = {
   ...{ condition: 'on-failure', restartDelayMs: 500, maxAttempts: 0, graceMs: 0, milliCpus: 0 },
 };
 
+/** Only routine operations, so that `lifecycle-restarts-nothing` applies throughout the run. */
+export const lifecyclePlan: Plan = {
+  ...basePlan,
+  name: 'lifecycle',
+  cluster: { ...withWorkers(3), joinWithinMs: 20_000 },
+  faultPhaseMs: 120_000,
+  workload: { everyMs: 10_000, services: 4, membershipEveryMs: 6_000 },
+  faults: [
+    { kind: 'renew', everyMs: 10_000, on: 'any', count: [1, 8] },
+    { kind: 'leave', everyMs: 30_000, on: 'any' },
+  ],
+  // Restarts that overlap are not routine, so these have fixed times.
+  events: ['leader', 'worker1', 'manager2', 'worker2', 'manager3', 'leader'].map((node, index) =>
+    faultAt(15 + 20 * index, { kind: 'restart', node, forMs: index % 2 === 0 ? 8_000 : 5_000 }),
+  ),
+};
+
 /**
  * Plans that reproduce incidents reported by Swarm users, for `npm run sim -- --plan NAME`. The seed varies the
  * requests and the event order.
@@ -42,6 +59,7 @@ const job: ServiceParams = {
 export const namedPlans: readonly Plan[] = [
   { ...withoutMixes(defaultPlan), name: 'all-faults' },
   { ...withoutMixes(clusterPlan(3)), name: 'all-faults-multi-manager' },
+  lifecyclePlan,
   {
     ...basePlan,
     name: 'join-storm',

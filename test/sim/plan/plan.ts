@@ -70,6 +70,8 @@ export const planSchema = Type.Object(
         heartbeatMs: Type.Integer({ minimum: 1 }),
         /** Number of Raft log entries between snapshots. */
         snapshotEntries: Type.Integer({ minimum: 1 }),
+        /** Number of entries that managers keep after a snapshot. By default they keep few, so that snapshots are sent. */
+        slowFollowerEntries: Type.Optional(Type.Integer({ minimum: 1 })),
         historyLimit: Type.Integer(),
       },
       { additionalProperties: false },

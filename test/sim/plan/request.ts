@@ -46,6 +46,8 @@ export const paramsSchema = Type.Object(
     drainTimeoutMs: Type.Optional(Type.Integer({ minimum: 0 })),
     /** How long tasks stay assigned to a node that is down. */
     unreachableMs: Type.Optional(Type.Integer({ minimum: 0 })),
+    /** Mounts a local volume, with this volume affinity. */
+    volume: Type.Optional(Type.Enum(['prefer', 'require', 'none'] as const)),
     /** Deadline for a new task to reach the running state during an update. */
     updateDeadlineMs: Type.Optional(Type.Integer({ minimum: 0 })),
   },

@@ -27,7 +27,7 @@ export interface BugSearch {
 /** Runs the jobs of one plan on the current thread and caches the baseline (bug-free) result of each seed. */
 export class JobRunner {
   readonly #plan: Plan;
-  /** Keyed by seed, duration, manager count and emphasized faults. */
+  /** Keyed by seed, duration, plan name and emphasized faults. */
   readonly #baselines = new Map<string, { readonly result: RunResult; readonly untilMs: number }>();
 
   constructor(plan: Plan) {
@@ -47,14 +47,14 @@ export class JobRunner {
     const bug = bugs.find((candidate) => candidate.name === name);
     const baselineFailures: RunResult[] = [];
     if (bug === undefined) return { name, found: undefined, baselineFailures };
-    const basePlan = bug.managers === undefined ? this.#plan : clusterPlan(bug.managers);
+    const basePlan = bug.plan ?? (bug.managers === undefined ? this.#plan : clusterPlan(bug.managers));
     const { faultPhaseMs = basePlan.faultPhaseMs } = bug;
     const plan = emphasizeFaults(withMaxSizes({ ...basePlan, faultPhaseMs }), bug.emphasizedFaults);
     for (const seed of seedsFor(bug, from)) {
       const scenario = generateScenario(plan, seed);
       const result = await runScenario({ scenario, seams: seamsWith(bug, seed) });
       if (result.failure === undefined) continue;
-      const key = `${seed} ${faultPhaseMs} ${bug.managers ?? ''} ${bug.emphasizedFaults?.join(' ') ?? ''}`;
+      const key = `${seed} ${faultPhaseMs} ${plan.name} ${bug.emphasizedFaults?.join(' ') ?? ''}`;
       const baseline = await this.#runBaseline(key, scenario, result.failure.atMs);
       if (baseline === undefined) return { name, found: result, baselineFailures };
       baselineFailures.push(baseline);

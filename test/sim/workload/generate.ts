@@ -4,7 +4,7 @@ import type { Request, ServiceParams } from '../plan/request.ts';
 import { pick, randomBetween, randomStream, withProbability } from '../virtual/index.ts';
 import { type ImageKind, imageReference, neverStarts } from '../world/images.ts';
 import { initialNetworkRequests, networkRequest, recreateNetwork, withNetworks } from './networks.ts';
-import { initialLabelRequests, labelRequest, withPlacement } from './placement.ts';
+import { initialLabelRequests, labelRequest, withPlacement, withVolume } from './placement.ts';
 import { withSecret } from './secrets.ts';
 
 interface Hosts {
@@ -51,12 +51,13 @@ export function generateRequests({ workload, faultPhaseMs }: SizedPlan, hosts: H
   const networkRandom = randomStream(seed, 'networks');
   const placementRandom = randomStream(seed, 'places');
   const secretRandom = randomStream(seed, 'secrets');
+  const volumeRandom = randomStream(seed, 'volumes');
   const services = new Map<string, ServiceParams>();
   const drained = new Set<string>();
   const state: GeneratorState = { workers: hosts.workers, services, random, drainRandom };
   const decorate = (request: Request) =>
     withPlacement(
-      withNetworks(withSecret(request, secretRandom), networkRandom),
+      withNetworks(withSecret(withVolume(request, volumeRandom), secretRandom), networkRandom),
       modeOf(request, services),
       placementRandom,
     );

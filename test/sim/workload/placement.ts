@@ -34,6 +34,15 @@ export function withPlacement(request: Request, mode: ServiceParams['mode'] | un
   return request;
 }
 
+/** Randomly gives a service a local volume, or changes its volume affinity. */
+export function withVolume(request: Request, random: Random): Request {
+  if (request.kind !== 'create' && request.kind !== 'update') return request;
+  if (!withProbability(random, request.kind === 'create' ? 0.25 : 0.03)) return request;
+  const volume = pick(random, ['prefer', 'prefer', 'prefer', 'require', 'none'] as const) ?? 'prefer';
+  // Both kinds of request have a `defaultSpec` that accepts this field.
+  return { ...request, defaultSpec: { ...request.defaultSpec, volume } } as Request;
+}
+
 function placementForCreate(mode: ServiceParams['mode'] | undefined, random: Random): Partial<ServiceParams> {
   return {
     ...(withProbability(random, 0.15) && { constraint: pick(random, constraints) ?? '' }),

@@ -35,6 +35,7 @@ export function buildSpec(name: string, params: ServiceParams, request: number, 
           StopGracePeriod: params.graceMs * NANOS_PER_MILLI,
           ...healthOf(params),
           ...secretsOf(params),
+          ...(params.volume && { Mounts: [{ Type: 'volume', Source: `${name}-{{.Task.Slot}}`, Target: '/data' }] }),
         },
         RestartPolicy: {
           Condition: params.condition,
@@ -117,8 +118,9 @@ function healthOf({ health }: ServiceParams) {
 const PARAMS_LABEL = 'sim.args';
 
 function labelsOf(params: ServiceParams): Record<string, string> {
-  const { drainOrder, drainTimeoutMs, unreachableMs, updateDeadlineMs } = params;
+  const { drainOrder, drainTimeoutMs, unreachableMs, updateDeadlineMs, volume } = params;
   return {
+    ...(volume === undefined ? {} : { 'ruche.volume.affinity': volume }),
     ...(unreachableMs === undefined ? {} : { 'ruche.unreachable.timeout': `${unreachableMs}ms` }),
     ...(drainOrder === undefined ? {} : { 'ruche.drain.order': drainOrder }),
     ...(drainTimeoutMs === undefined ? {} : { 'ruche.drain.timeout': `${drainTimeoutMs}ms` }),

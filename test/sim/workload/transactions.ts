@@ -1,8 +1,14 @@
 import { apiError } from '../../../src/api/index.ts';
 import type { Instant, Random } from '../../../src/base/index.ts';
-import { controlError, cooldownWrites, demoteNode, nodeRemoval } from '../../../src/control/index.ts';
 import {
-  isJob,
+  controlError,
+  cooldownWrites,
+  demoteNode,
+  nodeRemoval,
+  rollBackSpec,
+  updateSpec,
+} from '../../../src/control/index.ts';
+import {
   type Node,
   newId,
   type Service,
@@ -11,7 +17,7 @@ import {
   timestamp,
   withNextJobIteration,
 } from '../../../src/model/index.ts';
-import type { Transaction, View } from '../../../src/store/index.ts';
+import type { Change, Transaction, View } from '../../../src/store/index.ts';
 import type { Request } from '../plan/request.ts';
 import { networkTransaction, specPreconditions, withNetworkIds } from './networks.ts';
 import { DISK_LABEL } from './placement.ts';
@@ -143,48 +149,23 @@ function updatedSpec(
 }
 
 function replace(view: View, service: Service, sent: ServiceSpec): Transaction {
-  const Spec = withNetworkIds(view, sent);
-  const { UpdateStatus: _status, ...rest } = service;
-  const { Rollout: _rollout, ...internal } = service.Internal;
-  const object: Service = {
-    ...rest,
-    Spec,
-    PreviousSpec: service.Spec,
-    Internal: { ...internal, PreviousSpecVersion: service.Internal.SpecVersion },
-  };
-  return updateTransaction(view, service, object);
+  const spec = withNetworkIds(view, sent);
+  return updateTransaction(view, service, spec, updateSpec(view, service, { spec }, timestamp(view.storeTime)));
 }
 
 function rollBack(view: View, service: Service): Transaction {
   if (service.PreviousSpec === undefined) throw apiError('service-no-previous-spec', { id: service.ID });
-  const { Rollout: _rollout, ...internal } = service.Internal;
-  const object: Service = {
-    ...service,
-    Spec: withNetworkIds(view, service.PreviousSpec),
-    PreviousSpec: service.Spec,
-    // A job has no rollback status, because it simply runs again.
-    ...(isJob(service.Spec)
-      ? {}
-      : {
-          UpdateStatus: {
-            State: 'rollback_started',
-            StartedAt: timestamp(view.storeTime),
-            Message: 'manually requested rollback',
-          },
-        }),
-    Internal: { ...internal, PreviousSpecVersion: service.Internal.SpecVersion },
-  };
-  return updateTransaction(view, service, object);
+  const spec = withNetworkIds(view, service.PreviousSpec);
+  return updateTransaction(view, service, spec, rollBackSpec(view, service, spec, timestamp(view.storeTime)));
 }
 
-function updateTransaction(view: View, service: Service, updated: Service): Transaction {
-  const object = withNextJobIteration(updated, service, timestamp(view.storeTime));
+function updateTransaction(view: View, service: Service, spec: ServiceSpec, change: Change): Transaction {
   return {
     preconditions: [
       { kind: 'version', table: 'service', id: service.ID, index: service.Version.Index },
       { kind: 'revision', table: 'service', id: service.ID, revision: service.Internal.Revision },
-      ...specPreconditions(object.Spec, service),
+      ...specPreconditions(spec, service),
     ],
-    changes: [{ kind: 'put', table: 'service', object, newVersion: true }, ...createMissingSecrets(view, object.Spec)],
+    changes: [change, ...createMissingSecrets(view, spec)],
   };
 }

@@ -14,7 +14,7 @@ export function bootstrapTransaction(host: Host, { cluster }: Plan): Transaction
         Raft: {
           SnapshotInterval: cluster.snapshotEntries,
           // Retain few entries, so that managers that were offline need a snapshot.
-          ...(cluster.managers === 1 ? {} : { LogEntriesForSlowFollowers: 20 }),
+          ...(cluster.managers === 1 ? {} : { LogEntriesForSlowFollowers: cluster.slowFollowerEntries ?? 20 }),
         },
         Dispatcher: { HeartbeatPeriod: cluster.heartbeatMs * 1_000_000 },
       },

@@ -1,28 +1,29 @@
-import { type Agent, type AgentLog, createAgent } from '../../../src/agent/index.ts';
+import { type Agent, type AgentLog, createAgent, type SessionClusterInfo } from '../../../src/agent/index.ts';
 import type { Clock, Random } from '../../../src/base/index.ts';
-import { createLoops, serviceLoops } from '../../../src/control/index.ts';
-import { type Manager, startManager } from '../../../src/manager/index.ts';
-import { type NodeRole, type TaskId, taskIdOf } from '../../../src/model/index.ts';
-import { type ClientMessage, localChannel, RaftServer, type ServerMessage } from '../../../src/replication/index.ts';
+import type { Manager, NewCertificate } from '../../../src/manager/index.ts';
+import { type NodeId, type NodeRole, type TaskId, taskIdOf } from '../../../src/model/index.ts';
+import {
+  AgentTransport,
+  CertificateRenewer,
+  isManagerNow,
+  KnownManagers,
+  RoleReconciler,
+  type RoleReconcilerOptions,
+} from '../../../src/node/index.ts';
+import { type AgentConnection, certificateRenew, nodeRole } from '../../../src/rpc/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
-import { openLog, type WriteAheadLog } from '../../../src/wal/index.ts';
 import { createClock, Process, type Timeline } from '../virtual/index.ts';
 import { agentStorage } from './agent-disk.ts';
+import { issueCertificate, SimulatedIdentity } from './certificates.ts';
 import { EngineLink } from './engine-link.ts';
-import type { Backup, Host } from './host.ts';
-import type { ManagerCalls } from './manager-calls.ts';
+import type { Host } from './host.ts';
+import type { Caller, ManagerCalls } from './manager-calls.ts';
+import { SimulatedComponent } from './manager-component.ts';
 import type { MemberNetwork } from './member-network.ts';
 import type { Network } from './network.ts';
 import type { Seams } from './seams.ts';
-import { TimedDisk } from './timed-disk.ts';
 
-/** WAL segments are small, so that a run of a few minutes rotates through many of them. */
-const SEGMENT_BYTES = 32_768;
-
-/** Chunks are small, so that a node's assignments span several messages. */
-const MAX_CHUNK_TASKS = 3;
-
-const DATA_KEY = new Uint8Array(32).fill(3);
+const ADDRESSES = { advertiseHost: '', advertisePort: 0, listenHost: '', listenPort: 0 };
 
 export interface DaemonOptions {
   readonly host: Host;
@@ -41,8 +42,12 @@ export interface DaemonOptions {
   readonly onStopping: (taskId: TaskId) => void;
   /** Called when the process must exit because its state can no longer be trusted. */
   readonly onFatal: (error: Error) => void;
-  /** Called when the daemon learns the node's role. */
+  /** Called when the node has persisted a new role. */
   readonly onRole: (role: NodeRole) => void;
+  /** Called when a demoted manager has stopped, while the daemon keeps running. */
+  readonly onManagerExited: (manager: Manager) => void;
+  /** Called when the node has installed a new certificate. */
+  readonly onRenewed: () => void;
   /** Called when the node has been removed from the cluster. */
   readonly onRemoved: () => void;
   readonly onQuarantined: (subject: string, error: unknown) => void;
@@ -50,132 +55,186 @@ export interface DaemonOptions {
   readonly onRecovered: (subject: 'torn WAL tail truncated' | 'snapshot restored') => void;
 }
 
-/** One run of a host's daemon, from start to exit. It runs the real agent, and the real manager on manager hosts. */
+/**
+ * One run of a host's daemon, from start to exit. It is the counterpart of `ActiveMember`: it connects the real agent,
+ * role reconciler, certificate renewer and manager selection to a simulated disk, network and CA.
+ */
 export class Daemon {
   /** The main thread, which runs the store, everything that depends on it, and the agent. */
   readonly process: Process;
-  /** The Raft thread, which keeps running while the main thread is busy. */
-  readonly raftThread: Process;
-  manager: Manager | undefined;
+  /** The Raft thread, which keeps running while the main thread is busy. Each manager component has a new one. */
+  raftThread: Process;
   readonly #options: DaemonOptions;
   readonly #clock: Clock;
+  readonly #caller: Caller;
+  readonly #identity: SimulatedIdentity;
+  readonly #knownManagers: KnownManagers;
+  readonly #transport: AgentTransport;
+  readonly #renewer: CertificateRenewer;
+  readonly #roles: RoleReconciler<SimulatedComponent>;
+  #component: SimulatedComponent | undefined;
   #agent: Agent | undefined;
+  #remoteConnection: AgentConnection | undefined;
+  #desiredRole: NodeRole | undefined;
+  #started: Promise<void> = Promise.resolve();
+  #isStopping = false;
 
   constructor(options: DaemonOptions) {
+    const { host, timeline, seams, random, log } = options;
     this.#options = options;
-    this.process = new Process(options.timeline, options.host.name);
-    this.raftThread = new Process(options.timeline, options.host.name);
-    this.#clock = this.#createClock(this.process);
+    this.process = new Process(timeline, host.name);
+    this.raftThread = new Process(timeline, host.name);
+    this.#clock = seams.clock(createClock(this.process, host.createProcessWallClock()));
+    this.#caller = { process: this.process, link: host.link, clock: this.#clock };
+    this.#identity = new SimulatedIdentity(host, () => this.#onRenewed());
+    this.#knownManagers = new KnownManagers(host.nodeId, host.managers, random);
+    this.#transport = this.#createTransport();
+    this.#renewer = new CertificateRenewer({
+      ...{ clock: this.#clock, wall: this.#clock, random, log, identity: this.#identity },
+      createRequest: async () => ({ request: 'request', privateKey: '' }),
+      requestCertificate: () => this.#requestCertificate(),
+    });
+    this.#roles = this.#createRoleReconciler();
   }
 
   get threads(): readonly Process[] {
     return [this.process, this.raftThread];
   }
 
-  #createClock(thread: Process): Clock {
-    const { seams, host } = this.#options;
-    return seams.clock(createClock(thread, host.createProcessWallClock()));
+  get manager(): Manager | undefined {
+    return this.#component?.running;
   }
 
   /** Resolves when the daemon is serving. Rejects if startup fails, where the real daemon would exit with an error. */
-  async start(): Promise<void> {
-    const { host } = this.#options;
-    if (host.isManager) await this.#startManager();
+  start(): Promise<void> {
+    this.#started = this.#start();
+    return this.#started;
+  }
+
+  /** Shuts down gracefully, as on SIGTERM. Like the real daemon, it first lets a start in progress finish. */
+  async stop(): Promise<void> {
+    await Promise.allSettled([this.#started]);
+    this.#isStopping = true;
+    this.#roles.freeze();
+    await this.#agent?.stop();
+    this.#renewer.stop();
+    await this.#roles.stop();
+  }
+
+  /** Stops a worker and its tasks, as `docker swarm leave` does. */
+  async leave(): Promise<void> {
+    await Promise.allSettled([this.#started]);
+    this.#isStopping = true;
+    this.#renewer.stop();
+    await this.#roles.stop();
+    await this.#agent?.leave();
+  }
+
+  /** Renews the certificate this many times in a row, as consecutive CA rotations do. */
+  renewCertificate(count: number): void {
+    this.#identity.pendingRenewals = count;
+    this.process.post(() => this.#renewIfPending());
+  }
+
+  async #start(): Promise<void> {
+    await this.#roles.start(this.#options.bootstrap);
     this.#agent = this.#createAgent();
     await this.#agent.start();
+    this.#renewer.check();
   }
 
-  /** Shuts down gracefully, as on SIGTERM. */
-  async stop(): Promise<void> {
+  #createTransport(): AgentTransport {
     const { host, network } = this.#options;
-    await this.#agent?.stop();
-    if (this.manager !== undefined) network.unlisten(host.name);
-    await this.manager?.stop();
-  }
-
-  async #startManager(): Promise<void> {
-    const { host, random, seams, bootstrap, log, network, calls, onRole, onFatal, onQuarantined } = this.#options;
-    const { process, raftThread } = this;
-    const endpoint = { process, link: host.link, manager: () => this.manager };
-    const [channel, raftEnd] = localChannel<ClientMessage, ServerMessage>(process.nextTick, raftThread.nextTick);
-    await this.#startRaft(raftEnd);
-    this.manager = await startManager({
-      nodeId: host.nodeId,
-      runs: host.version,
-      channel,
-      ...(bootstrap === undefined ? {} : { bootstrap }),
-      ...(host.forceNewCluster && { forceNewClusterEpoch: host.forceNewCluster.epoch }),
-      clock: this.#clock,
-      random,
-      log,
-      onFatal,
-      onRemoved: () => onRole('worker'),
-      onQuarantined: ({ loop, key, error }) => onQuarantined(`${loop} ${key}`, error),
-      nextTurn: process.nextTick,
-      loops: seams.loops(createLoops(seams.serviceLoops(serviceLoops()))),
-      queryManager: seams.queryManager(calls.join(host.nodeId, endpoint)),
-      maxChunkTasks: MAX_CHUNK_TASKS,
+    const local = network.transport(this.#caller, () => host.name);
+    const remote = network.transport(this.#caller, () => {
+      const next = this.#knownManagers.next();
+      return (next && this.#knownManagers.addressOf(next)?.split('.')[0]) ?? host.name;
     });
-    host.forceNewCluster = undefined;
-    const { manager } = this;
-    manager.onLeadership(() => this.#onLeadershipChange(manager));
-    network.listen(host.name, {
-      process,
-      link: host.link,
-      accept: (connection, peer) => manager.acceptAgent(connection, { address: `${peer.name}.sim` }),
-    });
-    this.#onLeadershipChange(manager);
-  }
-
-  async #startRaft(channel: ReturnType<typeof localChannel<ClientMessage, ServerMessage>>[1]): Promise<void> {
-    const { host, random, seams, bootstrap, log, members, onFatal, onRecovered } = this.#options;
-    const { raftThread } = this;
-    const backup = host.forceNewCluster?.backup;
-    // Discard any WAL left by an interrupted restore.
-    if (backup !== undefined) host.deleteRaftLog();
-    const disk = new TimedDisk(host.disk, raftThread, random, host.diskFaults);
-    const randomBytes = (length: number) => random.bytes(length);
-    const open = () => openLog({ disk, dataKey: DATA_KEY, segmentBytes: SEGMENT_BYTES, randomBytes, onFatal });
-    if (backup !== undefined) await restore((await open()).log, backup);
-    const opened = await open();
-    if (opened.recovered.truncatedBytes > 0) onRecovered('torn WAL tail truncated');
-    if (opened.recovered.snapshot !== undefined) onRecovered('snapshot restored');
-    new RaftServer({
-      channel,
-      id: host.nodeId,
-      wal: seams.wal(opened.log),
-      recovered: seams.recovered(opened.recovered),
-      transport: members.join(host.nodeId, raftThread, host.link),
-      forceNewCluster: host.forceNewCluster !== undefined,
-      shouldBootstrap: bootstrap !== undefined,
-      clock: this.#createClock(raftThread),
-      random,
-      log,
-      nextTurn: raftThread.nextTick,
+    const connect = async (signal: AbortSignal) => {
+      this.#remoteConnection = await remote.connect(signal);
+      return this.#remoteConnection;
+    };
+    return new AgentTransport({
+      local: () => this.#roles.component && local,
+      remote: { connect },
+      hasOthers: () => this.#knownManagers.hasOthers,
     });
   }
 
-  #onLeadershipChange(manager: Manager): void {
-    const { onServing, onLeading, onNotLeading } = this.#options;
-    const { role, term } = manager.leadership();
-    if (role !== 'leader') {
-      onNotLeading(manager);
-      return;
-    }
-    onLeading(term);
-    onServing(manager);
+  #createRoleReconciler(): RoleReconciler<SimulatedComponent> {
+    const { host, timeline, log, calls, onRole } = this.#options;
+    const { signal } = new AbortController();
+    const queryRole = (target: NodeId) =>
+      calls.call(this.#caller, target, nodeRole, undefined, async (manager) => ({
+        isManager: await isManagerNow(manager, host.nodeId, signal),
+      }));
+    return new RoleReconciler({
+      context: { clock: this.#clock, log },
+      identity: this.#identity,
+      knownManagers: this.#knownManagers,
+      // Simulated hosts never lose their Raft log, so the reconciler calls only this method.
+      peers: { call: queryRole } as RoleReconcilerOptions['peers'],
+      directory: { logDirectory: 'log', hasLog: async () => true, removeLog: async () => host.deleteRaftLog() },
+      member: () => ({ nodeId: host.nodeId, role: host.role, managers: host.managers, ...ADDRESSES }),
+      persist: async ({ role }) => {
+        if (role !== undefined && role !== host.role) onRole(role);
+      },
+      startManager: async ({ bootstrap, onRemoved, onCurrent }) => {
+        if (!this.raftThread.isAlive) this.raftThread = new Process(timeline, host.name);
+        const { process, raftThread } = this;
+        const threads = { process, raftThread, clock: this.#clock };
+        const component = new SimulatedComponent({ ...this.#options, ...threads, bootstrap, onRemoved, onCurrent });
+        this.#component = component;
+        await component.start().catch(async (error: unknown) => {
+          await component.closeListener();
+          throw error;
+        });
+        return component;
+      },
+      onCurrent: () => this.#roles.component && this.#renewer.check(),
+      onDemoted: () => this.#desiredRole && this.#renewer.setDesired(this.#desiredRole, undefined),
+    });
+  }
+
+  #requestCertificate(): Promise<NewCertificate> {
+    const { host, calls, random, seams } = this.#options;
+    const issue = (manager: Manager) => issueCertificate(manager, host.nodeId, random, seams);
+    const { component } = this.#roles;
+    if (component !== undefined && (component.isCurrent || !this.#knownManagers.hasOthers))
+      return issue(component.manager);
+    const target = this.#knownManagers.next() ?? host.nodeId;
+    return calls.call(this.#caller, target, certificateRenew, { request: 'request' }, issue);
+  }
+
+  #onRenewed(): void {
+    const reason = 'this node has a new certificate';
+    this.#options.onRenewed();
+    this.#roles.component?.renew(true);
+    this.#remoteConnection?.close(reason);
+    this.#transport.reopen(reason);
+    this.#roles.reconcile();
+  }
+
+  /** A CA rotation completes only after the node has reconnected, so the next renewal waits for a session. */
+  #renewIfPending(): void {
+    if (this.#identity.pendingRenewals === 0 || this.#identity.isExposed) return;
+    this.#identity.pendingRenewals--;
+    this.#identity.isExposed = true;
+    this.#renewer.check();
+  }
+
+  #onClusterInfo({ managers, role }: SessionClusterInfo): void {
+    if (this.#isStopping) return;
+    if (this.#knownManagers.update(managers)) this.#options.host.managers = managers;
+    this.#desiredRole = role;
+    if (role === 'manager' || this.#roles.component === undefined) this.#renewer.setDesired(role, undefined);
+    this.#roles.setDesired(role, undefined);
+    this.#renewIfPending();
   }
 
   #createAgent(): Agent {
-    const { host, random, seams, network, log, onRole, onRemoved, onStopping } = this.#options;
+    const { host, random, seams, log, onRemoved, onStopping } = this.#options;
     const { process } = this;
-    let attempts = host.isManager ? 0 : random.below(host.managers.length);
-    // Try the local manager first, then rotate through the others.
-    const next = () => {
-      const others = host.managers.filter((name) => name !== host.name);
-      const all = host.isManager ? [host.name, ...others] : host.managers;
-      return all[attempts++ % all.length] ?? host.name;
-    };
     return createAgent({
       nodeId: host.nodeId,
       bootId: host.bootId,
@@ -186,26 +245,15 @@ export class Daemon {
         const taskId = taskIdOf(host.engine.container(id)?.inspect().Config.Labels);
         if (taskId !== undefined) onStopping(taskId);
       }),
-      transport: network.transport({ process, link: host.link }, next),
+      transport: this.#transport,
       network: host.loadBalancers.createAgentNetwork(process, random, (records) => {
         host.endpointRecords = records;
       }),
-      onClusterInfo: ({ role, managers }) => {
-        host.managers = managers.map(({ address }) => address.split('.')[0] ?? '');
-        onRole(role);
-      },
+      onClusterInfo: (info) => this.#onClusterInfo(info),
       onRemoved,
       extendDescription: () => ({ Internal: { Ruche: host.version } }),
       files: seams.taskFiles(host.files),
       state: seams.agentState(agentStorage(host.agentFile, process, random)),
     });
   }
-}
-
-async function restore(log: WriteAheadLog, { index, chunks }: Backup): Promise<void> {
-  const read = async function* () {
-    yield* chunks;
-  };
-  await log.writeSnapshot({ index, term: 1 }, read(), index);
-  await log.close();
 }

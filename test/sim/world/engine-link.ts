@@ -45,6 +45,10 @@ export class EngineLink implements Engine {
     return this.#process.receive(this.#engine.findImage(reference, signal));
   }
 
+  findVolume(name: string, signal: AbortSignal) {
+    return this.#process.receive(this.#engine.findVolume(name, signal));
+  }
+
   pullImage(reference: string, options: PullOptions) {
     return this.#process.receive(this.#engine.pullImage(reference, options));
   }

@@ -1,12 +1,14 @@
 import type { Instant, Random } from '../../../src/base/index.ts';
 import type { ContainerEvent } from '../../../src/engine/index.ts';
 import type { EndpointRecord, NodeId, NodeRole } from '../../../src/model/index.ts';
+import type { RemoteManager } from '../../../src/rpc/index.ts';
 import type { SyncPoint } from '../../../src/wal/index.ts';
 import { MemoryTaskFiles } from '../../support/agent/memory-task-files.ts';
 import { SimulatedEngine } from '../../support/engine/simulated/index.ts';
 import { SimulatedDisk } from '../../support/wal/simulated/index.ts';
 import { createClock, type Micros, Process, type Timeline, WALL_START } from '../virtual/index.ts';
 import { AgentFile } from './agent-disk.ts';
+import type { SimulatedCertificate } from './certificates.ts';
 import type { EventFilter } from './engine-link.ts';
 import { describeHardware } from './hardware.ts';
 import { containerBehavior, fillRegistry } from './images.ts';
@@ -19,7 +21,6 @@ export interface HostOptions {
   readonly name: string;
   readonly nodeId: NodeId;
   readonly isManager: boolean;
-  readonly managers: readonly string[];
   readonly seed: number;
   readonly timeline: Timeline;
   readonly random: Random;
@@ -39,7 +40,7 @@ export class Host {
   readonly name: string;
   /** Changes each time the host is reprovisioned. */
   nodeId: NodeId;
-  /** Whether the daemon runs a manager, according to the last role that the cluster sent. */
+  /** Whether the daemon runs a manager, according to the role in its member file. */
   isManager: boolean;
   /** The installed version of Ruche. */
   version = versionForLevel(1);
@@ -47,8 +48,9 @@ export class Host {
   forceNewCluster: { readonly epoch: number; readonly backup: Backup | undefined } | undefined;
   /** The role in which the host rejoins after its node is removed. */
   rejoinRole: NodeRole = 'worker';
-  /** The manager names that the daemon last received. */
-  managers: readonly string[];
+  /** The managers that the daemon last received. */
+  managers: readonly RemoteManager[] = [];
+  certificate: SimulatedCertificate;
   readonly link: Link;
   /** The endpoint records that the agent currently has. */
   endpointRecords: ReadonlyMap<string, EndpointRecord> = new Map();
@@ -70,6 +72,10 @@ export class Host {
   startedAt: Micros = 0;
   /** Time at which all faults injected so far on this host have ended. */
   faultFreeFrom: Micros = 0;
+  /** Like `faultFreeFrom`, but it ignores routine operations. */
+  disruptedUntil: Micros = Number.NEGATIVE_INFINITY;
+  /** True from `swarm leave` until the host's node has been removed. */
+  isLeaving = false;
   readonly #timeline: Timeline;
   readonly #random: Random;
   readonly #skipSync: SyncPoint | undefined;
@@ -78,11 +84,11 @@ export class Host {
   #systemProcess: Process;
 
   constructor(options: HostOptions) {
-    const { name, nodeId, isManager, managers, seed, timeline, random, skipSync, onContainer, count } = options;
+    const { name, nodeId, isManager, seed, timeline, random, skipSync, onContainer, count } = options;
     this.name = name;
     this.nodeId = nodeId;
     this.isManager = isManager;
-    this.managers = managers;
+    this.certificate = { role: this.role, fingerprint: nodeId };
     this.#timeline = timeline;
     this.#random = random;
     this.#skipSync = skipSync;
@@ -107,6 +113,10 @@ export class Host {
     this.engine = this.#newEngine();
   }
 
+  get role(): NodeRole {
+    return this.isManager ? 'manager' : 'worker';
+  }
+
   get bootId(): string {
     return `${this.name} boot ${this.boots}`;
   }
@@ -124,6 +134,12 @@ export class Host {
 
   /** Marks the host as affected by a fault until at least the given time. */
   markFaultyUntil(until: Micros): void {
+    this.disruptedUntil = Math.max(this.disruptedUntil, until);
+    this.markBusyUntil(until);
+  }
+
+  /** Marks the host as affected by a routine operation. That extends the invariants' deadlines, but it must restart no task. */
+  markBusyUntil(until: Micros): void {
     this.faultFreeFrom = Math.max(this.faultFreeFrom, until);
   }
 
@@ -153,6 +169,7 @@ export class Host {
     this.endpointRecords = new Map();
     this.nodeId = nodeId;
     this.isManager = this.rejoinRole === 'manager';
+    this.certificate = { role: this.role, fingerprint: nodeId };
     this.powerOn();
   }
 

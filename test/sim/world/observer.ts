@@ -11,6 +11,8 @@ export interface Observer {
   onContainerEvent?(host: Host, event: ContainerEvent): void;
   /** Called when an agent stops a task's container. */
   onTaskStopping?(host: Host, taskId: TaskId): void;
+  /** Called when `swarm leave` has finished on a host. */
+  onLeft?(host: Host): void;
   /** Called when a manager starts serving as the leader. `before` is the last state of the previous leader, if any. */
   onLeaderServing?(before: View | undefined, view: View): void;
   /** Called when a manager leads in this term and has applied all previously committed entries. */

@@ -27,11 +27,11 @@ export class Registrar {
     this.#options = options;
   }
 
-  /** Schedules a join attempt. The host counts as affected by a fault until then. */
+  /** Schedules a join attempt. The host counts as busy until then. */
   scheduleJoin(host: Host, extraDelay: Micros = 0): void {
     const { timeline } = this.#options;
     host.isJoining = true;
-    host.markFaultyUntil(timeline.now + JOIN_DELAY + extraDelay);
+    host.markBusyUntil(timeline.now + JOIN_DELAY + extraDelay);
     timeline.after(JOIN_DELAY + extraDelay, () => this.#attemptJoin(host));
   }
 
@@ -61,6 +61,9 @@ export class Registrar {
     });
     const joined = () => {
       host.isJoining = false;
+      host.managers = [...manager.view().list('node')].flatMap(({ ID, ManagerStatus }) =>
+        ManagerStatus === undefined ? [] : { nodeId: ID, address: ManagerStatus.Addr },
+      );
       onJoined(host);
     };
     process.receive(creation).then(() => settle(joined), retry);
@@ -70,7 +73,7 @@ export class Registrar {
 
 export function buildNode(host: Host, now: number): Node {
   const createdAt = timestamp(now);
-  const Role = host.isManager ? 'manager' : 'worker';
+  const Role = host.role;
   return {
     ID: host.nodeId,
     Version: { Index: 0 },

@@ -32,6 +32,8 @@ export interface Seams {
   readonly readBarrier: (manager: Manager) => Promise<void>;
   /** Injects a bug that acknowledges a request before it is committed. */
   readonly respondsEarly: boolean;
+  /** Whether the store shows certificate renewals. Otherwise the dispatcher does not expect the node to reconnect. */
+  readonly recordsRenewals: boolean;
 }
 
 const identity = <T>(value: T): T => value;
@@ -51,4 +53,5 @@ export const defaultSeams: Seams = {
   clock: identity,
   readBarrier: (manager) => manager.readBarrier(),
   respondsEarly: false,
+  recordsRenewals: true,
 };

@@ -61,6 +61,8 @@ export class World {
   readonly counts = new Map<string, number>();
   readonly observers: Observer[] = [];
   failure: Failure | undefined;
+  /** The time by which the cluster has recovered from the last graceful restart of a daemon. */
+  restartingUntil: Micros = 0;
   /** The most recent backup. */
   backup: Backup | undefined;
   /**
@@ -105,7 +107,6 @@ export class World {
         // A new ID can be cast to any ID type.
         nodeId: newId(this.#idRandom) as NodeId,
         isManager: managers.includes(name),
-        managers,
         seed,
         timeline: this.timeline,
         random: randomStream(seed, `disk ${name}`),
@@ -121,6 +122,10 @@ export class World {
       });
       this.hosts.set(name, host);
     }
+    const initialManagers = [...this.hosts.values()]
+      .filter(({ isManager }) => isManager)
+      .map(({ nodeId, name }) => ({ nodeId, address: `${name}.sim` }));
+    for (const host of this.hosts.values()) host.managers = initialManagers;
     const server = () => pick(this.#clientRandom, [...this.managers()]);
     this.#registrar = new Registrar({
       timeline: this.timeline,
@@ -210,7 +215,7 @@ export class World {
 
   /** Starts the host's daemon. Like systemd, it keeps retrying while the disk is full. */
   start(host: Host): void {
-    if (this.#daemons.has(host) || !host.hasPower || host.isJoining) return;
+    if (this.#daemons.has(host) || !host.hasPower || host.isJoining || host.isLeaving) return;
     const { seed } = this.scenario;
     const daemon = new Daemon({
       host,
@@ -231,7 +236,9 @@ export class World {
       },
       onNotLeading: (manager) => this.#clearLeader(manager),
       onFatal: (error) => this.#onFatalError(host, daemon, messageOf(error)),
-      onRole: (role) => this.#onRoleChange(host, daemon, role),
+      onRole: (role) => this.#onRoleChange(host, role),
+      onManagerExited: (manager) => this.#detachManager(manager, host),
+      onRenewed: () => host.markBusyUntil(this.timeline.now),
       onRemoved: () => this.#reprovision(host, daemon),
       onQuarantined: (text, error) => this.fail('no-quarantine', `${text}: ${messageOf(error)}`),
       onRecovered: (text) => this.count(`branch ${text}`),
@@ -251,7 +258,7 @@ export class World {
     const daemon = this.#daemons.get(host);
     if (daemon === undefined) return;
     this.#daemons.delete(host);
-    this.#detachManager(daemon, host);
+    if (daemon.manager !== undefined) this.#detachManager(daemon.manager, host);
     for (const thread of daemon.threads) thread.kill();
     if (!resetsConnections) return;
     this.network.reset(daemon.process);
@@ -261,7 +268,7 @@ export class World {
   /** Stops the daemon gracefully and calls `onStopped` after it has exited. */
   stop(host: Host, onStopped: () => void): void {
     const daemon = this.#daemons.get(host);
-    if (daemon === undefined) {
+    if (daemon === undefined || host.isLeaving) {
       onStopped();
       return;
     }
@@ -330,33 +337,31 @@ export class World {
       });
   }
 
-  /** Restarts the daemon when its role changes. A worker deletes its Raft log. */
-  #onRoleChange(host: Host, daemon: Daemon, role: NodeRole): void {
-    if (this.#daemons.get(host) !== daemon) return;
-    const isManager = role === 'manager';
-    if (!isManager && !host.isManager) host.deleteRaftLog();
-    if (isManager === host.isManager) return;
-    host.isManager = isManager;
-    host.markFaultyUntil(this.timeline.now);
-    this.count(`branch ${isManager ? 'worker' : 'manager'} became a ${isManager ? 'manager' : 'worker'}`);
+  #onRoleChange(host: Host, role: NodeRole): void {
+    this.count(`branch ${host.role} became a ${role}`);
+    host.isManager = role === 'manager';
+    host.markBusyUntil(this.timeline.now);
     this.trace.record(host.name, `role changed to ${role}`);
-    this.stop(host, () => this.start(host));
   }
 
   /** Simulates an operator who reprovisions the host of a removed node, which then joins with a new identity. */
   #reprovision(host: Host, daemon: Daemon): void {
     if (this.#daemons.get(host) !== daemon) return;
     this.count('branch removed node rejoined');
+    this.rejoin(host);
+  }
+
+  /** Wipes a host whose node has been removed, and joins it with a new identity. */
+  rejoin(host: Host): void {
     this.kill(host, { resetsConnections: true });
     host.reprovision(newId(this.#idRandom) as NodeId);
     this.#registrar.scheduleJoin(host);
   }
 
-  #detachManager(daemon: Daemon, host: Host): void {
-    if (daemon.manager === undefined) return;
+  #detachManager(manager: Manager, host: Host): void {
     this.network.unlisten(host.name);
-    this.#clearLeader(daemon.manager);
-    this.client.onServerLost(daemon.manager);
+    this.#clearLeader(manager);
+    this.client.onServerLost(manager);
   }
 
   #onFatalError(host: Host, daemon: Daemon, reason: string): void {

@@ -82,7 +82,10 @@ export class ScriptedManager {
   readonly transport = memoryTransport((connection) => {
     if (!this.isUp) throw new Error('no manager');
     this.#connection = connection;
-    connection.onMessage((message) => this.#receive(message));
+    connection.onMessage((message) => {
+      this.#receive(message);
+      if (message.kind === 'stopping') connection.close('the stop was recorded');
+    });
   });
 
   assign(assignments: Assignments): void {

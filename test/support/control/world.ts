@@ -3,9 +3,11 @@ import { cooldownWrites, networkRemoval } from '../../../src/control/allocator/i
 import { createLoops } from '../../../src/control/loops.ts';
 import type { Loop, QuarantineReport } from '../../../src/control/runtime/loop.ts';
 import { isLive } from '../../../src/control/tasks/index.ts';
+import { rollBackSpec, updateSpec } from '../../../src/control/update/index.ts';
 import {
   type Cluster,
   type ClusterId,
+  type GenericResource,
   isTerminal,
   type Network,
   type NetworkId,
@@ -38,6 +40,7 @@ export interface NodeOptions {
   readonly cpus?: number;
   readonly memoryMiB?: number;
   readonly labels?: Readonly<Record<string, string>>;
+  readonly generic?: readonly GenericResource[];
   readonly role?: 'worker' | 'manager';
 }
 
@@ -100,7 +103,11 @@ export class World {
       Description: {
         Hostname: `host${++this.#hosts}`,
         Platform: { Architecture: 'x86_64', OS: 'linux' },
-        Resources: { NanoCPUs: (options.cpus ?? 4) * 1e9, MemoryBytes: (options.memoryMiB ?? 4096) * 2 ** 20 },
+        Resources: {
+          NanoCPUs: (options.cpus ?? 4) * 1e9,
+          MemoryBytes: (options.memoryMiB ?? 4096) * 2 ** 20,
+          ...(options.generic && { GenericResources: options.generic }),
+        },
       },
       Status: { State: 'ready' },
       Internal: { Revision: 0, Role: options.role ?? 'worker', Membership: 'accepted' },
@@ -211,19 +218,12 @@ export class World {
     return this.service(id);
   }
 
-  /** Updates a service as the API does, by resetting the update status and saving the previous spec. */
+  /** Updates a service as the API does. */
   updateService(id: ServiceId, change: (spec: ServiceSpec) => ServiceSpec): void {
-    const { UpdateStatus: _status, ...service } = this.service(id);
-    const { Rollout: _rollout, ...internal } = service.Internal;
-    const changed: Service = {
-      ...service,
-      Spec: change(service.Spec),
-      PreviousSpec: service.Spec,
-      Internal: { ...internal, PreviousSpecVersion: service.Internal.SpecVersion },
-    };
-    const updated = withNextJobIteration(changed, service, timestamp(this.clock.now()));
+    const service = this.service(id);
+    const update = { spec: change(service.Spec), credentials: service.Internal.Credentials };
     this.apply([
-      { preconditions: [], changes: [{ kind: 'put', table: 'service', object: updated, newVersion: true }] },
+      { preconditions: [], changes: [updateSpec(this.store, service, update, timestamp(this.clock.now()))] },
     ]);
   }
 
@@ -231,19 +231,8 @@ export class World {
   rollBackService(id: ServiceId): void {
     const service = this.service(id);
     assert(service.PreviousSpec !== undefined, 'no previous spec', { id });
-    const swapped: Service = {
-      ...service,
-      Spec: service.PreviousSpec,
-      PreviousSpec: service.Spec,
-      UpdateStatus: {
-        State: 'rollback_started',
-        StartedAt: timestamp(this.clock.now()),
-        Message: 'manually requested rollback',
-      },
-    };
-    this.apply([
-      { preconditions: [], changes: [{ kind: 'put', table: 'service', object: swapped, newVersion: true }] },
-    ]);
+    const change = rollBackSpec(this.store, service, service.PreviousSpec, timestamp(this.clock.now()));
+    this.apply([{ preconditions: [], changes: [change] }]);
   }
 
   /** Removes a service as the API does, and starts the cooldown of its VIPs. */

@@ -38,6 +38,7 @@ export interface NodeInput {
   readonly nanoCpus?: number;
   readonly memoryBytes?: number;
   readonly spec?: Partial<NodeSpec>;
+  readonly description?: Node['Description'];
   readonly internal?: Partial<Node['Internal']>;
 }
 
@@ -159,6 +160,7 @@ export function nodeObject(input: NodeInput = {}, number = 1): Node {
       Platform: { Architecture: 'x86_64', OS: 'linux' },
       Resources: { NanoCPUs: input.nanoCpus ?? 4e9, MemoryBytes: input.memoryBytes ?? 8e9 },
       Engine: { EngineVersion: '1.0.0' },
+      ...input.description,
     },
     Status: { State: input.state ?? 'ready', Addr: '127.0.0.1' },
     Internal: { Revision: 0, Role: input.role ?? 'worker', Membership: 'accepted', ...input.internal },

@@ -56,6 +56,7 @@ async function runLoad(results: Calls, label: string, call: () => Promise<unknow
 function request(target: string, agent: Agent): Promise<void> {
   return new Promise((resolve, reject) => {
     const clientRequest = get(`http://${target}/`, { agent, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
+      if (response.statusCode !== 200) reject(new Error(`status ${response.statusCode}`));
       response.resume().on('end', resolve).on('error', reject);
     });
     clientRequest.on('error', reject);

@@ -13,7 +13,7 @@ import type { Calls, TrafficCalls, TrafficPlan } from './client.ts';
 const PORT = 8080;
 const DNS_SERVER = '169.254.255.53';
 /** The host's Node.js binary, its libraries, and the server script. */
-const MOUNTS = ['/usr', '/lib', '/lib64', process.execPath, import.meta.dirname];
+export const MOUNTS = ['/usr', '/lib', '/lib64', process.execPath, import.meta.dirname];
 
 /** With autogroup scheduling, `nice` only applies within a session, so the session's priority is raised too. */
 const RAISE_AUTOGROUP_PRIORITY = '[ ! -e /proc/self/autogroup ] || echo -15 > /proc/self/autogroup; exec "$@"';
@@ -130,7 +130,8 @@ async function startServer(): Promise<{ readonly child: ChildProcess; readonly p
   return { child, port };
 }
 
-function startClient(prefix: readonly string[], plan: TrafficPlan): Client {
+/** Starts the load. After SIGTERM, the client's output is its `TrafficCalls` as JSON. */
+export function startClient(prefix: readonly string[], plan: TrafficPlan): Client {
   const [program = '', ...args] = [
     ...HIGH_PRIORITY_PREFIX,
     ...prefix,
@@ -155,7 +156,12 @@ async function pidOf(swarm: LabSwarm, service: string): Promise<string> {
   throw new Error(`no host is running a task of ${service}`);
 }
 
-async function waitForConvergence(swarm: LabSwarm, name: string, replicas: number, host = 'node1'): Promise<void> {
+export async function waitForConvergence(
+  swarm: LabSwarm,
+  name: string,
+  replicas: number,
+  host = 'node1',
+): Promise<void> {
   const socket = swarm.socketOf(host);
   const filters = encodeURIComponent(JSON.stringify({ service: [name] }));
   const isSettled = async () => {

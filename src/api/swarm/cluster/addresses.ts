@@ -5,7 +5,7 @@ import type { HostPort, NodeAddresses, SwarmControl } from '../../ports.ts';
 /** Default port for cluster management traffic. */
 const DEFAULT_LISTEN_PORT = 2377;
 /** The listen address that the Docker CLI sends when the user does not specify one. */
-const DEFAULT_LISTEN_ADDR = `0.0.0.0:${DEFAULT_LISTEN_PORT}`;
+export const DEFAULT_LISTEN_ADDR = `0.0.0.0:${DEFAULT_LISTEN_PORT}`;
 
 type Interfaces = ReturnType<SwarmControl['interfaces']>;
 

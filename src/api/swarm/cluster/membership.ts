@@ -1,7 +1,11 @@
 import {
+  type Cluster,
+  checkForceNewClusterRequest,
   checkInitRequest,
+  equalCanonical,
   initialSwarmSpec,
   modelError,
+  type NodeId,
   type SwarmInitRequest,
   type SwarmJoinRequest,
   swarmInitRequestSchema,
@@ -12,9 +16,11 @@ import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
 import { type ApiResponse, empty, json } from '../../http/response.ts';
-import type { ApiPorts } from '../../ports.ts';
-import { requireManager } from '../manager-access.ts';
+import type { ApiPorts, ResolvedInit, SwarmControl } from '../../ports.ts';
+import { findObject } from '../lookup.ts';
+import { commit, consistentView, requireManager } from '../manager-access.ts';
 import { requireListenAddress, resolveAddresses, withCurrentAddresses } from './addresses.ts';
+import { applySwarmUpdate, requireCluster } from './update.ts';
 
 /** `POST /swarm/init`: validates the whole request before creating anything, and responds with the node ID. */
 export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
@@ -35,7 +41,41 @@ export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<Ap
   const caConfig = body.Spec?.CAConfig;
   const init = { request, ...addresses, advertise: addresses.advertise, ...(caConfig && { caConfig }) };
   const { swarm } = ports;
-  return json(await (isForced ? swarm.forceNewCluster(init, exchange.signal) : swarm.init(init, exchange.signal)));
+  return json(await (isForced ? forceNewCluster(swarm, body, init, exchange) : swarm.init(init, exchange.signal)));
+}
+
+/**
+ * Recovers the swarm on this manager and then applies the options that the request sets. All other settings keep their
+ * values. The options are validated first, so that a rejected request changes nothing.
+ */
+async function forceNewCluster(
+  swarm: SwarmControl,
+  body: SwarmInitRequest,
+  init: ResolvedInit,
+  { apiMinor, signal }: Exchange,
+): Promise<NodeId> {
+  const updateOf = (before: Cluster) => {
+    const Spec = initialSwarmSpec(body.Spec ?? {}, body.AutoLockManagers === true, apiMinor, before.Spec);
+    return { before, Spec, caConfig: { ...init.caConfig, ...Spec.CAConfig } };
+  };
+  // There may be no quorum, so this reads the local state.
+  const local = requireCluster(requireManager(swarm).view());
+  checkForceNewClusterRequest(body, local);
+  const changesRoot = (await swarm.changeRoot(local, updateOf(local).caConfig)) !== local;
+
+  const nodeId = await swarm.forceNewCluster(init, signal);
+  const update = updateOf(requireCluster(await consistentView(swarm, signal)));
+  if (changesRoot || !equalCanonical(update.Spec, update.before.Spec)) await applySwarmUpdate(swarm, update, signal);
+  if (!body.Availability) return nodeId;
+  await commit(swarm, signal, 'the node', (view) => {
+    const node = findObject(view, 'node', nodeId);
+    const object = { ...node, Spec: { ...node.Spec, Availability: parseAvailability(body.Availability) } };
+    return {
+      preconditions: [{ kind: 'revision', table: 'node', id: nodeId, revision: node.Internal.Revision }],
+      changes: [{ kind: 'put', table: 'node', object, newVersion: true }],
+    };
+  });
+  return nodeId;
 }
 
 export async function joinSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
@@ -44,6 +84,7 @@ export async function joinSwarm(ports: ApiPorts, exchange: Exchange): Promise<Ap
   if (isMember && !ports.swarm.hasLostManagers(body.JoinToken ?? '')) throw apiError('already-in-swarm');
   requireListenAddress(body);
   if ((body.RemoteAddrs ?? []).length === 0) throw apiError('remote-address-missing');
+  if (isMember && body.Availability) throw apiError('rejoin-availability');
   const addresses = resolveAddresses(body, ports.swarm.interfaces(), false);
   const request = { ...body, Availability: parseAvailability(body.Availability) };
   await ports.swarm.join({ request, ...addresses }, exchange.signal);
@@ -72,7 +113,9 @@ function rejectIfManager(ports: ApiPorts): void {
     if (membership.kind === 'locked') throw apiError('leave-locked');
     // A manager that is starting, failed or partitioned still counts toward quorum, and may have the only copy of the
     // state.
-    if ('isManager' in membership && membership.isManager === true) throw apiError('leave-manager');
+    const isManager =
+      membership.kind === 'active' ? membership.role === 'manager' : 'isManager' in membership && membership.isManager;
+    if (isManager === true) throw apiError('leave-manager');
     return;
   }
   const managers = [...view.list('node')].filter((node) => node.ManagerStatus !== undefined);

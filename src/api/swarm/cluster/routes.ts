@@ -1,30 +1,30 @@
 import {
   acceptSwarmSpec,
   backupRequestSchema,
-  type Cluster,
   presentSwarm,
   type SwarmSpec,
   type SwarmUnlockRequest,
   swarmSpecSchema,
   swarmUnlockRequestSchema,
 } from '../../../model/index.ts';
-import { storeError, type Transaction, type View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { parseVersionParam, plainStrictFlag } from '../../http/query.ts';
 import { type ApiResponse, empty, json } from '../../http/response.ts';
-import { type Route, route } from '../../http/route.ts';
-import type { ApiPorts, SwarmControl } from '../../ports.ts';
-import { commit, consistentView, requireManager } from '../manager-access.ts';
+import { type Route, route, unboundedRoute } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { consistentView, requireManager } from '../manager-access.ts';
 import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
+import { applySwarmUpdate, requireCluster } from './update.ts';
 
 /** Routes for `docker swarm`, plus the backup endpoint. */
 export function swarmRoutes(ports: ApiPorts): readonly Route[] {
   return [
     route('POST /swarm/init', 'cluster', 'create', (exchange) => initSwarm(ports, exchange)),
     route('POST /swarm/join', 'cluster', 'update', (exchange) => joinSwarm(ports, exchange)),
-    route('POST /swarm/leave', 'cluster', 'update', (exchange) => leaveSwarm(ports, exchange)),
+    // Leaving waits for the tasks' stop grace periods, and it has its own timeout.
+    unboundedRoute('POST /swarm/leave', 'cluster', 'update', (exchange) => leaveSwarm(ports, exchange)),
     // The response includes the join tokens, with which the caller could add a manager.
     route('GET /swarm', 'cluster', 'export', (exchange) => inspectSwarm(ports, exchange)),
     route('POST /swarm/update', 'cluster', 'update', (exchange) => updateSwarm(ports, exchange)),
@@ -50,41 +50,8 @@ async function updateSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResp
   const before = requireCluster(await consistentView(ports.swarm, exchange.signal));
   const Spec = acceptSwarmSpec(body, exchange.apiMinor);
   if (version !== before.Version.Index) throw apiError('update-out-of-sequence');
-  const withNewRoot = await ports.swarm.changeRoot(before, body.CAConfig);
-  await commit(ports.swarm, exchange.signal, 'the swarm', (view) => {
-    const cluster = requireCluster(view);
-    const isUnchanged = cluster.Internal.Revision === before.Internal.Revision;
-    // The leader may have advanced a CA rotation in the meantime, so the new root could be cross-signed by a retired
-    // root.
-    if (!isUnchanged && withNewRoot !== before) throw storeError('concurrent-update', { object: 'the swarm' });
-    const changed = { ...(isUnchanged ? withNewRoot : cluster), Spec };
-    const withUnlockKey = ports.swarm.changeUnlockKey(changed, rotation.unlockKey);
-    return buildClusterUpdate(withUnlockKey, version, rotatedTokens(ports.swarm, rotation));
-  });
+  await applySwarmUpdate(ports.swarm, { before, Spec, caConfig: body.CAConfig, rotation }, exchange.signal);
   return empty();
-}
-
-function buildClusterUpdate(
-  cluster: Cluster,
-  version: number,
-  tokens: Partial<Pick<Cluster['Internal'], 'WorkerJoinToken' | 'ManagerJoinToken'>>,
-): Transaction {
-  if (version !== cluster.Version.Index) throw apiError('update-out-of-sequence');
-  const object = { ...cluster, Internal: { ...cluster.Internal, ...tokens } };
-  return {
-    preconditions: [
-      { kind: 'version', table: 'cluster', id: cluster.ID, index: version },
-      { kind: 'revision', table: 'cluster', id: cluster.ID, revision: cluster.Internal.Revision },
-    ],
-    changes: [{ kind: 'put', table: 'cluster', object, newVersion: true }],
-  };
-}
-
-function rotatedTokens(control: SwarmControl, rotation: { readonly worker: boolean; readonly manager: boolean }) {
-  return {
-    ...(rotation.worker && { WorkerJoinToken: control.newJoinToken('worker') }),
-    ...(rotation.manager && { ManagerJoinToken: control.newJoinToken('manager') }),
-  };
 }
 
 /** Returns the unlock key, which is empty when autolock is disabled. */
@@ -101,12 +68,6 @@ async function unlock(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse>
   }
   await ports.swarm.unlock(body.UnlockKey ?? '', exchange.signal);
   return empty();
-}
-
-function requireCluster(view: View): Cluster {
-  const cluster = view.cluster();
-  if (cluster === undefined) throw apiError('manager-not-ready');
-  return cluster;
 }
 
 /** Streams an encrypted backup of the cluster state for `ruche backup`. Docker has no such endpoint. */

@@ -1,23 +1,46 @@
-import { kinds, nameOf } from '../../../model/index.ts';
-import type { Commit, TableName, Tables } from '../../../store/index.ts';
+import { kinds, nameOf, newVolumeNotice, type Task } from '../../../model/index.ts';
+import type { Changed, Commit, TableName, Tables } from '../../../store/index.ts';
 import type { ApiEvent } from '../../ports.ts';
 
 /** Returns the events of one commit, in order. Each kind decides which of its changes are published. */
 export function eventsOfCommit({ changes, storeTime }: Commit): readonly ApiEvent[] {
   const events: ApiEvent[] = [];
-  for (const { table, id, before, after } of changes) {
-    const Attributes = attributesOf(table, before, after);
-    if (Attributes === undefined) continue;
+  for (const changed of changes) {
+    const event = changed.table === 'task' ? volumeEvent(changed.before, changed.after) : objectEvent(changed);
+    if (event === undefined) continue;
     events.push({
-      Type: table,
-      Action: before === undefined ? 'create' : after === undefined ? 'remove' : 'update',
-      Actor: { ID: id, Attributes },
+      ...event,
       scope: 'swarm',
       time: Math.floor(storeTime / 1000),
       timeNano: BigInt(Math.floor(storeTime)) * 1_000_000n,
     });
   }
   return events;
+}
+
+type EventSubject = Pick<ApiEvent, 'Type' | 'Action' | 'Actor'>;
+
+function objectEvent({ table, id, before, after }: Changed): EventSubject | undefined {
+  const Attributes = attributesOf(table, before, after);
+  if (Attributes === undefined) return undefined;
+  const Action = before === undefined ? 'create' : after === undefined ? 'remove' : 'update';
+  return { Type: table, Action, Actor: { ID: id, Attributes } };
+}
+
+/** Docker has no task events, so a task that waits for its volumes or leaves them is reported on its service. */
+function volumeEvent(before: Task | undefined, after: Task | undefined): EventSubject | undefined {
+  const notice = newVolumeNotice(before, after);
+  if (notice === undefined || after === undefined) return undefined;
+  const Attributes = {
+    name: notice.ServiceName,
+    task: after.ID,
+    slot: String(after.Slot),
+    'volume.state': notice.Kind,
+    'volume.names': notice.Volumes.join(','),
+    'volume.node': notice.Hostname,
+    message: notice.Message,
+  };
+  return { Type: 'service', Action: 'update', Actor: { ID: after.ServiceID, Attributes } };
 }
 
 /** Returns undefined if the change is not published. */

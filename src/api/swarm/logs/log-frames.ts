@@ -39,10 +39,11 @@ function formatLine(item: Extract<TaskLogItem, { record: ContainerLogRecord }>, 
   return Buffer.concat([Buffer.from(time + details), item.record.bytes]);
 }
 
-/** Formats the attributes from which the CLI builds its `service.slot.id@node` line prefix. */
-function formatDetails({ task }: { readonly task: Task }): string {
+/** Formats the attributes from which the CLI builds its `service.slot.id@node` line prefix, and the line's own. */
+function formatDetails({ task, record }: { readonly task: Task; readonly record: ContainerLogRecord }): string {
   const node = encodeURIComponent(task.NodeID ?? '');
-  return `${NODE_ID_LABEL}=${node},${SERVICE_ID_LABEL}=${task.ServiceID},${TASK_ID_LABEL}=${task.ID}`;
+  const own = record.attributes === undefined ? '' : `,${record.attributes}`;
+  return `${NODE_ID_LABEL}=${node},${SERVICE_ID_LABEL}=${task.ServiceID},${TASK_ID_LABEL}=${task.ID}${own}`;
 }
 
 /** Formats an RFC 3339 time with nine fractional digits, as Docker does in logs. Clients rely on the fixed width. */

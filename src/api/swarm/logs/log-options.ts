@@ -31,6 +31,14 @@ export function parseLogRequest(query: URLSearchParams): LogRequest {
   };
 }
 
+/** Parses the query of a container's log request. Unlike for services, Docker returns all lines for an invalid `tail`. */
+export function parseContainerLogRequest(query: URLSearchParams): LogRequest {
+  if (!flag(query, 'stdout') && !flag(query, 'stderr')) throw apiError('container-logs-no-stream');
+  const lenient = new URLSearchParams(query);
+  if (!/^\+?[0-9]+$/.test(query.get('tail') ?? '')) lenient.delete('tail');
+  return parseLogRequest(lenient);
+}
+
 function parseTail(text: string): number | undefined {
   if (text === '' || text === 'all') return undefined;
   if (!/^[+-]?[0-9]+$/.test(text)) throw apiError('logs-bad-tail');

@@ -57,3 +57,27 @@ test.each([
 test('opens logs when the node reports the task before the response is first read', async () => {
   expect(await follow('/tasks/{id}/logs', 'task1', true)).toBe('preparing');
 });
+
+test('service logs warn about a down node and skip a removed one, without failing', async () => {
+  const tasks = ['node1', 'node2', 'node2', 'node3'].map((node) => ({ node, state: 'running' }) as const);
+  const store = cluster({ services: [{}], nodes: [{}, {}, {}], tasks });
+  const down = store.get('node', 'node2');
+  if (down === undefined) throw new Error('no node');
+  write(store, [put('node', { ...down, Status: { State: 'down' } }), { kind: 'remove', table: 'node', id: 'node3' }]);
+  const logs = {
+    taskLogs: async function* ({ NodeID }: Task) {
+      yield { stream: 'stdout', at: '2026-01-01T00:00:00Z', bytes: Buffer.from(`from ${NodeID}`) } as const;
+    },
+  };
+  const ports = { clock: new ManualClock(), logs, swarm: { manager: () => ({ view: () => store }) } };
+  const route = logRoutes(ports as unknown as ApiPorts).find(({ path }) => path === '/services/{id}/logs');
+  const exchange = { param: () => 'service1', query: new URLSearchParams('stdout=1&stderr=1'), apiMinor: 50 };
+  const response = await route?.handle(exchange as unknown as Exchange);
+  if (response?.kind !== 'stream') throw new Error('expected a stream response');
+  const frames: unknown[] = [];
+  for await (const chunk of response.chunks) frames.push([chunk[0], Buffer.from(chunk).subarray(8).toString()]);
+  expect(frames).toEqual([
+    [2, expect.stringMatching(/incomplete log stream.* is down\n$/)],
+    [1, 'from node1'],
+  ]);
+});

@@ -29,8 +29,30 @@ function serviceLogs(ports: ApiPorts, exchange: Exchange): ApiResponse {
   const isRaw = hasTerminal(view, tasks, service.Spec.TaskTemplate?.ContainerSpec?.TTY === true);
   const items = request.options.follow
     ? followService(ports, service.ID, request, exchange.signal)
-    : mergeByTime(tasks.filter(hasOutput), taskLogOpener(ports, request, exchange.signal), ports.clock);
+    : pastLogs(ports, view, tasks.filter(hasOutput), taskLogOpener(ports, request, exchange.signal));
   return logResponse(ports, items, { request, isRaw }, exchange);
+}
+
+/**
+ * Merges the logs of a service's tasks. The history outlives its nodes, so they must not fail the request: the tasks of
+ * a removed node are skipped, and each down node produces one warning line.
+ */
+async function* pastLogs(
+  ports: ApiPorts,
+  view: View,
+  tasks: readonly Task[],
+  open: OpenTaskLog,
+): AsyncGenerator<TaskLogItem> {
+  const reachable: Task[] = [];
+  const warnings = new Map<string, TaskLogItem>();
+  for (const task of tasks) {
+    const node = view.get('node', task.NodeID ?? '');
+    if (node?.Status.State === 'down')
+      warnings.set(node.ID, { task, failure: `node ${node.Description?.Hostname ?? node.ID} is down` });
+    else if (node !== undefined) reachable.push(task);
+  }
+  yield* warnings.values();
+  yield* mergeByTime(reachable, open, ports.clock);
 }
 
 function taskLogs(ports: ApiPorts, exchange: Exchange): ApiResponse {
@@ -77,6 +99,14 @@ async function* followService(
   const followed = new Set<string>();
   const follow = (task: Task) => {
     if (!isReportedByNode(task) || followed.has(task.ID)) return;
+    // The logs of a removed node are gone for good.
+    if (
+      ports.swarm
+        .manager()
+        ?.view()
+        .get('node', task.NodeID ?? '') === undefined
+    )
+      return;
     followed.add(task.ID);
     streams.add(task);
   };

@@ -1,6 +1,7 @@
 import { findOverlappingBlock, nodeBlocks } from '../../../control/index.ts';
 import {
   acceptNetworkSpec,
+  checkEffective,
   formatPrefix,
   isClusterWide,
   isEncrypted,
@@ -28,7 +29,7 @@ import { ingressNetwork } from './find.ts';
 import { callLocalEngine, findLocal } from './local.ts';
 
 /** Network names that are reserved on every host. */
-const hostNetworkNames = new Set(['bridge', 'host', 'none', 'docker_gwbridge']);
+const hostNetworkNames = new Set(['bridge', 'host', 'docker_gwbridge']);
 
 /** Creates a swarm network and waits for its subnet, or forwards the request to the local engine. */
 export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
@@ -39,6 +40,7 @@ export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promis
   requireManagerForNetwork(ports.swarm, requested);
   const manager = requireManager(ports.swarm);
   const spec = acceptNetworkSpec(requested, exchange.apiMinor, (driver) => hasDriver(manager.view(), driver));
+  checkEffective(spec);
   await checkLocalNameFree(ports, exchange, spec.Name ?? '');
   const id = newId(ports.random) as NetworkId;
   await commit(ports.swarm, exchange.signal, 'the network', (view, now) =>
@@ -65,6 +67,7 @@ function requireManagerForNetwork(swarm: SwarmControl, { Driver }: NetworkSpec):
 }
 
 async function checkLocalNameFree(ports: ApiPorts, exchange: Exchange, name: string): Promise<void> {
+  if (name === 'none') throw apiError('network-name-reserved', { name });
   const isTaken = hostNetworkNames.has(name) || (await findLocal(ports, exchange, name)) !== undefined;
   if (isTaken) throw apiError('network-name-taken', { name });
 }

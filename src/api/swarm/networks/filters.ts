@@ -1,6 +1,13 @@
 import { type Network, predefinedNetworks } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
-import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
+import {
+  allowKeys,
+  anyValue,
+  type Filters,
+  labelsMatch,
+  matchesNamePattern,
+  parseFilters,
+} from '../../http/filters.ts';
 import type { ApiObject } from '../representation.ts';
 import { syntheticNetwork } from './synthetic-network.ts';
 
@@ -15,16 +22,17 @@ export function networkFilters(query: URLSearchParams): Filters {
   for (const value of filters.get('type') ?? [])
     if (value !== 'custom' && value !== 'builtin') throw apiError('network-type-filter', { value });
   const dangling = filters.get('dangling') ?? [];
+  if (dangling.length > 1) throw apiError('network-dangling-filter-repeated');
   if (dangling.some((value) => !trueValues.includes(value) && !falseValues.includes(value)))
     throw apiError('network-dangling-filter');
   return filters;
 }
 
-/** Reports whether a swarm network matches the filters. As in SwarmKit, names and IDs match by prefix. */
+/** Reports whether a swarm network matches the filters. As in SwarmKit, IDs match by prefix. */
 export function networkMatches(filters: Filters, network: Network, isUsed: () => boolean): boolean {
   const { ID, Spec, Allocated } = network;
   return (
-    anyValue(filters, 'name', (value) => (Spec.Name ?? '').startsWith(value)) &&
+    anyValue(filters, 'name', (value) => matchesNamePattern(Spec.Name ?? '', value)) &&
     anyValue(filters, 'id', (value) => ID.startsWith(value)) &&
     anyValue(filters, 'driver', (value) => (Allocated === undefined ? '' : Spec.Driver) === value) &&
     anyValue(filters, 'scope', (value) => value === 'swarm') &&

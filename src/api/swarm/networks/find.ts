@@ -1,6 +1,6 @@
 import type { Network } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { apiError } from '../../errors.ts';
+import { ambiguousError } from '../lookup.ts';
 
 /** Returns the swarm network with this exact ID or case-sensitive name. */
 export function findNetworkExact(view: View, idOrName: string): Network | undefined {
@@ -12,7 +12,7 @@ export function findNetwork(view: View, idOrName: string): Network | undefined {
   const named = findNetworkExact(view, idOrName);
   if (named !== undefined || idOrName === '') return named;
   const found = view.byIdPrefix('network', idOrName);
-  if (found.length > 1) throw apiError('object-ambiguous', { object: 'network', id: idOrName, matches: found.length });
+  if (found.length > 1) throw ambiguousError('network', idOrName, found);
   return found[0];
 }
 

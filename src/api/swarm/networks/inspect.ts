@@ -1,4 +1,5 @@
 import { controlError, describeOverlaps, networkUsage, tasksInNetwork } from '../../../control/index.ts';
+import { isKnownToRun } from '../../../control/tasks/index.ts';
 import type { Network, Service } from '../../../model/index.ts';
 import { present } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -87,7 +88,7 @@ function serviceDetails(view: View, network: Network): ApiObject {
   for (const task of tasksInNetwork(view, network)) {
     const service = view.get('service', task.ServiceID);
     const addresses = task.NetworksAttachments?.find(({ Network: id }) => id === network.ID)?.Addresses ?? [];
-    if (service === undefined || task.Status.State !== 'running' || addresses.length === 0) continue;
+    if (service === undefined || !isKnownToRun(view, task) || addresses.length === 0) continue;
     const entry = services.get(service.ID) ?? { service, tasks: [] };
     services.set(service.ID, entry);
     entry.tasks.push({

@@ -106,8 +106,9 @@ function pruneCutoff(filters: Filters, now: Instant): Instant {
   return limit;
 }
 
+/** As in Docker, `label!` spares a network only if the network has all of those labels. */
 function matchesLabelFilters(filters: Filters, { Spec }: Network): boolean {
   const notLabels = filters.get('label!') ?? [];
   const hasLabel = (value: string) => labelsMatch(new Map([['label', [value]]]), 'label', Spec.Labels);
-  return labelsMatch(filters, 'label', Spec.Labels) && !notLabels.some(hasLabel);
+  return labelsMatch(filters, 'label', Spec.Labels) && !(notLabels.length > 0 && notLabels.every(hasLabel));
 }

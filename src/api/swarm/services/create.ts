@@ -13,6 +13,7 @@ import type { ApiResponse } from '../../http/response.ts';
 import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { commit, requireManager } from '../manager-access.ts';
+import { driverWarnings } from './driver-warnings.ts';
 import { readServiceSpec, registryCredentials, resolveSpec, serviceWarnings, specPreconditions } from './spec.ts';
 
 /** First API minor version whose create response includes `Warnings`. */
@@ -25,10 +26,11 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
   const Name = requested.Name || randomName(ports.random);
   requireManager(ports.swarm);
   const accepted = acceptServiceSpec({ ...requested, Name }, exchange.apiMinor);
-  const warnings = serviceWarnings(accepted);
+  let warnings: readonly string[] = [];
   await commit(ports.swarm, exchange.signal, 'the service', (view, storeNow) => {
     if (view.byName('service', Name).length > 0) throw apiError('service-name-taken', { name: Name });
     const Spec = resolveSpec(view, accepted);
+    warnings = [...serviceWarnings(accepted), ...driverWarnings(view, accepted)];
     const now = timestamp(storeNow);
     const service: Service = {
       ID: id,

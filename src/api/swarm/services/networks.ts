@@ -1,5 +1,6 @@
 import {
   checkPortConflicts,
+  isClusterWide,
   isPredefinedNetwork,
   modelError,
   type PortConfig,
@@ -26,8 +27,31 @@ export function withNetworkIds(view: View, spec: ServiceSpec): ServiceSpec {
     ...attachment,
     Target: resolveTarget(view, attachment.Target ?? ''),
   }));
+  for (const { Target, DriverOpts = {} } of resolved) checkDriverOptions(view, Target, Object.keys(DriverOpts));
+  if (resolved.some(({ Target }) => Target === 'host')) checkHostNetworkSysctls(spec);
   if ((spec.TaskTemplate?.Networks ?? []).length === 0) return { ...spec, Networks: resolved };
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks: resolved } };
+}
+
+/**
+ * Rejects the attachment options that Docker would act on, because Ruche passes none to a driver. Docker's overlay driver
+ * ignores options outside its own namespace.
+ */
+function checkDriverOptions(view: View, target: string, names: readonly string[]): void {
+  const spec = view.get('network', target)?.Spec;
+  const name = names.find((option) => spec === undefined || !isClusterWide(spec) || option.startsWith('com.docker.'));
+  if (name !== undefined)
+    throw modelError('spec-unusable', {
+      reason: `network ${spec?.Name ?? target}: the attachment option ${name} is not supported; remove driver-opt, and use --sysctl for interface settings`,
+    });
+}
+
+function checkHostNetworkSysctls(spec: ServiceSpec): void {
+  const name = Object.keys(spec.TaskTemplate?.ContainerSpec?.Sysctls ?? {}).find((key) => key.startsWith('net'));
+  if (name !== undefined)
+    throw modelError('spec-unusable', {
+      reason: `ContainerSpec: sysctl ${name} cannot be set on the host network; set it on the nodes instead`,
+    });
 }
 
 function resolveTarget(view: View, name: string): string {

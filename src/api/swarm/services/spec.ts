@@ -1,15 +1,20 @@
-import { baseError } from '../../../base/index.ts';
+import { baseError, formatBytes } from '../../../base/index.ts';
 import {
   checkReferencesExist,
   configReferences,
+  describeVolumes,
   findUnsupportedField,
+  isJob,
   limits,
+  localVolumeMounts,
   type PullCredentials,
   reservations,
+  rollbackPolicy,
   type ServiceId,
   type ServiceSpec,
   secretReferences,
   serviceSpecSchema,
+  updatePolicy,
 } from '../../../model/index.ts';
 import type { Precondition, View } from '../../../store/index.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
@@ -59,7 +64,8 @@ export function registryCredentials(exchange: Exchange): PullCredentials | undef
 }
 
 /** Returns the warnings to include in the response to a service create or update. */
-export function serviceWarnings({ TaskTemplate = {} }: ServiceSpec): readonly string[] {
+export function serviceWarnings(spec: ServiceSpec): readonly string[] {
+  const { TaskTemplate = {} } = spec;
   const limit = limits(TaskTemplate);
   const reserved = reservations(TaskTemplate);
   const warnings: string[] = [];
@@ -69,7 +75,19 @@ export function serviceWarnings({ TaskTemplate = {} }: ServiceSpec): readonly st
     );
   if (limit.memoryBytes > 0 && reserved.memoryBytes > limit.memoryBytes)
     warnings.push(
-      `--reserve-memory (${reserved.memoryBytes} bytes) is above --limit-memory (${limit.memoryBytes} bytes): nodes will reserve memory that the task cannot use`,
+      `--reserve-memory (${formatBytes(reserved.memoryBytes)}) is above --limit-memory (${formatBytes(limit.memoryBytes)}): nodes will reserve memory that the task cannot use`,
     );
-  return warnings;
+  return [...warnings, ...volumeWarnings(spec)];
+}
+
+function volumeWarnings(spec: ServiceSpec): readonly string[] {
+  const names = localVolumeMounts(spec.TaskTemplate).map(({ Source = '' }) => Source);
+  if (names.length === 0 || isJob(spec)) return [];
+  const orders = { update: updatePolicy(spec).order, rollback: rollbackPolicy(spec).order };
+  return Object.entries(orders)
+    .filter(([, order]) => order === 'start-first')
+    .map(
+      ([kind]) =>
+        `with --${kind}-order start-first, the old and the new task write to ${describeVolumes(names)} at the same time, which can corrupt a database: use --${kind}-order stop-first unless the application supports this`,
+    );
 }

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { settledWorld } from '../../../../test/support/control/settled.ts';
 import type { NodeId, Service, ServiceId, ServiceMode, Task, TaskId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { serviceStatus } from './status.ts';
@@ -33,9 +34,12 @@ const createTask = (
   ...overrides,
 });
 
-/** serviceStatus uses only `tasksOfService` from the view. */
+/** The view has only the service's tasks, and every node in it is up. */
 const statusOf = (service: Service, ...tasks: readonly Task[]) =>
-  serviceStatus({ tasksOfService: () => tasks } as unknown as View, service);
+  serviceStatus(
+    { tasksOfService: () => tasks, get: () => ({ Status: { State: 'ready' } }) } as unknown as View,
+    service,
+  );
 
 test('counts the current iteration of a replicated job, once per slot', () => {
   const service = createService({ ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 5 } }, 1);
@@ -74,4 +78,17 @@ test('counts every task of a service that is not a job', () => {
     DesiredTasks: 3,
     CompletedTasks: 1,
   });
+});
+
+test('does not count a task on a down node as running', () => {
+  const { world, ID } = settledWorld(1, 1);
+  const status = () => serviceStatus(world.view, world.service(ID));
+  expect(status()).toMatchObject({ RunningTasks: 1, DesiredTasks: 1 });
+  world.loseNode(world.assignedTask(ID).NodeID);
+  world.run(60);
+  expect(world.running(ID)).toHaveLength(1);
+  expect(status()).toMatchObject({ RunningTasks: 0, DesiredTasks: 1 });
+  world.addNode();
+  world.run(60);
+  expect(status()).toMatchObject({ RunningTasks: 1, DesiredTasks: 1 });
 });

@@ -1,3 +1,4 @@
+import { isKnownToRun } from '../../../control/tasks/index.ts';
 import type { Service, Task } from '../../../model/index.ts';
 import { desiredReplicas, maxConcurrent, serviceModeKind } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -18,7 +19,7 @@ export function serviceStatus(view: View, service: Service): ServiceStatus {
   for (const task of view.tasksOfService(service.ID)) {
     // Jobs count only the tasks of their current iteration.
     if (iteration !== undefined && task.JobIteration?.Index !== iteration) continue;
-    if (task.Status.State === 'running') RunningTasks += 1;
+    if (isKnownToRun(view, task)) RunningTasks += 1;
     if (task.Status.State === 'complete') completed.add(iteration === undefined ? task.ID : jobSlotKey(task));
     if (isDesired(service, task)) desired += 1;
   }

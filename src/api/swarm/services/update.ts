@@ -1,13 +1,12 @@
+import { rollBackSpec, updateSpec } from '../../../control/index.ts';
 import {
   acceptServiceSpec,
-  isJob,
   type PullCredentials,
   type Service,
   type ServiceSpec,
   serviceModeKind,
   type Timestamp,
   timestamp,
-  withNextJobIteration,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
@@ -18,6 +17,7 @@ import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
 import { commit, requireManager } from '../manager-access.ts';
+import { driverWarnings } from './driver-warnings.ts';
 import { readServiceSpec, registryCredentials, resolveSpec, serviceWarnings, specPreconditions } from './spec.ts';
 
 const PLACEHOLDER_NAME = 'unnamed';
@@ -44,7 +44,7 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
     const service = findObject(view, 'service', exchange.param('id'));
     const rollback = exchange.query.get('rollback') ?? '';
     const registryAuthFrom = exchange.query.get('registryAuthFrom') ?? '';
-    warnings = newWarnings(service.Spec, spec);
+    warnings = [...newWarnings(service.Spec, spec), ...driverWarnings(view, spec, service.Spec)];
     return decideUpdate(view, service, timestamp(now), {
       spec,
       name: requested.Name ?? '',
@@ -69,18 +69,17 @@ function decideUpdate(view: View, service: Service, now: Timestamp, request: Upd
     throw apiError('rollback-option', { value: request.rollback });
   }
   if (request.version !== service.Version.Index) throw apiError('update-out-of-sequence');
-  const changed =
-    request.rollback === 'previous'
-      ? applyRollback(view, service, now)
-      : applyUpdate(view, service, request, credentials);
-  const object = withNextJobIteration(changed, service, now);
+  const isRollback = request.rollback === 'previous';
+  const spec = resolveSpec(view, isRollback ? previousSpec(service) : checkedSpec(service, request), service.ID);
   return {
     preconditions: [
       { kind: 'version', table: 'service', id: service.ID, index: request.version },
       { kind: 'revision', table: 'service', id: service.ID, revision: service.Internal.Revision },
-      ...specPreconditions(object.Spec, service.ID),
+      ...specPreconditions(spec, service.ID),
     ],
-    changes: [{ kind: 'put', table: 'service', object, newVersion: true }],
+    changes: [
+      isRollback ? rollBackSpec(view, service, spec, now) : updateSpec(view, service, { spec, credentials }, now),
+    ],
   };
 }
 
@@ -98,47 +97,13 @@ function nextCredentials(service: Service, request: UpdateRequest): PullCredenti
   }
 }
 
-function applyUpdate(
-  view: View,
-  service: Service,
-  { name, spec }: UpdateRequest,
-  credentials: PullCredentials | undefined,
-): Service {
+function checkedSpec(service: Service, { name, spec }: UpdateRequest): ServiceSpec {
   if (name !== service.Spec.Name) throw apiError('service-rename');
   if (serviceModeKind(spec) !== serviceModeKind(service.Spec)) throw apiError('service-mode-change');
-  return withSpec(service, resolveSpec(view, spec, service.ID), credentials);
+  return spec;
 }
 
-/**
- * Swaps the current and previous specs, so that a second rollback undoes the first.
- *
- * A job gets no update status. It starts a new iteration immediately and has no rolling update that would advance the
- * status.
- */
-function applyRollback(view: View, service: Service, now: Timestamp): Service {
+function previousSpec(service: Service): ServiceSpec {
   if (service.PreviousSpec === undefined) throw apiError('service-no-previous-spec', { id: service.ID });
-  const previous = resolveSpec(view, service.PreviousSpec, service.ID);
-  const reverted = withSpec(service, previous, service.Internal.PreviousCredentials);
-  if (isJob(reverted.Spec)) return reverted;
-  return {
-    ...reverted,
-    UpdateStatus: { State: 'rollback_started', StartedAt: now, Message: 'manually requested rollback' },
-  };
-}
-
-/** Sets a new spec and clears the previous update's status, including a pause. */
-function withSpec(service: Service, spec: ServiceSpec, credentials: PullCredentials | undefined): Service {
-  const { UpdateStatus: _status, ...unchanged } = service;
-  const { Credentials: before, PreviousCredentials: _before, Rollout: _rollout, ...internal } = service.Internal;
-  return {
-    ...unchanged,
-    Spec: spec,
-    PreviousSpec: service.Spec,
-    Internal: {
-      ...internal,
-      PreviousSpecVersion: service.Internal.SpecVersion,
-      ...(credentials && { Credentials: credentials }),
-      ...(before && { PreviousCredentials: before }),
-    },
-  };
+  return service.PreviousSpec;
 }

@@ -5,11 +5,13 @@ import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';
 import type { ImageRunConfig } from '../image-source.ts';
+import { sharedSourcePath } from '../runtime/monitor.ts';
 import { securityPlan } from '../security/plan.ts';
 import { buildConfig, type ContainerPlan } from '../spec/build.ts';
 import { hasRecursiveReadOnly } from '../spec/mounts.ts';
 import { networkFiles } from '../spec/network-files.ts';
 import { encodeOci } from '../spec/oci.ts';
+import { isSharedMount } from '../spec/propagation.ts';
 import { resolveResources, resolveSysctls } from '../spec/resources.ts';
 import type { ContainerRecord } from './record.ts';
 
@@ -43,7 +45,9 @@ export async function bundleFileSteps(context: EngineContext, record: ContainerR
     cgroupsPath: context.cgroups.containerPath(record.id),
     network,
     sysctls: resolveSysctls(create.HostConfig?.Sysctls ?? {}, network.kind !== 'host'),
-    mounts: record.mounts,
+    mounts: record.mounts.map((mount, index) =>
+      isSharedMount(mount) ? { ...mount, source: sharedSourcePath(bundle, index) } : mount,
+    ),
     files: files.paths,
     ...initOptions(context, create),
   };
@@ -72,6 +76,7 @@ async function networkFileSteps(
     addresses,
     domainname: create.Domainname ?? '',
     extraHosts: config.ExtraHosts ?? [],
+    ...(config.NetworkMode === 'host' && { hostAddress: '127.0.0.1' }),
     dns: config.Dns ?? [],
     dnsSearch: config.DnsSearch ?? [],
     dnsOptions: config.DnsOptions ?? [],

@@ -1,13 +1,14 @@
 import { join } from 'node:path';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
 import { engineError } from '../../errors.ts';
-import type { ContainerCreate, HostConfig } from '../../interface/container.ts';
+import type { ContainerCreate } from '../../interface/container.ts';
 import type { CreateOptions } from '../../interface/engine.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';
 import type { ImageRunConfig, ResolvedImage } from '../image-source.ts';
-import { mergeEnvironment } from '../spec/environment.ts';
+import { logSettings } from '../logs/settings.ts';
+import { inspectEnvironment, mergeEnvironment } from '../spec/environment.ts';
 import { mountRequests, validateRecursiveReadOnly } from '../spec/mounts.ts';
 import { parseSignal } from '../spec/signals.ts';
 import { rejectUnsupported } from '../spec/unsupported.ts';
@@ -17,7 +18,7 @@ import { imageAccounts } from './accounts.ts';
 import { bundleFileSteps } from './bundle-files.ts';
 import { Container } from './container.ts';
 import { resolveMounts } from './mounts.ts';
-import { type ContainerRecord, type LogSettings, RECORD_VERSION } from './record.ts';
+import { type ContainerRecord, RECORD_VERSION } from './record.ts';
 
 /** Merges entrypoint and command as Docker does. Overriding the image's entrypoint also discards its command. */
 export function commandLine(create: ContainerCreate, image: ImageRunConfig): string[] {
@@ -83,7 +84,14 @@ async function newRecord(
     user,
     stopSignal: create.StopSignal || config.StopSignal || 'SIGTERM',
     mounts: [],
-    log: logSettings(create.HostConfig?.LogConfig),
+    log: logSettings(create.HostConfig?.LogConfig, {
+      id,
+      name,
+      imageId: image.id,
+      imageName: create.Image,
+      labels: { ...config.Labels, ...create.Labels },
+      env: inspectEnvironment(config.Env ?? [], create.Env ?? []),
+    }),
     state: { kind: 'creating' },
   };
 }
@@ -193,33 +201,4 @@ export function renameContainer(context: EngineContext, container: Container, na
     containers.releaseName(oldName, id);
     events.emit(container.record, 'rename', { oldName: `/${oldName}` });
   });
-}
-
-/** By default, logs are limited to three files of 10 MB each, so that they cannot fill the disk. */
-const DEFAULT_MAX_SIZE_BYTES = 10 * 1_048_576;
-const DEFAULT_MAX_FILES = 3;
-/** The monitor starts a new file at this size. Smaller files would rotate faster than the rotator can preserve them. */
-const MIN_SIZE_BYTES = 16_384;
-const MAX_FILES = 1000;
-const units: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
-
-function parseLogSize(text: string): number {
-  const [, digits, unit = ''] = /^(\d+(?:\.\d+)?)([bkmg]?)b?$/i.exec(text.trim()) ?? [];
-  const bytes = Math.floor(Number(digits) * (units[unit.toLowerCase()] ?? Number.NaN));
-  if (!(bytes > 0)) throw embeddedError('container-log-option-invalid', { name: 'max-size', value: text });
-  return Math.max(MIN_SIZE_BYTES, bytes);
-}
-
-/** Parses `LogConfig`. Supports the json-file driver's `max-size` and `max-file`, and rejects other options by name. */
-export function logSettings(config: HostConfig['LogConfig']): LogSettings {
-  const driver = config?.Type === 'none' ? 'none' : 'json-file';
-  const { 'max-size': maxSize, 'max-file': maxFile, ...others } = config?.Config ?? {};
-  for (const [name, value] of Object.entries(others))
-    throw embeddedError('container-field-unsupported', {
-      field: `--log-opt ${name}=${value} (HostConfig.LogConfig.Config)`,
-    });
-  const maxFiles = maxFile === undefined ? DEFAULT_MAX_FILES : Number(maxFile);
-  if (!Number.isInteger(maxFiles) || maxFiles < 1 || maxFiles > MAX_FILES)
-    throw embeddedError('container-log-option-invalid', { name: 'max-file', value: maxFile ?? '' });
-  return { driver, maxFiles, maxSizeBytes: maxSize === undefined ? DEFAULT_MAX_SIZE_BYTES : parseLogSize(maxSize) };
 }

@@ -55,8 +55,14 @@ export function toContainerState(record: ContainerRecord): ContainerState {
   }
 }
 
-/** Returns one entry of `Mounts` in the Engine API format. */
-export function mountPoint(mount: ResolvedMount): Readonly<Record<string, unknown>> {
+/** Returns `Mounts` in the Engine API format. As in Docker, it omits the mounts that `--tmpfs` requested. */
+export function mountPoints({ mounts, create }: ContainerRecord): readonly object[] {
+  return mounts
+    .filter((mount) => mount.kind !== 'tmpfs' || !(mount.target in (create.HostConfig?.Tmpfs ?? {})))
+    .map(mountPoint);
+}
+
+function mountPoint(mount: ResolvedMount): Readonly<Record<string, unknown>> {
   if (mount.kind === 'tmpfs')
     return {
       Type: 'tmpfs',
@@ -81,6 +87,8 @@ function toContainerConfig(record: ContainerRecord): Readonly<Record<string, unk
   const { create, image } = record;
   const isOn = (value: boolean | undefined): boolean => value === true;
   const volumes = { ...image.config.Volumes, ...create.Volumes };
+  const ExposedPorts = { ...image.config.ExposedPorts, ...create.ExposedPorts };
+  const StopSignal = create.StopSignal || image.config.StopSignal;
   const check = effectiveHealthcheck(create, image.config);
   return {
     Hostname: record.hostname,
@@ -89,7 +97,7 @@ function toContainerConfig(record: ContainerRecord): Readonly<Record<string, unk
     AttachStdin: isOn(create.AttachStdin),
     AttachStdout: isOn(create.AttachStdout),
     AttachStderr: isOn(create.AttachStderr),
-    ...(image.config.ExposedPorts === undefined ? {} : { ExposedPorts: image.config.ExposedPorts }),
+    ...(Object.keys(ExposedPorts).length === 0 ? {} : { ExposedPorts }),
     Tty: isOn(create.Tty),
     OpenStdin: isOn(create.OpenStdin),
     StdinOnce: isOn(create.StdinOnce),
@@ -102,7 +110,7 @@ function toContainerConfig(record: ContainerRecord): Readonly<Record<string, unk
     Entrypoint: create.Entrypoint ?? image.config.Entrypoint ?? null,
     OnBuild: null,
     Labels: { ...image.config.Labels, ...create.Labels },
-    StopSignal: record.stopSignal,
+    ...(StopSignal ? { StopSignal } : {}),
     ...(create.StopTimeout === undefined ? {} : { StopTimeout: create.StopTimeout }),
   };
 }
@@ -151,7 +159,8 @@ function toHostConfig(record: ContainerRecord, cgroupVersion: 1 | 2): Readonly<R
     CpuShares: 0,
     Memory: 0,
     NanoCpus: 0,
-    MemorySwap: 0,
+    // As in Docker, the default swap allowance equals the memory limit.
+    MemorySwap: 2 * Number(config.Memory ?? 0),
     MemorySwappiness: null,
     PidsLimit: null,
     CgroupParent: '',
@@ -191,6 +200,7 @@ export function toContainerInspect(
 ): ContainerInspect & Readonly<Record<string, unknown>> {
   const { record, bundle } = container;
   const files = join(bundle, 'files');
+  const Networks = toApiNetworks(record);
   return {
     Id: record.id,
     Created: record.createdAt,
@@ -220,9 +230,7 @@ export function toContainerInspect(
       },
       Name: 'overlay2',
     },
-    Mounts: record.mounts
-      .filter((mount) => mount.kind !== 'tmpfs' || !(mount.target in (record.create.HostConfig?.Tmpfs ?? {})))
-      .map(mountPoint),
+    Mounts: mountPoints(record),
     Config: toContainerConfig(record),
     NetworkSettings: {
       Bridge: '',
@@ -238,11 +246,11 @@ export function toContainerInspect(
       Gateway: '',
       GlobalIPv6Address: '',
       GlobalIPv6PrefixLen: 0,
-      IPAddress: '',
-      IPPrefixLen: 0,
+      IPAddress: Networks.bridge?.IPAddress ?? '',
+      IPPrefixLen: Networks.bridge?.IPPrefixLen ?? 0,
       IPv6Gateway: '',
-      MacAddress: '',
-      Networks: toApiNetworks(record),
+      MacAddress: Networks.bridge?.MacAddress ?? '',
+      Networks,
     },
   };
 }

@@ -1,8 +1,8 @@
-import { mkdir, stat } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { ignoreMissing, pathExists } from '../host/path-exists.ts';
+import { pathExists } from '../host/path-exists.ts';
 import { resolveInLayers } from '../rootfs/union.ts';
 import type { MountRequest } from '../spec/mounts.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
@@ -52,7 +52,7 @@ export async function resolveMounts(
     if (request.kind === 'volume') resolved.push(await resolveVolume(context, request, owner));
     else if (request.kind === 'tmpfs') resolved.push(request);
     else {
-      const source = await resolveBindSource(request.source, context.apiSocket);
+      const source = (await context.resolveBindSource?.(request.source)) ?? request.source;
       if (!(await pathExists(source))) {
         if (!request.createSource)
           throw embeddedError('container-mount-invalid', {
@@ -65,25 +65,4 @@ export async function resolveMounts(
       resolved.push({ ...mount, source });
     }
   }
-}
-
-/** The paths from which tools such as visualizers and proxies usually mount the Docker API. */
-const DOCKER_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
-
-/**
- * Returns the source for a bind mount. Substitutes Ruche's API socket for the Docker socket, unless a Docker Engine on
- * this host provides that socket.
- */
-export async function resolveBindSource(
-  source: string,
-  apiSocket: string | undefined,
-  dockerSockets: readonly string[] = DOCKER_SOCKETS,
-): Promise<string> {
-  if (apiSocket === undefined || !dockerSockets.includes(source) || (await isSocket(source))) return source;
-  return apiSocket;
-}
-
-/** Checks the file type, because mounting a missing socket leaves a directory at its path. */
-async function isSocket(path: string): Promise<boolean> {
-  return (await ignoreMissing(stat(path)))?.isSocket() === true;
 }

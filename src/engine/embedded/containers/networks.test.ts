@@ -29,6 +29,12 @@ test('matches a container by network name, network ID or network mode', () => {
   expect(['disco', 'none'].map((value) => isInNetwork(withoutNetworks, value))).toEqual([false, true]);
 });
 
+test('lists host and none as networks without addresses', () => {
+  const hostNetworked = { ...record, networks: [], create: { Image: '', HostConfig: { NetworkMode: 'host' } } };
+  expect(toApiNetworks(hostNetworked)).toMatchObject({ host: { IPAddress: '', MacAddress: '', Aliases: null } });
+  expect(Object.keys(toApiNetworks({ ...record, networks: [] }))).toEqual(['none']);
+});
+
 test('reports published and exposed ports, but none in host network mode', () => {
   expect(inspectedPorts(record)).toEqual({
     '8080/tcp': [{ HostIp: '0.0.0.0', HostPort: '30001' }],

@@ -1,23 +1,43 @@
-import { deriveMac } from '../../../model/index.ts';
+import { createHash } from 'node:crypto';
+import { deriveMac, LOCAL_BRIDGE_ID } from '../../../model/index.ts';
+import type { JoinedNetwork } from '../../interface/engine.ts';
 import type { ContainerRecord } from './record.ts';
 
-/** Returns a container's networks by name, in API format. Active addresses are reported only while it runs. */
-export function toApiNetworks({ id, networks = [], state }: ContainerRecord): Readonly<Record<string, object>> {
-  const isRunning = state.kind === 'running';
+/** Returns the ID of a predefined or config-only network. It depends only on the name. */
+export function localNetworkId(name: string): string {
+  return name === 'bridge' ? LOCAL_BRIDGE_ID : createHash('sha256').update(`ruche network ${name}`).digest('hex');
+}
+
+/** Returns the container's networks. As in Docker, `host` and `none` count as networks. */
+function networksOf({ create, networks = [] }: ContainerRecord): readonly JoinedNetwork[] {
+  if (networks.length > 0) return networks;
+  const network = create.HostConfig?.NetworkMode === 'host' ? 'host' : 'none';
+  return [{ id: localNetworkId(network), network, addresses: [] }];
+}
+
+/**
+ * Returns a container's networks by name, in API format. Active addresses are reported only while it runs. As in
+ * Docker, only the inspect response has aliases.
+ */
+export function toApiNetworks(record: ContainerRecord, format: 'inspect' | 'list' = 'inspect') {
+  const isRunning = record.state.kind === 'running';
+  const aliases = [...new Set([record.id.slice(0, 12), record.hostname])].filter((alias) => alias !== '');
   return Object.fromEntries(
-    networks.map((network) => {
+    networksOf(record).map((network) => {
+      const isPredefined = network.id === LOCAL_BRIDGE_ID || network.addresses.length === 0;
       const findAddress = (isIpv6: boolean) => network.addresses.find((address) => address.includes(':') === isIpv6);
       const [ipv4 = '', ipv6 = ''] = [findAddress(false), findAddress(true)];
       const [IPAddress = '', prefix = '0'] = isRunning ? ipv4.split('/') : [];
       const [GlobalIPv6Address = '', prefix6 = '0'] = isRunning ? ipv6.split('/') : [];
+      const assigned = {
+        ...(ipv4 !== '' && { IPv4Address: ipv4.split('/')[0] }),
+        ...(ipv6 !== '' && { IPv6Address: ipv6.split('/')[0] }),
+      };
       const endpoint = {
-        IPAMConfig: {
-          ...(ipv4 !== '' && { IPv4Address: ipv4.split('/')[0] }),
-          ...(ipv6 !== '' && { IPv6Address: ipv6.split('/')[0] }),
-        },
+        IPAMConfig: isPredefined ? null : assigned,
         Links: null,
-        Aliases: [id.slice(0, 12)],
-        MacAddress: isRunning ? deriveMac(network.addresses) : '',
+        Aliases: isPredefined || format === 'list' ? null : aliases,
+        MacAddress: isRunning && network.addresses.length > 0 ? deriveMac(network.addresses) : '',
         DriverOpts: null,
         NetworkID: network.id,
         EndpointID: '',
@@ -28,15 +48,14 @@ export function toApiNetworks({ id, networks = [], state }: ContainerRecord): Re
         GlobalIPv6Address,
         GlobalIPv6PrefixLen: Number(prefix6),
       };
-      return [network.network, endpoint];
+      return [network.network, endpoint] as const;
     }),
   );
 }
 
 /** Reports whether a container is on the network with the given name, ID or ID prefix. */
-export function isInNetwork({ create, networks = [] }: ContainerRecord, value: string): boolean {
-  if (networks.length === 0) return (create.HostConfig?.NetworkMode || 'none') === value;
-  return networks.some(({ id, network }) => network === value || (value.length >= 4 && id.startsWith(value)));
+export function isInNetwork(record: ContainerRecord, value: string): boolean {
+  return networksOf(record).some(({ id, network }) => network === value || (value.length >= 4 && id.startsWith(value)));
 }
 
 /** Returns the `NetworkMode` to report. It defaults to `none` for a container with only a loopback interface. */
@@ -51,7 +70,7 @@ type Bindings = NonNullable<NonNullable<ContainerRecord['create']['HostConfig']>
  * that namespace sets up the forwarding.
  */
 function portBindings({ create, image, state }: ContainerRecord): Bindings {
-  if (state.kind !== 'running' || create.HostConfig?.NetworkMode === 'host') return {};
+  if (state.kind !== 'running' || ['host', 'none'].includes(create.HostConfig?.NetworkMode ?? '')) return {};
   const exposed = Object.keys({ ...image.config.ExposedPorts, ...create.ExposedPorts });
   return { ...Object.fromEntries(exposed.map((port) => [port, []])), ...create.HostConfig?.PortBindings };
 }
@@ -66,10 +85,17 @@ export function inspectedPorts(record: ContainerRecord): Readonly<Record<string,
   );
 }
 
+export interface ListedPort {
+  readonly IP?: string;
+  readonly PrivatePort: number;
+  readonly PublicPort?: number;
+  readonly Type: string;
+}
+
 /** Returns the ports in the format of the list response. */
-export function listedPorts(record: ContainerRecord): readonly object[] {
-  return Object.entries(portBindings(record)).flatMap(([port, bindings]): readonly object[] => {
-    const [target, Type] = port.split('/');
+export function listedPorts(record: ContainerRecord): readonly ListedPort[] {
+  return Object.entries(portBindings(record)).flatMap(([port, bindings]): readonly ListedPort[] => {
+    const [target, Type = 'tcp'] = port.split('/');
     const privatePort = { PrivatePort: Number(target), Type };
     if (bindings.length === 0) return [privatePort];
     return bindings.map(({ HostPort }) => ({ IP: '0.0.0.0', ...privatePort, PublicPort: Number(HostPort) }));

@@ -53,12 +53,12 @@ function isPrunable({ record, isBeingRemoved }: Container): boolean {
 }
 
 function pruneFilter(context: EngineContext, filters: EngineFilters): (container: Container) => boolean {
-  for (const [name, values] of filters)
-    if (!FILTERS.includes(name)) throw embeddedError('container-filter-invalid', { name, value: values.join(',') });
+  for (const name of filters.keys())
+    if (!FILTERS.includes(name)) throw embeddedError('container-filter-invalid', { filter: name });
   const [text] = filters.get('until') ?? [];
   const until = text === undefined ? undefined : parseUntilSeconds(text, context.clock.now());
   if (text !== undefined && until === undefined)
-    throw embeddedError('container-filter-invalid', { name: 'until', value: text });
+    throw embeddedError('container-filter-invalid', { filter: `until=${text}` });
   return ({ record }) => {
     const labels: Readonly<Record<string, string>> = { ...record.image.config.Labels, ...record.create.Labels };
     return (

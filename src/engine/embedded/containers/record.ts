@@ -4,6 +4,7 @@ import type { ContainerCreate } from '../../interface/container.ts';
 import type { JoinedNetwork } from '../../interface/engine.ts';
 import { corruptRecordError, isObject, parseRecord } from '../host/parse-record.ts';
 import type { ImageRunConfig } from '../image-source.ts';
+import type { LogSettings } from '../logs/settings.ts';
 import type { ResolvedUser } from '../spec/user.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
 
@@ -46,12 +47,6 @@ export function isTaskContainer(record: ContainerRecord): boolean {
 /** Reports whether the engine removes the container on exit (`docker run --rm`). The agent removes task containers. */
 export function isAutoRemove(record: ContainerRecord): boolean {
   return record.create.HostConfig?.AutoRemove === true && !isTaskContainer(record);
-}
-
-export interface LogSettings {
-  readonly driver: 'json-file' | 'none';
-  readonly maxSizeBytes: number;
-  readonly maxFiles: number;
 }
 
 export type ContainerPhase =

@@ -1,15 +1,17 @@
+import { readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RucheError } from '../../../base/index.ts';
 import { timestamp } from '../../../model/index.ts';
 import { identify, killNow, processArguments, readIfExists } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
-import { pathExists } from '../host/path-exists.ts';
+import { ignoreMissing, pathExists } from '../host/path-exists.ts';
 import { LogRotator } from '../logs/rotator.ts';
 import { type MonitorOutcome, startMonitor } from '../runtime/monitor.ts';
 import { isHelperProcess } from '../runtime/runc.ts';
+import { checkSourcePropagation } from '../spec/propagation.ts';
 import type { Container } from './container.ts';
-import type { ContainerPhase, RunningPhase } from './record.ts';
+import type { ContainerPhase, ContainerRecord, RunningPhase } from './record.ts';
 
 /** Files that a run leaves in the bundle and that must not exist at the next start. A killed runc leaves `.pidfile`. */
 const runFiles = ['oom', 'pidfile', '.pidfile', 'conmon.pid', 'attach', 'ctl', 'winsz'];
@@ -47,7 +49,7 @@ export async function startLogRotation(context: EngineContext, container: Contai
   container.logRotator?.stop();
   container.logRotator = undefined;
   if (log.driver === 'none') return;
-  container.logRotator = new LogRotator(container.logDirectory, log.maxFiles, (cause) =>
+  container.logRotator = new LogRotator(container.logDirectory, log, (cause) =>
     context.log.warn({ container: id, cause }, 'failed to rotate container log'),
   );
   await container.logRotator.start();
@@ -89,6 +91,7 @@ function launchMonitor(context: EngineContext, container: Container): Promise<Mo
       id: record.id,
       bundle,
       layerCount: record.image.layers.length,
+      mounts: record.mounts,
       exitDirectory: context.exits.path,
       runcPath: runc.path,
       runcRoot: runc.root,
@@ -106,6 +109,16 @@ function launchMonitor(context: EngineContext, container: Container): Promise<Mo
   );
 }
 
+async function checkPropagation(mounts: ContainerRecord['mounts']): Promise<void> {
+  for (const mount of mounts) {
+    if (mount.kind !== 'bind' || mount.propagation.endsWith('private')) continue;
+    // runc reports a source that no longer exists.
+    const source = await ignoreMissing(realpath(mount.source));
+    if (source !== undefined)
+      checkSourcePropagation(source, mount.propagation, await readFile('/proc/self/mountinfo', 'utf8'));
+  }
+}
+
 /** Starts the monitor and the container's process, and returns the running phase. */
 async function run(
   context: EngineContext,
@@ -115,6 +128,7 @@ async function run(
 ): Promise<RunningPhase> {
   // A sysctl may refer to a network interface, so the interfaces must exist first.
   if (Object.keys(container.record.create.HostConfig?.Sysctls ?? {}).length > 0) await linked;
+  await checkPropagation(container.record.mounts);
   await context.volumes.mount(container.record);
   const outcome = await launchMonitor(context, container);
   if (outcome.kind === 'failed') throw new RuncStartError(outcome.message);

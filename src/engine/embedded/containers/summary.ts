@@ -1,11 +1,10 @@
 import type { Instant } from '../../../base/index.ts';
 import { compareTimestamps } from '../../../model/index.ts';
-import type { ContainerFilters, ContainerListOptions } from '../../interface/local.ts';
-import { embeddedError } from '../errors.ts';
+import type { ContainerListOptions } from '../../interface/local.ts';
 import type { Container } from './container.ts';
-import { mountPoint, toContainerState, toUnixSeconds } from './inspect.ts';
-import { effectiveNetworkMode, isInNetwork, listedPorts, toApiNetworks } from './networks.ts';
-import { isTaskContainer } from './record.ts';
+import { containerFilter } from './filters.ts';
+import { mountPoints, toContainerState, toUnixSeconds } from './inspect.ts';
+import { effectiveNetworkMode, listedPorts, toApiNetworks } from './networks.ts';
 import type { ContainerTable } from './table.ts';
 
 const MINUTE = 60;
@@ -62,71 +61,9 @@ export function toContainerSummary(container: Container, now: Instant): Readonly
     State: toContainerState(record).Status,
     Status: statusText(container, now),
     HostConfig: { NetworkMode: effectiveNetworkMode(record) },
-    NetworkSettings: { Networks: toApiNetworks(record) },
-    Mounts: record.mounts.map(mountPoint),
+    NetworkSettings: { Networks: toApiNetworks(record, 'list') },
+    Mounts: mountPoints(record),
   };
-}
-
-type FilterPredicate = (container: Container, value: string, table: ContainerTable) => boolean;
-
-const created = (container: Container): number => toUnixSeconds(container.record.createdAt);
-const matches = (text: string, pattern: string): boolean => {
-  try {
-    return new RegExp(pattern).test(text);
-  } catch {
-    // As in Docker, a pattern that is not a valid regular expression is compared literally.
-    return text === pattern;
-  }
-};
-
-const statuses = ['created', 'restarting', 'running', 'removing', 'paused', 'exited', 'dead'];
-
-/** The Engine API's container filters. A container must match one value of each filter, and all values of `label`. */
-const filterPredicates: Readonly<Record<string, FilterPredicate>> = {
-  id: ({ record }, value) => record.id.startsWith(value) || matches(record.id, value),
-  name: ({ record }, value) => matches(record.name, value) || matches(`/${record.name}`, value),
-  status: ({ record }, value) => toContainerState(record).Status === value,
-  exited: ({ record }, value) => record.state.kind === 'exited' && String(record.state.exitCode) === value,
-  ancestor: ({ record }, value) =>
-    [
-      record.create.Image,
-      `${record.create.Image}:latest`,
-      record.image.id,
-      record.image.id.replace('sha256:', ''),
-    ].includes(value) ||
-    record.create.Image === `${value}:latest` ||
-    (/^[0-9a-f]{12,}$/.test(value) && record.image.id.startsWith(`sha256:${value}`)),
-  label: ({ record }, value) => {
-    const labels: Readonly<Record<string, string>> = { ...record.image.config.Labels, ...record.create.Labels };
-    const separator = value.indexOf('=');
-    return separator < 0 ? value in labels : labels[value.slice(0, separator)] === value.slice(separator + 1);
-  },
-  volume: ({ record }, value) =>
-    record.mounts.some(
-      (mount) =>
-        mount.target === value || (mount.kind !== 'tmpfs' && (mount.volumeName === value || mount.source === value)),
-    ),
-  network: ({ record }, value) => isInNetwork(record, value),
-  before: (container, value, table) => created(container) < created(table.require(value)),
-  since: (container, value, table) => created(container) > created(table.require(value)),
-  'is-task': ({ record }, value) => isTaskContainer(record) === (value === 'true' || value === '1'),
-  health: ({ health }, value) => (health?.Status ?? 'none') === value,
-  expose: ({ record }, value) =>
-    Object.keys(record.image.config.ExposedPorts ?? {}).some((port) => port === value || port === `${value}/tcp`),
-  publish: () => false,
-  isolation: (_container, value) => value === 'default',
-};
-
-function checkFilters(filters: ContainerFilters): void {
-  for (const [name, values] of Object.entries(filters)) {
-    if (filterPredicates[name] === undefined)
-      throw embeddedError('container-filter-invalid', { name, value: values.join(',') });
-    for (const value of values) {
-      if (name === 'status' && !statuses.includes(value))
-        throw embeddedError('container-filter-invalid', { name, value });
-      if (name === 'exited' && !/^-?\d+$/.test(value)) throw embeddedError('container-filter-invalid', { name, value });
-    }
-  }
 }
 
 /** Returns the matching containers, newest first. Scanning 10,000 containers takes tens of milliseconds. */
@@ -135,21 +72,11 @@ export function listSummaries(
   options: ContainerListOptions,
   now: Instant,
 ): Readonly<Record<string, unknown>>[] {
-  checkFilters(options.filters);
-  const { filters } = options;
-  const includesStopped =
-    options.all ||
-    (options.limit ?? 0) > 0 ||
-    ['status', 'exited', 'before', 'since'].some((name) => filters[name]?.length);
-  const matchesFilters = (container: Container): boolean =>
-    (includesStopped || container.isRunning) &&
-    Object.entries(filters).every(([name, values]) => {
-      const matchesValue = (value: string): boolean => filterPredicates[name]?.(container, value, table) === true;
-      return values.length === 0 || (name === 'label' ? values.every(matchesValue) : values.some(matchesValue));
-    });
+  const matchesFilters = containerFilter(options.filters, table);
+  const includesStopped = options.all || (options.limit ?? 0) > 0 || (options.filters.status ?? []).length > 0;
   const selected = table
     .all()
-    .filter(matchesFilters)
+    .filter((container) => (includesStopped || container.isRunning) && matchesFilters(container))
     .sort((a, b) => compareTimestamps(b.record.createdAt, a.record.createdAt));
   return (options.limit ? selected.slice(0, options.limit) : selected).map((container) =>
     toContainerSummary(container, now),

@@ -20,17 +20,24 @@ import { ExecSession, failedStream, START_FAILED_EXIT_CODE } from './session.ts'
 /** The maximum number of execs to retain. The oldest finished execs are evicted first. Health checks create many. */
 const MAX_RETAINED_EXECS = 1000;
 
+/** Marks the directory of an exec that does not depend on the daemon. */
+const INDEPENDENT_SUFFIX = '-independent';
+
 interface Exec {
   readonly id: ExecId;
   readonly container: Container;
   readonly create: ExecCreate;
   session?: ExecSession;
   isStarted: boolean;
+  outlivesDaemon?: boolean;
   pid: number;
   exitCode: number | null;
 }
 
-/** Tracks exec processes. They do not outlive the daemon: those left by a crash are killed at the next startup. */
+/**
+ * Tracks exec processes. An exec that was started without a client or a terminal outlives the daemon. The others write
+ * to the daemon's pipes, so they are killed when it stops, or at the next startup after a crash.
+ */
 export class ExecTable {
   readonly #context: EngineContext;
   readonly #directory: string;
@@ -47,8 +54,9 @@ export class ExecTable {
     for (const name of await readdir(this.#directory)) {
       const pid = Number(await readIfExists(join(this.#directory, name, 'pid')));
       const container = name.slice(0, 64);
+      const isAbandoned = pid > 0 && !name.endsWith(INDEPENDENT_SUFFIX);
       // The PID may have been reused, so kill the process only if it is in the container's cgroup.
-      if (pid > 0 && (await readIfExists(`/proc/${pid}/cgroup`))?.includes(container)) killNow(pid);
+      if (isAbandoned && (await readIfExists(`/proc/${pid}/cgroup`))?.includes(container)) killNow(pid);
       await rm(join(this.#directory, name), { recursive: true, force: true });
     }
   }
@@ -127,7 +135,8 @@ export class ExecTable {
   }
 
   async close(): Promise<void> {
-    await Promise.all([...this.#execs.values()].map((exec) => exec.session?.kill()));
+    const dependent = [...this.#execs.values()].filter((exec) => exec.outlivesDaemon !== true);
+    await Promise.all(dependent.map((exec) => exec.session?.kill()));
   }
 
   #require(id: ExecId): Exec {
@@ -147,7 +156,9 @@ export class ExecTable {
   async #run(exec: Exec, isDetached: boolean): Promise<ExecSession> {
     const { id, container, create } = exec;
     exec.isStarted = true;
-    const directory = join(this.#directory, `${container.record.id}-${id.slice(0, 16)}`);
+    exec.outlivesDaemon = isDetached && create.Tty !== true;
+    const suffix = exec.outlivesDaemon ? INDEPENDENT_SUFFIX : '';
+    const directory = join(this.#directory, `${container.record.id}-${id.slice(0, 16)}${suffix}`);
     try {
       await mkdir(directory, { mode: 0o700 });
       await writeFile(join(directory, 'process.json'), await this.#encodeProcessSpec(exec));
@@ -166,6 +177,7 @@ export class ExecTable {
       stdin: create.AttachStdin === true && !isDetached,
       stdout: create.AttachStdout === true && !isDetached,
       stderr: create.AttachStderr === true && !isDetached,
+      outlivesDaemon: exec.outlivesDaemon,
       ...(create.ConsoleSize === undefined ? {} : { size: create.ConsoleSize }),
     });
     exec.session = session;

@@ -21,6 +21,8 @@ export interface SessionOptions {
   readonly stdin: boolean;
   readonly stdout: boolean;
   readonly stderr: boolean;
+  /** Runs runc in its own session, so that signals to the daemon's process group do not reach it. */
+  readonly outlivesDaemon?: boolean;
   /** The terminal's height and width. */
   readonly size?: readonly [number, number];
   /** How long runc may take to start the process before it is killed. Defaults to 30 seconds. */
@@ -86,13 +88,19 @@ export class ExecSession {
 
   /** Returns the stream for the attached client. */
   stream(): ExecStream {
+    const frames = this.#output[Symbol.asyncIterator]();
     return {
-      output: this.#output,
+      // This iterator has no `return` method, so `close` can drain the output after the client has stopped reading.
+      output: { [Symbol.asyncIterator]: () => ({ next: () => frames.next() }) },
       exitCode: this.exitCode,
       write: (bytes) => this.#write(bytes),
       endInput: () => this.#endInput(),
       resize: (rows, columns) => this.resize(rows, columns),
-      close: () => void this.kill(),
+      close: () => {
+        this.#endInput();
+        void this.discardOutput();
+      },
+      kill: () => this.kill(),
     };
   }
 
@@ -143,10 +151,10 @@ export class ExecSession {
   }
 
   #spawnWithPipes(): ChildProcess {
-    const { stdin, stdout, stderr, runcPath } = this.#options;
+    const { stdin, stdout, stderr, runcPath, outlivesDaemon = false } = this.#options;
     const pipe = (enabled: boolean): 'pipe' | 'ignore' => (enabled ? 'pipe' : 'ignore');
     const stdio = [pipe(stdin), pipe(stdout), pipe(stderr)];
-    return spawn(runcPath, this.#runcArguments(), { stdio, env: TOOL_ENVIRONMENT });
+    return spawn(runcPath, this.#runcArguments(), { stdio, env: TOOL_ENVIRONMENT, detached: outlivesDaemon });
   }
 
   /**
@@ -246,5 +254,6 @@ export function failedStream(failure: string): ExecStream {
     endInput: () => undefined,
     resize: () => Promise.resolve(),
     close: () => undefined,
+    kill: () => Promise.resolve(),
   };
 }

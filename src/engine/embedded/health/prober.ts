@@ -95,7 +95,7 @@ export class HealthProber {
     try {
       const create = { Cmd: this.#plan.command, AttachStdout: true, AttachStderr: true };
       const stream = await this.#execs.start(this.#execs.create(this.#container, create), timeout.signal);
-      timeout.signal.addEventListener('abort', () => stream.close());
+      timeout.signal.addEventListener('abort', () => void stream.kill());
       const output = await readTruncated(stream.output);
       const code = await stream.exitCode;
       return timeout.signal.aborted ? toResult(-1, timeoutMessage(this.#plan, output)) : toResult(code, output);

@@ -1,4 +1,5 @@
 import type { NodeDescription } from '../../../model/index.ts';
+import { LOG_DRIVERS } from '../logs/settings.ts';
 import type { HostInfo } from './host-info.ts';
 
 /** The host's cgroup and security features, as reported to API clients. */
@@ -36,7 +37,7 @@ export function describeNode(host: HostInfo, version: string, labels: readonly s
       EngineVersion: version,
       ...(labels.length > 0 && { Labels: Object.fromEntries(labels.map(splitLabel)) }),
       Plugins: [
-        { Type: 'Log', Name: 'json-file' },
+        ...LOG_DRIVERS.map((Name) => ({ Type: 'Log', Name })),
         ...['bridge', 'ipvlan', 'macvlan', 'overlay'].map((Name) => ({ Type: 'Network', Name })),
         { Type: 'Volume', Name: 'local' },
       ],

@@ -1,5 +1,8 @@
-import { type FileHandle, open, readdir, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { randomUUID } from 'node:crypto';
+import { type FileHandle, open, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { createGunzip } from 'node:zlib';
 import { systemErrorCode } from '../../errors.ts';
 import { ignoreMissing } from '../host/path-exists.ts';
 
@@ -15,7 +18,15 @@ export interface LogFileId {
 
 /** One file of a container's log. */
 export interface LogFile extends LogFileId {
+  /** The path of the uncompressed file. */
   readonly path: string;
+  /** Set if only the compressed copy remains. `inode` is then that of the original, and may have been reused. */
+  readonly isCompressed?: true;
+}
+
+/** Returns the path of a file's compressed copy. It includes the original's inode, so that the file keeps its ID. */
+export function compressedPath({ path, sequence, inode }: LogFile): string {
+  return join(dirname(path), `log.${sequence}.${inode}.gz`);
 }
 
 export const isSameFile = (one: LogFileId, other: LogFileId): boolean =>
@@ -26,17 +37,28 @@ async function inodeOf(path: string): Promise<bigint | undefined> {
   return (await ignoreMissing(stat(path, { bigint: true })))?.ino;
 }
 
-/** Lists the `log.N` files, oldest first. */
+/** Lists the `log.N` files and their compressed copies, oldest first. */
 export async function listNumberedFiles(directory: string): Promise<LogFile[]> {
-  const names = (await ignoreMissing(readdir(directory))) ?? [];
-  const files: LogFile[] = [];
+  const listNames = async () => (await ignoreMissing(readdir(directory))) ?? [];
+  const files = new Map<number, LogFile>();
+  let names = await listNames();
+  let isStale = false;
   for (const name of names) {
     const sequence = /^log\.(\d+)$/.exec(name)?.[1];
     if (sequence === undefined) continue;
     const inode = await inodeOf(join(directory, name));
-    if (inode !== undefined) files.push({ path: join(directory, name), inode, sequence: Number(sequence) });
+    if (inode === undefined) isStale = true;
+    else files.set(Number(sequence), { path: join(directory, name), inode, sequence: Number(sequence) });
   }
-  return files.sort((a, b) => a.sequence - b.sequence);
+  // A file that disappeared may have been compressed since the listing.
+  if (isStale) names = await listNames();
+  for (const name of names) {
+    const [, sequence, inode] = /^log\.(\d+)\.(\d+)\.gz$/.exec(name) ?? [];
+    if (inode === undefined || files.has(Number(sequence))) continue;
+    const path = join(directory, `log.${sequence}`);
+    files.set(Number(sequence), { path, inode: BigInt(inode), sequence: Number(sequence), isCompressed: true });
+  }
+  return [...files.values()].sort((a, b) => a.sequence - b.sequence);
 }
 
 /** Lists the files of a log, oldest first. The last one is the file that is being written. */
@@ -46,12 +68,37 @@ export async function listLogFiles(directory: string): Promise<LogFile[]> {
   // between the two steps would omit a file.
   const inode = await inodeOf(path);
   const files = await listNumberedFiles(directory);
-  if (inode === undefined || files.some((file) => file.inode === inode)) return files;
+  if (inode === undefined || files.some((file) => file.inode === inode && !file.isCompressed)) return files;
   return [...files, { path, inode, sequence: (files.at(-1)?.sequence ?? 0) + 1 }];
 }
 
 /** Opens a log file. Returns `undefined` if it was deleted or its path now refers to a different file. */
-export async function openIfExists({ path, inode }: LogFile): Promise<FileHandle | undefined> {
+export async function openIfExists(logFile: LogFile): Promise<FileHandle | undefined> {
+  return (await openUncompressed(logFile)) ?? (await openCompressed(logFile));
+}
+
+/** Decompresses a file into an unlinked temporary file, so that readers can seek in it. */
+async function openCompressed(logFile: LogFile): Promise<FileHandle | undefined> {
+  const source = await ignoreMissing(open(compressedPath(logFile), 'r'));
+  if (source === undefined) return undefined;
+  const path = join(dirname(logFile.path), `read-${randomUUID()}`);
+  let copy: FileHandle | undefined;
+  try {
+    const target = await ignoreMissing(open(path, 'wx+', 0o600));
+    if (target === undefined) return undefined;
+    copy = target;
+    await rm(path, { force: true });
+    await pipeline(source.createReadStream(), createGunzip(), (bytes) => writeFile(target, bytes));
+    return target;
+  } catch (cause) {
+    await copy?.close();
+    throw cause;
+  } finally {
+    await source.close();
+  }
+}
+
+async function openUncompressed({ path, inode }: LogFile): Promise<FileHandle | undefined> {
   let file: FileHandle | undefined;
   let isSame = false;
   try {

@@ -109,9 +109,11 @@ function firstFile(files: readonly LogFile[], start: LogPosition | undefined): L
   return files.find(({ sequence }) => sequence >= (start?.sequence ?? 0));
 }
 
-/** Returns the successor of the open file, even if that was deleted. The inode of an open file cannot be reused. */
+/** Returns the successor of the open file, even if that was deleted. */
 function nextFile(files: readonly LogFile[], cursor: FileCursor): LogFile | undefined {
-  return files.find(({ inode, sequence }) => sequence >= cursor.sequence && inode !== cursor.inode);
+  return files.find(
+    ({ inode, sequence }) => sequence > cursor.sequence || (sequence === cursor.sequence && inode !== cursor.inode),
+  );
 }
 
 function watchIfExists(directory: string, onChange: () => void): FSWatcher | undefined {

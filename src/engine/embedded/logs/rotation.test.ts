@@ -1,4 +1,4 @@
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTick } from 'node:timers/promises';
@@ -16,8 +16,8 @@ afterEach(() => rmSync(directory, { recursive: true }));
 const parseNumber = (bytes: Uint8Array | undefined) => Number(new TextDecoder().decode(bytes));
 
 /** Creates a log with one line per file, and a follower. The rotator runs only when the test calls it. */
-function createFollowedLog(maxFiles: number) {
-  const rotator = new LogRotator(directory, maxFiles, (cause) => expect.unreachable(String(cause)));
+function createFollowedLog(maxFiles: number, options: { readonly compress?: true } = {}) {
+  const rotator = new LogRotator(directory, { maxFiles, ...options }, (cause) => expect.unreachable(String(cause)));
   /** Rotates the log the way the monitor does. */
   const rotate = (line: number): void => {
     writeFileSync(join(directory, 'log.tmp'), `2026-01-02T03:04:05Z stdout F ${line}\n`);
@@ -100,4 +100,31 @@ test.each([2, 3, 4, 5, 6, 7])('a reader without follow ignores %i files that wer
     if (read.push(parseNumber(bytes)) === 1) for (let line = 2; line < 2 + later; line++) write(line);
   }
   expect(read).toEqual([0]);
+});
+
+test('compresses rotated files, and readers still get every retained line once', async () => {
+  const { rotator, source, write, end, readRemaining } = createFollowedLog(30, { compress: true });
+  const lines = Array.from({ length: 30 }, (_, line) => line);
+  const compressed = () => readdirSync(directory).filter((name) => name.endsWith('.gz')).length;
+  const read = (tail: number) =>
+    Array.fromAsync(
+      readLog(source, { stdout: true, stderr: true, follow: false, tail }, new AbortController().signal),
+      ({ bytes }) => parseNumber(bytes),
+    );
+  await rotator.start();
+  try {
+    const followed = readRemaining();
+    for (const line of lines) {
+      write(line);
+      expect(await read(-1)).toEqual(lines.slice(0, line + 1));
+    }
+    await expect.poll(compressed, { timeout: 20_000 }).toBe(29);
+    end();
+    expect([await followed, await read(3)]).toEqual([lines, [27, 28, 29]]);
+    write(30);
+    expect((await read(-1)).at(0)).toBe(1);
+    await expect.poll(() => readdirSync(directory).length, { timeout: 20_000 }).toBe(31);
+  } finally {
+    rotator.stop();
+  }
 });

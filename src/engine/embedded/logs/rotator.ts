@@ -1,6 +1,21 @@
-import { type FSWatcher, linkSync, rmSync, statSync, watch } from 'node:fs';
+import {
+  createReadStream,
+  createWriteStream,
+  type FSWatcher,
+  linkSync,
+  renameSync,
+  rmSync,
+  statSync,
+  watch,
+} from 'node:fs';
 import { join } from 'node:path';
-import { listNumberedFiles } from './files.ts';
+import { pipeline } from 'node:stream/promises';
+import { createGzip } from 'node:zlib';
+import { systemErrorCode } from '../../errors.ts';
+import { compressedPath, type LogFile, listNumberedFiles } from './files.ts';
+import type { LogSettings } from './settings.ts';
+
+type Retention = Pick<LogSettings, 'maxFiles' | 'compress'>;
 
 /**
  * Retains the older files of a running container's log.
@@ -13,27 +28,30 @@ import { listNumberedFiles } from './files.ts';
  */
 export class LogRotator {
   readonly #directory: string;
-  readonly #maxFiles: number;
+  readonly #retention: Retention;
   readonly #onError: (cause: unknown) => void;
-  #retained: Array<{ readonly path: string; readonly inode: bigint }> = [];
+  #retained: LogFile[] = [];
+  /** Files are compressed one at a time. This promise never rejects. */
+  #compressing = Promise.resolve();
   #sequence = 0;
   #watcher: FSWatcher | undefined;
 
-  constructor(directory: string, maxFiles: number, onError: (cause: unknown) => void) {
+  constructor(directory: string, retention: Retention, onError: (cause: unknown) => void) {
     this.#directory = directory;
-    this.#maxFiles = maxFiles;
+    this.#retention = retention;
     this.#onError = onError;
   }
 
   /** Starts watching the directory, which must exist. Call this before the container starts, to miss no rotation. */
   async start(): Promise<void> {
     const files = await listNumberedFiles(this.#directory);
-    this.#retained = files.map(({ path, inode }) => ({ path, inode }));
+    this.#retained = files;
     this.#sequence = files.at(-1)?.sequence ?? 0;
     this.#watcher = watch(this.#directory, (event, name) => {
       if (event === 'rename' && name === 'log') this.retainCurrent();
     });
     this.#watcher.on('error', this.#onError);
+    for (const file of files.slice(0, -1)) this.#queueCompression(file);
     this.retainCurrent();
   }
 
@@ -50,11 +68,41 @@ export class LogRotator {
       linkSync(current, path);
       this.#sequence++;
       // Stat the link, because the file may have been replaced since. A stale inode would cause a second link.
-      this.#retained.push({ path, inode: statSync(path, { bigint: true }).ino });
-      for (const old of this.#retained.splice(0, Math.max(0, this.#retained.length - this.#maxFiles)))
-        rmSync(old.path, { force: true });
+      this.#retained.push({ path, sequence: this.#sequence, inode: statSync(path, { bigint: true }).ino });
+      for (const old of this.#retained.splice(0, Math.max(0, this.#retained.length - this.#retention.maxFiles)))
+        for (const oldPath of [old.path, compressedPath(old)]) rmSync(oldPath, { force: true });
+      this.#queueCompression(this.#retained.at(-2));
     } catch (cause) {
       this.#onError(cause);
+    }
+  }
+
+  #queueCompression(file: LogFile | undefined): void {
+    if (!this.#retention.compress || file === undefined || file.isCompressed) return;
+    this.#compressing = this.#compressing
+      .then(() => this.#compress(file))
+      .catch((cause: unknown) => {
+        // The file may have expired, or the container may have been removed.
+        if (systemErrorCode(cause) !== 'ENOENT') this.#onError(cause);
+      });
+  }
+
+  /** Replaces a complete file with its compressed copy. At least one of the two exists at all times. */
+  async #compress(file: LogFile): Promise<void> {
+    const isRetained = () => this.#watcher !== undefined && this.#retained.includes(file);
+    if (!isRetained()) return;
+    const partial = `${compressedPath(file)}.tmp`;
+    try {
+      await pipeline(
+        createReadStream(file.path),
+        createGzip(),
+        createWriteStream(partial, { mode: 0o600, flush: true }),
+      );
+      if (!isRetained()) return;
+      renameSync(partial, compressedPath(file));
+      rmSync(file.path);
+    } finally {
+      rmSync(partial, { force: true });
     }
   }
 

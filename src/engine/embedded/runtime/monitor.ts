@@ -2,6 +2,8 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { assert } from '../../../base/index.ts';
 import type { Launcher } from '../host/launcher.ts';
+import { isSharedMount } from '../spec/propagation.ts';
+import type { ResolvedMount } from '../volumes/volume-record.ts';
 import { runcMessage } from './runc.ts';
 
 /**
@@ -11,6 +13,34 @@ import { runcMessage } from './runc.ts';
  */
 const MOUNT_AND_MONITOR =
   'mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" merged && shift && exec "$@"';
+
+/**
+ * Precedes `MOUNT_AND_MONITOR` for a container with shared bind mounts. Its arguments are pairs of a name and a source,
+ * followed by `--`.
+ *
+ * The namespace starts with the host's propagation. The mount that holds the bundle must become a slave, or the root
+ * file system would appear on the host. That mount may hold a source too, so the script first binds each source on a
+ * tmpfs, where it remains a peer of the host's mount. The tmpfs starts out below /proc, which can be made private
+ * without affecting a source, and then moves into the bundle.
+ */
+const STAGE_SHARED_SOURCES = `set -e
+mount --make-private /proc
+mount -t tmpfs --make-unbindable shared /proc/fs
+while [ "$1" != -- ]; do
+  if [ -d "$2" ]; then mkdir "/proc/fs/$1"; else touch "/proc/fs/$1"; fi
+  mount --rbind "$2" "/proc/fs/$1"
+  shift 2
+done
+shift
+mount --make-slave "$(findmnt --noheadings --first-only --output TARGET --target .)"
+mkdir -p shared
+mount --no-mtab --move /proc/fs shared
+`;
+
+/** Returns the path in the monitor's mount namespace from which runc binds the shared mount at `index`. */
+export function sharedSourcePath(bundle: string, index: number): string {
+  return join(bundle, 'shared', String(index));
+}
 
 /** Creating one container takes 30 ms, but it can take several seconds with 100 queued on two busy cores. */
 const CREATE_TIMEOUT_MS = 60_000;
@@ -24,6 +54,7 @@ export interface MonitorOptions {
   readonly id: string;
   readonly bundle: string;
   readonly layerCount: number;
+  readonly mounts: readonly ResolvedMount[];
   readonly exitDirectory: string;
   readonly runcPath: string;
   readonly runcRoot: string;
@@ -76,10 +107,15 @@ function parseSync(line: string): MonitorOutcome | { readonly kind: 'pid'; reado
 export async function startMonitor(options: MonitorOptions, launcher: Launcher): Promise<MonitorOutcome> {
   const errorPath = join(options.bundle, 'monitor.err');
   const lowerDirectories = Array.from({ length: options.layerCount }, (_, index) => `l/${index}`).join(':');
+  const shared = options.mounts.flatMap((mount, index) => (isSharedMount(mount) ? [String(index), mount.source] : []));
+  const script =
+    shared.length === 0
+      ? ['slave', '/bin/sh', '-c', MOUNT_AND_MONITOR, 'sh']
+      : ['unchanged', '/bin/sh', '-c', STAGE_SHARED_SOURCES + MOUNT_AND_MONITOR, 'sh', ...shared, '--'];
   const monitor = {
     file: 'unshare',
     args: [
-      ...['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_MONITOR, 'sh', lowerDirectories],
+      ...['--mount', '--propagation', ...script, lowerDirectories],
       ...[options.conmonPath, ...monitorArguments(options)],
     ],
     cwd: options.bundle,

@@ -1,3 +1,4 @@
+import { engineError } from '../../errors.ts';
 import type { ContainerCreate } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
 import type { HostInfo } from '../host/host-info.ts';
@@ -42,11 +43,16 @@ export function securityPlan(
     throw embeddedError('container-resources-invalid', {
       reason: `Invalid value ${oomScoreAdj}, range for oom score adj is [-1000, 1000]`,
     });
+  // Lowering the score below the daemon's own requires CAP_SYS_RESOURCE. A score of 0 means that none was requested.
+  const minScore = host.capabilities.has('CAP_SYS_RESOURCE') ? -1000 : host.ownOomScoreAdj;
+  if (oomScoreAdj !== 0 && oomScoreAdj < minScore)
+    throw embeddedError('container-resources-invalid', {
+      reason: `oom score adj ${oomScoreAdj} is below ${minScore}, the minimum on this node: raise it, or run the daemon with CAP_SYS_RESOURCE`,
+    });
   return {
     ...privileges,
     ...(seccomp === undefined ? {} : { seccomp }),
-    // Lowering the score below the daemon's own requires CAP_SYS_RESOURCE, so runc would fail without it.
-    oomScoreAdj: host.capabilities.has('CAP_SYS_RESOURCE') ? oomScoreAdj : Math.max(oomScoreAdj, host.ownOomScoreAdj),
+    oomScoreAdj: Math.max(oomScoreAdj, minScore),
   };
 }
 
@@ -78,6 +84,7 @@ export function parseSecurityOptions(options: readonly string[]): SecurityOption
       };
     else if (name === 'apparmor' && value) parsed = { ...parsed, appArmorProfile: value };
     else if (name === 'label' && value === 'disable') continue;
+    else if (name === 'label') throw engineError('engine-selinux-disabled');
     else throw embeddedError('container-security-option-invalid', { option });
   }
   return parsed;

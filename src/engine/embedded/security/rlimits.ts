@@ -58,18 +58,27 @@ interface Ulimit {
   readonly Hard?: number | bigint;
 }
 
-/** Converts ulimits (-1 means unlimited) to OCI rlimits. They are capped, because runc fails on a rejected limit. */
+/**
+ * Converts ulimits (-1 means unlimited) to OCI rlimits, and rejects those above the host's ceilings. The kernel has no
+ * unlimited `nofile`, so -1 selects its ceiling.
+ */
 export function resolveUlimits(ulimits: readonly Ulimit[], ceilings: ReadonlyMap<string, bigint>): OciRlimit[] {
   return ulimits.map(({ Name = '', Soft = 0, Hard = 0 }) => {
     if (resources[Name] === undefined)
       throw embeddedError('container-ulimit-invalid', { name: Name, reason: 'unknown limit name' });
-    const unsigned = (value: number | bigint): bigint => (BigInt(value) < 0n ? UNLIMITED : BigInt(value));
-    const clamp = (value: bigint): bigint => minBigInt(value, ceilings.get(Name) ?? UNLIMITED);
+    const ceiling = ceilings.get(Name) ?? UNLIMITED;
+    const unlimited = Name === 'nofile' ? ceiling : UNLIMITED;
+    const unsigned = (value: number | bigint): bigint => (BigInt(value) < 0n ? unlimited : BigInt(value));
     if (unsigned(Soft) > unsigned(Hard))
       throw embeddedError('container-ulimit-invalid', {
         name: Name,
         reason: `ulimit soft limit must be less than or equal to hard limit: ${Soft} > ${Hard}`,
       });
-    return { type: `RLIMIT_${Name.toUpperCase()}`, soft: clamp(unsigned(Soft)), hard: clamp(unsigned(Hard)) };
+    if (unsigned(Hard) > ceiling)
+      throw embeddedError('container-ulimit-invalid', {
+        name: Name,
+        reason: `this node allows at most ${ceiling}; lower the limit, or raise ${Name === 'nofile' ? 'fs.nr_open and ' : ''}the daemon's own limit`,
+      });
+    return { type: `RLIMIT_${Name.toUpperCase()}`, soft: unsigned(Soft), hard: unsigned(Hard) };
   });
 }

@@ -110,7 +110,7 @@ test('parses security options with either separator and rejects unsupported ones
     noNewPrivileges: false,
     seccomp: { kind: 'profile', text: '{"a":1}' },
   });
-  expect(() => parseSecurityOptions(['label=type:x'])).toThrow('invalid --security-opt: "label=type:x"');
+  expect(() => parseSecurityOptions(['label=type:x'])).toThrow('SELinux labels cannot be applied');
 });
 
 describe('ulimits', () => {
@@ -122,12 +122,10 @@ describe('ulimits', () => {
     ].join('\n'),
   );
 
-  test("are parsed and capped at the daemon's limits", () => {
+  test("are rejected above the daemon's limits", () => {
     expect(ceilings.get('nofile')).toBe(20_000n);
     expect(ceilings.get('cpu')).toBe(UNLIMITED);
-    expect(resolveUlimits([{ Name: 'nofile', Soft: 1024, Hard: 99_999 }], ceilings)).toEqual([
-      { type: 'RLIMIT_NOFILE', soft: 1024n, hard: 20_000n },
-    ]);
+    expect(() => resolveUlimits([{ Name: 'nofile', Soft: 1024, Hard: 99_999 }], ceilings)).toThrow('at most 20000');
     expect(resolveUlimits([{ Name: 'memlock', Soft: -1, Hard: -1 }], new Map())).toEqual([
       { type: 'RLIMIT_MEMLOCK', soft: UNLIMITED, hard: UNLIMITED },
     ]);

@@ -2,6 +2,7 @@ import type { Capability } from '../security/capabilities.ts';
 import { maskedPaths, readonlyPaths } from '../security/paths.ts';
 import type { ResolvedMount } from '../volumes/volume-record.ts';
 import type { OciConfig, OciMount, OciProcess, OciResources, OciRlimit, OciSeccomp } from './oci.ts';
+import { isSharedMount } from './propagation.ts';
 import type { ResolvedUser } from './user.ts';
 
 /** The resolved inputs for a container's `config.json`. `containers/bundle-files.ts` fills in the fields. */
@@ -74,7 +75,12 @@ const fileMounts = (plan: ContainerPlan): OciMount[] => [
       ['/etc/hostname', plan.files.hostname],
       ['/etc/hosts', plan.files.hosts],
     ] as const
-  ).map(([destination, source]) => ({ destination, type: 'bind', source, options: ['rbind', 'rprivate'] })),
+  ).map(([destination, source]) => ({
+    destination,
+    type: 'bind',
+    source,
+    options: ['rbind', 'rprivate', ...(plan.readOnlyRoot ? ['ro'] : [])],
+  })),
   ...(plan.initPath === undefined
     ? []
     : [{ destination: INIT_TARGET, type: 'bind', source: plan.initPath, options: ['bind', 'ro', 'rprivate'] }]),
@@ -155,6 +161,8 @@ export function buildConfig(plan: ContainerPlan): OciConfig {
       namespaces: [...namespaceTypes.map((type) => ({ type })), ...network],
       ...(plan.seccomp === undefined ? {} : { seccomp: plan.seccomp }),
       sysctl: plan.sysctls,
+      // By default, runc turns all mounts into slaves before it binds the sources.
+      ...(plan.mounts.some(isSharedMount) && { rootfsPropagation: 'shared' }),
       maskedPaths,
       readonlyPaths,
     },

@@ -31,7 +31,7 @@ export type MountRequest =
     }
   | { readonly kind: 'tmpfs'; readonly target: string; readonly options: readonly string[] };
 
-const propagations = ['', 'private', 'rprivate', 'slave', 'rslave'];
+const propagations = ['', 'private', 'rprivate', 'slave', 'rslave', 'shared', 'rshared'];
 /** Allowlist of tmpfs options. It prevents users from passing arbitrary mount options. */
 const tmpfsOption =
   /^(ro|rw|exec|noexec|suid|nosuid|dev|nodev|sync|async|atime|noatime|diratime|nodiratime|relatime|norelatime|strictatime|nostrictatime|size=\d+[kKmMgG%]?|mode=[0-7]{1,5}|uid=\d+|gid=\d+|nr_inodes=\d+[kKmMgG]?|nr_blocks=\d+[kKmMgG]?)$/;
@@ -49,8 +49,7 @@ function cleanTarget(type: string, target: string): string {
 }
 
 function checkPropagation(type: string, propagation: string): string {
-  if (!propagations.includes(propagation))
-    rejectMount(type, `propagation ${propagation} is not supported: use rprivate, private, rslave or slave`);
+  if (!propagations.includes(propagation)) rejectMount(type, `invalid propagation mode: ${propagation}`);
   return propagation === '' ? 'rprivate' : propagation;
 }
 

@@ -1,4 +1,4 @@
-import { isLoopbackAddress } from '../../../model/index.ts';
+import { HOST_GATEWAY, isLoopbackAddress } from '../../../model/index.ts';
 import { embeddedError } from '../errors.ts';
 
 /** The contents of the files that the engine generates for each container and mounts over the image's versions. */
@@ -15,6 +15,8 @@ export interface NetworkFilesInput {
   readonly addresses: readonly string[];
   /** Entries in `name:address` form, as for `--add-host`. Swarm services may list several space-separated names. */
   readonly extraHosts: readonly string[];
+  /** The address for `host-gateway` entries. Absent if the container cannot reach the host. */
+  readonly hostAddress?: string;
   readonly dns: readonly string[];
   readonly dnsSearch: readonly string[];
   readonly dnsOptions: readonly string[];
@@ -31,10 +33,11 @@ const localLines = [
   'ff02::2\tip6-allrouters',
 ];
 
-function hostLine(entry: string): string {
+function hostLine(entry: string, hostAddress: string | undefined): string {
   // Split at the first colon or equals sign. Names contain neither, but IPv6 addresses contain colons.
-  const [, names, address] = /^([^:=]+)[:=](.+)$/.exec(entry) ?? [];
-  if (address === 'host-gateway') throw embeddedError('container-host-gateway', { entry });
+  const [, names, requested] = /^([^:=]+)[:=](.+)$/.exec(entry) ?? [];
+  const address = requested === HOST_GATEWAY ? hostAddress : requested;
+  if (requested === HOST_GATEWAY && address === undefined) throw embeddedError('container-host-gateway', { entry });
   if (names === undefined || address === undefined || !/^[0-9a-fA-F.:%]+$/.test(address.replace(/^\[(.*)\]$/, '$1')))
     throw embeddedError('container-host-entry-invalid', { entry });
   return `${address.replace(/^\[(.*)\]$/, '$1')}\t${names}`;
@@ -73,7 +76,11 @@ export function networkFiles(input: NetworkFilesInput): NetworkFiles {
     ...(options.length > 0 ? [`options ${options.join(' ')}`] : []),
   ];
   return {
-    hosts: [...localLines, ...input.extraHosts.map(hostLine), ...addresses.map((address) => `${address}\t${names}`)]
+    hosts: [
+      ...localLines,
+      ...input.extraHosts.map((entry) => hostLine(entry, input.hostAddress)),
+      ...addresses.map((address) => `${address}\t${names}`),
+    ]
       .map((line) => `${line}\n`)
       .join(''),
     hostname: `${input.hostname}\n`,

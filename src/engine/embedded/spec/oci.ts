@@ -11,6 +11,7 @@ export interface OciConfig {
     readonly namespaces: ReadonlyArray<{ readonly type: string; readonly path?: string }>;
     readonly seccomp?: OciSeccomp;
     readonly sysctl: Readonly<Record<string, string>>;
+    readonly rootfsPropagation?: 'shared';
     readonly maskedPaths: readonly string[];
     readonly readonlyPaths: readonly string[];
   };

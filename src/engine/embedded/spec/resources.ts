@@ -1,3 +1,4 @@
+import { isNamespacedSysctl } from '../../../model/index.ts';
 import type { HostConfig } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
 import { deviceRules } from '../security/paths.ts';
@@ -55,18 +56,6 @@ export function resolveResources(config: HostConfig, host: ResourceHost): OciRes
   };
 }
 
-/** Sysctls that are scoped to the container's IPC namespace. */
-const ipcSysctls = new Set([
-  'kernel.msgmax',
-  'kernel.msgmnb',
-  'kernel.msgmni',
-  'kernel.sem',
-  'kernel.shmall',
-  'kernel.shmmax',
-  'kernel.shmmni',
-  'kernel.shm_rmid_forced',
-]);
-
 /** Docker's defaults for a private network namespace, which let any user bind low ports and use ping. */
 const networkDefaults = {
   'net.ipv4.ip_unprivileged_port_start': '0',
@@ -79,9 +68,7 @@ export function resolveSysctls(
   hasOwnNetwork: boolean,
 ): Readonly<Record<string, string>> {
   for (const name of Object.keys(requested)) {
-    const isNamespaced =
-      ipcSysctls.has(name) || name.startsWith('fs.mqueue.') || (name.startsWith('net.') && hasOwnNetwork);
-    if (!isNamespaced || !/^[a-zA-Z0-9_./-]+$/.test(name) || name.includes('..'))
+    if (!isNamespacedSysctl(name) || (name.startsWith('net') && !hasOwnNetwork))
       throw embeddedError('container-sysctl-invalid', { name });
   }
   return { ...(hasOwnNetwork ? networkDefaults : {}), ...requested };

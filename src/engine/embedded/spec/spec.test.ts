@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { ContainerCreate } from '../../interface/container.ts';
-import { commandLine, logSettings } from '../containers/create.ts';
+import { commandLine } from '../containers/create.ts';
 import { parseTimeNs } from '../logs/reader.ts';
 import { defaultCapabilities } from '../security/capabilities.ts';
 import { buildConfig, type ContainerPlan } from './build.ts';
@@ -204,10 +204,6 @@ describe('mount requests', () => {
     [{ Mounts: [{ Type: 'bind', Source: 'rel', Target: '/x' }] }, 'mount path must be absolute'],
     [{ Mounts: [{ Type: 'bind', Source: '/s', Target: '/' }] }, "destination can't be '/'"],
     [{ Mounts: [{ Type: 'npipe', Source: 'x', Target: '/x' }] }, '--mount type=npipe is not implemented yet'],
-    [
-      { Mounts: [{ Type: 'bind', Source: '/s', Target: '/x', BindOptions: { Propagation: 'shared' } }] },
-      'propagation shared',
-    ],
     [{ Mounts: [{ Type: 'volume', Source: '../x', Target: '/x' }] }, 'invalid characters'],
     [
       { Mounts: [{ Type: 'volume', Source: 'x', Target: '/x', VolumeOptions: { DriverConfig: { Name: 'nfs' } } }] },
@@ -283,7 +279,9 @@ test("adds extra hosts to /etc/hosts and omits the host's loopback name servers 
   ]);
   expect(files.resolvConf).toBe('nameserver 1.1.1.1\nsearch lan\n');
   expect(() => networkFiles({ ...input, extraHosts: ['nonsense'] })).toThrow('bad format for add-host: "nonsense"');
-  expect(() => networkFiles({ ...input, extraHosts: ['x:host-gateway'] })).toThrow('--add-host x:host-gateway is not');
+  expect(() => networkFiles({ ...input, extraHosts: ['x:host-gateway'] })).toThrow(
+    '--add-host x:host-gateway cannot work',
+  );
 });
 
 describe('resources', () => {
@@ -337,17 +335,6 @@ test("allows only sysctls in the container's own namespaces", () => {
   for (const name of ['vm.swappiness', 'kernel.panic', 'net.../x'])
     expect(() => resolveSysctls({ [name]: '1' }, true)).toThrow(name);
   expect(() => resolveSysctls({ 'net.core.somaxconn': '5' }, false)).toThrow('net.core.somaxconn');
-});
-
-test("bounds logs by default and parses sizes in Docker's units", () => {
-  expect(logSettings(undefined)).toEqual({ driver: 'json-file', maxFiles: 3, maxSizeBytes: 10_485_760 });
-  expect(logSettings({ Type: 'json-file', Config: { 'max-size': '1.5m', 'max-file': '5' } })).toEqual({
-    driver: 'json-file',
-    maxFiles: 5,
-    maxSizeBytes: 1_572_864,
-  });
-  for (const Config of [{ 'max-size': 'big' }, { 'max-file': '0' }, { tag: 'x' }])
-    expect(() => logSettings({ Config })).toThrow(Object.values(Config)[0]);
 });
 
 test('rejects unsupported fields by name unless they have zero values', () => {

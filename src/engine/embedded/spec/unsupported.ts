@@ -1,5 +1,6 @@
 import type { ContainerCreate, HostConfig } from '../../interface/container.ts';
 import { embeddedError } from '../errors.ts';
+import { LOG_DRIVERS } from '../logs/settings.ts';
 
 /** The `HostConfig` fields that the engine supports. */
 const supportedFields = new Set([
@@ -137,5 +138,5 @@ function rejectUnsupportedHostConfig(config: HostConfig, hasNamespace: boolean):
   const mode = config.NetworkMode ?? '';
   if (!hasNamespace && !['', 'default', 'none', 'host'].includes(mode)) rejectField('HostConfig.NetworkMode', mode);
   const driver = config.LogConfig?.Type ?? '';
-  if (!['', 'json-file', 'none'].includes(driver)) rejectField('HostConfig.LogConfig.Type', driver);
+  if (!['', 'none', ...LOG_DRIVERS].includes(driver)) rejectField('HostConfig.LogConfig.Type', driver);
 }

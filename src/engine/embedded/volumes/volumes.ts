@@ -140,6 +140,11 @@ export class Volumes implements LocalVolumes {
       .map((record) => this.#toApiVolume(record));
   }
 
+  /** Returns the volume's driver options, or `undefined` if the volume does not exist. */
+  optionsOf(name: string): VolumeRecord['options'] | undefined {
+    return this.#store.find(name)?.options;
+  }
+
   inspect(name: string): LocalVolume {
     return this.#toApiVolume(this.#require(name));
   }

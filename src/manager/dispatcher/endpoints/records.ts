@@ -1,10 +1,11 @@
+import { RucheError } from '../../../base/index.ts';
 import { standaloneAttachments } from '../../../control/index.ts';
 import {
   balancingAlgorithmOf,
   compareStates,
   DEFAULT_DATA_PATH_PORT,
   type EndpointRecord,
-  hasNameServerInSubnets,
+  expandTemplate,
   INGRESS,
   isClusterWide,
   isEncrypted,
@@ -20,6 +21,7 @@ import {
   type NodeId,
   type PortConfig,
   type PublishedPortRecord,
+  publishesUnhealthyTasks,
   requestedVxlanIds,
   type Service,
   type ServiceId,
@@ -27,12 +29,17 @@ import {
   type Task,
   type TaskId,
   taskNetworks,
+  taskTemplateContext,
   upstreamNameServers,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 
 /** The length of the short container ID, which is also the container's default hostname. */
 const CONTAINER_ID_LENGTH = 12;
+/** The kernel's limit on the length of a hostname. */
+const MAX_HOSTNAME_LENGTH = 64;
+/** The label in which `docker stack deploy` stores the name of the stack. */
+const STACK_LABEL = 'com.docker.stack.namespace';
 
 /** Returns the record of a network, or `undefined` if it has not been allocated yet. */
 export function networkRecord(view: View, { ID, Spec, Allocated }: Network): EndpointRecord | undefined {
@@ -84,8 +91,12 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
   if (NodeID === undefined || isTerminal(Status.State) || compareStates(Status.State, 'assigned') < 0) return [];
   const IsServing = Status.State === 'running' && Status.IsFailing !== true && DesiredState === 'running';
   const { ContainerID, Names } = Internal.Attachment ?? { ContainerID: Status.ContainerStatus?.ContainerID };
-  const Container = IsServing && ContainerID ? ContainerID.slice(0, CONTAINER_ID_LENGTH) : undefined;
-  const NameServers = NetworksAttachments.length === 0 ? undefined : nameServersOf(view, task);
+  if (NetworksAttachments.length === 0) return [];
+  const isEarly = isPublishedEarly(view, task);
+  const hasNames = IsServing || isEarly;
+  const Container = hasNames && ContainerID ? ContainerID.slice(0, CONTAINER_ID_LENGTH) : undefined;
+  const Hostname = hasNames ? hostnameOf(view, task, NodeID) : undefined;
+  const NameServers = nameServersOf(view, task);
   return NetworksAttachments.map(({ Network, Addresses }, Interface) => ({
     Kind: 'task',
     Network,
@@ -96,10 +107,34 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
     Interface,
     Slot,
     IsServing,
+    ...(isEarly && { IsPublishedEarly: true }),
     ...(Container !== undefined && { Container }),
+    ...(Hostname !== undefined && { Hostname }),
     ...(Names !== undefined && { Names }),
     ...(NameServers !== undefined && { NameServers }),
   }));
+}
+
+function isPublishedEarly(view: View, { ServiceID, Status, DesiredState }: Task): boolean {
+  if (Status.State !== 'starting' || DesiredState !== 'running') return false;
+  const service = view.get('service', ServiceID);
+  return service !== undefined && publishesUnhealthyTasks(service.Spec);
+}
+
+/** Returns the custom hostname of a service's task, as its agent expands it. */
+function hostnameOf(view: View, task: Task, NodeID: NodeId): string | undefined {
+  const template = view.template(task.ServiceID, task.Internal.SpecVersion);
+  const text = template?.Spec.ContainerSpec?.Hostname;
+  if (template === undefined || !text) return undefined;
+  const context = taskTemplateContext({ ...task, NodeID }, template, view.get('node', NodeID)?.Description ?? {});
+  try {
+    const hostname = expandTemplate(text, context);
+    return hostname === '' || hostname.length > MAX_HOSTNAME_LENGTH ? undefined : hostname;
+  } catch (error) {
+    // The agent reports the same error on the task.
+    if (error instanceof RucheError) return undefined;
+    throw error;
+  }
 }
 
 function nameServersOf(
@@ -110,7 +145,7 @@ function nameServersOf(
   const { DNSConfig } = view.template(ServiceID, Internal.SpecVersion)?.Spec.ContainerSpec ?? {};
   const configured = DNSConfig?.Nameservers ?? [];
   const addresses = NetworksAttachments.flatMap(({ Addresses }) => Addresses);
-  return hasNameServerInSubnets(configured, addresses) ? undefined : upstreamNameServers(configured);
+  return upstreamNameServers(configured, addresses);
 }
 
 /** Returns one record for each network on which the service has a VIP or that its spec references. */
@@ -122,17 +157,18 @@ export function serviceRecords(
   const aliases = new Map<string, readonly string[]>();
   for (const { Target = '', Aliases = [] } of taskNetworks(Spec)) {
     if (isPredefinedNetwork(Target)) continue;
-    aliases.set(Target, Aliases);
+    aliases.set(Target, [...(aliases.get(Target) ?? []), ...Aliases]);
     // The target was resolved to a network ID when the spec was accepted.
     addresses.set(Target as NetworkId, []);
   }
   for (const { NetworkID, Addr } of Endpoint?.VirtualIPs ?? [])
     if (Addr !== '') addresses.set(NetworkID, [...(addresses.get(NetworkID) ?? []), Addr]);
   const Balance = balancingAlgorithmOf(Spec);
+  const Stack = Spec.Labels?.[STACK_LABEL];
   return [...addresses].map(([Network, VirtualIPs]) => {
     const Names = [Spec.Name ?? '', ...(aliases.get(Network) ?? [])];
     const Ports = Network === ingress ? (Endpoint?.Ports ?? []).flatMap((port) => publishedPort(Spec, port)) : [];
-    return { Kind: 'service', Network, ID, Names, VirtualIPs, Balance, Ports };
+    return { Kind: 'service', Network, ID, Names, VirtualIPs, Balance, Ports, ...(Stack && { Stack }) };
   });
 }
 

@@ -114,7 +114,7 @@ test('includes the load balancing algorithm in a service record', async () => {
 
 test.each([
   ["includes a task's configured DNS servers, except loopback addresses", '127.0.0.1', ['192.0.2.53']],
-  ["omits a task's DNS servers if one of them is on the task's own networks", '10.0.1.53', undefined],
+  ["omits a task's DNS servers if one of them is on the task's own networks", '10.0.1.53', []],
 ])('%s', async (_rule, other, NameServers) => {
   const DNSConfig = { Nameservers: [other, '192.0.2.53'] };
   const { connect } = world({ ContainerSpec: { Image: 'web', DNSConfig } });
@@ -169,3 +169,26 @@ test('sends ingress network records only while a port is published', async () =>
 
 const node2 = 'node2' as NodeId;
 const status = (State: Task['Status']['State']) => ({ Timestamp: '2026-01-01T00:00:00Z', State, Message: '' });
+
+test('publishes a starting task and its expanded hostname only while its service has the label', async () => {
+  const { change, join, store } = world({ ContainerSpec: { Image: 'db', Hostname: 'member-{{.Task.Slot}}' } });
+  change('task1', { Status: status('starting') });
+  const agent = await join('node1');
+  const lastTaskRecord = () =>
+    agent.received
+      .flatMap((message) => (message.kind === 'assignments' ? (message.assignments.records ?? []) : []))
+      .findLast(({ Kind }) => Kind === 'task');
+  const setLabel = async (value: string) => {
+    const service = store.get('service', 'service1');
+    if (service === undefined) throw new Error('the service is missing');
+    write(store, [
+      put('service', { ...service, Spec: { ...service.Spec, Labels: { 'ruche.dns.publish-unhealthy': value } } }),
+    ]);
+    await settle();
+  };
+  await setLabel('true');
+  expect(lastTaskRecord()).toMatchObject({ IsServing: false, IsPublishedEarly: true, Hostname: 'member-1' });
+  await setLabel('false');
+  expect(lastTaskRecord()).not.toHaveProperty('IsPublishedEarly');
+  expect(lastTaskRecord()).not.toHaveProperty('Hostname');
+});

@@ -5,6 +5,8 @@ import {
   type Network,
   type NetworkId,
   type Node,
+  publishesUnhealthyTasks,
+  type Service,
   type TaskInNetwork,
 } from '../../../model/index.ts';
 import type { Changed, View } from '../../../store/index.ts';
@@ -48,6 +50,7 @@ export class EndpointUpdates {
   onChange(changed: Changed): void {
     if (changed.table === 'template') this.#checkPublishedPorts();
     if (changed.table === 'node') this.#checkSmallestMtu();
+    if (changed.table === 'service') this.#checkEarlyPublishing(changed.before, changed.after);
     // A network that was just created or removed has no tasks.
     const isCreatedOrRemoved = changed.before === undefined || changed.after === undefined;
     if (changed.table === 'network' && isCreatedOrRemoved && (changed.after ?? changed.before)?.Spec.Ingress === true)
@@ -83,6 +86,15 @@ export class EndpointUpdates {
     if (hasPublished === this.#hasPublishedPorts) return;
     this.#hasPublishedPorts = hasPublished;
     for (const session of this.#sessions()) this.syncSubscriptions(session, this.#view.get('node', session.nodeId));
+  }
+
+  /** Resends the records of a service's starting tasks when `ruche.dns.publish-unhealthy` changes. */
+  #checkEarlyPublishing(before: Service | undefined, after: Service | undefined): void {
+    if (before === undefined) return;
+    if (publishesUnhealthyTasks(before.Spec) === (after !== undefined && publishesUnhealthyTasks(after.Spec))) return;
+    for (const task of this.#view.tasksOfService(before.ID))
+      for (const record of task.Status.State === 'starting' ? taskRecords(this.#view, task) : [])
+        for (const session of this.subscribers(record.Network)) this.#markRecord(session, endpointRecordKey(record));
   }
 
   /** Resends the ingress network's record to all nodes when the smallest data path MTU in the cluster changes. */

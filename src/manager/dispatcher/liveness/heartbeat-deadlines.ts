@@ -19,14 +19,13 @@ export interface HeartbeatDeadlinesOptions {
 /**
  * Tracks the time by which each node must send a heartbeat.
  *
- * Deadlines are kept in insertion order. Nearly all nodes have the same timeout, so expired deadlines are at the front
- * and a check visits only those. A deadline with a shorter timeout than earlier entries does not fire until they expire
- * or are renewed.
+ * One timer runs for the earliest deadline. A heartbeat only postpones a deadline, so it leaves the timer alone, and the
+ * deadlines of healthy nodes are scanned about once per timeout.
  */
 export class HeartbeatDeadlines {
   readonly #options: HeartbeatDeadlinesOptions;
   readonly #deadlines = new Map<NodeId, Instant>();
-  #cancelTimer: Cancel | undefined;
+  #timer: { readonly at: Instant; readonly cancel: Cancel } | undefined;
 
   constructor(options: HeartbeatDeadlinesOptions) {
     this.#options = options;
@@ -38,9 +37,9 @@ export class HeartbeatDeadlines {
 
   /** Sets a node's deadline, replacing any previous one. */
   set(nodeId: NodeId, timeoutMs: number): void {
-    this.#deadlines.delete(nodeId);
-    this.#deadlines.set(nodeId, this.#options.uptimeNow() + timeoutMs);
-    if (this.#cancelTimer === undefined) this.#scheduleTimer();
+    const deadline = this.#options.uptimeNow() + timeoutMs;
+    this.#deadlines.set(nodeId, deadline);
+    this.#wakeBy(deadline);
   }
 
   delete(nodeId: NodeId): void {
@@ -49,37 +48,36 @@ export class HeartbeatDeadlines {
 
   clear(): void {
     this.#deadlines.clear();
-    this.#cancelTimer?.();
-    this.#cancelTimer = undefined;
+    this.#timer?.cancel();
+    this.#timer = undefined;
   }
 
   #expire(): void {
-    const now = this.#options.uptimeNow();
-    const missingNodes = this.#countUntil(now + this.#options.periodMs());
+    const { uptimeNow, periodMs, onExpired } = this.#options;
+    this.#timer = undefined;
+    const now = uptimeNow();
+    const missingNodes = this.#countUntil(now + periodMs());
+    let earliest = Number.POSITIVE_INFINITY;
     for (const [nodeId, deadline] of this.#deadlines) {
-      if (deadline > now) break;
-      this.#deadlines.delete(nodeId);
-      this.#options.onExpired(nodeId, missingNodes);
+      if (deadline > now) earliest = Math.min(earliest, deadline);
+      else {
+        this.#deadlines.delete(nodeId);
+        onExpired(nodeId, missingNodes);
+      }
     }
-    this.#scheduleTimer();
+    this.#wakeBy(earliest);
   }
 
   #countUntil(deadline: Instant): number {
     let count = 0;
-    for (const other of this.#deadlines.values()) {
-      if (other > deadline) break;
-      count++;
-    }
+    for (const other of this.#deadlines.values()) if (other <= deadline) count++;
     return count;
   }
 
-  #scheduleTimer(): void {
-    this.#cancelTimer?.();
-    this.#cancelTimer = undefined;
-    for (const deadline of this.#deadlines.values()) {
-      const sleepMs = Math.max(1, deadline - this.#options.uptimeNow());
-      this.#cancelTimer = this.#options.clock.after(sleepMs, () => this.#expire());
-      return;
-    }
+  #wakeBy(at: Instant): void {
+    if (at >= (this.#timer?.at ?? Number.POSITIVE_INFINITY)) return;
+    const { clock, uptimeNow } = this.#options;
+    this.#timer?.cancel();
+    this.#timer = { at, cancel: clock.after(Math.max(1, at - uptimeNow()), () => this.#expire()) };
   }
 }

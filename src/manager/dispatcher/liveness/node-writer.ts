@@ -21,6 +21,8 @@ export class NodeWriter {
   readonly #options: NodeWriterOptions;
   /** Nodes with a write in progress. The value is true if the node must be checked again afterward. */
   readonly #writing = new Map<NodeId, boolean>();
+  /** Resolves when the write in progress for a node has finished, including its retries. */
+  readonly #writes = new Map<NodeId, Promise<void>>();
   readonly #attempts = new Set<Promise<boolean>>();
   #isStopped = false;
 
@@ -38,9 +40,15 @@ export class NodeWriter {
 
   /** Writes the node, unless the store is already up to date. */
   sync(nodeId: NodeId): void {
+    if (this.#isStopped) return;
     const isWriting = this.#writing.has(nodeId);
     this.#writing.set(nodeId, true);
-    if (!isWriting) this.#write(nodeId);
+    if (!isWriting) this.#writes.set(nodeId, this.#write(nodeId));
+  }
+
+  /** Resolves when the store is up to date for the node, or the writer has stopped. */
+  async synced(nodeId: NodeId): Promise<void> {
+    await this.#writes.get(nodeId);
   }
 
   /** Resolves when the write attempts that are currently in flight have finished. */
@@ -74,6 +82,7 @@ export class NodeWriter {
     }
     // Delete the entry synchronously after the last check, so that no update is lost in between.
     this.#writing.delete(nodeId);
+    this.#writes.delete(nodeId);
   }
 
   /** Returns false if the write must be retried because it conflicted with another write or failed temporarily. */

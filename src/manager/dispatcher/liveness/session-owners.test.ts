@@ -1,9 +1,16 @@
 import { expect, test } from 'vitest';
 import { node, onNode1, setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { settle } from '../../../../test/support/replication/fixtures.ts';
-import type { NodeId } from '../../../model/index.ts';
+import { put, write } from '../../../../test/support/store/fixtures.ts';
+import type { NodeId, NodeRole } from '../../../model/index.ts';
+import type { Store } from '../../../store/index.ts';
 
 const other = 'other' as NodeId;
+
+function setRole(store: Store, id: string, Role: NodeRole): void {
+  const current = node(store, id);
+  write(store, [put('node', { ...current, Spec: { ...current.Spec, Role } })]);
+}
 
 test('records the session owner, and the previous owner does not mark a moved node down', async () => {
   const { store, clock, log, join, startDispatcher } = setUp();
@@ -28,6 +35,7 @@ test('records the session owner, and the previous owner does not mark a moved no
 
 test("gives the nodes of a lost manager a grace period, except for the manager's own node", async () => {
   const { store, clock, join, startDispatcher, reachable } = setUp({ nodes: [{}, {}, { id: 'other' }] });
+  setRole(store, other, 'manager');
   const second = startDispatcher('other');
   for (const id of ['node1', 'node2', 'other']) await join(id, second);
   reachable.delete(other);
@@ -54,6 +62,20 @@ test("gives the nodes of a lost manager a grace period, except for the manager's
   await settle();
   expect(node(store).Status.State).toBe('down');
   expect(node(store, 'node2').Status.State).toBe('ready');
+});
+
+test("gives a demoted manager's own node the full grace period to find another manager", async () => {
+  const { store, clock, join, startDispatcher, reachable } = setUp({ nodes: [{ id: 'other' }] });
+  const second = startDispatcher('other');
+  await join('other', second);
+  setRole(store, other, 'worker');
+  reachable.delete(other);
+  second.stop('this manager is stopping');
+  for (let seconds = 0; seconds < 15; seconds++) {
+    clock.advance(1_000);
+    await settle();
+  }
+  expect(node(store, 'other').Status.State).toBe('unknown');
 });
 
 test('restores the nodes of a manager that was briefly unreachable to ready', async () => {

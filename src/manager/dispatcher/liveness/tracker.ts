@@ -1,3 +1,4 @@
+import type { Instant } from '../../../base/index.ts';
 import { equalCanonical, heartbeatPeriodMs, type Node, type NodeId } from '../../../model/index.ts';
 import type { DispatcherOptions } from '../options.ts';
 import type { Session } from '../sessions/session.ts';
@@ -8,6 +9,12 @@ import { NodeWriter } from './node-writer.ts';
 
 /** Heartbeat periods are shortened by up to this random fraction, so that agents that connect together drift apart. */
 const HEARTBEAT_JITTER = 0.1;
+
+/**
+ * How long a node has to open a new session after a change that closes its connections. That takes a TLS handshake and
+ * possibly an attempt on another manager, which can be longer than three heartbeat periods.
+ */
+const PLANNED_RECONNECT_MS = 15_000;
 
 const FINDING_NEW_MANAGER = 'node is currently trying to find new manager';
 const DAEMON_STOPPED = "the node's daemon was stopped; its tasks keep running while the cluster waits for it to return";
@@ -30,6 +37,8 @@ export interface LivenessTrackerOptions extends DispatcherOptions {
 export class LivenessTracker {
   readonly #options: LivenessTrackerOptions;
   readonly #absences = new Map<NodeId, Absence>();
+  /** The time until which each node may take to reconnect; see `expectReconnect`. */
+  readonly #reconnectBy = new Map<NodeId, Instant>();
   readonly #deadlines: HeartbeatDeadlines;
   readonly #writer: NodeWriter;
 
@@ -53,17 +62,29 @@ export class LivenessTracker {
 
   stop(): void {
     this.#absences.clear();
+    this.#reconnectBy.clear();
     this.#deadlines.clear();
     this.#writer.stop();
   }
 
   onSessionOpened(session: Session): void {
     this.#absences.delete(session.nodeId);
+    this.#reconnectBy.delete(session.nodeId);
     this.renewDeadline(session);
   }
 
-  renewDeadline({ nodeId, heartbeatPeriodMs }: Session): void {
-    this.#deadlines.set(nodeId, TIMEOUT_PERIODS * Math.max(heartbeatPeriodMs, this.#periodMs()));
+  renewDeadline({ nodeId, heartbeatPeriodMs }: Pick<Session, 'nodeId' | 'heartbeatPeriodMs'>): void {
+    const reconnectMs = (this.#reconnectBy.get(nodeId) ?? 0) - this.#options.uptimeNow();
+    const timeoutMs = TIMEOUT_PERIODS * Math.max(heartbeatPeriodMs, this.#periodMs());
+    this.#deadlines.set(nodeId, Math.max(timeoutMs, reconnectMs));
+  }
+
+  /** Extends the deadline of a node that is about to replace its session, until the new session opens. */
+  expectReconnect(nodeId: NodeId): void {
+    const { sessions, uptimeNow } = this.#options;
+    if (!this.#deadlines.has(nodeId)) return;
+    this.#reconnectBy.set(nodeId, uptimeNow() + PLANNED_RECONNECT_MS);
+    this.renewDeadline(sessions.get(nodeId) ?? { nodeId, heartbeatPeriodMs: 0 });
   }
 
   /** Returns the delay until the agent's next heartbeat, in milliseconds, and records the period in the session. */
@@ -83,10 +104,11 @@ export class LivenessTracker {
     return this.#writer.flushed();
   }
 
-  /** Records a graceful shutdown of the node's daemon. The leader tracks the node from then on. */
-  markStopped(nodeId: NodeId): void {
+  /** Records a graceful shutdown of the node's daemon, and resolves once it is written. The leader then tracks the node. */
+  markStopped(nodeId: NodeId): Promise<void> {
     this.#deadlines.delete(nodeId);
     this.#markAbsent(nodeId, { reason: 'daemon-stopped' });
+    return this.#writer.synced(nodeId);
   }
 
   /** Makes one attempt to record that the nodes are looking for another manager, and stops writing. */
@@ -100,6 +122,7 @@ export class LivenessTracker {
   forget(nodeId: NodeId): void {
     this.#deadlines.delete(nodeId);
     this.#absences.delete(nodeId);
+    this.#reconnectBy.delete(nodeId);
   }
 
   #onTimeout(nodeId: NodeId, missingNodes: number): void {

@@ -114,7 +114,9 @@ export class UnownedNodes {
       if (this.#managers.has(owner)) continue;
       this.#nodesByOwner.delete(owner);
       for (const nodeId of nodeIds) {
-        this.#setDeadline(nodeId, nodeId === owner);
+        // A demoted manager has left Raft, but its process still runs, and its agent looks for another manager.
+        const isManagerNode = nodeId === owner && this.#options.view.get('node', nodeId)?.Spec.Role === 'manager';
+        this.#setDeadline(nodeId, isManagerNode);
         this.#writer.sync(nodeId);
       }
     }

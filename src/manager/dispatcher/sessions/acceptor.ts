@@ -1,4 +1,4 @@
-import { type Instant, messageOf, type RucheError } from '../../../base/index.ts';
+import { formatMs, type Instant, messageOf, type RucheError } from '../../../base/index.ts';
 import { featureLevelError, type Node, type NodeId, rucheVersionOf } from '../../../model/index.ts';
 import type { AgentMessage, Fence, ManagerConnection } from '../../../rpc/index.ts';
 import { managerError } from '../../errors.ts';
@@ -63,7 +63,7 @@ export class ConnectionAcceptor {
     this.#connectionCount++;
     const client: Client = { connection, peer, phase: { kind: 'new' }, isClosed: false };
     const cancelTimeout = clock.after(OPEN_TIMEOUT_MS, () => {
-      if (client.phase.kind !== 'open') reject(connection, `no session was opened within ${OPEN_TIMEOUT_MS} ms`);
+      if (client.phase.kind !== 'open') reject(connection, `no session was opened within ${formatMs(OPEN_TIMEOUT_MS)}`);
     });
     connection.onMessage((message) => this.#onMessage(client, message));
     connection.onClose(() => {

@@ -74,7 +74,8 @@ export class SessionManager {
         return;
       case 'stopping':
         this.onClosed(session);
-        liveness.markStopped(session.nodeId);
+        // The agent waits for this acknowledgment before its daemon exits.
+        void liveness.markStopped(session.nodeId).then(() => session.closeConnection('the stop was recorded'));
         return;
       case 'applied':
         session.recordApplied(message.fence);

@@ -96,6 +96,11 @@ export class Session {
     this.logs.close();
   }
 
+  /** Closes the connection of a session that has already ended. */
+  closeConnection(reason: string): void {
+    this.#connection.close(reason);
+  }
+
   /** Whether `sendChanges` has anything to send. */
   get hasPendingChanges(): boolean {
     if (this.isClosed || this.#fence === undefined) return false;

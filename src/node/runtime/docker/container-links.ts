@@ -17,6 +17,8 @@ export interface ContainerLinksOptions {
   readonly networks: Pick<NodeNetworks, 'createEngineLink' | 'hasContainer' | 'rulesFor' | 'taskByAddress'>;
   /** Allocates addresses for standalone containers. */
   readonly standalone: Pick<StandaloneContainers, 'takeAddress' | 'releaseAddress'>;
+  /** Frees an address whose container has exited before the engine has reported it. */
+  readonly forgetIfExited: (address: string) => Promise<void>;
   readonly run: RunWithInput;
   readonly clock: Clock;
   readonly log: Log;
@@ -39,10 +41,12 @@ export class ContainerLinks implements NetworkDriver {
 
   /** A task requests the address that the agent specified. The managers allocate one for a standalone container. */
   async allocateAddress(subnet: EngineSubnet, requested: string | undefined): Promise<string> {
-    const { standalone, networks } = this.#options;
+    const { standalone, networks, forgetIfExited } = this.#options;
     const task = requested === undefined ? undefined : networks.taskByAddress(requested);
     if (requested === undefined || task === undefined || task.ServiceID === NO_SERVICE)
       return await standalone.takeAddress(subnet, requested);
+    // A new network can reuse the subnet of one that was just removed, and with it the addresses of its containers.
+    await forgetIfExited(requested);
     if (networks.hasContainer(requested)) throw nodeError('address-in-use');
     return `${requested}/${subnet.subnet.split('/')[1]}`;
   }

@@ -123,6 +123,21 @@ export class ContainerSandboxes {
     }
   }
 
+  /**
+   * Forgets an address if its container has exited, even if the engine has not reported that yet. This checks the
+   * namespace instead of the engine, because the engine may be waiting for the caller.
+   */
+  async forgetIfExited(address: string): Promise<void> {
+    const holder = [...this.#containers.values()].find(({ sandboxes }) => sandboxes.has(address));
+    if (holder === undefined) return;
+    const name = this.#namespaceName(holder.id);
+    const pids = await this.#options.run(
+      ['sh', '-s'],
+      `[ ! -e ${NETNS_DIRECTORY}/${name} ] || ip netns pids ${name}\n`,
+    );
+    if (pids.trim() === '') this.forget(address);
+  }
+
   /** Resolves when all events received so far have been processed. */
   settled(): Promise<void> {
     return this.#queue;
@@ -228,7 +243,11 @@ export class ContainerSandboxes {
     const name = this.#namespaceName(id);
     try {
       await this.#nameNamespace(name, pid);
-      const location = { namespace: name, ...(otherNameServers && { otherNameServers }) };
+      const location = {
+        namespace: name,
+        hasEngineResolver: true,
+        ...(otherNameServers && { otherNameServers }),
+      } as const;
       this.#containers.set(id, { ...container, sandboxes: await this.#addressesIn(location, names) });
       return true;
     } catch (error) {
@@ -278,14 +297,16 @@ export class ContainerSandboxes {
   }
 }
 
-/** Returns the container's DNS names by address, without the short ID that the engine adds as an alias. */
+/** Returns the container's DNS names by address, without the short ID, which is the default hostname and an alias. */
 function dnsNamesByAddress(
-  { Id, Name }: { readonly Id: string; readonly Name: string },
+  { Id, Name, Config }: Pick<ContainerInspect, 'Id' | 'Name' | 'Config'>,
   networks: readonly EngineAddresses[],
 ): NamedContainer['names'] {
   return new Map(
     networks.flatMap(({ IPAddress = '', GlobalIPv6Address = '', Aliases }) => {
-      const aliases = (Aliases ?? []).filter((alias) => !Id.startsWith(alias));
+      const aliases = [...(Aliases ?? []), Config.Hostname ?? ''].filter(
+        (alias) => alias !== '' && alias !== Id.slice(0, 12),
+      );
       const names = [...new Set([Name.replace('/', ''), ...aliases])];
       return [IPAddress, GlobalIPv6Address].filter((address) => address !== '').map((address) => [address, names]);
     }),
@@ -309,7 +330,12 @@ async function containerNameServers(
 ): Promise<ContainerNameServers> {
   const configured = HostConfig?.Dns ?? [];
   if (configured.includes(NAME_SERVER))
-    return { nameServers: upstreamNameServers(configured.filter((address) => address !== NAME_SERVER)) };
+    return {
+      nameServers: upstreamNameServers(
+        configured.filter((address) => address !== NAME_SERVER),
+        subnets,
+      ),
+    };
   // A container that runs a DNS server may itself be one of the node's upstream servers, which would cause a loop.
   if (hasNameServerInSubnets(configured, subnets) || '53/udp' in (Config.ExposedPorts ?? {})) return {};
   const servers = configured.length > 0 ? configured.filter(isExternalAddress) : await hostUpstreamServers();

@@ -57,7 +57,10 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     attachments: () => attachments,
     onAllocate: (address) => sandboxes.forget(address),
   });
-  const links = new ContainerLinks({ networks, standalone, run, clock, log });
+  const links = new ContainerLinks({
+    ...{ networks, standalone, run, clock, log },
+    forgetIfExited: (address) => sandboxes.forgetIfExited(address),
+  });
   plugin.serve(links);
   const engineNetworks = new EngineNetworks({ connection, driver: owner, log });
   const sandboxes = new ContainerSandboxes({
@@ -115,6 +118,9 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     },
     applied: () => networks.applied(),
     leave: async () => {
+      // A node that leaves must not wait for managers. They release its addresses when the node is removed.
+      attachments = undefined;
+      await engineNetworks.disconnectStandaloneContainers();
       currentRecords = new Map();
       hasUpdate = true;
       requestedNetworks.clear();
@@ -142,9 +148,10 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
         requestedNetworks.add(id);
         await engineNetworks.ensure({ Network: id, Name: name, Subnets: subnets });
       }
-      return clusterNetworks.length > 0
-        ? { nameServer, subnets: clusterNetworks.flatMap(({ subnets }) => subnets) }
-        : undefined;
+      const resolved = found.flatMap((network, index) =>
+        network ? [[names[index] ?? '', network.name] as const] : [],
+      );
+      return resolved.length > 0 ? { nameServer, names: new Map(resolved) } : undefined;
     },
     close: async () => {
       closing.abort();

@@ -10,9 +10,11 @@ import {
   timeoutError,
 } from '../../../engine/docker/index.ts';
 import { Launcher } from '../../../engine/embedded/index.ts';
+import type { ResolveBindSource } from '../../../engine/index.ts';
 import type { EngineContext } from '../../context.ts';
+import { dockerSocketUsers } from '../api-socket/socket-users.ts';
 import { ownerName } from '../embedded/embedded.ts';
-import type { NodeEngine } from '../node-engine.ts';
+import type { HostEngine } from '../node-engine.ts';
 import type { CommandRunner } from '../node-networks.ts';
 import { overlayUnsupportedReason, relayedNetworks } from '../relayed-networks.ts';
 import { dockerNetworks } from './docker-networks.ts';
@@ -26,7 +28,10 @@ const INFO_TIMEOUT_MS = 15_000;
 const RETRY_MS = 1_000;
 
 /** Connects to a Docker Engine. Rejects an engine that is too old or is itself in swarm mode. */
-export async function openDocker({ configuration, clock, log }: EngineContext): Promise<NodeEngine> {
+export async function openDocker(
+  { configuration, clock, log }: EngineContext,
+  resolveBindSource: ResolveBindSource,
+): Promise<HostEngine> {
   const address = parseEngineAddress(`unix://${configuration.dockerSocket}`);
   const owner = ownerName(configuration.stateDirectory);
   const reason = overlayUnsupportedReason();
@@ -43,6 +48,7 @@ export async function openDocker({ configuration, clock, log }: EngineContext): 
     await driver.plugin?.remove();
     throw error;
   });
+  engine.useBindSources(resolveBindSource);
   // Use separate connections so that streaming API clients cannot starve the agent or the event stream.
   const clientConnection = new EngineConnection(address);
   const daemonConnection = new EngineConnection(address);
@@ -76,7 +82,12 @@ export async function openDocker({ configuration, clock, log }: EngineContext): 
   return {
     engine,
     archives: engine,
-    apiBackend: createDockerProxy(clientConnection, { nameServerFor: networks.nameServerFor }),
+    storage: {
+      directories: typeof initialInfo.DockerRootDir === 'string' ? [initialInfo.DockerRootDir] : [],
+      tagsOf: (id, signal) => engine.imageTags(id, signal),
+      removeImage: (reference, signal) => engine.removeImage(reference, signal),
+    },
+    apiBackend: createDockerProxy(clientConnection, { nameServerFor: networks.nameServerFor, resolveBindSource }),
     info: {
       info: (signal) => infoCache.current(signal),
       watchEvents: (listener) => {
@@ -89,6 +100,7 @@ export async function openDocker({ configuration, clock, log }: EngineContext): 
     },
     components: [{ Name: 'Docker Engine', Version: String(initialInfo.ServerVersion ?? '') }],
     network: networks.network,
+    socketUsers: dockerSocketUsers(engine, daemonConnection),
     useAttachments: networks.useAttachments,
     onNoSwarm: networks.onNoSwarm,
     close: async () => {

@@ -63,8 +63,25 @@ export class EngineNetworks {
   /** Removes unneeded networks that no running or stopped standalone container uses. Never rejects. */
   removeUnused(isNeeded: (id: NetworkId) => boolean): Promise<void> {
     return this.#remove(
-      async (network) => isNeeded(clusterNetworkId(network)) || (await this.#hasStandaloneContainers(network)),
+      async (network) => isNeeded(clusterNetworkId(network)) || (await this.#standaloneContainers(network)).length > 0,
     );
+  }
+
+  /**
+   * Disconnects all standalone containers from the cluster networks, as Docker does when a node leaves. This includes
+   * stopped containers, which could otherwise never start again. Never rejects.
+   */
+  async disconnectStandaloneContainers(): Promise<void> {
+    const warn = (error: unknown) =>
+      this.#options.log.warn({ error: messageOf(error) }, 'failed to disconnect containers from a cluster network');
+    const disconnectAll = async (network: ListedNetwork): Promise<void> => {
+      const path = `/${encodePathSegment(network.Id)}/disconnect`;
+      const disconnect = (Container: string) => this.#call('POST', path, {}, { Container, Force: true }).catch(warn);
+      await Promise.all((await this.#standaloneContainers(network)).map(disconnect));
+    };
+    await this.#listManaged()
+      .then((networks) => Promise.all(networks.map(disconnectAll)))
+      .catch(warn);
   }
 
   /** Removes all cluster networks that have no running containers. Never rejects. */
@@ -152,13 +169,13 @@ export class EngineNetworks {
     return this.#removal;
   }
 
-  /** Includes stopped containers, because they need their network when they are restarted. */
-  async #hasStandaloneContainers({ Id, Name }: ListedNetwork): Promise<boolean> {
+  /** Returns container IDs. It includes stopped containers, because they need their network when they are restarted. */
+  async #standaloneContainers({ Id, Name }: ListedNetwork): Promise<readonly string[]> {
     const query = { all: 'true', filters: JSON.stringify({ network: [Id, Name] }) };
     const call = { method: 'GET', path: '/containers/json', query, timeoutMs: TIMEOUT_MS } as const;
     const found = await this.#options.connection.call({ ...call, signal: AbortSignal.timeout(TIMEOUT_MS) });
-    const containers = found as ReadonlyArray<Pick<ListedNetwork, 'Labels'>>; // The Engine API defines this shape.
-    return containers.some(({ Labels }) => Labels?.[TASK_ID_LABEL] === undefined);
+    const containers = found as ReadonlyArray<Pick<ListedNetwork, 'Id' | 'Labels'>>; // The Engine API defines this shape.
+    return containers.filter(({ Labels }) => Labels?.[TASK_ID_LABEL] === undefined).map((container) => container.Id);
   }
 
   #call(method: 'GET' | 'POST' | 'DELETE', path: string, query = {}, body?: unknown): Promise<unknown> {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { join, resolve as resolvePath } from 'node:path';
+import { join } from 'node:path';
 import { createEmbeddedBackend } from '../../../api/engine/index.ts';
 import type { ApiEvent } from '../../../api/index.ts';
 import {
@@ -9,10 +9,11 @@ import {
   proxyFromEnvironment,
 } from '../../../engine/embedded/images/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine } from '../../../engine/embedded/index.ts';
-import type { ImageArchives } from '../../../engine/index.ts';
+import type { ImageArchives, ResolveBindSource } from '../../../engine/index.ts';
 import { NodeBridges } from '../../../network/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
-import type { NodeEngine } from '../node-engine.ts';
+import { embeddedSocketUsers } from '../api-socket/socket-users.ts';
+import type { HostEngine } from '../node-engine.ts';
 import { type CommandRunner, hostRoutes, openTunnelKeys } from '../node-networks.ts';
 import { overlayUnsupportedReason } from '../relayed-networks.ts';
 import { ConfigNetworks } from './config-networks.ts';
@@ -21,7 +22,7 @@ import { localImages } from './local-images.ts';
 import { taskNamespaces } from './task-namespaces.ts';
 
 /** Opens the embedded engine and adopts the containers that an earlier daemon left. */
-export async function openEmbedded(context: EngineContext): Promise<NodeEngine> {
+export async function openEmbedded(context: EngineContext, resolveBindSource: ResolveBindSource): Promise<HostEngine> {
   const { configuration, clock, random, log, version } = context;
   const { stateDirectory, sharedImages, insecureRegistries, registryMirrors } = configuration;
   const watchers = new Set<(event: ApiEvent) => void>();
@@ -54,7 +55,7 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
     log,
     version,
     labels: configuration.labels,
-    apiSocket: resolvePath(configuration.socket),
+    resolveBindSource,
     cgroupParent: ownerName(stateDirectory),
     bootIdFile: configuration.bootIdFile,
   });
@@ -80,6 +81,11 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
   return {
     engine,
     archives: imageArchives(images),
+    storage: {
+      directories: [sharedImages === '' ? join(stateDirectory, 'images') : sharedImages],
+      tagsOf: async (id) => images.inspect(id).RepoTags,
+      removeImage: async (reference) => void (await images.remove(reference)),
+    },
     apiBackend: createEmbeddedBackend(engine, localImages(images), configNetworks),
     info: {
       info: () => embeddedInfo({ engine, images, configuration, version, now: clock.now() }),
@@ -93,6 +99,7 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
       },
     },
     components: engine.components,
+    socketUsers: embeddedSocketUsers(engine),
     network: taskNamespaces({ ...namespaces, engine, unsupportedReason, tunnelKeys, configNetworks, bridges }),
     close: async () => {
       await engine.close();

@@ -33,7 +33,7 @@ export async function embeddedInfo({ engine, images, configuration, version, now
     Images: images.list().length,
     Driver: 'overlay2',
     DriverStatus: [],
-    Plugins: { Volume: ['local'], Network: ['host', 'null'], Authorization: null, Log: ['json-file', 'none'] },
+    Plugins: { Volume: ['local'], Network: ['host', 'null'], Authorization: null, Log: ['json-file', 'local', 'none'] },
     MemoryLimit: true,
     SwapLimit: engine.host.canLimitSwap,
     CpuCfsPeriod: true,

@@ -1,7 +1,12 @@
 import { type AgentNetwork, type DataPlane, publishedPorts, type TaskNetwork } from '../../../agent/index.ts';
 import { messageOf } from '../../../base/index.ts';
 import { type EndpointRecord, isId, type TaskId } from '../../../model/index.ts';
-import { DeviceLinks, type NodeBridges, recoverDefaultBridgeAddresses } from '../../../network/index.ts';
+import {
+  DeviceLinks,
+  hostAddressFor,
+  type NodeBridges,
+  recoverDefaultBridgeAddresses,
+} from '../../../network/index.ts';
 import { type OpenNetworksOptions, openNetworks } from '../node-networks.ts';
 import {
   addressesOfTasks,
@@ -73,7 +78,7 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
         });
         hasDefaultRoute ||= providesDefaultRoute;
       }
-      return sandbox;
+      return { ...sandbox, hostAddress: hostAddressFor(records.some(({ Ingress }) => Ingress)) };
     },
     release: (taskId) => networks.release(taskId),
     endpoints: () => [],

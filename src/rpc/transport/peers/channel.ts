@@ -74,7 +74,8 @@ export class PeerChannel {
     if (this.#dialed !== session) return;
     this.#dialed = undefined;
     if (this.#options.clock.now() - this.#openedAt >= BACKOFF_RESET_MS) this.#failures = 0;
-    this.#failures++;
+    // A renewal is not a failure. Backing off after several quick ones would cause elections and missed heartbeats.
+    if (session.closeReason?.code !== 'peer-renewed') this.#failures++;
   }
 
   /** Aborts a pending attempt and closes all connections. */

@@ -184,7 +184,7 @@ export class Peers {
 
   /** Closes connections so that they reopen with this node's new certificate. Their calls and streams fail. */
   renew(): void {
-    this.#connections.renew(rpcError('peer-disconnected', { reason: 'the node renewed its certificate' }));
+    this.#connections.renew(rpcError('peer-renewed'));
   }
 
   /** The number of open connections, including unauthenticated ones. */

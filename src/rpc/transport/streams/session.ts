@@ -1,4 +1,4 @@
-import { assert, baseError, type Cancel, type Clock, RucheError } from '../../../base/index.ts';
+import { assert, baseError, type Cancel, type Clock, formatBytes, RucheError } from '../../../base/index.ts';
 import { protocolError, rpcError } from '../../errors.ts';
 import { decodeError, encodeError } from '../../protocol/error-codec.ts';
 import type { CallerInfo, CallMethod, Method, StreamMethod } from '../../protocol/method.ts';
@@ -221,7 +221,7 @@ export class Session implements Multiplexer {
     const { link, soon, limits } = this.#options;
     const onWritten = (waitingBytes: number): void => {
       if (waitingBytes <= limits.maxUnsentBytes) return;
-      const reason = `the peer is too slow: ${waitingBytes} bytes are waiting to be sent`;
+      const reason = `the peer is too slow: ${formatBytes(waitingBytes)} are waiting to be sent`;
       this.destroy(rpcError('connection-lost', { reason }));
     };
     return new SendQueue({ link, soon, windowBytes: CONNECTION_WINDOW_BYTES[channel], onWritten });

@@ -260,9 +260,7 @@ describe('an unauthenticated connection', () => {
       cluster.clock.advance(1_000);
     }
     await socketClosed;
-    expect(cluster.rejections).toMatchObject([
-      { code: 'handshake-failed', reason: expect.stringContaining('60000 ms') },
-    ]);
+    expect(cluster.rejections).toMatchObject([{ code: 'handshake-failed', reason: expect.stringContaining('60 s') }]);
   });
 
   test('is evicted when there are too many, while nodes can still connect', async () => {

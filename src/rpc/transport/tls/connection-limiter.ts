@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Cancel, Clock, Instant } from '../../../base/index.ts';
+import { formatMs } from '../../../base/index.ts';
 import { rateLimitKey } from '../../../model/index.ts';
 
 /** The timeout for completing the TLS handshake, in milliseconds. */
@@ -72,7 +73,7 @@ export class ConnectionLimiter {
     }
     const address = sourceAddressOf(socket);
     const key = keyOf(socket);
-    const reason = `the peer did not complete the TLS handshake within ${HANDSHAKE_TIMEOUT_MS} ms`;
+    const reason = `the peer did not complete the TLS handshake within ${formatMs(HANDSHAKE_TIMEOUT_MS)}`;
     const cancel = this.#clock.after(HANDSHAKE_TIMEOUT_MS, () => this.#evict(key, reason));
     const peer = rateLimitKey(address);
     const connection: TrackedConnection = { key, socket, address, peer, protectedUntil: 0, cancel };
@@ -101,7 +102,7 @@ export class ConnectionLimiter {
     const connection = this.#connections.get(key);
     if (connection === undefined) return;
     connection.cancel();
-    const reason = `the peer was still unauthenticated after ${UNAUTHENTICATED_TIMEOUT_MS} ms`;
+    const reason = `the peer was still unauthenticated after ${formatMs(UNAUTHENTICATED_TIMEOUT_MS)}`;
     connection.cancel = this.#clock.after(UNAUTHENTICATED_TIMEOUT_MS, () => this.#evict(key, reason));
   }
 

@@ -24,7 +24,7 @@ export interface StubOptions {
   readonly maxVersion?: string;
   readonly minVersion?: string;
   readonly info?: Readonly<Record<string, unknown>>;
-  /** Handles every request except `/version` and `/info`. The default responds with 404. */
+  /** Handles every request except `/version`, `/info` and `/plugins`. The default responds with 404. */
   readonly handle?: StubHandler;
   /** Runs before all other handlers. Returns true if it has responded or wants the request to hang. */
   readonly intercept?: (call: StubCall, response: ServerResponse) => boolean;
@@ -78,9 +78,9 @@ export class StubEngine {
     return connection;
   }
 
-  /** Returns the recorded calls, excluding `/version` and `/info`. */
+  /** Returns the recorded calls, excluding `/version`, `/info` and `/plugins`. */
   endpointCalls(): readonly StubCall[] {
-    return this.calls.filter(({ path }) => !/^\/(version|info)$/.test(path));
+    return this.calls.filter(({ path }) => !/^\/(version|info|plugins)$/.test(path));
   }
 
   /** Simulates an engine shutdown. The `EngineConnection` objects are not closed. */
@@ -112,6 +112,7 @@ export class StubEngine {
       return sendJson(response, 400, { message: `client version 1.${call.minor} is too new` });
     if (call.path === '/version') return sendJson(response, 200, { ApiVersion: maxVersion, MinAPIVersion: minVersion });
     if (call.path === '/info') return sendJson(response, 200, info);
+    if (call.path === '/plugins') return sendJson(response, 200, []);
     if (options.handle === undefined) return sendJson(response, 404, { message: 'page not found' });
     await options.handle(call, response);
   }

@@ -8,7 +8,13 @@ import type {
   ContainerLogOptions,
   ContainerLogRecord,
 } from '../../../../src/engine/interface/container.ts';
-import type { CreateOptions, Engine, EngineImage, PullOptions } from '../../../../src/engine/interface/engine.ts';
+import type {
+  CreateOptions,
+  Engine,
+  EngineImage,
+  EngineVolume,
+  PullOptions,
+} from '../../../../src/engine/interface/engine.ts';
 import type { ContainerId, NodeDescription } from '../../../../src/model/index.ts';
 import { type ContainerBehavior, SimulatedContainer } from './container.ts';
 import { simulatedError } from './errors.ts';
@@ -71,6 +77,8 @@ const REBOOT_EXIT_CODE = 255;
 /** An in-memory `Engine` with additional methods for injecting faults. */
 export class SimulatedEngine implements Engine, ImageArchives {
   readonly kind = 'simulated';
+  /** The existing volumes. Tests add them, because simulated containers create none. */
+  readonly volumes = new Map<string, EngineVolume>();
   readonly startParallelism: number;
   /** Every call that reached the engine, in order. */
   readonly calls: EngineCall[] = [];
@@ -150,6 +158,10 @@ export class SimulatedEngine implements Engine, ImageArchives {
 
   findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {
     return this.#call('find', reference, signal, () => this.#images.get(reference));
+  }
+
+  findVolume(name: string, signal: AbortSignal): Promise<EngineVolume | undefined> {
+    return this.#call('find', name, signal, () => this.volumes.get(name));
   }
 
   async pullImage(reference: string, options: PullOptions): Promise<EngineImage> {

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '../../../../base/index.ts';
+import { formatBytes } from '../../../../base/index.ts';
 import { invalidArchive } from '../../errors.ts';
 import { type Digest, parseDigest, shortId } from '../digest.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
@@ -169,6 +170,6 @@ function renameMessages(content: ContentStore, id: Digest, names: readonly Refer
 }
 
 async function readDocument(file: SpooledFile, where: string, maxBytes = MAX_MANIFEST_BYTES): Promise<Buffer> {
-  if (file.sizeBytes > maxBytes) throw invalidDocument(where, `it is larger than ${maxBytes} bytes`);
+  if (file.sizeBytes > maxBytes) throw invalidDocument(where, `it is larger than ${formatBytes(maxBytes)}`);
   return await readFile(file.path);
 }

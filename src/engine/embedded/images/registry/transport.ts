@@ -2,7 +2,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import type { Dispatcher } from 'undici';
-import { messageOf, RucheError } from '../../../../base/index.ts';
+import { formatBytes, messageOf, RucheError } from '../../../../base/index.ts';
 import { systemErrorCode } from '../../../errors.ts';
 import { imageError } from '../errors.ts';
 import { proxyFor, type RegistrySettings } from './settings.ts';
@@ -180,7 +180,7 @@ export async function readBoundedBody(response: HttpResponse, maxBytes: number, 
       if (size > maxBytes)
         throw imageError('registry-response-invalid', {
           url: redactUrl(url),
-          reason: `it is larger than ${maxBytes} bytes`,
+          reason: `it is larger than ${formatBytes(maxBytes)}`,
         });
       chunks.push(chunk);
     }

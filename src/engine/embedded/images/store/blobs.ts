@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { renameSync, statSync } from 'node:fs';
 import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { assert } from '../../../../base/index.ts';
+import { assert, formatBytes } from '../../../../base/index.ts';
 import { syncDirectory } from '../../../../os/index.ts';
 import { computeDigest, type Digest, digestHex, isDigest } from '../digest.ts';
 import { invalidDocument } from '../documents/json.ts';
@@ -76,7 +76,7 @@ export class BlobStore {
   async read(digest: Digest, maxBytes: number): Promise<Buffer> {
     const size = this.sizeOf(digest);
     if (size === undefined) throw invalidDocument(digest, 'it is not in the store');
-    if (size > maxBytes) throw invalidDocument(digest, `it is larger than ${maxBytes} bytes`);
+    if (size > maxBytes) throw invalidDocument(digest, `it is larger than ${formatBytes(maxBytes)}`);
     return await readFile(this.pathOf(digest));
   }
 

@@ -1,4 +1,5 @@
 import type { RucheError } from '../../../../base/index.ts';
+import { formatBytes } from '../../../../base/index.ts';
 import { invalidArchive } from '../../errors.ts';
 import { ByteReader } from './byte-reader.ts';
 import {
@@ -127,7 +128,7 @@ async function nextMember(bytes: ByteReader): Promise<NextMember | undefined> {
 async function readExtendedHeader(bytes: ByteReader, raw: RawHeader, extended: ExtendedHeaders): Promise<boolean> {
   if (!'xgLK'.includes(raw.type)) return false;
   if (raw.sizeBytes > MAX_EXTENDED_HEADER_BYTES) {
-    throw invalidArchive(`an extended header is larger than ${MAX_EXTENDED_HEADER_BYTES} bytes`);
+    throw invalidArchive(`an extended header is larger than ${formatBytes(MAX_EXTENDED_HEADER_BYTES)}`);
   }
   const body = await readExactly(bytes, raw.sizeBytes);
   await readExactly(bytes, (BLOCK_BYTES - (raw.sizeBytes % BLOCK_BYTES)) % BLOCK_BYTES);

@@ -104,6 +104,7 @@ export class TestRegistry {
     if (manifest !== undefined) {
       response.setHeader('content-type', manifest.type);
       response.setHeader('docker-content-digest', computeDigest(manifest.bytes));
+      response.setHeader('content-length', manifest.bytes.length);
       response.end(manifest.bytes);
     } else if (blob !== undefined) sendBlob(blob, range, response);
     else sendRegistryError(response, 404, kind === 'blobs' ? 'BLOB_UNKNOWN' : 'MANIFEST_UNKNOWN', 'manifest unknown');

@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest';
+import { checkExistingVolume, configuredVolumes } from './volume-config.ts';
+
+const cifs = { type: 'cifs', device: '//a/b', o: 'password=old' };
+
+test('checks only named volumes that have a driver or options in the spec', () => {
+  const VolumeOptions = { DriverConfig: { Options: cifs } };
+  const mounts = [
+    { Type: 'volume', Source: 'external' },
+    { Type: 'volume', VolumeOptions },
+    { Type: 'volume', Source: 'data', VolumeOptions },
+  ] as const;
+  expect(configuredVolumes(mounts)).toEqual([['data', { Options: cifs }]]);
+});
+
+test('names the options that changed, but not their values', () => {
+  const check = () =>
+    checkExistingVolume('data', { Options: { ...cifs, o: 'password=new' } }, { driver: 'local', options: cifs });
+  expect(check).toThrow('different driver options (o)');
+  expect(check).not.toThrow('password');
+});
+
+test('rejects a plain volume in place of a configured one, and another driver', () => {
+  const plain = { driver: 'local', options: {} };
+  expect(() => checkExistingVolume('data', { Options: cifs }, plain)).toThrow('(type, device, o)');
+  expect(() => checkExistingVolume('data', { Name: 'rclone' }, plain)).toThrow('the driver local instead of rclone');
+});
+
+test("accepts a plugin's volume that another node created", () => {
+  const existing = { driver: 'rclone:latest', options: {} };
+  expect(() => checkExistingVolume('data', { Name: 'rclone', Options: { size: '1' } }, existing)).not.toThrow();
+});

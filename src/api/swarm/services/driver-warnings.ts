@@ -1,0 +1,41 @@
+import { equalCanonical, type ServiceSpec } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+
+/** Warns about log and volume driver settings that the nodes will not be able to apply. */
+export function driverWarnings(view: View, spec: ServiceSpec, previous?: ServiceSpec): readonly string[] {
+  const warnings = changedVolumes(previous ?? {}, spec).map(
+    (name) =>
+      `the driver or driver options of volume ${name} changed: nodes that already have this volume will reject the new tasks; use a new volume name, or remove the volume from those nodes`,
+  );
+  const driver = spec.TaskTemplate?.LogDriver?.Name;
+  if (driver !== undefined && driver !== previous?.TaskTemplate?.LogDriver?.Name && !hasLogDriver(view, driver))
+    warnings.push(
+      `no node has the log driver ${driver}, so the tasks will stay pending: use json-file or local, or add a node whose Docker Engine has this driver`,
+    );
+  return warnings;
+}
+
+/** As in the scheduler, a node that lists no log drivers is assumed to have all of them. */
+function hasLogDriver(view: View, driver: string): boolean {
+  if (driver === 'none') return true;
+  for (const { Description } of view.list('node')) {
+    const drivers = (Description?.Engine?.Plugins ?? []).filter(({ Type }) => Type === 'Log');
+    if (drivers.length === 0 || drivers.some(({ Name }) => Name === driver || Name === `${driver}:latest`)) return true;
+  }
+  return false;
+}
+
+/** Returns the named volumes for which `after` requires another driver or other options than `before` created. */
+function changedVolumes(before: ServiceSpec, after: ServiceSpec): readonly string[] {
+  const configsOf = ({ TaskTemplate }: ServiceSpec) =>
+    (TaskTemplate?.ContainerSpec?.Mounts ?? []).flatMap(({ Type, Source, VolumeOptions }) =>
+      Type === 'volume' && Source !== undefined ? [[Source, VolumeOptions?.DriverConfig ?? {}] as const] : [],
+    );
+  const oldConfigs = new Map(configsOf(before));
+  return configsOf(after).flatMap(([name, { Name, Options }]) => {
+    const old = oldConfigs.get(name);
+    if (old === undefined) return [];
+    const hasNewDriver = Name !== undefined && Name !== (old.Name ?? 'local');
+    return hasNewDriver || (Options !== undefined && !equalCanonical(Options, old.Options)) ? [name] : [];
+  });
+}

@@ -1,0 +1,111 @@
+import { unreachable } from '../../base/index.ts';
+import type { Service, Task, VolumeNotice } from '../../model/index.ts';
+import type { Precondition, View } from '../../store/index.ts';
+import { PENDING_MESSAGE } from '../allocator/index.ts';
+import { type Decision, settled } from '../runtime/worklist.ts';
+import { unchanged } from '../runtime/writes.ts';
+import { put, specUnchanged, taskUnchanged, withDesiredState } from '../tasks/index.ts';
+import type { Candidate } from './candidate.ts';
+import type { Group } from './group.ts';
+import {
+  assignIndividually,
+  chooserFor,
+  explainBlocked,
+  noSuitableNode,
+  PLACED_MESSAGE,
+  type SchedulingPass,
+  stayPending,
+} from './place.ts';
+import { describeVolumePlan, hostnameOf, planVolumeAffinity, type VolumePlan } from './volume-affinity.ts';
+
+/** Schedules a task whose slot may have local volumes on some node, or records what the task waits for. */
+export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task): Decision {
+  const { view, nodeSet, context } = pass;
+  const service = view.get('service', task.ServiceID);
+  if (service === undefined) return settled;
+  const plan = planVolumeAffinity(view, {
+    service,
+    task,
+    request: group.request,
+    candidateOf: ({ NodeID }) => nodeSet.candidate(NodeID),
+    now: context.now,
+  });
+  if (plan === undefined) return placeAnywhere(pass, group, withNotice(task, undefined), [specUnchanged(service)]);
+  switch (plan.kind) {
+    case 'stay':
+      return assign(pass, group, withNotice(task, undefined), plan.candidate, []);
+    case 'await-stop':
+      // Every stop-first update passes through this state, so it is not reported as an error.
+      return { transactions: stayPending(task, { Message: describeVolumePlan(view, plan) }, context) };
+    case 'stop-first':
+      return {
+        transactions: [
+          {
+            preconditions: [taskUnchanged(task), ...plan.tasks.map(taskUnchanged)],
+            changes: [
+              put(withNotice(task, noticeOf('stop-first', view, service, plan))),
+              ...plan.tasks.map((old) => put(withDesiredState(old, 'shutdown'))),
+            ],
+          },
+        ],
+      };
+    case 'await-node': {
+      const notice = noticeOf('waiting', view, service, plan);
+      const status = { Message: PENDING_MESSAGE, Err: notice.Message };
+      return { transactions: stayPending(withNotice(task, notice), status, context), recheckAt: plan.until };
+    }
+    case 'move': {
+      // The task must not move if its node returns, or if affinity becomes required, before this commits.
+      const node = view.get('node', plan.site.NodeID);
+      const conditions = [specUnchanged(service), ...(node === undefined ? [] : [unchanged('node', node)])];
+      return placeAnywhere(pass, group, task, conditions, noticeOf('moved', view, service, plan));
+    }
+    default:
+      return unreachable(plan);
+  }
+}
+
+function placeAnywhere(
+  pass: SchedulingPass,
+  group: Group,
+  task: Task,
+  conditions: readonly Precondition[],
+  moved?: VolumeNotice,
+): Decision {
+  const { nodeSet, context } = pass;
+  const candidate = chooserFor(nodeSet, group, context).best();
+  if (candidate !== undefined) return assign(pass, group, withNotice(task, moved), candidate, conditions);
+  group.blocked = explainBlocked(nodeSet, group, group.request, false);
+  const location = moved === undefined ? '' : `; the task's data is on ${moved.Hostname}`;
+  const Err = `${noSuitableNode(group.blocked.text)}${group.blocked.advice}${location}`;
+  return { transactions: stayPending(task, { Message: PENDING_MESSAGE, Err }, context) };
+}
+
+function assign(
+  pass: SchedulingPass,
+  { request }: Group,
+  task: Task,
+  candidate: Candidate,
+  conditions: readonly Precondition[],
+): Decision {
+  const all = [...conditions, ...pass.pendingReleases.preconditions(candidate, request)];
+  return { transactions: [assignIndividually(pass, task, candidate, request, PLACED_MESSAGE, all)] };
+}
+
+function noticeOf(Kind: VolumeNotice['Kind'], view: View, service: Service, plan: VolumePlan): VolumeNotice {
+  const { NodeID, Volumes } = plan.site;
+  const Hostname = hostnameOf(view, plan.site);
+  return {
+    Kind,
+    ServiceName: service.Spec.Name ?? '',
+    NodeID,
+    Hostname,
+    Volumes,
+    Message: describeVolumePlan(view, plan),
+  };
+}
+
+function withNotice(task: Task, notice: VolumeNotice | undefined): Task {
+  const { VolumeNotice: _previous, ...internal } = task.Internal;
+  return { ...task, Internal: notice === undefined ? internal : { ...internal, VolumeNotice: notice } };
+}

@@ -1,0 +1,154 @@
+import { type Instant, unreachable } from '../../base/index.ts';
+import {
+  describeVolumes,
+  formatDuration,
+  isTerminal,
+  msToNanos,
+  type Node,
+  type Service,
+  type Task,
+  unreachableTimeoutMs,
+  type VolumeSite,
+  volumeAffinityOf,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
+import { evictionPauseEnd } from '../eviction-pause/index.ts';
+import { isAssigned, isLive, isMigrating, isNewer } from '../tasks/index.ts';
+import { findVolumeSite } from '../volumes/index.ts';
+import { Candidate } from './candidate.ts';
+import { dependsOnTasks, hasCapacity } from './filters.ts';
+import { createEntry } from './node-set.ts';
+import { type Reason, rejectionReasons } from './reasons.ts';
+import { type Request, ServiceStates } from './request.ts';
+
+/** How long after a node goes down a task waits for it, if the node has its data. This covers a typical reboot. */
+export const VOLUME_WAIT_MS = 60_000;
+
+/** What volume affinity means for a task that is about to be scheduled. */
+export type VolumePlan =
+  /** The task goes to the node that has its data. */
+  | { readonly kind: 'stay'; readonly site: VolumeSite; readonly candidate: Candidate }
+  /** The task goes there once this other task has stopped. */
+  | { readonly kind: 'await-stop'; readonly site: VolumeSite; readonly task: Task }
+  /** The task would fit there if the tasks that it replaces with start-first were stopped. */
+  | { readonly kind: 'stop-first'; readonly site: VolumeSite; readonly tasks: readonly Task[] }
+  /** The task waits for the node. Without `until`, only a change of the node or the service ends the wait. */
+  | { readonly kind: 'await-node'; readonly site: VolumeSite; readonly reason: string; readonly until?: Instant }
+  /** The task goes to another node and leaves its data behind. */
+  | { readonly kind: 'move'; readonly site: VolumeSite; readonly reason: string };
+
+export interface VolumeQuery {
+  readonly service: Service;
+  readonly task: Task;
+  readonly request: Request;
+  readonly candidateOf: (site: VolumeSite) => Candidate | undefined;
+  readonly now: Instant;
+}
+
+/** Decides how a pending task is placed. Returns `undefined` if it has no data to stay with. */
+export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan | undefined {
+  const { service, request, now } = query;
+  const slot = query.task.Slot;
+  const affinity = volumeAffinityOf(service.Spec);
+  const site = affinity === 'none' ? undefined : findVolumeSite(view, service.ID, slot);
+  if (site === undefined) return undefined;
+  const ineligible = (reason: string): VolumePlan =>
+    affinity === 'require'
+      ? { kind: 'await-node', site, reason: `${reason}; ruche.volume.affinity=require prevents a move` }
+      : { kind: 'move', site, reason };
+  const candidate = query.candidateOf(site);
+  if (candidate === undefined) return ineligible('node was removed');
+  const { node } = candidate;
+  const availability = node.Spec.Availability ?? 'active';
+  if (availability !== 'active') return ineligible(`node availability is ${availability}`);
+  const reasons = rejectionReasons(candidate, request).filter(appliesToVolumeNode);
+  const permanent = reasons.filter(({ filter }) => !dependsOnTasks(filter));
+  if (permanent.length > 0) return ineligible(joinReasons(permanent));
+
+  if (node.Status.State === 'down') {
+    const { since, until } = waitForDownNode(view, service, node);
+    if (affinity === 'require' || now >= until) return ineligible('node is down');
+    const limit = formatDuration(msToNanos(Math.round((until - since) / 1000) * 1000));
+    return { kind: 'await-node', site, until, reason: `node is down; the task moves after ${limit}` };
+  }
+  // The node either reconnects or is marked down within a few heartbeats.
+  if (node.Status.State !== 'ready') return { kind: 'await-node', site, reason: 'node is reconnecting' };
+
+  const predecessors = [...view.tasksOfSlot(service.ID, slot)].filter((task) => occupies(task, node));
+  // A start delay is not enough to keep two tasks out of one directory. It does not cover a task whose node was down
+  // when it was replaced, and it expires before a long stop grace period does.
+  const stopping = predecessors.find((task) => !isLive(task) || !isNewer(query.task, task));
+  if (stopping !== undefined) return { kind: 'await-stop', site, task: stopping };
+  // The replacement was created for a drain that has been canceled, so it was never meant to share the volume.
+  if (predecessors.some(isMigrating)) return { kind: 'stop-first', site, tasks: predecessors };
+  if (reasons.length === 0) return { kind: 'stay', site, candidate };
+
+  const others = [...view.tasksOfNode(node.ID)].filter((task) => occupies(task, node));
+  const remaining = others.filter(isLive);
+  const leaving = others.find((task) => !isLive(task));
+  if (leaving !== undefined && fitsBeside(view, node, remaining, request))
+    return { kind: 'await-stop', site, task: leaving };
+  const unrelated = remaining.filter((task) => task.ServiceID !== service.ID || task.Slot !== slot);
+  if (predecessors.length > 0 && fitsBeside(view, node, unrelated, request))
+    return { kind: 'stop-first', site, tasks: predecessors };
+  return ineligible(joinReasons(reasons));
+}
+
+/** Describes a plan for `docker service ps`, events, the log and `ruche explain`. The node comes first, because the CLI truncates errors. */
+export function describeVolumePlan(view: View, plan: VolumePlan): string {
+  const host = hostnameOf(view, plan.site);
+  const volumes = describeVolumes(plan.site.Volumes);
+  switch (plan.kind) {
+    case 'stay':
+      return `the data in ${volumes} is on ${host}`;
+    case 'await-stop':
+      return `waiting for task ${plan.task.ID} to stop on ${host}, which has the data in ${volumes}`;
+    case 'stop-first':
+      return `stopping the old task first, because ${host} has the data in ${volumes} and cannot run both tasks`;
+    case 'await-node':
+      return `waiting for ${host}, which has the data in ${volumes} (${plan.reason})`;
+    case 'move':
+      return `data left on ${host}: the task moved to another node without the data in ${volumes} (${plan.reason})`;
+    default:
+      return unreachable(plan);
+  }
+}
+
+export function hostnameOf(view: View, site: VolumeSite): string {
+  return view.get('node', site.NodeID)?.Description?.Hostname ?? site.Hostname;
+}
+
+/**
+ * The node's state is handled separately. Disk pressure is ignored, because a database that fills its disk must not
+ * restart with an empty volume elsewhere.
+ */
+function appliesToVolumeNode({ filter }: Reason): boolean {
+  return filter !== 'ready' && filter !== 'disk';
+}
+
+function joinReasons(reasons: readonly Reason[]): string {
+  return reasons.map(({ text }) => text).join('; ');
+}
+
+/** The wait is computed from stored times, so a new leader continues it. It lasts as long as any eviction delay. */
+function waitForDownNode(view: View, service: Service, node: Node) {
+  const since = node.Internal.DownSince ?? 0;
+  const waitMs = Math.max(VOLUME_WAIT_MS, unreachableTimeoutMs(service.Spec));
+  return { since, until: Math.max(since + waitMs, evictionPauseEnd(view, since)) };
+}
+
+function occupies(task: Task, node: Node): boolean {
+  return task.NodeID === node.ID && isAssigned(task) && !isTerminal(task.Status.State);
+}
+
+/** Reports whether a node would have capacity for the request if it ran only the given tasks. */
+function fitsBeside(view: View, node: Node, tasks: readonly Task[], request: Request): boolean {
+  const candidate = new Candidate(node);
+  const services = new ServiceStates();
+  for (const task of tasks) {
+    const entry = createEntry(view, task, services);
+    if (entry !== undefined) candidate.reserve(entry);
+  }
+  const template = view.template(request.service.id, request.specVersion);
+  return template !== undefined && hasCapacity(candidate, services.requestForTemplate(view, template));
+}

@@ -1,0 +1,113 @@
+import {
+  equalCanonical,
+  isEquivalentSpec,
+  isJob,
+  type PullCredentials,
+  type Service,
+  type ServiceSpec,
+  type Timestamp,
+  withNextJobIteration,
+} from '../../model/index.ts';
+import type { Change, View } from '../../store/index.ts';
+import { isDirty, isLive } from '../tasks/index.ts';
+import { isPaused, isRolling, isSpecProcessed } from './status.ts';
+
+/** A spec that a client sent, with the registry credentials for its image. */
+export interface SpecUpdate {
+  readonly spec: ServiceSpec;
+  readonly credentials?: PullCredentials | undefined;
+}
+
+/**
+ * Returns the change that gives a service a new spec.
+ *
+ * Docker Swarm always saves the replaced spec as `PreviousSpec`. Here, a rollback must return to a spec that worked, so
+ * the existing `PreviousSpec` stays if the replaced spec's rollout failed or is unfinished, or if nothing changed.
+ */
+export function updateSpec(view: View, service: Service, update: SpecUpdate, now: Timestamp): Change {
+  const { Credentials, PreviousCredentials, PreviousSpecUnfinished } = service.Internal;
+  const isUnchanged = isEquivalentSpec(service.Spec, update.spec);
+  // A new version would start a new rollout, which would not monitor the tasks that this one has already created.
+  if (isUnchanged && isRolling(service) && equalCanonical(Credentials, update.credentials))
+    return { kind: 'put', table: 'service', object: service };
+  const savesCurrent = !isUnchanged && (service.PreviousSpec === undefined || isRollbackTarget(view, service));
+  const previous = savesCurrent
+    ? { spec: service.Spec, credentials: Credentials }
+    : service.PreviousSpec && { spec: service.PreviousSpec, credentials: PreviousCredentials };
+  const updated = withSpecs(service, update, previous, {
+    ...(isUnchanged && !isRolloutFinished(view, service) && { SpecUnfinished: true }),
+    ...(!savesCurrent && PreviousSpecUnfinished && { PreviousSpecUnfinished }),
+  });
+  return newVersion(updated, service, now);
+}
+
+/**
+ * Returns the change that swaps the current and previous specs, so that a second rollback undoes the first.
+ *
+ * A job gets no update status. It starts a new iteration immediately and has no rolling update that would advance the
+ * status.
+ *
+ * @param previousSpec The service's `PreviousSpec`, after the caller has checked that it can still be used.
+ */
+export function rollBackSpec(view: View, service: Service, previousSpec: ServiceSpec, now: Timestamp): Change {
+  const { Credentials, PreviousCredentials } = service.Internal;
+  const swapped = withSpecs(
+    service,
+    { spec: previousSpec, credentials: PreviousCredentials },
+    { spec: service.Spec, credentials: Credentials },
+    isRollbackTarget(view, service) ? {} : { PreviousSpecUnfinished: true },
+  );
+  const UpdateStatus = { State: 'rollback_started', StartedAt: now, Message: 'manually requested rollback' } as const;
+  return newVersion(isJob(previousSpec) ? swapped : { ...swapped, UpdateStatus }, service, now);
+}
+
+/**
+ * Reports whether the current spec is a better target for a rollback than the previous one. During a manual rollback
+ * from a failed spec, that is the case even before the rollback finishes.
+ */
+function isRollbackTarget(view: View, service: Service): boolean {
+  return service.Internal.PreviousSpecUnfinished === true || isRolloutFinished(view, service);
+}
+
+/** Reports whether the current spec was rolled out completely, or needed no rollout. */
+function isRolloutFinished(view: View, service: Service): boolean {
+  if (service.UpdateStatus !== undefined) return !isRolling(service) && !isPaused(service);
+  if (service.Internal.SpecUnfinished === true) return false;
+  if (isJob(service.Spec) || isSpecProcessed(service)) return true;
+  // The update loop may not have seen the spec yet.
+  for (const task of view.tasksOfService(service.ID)) if (isLive(task) && isDirty(view, service, task)) return false;
+  return true;
+}
+
+/** Sets both specs and clears the status of the last update, including a pause. */
+function withSpecs(
+  service: Service,
+  current: SpecUpdate,
+  previous: SpecUpdate | undefined,
+  flags: Pick<Service['Internal'], 'SpecUnfinished' | 'PreviousSpecUnfinished'>,
+): Service {
+  const { UpdateStatus: _status, PreviousSpec: _previous, ...unchanged } = service;
+  const {
+    Credentials: _credentials,
+    PreviousCredentials: _previousCredentials,
+    Rollout: _rollout,
+    SpecUnfinished: _unfinished,
+    PreviousSpecUnfinished: _previousUnfinished,
+    ...internal
+  } = service.Internal;
+  return {
+    ...unchanged,
+    Spec: current.spec,
+    ...(previous && { PreviousSpec: previous.spec }),
+    Internal: {
+      ...internal,
+      ...(current.credentials && { Credentials: current.credentials }),
+      ...(previous?.credentials && { PreviousCredentials: previous.credentials }),
+      ...flags,
+    },
+  };
+}
+
+function newVersion(service: Service, before: Service, now: Timestamp): Change {
+  return { kind: 'put', table: 'service', object: withNextJobIteration(service, before, now), newVersion: true };
+}

@@ -1,0 +1,61 @@
+import { expect, test } from 'vitest';
+import type { ContainerSpec, Mount } from './container-spec.ts';
+import type { TaskSpec } from './service-spec.ts';
+import { acceptServiceSpec } from './validate.ts';
+
+const accept = (task: TaskSpec) =>
+  acceptServiceSpec(
+    { Name: 'web', TaskTemplate: { ...task, ContainerSpec: { Image: 'a', ...task.ContainerSpec } } },
+    51,
+  );
+const container = (ContainerSpec: ContainerSpec): TaskSpec => ({ ContainerSpec });
+const mount = (options: Mount) => container({ Mounts: [{ Type: 'volume', Source: 'v1', Target: '/t', ...options }] });
+const bind = (options: Mount) => mount({ Type: 'bind', Source: '/s', ...options });
+const log = (Options: Record<string, string>, Name = 'json-file'): TaskSpec => ({ LogDriver: { Name, Options } });
+
+test.each<[string, TaskSpec]>([
+  ['at least 6MiB', { Resources: { Limits: { MemoryBytes: 5 * 1024 * 1024 } } }],
+  ['at least 0.01', { Resources: { Limits: { NanoCPUs: 5_000_000 } } }],
+  ['unknown log option max-files', log({ 'max-files': '3' }, 'local')],
+  ['use a size such as 10m', log({ 'max-size': '-1' })],
+  ['use true or false', log({ compress: 'yes' })],
+  ['requires a max-file of 2 or more', log({ compress: 'true', 'max-file': '1' })],
+  ['requires mode=non-blocking', log({ 'max-buffer-size': '1m' })],
+  ['must be an absolute path', container({ Dir: 'app' })],
+  ['longer than 64 characters', container({ Hostname: 'h'.repeat(65) })],
+  ['between -1000 and 1000', container({ OomScoreAdj: -1001 })],
+  ['invalid stop signal', container({ StopSignal: 'SIGRTMIN+40' })],
+  ['is not namespaced', container({ Sysctls: { 'kernel.shm_next_id': '1' } })],
+  ['invalid host "db 10.0.0.1"', container({ Hosts: ['db 10.0.0.1'] })],
+  ['requires a JSON profile', container({ Privileges: { Seccomp: { Mode: 'custom', Profile: btoa('{') } } })],
+  ['requires the seccomp mode custom', container({ Privileges: { Seccomp: { Profile: btoa('{}') } } })],
+  ['both disable labeling', container({ Privileges: { SELinuxContext: { Disable: true, Level: 's0' } } })],
+  ['duplicate mount point: /t', container({ Mounts: ['/t', '/t/'].map((Target) => ({ Type: 'tmpfs', Target })) })],
+  ['TmpfsOptions do not apply', mount({ TmpfsOptions: { SizeBytes: 1 } })],
+  ['BindOptions do not apply', mount({ BindOptions: { Propagation: 'rshared' } })],
+  ['has no option path', mount({ VolumeOptions: { DriverConfig: { Options: { path: '/a' } } } })],
+  ['relative path inside the volume', mount({ VolumeOptions: { Subpath: 'a/../..' } })],
+  ['require ReadOnly', bind({ BindOptions: { ReadOnlyForceRecursive: true } })],
+])('rejects a task template that no node could run: %s', (message, task) => {
+  expect(() => accept(task)).toThrow(message);
+});
+
+test.each<[string, TaskSpec]>([
+  ['host-gateway and IPv6 hosts', container({ Hosts: ['host-gateway a', '[::1] b', 'fd00::1 c d'] })],
+  ['a templated bind source', bind({ Source: '{{.Node.Hostname}}' })],
+  [
+    'all bind options',
+    bind({
+      ReadOnly: true,
+      BindOptions: { Propagation: 'rshared', CreateMountpoint: true, ReadOnlyNonRecursive: true },
+    }),
+  ],
+  [
+    'the options of a volume plugin',
+    mount({ VolumeOptions: { DriverConfig: { Name: 'rclone', Options: { path: '/a' } } } }),
+  ],
+  ['the options of other log drivers', log({ 'gelf-address': 'udp://a:1' }, 'gelf')],
+  ['log options without a driver', { LogDriver: { Options: { 'gelf-address': 'udp://a:1' } } }],
+])('accepts and stores %s', (_name, task) => {
+  expect(accept(task).TaskTemplate).toMatchObject(task);
+});

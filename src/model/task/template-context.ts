@@ -1,0 +1,19 @@
+import type { TemplateContext } from '../go-template/expand.ts';
+import type { NodeId } from '../ids.ts';
+import { taskDisplayName } from '../names.ts';
+import type { NodeDescription } from '../node/node.ts';
+import type { TaskTemplate } from '../task-template/task-template.ts';
+import type { Task } from './task.ts';
+
+/** Returns the values that the templates in a task's spec can refer to. */
+export function taskTemplateContext(
+  { ID, ServiceID, Slot, NodeID }: Pick<Task, 'ID' | 'ServiceID' | 'Slot'> & { readonly NodeID: NodeId },
+  { ServiceName, ServiceLabels = {} }: TaskTemplate,
+  { Hostname = '', Platform }: NodeDescription,
+): TemplateContext {
+  return {
+    Service: { ID: ServiceID, Name: ServiceName, Labels: ServiceLabels },
+    Node: { ID: NodeID, Hostname, Platform: { Architecture: Platform?.Architecture ?? '', OS: Platform?.OS ?? '' } },
+    Task: { ID, Name: taskDisplayName({ ID, Slot, NodeID, ServiceName }), Slot: Slot === 0 ? NodeID : String(Slot) },
+  };
+}

@@ -1,0 +1,37 @@
+// A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
+import * as Type from 'typebox';
+import type { NodeId, ServiceId } from '../ids.ts';
+import type { Kind } from '../kind.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+
+/** The node on which a slot last ran with local volumes, and which therefore has the slot's current data. */
+export interface VolumeSite {
+  readonly NodeID: NodeId;
+  /** The node's hostname at the time. Messages use it after the node has been removed. */
+  readonly Hostname: string;
+  /** The volume names, with their templates expanded. */
+  readonly Volumes: readonly string[];
+  /** The `Version.Index` of the task that ran there. A task with a higher index supersedes this record. */
+  readonly TaskVersion: number;
+}
+
+/**
+ * Stores the `VolumeSite` of one slot. The task history is not enough, because it is pruned, and deleted when a service
+ * is scaled down. The record is deleted together with its service.
+ */
+export interface VolumeLocation extends Meta, VolumeSite {
+  /** See `volumeLocationId`. */
+  readonly ID: string;
+  readonly ServiceID: ServiceId;
+  readonly Slot: number;
+  readonly Internal: InternalMeta;
+}
+
+export function volumeLocationId(serviceId: ServiceId, slot: number): string {
+  return `${serviceId}:${slot}`;
+}
+
+export const volumeLocationKind: Kind<VolumeLocation, 'service'> = {
+  indexes: { service: (location) => location.ServiceID },
+  requiredFields: Type.Object({ ServiceID: Type.String({ minLength: 1 }) }),
+};

@@ -1,0 +1,121 @@
+import { statfs } from 'node:fs/promises';
+import { type Clock, messageOf, sleep } from '../../base/index.ts';
+import type { DiskPressure } from '../../model/index.ts';
+import type { Log } from '../context.ts';
+import { type DiskThresholds, type DiskUsage, findShortage } from './thresholds.ts';
+
+export const CHECK_INTERVAL_MS = 2_000;
+
+/** While the pressure lasts, space is reclaimed this often, because images become unused over time. */
+export const RECLAIM_INTERVAL_MS = 30_000;
+
+export interface DiskMonitorOptions {
+  /** The directories whose file systems are checked. */
+  readonly paths: readonly string[];
+  readonly thresholds: DiskThresholds;
+  readonly clock: Clock;
+  readonly log: Pick<Log, 'info' | 'warn'>;
+  readonly onChange: () => void;
+  /** Frees space for as long as `isNeeded` resolves to true. */
+  readonly reclaim: (isNeeded: () => Promise<boolean>, signal: AbortSignal) => Promise<void>;
+  readonly measure?: (path: string) => Promise<DiskUsage>;
+}
+
+export interface DiskReport {
+  readonly pressure: DiskPressure | undefined;
+  /** The latest measurement of each directory. */
+  readonly usage: ReadonlyMap<string, DiskUsage>;
+}
+
+/** Detects that the node is low on disk space or inodes, and reclaims space while it is. */
+export class DiskMonitor {
+  readonly #options: DiskMonitorOptions;
+  readonly #usage = new Map<string, DiskUsage>();
+  /** Directories whose last measurement failed. Each failure is logged once. */
+  readonly #unreadable = new Set<string>();
+  readonly #stopping = new AbortController();
+  #pressure: DiskPressure | undefined;
+  #polling: Promise<void> | undefined;
+  #reclaiming: Promise<void> | undefined;
+  #nextReclaimAt = 0;
+
+  constructor(options: DiskMonitorOptions) {
+    this.#options = options;
+  }
+
+  get report(): DiskReport {
+    return { pressure: this.#pressure, usage: this.#usage };
+  }
+
+  /** Resolves after the first check, so that the node's first description is accurate. */
+  async start(): Promise<void> {
+    await this.#check();
+    this.#polling = this.#poll();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    await this.#polling;
+    await this.#reclaiming;
+  }
+
+  async #poll(): Promise<void> {
+    const { clock } = this.#options;
+    const { signal } = this.#stopping;
+    for (;;) {
+      await sleep(clock, CHECK_INTERVAL_MS, signal);
+      if (signal.aborted) return;
+      if (!(await this.#check())) this.#nextReclaimAt = 0;
+      else if (clock.now() >= this.#nextReclaimAt) this.#reclaiming ??= this.#reclaim(signal);
+    }
+  }
+
+  async #reclaim(signal: AbortSignal): Promise<void> {
+    const { clock, log, reclaim } = this.#options;
+    this.#nextReclaimAt = clock.now() + RECLAIM_INTERVAL_MS;
+    await reclaim(() => this.#check(), signal).catch((error: unknown) => {
+      if (!signal.aborted) log.warn({ reason: messageOf(error) }, 'failed to remove unused images');
+    });
+    this.#reclaiming = undefined;
+  }
+
+  /** Measures all directories, and returns whether the node is under disk pressure. */
+  async #check(): Promise<boolean> {
+    const { paths, thresholds, log, onChange } = this.#options;
+    await Promise.all(paths.map((path) => this.#measure(path)));
+    const before = this.#pressure;
+    const [pressure] = paths.flatMap((Path): DiskPressure[] => {
+      const usage = this.#usage.get(Path);
+      const Resource = usage && findShortage(usage, thresholds, before?.Path === Path);
+      return Resource === undefined ? [] : [{ Path, Resource }];
+    });
+    if (pressure?.Path !== before?.Path || pressure?.Resource !== before?.Resource) {
+      this.#pressure = pressure;
+      if (pressure === undefined) log.info({ path: before?.Path }, 'disk pressure has ended');
+      else {
+        const fields = { path: pressure.Path, resource: pressure.Resource, ...this.#usage.get(pressure.Path) };
+        log.warn(fields, 'the node is under disk pressure and accepts no new tasks');
+      }
+      onChange();
+    }
+    return pressure !== undefined;
+  }
+
+  async #measure(path: string): Promise<void> {
+    const { log, measure = measureDisk } = this.#options;
+    try {
+      this.#usage.set(path, await measure(path));
+      this.#unreadable.delete(path);
+    } catch (error) {
+      if (!this.#unreadable.has(path))
+        log.warn({ path, reason: messageOf(error) }, 'failed to measure free disk space');
+      this.#unreadable.add(path);
+      this.#usage.delete(path);
+    }
+  }
+}
+
+async function measureDisk(path: string): Promise<DiskUsage> {
+  const { bsize, blocks, bavail, files, ffree } = await statfs(path);
+  return { totalBytes: blocks * bsize, freeBytes: bavail * bsize, totalInodes: files, freeInodes: ffree };
+}

@@ -1,0 +1,55 @@
+import { isRetryable } from '../../base/index.ts';
+import { parseImageId } from '../../engine/index.ts';
+import type { Manager } from '../../manager/index.ts';
+import type { NodeId } from '../../model/index.ts';
+import { replicationError } from '../../replication/index.ts';
+import { imageNeeded, type Peers, rpcError } from '../../rpc/index.ts';
+import type { View } from '../../store/index.ts';
+
+type ImageSource = Pick<Manager, 'view' | 'readBarrier'>;
+
+/**
+ * Reports whether a service's current spec, or the spec that a rollback would restore, names one of these references.
+ * A spec that is pinned to a digest matches by that digest. Scans all services.
+ */
+export function isImageNeeded(view: View, references: readonly string[]): boolean {
+  const keyOf = (reference: string) => parseImageId(reference) ?? reference.slice(reference.indexOf('@') + 1);
+  const keys = new Set(references.map(keyOf));
+  for (const { Spec, PreviousSpec } of view.list('service'))
+    for (const spec of [Spec, PreviousSpec]) {
+      const image = spec?.TaskTemplate?.ContainerSpec?.Image;
+      if (image !== undefined && keys.has(keyOf(image))) return true;
+    }
+  return false;
+}
+
+/** Handles other nodes' queries about needed images while this node runs a manager. */
+export function serveNeededImages(peers: Peers, manager: () => ImageSource | undefined): void {
+  peers.handleCall(imageNeeded, async ({ references }) => {
+    const local = manager();
+    if (local === undefined) throw replicationError('manager-starting');
+    return { isNeeded: await queryLocal(local, references) };
+  });
+}
+
+/** Queries the local manager if there is one, and otherwise the first of the other managers that responds. */
+export async function queryImageNeeded(
+  { peers, local, others }: { peers: Peers; local: ImageSource | undefined; others: readonly NodeId[] },
+  references: readonly string[],
+): Promise<boolean> {
+  if (local !== undefined) return queryLocal(local, references);
+  let lastError: unknown = rpcError('peer-unreachable', { reason: 'no manager is known to this node' });
+  for (const target of others)
+    try {
+      return (await peers.call(target, imageNeeded, { references })).isNeeded;
+    } catch (error) {
+      if (!isRetryable(error)) throw error;
+      lastError = error;
+    }
+  throw lastError;
+}
+
+async function queryLocal(manager: ImageSource, references: readonly string[]): Promise<boolean> {
+  await manager.readBarrier();
+  return isImageNeeded(manager.view(), references);
+}

@@ -1,0 +1,44 @@
+import { join } from 'node:path';
+import type { MemberContext } from '../context.ts';
+import { DiskMonitor } from './disk-monitor.ts';
+import { PulledImages, type PulledImagesOptions } from './pulled-images.ts';
+
+/** A member's disk monitor, and the list of images that it may remove. */
+export interface NodeDisk {
+  readonly monitor: DiskMonitor;
+  /** Undefined if this daemon must not remove images. */
+  readonly pulledImages: PulledImages | undefined;
+  stop(): Promise<void>;
+}
+
+/** Starts monitoring the disks of the state directory and of the engine. */
+export async function startNodeDisk(
+  { configuration, node, clock, log }: MemberContext,
+  { isNeeded, onChange }: Pick<PulledImagesOptions, 'isNeeded'> & { readonly onChange: () => void },
+): Promise<NodeDisk> {
+  const { engine, storage } = node;
+  // The file is outside the swarm directory, because the images remain when the node leaves its swarm.
+  const file = join(configuration.stateDirectory, 'pulled-images.json');
+  // Removing an image from a shared store frees no space.
+  const pulledImages =
+    storage === undefined || configuration.sharedImages !== ''
+      ? undefined
+      : await PulledImages.open({ file, engine, storage, log, isNeeded });
+  const monitor = new DiskMonitor({
+    paths: storage === undefined ? [] : [...new Set([configuration.stateDirectory, ...storage.directories])],
+    thresholds: configuration,
+    clock,
+    log,
+    onChange,
+    reclaim: async (needsSpace, signal) => await pulledImages?.reclaim(needsSpace, signal),
+  });
+  await monitor.start();
+  return {
+    monitor,
+    pulledImages,
+    stop: async () => {
+      await monitor.stop();
+      await pulledImages?.flush();
+    },
+  };
+}

@@ -1,0 +1,122 @@
+// Runs random call sequences on Docker in swarm mode and on Ruche, and compares the responses. See
+// test/conformance/README.md.
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { compare, report } from '../../conformance/differential/compare.ts';
+import { generate } from '../../conformance/differential/generate.ts';
+import { Server } from '../../conformance/differential/run.ts';
+import type { Outcome, Sequence } from '../../conformance/differential/steps.ts';
+import { apiCallOk } from '../../support/api-call.ts';
+import { requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { createDaemonFixture, type EngineKind, engineKinds } from '../../support/engines.ts';
+import { NetworkNamespace } from '../../support/network-namespace.ts';
+
+const SEED_COUNT = 200;
+/** Seeds mostly wait for containers, so several run at once. */
+const CONCURRENT_SEEDS = 6;
+/** A comparison ends early if only one server accepts a change. This bound keeps that from hollowing out the test. */
+const MIN_COMPARED_FRACTION: Record<EngineKind, number> = { embedded: 0.85, docker: 0.93 };
+const MAX_REFERENCE_RUNS = 3;
+const TIMEOUT_MS = 30 * 60_000;
+
+const seeds = process.env.SEED
+  ? [Number(process.env.SEED)]
+  : Array.from({ length: SEED_COUNT }, (_, index) => index + 1);
+
+const cleanups: Array<() => Promise<void>> = [];
+let reference: Server;
+const servers = new Map<EngineKind, Server>();
+
+async function initSwarm(socket: string, { host }: NetworkNamespace): Promise<Server> {
+  await apiCallOk(socket, 'POST', '/swarm/init', { ListenAddr: `${host}:2377`, AdvertiseAddr: host });
+  return new Server(socket);
+}
+
+/** Returns a report for each engine that differs from Docker, and the number of steps compared per engine. */
+async function checkSeed(
+  sequence: Sequence,
+): Promise<ReadonlyArray<{ engine: EngineKind; compared: number; failure: string | undefined }>> {
+  const runs = engineKinds.map((engine) => (servers.get(engine) as Server).run(sequence));
+  const [firstRun, ...actual] = await Promise.allSettled([reference.run(sequence), ...runs]);
+  const check = (expected: readonly Outcome[]) =>
+    engineKinds.map((engine, index) => {
+      const result = actual[index] as PromiseSettledResult<readonly Outcome[]>;
+      if (result.status === 'rejected')
+        return { engine, compared: 0, failure: `Seed ${sequence.seed}: ${result.reason}` };
+      const verdict = compare(sequence, engine, expected, result.value);
+      return { engine, compared: verdict.compared, failure: report(sequence, expected, verdict) };
+    });
+  let results = firstRun?.status === 'fulfilled' ? check(firstRun.value) : undefined;
+  // Docker has races in its overlay networks and its updater, so it gets more runs. Ruche never does.
+  for (let run = 1; run < MAX_REFERENCE_RUNS && !results?.every(({ failure }) => failure === undefined); run++)
+    results = await reference.run(sequence).then(check, (error: unknown) => {
+      if (run === MAX_REFERENCE_RUNS - 1)
+        throw new Error(`Docker failed to run seed ${sequence.seed}`, { cause: error });
+      return undefined;
+    });
+  return results ?? [];
+}
+
+describe('Ruche compared with Docker in swarm mode', { ...requiresDockerd, timeout: TIMEOUT_MS }, () => {
+  beforeAll(async () => {
+    const [dockerNetwork, ...others] = (await NetworkNamespace.createBridged(3)) as [
+      NetworkNamespace,
+      ...NetworkNamespace[],
+    ];
+    cleanups.push(
+      () => dockerNetwork.dispose(),
+      async () => others.at(-1)?.dispose(),
+    );
+    const dockerd = await startDockerd('swarm', dockerNetwork);
+    cleanups.push(() => dockerd.stop());
+    reference = await initSwarm(dockerd.socket, dockerNetwork);
+    for (const [index, engine] of engineKinds.entries()) {
+      const network = others[index] as NetworkNamespace;
+      const { daemon, dispose } = await createDaemonFixture(engine, { network });
+      cleanups.push(dispose);
+      servers.set(engine, await initSwarm(daemon.socket, network));
+    }
+  });
+
+  afterAll(async () => {
+    const errors: unknown[] = [];
+    for (const cleanup of cleanups.toReversed()) await cleanup().catch((error: unknown) => errors.push(error));
+    expect(errors).toEqual([]);
+  });
+
+  test('reports a planted difference with the calls that lead to it', async () => {
+    const sequence = generate(1002);
+    // Ruche gets a different label for the first network, as if it had stored the wrong one.
+    const [first] = sequence.steps;
+    const planted = JSON.parse(JSON.stringify(first).replace('"seed":', '"planted":"1","seed":'));
+    const list = { kind: 'api', method: 'GET', path: '/networks' } as const;
+    const original = { ...sequence, steps: [...sequence.steps.slice(0, 3), list] };
+    const expected = await reference.run(original);
+    const actual = await (servers.get('embedded') as Server).run({
+      ...original,
+      steps: original.steps.with(0, planted),
+    });
+    expect(report(original, expected, compare(original, 'embedded', expected, actual))).toMatch(
+      /SEED=1002.*POST \/networks\/create.*> GET \/networks.*Labels\.planted\s+Docker: \(absent\)\s+Ruche: +"1"$/s,
+    );
+  });
+
+  test('has no unlisted difference on either engine', async () => {
+    const sequences = seeds.map(generate);
+    const queue = sequences.values();
+    const failures: string[] = [];
+    const compared = { embedded: 0, docker: 0 };
+    const work = async () => {
+      for (const sequence of queue)
+        for (const result of await checkSeed(sequence)) {
+          compared[result.engine] += result.compared;
+          if (result.failure !== undefined) failures.push(`[${result.engine} engine] ${result.failure}`);
+        }
+    };
+    await Promise.all(Array.from({ length: CONCURRENT_SEEDS }, work));
+    if (failures.length > 0) expect.fail(failures.join('\n\n'));
+    if (seeds.length < SEED_COUNT) return;
+    const total = sequences.flatMap(({ steps }) => steps).length;
+    for (const engine of engineKinds)
+      expect(compared[engine] / total, engine).toBeGreaterThan(MIN_COMPARED_FRACTION[engine]);
+  });
+});

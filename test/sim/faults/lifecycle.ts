@@ -1,0 +1,65 @@
+import { messageOf } from '../../../src/base/index.ts';
+import type { Fault } from '../plan/fault.ts';
+import { type Micros, ms } from '../virtual/index.ts';
+import type { Host } from '../world/host.ts';
+import { nextVersion } from '../world/versions.ts';
+import type { World } from '../world/world.ts';
+
+/** The longest routine restart. The rest of the 15 s grace period is left for the shutdown and the new session. */
+const MAX_ROUTINE_RESTART_MS = 8_000;
+
+/** An operator who restarts one daemon at a time waits this long after each one. */
+const RESTART_RECOVERY_TIME: Micros = ms(10_000);
+
+const POLL_INTERVAL: Micros = ms(1_000);
+
+/** Returns whether the fault is an operation that must restart no task if it starts now. */
+export function isRoutine(world: World, fault: Fault): boolean {
+  if (fault.kind === 'restart' || fault.kind === 'upgrade')
+    return fault.forMs <= MAX_ROUTINE_RESTART_MS && world.timeline.now >= world.restartingUntil;
+  return fault.kind === 'renew' || fault.kind === 'leave' || fault.kind === 'backup';
+}
+
+/** Stops the daemon gracefully, and starts it again `downtime` after it has exited. */
+export function restartDaemon(world: World, host: Host, downtime: Micros, isUpgrade: boolean): undefined {
+  const { timeline } = world;
+  const version = isUpgrade ? nextVersion(world, host) : host.version;
+  world.restartingUntil = Math.max(world.restartingUntil, timeline.now + downtime + RESTART_RECOVERY_TIME);
+  world.stop(host, () => {
+    host.version = version;
+    host.markBusyUntil(timeline.now + downtime);
+    timeline.after(downtime, () => world.start(host));
+  });
+}
+
+/** Makes a worker leave the swarm. Does nothing on a manager, or if the daemon is not running. */
+export function leaveSwarm(world: World, host: Host): undefined {
+  const daemon = world.daemon(host);
+  const { nodeId, name } = host;
+  if (daemon === undefined || host.isManager || host.isLeaving) return;
+  if (world.view()?.get('node', nodeId)?.Spec.Role !== 'worker') return;
+  host.isLeaving = true;
+  daemon.process.receive(daemon.leave()).then(
+    () => {
+      for (const observer of world.observers) observer.onLeft?.(host);
+      world.count('branch node left');
+      world.kill(host, { resetsConnections: true });
+    },
+    (error: unknown) => world.fail('stops-cleanly', `${name}: ${messageOf(error)}`),
+  );
+  const removeAndRejoin = (): void => {
+    const view = world.daemon(host) === undefined ? world.view() : undefined;
+    const node = view?.get('node', nodeId);
+    if ((view !== undefined && node === undefined) || host.nodeId !== nodeId) {
+      host.isLeaving = false;
+      if (host.nodeId === nodeId) world.rejoin(host);
+      return;
+    }
+    // A client may have promoted the node while it was leaving.
+    if (node?.Spec.Role === 'manager') world.submit({ kind: 'role', node: name, to: 'worker' });
+    else if (node !== undefined) world.submit({ kind: 'removeNode', node: name, rejoinAs: 'worker' });
+    host.markBusyUntil(world.timeline.now + POLL_INTERVAL);
+    world.timeline.after(POLL_INTERVAL, removeAndRejoin);
+  };
+  removeAndRejoin();
+}
