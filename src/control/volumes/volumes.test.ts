@@ -365,6 +365,6 @@ describe('exemptions', () => {
   });
 
   test('rejects an unknown affinity', () => {
-    expect(() => acceptServiceSpec(db(affinity('required')), 51)).toThrow('prefer or require or none');
+    expect(() => acceptServiceSpec(db(affinity('required')), 51)).toThrow('one of prefer, require, none');
   });
 });

@@ -193,7 +193,7 @@ const expectedTimeout = ({ request }: Call) =>
     ? { kind: 'unavailable', code: 'engine-unreachable', message: expect.stringMatching(hungEngineMessage) }
     : { kind: 'unavailable', code: 'deadline-exceeded' };
 const hungEngineMessage =
-  /^Cannot connect to the Docker Engine at unix:.*: the engine is not responding \(GET \/.* took longer than \d+ ms\)/;
+  /^Cannot connect to the Docker Engine at unix:.*: the engine is not responding \(GET \/.* took longer than [\d.]+ m?s\)/;
 
 test.each(
   calls.filter(({ isArchive }) => isArchive !== true),

@@ -88,7 +88,7 @@ test('times out a worker that sends nothing, and then skips it for much longer',
   await waitForArchiveRequest();
   clock.advance(IDLE_TIMEOUT_MS);
   expect(await fetching).toBe(true);
-  expect(warnings).toEqual([expect.stringContaining(`took longer than ${IDLE_TIMEOUT_MS} ms`)]);
+  expect(warnings).toEqual([expect.stringContaining('took longer than 5 min')]);
   clock.advance(IDLE_TIMEOUT_MS * (MAX_BACKOFF_FACTOR - 1));
   expect(await fetchImage()).toBe(true);
   expect(opened).toEqual(['a', 'b', 'b', 'b', 'b']);
