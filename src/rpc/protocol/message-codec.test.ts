@@ -243,6 +243,8 @@ describe('invalid messages are rejected', () => {
       'a shell command in a tunnel key',
       { Internal: { TunnelKeys: [{ Slot: 0, PublicKey: `${'a'.repeat(42)}; reboot` }] } },
     ],
+    ['null as its disk pressure', { Internal: { DiskPressure: null } }],
+    ['a disk pressure without a path', { Internal: { DiskPressure: { Path: {}, Resource: 'space' } } }],
     ['a non-object Internal field', { Internal: 'x' }],
   ])('a description with %s, which would crash every manager that applies it', (_name, description) => {
     expect(codeOf(encode(1, { ...opening, description }))).toBe('message-malformed');

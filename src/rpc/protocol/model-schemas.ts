@@ -89,6 +89,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
       TunnelKeys: tunnelKeys,
       ConflictingPorts: list(text, MAX_PORT_CONFLICTS),
       OverlayUnsupported: oneOf(true),
+      DiskPressure: object({ Path: shortText, Resource: oneOf('space', 'inodes') }),
     },
   ),
 );
