@@ -51,6 +51,14 @@ test('the current and the previous image of a service are needed, and digests ma
   expect(needed).toEqual([false, true, true]);
 });
 
+test('a needed image is recognized under any spelling of its name', () => {
+  const world = new World();
+  const { ID } = world.createService(web(0));
+  world.updateService(ID, toImage('docker.io/library/web'));
+  const needed = ['web', 'web:latest', 'library/web:1', 'other/web'].map((name) => isImageNeeded(world.view, [name]));
+  expect(needed).toEqual([true, true, true, false]);
+});
+
 describe('pulled images', () => {
   let directory: string;
   /** The image ID of each tag. An image exists while it has a tag. */
@@ -99,6 +107,20 @@ describe('pulled images', () => {
       pull(images, tag, id);
     tags.set('mine', 'b').set('rebuilt', 'f');
     expect(await reclaim(images)).toEqual(['loaded', 'tagged', 'rebuilt', 'needed', 'mine']);
+  });
+
+  test('removes an image whose tag has moved, although a service still uses the tag', async () => {
+    const stored = new Set(['old', 'new']);
+    const images = await PulledImages.open({
+      file: join(directory, 'pulled.json'),
+      engine: { findImage: async (name) => (stored.has(name) ? image(name) : find(name)) },
+      storage: { tagsOf: async (id) => tagsOf(id), removeImage: async (id) => void stored.delete(id) },
+      log: { debug: ignore, info: ignore, warn: ignore },
+      isNeeded: async (references) => references.includes('app:latest'),
+    });
+    for (const id of stored) pull(images, 'app:latest', id);
+    await reclaim(images);
+    expect([...stored]).toEqual(['new']);
   });
 
   test('removes nothing if no manager responds', async () => {

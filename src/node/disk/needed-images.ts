@@ -13,7 +13,6 @@ type ImageSource = Pick<Manager, 'view' | 'readBarrier'>;
  * A spec that is pinned to a digest matches by that digest. Scans all services.
  */
 export function isImageNeeded(view: View, references: readonly string[]): boolean {
-  const keyOf = (reference: string) => parseImageId(reference) ?? reference.slice(reference.indexOf('@') + 1);
   const keys = new Set(references.map(keyOf));
   for (const { Spec, PreviousSpec } of view.list('service'))
     for (const spec of [Spec, PreviousSpec]) {
@@ -21,6 +20,14 @@ export function isImageNeeded(view: View, references: readonly string[]): boolea
       if (image !== undefined && keys.has(keyOf(image))) return true;
     }
   return false;
+}
+
+/** Returns the image ID or digest of a reference, or else its name and tag without Docker Hub's optional prefixes. */
+function keyOf(reference: string): string {
+  const digest = parseImageId(reference) ?? reference.split('@')[1];
+  if (digest !== undefined) return digest;
+  const name = reference.replace(/^((index\.)?docker\.io\/)?(library\/)?/, '');
+  return /:[^/]+$/.test(name) ? name : `${name}:latest`;
 }
 
 /** Handles other nodes' queries about needed images while this node runs a manager. */

@@ -66,8 +66,9 @@ export class PulledImages {
       if (signal.aborted || !(await needsSpace())) return;
       const image = await engine.findImage(id, signal);
       if (image !== undefined) {
-        if (await isNeeded([id, ...references, ...image.repoDigests.slice(0, MAX_REFERENCES)])) continue;
-        if (!(await this.#remove(id, references, signal))) continue;
+        const current = await this.#currentReferences(id, references, signal);
+        if (await isNeeded([id, ...current, ...image.repoDigests.slice(0, MAX_REFERENCES)])) continue;
+        if (!(await this.#remove(id, current, signal))) continue;
       }
       this.#images.delete(id);
       this.#save();
@@ -79,14 +80,19 @@ export class PulledImages {
     return this.#saving;
   }
 
+  /** Omits the tags that have moved to another image since the pull. A service with such a tag no longer uses this one. */
+  async #currentReferences(id: string, references: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
+    const current: string[] = [];
+    for (const reference of references)
+      if (reference.includes('@') || (await this.#options.engine.findImage(reference, signal))?.id === id)
+        current.push(reference);
+    return current;
+  }
+
   /** Returns whether the image was removed. The engine rejects the removal if any container uses the image. */
   async #remove(id: string, references: readonly string[], signal: AbortSignal): Promise<boolean> {
     const { engine, storage, log } = this.#options;
-    const pulledTags: string[] = [];
-    // A tag may have moved to another image since the pull.
-    for (const reference of references)
-      if (!reference.includes('@') && (await engine.findImage(reference, signal))?.id === id)
-        pulledTags.push(reference);
+    const pulledTags = references.filter((reference) => !reference.includes('@'));
     // A user who added a tag wants to keep the image.
     if ((await storage.tagsOf(id, signal)).length > pulledTags.length) return false;
     try {
