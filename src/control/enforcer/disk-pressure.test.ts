@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { only } from '../../../test/support/control/drain-scenario.ts';
-import { web } from '../../../test/support/control/specs.ts';
+import { globalWeb, toImageWith, web } from '../../../test/support/control/specs.ts';
 import { World } from '../../../test/support/control/world.ts';
 import type { NodeId, ServiceSpec, Task } from '../../model/index.ts';
 import { replaceTask } from '../tasks/index.ts';
@@ -84,4 +84,31 @@ test('keeps a task on the node that has its volume', () => {
   world.run(60);
   expect(world.tasks(ID)).toHaveLength(2);
   expect(only(world.live(ID))).toMatchObject({ NodeID: home, Status: { State: 'assigned' } });
+});
+
+test.each([
+  'stop-first',
+  'start-first',
+] as const)('a %s update of a global service skips a node until its disk pressure ends', (Order) => {
+  const world = new World();
+  const full = world.addNode().ID;
+  world.addNodes(2);
+  const { ID } = world.createService(globalWeb());
+  world.run(5);
+  const runningOnFull = () => only(world.running(ID).filter(({ NodeID }) => NodeID === full));
+  const old = runningOnFull().ID;
+  const countUpdated = () =>
+    world.running(ID).filter(({ Internal }) => Internal.SpecVersion === world.service(ID).Internal.SpecVersion).length;
+  setPressure(world, full, true);
+  world.updateService(ID, toImageWith('web:2', { Order, Parallelism: 1 }));
+  world.run(60);
+  expect(world.service(ID).UpdateStatus?.State).toBe('completed');
+  expect(countUpdated()).toBe(2);
+  // Any change to the node makes the global loop check it again.
+  world.changeNode(full, (node) => ({ ...node, Spec: { ...node.Spec, Labels: { zone: 'a' } } }));
+  world.run(10);
+  expect(runningOnFull().ID).toBe(old);
+  setPressure(world, full, false);
+  world.run(10);
+  expect(countUpdated()).toBe(3);
 });

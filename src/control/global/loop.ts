@@ -1,7 +1,7 @@
 import type { Node, Service, Task } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { evictionTime } from '../eviction-pause/index.ts';
-import { finalTask, isEligibleForGlobal, mayRunGlobal } from '../restart/index.ts';
+import { finalTask, isEligibleForGlobal, mayUpdateGlobal } from '../restart/index.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { createOnNode, isGlobal, isLive, type SlotRef, startDelayForSlot, stopTask } from '../tasks/index.ts';
 import { isDirty, isUpdateUnfinished, replaceSlot } from '../update/index.ts';
@@ -15,8 +15,8 @@ export function globalLoop(): Loop {
 /**
  * Reconciles a global service on a node that changed.
  *
- * A node that missed a rolling update while it was paused or down is updated immediately. This is skipped while an
- * update is in progress, because the update handles the node, and after an update has failed.
+ * A node that missed a rolling update while it was paused, down or under disk pressure is updated immediately. This is
+ * skipped while an update is in progress, because the update handles the node, and after an update has failed.
  */
 function decideOnChangedNode(
   view: View,
@@ -27,7 +27,7 @@ function decideOnChangedNode(
 ): readonly Transaction[] {
   const decided = decideOnNode(view, service, node, tasks, context);
   const live = tasks.filter(isLive);
-  if (decided.length > 0 || isUpdateUnfinished(service) || !mayRunGlobal(service, node)) return decided;
+  if (decided.length > 0 || isUpdateUnfinished(service) || !mayUpdateGlobal(service, node)) return decided;
   const result = live.length > 0 ? undefined : finalTask(view, service, tasks);
   const occupants = result === undefined ? live : [result];
   if (occupants.length === 0 || !occupants.every((task) => isDirty(view, service, task))) return [];

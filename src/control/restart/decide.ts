@@ -1,4 +1,5 @@
 import {
+  diskPressureOf,
   isJob,
   isTerminal,
   matchesConstraints,
@@ -144,7 +145,15 @@ export function isEligibleForGlobal(service: Service, node: Node): boolean {
   return matchesConstraints(constraintsOf(service.Spec.TaskTemplate), node);
 }
 
+/**
+ * Returns whether an outdated task of a global service may be replaced on this node. Under disk pressure, the
+ * replacement would stay pending and block the update of the other nodes.
+ */
+export function mayUpdateGlobal(service: Service, node: Node | undefined): boolean {
+  return node !== undefined && diskPressureOf(node) === undefined && mayRunGlobal(service, node);
+}
+
 /** Returns whether a global service may start a new task on this node. */
-export function mayRunGlobal(service: Service, node: Node | undefined): boolean {
+function mayRunGlobal(service: Service, node: Node | undefined): boolean {
   return node !== undefined && node.Spec.Availability !== 'pause' && isEligibleForGlobal(service, node);
 }

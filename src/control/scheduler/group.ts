@@ -26,7 +26,7 @@ export interface Blocked {
  */
 export class Group {
   /** The scheduling request that all its tasks share. */
-  readonly request: Request;
+  request: Request;
   /** Set if the group stands for a single task, which is preassigned or follows its local volumes. */
   readonly onlyTask: TaskId | undefined;
   blocked: Blocked | undefined;

@@ -225,6 +225,8 @@ class Scheduler implements Loop {
     if (id === undefined || this.#withVolumes.get(id) !== group) return settled;
     const task = pass.view.get('task', id);
     const isPending = task?.Status.State === 'pending' && isLive(task) && !pass.nodeSet.hasTask(id);
+    // The state of a service without active tasks may have been dropped, and the task must count in the current one.
+    if (isPending) group.request = pass.nodeSet.services.requestForTask(pass.view, task) ?? group.request;
     const decision = isPending ? placeWithVolumes(pass, group, task) : settled;
     if (!isPending || pass.nodeSet.hasTask(id)) this.#withVolumes.delete(id);
     return decision;

@@ -66,7 +66,7 @@ export function decideFallback(view: View, service: Service, rollout: Rollout, c
     }
     transactions.push(stopFirst(view, service, blocked, old, context));
   }
-  if (transactions.length > 0) transactions.push(...recordFallback(service));
+  if (transactions.length > 0 || rollout.hasVolumeFallback) transactions.push(...recordFallback(service));
   return { transactions };
 }
 

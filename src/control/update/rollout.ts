@@ -1,6 +1,6 @@
 import { isTerminal, type Service, type Task, updateDeadlineMs } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { finalTask, isFinalTask, mayRunGlobal } from '../restart/index.ts';
+import { finalTask, isFinalTask, mayUpdateGlobal } from '../restart/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
 import {
   isAssigned,
@@ -38,7 +38,7 @@ export class Rollout {
   terminated: Task[] = [];
   /** Slots that are waiting to be replaced, lowest first. */
   readonly waiting = new Set<SlotKey>();
-  /** Slots that keep an older spec, because their node is paused or their new task failed. */
+  /** Slots that keep an older spec, because their node accepts no new tasks or their new task failed. */
   readonly outdated = new Set<SlotKey>();
   /** Slots with more than one live task. */
   readonly overlapping = new Set<SlotKey>();
@@ -49,6 +49,8 @@ export class Rollout {
   readonly unmonitored = new Set<SlotKey>();
   /** Overlapping slots whose new task cannot be allocated or scheduled, and when to check each for a fallback. */
   readonly blocked = new Deadlines<SlotKey>();
+  /** Whether the scheduler has stopped an old task first, so that its replacement fits on the node with its volumes. */
+  hasVolumeFallback = false;
   readonly progress: UpdateProgress;
   /** Overlapping slots that changed since the last call to `takeChangedOverlaps`. */
   readonly #changedOverlaps = new Set<SlotKey>();
@@ -150,6 +152,7 @@ export class Rollout {
     if (occupants.length === 0 && !isShutdownUncommitted && !tasks.some(isLive)) return;
     const upToDate = occupants.filter(isUpToDate).length;
     if (updateTask !== undefined) {
+      this.hasVolumeFallback ||= updateTask.Internal.VolumeNotice?.Kind === 'stop-first';
       const hasSuccessor = upToDate > 0 && isCreatedForCurrentSpec(service, updateTask);
       if (
         isShutdownUncommitted ||
@@ -206,5 +209,5 @@ function needsRestart(view: View, service: Service, upToDate: readonly Task[]): 
 
 function mayReplace(view: View, service: Service, key: SlotKey): boolean {
   const { slotRef } = parseSlotKey(key);
-  return slotRef.kind === 'slot' || mayRunGlobal(service, view.get('node', slotRef.nodeId));
+  return slotRef.kind === 'slot' || mayUpdateGlobal(service, view.get('node', slotRef.nodeId));
 }

@@ -180,7 +180,9 @@ describe('when the node is full', () => {
       s.world.run(20);
       expect(s.current().ID).not.toBe(first);
       expectAtHome(s);
-      expect(s.world.service(s.ID).UpdateStatus?.State).toBe('completed');
+      const { State, Message = '' } = s.world.service(s.ID).UpdateStatus ?? {};
+      expect(State).toBe('completed');
+      expect(Message.includes('fell back to stop-first')).toBe(Order === 'start-first');
     });
   });
 
@@ -315,6 +317,18 @@ describe('when the node is not eligible', () => {
     s.world.updateService(s.ID, (spec) => ({ ...spec, Labels: {} }));
     s.world.run(10);
     expectMoved(s, reason);
+  });
+
+  test('counts a task against the replica limit even if the service changed while the task was waiting', () => {
+    const s = scenario(db(affinity('require'), { Placement: { MaxReplicas: 1 } }), 2);
+    s.world.setAvailability(s.home, 'drain');
+    s.world.run(10);
+    s.world.updateService(s.ID, (spec) => ({ ...spec, Labels: {} }));
+    s.world.run(10);
+    expectMoved(s, 'drain');
+    s.world.updateService(s.ID, toReplicas(2));
+    s.world.run(10);
+    expect(s.world.running(s.ID)).toHaveLength(1);
   });
 
   test('with require, stops a task on a drained node even with start-first, and resumes it there', () => {
