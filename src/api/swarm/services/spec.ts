@@ -81,13 +81,15 @@ export function serviceWarnings(spec: ServiceSpec): readonly string[] {
 }
 
 function volumeWarnings(spec: ServiceSpec): readonly string[] {
+  return [...sharedVolumeWarnings(spec, 'update'), ...sharedVolumeWarnings(spec, 'rollback')];
+}
+
+/** Warns if the old and the new task write to the same local volumes during an update or a rollback. */
+export function sharedVolumeWarnings(spec: ServiceSpec, kind: 'update' | 'rollback'): readonly string[] {
   const names = localVolumeMounts(spec.TaskTemplate).map(({ Source = '' }) => Source);
-  if (names.length === 0 || isJob(spec)) return [];
-  const orders = { update: updatePolicy(spec).order, rollback: rollbackPolicy(spec).order };
-  return Object.entries(orders)
-    .filter(([, order]) => order === 'start-first')
-    .map(
-      ([kind]) =>
-        `with --${kind}-order start-first, the old and the new task write to ${describeVolumes(names)} at the same time, which can corrupt a database: use --${kind}-order stop-first unless the application supports this`,
-    );
+  const { order } = kind === 'update' ? updatePolicy(spec) : rollbackPolicy(spec);
+  if (names.length === 0 || isJob(spec) || order !== 'start-first') return [];
+  return [
+    `with --${kind}-order start-first, the old and the new task write to ${describeVolumes(names)} at the same time, which can corrupt a database: use --${kind}-order stop-first unless the application supports this`,
+  ];
 }

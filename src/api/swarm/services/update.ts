@@ -1,11 +1,13 @@
 import { rollBackSpec, updateSpec } from '../../../control/index.ts';
 import {
   acceptServiceSpec,
+  isEquivalentSpec,
   type PullCredentials,
   type Service,
   type ServiceSpec,
   serviceModeKind,
   type Timestamp,
+  taskSpecOf,
   timestamp,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
@@ -18,7 +20,14 @@ import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
 import { commit, requireManager } from '../manager-access.ts';
 import { driverWarnings } from './driver-warnings.ts';
-import { readServiceSpec, registryCredentials, resolveSpec, serviceWarnings, specPreconditions } from './spec.ts';
+import {
+  readServiceSpec,
+  registryCredentials,
+  resolveSpec,
+  serviceWarnings,
+  sharedVolumeWarnings,
+  specPreconditions,
+} from './spec.ts';
 
 const PLACEHOLDER_NAME = 'unnamed';
 
@@ -44,8 +53,7 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
     const service = findObject(view, 'service', exchange.param('id'));
     const rollback = exchange.query.get('rollback') ?? '';
     const registryAuthFrom = exchange.query.get('registryAuthFrom') ?? '';
-    warnings = [...newWarnings(service.Spec, spec), ...driverWarnings(view, spec, service.Spec)];
-    return decideUpdate(view, service, timestamp(now), {
+    const decision = decideUpdate(view, service, timestamp(now), {
       spec,
       name: requested.Name ?? '',
       version,
@@ -53,17 +61,29 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
       registryAuthFrom,
       credentials: registryCredentials(exchange),
     });
+    warnings = decision.warnings;
+    return decision.transaction;
   });
   return json({ Warnings: warnings.length === 0 ? null : warnings });
 }
 
-/** Returns only the warnings that the previous spec did not already have. */
-function newWarnings(before: ServiceSpec, after: ServiceSpec): readonly string[] {
+/**
+ * Returns the warnings that the previous spec did not already have. The warning about shared volumes is repeated for
+ * each change that replaces tasks, because that is when the data is at risk.
+ */
+export function updateWarnings(
+  before: ServiceSpec,
+  after: ServiceSpec,
+  kind: 'update' | 'rollback',
+): readonly string[] {
   const existing = new Set(serviceWarnings(before));
-  return serviceWarnings(after).filter((warning) => !existing.has(warning));
+  const added = serviceWarnings(after).filter((warning) => !existing.has(warning));
+  const tasksOf = (spec: ServiceSpec) => ({ TaskTemplate: taskSpecOf(spec), EndpointSpec: spec.EndpointSpec ?? {} });
+  if (isEquivalentSpec(tasksOf(before), tasksOf(after))) return added;
+  return [...new Set([...added, ...sharedVolumeWarnings(after, kind)])];
 }
 
-function decideUpdate(view: View, service: Service, now: Timestamp, request: UpdateRequest): Transaction {
+function decideUpdate(view: View, service: Service, now: Timestamp, request: UpdateRequest) {
   const credentials = nextCredentials(service, request);
   if (!['', 'none', 'previous'].includes(request.rollback)) {
     throw apiError('rollback-option', { value: request.rollback });
@@ -71,7 +91,7 @@ function decideUpdate(view: View, service: Service, now: Timestamp, request: Upd
   if (request.version !== service.Version.Index) throw apiError('update-out-of-sequence');
   const isRollback = request.rollback === 'previous';
   const spec = resolveSpec(view, isRollback ? previousSpec(service) : checkedSpec(service, request), service.ID);
-  return {
+  const transaction: Transaction = {
     preconditions: [
       { kind: 'version', table: 'service', id: service.ID, index: request.version },
       { kind: 'revision', table: 'service', id: service.ID, revision: service.Internal.Revision },
@@ -81,6 +101,11 @@ function decideUpdate(view: View, service: Service, now: Timestamp, request: Upd
       isRollback ? rollBackSpec(view, service, spec, now) : updateSpec(view, service, { spec, credentials }, now),
     ],
   };
+  const warnings = [
+    ...updateWarnings(service.Spec, spec, isRollback ? 'rollback' : 'update'),
+    ...driverWarnings(view, spec, service.Spec),
+  ];
+  return { transaction, warnings };
 }
 
 /** Returns the client's registry credentials if it sent any, and otherwise those that `registryAuthFrom` selects. */
