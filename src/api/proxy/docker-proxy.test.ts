@@ -102,9 +102,9 @@ describe('features that the engine is too old for', () => {
     ['POST', '/containers/x/stop?signal=SIGHUP', '', 'the parameter "signal" of POST /containers/{id}/stop requires'],
     [
       'GET',
-      '/images/json?manifests=1',
+      '/images/json?shared-size=1',
       '',
-      'the parameter "manifests" of GET /images/json requires Docker Engine API 1.47',
+      'the parameter "shared-size" of GET /images/json requires Docker Engine API 1.42',
     ],
     ['DELETE', '/images/a/b?platforms=x', '', 'the parameter "platforms" of DELETE /images/{name:.*} requires'],
     ['POST', '/containers/create', '{"HostConfig":{"Annotations":{"a":"b"}}}', 'HostConfig.Annotations requires'],
@@ -125,7 +125,12 @@ describe('features that the engine is too old for', () => {
     expect(stub.endpointCalls()[0]?.body).toBe(body);
     const annotated = '{"HostConfig":{"Annotations":{"a":"b"}}}';
     expect((await fetchText(port, '/v1.41/containers/create', { method: 'POST', body: annotated })).status).toBe(201);
-    expect((await fetchText(port, '/v1.50/images/json?manifests=false')).status).toBe(201);
+    expect((await fetchText(port, '/v1.50/images/json?shared-size=false')).status).toBe(201);
+  });
+
+  test('allows a request for image manifests, which are optional in the response', async () => {
+    const port = await serve({ maxVersion: '1.41', handle: (_call, response) => sendJson(response, 200, []) });
+    expect((await fetchText(port, '/v1.51/images/json?manifests=1')).status).toBe(200);
   });
 
   test('leaves invalid JSON for the engine to reject', async () => {

@@ -4,7 +4,12 @@ import { engineError } from '../../engine/index.ts';
 import { apiError } from '../errors.ts';
 import { onlyClientHas, onlyEngineHas, type Translation } from './translation.ts';
 
-/** Query parameters that engines older than `minApiMinor` silently ignore, from the Engine API version history. */
+/**
+ * Query parameters that engines older than `minApiMinor` silently ignore, from the Engine API version history.
+ *
+ * The image parameter `manifests` is not listed. Docker CLI 29 sends it for `docker images`, and even a current engine
+ * can omit the manifests from its response.
+ */
 const newerParameters: ReadonlyArray<{
   readonly route: Translation['endpoint'];
   readonly name: string;
@@ -16,8 +21,6 @@ const newerParameters: ReadonlyArray<{
   { route: 'GET /images/json', name: 'shared-size', minApiMinor: 42 },
   { route: 'GET /system/df', name: 'type', minApiMinor: 42 },
   { route: 'POST /images/{name:.*}/push', name: 'platform', minApiMinor: 46 },
-  { route: 'GET /images/json', name: 'manifests', minApiMinor: 47 },
-  { route: 'GET /images/{name:.*}/json', name: 'manifests', minApiMinor: 48 },
   { route: 'GET /images/{name:.*}/history', name: 'platform', minApiMinor: 48 },
   { route: 'GET /images/{name:.*}/get', name: 'platform', minApiMinor: 48 },
   { route: 'GET /images/get', name: 'platform', minApiMinor: 48 },
