@@ -308,6 +308,16 @@ describe('services', () => {
     expect(world.running(b.ID)).toHaveLength(1);
   });
 
+  test('have no endpoint if they are created in dnsrr mode without ports', () => {
+    const world = new World();
+    world.addNode();
+    const network = world.createNetwork({ Name: 'net' });
+    const { ID } = world.createService({ ...web(1, inNetworks([network.ID])), EndpointSpec: { Mode: 'dnsrr' } });
+    world.run(5);
+    expect(world.service(ID).Endpoint).toBeUndefined();
+    expect(world.running(ID)[0]?.NetworksAttachments).toHaveLength(1);
+  });
+
   test('have no VIP in dnsrr mode, and lose their endpoint when the network is detached', () => {
     const world = new World();
     world.addNode();

@@ -61,8 +61,10 @@ export function allocateEndpoint(
   // range wraps around.
   const published = publishedPorts(view, service, state.ports);
   if ('waiting' in published) return { transactions: [], waiting: { reason: published.waiting } };
+  // As in Swarm, a service in dnsrr mode without ports gets no endpoint, but it keeps one from an earlier spec.
+  const keepsEndpoint = service.Endpoint !== undefined && specNetworks(service).length > 0;
   const endpoint: Endpoint | undefined =
-    published.ports.length === 0 && specNetworks(service).length === 0
+    published.ports.length === 0 && ips.length === 0 && !keepsEndpoint
       ? undefined
       : {
           ...(Spec.EndpointSpec === undefined ? {} : { Spec: Spec.EndpointSpec }),
