@@ -255,7 +255,7 @@ export const classes: readonly DifferenceClass[] = [
     engine: 'docker',
     request: CONTAINER_READ,
     matches: anyOf(
-      field(/-network\d+x\.Aliases\.\d$/, /^"second"$/, /^"alias"$/),
+      field(/-network\d+x\.Aliases$/, /^\["second"\]$/, /^\["<short id of [^"]+","alias"\]$/),
       field(/-network\d+x\.NetworkID$/, /^""$/, /^"<id of /),
     ),
   },

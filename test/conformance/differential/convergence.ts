@@ -48,6 +48,7 @@ interface Network {
   readonly Id: string;
   readonly Name: string;
   readonly Driver: string;
+  readonly Containers?: object | null;
 }
 
 interface Container {
@@ -107,9 +108,8 @@ export class Convergence {
       }
       if (kind !== 'container' || (object as Container).State !== 'running') continue;
       if (!(await this.#hasLogged(id))) return `log the output of ${name}`;
-      if (!(await this.#isListedByNetworks(object as Container))) return `list ${name} in its networks`;
     }
-    return undefined;
+    return kind === 'container' ? await this.#networkWork(objects.map(({ object }) => object as Container)) : undefined;
   }
 
   async #serviceWork(service: Service): Promise<string | undefined> {
@@ -121,13 +121,24 @@ export class Convergence {
     return hasConverged(service, tasks) ? undefined : `settle the tasks (${states.join(', ')}) of`;
   }
 
-  /** A node reports a standalone container to the managers just after it has started. */
-  async #isListedByNetworks({ Id, NetworkSettings }: Container): Promise<boolean> {
-    for (const name of Object.keys(NetworkSettings.Networks).filter((network) => network.startsWith(this.#prefix))) {
-      const { status, body } = await apiCall(this.#socket, 'GET', `${API_PREFIX}/networks/${name}`);
-      if (status === 200 && !JSON.stringify(body).includes(Id)) return false;
+  /** Both servers attach and detach containers in the background, partly after the call has returned. */
+  async #networkWork(containers: readonly Container[]): Promise<string | undefined> {
+    const networks = await this.objects('network');
+    if (networks.length === 0) return undefined;
+    const attachments = await list<Task>(this.#socket, '/tasks', { runtime: ['attachment'] });
+    for (const { id, name } of networks) {
+      const members = containers.filter(
+        ({ State, NetworkSettings }) => /^(running|paused)$/.test(State) && name in NetworkSettings.Networks,
+      );
+      const { body } = await apiCall(this.#socket, 'GET', `${API_PREFIX}/networks/${id}`);
+      const listed = Object.keys((body as Network).Containers ?? {});
+      const expected = members.length === 0 ? [] : [`lb-${name}`, ...members.map(({ Id }) => Id)];
+      if (!isDeepStrictEqual(listed.sort(), expected.sort())) return `list ${expected} instead of ${listed} in ${name}`;
+      const attached = attachments.filter(({ Spec }) => Spec.Networks?.some(({ Target }) => Target === id));
+      const standalone = members.filter(({ Names }) => !Names[0]?.includes('.'));
+      if (attached.length > standalone.length) return `remove the unused attachments to ${name}`;
     }
-    return true;
+    return undefined;
   }
 
   /** Each run of a container logs `READY_LINE` once. */

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { classes } from './classes.ts';
 import { compare, report } from './compare.ts';
+import { findDockerRace } from './docker-races.ts';
 import { generate } from './generate.ts';
 import { Normalizer } from './normalize.ts';
 import type { Outcome, Sequence, Step } from './steps.ts';
@@ -56,4 +57,23 @@ test('keeps the IDs of different objects distinct', () => {
     first: '<id of web>',
     second: '<id of db>',
   });
+});
+
+test('recognizes a rollback that Docker reports as an update, but not an update that follows a rollback', () => {
+  const update: Step = { kind: 'api', method: 'POST', path: '/services/d7-service1x/update' };
+  const rollback: Step = { ...update, query: { rollback: 'previous' } };
+  const raceAfter = (changes: readonly Step[], State: string) =>
+    findDockerRace({ ...sequence, steps: [...changes, inspect] }, [
+      ...changes.map(() => ({ status: 200, body: {} })),
+      { status: 200, body: { Spec: { Name: 'd7-service1x' }, UpdateStatus: { State } } },
+    ]);
+  expect(raceAfter([rollback], 'completed')).toMatch(/rollback/);
+  expect(raceAfter([rollback], 'rollback_completed')).toBeUndefined();
+  expect(raceAfter([rollback, update], 'completed')).toBeUndefined();
+});
+
+test('recognizes the timeout of a network attachment, but no other failure to attach', () => {
+  const raceWith = (message: string) => findDockerRace(sequence, onDocker.with(0, { status: 500, body: { message } }));
+  expect(raceWith('attaching to network failed, check manager logs: context deadline exceeded')).toMatch(/timed out/);
+  expect(raceWith('Could not attach to network web: not manually attachable')).toBeUndefined();
 });

@@ -2,6 +2,7 @@
 // test/conformance/README.md.
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { compare, report } from '../../conformance/differential/compare.ts';
+import { findDockerRace } from '../../conformance/differential/docker-races.ts';
 import { generate } from '../../conformance/differential/generate.ts';
 import { Server } from '../../conformance/differential/run.ts';
 import type { Outcome, Sequence } from '../../conformance/differential/steps.ts';
@@ -16,10 +17,11 @@ const CONCURRENT_SEEDS = 6;
 /** A comparison ends early if only one server accepts a change. This bound keeps that from hollowing out the test. */
 const MIN_COMPARED_FRACTION: Record<EngineKind, number> = { embedded: 0.85, docker: 0.93 };
 const MAX_REFERENCE_RUNS = 3;
+const MAX_LOST_RACES = 20;
 const TIMEOUT_MS = 30 * 60_000;
 
 const seeds = process.env.SEED
-  ? [Number(process.env.SEED)]
+  ? process.env.SEED.split(',').map(Number)
   : Array.from({ length: SEED_COUNT }, (_, index) => index + 1);
 
 const cleanups: Array<() => Promise<void>> = [];
@@ -31,29 +33,48 @@ async function initSwarm(socket: string, { host }: NetworkNamespace): Promise<Se
   return new Server(socket);
 }
 
-/** Returns a report for each engine that differs from Docker, and the number of steps compared per engine. */
-async function checkSeed(
-  sequence: Sequence,
-): Promise<ReadonlyArray<{ engine: EngineKind; compared: number; failure: string | undefined }>> {
-  const runs = engineKinds.map((engine) => (servers.get(engine) as Server).run(sequence));
-  const [firstRun, ...actual] = await Promise.allSettled([reference.run(sequence), ...runs]);
-  const check = (expected: readonly Outcome[]) =>
-    engineKinds.map((engine, index) => {
-      const result = actual[index] as PromiseSettledResult<readonly Outcome[]>;
-      if (result.status === 'rejected')
-        return { engine, compared: 0, failure: `Seed ${sequence.seed}: ${result.reason}` };
-      const verdict = compare(sequence, engine, expected, result.value);
-      return { engine, compared: verdict.compared, failure: report(sequence, expected, verdict) };
-    });
-  let results = firstRun?.status === 'fulfilled' ? check(firstRun.value) : undefined;
-  // Docker has races in its overlay networks and its updater, so it gets more runs. Ruche never does.
-  for (let run = 1; run < MAX_REFERENCE_RUNS && !results?.every(({ failure }) => failure === undefined); run++)
-    results = await reference.run(sequence).then(check, (error: unknown) => {
-      if (run === MAX_REFERENCE_RUNS - 1)
-        throw new Error(`Docker failed to run seed ${sequence.seed}`, { cause: error });
-      return undefined;
-    });
-  return results ?? [];
+/** Runs a sequence on Docker, and repeats the run if Docker loses one of its known races. */
+async function runOnDocker(sequence: Sequence): Promise<readonly Outcome[]> {
+  for (let run = 1; ; run++) {
+    const outcomes = await reference.run(sequence);
+    const race = findDockerRace(sequence, outcomes);
+    if (race === undefined) return outcomes;
+    console.info(`Seed ${sequence.seed} is repeated on Docker, because ${race}.`);
+    if (run === MAX_LOST_RACES) throw new Error(`in ${run} consecutive runs, ${race}`);
+  }
+}
+
+interface Result {
+  readonly engine: EngineKind;
+  /** The number of steps that were compared. */
+  readonly compared: number;
+  readonly failure: string | undefined;
+}
+
+async function checkSeed(sequence: Sequence): Promise<readonly Result[]> {
+  const { seed } = sequence;
+  const referenceRuns = [runOnDocker(sequence)];
+  const check = async (engine: EngineKind): Promise<Result> => {
+    const actual = await (servers.get(engine) as Server).run(sequence);
+    // Docker may have other races, so it gets more runs. Ruche's only run must match one of them.
+    for (let run = 0; ; run++) {
+      referenceRuns[run] ??= runOnDocker(sequence);
+      const result = await (referenceRuns[run] as Promise<readonly Outcome[]>).then(
+        (expected) => {
+          const verdict = compare(sequence, engine, expected, actual);
+          return { engine, compared: verdict.compared, failure: report(sequence, expected, verdict) };
+        },
+        (error: unknown) => ({ engine, compared: 0, failure: `Seed ${seed} failed on Docker: ${error}` }),
+      );
+      if (result.failure === undefined || run === MAX_REFERENCE_RUNS - 1) return result;
+      console.info(`Seed ${seed} is repeated on Docker. [${engine} engine] ${result.failure}`);
+    }
+  };
+  const results = engineKinds.map((engine) =>
+    check(engine).catch((error: unknown) => ({ engine, compared: 0, failure: `Seed ${seed} failed: ${error}` })),
+  );
+  await Promise.allSettled(referenceRuns);
+  return await Promise.all(results);
 }
 
 describe('Ruche compared with Docker in swarm mode', { ...requiresDockerd, timeout: TIMEOUT_MS }, () => {
