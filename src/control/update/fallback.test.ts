@@ -79,6 +79,23 @@ test('keeps the old task while the new one could not start without it either', (
   expect(world.service(ID).UpdateStatus?.Message).toBe(FELL_BACK);
 });
 
+test('slots that missed the update deadline still fall back one at a time', () => {
+  const Labels = { 'ruche.update.deadline': '5s' };
+  const UpdateConfig = { ...startFirst, FailureAction: 'continue' } as const;
+  const { world, ID } = setup(3, web(3, { ...onePerNode, Labels, UpdateConfig }));
+  const Placement = { MaxReplicas: 1, Constraints: ['node.labels.disk==ssd'] };
+  const counts: number[] = [];
+  world.store.onCommit(() => counts.push(world.running(ID).length));
+  world.updateService(ID, (spec) => toImage('web:2')({ ...spec, TaskTemplate: { Placement } }));
+  world.run(12);
+  for (const NodeID of world.running(ID).flatMap((task) => task.NodeID ?? []))
+    world.changeNode(NodeID, (node) => ({ ...node, Spec: { ...node.Spec, Labels: { disk: 'ssd' } } }));
+  world.run(90);
+  expect(Math.min(...counts)).toBe(2);
+  const { SpecVersion } = world.service(ID).Internal;
+  expect(world.running(ID).map((task) => task.Internal.SpecVersion)).toEqual(Array(3).fill(SpecVersion));
+});
+
 test('a task that fails after a fallback triggers the rollback', () => {
   const { world, ID } = setup(1, web(1, { ...onePerNode, UpdateConfig: { ...startFirst, FailureAction: 'rollback' } }));
   world.agents.setBehavior('web:2', { exitsAfterMs: 2_000, exitCode: 1 });

@@ -21,6 +21,7 @@ import {
   mayStillRun,
   parseSlotKey,
   put,
+  type SlotKey,
   STOP_WAIT_MS,
   slotRefOf,
   specUnchanged,
@@ -30,8 +31,9 @@ import {
   withDesiredState,
   withObservedStatus,
 } from '../tasks/index.ts';
+import { rolloutPolicy } from './replace-slot.ts';
 import { isBlocked, type Rollout } from './rollout.ts';
-import { recordFallback } from './status.ts';
+import { isRolling, recordFallback } from './status.ts';
 
 /** How often a blocked slot is checked again. A change on its node can make the old task the only obstacle. */
 const RECHECK_INTERVAL_MS = 2_000;
@@ -64,10 +66,25 @@ export function decideFallback(view: View, service: Service, rollout: Rollout, c
       const usableAt = releaseTime + RELEASE_MARGIN_MS + (needsAddress ? ADDRESS_COOLDOWN_MS : 0);
       if (now < Math.min(usableAt, waitLimit(service, blocked))) continue;
     }
+    if (!admit(service, rollout, key)) continue;
     transactions.push(stopFirst(view, service, blocked, old, context));
   }
   if (transactions.length > 0 || rollout.hasVolumeFallback) transactions.push(...recordFallback(service));
   return { transactions };
+}
+
+/**
+ * Counts a slot against the parallelism before its old task stops, and returns false if the limit is reached. A slot
+ * whose new task missed the update deadline no longer counts, so the update may have moved on to other slots.
+ */
+function admit(service: Service, rollout: Rollout, key: SlotKey): boolean {
+  const { progress } = rollout;
+  if (!isRolling(service) || progress.isActive(key)) return true;
+  const { parallelism } = rolloutPolicy(service);
+  if (parallelism > 0 && progress.active >= parallelism) return false;
+  progress.activate(key);
+  rollout.markDirty(key);
+  return true;
 }
 
 /** Reports whether the task could start if, and only if, the old tasks stopped. */

@@ -56,6 +56,11 @@ export class UpdateProgress {
     return this.#deadlines.next();
   }
 
+  /** Reports whether a slot counts against the parallelism. */
+  isActive(key: SlotKey): boolean {
+    return this.#active.has(key);
+  }
+
   isTracking(key: SlotKey, task: TaskId): boolean {
     return this.#tracked.get(key)?.taskId === task;
   }

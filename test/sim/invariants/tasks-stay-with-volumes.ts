@@ -26,20 +26,27 @@ export const tasksStayWithVolumes: Invariant = {
   observe: (world) => {
     /** The last task that ran in each slot, tracked independently of the records in the store. */
     const lastRan = new Map<string, { readonly task: Task; readonly seenAt: number }>();
+    const record = (task: Task, seenAt: number) => {
+      const key = volumeLocationId(task.ServiceID, task.Slot);
+      const hasRun = runningSince(task) !== undefined || task.Status.State === 'complete';
+      if (hasRun && task.Version.Index > (lastRan.get(key)?.task.Version.Index ?? 0))
+        lastRan.set(key, { task, seenAt });
+    };
     return {
       onCommit: (commit, view) => {
         for (const changed of commit.changes) {
           if (changed.table !== 'task' || changed.after === undefined || !hasVolume(view, changed.after)) continue;
           const task = changed.after;
-          const key = volumeLocationId(task.ServiceID, task.Slot);
-          const last = lastRan.get(key);
+          const last = lastRan.get(volumeLocationId(task.ServiceID, task.Slot));
           // The scheduler may have decided before it could see a status that was committed just before its decision.
           if (last !== undefined && isNewAssignment(changed.before, task) && commit.storeTime - last.seenAt > 2_000)
             checkAssignment(world, view, commit, task, last.task);
-          const hasRun = runningSince(task) !== undefined || task.Status.State === 'complete';
-          if (hasRun && task.Version.Index > (last?.task.Version.Index ?? 0))
-            lastRan.set(key, { task, seenAt: commit.storeTime });
+          record(task, commit.storeTime);
         }
+      },
+      // Entries that are committed during a leader change are not observed one by one.
+      onLeaderServing: (_before, view) => {
+        for (const task of view.list('task')) if (hasVolume(view, task)) record(task, task.Internal.AppliedAt);
       },
     };
   },

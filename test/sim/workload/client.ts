@@ -76,7 +76,7 @@ export class Client {
       const transaction = buildTransaction(view, request, requestNumber, { random, now });
       before = valueBefore(view, request);
       after = valueAfter(transaction);
-      ledger.recordRequest(key, after, before);
+      ledger.recordRequest(key, after, before, rollbackTargetOf(transaction));
       if (respondsEarly) ledger.acknowledge(key, after, manager.view().index);
       return transaction;
     };
@@ -119,6 +119,11 @@ function valueBefore(view: View, request: Request): string {
   if ('node' in request) return nodeValue(view.byName('node', request.node)[0]);
   const [service] = view.byName('service', request.service);
   return service === undefined ? ABSENT : requestLabel(service.Spec);
+}
+
+function rollbackTargetOf({ changes: [change] }: Transaction): string {
+  const previous = change?.kind === 'put' && change.table === 'service' ? change.object.PreviousSpec : undefined;
+  return previous === undefined ? ABSENT : requestLabel(previous);
 }
 
 function valueAfter({ changes: [change] }: Transaction): string {

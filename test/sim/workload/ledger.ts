@@ -70,15 +70,19 @@ export class Ledger {
     }
   }
 
-  /** Records that a request was sent to change the object from `before` to `after`. */
-  recordRequest(key: string, after: string, before = ABSENT): void {
+  /**
+   * Records that a request was sent to change the object from `before` to `after`.
+   *
+   * @param rollbackTarget The value that an automatic rollback of this request would restore.
+   */
+  recordRequest(key: string, after: string, before = ABSENT, rollbackTarget = before): void {
     this.version++;
     // Nodes are excluded from the history because they also change without client requests.
     if (!key.startsWith('node '))
       this.#inFlight.set(key, this.#history.write(key, 'a request', { from: before, to: after }));
-    if (key.startsWith('service ') && before !== ABSENT && after !== ABSENT) {
-      const write = this.#history.write(key, 'an automatic rollback', { from: after, to: before });
-      this.#rollbacks.push({ key, to: before, write, happened: false });
+    if (key.startsWith('service ') && rollbackTarget !== ABSENT && after !== ABSENT) {
+      const write = this.#history.write(key, 'an automatic rollback', { from: after, to: rollbackTarget });
+      this.#rollbacks.push({ key, to: rollbackTarget, write, happened: false });
     }
     this.#rolledBackValues.delete(key);
     const possible = this.#possible.get(key) ?? new Map([[ABSENT, 1]]);
