@@ -3,7 +3,7 @@ import { controlError } from '../../control/index.ts';
 import { type LocalEngine, localNetworkId } from '../../engine/index.ts';
 import { acceptNetworkSpec, modelError, type NetworkSpec } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
-import { anyValue, type Filters, labelsMatch, matchesNamePattern, parseFilters } from '../http/filters.ts';
+import { anyValue, type Filters, hasAllLabels, matchesNamePattern, parseFilters } from '../http/filters.ts';
 import type { LocalNetworkRequest } from '../ports.ts';
 import { type ApiNetwork, syntheticNetwork } from '../swarm/networks/synthetic-network.ts';
 import { joinedNetworks, type ListedContainer } from './joined-networks.ts';
@@ -91,7 +91,7 @@ function applyFilters(all: readonly ApiNetwork[], filters: Filters): readonly Ap
       anyValue(filters, 'scope', (value) => Scope === value) &&
       anyValue(filters, 'type', (value) => value === (ConfigOnly || Scope === 'swarm' ? 'custom' : 'builtin')) &&
       anyValue(filters, 'dangling', (value) => ['0', 'false'].includes(value)) &&
-      labelsMatch(filters, 'label', Labels),
+      hasAllLabels(filters.get('label'), Labels),
   );
 }
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { allowKeys, anyValue, labelsMatch, parseFilters } from './filters.ts';
+import { allowKeys, anyValue, hasAllLabels, labelsMatch, parseFilters } from './filters.ts';
 
 const parse = (filters: string) => parseFilters(new URLSearchParams({ filters }));
 
@@ -60,4 +60,14 @@ test.each([
   ['{"label":["toString"]}', false],
 ])('matches labels against %s', (text, expected) => {
   expect(labelsMatch(parse(text), 'label', { a: '1', b: 'x=y' })).toBe(expected);
+});
+
+test.each([
+  [[], true],
+  [['tier', 'tier=db', 'backup='], true],
+  [['tier='], false],
+  [['tier=web', 'tier=db'], false],
+  [['zone'], false],
+])('the label filter %j of a network or an event matches: %s', (values, expected) => {
+  expect(hasAllLabels(values, { tier: 'db', backup: '' })).toBe(expected);
 });

@@ -62,6 +62,17 @@ export function labelsMatch(filters: Filters, key: string, labels: Readonly<Reco
   return true;
 }
 
+/**
+ * Returns whether `labels` match every one of `values`, by the rules that Docker uses for networks and events. Unlike in
+ * `labelsMatch`, `name=` requires an empty value, and every value of a repeated name must match.
+ */
+export function hasAllLabels(values: readonly string[] = [], labels: Readonly<Record<string, string>> = {}): boolean {
+  return values.every((text) => {
+    const [name, value] = splitLabel(text);
+    return Object.hasOwn(labels, name) && (!text.includes('=') || labels[name] === value);
+  });
+}
+
 function splitLabel(text: string): readonly [string, string] {
   const index = text.indexOf('=');
   return index < 0 ? [text, ''] : [text.slice(0, index), text.slice(index + 1)];

@@ -1,6 +1,6 @@
 import { encodeJson, kindNames, kinds, parseUnixNanos } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
-import { anyValue, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
+import { anyValue, type Filters, hasAllLabels, parseFilters } from '../../http/filters.ts';
 import { type Route, unboundedRoute } from '../../http/route.ts';
 import type { ApiEvent } from '../../ports.ts';
 import type { EventJournal } from './journal.ts';
@@ -39,7 +39,7 @@ export function eventMatches(filters: Filters, event: ApiEvent): boolean {
     matchesExactly(filters, 'scope', event.scope) &&
     actionMatches(filters, event.Action) &&
     objectKeys.every((key) => objectMatches(filters, key, event)) &&
-    labelsMatch(filters, 'label', event.Actor.Attributes)
+    hasAllLabels(filters.get('label'), event.Actor.Attributes)
   );
 }
 

@@ -4,7 +4,7 @@ import {
   allowKeys,
   anyValue,
   type Filters,
-  labelsMatch,
+  hasAllLabels,
   matchesNamePattern,
   parseFilters,
 } from '../../http/filters.ts';
@@ -38,7 +38,7 @@ export function networkMatches(filters: Filters, network: Network, isUsed: () =>
     anyValue(filters, 'scope', (value) => value === 'swarm') &&
     anyValue(filters, 'type', (value) => value === 'custom') &&
     anyValue(filters, 'dangling', (value) => trueValues.includes(value) !== isUsed()) &&
-    labelsMatch(filters, 'label', Spec.Labels)
+    hasAllLabels(filters.get('label'), Spec.Labels)
   );
 }
 

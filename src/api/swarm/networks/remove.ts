@@ -4,7 +4,7 @@ import { INGRESS, type Network, parseInstant, parseUntilFilter } from '../../../
 import type { Transaction, View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import { allowKeys, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
+import { allowKeys, type Filters, hasAllLabels, parseFilters } from '../../http/filters.ts';
 import { type ApiResponse, empty, json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { commit } from '../manager-access.ts';
@@ -109,6 +109,7 @@ function pruneCutoff(filters: Filters, now: Instant): Instant {
 /** As in Docker, `label!` spares a network only if the network has all of those labels. */
 function matchesLabelFilters(filters: Filters, { Spec }: Network): boolean {
   const notLabels = filters.get('label!') ?? [];
-  const hasLabel = (value: string) => labelsMatch(new Map([['label', [value]]]), 'label', Spec.Labels);
-  return labelsMatch(filters, 'label', Spec.Labels) && !(notLabels.length > 0 && notLabels.every(hasLabel));
+  return (
+    hasAllLabels(filters.get('label'), Spec.Labels) && !(notLabels.length > 0 && hasAllLabels(notLabels, Spec.Labels))
+  );
 }
