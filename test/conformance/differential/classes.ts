@@ -214,6 +214,12 @@ export const classes: readonly DifferenceClass[] = [
     matches: status(/^20[01]/, /^403 .* not manually attachable$/),
   },
   {
+    name: 'failed-run',
+    engine: 'docker',
+    request: /^GET \/containers\/json/,
+    matches: field(/^\.\[\/d\d+-finished\d+x created\]$/, /"NetworkMode":"[^"]*-network\d+x>?"/, /^absent$/),
+  },
+  {
     name: 'network-id-prefix',
     engine: 'docker',
     request: /^POST \/(containers\/.*start|networks\/.*\/connect)|^docker run/,

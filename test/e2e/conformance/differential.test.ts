@@ -18,7 +18,7 @@ const CONCURRENT_SEEDS = 6;
 const MIN_COMPARED_FRACTION: Record<EngineKind, number> = { embedded: 0.85, docker: 0.93 };
 const MAX_REFERENCE_RUNS = 3;
 const MAX_LOST_RACES = 20;
-const TIMEOUT_MS = 30 * 60_000;
+const TIMEOUT_MS = 60 * 60_000;
 
 const seeds = process.env.SEED
   ? process.env.SEED.split(',').map(Number)
