@@ -149,7 +149,9 @@ export {
   canonicalNetworkSpec,
   checkAllocatable,
   checkEffective,
+  ignoredOverlayOptions,
   requestedSubnets,
+  scopeProblem,
   segmentCount,
 } from './network/validate.ts';
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';

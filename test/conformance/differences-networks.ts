@@ -46,6 +46,12 @@ export const networkDifferences: readonly Difference[] = [
   },
   {
     group: 'networks',
+    calls: ['network create: bad scope', 'network create: attachable internal'],
+    expectedMismatches: [/^\.Warning: expected "" got "(unknown scope|these options have no effect)/],
+    reason: 'improvement: Ruche warns about settings that Docker ignores',
+  },
+  {
+    group: 'networks',
     calls: ['network create: bridge scope swarm'],
     expectedMismatches: [
       /^\.Warning: expected "" got "tasks on this network will stay pending until a node has the driver bridge"$/,

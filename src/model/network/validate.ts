@@ -75,6 +75,17 @@ export function checkEffective(spec: NetworkSpec): void {
     rejectSpec('the ingress network needs an IPv4 subnet');
 }
 
+/** Returns the options of an overlay network that are only stored as metadata. */
+export function ignoredOverlayOptions({ Options = {} }: NetworkSpec): readonly string[] {
+  return Object.keys(Options).filter((name) => !overlayOptions.includes(name));
+}
+
+/** Returns a description of the problem if the spec has an unknown scope. Docker ignores such a scope. */
+export function scopeProblem({ Scope = '' }: NetworkSpec): string | undefined {
+  if (['', 'local', 'swarm', 'global'].includes(Scope)) return undefined;
+  return `unknown scope ${JSON.stringify(Scope)}: use swarm or local`;
+}
+
 /**
  * Validates `--config-from`. Settings come either from each node's config-only network or from the spec, never both.
  * Overlay networks always use the spec.

@@ -123,6 +123,7 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
     ['network create -d overlay --config-from other bad', 'not supported for overlay networks'],
     ['network create -d overlay --ingress --internal bad', 'remove --internal'],
     ['network create -d overlay --ingress --ipv6 --subnet fd00:63::/64 bad', 'needs an IPv4 subnet'],
+    ['network create -d bridge --scope swram bad', 'unknown scope "swram"'],
     ['network create -d host --scope swarm bad', 'use the predefined network host'],
     [
       'service create -d --no-resolve-image --network name=pool,driver-opt=com.docker.network.endpoint.ifname=x busybox',

@@ -18,3 +18,10 @@ test('warns when no node supports the new network', () => {
     ]);
   expect(creationWarning(view, mac)).toBe('');
 });
+
+test('warns about overlay options that have no effect', () => {
+  const Options = { foo: 'bar', 'com.docker.network.driver.mtu': '1400', baz: '1' };
+  expect(creationWarning(cluster({ nodes: 1 }), { Name: 'a', Driver: 'overlay', Options })).toBe(
+    'these options have no effect on an overlay network: foo, baz',
+  );
+});

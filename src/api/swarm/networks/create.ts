@@ -3,6 +3,7 @@ import {
   acceptNetworkSpec,
   checkEffective,
   formatPrefix,
+  ignoredOverlayOptions,
   isClusterWide,
   isEncrypted,
   modelError,
@@ -15,6 +16,7 @@ import {
   parsePrefix,
   requestedSubnets,
   requestedVxlanIds,
+  scopeProblem,
   type Timestamp,
   timestamp,
 } from '../../../model/index.ts';
@@ -35,8 +37,12 @@ const hostNetworkNames = new Set(['bridge', 'host', 'docker_gwbridge']);
 export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const requested = await readDocument(exchange, networkCreateSchema, MAX_SPEC_BYTES);
   if ((requested.Name ?? '') === '') throw modelError('network-name-invalid', { name: '' });
-  if (!isForSwarm(requested))
+  const badScope = scopeProblem(requested);
+  if (!isForSwarm(requested)) {
+    // A misspelled `--scope swarm` would otherwise create a local network.
+    if (badScope !== undefined) throw modelError('spec-unusable', { reason: `network: ${badScope}` });
     return json(await callLocalEngine(ports, exchange, { method: 'POST', body: requested }), 201);
+  }
   requireManagerForNetwork(ports.swarm, requested);
   const manager = requireManager(ports.swarm);
   const spec = acceptNetworkSpec(requested, exchange.apiMinor, (driver) => hasDriver(manager.view(), driver));
@@ -47,9 +53,9 @@ export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promis
     buildCreation(view, id, spec, timestamp(now)),
   );
   const waiting = (await waitForAllocation(ports, exchange, id))?.Internal.PendingReason;
-  const Warning =
+  const warning =
     waiting === undefined ? creationWarning(manager.view(), spec) : `the network has no subnet yet: ${waiting}`;
-  return json({ Id: id, Warning }, 201);
+  return json({ Id: id, Warning: [warning, badScope].filter(Boolean).join('; ') }, 201);
 }
 
 /** Config-only networks hold per-host settings, so they are always local. */
@@ -151,16 +157,21 @@ function isAllocationSettled(network: Network | undefined): boolean {
   return network === undefined || network.Allocated !== undefined || network.Internal.PendingReason !== undefined;
 }
 
-/** Returns a warning if no node supports the network's driver or encryption yet, or an empty string otherwise. */
+/** Warns if no node supports the network yet, or if an option has no effect. Otherwise returns an empty string. */
 export function creationWarning(view: View, spec: NetworkSpec): string {
   const { Driver = '' } = spec;
   if (!isClusterWide(spec))
     return hasDriver(view, Driver)
       ? ''
       : `tasks on this network will stay pending until a node has the driver ${Driver}`;
-  return isEncrypted(spec) && !canEncrypt(view)
-    ? 'tasks on this network will stay pending until a node has WireGuard; run `ruche doctor` on a node for setup instructions'
-    : '';
+  const warnings: string[] = [];
+  if (isEncrypted(spec) && !canEncrypt(view))
+    warnings.push(
+      'tasks on this network will stay pending until a node has WireGuard; run `ruche doctor` on a node for setup instructions',
+    );
+  const ignored = ignoredOverlayOptions(spec);
+  if (ignored.length > 0) warnings.push(`these options have no effect on an overlay network: ${ignored.join(', ')}`);
+  return warnings.join('; ');
 }
 
 /** Reports whether any node's engine has the network driver. Scans nodes until it finds one. */

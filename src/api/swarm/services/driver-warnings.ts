@@ -3,10 +3,7 @@ import type { View } from '../../../store/index.ts';
 
 /** Warns about log and volume driver settings that the nodes will not be able to apply. */
 export function driverWarnings(view: View, spec: ServiceSpec, previous?: ServiceSpec): readonly string[] {
-  const warnings = changedVolumes(previous ?? {}, spec).map(
-    (name) =>
-      `the driver or driver options of volume ${name} changed: nodes that already have this volume will reject the new tasks; use a new volume name, or remove the volume from those nodes`,
-  );
+  const warnings = volumeChangeWarnings(previous ?? {}, spec);
   const driver = spec.TaskTemplate?.LogDriver?.Name;
   if (driver !== undefined && driver !== previous?.TaskTemplate?.LogDriver?.Name && !hasLogDriver(view, driver))
     warnings.push(
@@ -25,8 +22,8 @@ function hasLogDriver(view: View, driver: string): boolean {
   return false;
 }
 
-/** Returns the named volumes for which `after` requires another driver or other options than `before` created. */
-function changedVolumes(before: ServiceSpec, after: ServiceSpec): readonly string[] {
+/** Warns about each named volume whose driver or options differ from those that `before` created it with. */
+function volumeChangeWarnings(before: ServiceSpec, after: ServiceSpec): string[] {
   const configsOf = ({ TaskTemplate }: ServiceSpec) =>
     (TaskTemplate?.ContainerSpec?.Mounts ?? []).flatMap(({ Type, Source, VolumeOptions }) =>
       Type === 'volume' && Source !== undefined ? [[Source, VolumeOptions?.DriverConfig ?? {}] as const] : [],
@@ -36,6 +33,13 @@ function changedVolumes(before: ServiceSpec, after: ServiceSpec): readonly strin
     const old = oldConfigs.get(name);
     if (old === undefined) return [];
     const hasNewDriver = Name !== undefined && Name !== (old.Name ?? 'local');
-    return hasNewDriver || (Options !== undefined && !equalCanonical(Options, old.Options)) ? [name] : [];
+    const fix = 'use a new volume name, or remove the volume from those nodes';
+    if (hasNewDriver || (Options !== undefined && !equalCanonical(Options, old.Options)))
+      return `the driver or driver options of volume ${name} changed: nodes that already have this volume will reject the new tasks; ${fix}`;
+    // Nodes cannot reject this case, because it looks like the mount of an external volume.
+    const isDriverRemoved = Name === undefined && (old.Name ?? 'local') !== 'local';
+    if (isDriverRemoved || (Options === undefined && old.Options !== undefined))
+      return `the driver or driver options of volume ${name} were removed: nodes that already have this volume keep the old settings, and other nodes create an empty volume; ${fix}`;
+    return [];
   });
 }

@@ -15,3 +15,15 @@ test('does not warn when there is no limit or the reservation is within it', () 
   expect(resources({ NanoCPUs: 2e9 }, {})).toEqual([]);
   expect(resources({ NanoCPUs: 2e9, MemoryBytes: 5 }, { NanoCPUs: 2e9, MemoryBytes: 6 })).toEqual([]);
 });
+
+test('warns about aliases and attachment options that have no effect', () => {
+  const Networks = [
+    { Target: 'host', Aliases: ['www'] },
+    { Target: 'bridge' },
+    { Target: 'front', Aliases: ['www'], DriverOpts: { foo: 'bar' } },
+  ];
+  expect(serviceWarnings({ TaskTemplate: { Networks } })).toEqual([
+    'aliases have no effect on the host network: use an overlay network for service discovery',
+    'the network attachment option foo has no effect: remove it from driver-opt',
+  ]);
+});

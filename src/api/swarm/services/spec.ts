@@ -5,6 +5,7 @@ import {
   describeVolumes,
   findUnsupportedField,
   isJob,
+  isPredefinedNetwork,
   limits,
   localVolumeMounts,
   type PullCredentials,
@@ -14,6 +15,7 @@ import {
   type ServiceSpec,
   secretReferences,
   serviceSpecSchema,
+  taskNetworks,
   updatePolicy,
 } from '../../../model/index.ts';
 import type { Precondition, View } from '../../../store/index.ts';
@@ -77,7 +79,19 @@ export function serviceWarnings(spec: ServiceSpec): readonly string[] {
     warnings.push(
       `--reserve-memory (${formatBytes(reserved.memoryBytes)}) is above --limit-memory (${formatBytes(limit.memoryBytes)}): nodes will reserve memory that the task cannot use`,
     );
-  return [...warnings, ...volumeWarnings(spec)];
+  return [...warnings, ...volumeWarnings(spec), ...attachmentWarnings(spec)];
+}
+
+/** Docker accepts and ignores these settings, and existing stack files contain them, so they are not errors. */
+function attachmentWarnings(spec: ServiceSpec): readonly string[] {
+  const warnings = new Set<string>();
+  for (const { Target = '', Aliases = [], DriverOpts = {} } of taskNetworks(spec)) {
+    if (isPredefinedNetwork(Target) && Aliases.length > 0)
+      warnings.add(`aliases have no effect on the ${Target} network: use an overlay network for service discovery`);
+    for (const name of Object.keys(DriverOpts))
+      warnings.add(`the network attachment option ${name} has no effect: remove it from driver-opt`);
+  }
+  return [...warnings];
 }
 
 function volumeWarnings(spec: ServiceSpec): readonly string[] {
