@@ -11,10 +11,10 @@ import {
   isFailureRecorded,
   toleratesAllFailures,
 } from './failure.ts';
-import type { UpdateProgress } from './progress.ts';
 import { finishSlot, replaceSlot, rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
 import { completeRollout, isRolling, isSpecProcessed, skipRollout, startRollout } from './status.ts';
+import { hasStartingTasks, mayPassSurplus } from './surplus.ts';
 
 /**
  * If the update delay is at least as long as the monitor period, the last task is monitored for the delay plus this
@@ -29,7 +29,7 @@ const MONITOR_MARGIN_MS = 1_000;
  */
 export function decideUpdate(view: View, service: Service, rollout: Rollout, context: LoopContext): Decision {
   const failureResponse = isRolling(service)
-    ? handleFailures(service, collectFailures(view, service, rollout), context)
+    ? handleFailures(view, service, collectFailures(view, service, rollout), context)
     : undefined;
   rollout.refresh(view, service, context.committed ?? view);
   if (failureResponse !== undefined) return { transactions: [failureResponse], more: true };
@@ -39,12 +39,13 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   if (hasEnded && rollout.waiting.size === 0) return { transactions: finishSlots(view, service, rollout) };
   if (!hasStarted && dirty > 0) {
     const slots = [...finishSlots(view, service, rollout), ...replaceSlots(view, service, rollout, dirty, context)];
-    return { transactions: [startRollout(service, dirty, context), ...slots] };
+    return { transactions: [startRollout(service, dirty, rollout.unassigned.size, context), ...slots] };
   }
   if (!isRolling(service))
     return rollout.outdated.size > 0 && !isSpecProcessed(service) ? { transactions: [skipRollout(service)] } : settled;
   const { progress } = rollout;
   const deadlineResponse = handleOverdueTasks(
+    view,
     service,
     progress.overdueTasks(context.now, (task) => isFailureRecorded(service, task)),
     context,
@@ -59,7 +60,7 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   const unfinished = rollout.waiting.size + (toleratesAllFailures(service) ? 0 : rollout.unmonitored.size);
   if (transactions.length > 0 || unfinished > 0)
     return { transactions, recheckAt: earliest(nextReleaseAt, progress.nextDeadline) };
-  const completeAt = monitorEndTime(service, progress);
+  const completeAt = monitorEndTime(service, rollout);
   if (completeAt === undefined || context.now < completeAt)
     return { transactions, recheckAt: earliest(nextReleaseAt, completeAt, progress.nextDeadline) };
   return { transactions: [completeRollout(service, context)] };
@@ -96,10 +97,13 @@ function replaceSlots(
   const transactions: Transaction[] = [];
   let changes = 0;
   for (const key of rollout.waiting) {
-    if (rollout.progress.active >= allowed || changes >= MAX_CHANGES_PER_PASS) break;
+    if (changes >= MAX_CHANGES_PER_PASS) break;
+    if (rollout.progress.active >= allowed && !mayPassSurplus(view, service, rollout, key, allowed)) break;
     const { slotRef } = parseSlotKey(key);
     const tasks = tasksInSlot(view, service.ID, slotRef);
-    const transaction = replaceSlot(view, { service, slotRef, tasks, order }, context);
+    // An old task without a node serves no traffic, and it would compete with its replacement for a place.
+    const slotOrder = rollout.unassigned.has(key) ? 'stop-first' : order;
+    const transaction = replaceSlot(view, { service, slotRef, tasks, order: slotOrder }, context);
     transactions.push(transaction);
     changes += transaction.changes.length;
     // The slot counts against the parallelism until the next pass sees the new task and reads the slot again.
@@ -110,8 +114,9 @@ function replaceSlots(
 }
 
 /** Returns the time at which the update can complete, or `undefined` while a new task has not started yet. */
-function monitorEndTime(service: Service, { hasStartingTasks, lastSettledAt }: UpdateProgress): Instant | undefined {
-  if (hasStartingTasks) return undefined;
+function monitorEndTime(service: Service, rollout: Rollout): Instant | undefined {
+  if (hasStartingTasks(service, rollout)) return undefined;
+  const { lastSettledAt } = rollout.progress;
   const { delayMs, monitorMs, failureAction } = rolloutPolicy(service);
   if (lastSettledAt === undefined) return Number.NEGATIVE_INFINITY;
   if (failureAction === 'continue') return lastSettledAt;

@@ -1,15 +1,20 @@
 import {
+  configReferences,
   formatDuration,
+  isPredefinedNetwork,
   isTerminal,
   msToNanos,
   restartPolicy,
   runningSince,
   type Service,
+  type ServiceSpec,
+  secretReferences,
   type Task,
   type TaskId,
+  taskNetworks,
   updateDeadlineMs,
 } from '../../model/index.ts';
-import type { Changed, Transaction, View } from '../../store/index.ts';
+import type { Changed, Precondition, Transaction, View } from '../../store/index.ts';
 import { taskSpec } from '../restart/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { isCreatedForCurrentSpec, isLive, newestOf, slotRefOf, tasksInSlot } from '../tasks/index.ts';
@@ -85,18 +90,26 @@ export function isFailureRecorded(service: Service, task: TaskId): boolean {
 
 /** Handles new tasks that did not start within the update deadline. */
 export function handleOverdueTasks(
+  view: View,
   service: Service,
   overdue: readonly TaskId[],
   context: LoopContext,
 ): Transaction | undefined {
   const deadline = formatDuration(msToNanos(updateDeadlineMs(service.Spec) ?? 0));
-  return handleFailures(service, overdue, context, (task) => `because task ${task} did not start within ${deadline}`);
+  return handleFailures(
+    view,
+    service,
+    overdue,
+    context,
+    (task) => `because task ${task} did not start within ${deadline}`,
+  );
 }
 
 const describeFailure = (task: TaskId) => `due to failure or early termination of task ${task}`;
 
 /** Pauses or rolls back the update if the failures exceed the maximum failure ratio. Otherwise, only records them. */
 export function handleFailures(
+  view: View,
   service: Service,
   failures: readonly TaskId[],
   context: LoopContext,
@@ -111,8 +124,27 @@ export function handleFailures(
   const cause = describeCause(last);
   if (policy.failureAction === 'pause') return pauseRollout(updated, `update paused ${cause}`);
   if (service.UpdateStatus?.State === 'rollback_started') return pauseRollout(updated, `rollback paused ${cause}`);
-  return (
-    rollBack(service, `update rolled back ${cause}`, context) ??
-    pauseRollout(updated, `update paused ${cause}; there is no previous spec to roll back to`)
-  );
+  const dependencies = dependenciesOf(service.PreviousSpec ?? {});
+  const missing = dependencies.filter(({ table, id }) => view.get(table, id) === undefined);
+  if (missing.length > 0) {
+    const names = missing.map(({ table, name }) => `${table} ${name}`).join(', ');
+    const problem = `cannot roll back, because objects that the previous spec uses were removed: ${names}`;
+    return pauseRollout(updated, `update paused ${cause}; ${problem}; update the service to a working spec`);
+  }
+  const rollback = rollBack(service, `update rolled back ${cause}`, context);
+  if (rollback === undefined)
+    return pauseRollout(updated, `update paused ${cause}; there is no previous spec to roll back to`);
+  const exist = dependencies.map(({ table, id }): Precondition => ({ kind: 'exists', table, id }));
+  return { ...rollback, preconditions: [...rollback.preconditions, ...exist] };
+}
+
+/** Returns the secrets, configs and networks of a spec. Only the current spec protects them from removal. */
+function dependenciesOf(spec: ServiceSpec) {
+  const container = spec.TaskTemplate?.ContainerSpec ?? {};
+  const networks = taskNetworks(spec).flatMap(({ Target = '' }) => (isPredefinedNetwork(Target) ? [] : [Target]));
+  return [
+    ...secretReferences(container).map((reference) => ({ table: 'secret', ...reference }) as const),
+    ...configReferences(container).map((reference) => ({ table: 'config', ...reference }) as const),
+    ...networks.map((id) => ({ table: 'network', id, name: id }) as const),
+  ];
 }

@@ -55,6 +55,46 @@ describe.each(limits)('start-first with %s', (_limit, limit) => {
   });
 });
 
+const specVersions = (world: World, id: ServiceId) =>
+  new Set(world.live(id).map(({ Internal }) => Internal.SpecVersion));
+
+describe.each(['start-first', 'stop-first'] as const)('%s with more replicas than capacity', (Order) => {
+  const UpdateConfig = { Parallelism: 1, Order };
+
+  test.each(limits)('updates every slot, one running task at a time, with %s', (_limit, limit) => {
+    const { world, ID } = setup(3, web(5, { ...limit, UpdateConfig }));
+    expect(update(world, ID)).toEqual([2, 3]);
+    expect(world.service(ID).UpdateStatus?.State).toBe('completed');
+    expect(specVersions(world, ID)).toEqual(new Set([world.service(ID).Internal.SpecVersion]));
+    expect(world.running(ID)).toHaveLength(3);
+  });
+
+  test('updates every slot of a service whose network is full, across a leader change', () => {
+    const world = new World();
+    world.addNode();
+    const network = world.createNetwork({ Name: 'small', IPAM: { Config: [{ Subnet: '10.9.0.0/29' }] } });
+    const { ID } = world.createService(web(4, { UpdateConfig, TaskTemplate: { Networks: [{ Target: network.ID }] } }));
+    world.run(10);
+    world.updateService(ID, toImage('web:2'));
+    world.run(3);
+    world.changeLeader();
+    expect(update(world, ID, (spec) => spec)).toEqual([2, 3]);
+    expect(world.service(ID).UpdateStatus?.State).toBe('completed');
+    expect(specVersions(world, ID)).toEqual(new Set([world.service(ID).Internal.SpecVersion]));
+  });
+
+  test('repeated updates to specs that fit nowhere stop at most one task', () => {
+    const { world, ID } = setup(3, web(4, { ...onePerNode, UpdateConfig }));
+    for (const disk of ['a', 'b', 'c']) {
+      const Placement = { MaxReplicas: 1, Constraints: [`node.labels.disk==${disk}`] };
+      world.updateService(ID, (spec) => toImage(`web:${disk}`)({ ...spec, TaskTemplate: { Placement } }));
+      world.run(60);
+      expect(world.running(ID).length).toBeGreaterThanOrEqual(2);
+      expect(world.service(ID).UpdateStatus?.State).toBe('updating');
+    }
+  });
+});
+
 test('start-first falls back to stop-first when the old task has the last address of a network', () => {
   const world = new World();
   world.addNode();

@@ -88,7 +88,7 @@ function admit(service: Service, rollout: Rollout, key: SlotKey): boolean {
 }
 
 /** Reports whether the task could start if, and only if, the old tasks stopped. */
-function isBlockedBy(view: View, task: Task, old: readonly Task[]): boolean {
+export function isBlockedBy(view: View, task: Task, old: readonly Task[]): boolean {
   const fitsWithoutOld = (node: Node) => fitsOnNode(view, node, task, (other) => isLive(other) && !old.includes(other));
   const nodesOf = (tasks: readonly Task[]) => tasks.flatMap(({ NodeID }) => view.get('node', NodeID ?? '') ?? []);
   if (task.Status.State === 'pending')

@@ -46,9 +46,9 @@ export class UpdateProgress {
     return this.#active.size;
   }
 
-  /** True if any new task has not started yet. */
-  get hasStartingTasks(): boolean {
-    return this.#starting.size > 0;
+  /** The slots whose new task has not started yet. */
+  get starting(): ReadonlySet<SlotKey> {
+    return this.#starting;
   }
 
   /** The time at which the next new task becomes overdue. */

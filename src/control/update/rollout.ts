@@ -51,6 +51,12 @@ export class Rollout {
   readonly blocked = new Deadlines<SlotKey>();
   /** Whether the scheduler has stopped an old task first, so that its replacement fits on the node with its volumes. */
   hasVolumeFallback = false;
+  /** Slots of a replicated service that have live tasks, none of which is running. */
+  readonly unavailable = new Set<SlotKey>();
+  /** Unavailable slots in which no live task is assigned to a node. */
+  readonly unassigned = new Set<SlotKey>();
+  /** Unassigned slots whose only task was created by the update and cannot be allocated or scheduled. */
+  readonly unplaced = new Map<SlotKey, Task>();
   readonly progress: UpdateProgress;
   /** Overlapping slots that changed since the last call to `takeChangedOverlaps`. */
   readonly #changedOverlaps = new Set<SlotKey>();
@@ -136,7 +142,7 @@ export class Rollout {
     const wasActive = this.progress.reset(key);
     for (const slots of [this.waiting, this.outdated, this.overlapping, this.unmonitored, this.#changedOverlaps])
       slots.delete(key);
-    this.blocked.delete(key);
+    for (const slots of [this.blocked, this.unavailable, this.unassigned, this.unplaced]) slots.delete(key);
     // Ignore a task that is migrating off a drained node. It stops separately, and its replacement has the slot.
     const live = tasks.filter((task) => isLive(task) && !isMigrating(task));
     const result = live.length > 0 ? undefined : finalTask(view, service, tasks);
@@ -166,6 +172,11 @@ export class Rollout {
           settledTime(monitoredTask(updateTask, tasks.filter(isUpToDate), committed), committed),
           wasActive,
         );
+    }
+    if (!this.isGlobal && live.length > 0 && live.every(({ Status }) => Status.State !== 'running')) {
+      this.unavailable.add(key);
+      if (!live.some(isAssigned)) this.unassigned.add(key);
+      if (live.length === 1 && updateTask !== undefined && isBlocked(updateTask)) this.unplaced.set(key, updateTask);
     }
     if (live.length > 1) {
       this.overlapping.add(key);

@@ -33,11 +33,16 @@ export function skipRollout(service: Service): Transaction {
 }
 
 /** Starts the rollout of the current spec over `slots` slots. A requested rollback keeps its status. */
-export function startRollout(service: Service, slots: number, context: LoopContext): Transaction {
+export function startRollout(service: Service, slots: number, surplus: number, context: LoopContext): Transaction {
   const status: UpdateStatus = isRolling(service)
     ? statusOf(service)
     : { State: 'updating', StartedAt: timestamp(context.now), Message: 'update in progress' };
-  const Rollout = { Version: service.Version.Index, Slots: slots, Failed: [] };
+  const Rollout = {
+    Version: service.Version.Index,
+    Slots: slots,
+    Failed: [],
+    ...(surplus > 0 && { Surplus: surplus }),
+  };
   return putIfUnchanged('service', { ...service, UpdateStatus: status, Internal: { ...service.Internal, Rollout } });
 }
 

@@ -55,6 +55,8 @@ export interface Rollout {
   readonly Version: number;
   /** The number of slots that needed updating when the rollout started. */
   readonly Slots: number;
+  /** The number of slots of a replicated service that had no task on any node when the rollout started, if any. */
+  readonly Surplus?: number;
   /** The tasks of this rollout that terminated before or during the monitor period. */
   readonly Failed: readonly TaskId[];
 }

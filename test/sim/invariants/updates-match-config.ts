@@ -41,7 +41,7 @@ export const updatesMatchConfig: Invariant = {
           if (changed.table !== 'task') continue;
           const { before, after } = changed;
           if (before === undefined && after?.Internal.ByUpdate === true)
-            checkParallelism(world, view, after, storeTime);
+            checkParallelism(world, view, after, { changes, storeTime });
           if (after?.NodeID !== undefined && isShutdownOfRunningTask(changed) && !isLost(after.NodeID))
             checkOrder(world, view, after, changes);
         }
@@ -56,18 +56,28 @@ function activePolicy(service: Service) {
 
 /**
  * Checks the number of the current update's tasks that are not running yet, one per slot. Tasks past their deadline no
- * longer count.
+ * longer count. Neither do tasks that could not be placed, up to the number of slots that had no place before.
  */
-function checkParallelism(world: World, view: View, { ServiceID }: Task, storeTime: number): void {
+function checkParallelism(
+  world: World,
+  view: View,
+  { ServiceID }: Task,
+  { changes, storeTime }: Pick<Commit, 'changes' | 'storeTime'>,
+): void {
   const service = view.get('service', ServiceID);
   const state = service?.UpdateStatus?.State;
   if (service === undefined || (state !== 'updating' && state !== 'rollback_started')) return;
   const { parallelism } = activePolicy(service);
   if (parallelism === 0) return;
   let inProgress = 0;
+  let surplus = service.Internal.Rollout?.Surplus ?? 0;
   for (const task of view.tasksOfService(ServiceID)) {
     if (!isFromCurrentUpdate(service, task) || !isDesired(task) || isPastDeadline(storeTime, service, task)) continue;
-    if (compareStates(task.Status.State, 'running') < 0) inProgress++;
+    if (compareStates(task.Status.State, 'running') >= 0) continue;
+    const changed = changes.find((other): other is TaskChange => other.table === 'task' && other.id === task.ID);
+    const { State, Err } = (changed?.before ?? task).Status;
+    if (surplus > 0 && compareStates(State, 'assigned') < 0 && Err !== undefined) surplus--;
+    else inProgress++;
   }
   if (inProgress > parallelism)
     world.fail(
