@@ -221,6 +221,24 @@ describe('networks', () => {
       expect(world.running()).toEqual([]);
     }
   });
+
+  test.each([
+    'the manager closes the session',
+    'the drain times out',
+  ])('a leaving agent keeps its tasks running until %s', async (outcome) => {
+    const world = await worldWith(['t1']);
+    await world.advance(3000);
+    world.manager.acknowledges = false;
+    const left = world.agent.leave();
+    await world.advance(2000);
+    expect(world.manager.messagesOfKind('leaving')).toHaveLength(1);
+    expect(world.running()).toHaveLength(1);
+    if (outcome === 'the drain times out') await world.advance(3000);
+    else world.manager.goDown();
+    await world.advance(2000);
+    expect(world.running()).toEqual([]);
+    await left;
+  });
 });
 
 describe('sessions', () => {

@@ -71,7 +71,9 @@ export interface Agent {
   start(): Promise<void>;
   /** Stops the agent. Containers keep running, and the next `start` finds them again. */
   stop(): Promise<void>;
-  /** Stops and removes all of the node's tasks, clears their state, and stops the agent. */
+  /** Has the manager take the node's tasks out of load balancing, and ends the session for good. Never rejects. */
+  withdraw(): Promise<void>;
+  /** Withdraws, stops and removes all of the node's tasks, clears their state, and stops the agent. */
   leave(): Promise<void>;
   /** Returns the longest stop grace period of the node's tasks in milliseconds, or 0 if it has none. */
   longestStopGraceMs(): number;
@@ -182,11 +184,15 @@ class NodeAgent implements Agent {
     await this.#saver.close();
   }
 
-  async leave(): Promise<void> {
-    const { clock, log } = this.#options;
+  async withdraw(): Promise<void> {
     this.#isLeaving = true;
     this.#stopSessions.abort(agentError('agent-stopped'));
     await this.#sessionLoop;
+  }
+
+  async leave(): Promise<void> {
+    const { clock, log } = this.#options;
+    await this.withdraw();
     const timeoutMs = this.longestStopGraceMs() + LEAVE_MARGIN_MS;
     const limit = { what: 'stopping all tasks', timeoutMs, signal: this.#stopping.signal };
     try {

@@ -37,6 +37,8 @@ const ACK_TIMEOUT_MS = 10_000;
 const SAVE_RETRY_MS = 1000;
 /** How long a stopping agent waits for its manager to record the stop, in milliseconds. It covers a leader election. */
 const STOP_ACK_TIMEOUT_MS = 3000;
+/** How long a leaving agent waits for its tasks to be drained, in milliseconds. A dead peer is marked down sooner. */
+const LEAVE_DRAIN_TIMEOUT_MS = 5000;
 
 export interface SessionOptions {
   readonly nodeId: NodeId;
@@ -92,7 +94,7 @@ export class Session {
   /** The fence of the newest assignments that have not taken effect yet. */
   #unacknowledged: Fence | undefined;
   readonly #closed = new AbortController();
-  readonly #timers: Timers<'heartbeat' | 'response' | 'ack' | 'description'>;
+  readonly #timers: Timers<'heartbeat' | 'response' | 'ack' | 'description' | 'leave'>;
   readonly #logs: LogPublisher;
   readonly #fullSync: FullSyncTracker;
   #id: string | undefined;
@@ -379,8 +381,12 @@ export class Session {
     const { clock, log, willRestart } = this.#options;
     const reason = 'the agent is stopping';
     const sessionId = this.#id;
-    if (sessionId === undefined || !willRestart()) {
+    if (sessionId === undefined) {
       this.#close(reason);
+      return;
+    }
+    if (!willRestart()) {
+      this.#announceLeave(sessionId);
       return;
     }
     this.#runGuarded('sending the stop notification', () => this.#connection.send({ kind: 'stopping', sessionId }));
@@ -394,6 +400,15 @@ export class Session {
       cancelTimeout();
       this.#finish(reason, false);
     };
+  }
+
+  /** Requests a drain of the node's tasks. The session stays open, because the drain needs this node's acknowledgment. */
+  #announceLeave(sessionId: string): void {
+    this.#timers.set('leave', LEAVE_DRAIN_TIMEOUT_MS, () => {
+      this.#options.log.warn({}, 'the manager did not confirm the drain; stopping the tasks anyway');
+      this.#close('this node is leaving the swarm');
+    });
+    this.#runGuarded('sending the leave notification', () => this.#connection.send({ kind: 'leaving', sessionId }));
   }
 
   #close(reason: string, removed = false): void {

@@ -21,8 +21,8 @@ export interface TaskStatus {
   readonly ContainerStatus?: ContainerStatus;
   readonly PortStatus?: { readonly Ports?: readonly PortConfig[] };
   /**
-   * The task is still running, but is being stopped after a failed health check and receives no new connections. The
-   * API does not expose this field.
+   * The task is still running, but receives no new connections, because it failed its health check or its node is
+   * leaving the swarm. The API does not expose this field.
    */
   readonly IsFailing?: true;
 }

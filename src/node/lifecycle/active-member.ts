@@ -351,6 +351,8 @@ export class ActiveMember {
   async leave(): Promise<void> {
     this.#isStopping = true;
     this.#roles.freeze();
+    // The agent's session may be with the local manager, which cannot write after it has resigned.
+    await this.#agent?.withdraw();
     await this.#resign();
     await this.#stopControlPlane();
     if (this.#agent !== undefined) await stopAllTasks(this.#agent, this.#options.context);

@@ -45,6 +45,7 @@ const agentMessages: readonly AgentMessage[] = [
   },
   { kind: 'heartbeat', sessionId: 's' },
   { kind: 'stopping', sessionId: 's' },
+  { kind: 'leaving', sessionId: 's' },
   { kind: 'description', sessionId: 's', description: {} },
   { kind: 'applied', sessionId: 's', fence },
   { kind: 'needComplete', sessionId: 's', request: 1 },

@@ -196,6 +196,8 @@ export const agentMessageSchemas = {
   heartbeat: object({ sessionId }),
   /** The daemon is stopping. Its tasks keep running, and the node gets a longer grace period than a silent one. */
   stopping: object({ sessionId }),
+  /** The node is leaving the swarm. The manager closes the session when its tasks no longer receive new connections. */
+  leaving: object({ sessionId }),
   description: object({ sessionId, description: nodeDescription }),
   /** The assignments up to this fence are durable, and their networks are programmed into the kernel. */
   applied: object({ sessionId, fence }),

@@ -358,6 +358,8 @@ describe(
       const format = '{{.State.Running}} {{len .NetworkSettings.Networks}}';
       expect(await node.dockerOk(['inspect', '-f', format, 'stays', 'stopped'])).toBe('true 0\ntrue 0');
       expect(await node.dockerOk(['network', 'ls', '-q', '--filter', 'name=last'])).toBe('');
+      // The managers refuse to remove a network while a container has an address in it.
+      await docker('network', 'rm', 'last');
     });
   },
 );

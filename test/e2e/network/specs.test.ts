@@ -14,15 +14,18 @@ const VXLAN_ID = 'com.docker.network.driver.overlay.vxlanid_list';
 const SERVER = `trap 'touch /stopping' TERM; nc -ll -p 80 -e hostname & until [ -e /stop ]; do sleep 0.3; done`;
 
 const networks = {
+  mesh: '--ingress --subnet 10.60.0.0/24 --opt com.docker.network.driver.mtu=1300',
   pool: `--subnet 10.61.0.0/24 --ip-range 10.61.0.64/27 --gateway 10.61.0.65 --aux-address printer=10.61.0.66 --opt com.docker.network.driver.mtu=1400 --opt ${VXLAN_ID}=5000 --attachable --label tier=web`,
   dual: '--ipv6 --subnet 10.62.0.0/24 --subnet fd00:62::/64',
   closed: '--internal',
 };
 const services = {
-  web: '--network name=pool,alias=www --network dual -p 8080:80 -p mode=host,published=8090,target=80 -p target=80',
+  web: '--network name=pool,alias=www --network dual -p 8080:80 -p mode=host,published=8090,target=80 -p target=80 -p 8053:53/udp',
   hidden: '--network closed --endpoint-mode dnsrr',
 };
 
+// Encryption, node-local drivers and `--config-from` are observed in docker-networks.test.ts and ports.test.ts, and SCTP
+// in mesh.test.ts and ports.test.ts.
 describe('network and endpoint specs on both engines', requiresDockerd, () => {
   let cluster: Cluster;
   const docker = (line: string, ...rest: string[]) => cluster.docker(...line.split(' '), ...rest);
@@ -45,6 +48,7 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
     cluster = await Cluster.start({ workers: 1, isolateNetworks: true, hasDockerNode: true });
     // The managers must not notice the outage of a node in these tests.
     await docker('swarm update --dispatcher-heartbeat 60s');
+    await cluster.manager.dockerOk(['network', 'rm', 'ingress'], { input: 'y\n' });
     for (const [name, flags] of Object.entries(networks)) await docker(`network create -d overlay ${flags} ${name}`);
     const common = '-q -d --no-resolve-image --mode global --hostname {{.Node.Hostname}} --stop-grace-period 2m';
     for (const [name, flags] of Object.entries(services))
@@ -73,6 +77,7 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
         / 10\.61\.0\.(6[47-9]|[78]\d|9[0-5])\/24 /,
       ],
       ['the MTU option', 'web', 'ip address | grep -B2 10.61.0', /mtu 1350 /],
+      ['a custom ingress network', 'web', 'ip address | grep -B2 10.60.0', /mtu 1250 /],
       ['EnableIPv6', 'web', 'ip -o -6 address', / fd00:62::\w+\/64 /],
       ['a network without Internal', 'web', canReachOutside, /^yes$/],
       ['Internal', 'hidden', canReachOutside, /^no$/],
@@ -93,6 +98,15 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
         ['8090', node],
       ] as const)
         await expect.poll(() => responders(() => request(node, port)), { timeout: 30_000 }).toBe(expected);
+    });
+
+    test('a UDP port delivers datagrams to the task', async () => {
+      // BusyBox has no UDP server, so the test reads the kernel's count of datagrams for closed ports.
+      const received = async () => Number(await inTask(node, 'web', `awk '/^Udp: [0-9]/ { print $3 }' /proc/net/snmp`));
+      const before = await received();
+      const send = [...cluster.bridgeNsenterArgs, 'socat', '-u', '-', `UDP:${addressOf('node1')}:8053`];
+      const sendAndCount = () => succeed('nsenter', send, { input: 'ping' }).then(received);
+      await expect.poll(sendAndCount, { timeout: 30_000 }).toBeGreaterThan(before);
     });
   });
 

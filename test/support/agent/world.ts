@@ -85,6 +85,7 @@ export class ScriptedManager {
     connection.onMessage((message) => {
       this.#receive(message);
       if (message.kind === 'stopping') connection.close('the stop was recorded');
+      if (message.kind === 'leaving' && this.acknowledges) connection.close('this node is leaving the swarm');
     });
   });
 

@@ -185,12 +185,16 @@ export class EndpointDrainer {
   }
 
   #drain({ networks, tasks }: DrainBatch): void {
-    const { view, clock } = this.#options;
-    const notifyDrained = () => {
+    this.drainNetworks(networks, () => {
       for (const [nodeId, ids] of tasks) this.#options.notifyDrained(nodeId, ids);
-    };
+    });
+  }
+
+  /** Calls `onDrained` when all nodes have applied the current state of the networks, unless `clear` is called first. */
+  drainNetworks(networks: ReadonlySet<NetworkId>, onDrained: () => void): void {
+    const { view, clock } = this.#options;
     if (networks.size === 0) {
-      notifyDrained();
+      onDrained();
       return;
     }
     const round = new DrainRound({
@@ -200,7 +204,7 @@ export class EndpointDrainer {
       unresponsive: this.#unresponsive,
       onComplete: () => {
         this.#rounds.delete(round);
-        notifyDrained();
+        onDrained();
       },
     });
     this.#rounds.add(round);

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
+import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import { type FakeAgent, node, setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { settle } from '../../../../test/support/replication/fixtures.ts';
 import { put, serviceObject, write } from '../../../../test/support/store/fixtures.ts';
+import { attach as attachContainer } from '../../../control/index.ts';
 import type { Network, NetworkId, NodeId, ServiceSpec, Task } from '../../../model/index.ts';
 
 const demo = 'demo' as NetworkId;
@@ -191,4 +193,36 @@ test('publishes a starting task and its expanded hostname only while its service
   await setLabel('false');
   expect(lastTaskRecord()).not.toHaveProperty('IsPublishedEarly');
   expect(lastTaskRecord()).not.toHaveProperty('Hostname');
+});
+
+test('closes the session of a leaving node only after all nodes have stopped using its tasks', async () => {
+  const { attach, join, store } = world();
+  attach('node2', 2);
+  const [leaving, other] = [await join('node1'), await join('node2')];
+  leaving.send({ kind: 'leaving', sessionId: leaving.joinedSessionId });
+  await settle();
+  expect(recordUpdates(other)).toEqual(['task1']);
+  for (const agent of [leaving, other]) {
+    expect(leaving.closed).toBeUndefined();
+    agent.send({ kind: 'applied', sessionId: agent.joinedSessionId, fence: { epoch: 1, term: 7, index: store.index } });
+    await settle();
+  }
+  expect(leaving.closed).toBe('this node is leaving the swarm');
+});
+
+test('detaches the standalone containers of a leaving node, and no others', async () => {
+  const { join, store } = world();
+  write(store, [put('network', networkObject({ Name: 'demo', Driver: 'overlay', Attachable: true }))]);
+  const context = { now: 0, random: new SeededRandom(1) };
+  const containers = ['node2', 'node3'].map((id) => {
+    const request = { nodeId: id as NodeId, network: demo, addresses: [] };
+    const { taskId, transaction } = attachContainer(store, request, context);
+    write(store, transaction.changes);
+    return taskId;
+  });
+  const agent = await join('node2');
+  agent.send({ kind: 'leaving', sessionId: agent.joinedSessionId });
+  await settle();
+  expect(containers.map((id) => store.get('task', id)?.DesiredState)).toEqual(['remove', 'running']);
+  expect(agent.closed).toBe('this node is leaving the swarm');
 });

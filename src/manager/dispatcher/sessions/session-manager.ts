@@ -1,7 +1,9 @@
+import { messageOf } from '../../../base/index.ts';
 import { type Node, type NodeId, newId } from '../../../model/index.ts';
 import type { AgentMessage } from '../../../rpc/index.ts';
 import type { AssignmentPublisher } from '../assignments/publisher.ts';
 import type { EndpointDrainer } from '../endpoints/drainer.ts';
+import { withdrawEndpoints } from '../endpoints/withdrawal.ts';
 import type { LivenessTracker } from '../liveness/tracker.ts';
 import type { DispatcherOptions } from '../options.ts';
 import type { ClusterInfoPublisher } from './cluster-info.ts';
@@ -23,6 +25,7 @@ export interface SessionManagerOptions extends DispatcherOptions {
 /** Opens and closes agent sessions, and routes each agent message to the component that handles it. */
 export class SessionManager {
   readonly #options: SessionManagerOptions;
+  readonly #leaving = new WeakSet<Session>();
 
   constructor(options: SessionManagerOptions) {
     this.#options = options;
@@ -76,6 +79,9 @@ export class SessionManager {
         this.onClosed(session);
         // The agent waits for this acknowledgment before its daemon exits.
         void liveness.markStopped(session.nodeId).then(() => session.closeConnection('the stop was recorded'));
+        return;
+      case 'leaving':
+        this.#onLeaving(session);
         return;
       case 'applied':
         session.recordApplied(message.fence);
@@ -147,6 +153,22 @@ export class SessionManager {
     if (sessions.get(session.nodeId) !== session) return;
     sessions.delete(session.nodeId);
     drainer.onSessionClosed(session.nodeId);
+  }
+
+  /** Drains the node's tasks and then closes the session, which is the agent's signal to stop them. */
+  #onLeaving(session: Session): void {
+    if (this.#leaving.has(session)) return;
+    this.#leaving.add(session);
+    const close = () => this.close(session, 'this node is leaving the swarm');
+    withdrawEndpoints(this.#options, session.nodeId).then(
+      (networks) => {
+        if (!session.isClosed) this.#options.drainer.drainNetworks(networks, close);
+      },
+      (error: unknown) => {
+        this.#options.log.warn({ nodeId: session.nodeId, error: messageOf(error) }, 'failed to drain a leaving node');
+        close();
+      },
+    );
   }
 
   /** Gives up ownership of a node. */

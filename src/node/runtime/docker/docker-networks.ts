@@ -118,7 +118,8 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     },
     applied: () => networks.applied(),
     leave: async () => {
-      // A node that leaves must not wait for managers. They release its addresses when the node is removed.
+      // A node that leaves must not wait for managers. They release its addresses when the agent withdraws, or else
+      // when the node is removed.
       attachments = undefined;
       await engineNetworks.disconnectStandaloneContainers();
       currentRecords = new Map();
