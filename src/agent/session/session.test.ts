@@ -192,14 +192,17 @@ test('ends only the session and reconnects when a message cannot be sent or appl
   await run;
 });
 
-test.each([true, false])('notifies the manager on stop only if the agent will restart (%s)', async (willRestart) => {
+test.each([
+  ['stopping', true],
+  ['leaving', false],
+])('notifies the manager that the node is %s', async (notification, willRestart) => {
   const stopping = new AbortController();
   const messageKinds: string[] = [];
   const sessions = sessionsWith({
     transport: memoryTransport((connection) => {
       connection.onMessage(({ kind }) => {
         messageKinds.push(kind);
-        if (kind === 'stopping') connection.close('the stop was recorded');
+        if (kind === notification) connection.close('the agent is stopping');
       });
       connection.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 1_000 });
     }),
@@ -216,7 +219,7 @@ test.each([true, false])('notifies the manager on stop only if the agent will re
   await running;
   await flush();
   expect(sessions.problem).toBe('the agent is stopping');
-  expect(messageKinds).toEqual(['openSession', 'heartbeat', ...(willRestart ? ['stopping'] : [])]);
+  expect(messageKinds).toEqual(['openSession', 'heartbeat', notification]);
 });
 
 test.each([

@@ -12,6 +12,7 @@
 export { cooldownWrites, type Writes } from './address-cooldown.ts';
 export { allocateLoop } from './allocator.ts';
 export { networkExhaustedReason, WAITING_MESSAGE } from './messages.ts';
+export { freesAddressForTask } from './node-reserve.ts';
 export { describeOverlaps, newOverlaps } from './overlap.ts';
 export { findOverlappingBlock, nodeBlocks } from './subnet-choice.ts';
 export { taskCooldownEnd } from './task-addresses.ts';

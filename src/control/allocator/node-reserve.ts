@@ -1,5 +1,7 @@
+import type { Instant } from '../../base/index.ts';
 import {
   isTerminal,
+  type Network,
   type NetworkAttachment,
   type NetworkId,
   type Node,
@@ -9,6 +11,8 @@ import {
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isAssigned } from '../tasks/index.ts';
+import { networksInUse } from './task-addresses.ts';
+import { networkPool } from './usage.ts';
 
 const noAttachments: readonly NetworkAttachment[] = [];
 
@@ -79,6 +83,18 @@ export class NodeReserve {
     this.#unattachedNodes.set(network, count);
     return count;
   }
+}
+
+/**
+ * Reports whether an unassigned task could get an address in a full network after `task` has stopped. It could not if the
+ * only address that becomes free is reserved for a node. Scans the network's tasks and all nodes.
+ */
+export function freesAddressForTask(view: View, network: Network, task: Task, now: Instant): boolean {
+  if (networkPool(view, network, now).free > 0) return true;
+  if ([...view.list('node')].every((node) => isAttached(node, network.ID))) return true;
+  // The node releases its own address with its last task in the network.
+  const neighbors = task.NodeID === undefined ? [] : [...view.tasksOfNode(task.NodeID)];
+  return !neighbors.some((other) => other.ID !== task.ID && networksInUse(other).includes(network.ID));
 }
 
 function isAttached({ Internal }: Node, network: NetworkId): boolean {

@@ -20,6 +20,11 @@ export function* standaloneAttachments(view: View, network: NetworkId): Iterable
 
 /** Counts each subnet's free and used addresses, including cooldowns. Scans the network's tasks and all nodes. */
 export function networkUsage(view: View, network: Network, now: Instant): ReadonlyMap<string, SubnetUsage> {
+  return networkPool(view, network, now).usage();
+}
+
+/** Rebuilds a network's address pool from the store. Scans the network's tasks and all nodes. */
+export function networkPool(view: View, network: Network, now: Instant): NetworkPool {
   const pool = new NetworkPool(network);
   const claim = (addresses: readonly string[]) => {
     for (const address of addresses) pool.claim(address, false);
@@ -39,7 +44,7 @@ export function networkUsage(view: View, network: Network, now: Instant): Readon
   for (const { Internal } of view.list('node'))
     for (const { Network: id, Addresses } of Internal.Attachments ?? []) if (id === network.ID) claim(Addresses);
   for (const { Address, Until } of network.Internal.Cooldowns ?? []) if (Until > now) claim([Address]);
-  return pool.usage();
+  return pool;
 }
 
 /**

@@ -107,6 +107,22 @@ test('start-first falls back to stop-first when the old task has the last addres
   expect(world.service(ID).UpdateStatus?.Message).toBe(FELL_BACK);
 });
 
+test('keeps the old task while its address would only be reserved for another node', () => {
+  const world = new World();
+  world.addNode();
+  const network = world.createNetwork({ Name: 'small', IPAM: { Config: [{ Subnet: '10.9.0.0/29' }] } });
+  const { ID } = world.createService(
+    web(3, { UpdateConfig: startFirst, TaskTemplate: { Networks: [{ Target: network.ID }] } }),
+  );
+  world.run(10);
+  const spare = world.addNode();
+  expect(update(world, ID)).toEqual([3, 3]);
+  expect(world.live(ID).filter(({ Status }) => Status.Err?.includes('use a network with a larger'))).toHaveLength(1);
+  world.removeNode(spare.ID);
+  world.run(60);
+  expect(world.service(ID).UpdateStatus?.Message).toBe(FELL_BACK);
+});
+
 test('keeps the old task while the new one could not start without it either', () => {
   const { world, ID } = setup(1, web(1, onePerNode));
   const old = world.assignedTask(ID);

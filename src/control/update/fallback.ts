@@ -10,7 +10,7 @@ import {
   type Task,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
-import { networkExhaustedReason } from '../allocator/index.ts';
+import { freesAddressForTask, networkExhaustedReason } from '../allocator/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { type Decision, MAX_CHANGES_PER_PASS } from '../runtime/worklist.ts';
 import { fitsOnNode } from '../scheduler/index.ts';
@@ -66,6 +66,7 @@ export function decideFallback(view: View, service: Service, rollout: Rollout, c
       const usableAt = releaseTime + RELEASE_MARGIN_MS + (needsAddress ? ADDRESS_COOLDOWN_MS : 0);
       if (now < Math.min(usableAt, waitLimit(service, blocked))) continue;
     }
+    if (needsAddress && !rollout.isGlobal && !freesAddress(view, blocked, old, now)) continue;
     if (!admit(service, rollout, key)) continue;
     transactions.push(stopFirst(view, service, blocked, old, context));
   }
@@ -97,6 +98,17 @@ export function isBlockedBy(view: View, task: Task, old: readonly Task[]): boole
     .flatMap(({ NetworksAttachments = [] }) => NetworksAttachments)
     .some(({ Network }) => task.Status.Err === networkExhaustedReason(view, Network));
   return holdsAddress && (task.NodeID === undefined ? [...view.list('node')] : nodesOf([task])).some(fitsWithoutOld);
+}
+
+/** Reports whether the blocked task may use an address that the old tasks release in the full network. */
+function freesAddress(view: View, blocked: Task, old: readonly Task[], now: Instant): boolean {
+  return old.some((task) =>
+    (task.NetworksAttachments ?? []).some(({ Network }) => {
+      const network = view.get('network', Network);
+      const isFull = blocked.Status.Err === networkExhaustedReason(view, Network);
+      return network !== undefined && isFull && freesAddressForTask(view, network, task, now);
+    }),
+  );
 }
 
 /**
