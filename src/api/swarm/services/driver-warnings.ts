@@ -36,7 +36,7 @@ function volumeChangeWarnings(before: ServiceSpec, after: ServiceSpec): string[]
     const fix = 'use a new volume name, or remove the volume from those nodes';
     if (hasNewDriver || (Options !== undefined && !equalCanonical(Options, old.Options)))
       return `the driver or driver options of volume ${name} changed: nodes that already have this volume will reject the new tasks; ${fix}`;
-    // Nodes cannot reject this case, because it looks like the mount of an external volume.
+    // Nodes cannot reject this case, because it is identical to the mount of an external volume.
     const isDriverRemoved = Name === undefined && (old.Name ?? 'local') !== 'local';
     if (isDriverRemoved || (Options === undefined && old.Options !== undefined))
       return `the driver or driver options of volume ${name} were removed: nodes that already have this volume keep the old settings, and other nodes create an empty volume; ${fix}`;
