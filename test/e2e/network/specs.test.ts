@@ -60,6 +60,8 @@ describe('network and endpoint specs on both engines', requiresDockerd, () => {
     }
   }, 180_000);
   afterAll(async () => {
+    // Without this, a killed task could be restarted and delay the cleanup by its grace period.
+    await cluster?.manager.docker(['service', 'rm', ...Object.keys(services)]);
     for (const [key, id] of containers) await cluster.node(key.split(' ')[0] ?? '').docker(['kill', id]);
     await cluster?.dispose();
   }, 120_000);
