@@ -212,7 +212,8 @@ test('closes the session of a leaving node only after all nodes have stopped usi
 
 test('detaches the standalone containers of a leaving node, and no others', async () => {
   const { join, store } = world();
-  write(store, [put('network', networkObject({ Name: 'demo', Driver: 'overlay', Attachable: true }))]);
+  const object = networkObject({ Name: 'demo', Driver: 'overlay', Attachable: true });
+  write(store, [{ kind: 'put', table: 'network', object }]);
   const context = { now: 0, random: new SeededRandom(1) };
   const containers = ['node2', 'node3'].map((id) => {
     const request = { nodeId: id as NodeId, network: demo, addresses: [] };
