@@ -1,6 +1,7 @@
-import { isInCurrentIteration } from '../../control/tasks/index.ts';
+import { mayRunGlobal } from '../../control/restart/index.ts';
+import { isInCurrentIteration, isLive } from '../../control/tasks/index.ts';
 import { isDirty } from '../../control/update/index.ts';
-import { type Task, taskStateOrder } from '../../model/index.ts';
+import { serviceModeKind, type Task, taskStateOrder } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -64,7 +65,7 @@ function select(view: View, filters: Filters): Selection {
       anyValue(filters, 'id', (prefix) => task.ID.startsWith(prefix)) &&
       anyValue(filters, 'name', (prefix) => taskName(currentView, task).startsWith(prefix)) &&
       templateMatches(currentView, task, filters, runtimes) &&
-      (!wantsUpToDate || isUpToDate(currentView, task)),
+      (!wantsUpToDate || countsTowardConvergence(currentView, task)),
   };
 }
 
@@ -95,10 +96,15 @@ function parseTaskState(value: string): string {
 }
 
 /**
- * Reports whether a task matches its service's current spec and, for a job, the current iteration. The Docker CLI uses
- * this filter to decide that a service has converged.
+ * Implements the `_up-to-date` filter, which the Docker CLI uses to decide that a service has converged. It selects the
+ * tasks that match their service's current spec and, for a job, the current iteration.
+ *
+ * For a global service, the CLI waits for a running task on every node that appears in the result. The filter therefore
+ * omits stopped tasks that will not be replaced because of their node. In Swarm, the CLI waits for them indefinitely.
  */
-function isUpToDate(view: View, task: Task): boolean {
+export function countsTowardConvergence(view: View, task: Task): boolean {
   const service = view.get('service', task.ServiceID);
-  return service !== undefined && isInCurrentIteration(service, task) && !isDirty(view, service, task);
+  if (service === undefined || !isInCurrentIteration(service, task) || isDirty(view, service, task)) return false;
+  if (serviceModeKind(service.Spec) !== 'global' || isLive(task)) return true;
+  return mayRunGlobal(service, view.get('node', task.NodeID ?? ''));
 }

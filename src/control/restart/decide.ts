@@ -154,6 +154,6 @@ export function mayUpdateGlobal(service: Service, node: Node | undefined): boole
 }
 
 /** Returns whether a global service may start a new task on this node. */
-function mayRunGlobal(service: Service, node: Node | undefined): boolean {
+export function mayRunGlobal(service: Service, node: Node | undefined): boolean {
   return node !== undefined && node.Spec.Availability !== 'pause' && isEligibleForGlobal(service, node);
 }
