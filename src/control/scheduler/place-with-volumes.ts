@@ -27,7 +27,7 @@ export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task)
     service,
     task,
     request: group.request,
-    candidateOf: ({ NodeID }) => nodeSet.candidate(NodeID),
+    candidateOf: (id) => nodeSet.candidate(id),
     now: context.now,
   });
   if (plan === undefined) return placeAnywhere(pass, group, withNotice(task, undefined), [specUnchanged(service)]);
@@ -54,11 +54,15 @@ export function placeWithVolumes(pass: SchedulingPass, group: Group, task: Task)
       const status = { Message: PENDING_MESSAGE, Err: notice.Message };
       return { transactions: stayPending(withNotice(task, notice), status, context), recheckAt: plan.until };
     }
+    case 'follow-host':
     case 'move': {
       // The task must not move if its node returns, or if affinity becomes required, before this commits.
       const node = view.get('node', plan.site.NodeID);
       const conditions = [specUnchanged(service), ...(node === undefined ? [] : [unchanged('node', node)])];
-      return placeAnywhere(pass, group, task, conditions, noticeOf('moved', view, service, plan));
+      const notice = noticeOf('moved', view, service, plan);
+      return plan.kind === 'move'
+        ? placeAnywhere(pass, group, task, conditions, notice)
+        : assign(pass, group, withNotice(task, notice), plan.candidate, conditions);
     }
     default:
       return unreachable(plan);

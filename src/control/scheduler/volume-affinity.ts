@@ -5,6 +5,7 @@ import {
   isTerminal,
   msToNanos,
   type Node,
+  type NodeId,
   type Service,
   type Task,
   unreachableTimeoutMs,
@@ -34,6 +35,8 @@ export type VolumePlan =
   | { readonly kind: 'stop-first'; readonly site: VolumeSite; readonly tasks: readonly Task[] }
   /** The task waits for the node. Without `until`, only a change of the node or the service ends the wait. */
   | { readonly kind: 'await-node'; readonly site: VolumeSite; readonly reason: string; readonly until?: Instant }
+  /** The task goes to a new node with the same hostname, which has the data unless the host was reinstalled. */
+  | { readonly kind: 'follow-host'; readonly site: VolumeSite; readonly candidate: Candidate }
   /** The task goes to another node and leaves its data behind. */
   | { readonly kind: 'move'; readonly site: VolumeSite; readonly reason: string };
 
@@ -41,7 +44,7 @@ export interface VolumeQuery {
   readonly service: Service;
   readonly task: Task;
   readonly request: Request;
-  readonly candidateOf: (site: VolumeSite) => Candidate | undefined;
+  readonly candidateOf: (id: NodeId) => Candidate | undefined;
   readonly now: Instant;
 }
 
@@ -56,18 +59,29 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
     affinity === 'require'
       ? { kind: 'await-node', site, reason: `${reason}; ruche.volume.affinity=require prevents a move` }
       : { kind: 'move', site, reason };
-  const candidate = query.candidateOf(site);
-  if (candidate === undefined) return ineligible('node was removed');
+  const lost = (reason: string): VolumePlan => {
+    const rejoined = findRejoinedHost(view, site, query);
+    if (rejoined === undefined) return ineligible(reason);
+    if (affinity !== 'require') return { kind: 'follow-host', site, candidate: rejoined };
+    const command = `docker service update --label-add ruche.volume.affinity=prefer ${service.Spec.Name}`;
+    const advice = `a new node has the same hostname, and if it still has the data, run "${command}"`;
+    return { kind: 'await-node', site, reason: `${reason}; ${advice}` };
+  };
+  const candidate = query.candidateOf(site.NodeID);
+  if (candidate === undefined) return lost('node was removed');
   const { node } = candidate;
   const availability = node.Spec.Availability ?? 'active';
-  if (availability !== 'active') return ineligible(`node availability is ${availability}`);
+  const isDown = node.Status.State === 'down';
+  // Operators usually drain a node before it leaves the swarm.
+  const unavailable = isDown ? lost : ineligible;
+  if (availability !== 'active') return unavailable(`node availability is ${availability}`);
   const reasons = rejectionReasons(candidate, request).filter(appliesToVolumeNode);
   const permanent = reasons.filter(({ filter }) => !dependsOnTasks(filter));
-  if (permanent.length > 0) return ineligible(joinReasons(permanent));
+  if (permanent.length > 0) return unavailable(joinReasons(permanent));
 
-  if (node.Status.State === 'down') {
+  if (isDown) {
     const { since, until } = waitForDownNode(view, service, node);
-    if (affinity === 'require' || now >= until) return ineligible('node is down');
+    if (affinity === 'require' || now >= until) return lost('node is down');
     const limit = formatDuration(msToNanos(Math.round((until - since) / 1000) * 1000));
     return { kind: 'await-node', site, until, reason: `node is down; the task moves after ${limit}` };
   }
@@ -107,6 +121,8 @@ export function describeVolumePlan(view: View, plan: VolumePlan): string {
       return `stopping the old task first, because ${host} has the data in ${volumes} and cannot run both tasks`;
     case 'await-node':
       return `waiting for ${host}, which has the data in ${volumes} (${plan.reason})`;
+    case 'follow-host':
+      return `${host} joined the swarm again: the task has the data in ${volumes} only if that host kept it`;
     case 'move':
       return `data left on ${host}: the task moved to another node without the data in ${volumes} (${plan.reason})`;
     default:
@@ -116,6 +132,17 @@ export function describeVolumePlan(view: View, plan: VolumePlan): string {
 
 export function hostnameOf(view: View, site: VolumeSite): string {
   return view.get('node', site.NodeID)?.Description?.Hostname ?? site.Hostname;
+}
+
+/**
+ * Finds a suitable node that has the hostname of the node with the data. A host gets a new node ID when it leaves the swarm
+ * and joins it again, but it keeps its volumes.
+ */
+function findRejoinedHost(view: View, site: VolumeSite, { candidateOf, request }: VolumeQuery): Candidate | undefined {
+  return view
+    .byName('node', hostnameOf(view, site))
+    .map(({ ID }) => candidateOf(ID))
+    .find((candidate) => candidate !== undefined && rejectionReasons(candidate, request).length === 0);
 }
 
 /**

@@ -342,6 +342,50 @@ describe('when the node is not eligible', () => {
   });
 });
 
+describe('when the host leaves the swarm and joins it again', () => {
+  /** Adds a node with the hostname of the original one, and makes it the busiest node. */
+  function rejoin({ world }: Scenario): NodeId {
+    const { ID } = world.addNode();
+    world.changeNode(ID, (node) => ({ ...node, Description: { ...node.Description, Hostname: 'host1' } }));
+    world.createService(web(3, { Name: 'more-load', TaskTemplate: pinnedTo(ID) }));
+    world.run(5);
+    return ID;
+  }
+
+  test('prefers the new node when the wait for the old one ends', () => {
+    const s = scenario();
+    s.world.loseNode(s.home);
+    const rejoined = rejoin(s);
+    s.world.run(60);
+    expect(s.current()).toMatchObject({ NodeID: rejoined, Status: { State: 'running' } });
+    expect(errorOf(s.current())).toBe(
+      'host1 joined the swarm again: the task has the data in volume data only if that host kept it',
+    );
+  });
+
+  test('moves to another host if the new node is not eligible', () => {
+    const s = scenario();
+    s.world.loseNode(s.home);
+    const rejoined = rejoin(s);
+    s.world.setAvailability(rejoined, 'pause');
+    s.world.run(60);
+    expectMoved(s, 'node is down');
+    expect(s.current().NodeID).not.toBe(rejoined);
+  });
+
+  test.each(['loseNode', 'removeNode'] as const)('with require after %s, says how to use the new node', (action) => {
+    const s = scenario(db(affinity('require')));
+    s.world[action](s.home);
+    const rejoined = rejoin(s);
+    s.world.run(120);
+    expect(s.current().Status.State).toBe('pending');
+    expect(errorOf(s.current())).toContain('docker service update --label-add ruche.volume.affinity=prefer db');
+    s.world.updateService(s.ID, (spec) => ({ ...spec, ...affinity('prefer') }));
+    s.world.run(10);
+    expect(s.current()).toMatchObject({ NodeID: rejoined, Status: { State: 'running' } });
+  });
+});
+
 describe('exemptions', () => {
   const local = (Options: Record<string, string>) => ({
     ...data,
