@@ -36,6 +36,19 @@ export async function consistentView(swarm: SwarmControl, signal: AbortSignal): 
 }
 
 /**
+ * Like `consistentView`, but returns this manager's last known state while the swarm has no leader. It is meant for
+ * requests that also cover the local engine, which must stay usable without quorum.
+ */
+export async function latestView(swarm: SwarmControl, signal: AbortSignal): Promise<View> {
+  try {
+    return await consistentView(swarm, signal);
+  } catch (error) {
+    if (error instanceof RucheError && error.code === 'no-leader') return requireManager(swarm).view();
+    throw error;
+  }
+}
+
+/**
  * Commits the transaction that `build` creates from the current view.
  *
  * A failed `version` precondition means that the client's version is stale, and is reported as Swarm's `update out of

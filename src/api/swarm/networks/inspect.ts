@@ -8,7 +8,7 @@ import { strictFlag } from '../../http/query.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { taskName } from '../lookup.ts';
-import { consistentView } from '../manager-access.ts';
+import { latestView } from '../manager-access.ts';
 import type { ApiObject } from '../representation.ts';
 import { containersOn, networkOnWorker } from './containers.ts';
 import { findPredefinedNetwork } from './filters.ts';
@@ -26,7 +26,7 @@ export async function inspectNetwork(ports: ApiPorts, exchange: Exchange): Promi
   const view =
     ports.swarm.manager() === undefined || scope === 'local'
       ? undefined
-      : await consistentView(ports.swarm, exchange.signal);
+      : await latestView(ports.swarm, exchange.signal);
   const named = view === undefined || LOCAL_ID.test(id) ? undefined : findNetworkExact(view, id);
   if (view !== undefined && named !== undefined)
     return json(describeNetwork(ports, view, named, { apiMinor: exchange.apiMinor, isVerbose }));

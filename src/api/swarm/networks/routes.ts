@@ -4,7 +4,7 @@ import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, empty, json } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { consistentView } from '../manager-access.ts';
+import { latestView } from '../manager-access.ts';
 import { createNetwork } from './create.ts';
 import { networkFilters, networkMatches } from './filters.ts';
 import { findNetwork } from './find.ts';
@@ -50,7 +50,7 @@ async function listNetworks(ports: ApiPorts, exchange: Exchange): Promise<ApiRes
   const filters = networkFilters(exchange.query);
   const local = await listLocal(ports, exchange);
   if (ports.swarm.manager() === undefined) return json(local);
-  const view = await consistentView(ports.swarm, exchange.signal);
+  const view = await latestView(ports.swarm, exchange.signal);
   const swarmNetworks = [...view.list('network')]
     .filter((network) => networkMatches(filters, network, () => isUsed(view, network)))
     .map((network) => present('network', network, exchange.apiMinor));
