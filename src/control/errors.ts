@@ -9,7 +9,8 @@ export const controlError = defineErrors({
   'node-demote-loses-quorum': {
     kind: 'invalid',
     rpc: 'FailedPrecondition',
-    message: () => "can't remove member from the raft: this would result in a loss of quorum",
+    message: ({ unavailable }: { unavailable: string }) =>
+      `can't remove member from the raft: this would result in a loss of quorum. These managers are not available: ${unavailable}. Wait until "docker node ls" shows them as reachable, or demote them first`,
   },
   'node-is-manager': {
     kind: 'invalid',

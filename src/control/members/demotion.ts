@@ -1,3 +1,4 @@
+import { formatList } from '../../base/index.ts';
 import type { Node, NodeId } from '../../model/index.ts';
 import type { Precondition, Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
@@ -14,8 +15,18 @@ export function demotionPreconditions(view: View, node: Node): readonly Precondi
   // A manager that is still joining is not a voter yet.
   const voters = others.filter(({ ManagerStatus }) => (ManagerStatus?.Reachability ?? 'unknown') !== 'unknown');
   const reachable = voters.filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable').length;
-  if (reachable < Math.floor(voters.length / 2) + 1) throw controlError('node-demote-loses-quorum');
+  if (reachable < Math.floor(voters.length / 2) + 1)
+    throw controlError('node-demote-loses-quorum', { unavailable: describeUnavailable(others) });
   return voters.map((voter) => unchanged('node', voter));
+}
+
+function describeUnavailable(managers: readonly Node[]): string {
+  const names = managers.flatMap(({ ID, Description, ManagerStatus }) => {
+    if (ManagerStatus?.Reachability === 'reachable') return [];
+    const state = ManagerStatus?.Reachability === 'unreachable' ? 'unreachable' : 'still joining';
+    return [`${Description?.Hostname ?? ID} (${state})`];
+  });
+  return formatList(names.sort());
 }
 
 /** Returns the transaction that demotes a manager as an API client would. It is empty for a worker or unknown node. */

@@ -103,6 +103,14 @@ test.each<[string, readonly Reachability[], string, string | undefined]>([
   else expect(demote).toThrow(expect.objectContaining({ code }));
 });
 
+test.each<[readonly Reachability[], RegExp]>([
+  [['reachable', 'unknown'], /loss of quorum.* b \(still joining\)/],
+  [['reachable', 'reachable', 'unreachable'], /loss of quorum.*: c \(unreachable\)/],
+])('names the managers that prevent a demotion: %j', (reachabilities, message) => {
+  const nodes = view(reachabilities).nodes.map((node) => ({ ...node, Description: { Hostname: node.ID } }));
+  expect(() => demotionPreconditions({ list: () => nodes } as never, nodes[0] as Node)).toThrow(message);
+});
+
 test('demoting a worker changes nothing', () => {
   expect(demoteNode(view([undefined]) as never, 'a' as NodeId).changes).toEqual([]);
 });
