@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import type { Mount, ServiceSpec } from '../../../model/index.ts';
 import { serviceWarnings } from './spec.ts';
 
 const resources = (Reservations: object, Limits: object) =>
@@ -26,4 +27,23 @@ test('warns about aliases and attachment options that have no effect', () => {
     'aliases have no effect on the host network: use an overlay network for service discovery',
     'the network attachment option foo has no effect: remove it from driver-opt',
   ]);
+});
+
+const data: Mount = { Type: 'volume', Source: 'data', Target: '/data' };
+const mounting = (mount: Mount, spec: ServiceSpec) =>
+  serviceWarnings({ ...spec, TaskTemplate: { ContainerSpec: { Mounts: [mount] } } });
+
+test('warns about start-first only with a writable local volume', () => {
+  const spec = { UpdateConfig: { Order: 'start-first' } } as const;
+  expect(mounting(data, spec)).toEqual([expect.stringContaining('use --update-order stop-first')]);
+  expect(mounting({ ...data, ReadOnly: true }, spec)).toEqual([]);
+});
+
+test('warns when required volume affinity does not apply to any mount', () => {
+  const spec = { Labels: { 'ruche.volume.affinity': 'require' } };
+  const bind: Mount = { Type: 'bind', Source: '/srv', Target: '/data' };
+  expect(mounting(bind, spec)).toEqual([expect.stringContaining('ruche.volume.affinity=require has no effect')]);
+  expect(mounting(data, spec)).toEqual([]);
+  expect(mounting(bind, {})).toEqual([]);
+  expect(mounting(bind, { ...spec, Mode: { Global: {} } })).toEqual([]);
 });

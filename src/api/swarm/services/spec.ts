@@ -14,9 +14,11 @@ import {
   type ServiceId,
   type ServiceSpec,
   secretReferences,
+  serviceModeKind,
   serviceSpecSchema,
   taskNetworks,
   updatePolicy,
+  volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { Precondition, View } from '../../../store/index.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
@@ -79,7 +81,7 @@ export function serviceWarnings(spec: ServiceSpec): readonly string[] {
     warnings.push(
       `--reserve-memory (${formatBytes(reserved.memoryBytes)}) is above --limit-memory (${formatBytes(limit.memoryBytes)}): nodes will reserve memory that the task cannot use`,
     );
-  return [...warnings, ...volumeWarnings(spec), ...attachmentWarnings(spec)];
+  return [...warnings, ...volumeWarnings(spec), ...affinityWarnings(spec), ...attachmentWarnings(spec)];
 }
 
 /** Docker accepts and ignores these settings, and existing stack files contain them, so they are not errors. */
@@ -92,6 +94,15 @@ function attachmentWarnings(spec: ServiceSpec): readonly string[] {
       warnings.add(`the network attachment option ${name} has no effect: remove it from driver-opt`);
   }
   return [...warnings];
+}
+
+function affinityWarnings(spec: ServiceSpec): readonly string[] {
+  if (volumeAffinityOf(spec) !== 'require' || localVolumeMounts(spec.TaskTemplate).length > 0) return [];
+  // Global tasks never move.
+  if (serviceModeKind(spec).startsWith('global')) return [];
+  return [
+    'ruche.volume.affinity=require has no effect, because the service has no writable, named local volume: use a constraint to keep a task with the data of a bind mount',
+  ];
 }
 
 function volumeWarnings(spec: ServiceSpec): readonly string[] {
