@@ -179,6 +179,10 @@ export const modelError = defineErrors({
       `unknown label ${JSON.stringify(label)}: the "ruche." prefix is reserved` +
       (nearest === undefined ? ' for labels that Ruche defines' : `; did you mean ${JSON.stringify(nearest)}?`),
   ),
+  'label-on-container': invalidArgument(
+    ({ label }: { label: string }) =>
+      `label ${label} has no effect on a container: set it on the service with --label, or under deploy.labels in a stack file`,
+  ),
   'label-value-invalid': invalidArgument(
     ({ label, value, expected }: { label: string; value: string; expected: string }) =>
       `label ${label} must be ${expected}, not ${JSON.stringify(value)}`,

@@ -35,6 +35,8 @@ test.each<[string, TaskSpec]>([
   ['BindOptions do not apply', mount({ BindOptions: { Propagation: 'rshared' } })],
   ['has no option path', mount({ VolumeOptions: { DriverConfig: { Options: { path: '/a' } } } })],
   ['relative path inside the volume', mount({ VolumeOptions: { Subpath: 'a/../..' } })],
+  ['"v" is not a valid name', mount({ Source: 'v' })],
+  ['"./data" is not a valid name', mount({ Source: './data' })],
   ['require ReadOnly', bind({ BindOptions: { ReadOnlyForceRecursive: true } })],
 ])('rejects a task template that no node could run: %s', (message, task) => {
   expect(() => accept(task)).toThrow(message);
@@ -54,8 +56,20 @@ test.each<[string, TaskSpec]>([
     'the options of a volume plugin',
     mount({ VolumeOptions: { DriverConfig: { Name: 'rclone', Options: { path: '/a' } } } }),
   ],
+  ['a templated volume name', mount({ Source: '{{.Service.Name}}' })],
+  ['any name for a volume plugin', mount({ Source: 'a/b', VolumeOptions: { DriverConfig: { Name: 's3fs' } } })],
   ['the options of other log drivers', log({ 'gelf-address': 'udp://a:1' }, 'gelf')],
   ['log options without a driver', { LogDriver: { Options: { 'gelf-address': 'udp://a:1' } } }],
 ])('accepts and stores %s', (_name, task) => {
   expect(accept(task).TaskTemplate).toMatchObject(task);
+});
+
+test('rejects a service label that is set only on the container, where it would have no effect', () => {
+  const Labels = { 'ruche.volume.affinity': 'require' };
+  expect(() => accept(container({ Labels }))).toThrow('deploy.labels');
+  const TaskTemplate = container({ Image: 'a', Labels });
+  expect(() => acceptServiceSpec({ Name: 'web', Labels, TaskTemplate }, 51)).not.toThrow();
+  const relaxed = { 'ruche.volume.affinity': 'prefer' };
+  expect(() => acceptServiceSpec({ Name: 'web', Labels: relaxed, TaskTemplate }, 51)).not.toThrow();
+  expect(() => accept(container({ Labels: { 'traefik.enable': 'true' } }))).not.toThrow();
 });

@@ -117,6 +117,13 @@ export function checkLabels(labels: Readonly<Record<string, string>>, rules: Rul
   }
 }
 
+/** Throws if a service label is set only on the container. In a stack file, the two are easy to confuse. */
+export function checkContainerLabels({ Labels = {}, TaskTemplate }: ServiceSpec): void {
+  for (const label of Object.keys(TaskTemplate?.ContainerSpec?.Labels ?? {}))
+    if (Object.hasOwn(serviceLabels, label) && !Object.hasOwn(Labels, label))
+      throw modelError('label-on-container', { label });
+}
+
 /** Returns a description of the expected value if `value` violates the rule, or `undefined` if it is valid. */
 function validateValue({ type, choices = [], mustBePositive }: LabelRule, value: string): string | undefined {
   if (type === 'choice') return choices.includes(value) ? undefined : `one of ${choices.join(', ')}`;

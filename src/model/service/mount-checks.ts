@@ -9,6 +9,9 @@ const localVolumeOptions: ReadonlyMap<string, readonly string[]> = new Map([
   ['size', []],
 ]);
 
+/** The names that the local volume driver accepts. */
+const LOCAL_VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/;
+
 /** Returns the reason why no node could create these mounts, or `undefined`. Templates are left for the node to check. */
 export function mountsProblem(mounts: readonly Mount[]): string | undefined {
   const targets = new Set<string>();
@@ -78,5 +81,7 @@ function volumeProblem({ Source: source = '', VolumeOptions = {} }: Mount): stri
     const missing = required.find((other) => !(other in Options));
     if (missing !== undefined) return `the driver option ${name} requires the option ${missing}`;
   }
+  if (source !== '' && !isTemplate(source) && !LOCAL_VOLUME_NAME.test(source))
+    return `${JSON.stringify(source)} is not a valid name for a local volume; use two or more characters that match [a-zA-Z0-9][a-zA-Z0-9_.-]+, or set the volume's driver`;
   return undefined;
 }

@@ -7,7 +7,7 @@ import { convertedServiceSpec } from './canonical.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import { checkConversion } from './convert-checks.ts';
 import { checkFeasible } from './feasibility.ts';
-import { checkLabels } from './labels.ts';
+import { checkContainerLabels, checkLabels } from './labels.ts';
 import { checkReferences } from './references.ts';
 import {
   type EndpointSpec,
@@ -49,6 +49,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   } else checkUpdate(spec.UpdateConfig);
   checkEndpoint(spec.EndpointSpec);
   checkLabels(spec.Labels ?? {});
+  checkContainerLabels(spec);
   checkFeasible(spec);
 }
 
