@@ -15,7 +15,7 @@ import {
 import type { View } from '../../store/index.ts';
 import { evictionPauseEnd } from '../eviction-pause/index.ts';
 import { isAssigned, isLive, isMigrating, isNewer } from '../tasks/index.ts';
-import { findVolumeSite } from '../volumes/index.ts';
+import { findStartingSite, findVolumeSite } from '../volumes/index.ts';
 import { Candidate } from './candidate.ts';
 import { dependsOnTasks, hasCapacity } from './filters.ts';
 import { createEntry } from './node-set.ts';
@@ -50,11 +50,20 @@ export interface VolumeQuery {
 
 /** Decides how a pending task is placed. Returns `undefined` if it has no data to stay with. */
 export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan | undefined {
+  const { service, task } = query;
+  if (volumeAffinityOf(service.Spec) === 'none') return undefined;
+  const site = findVolumeSite(view, service.ID, task.Slot);
+  if (site !== undefined) return planForSite(view, query, site);
+  // A slot that has not run yet has no data to wait for or to leave behind.
+  const starting = findStartingSite(view, service.ID, task.Slot);
+  const plan = starting && planForSite(view, query, starting);
+  return plan?.kind === 'stay' || plan?.kind === 'stop-first' ? plan : undefined;
+}
+
+function planForSite(view: View, query: VolumeQuery, site: VolumeSite): VolumePlan {
   const { service, request, now } = query;
   const slot = query.task.Slot;
   const affinity = volumeAffinityOf(service.Spec);
-  const site = affinity === 'none' ? undefined : findVolumeSite(view, service.ID, slot);
-  if (site === undefined) return undefined;
   const ineligible = (reason: string): VolumePlan =>
     affinity === 'require'
       ? { kind: 'await-node', site, reason: `${reason}; ruche.volume.affinity=require prevents a move` }
@@ -81,7 +90,10 @@ export function planVolumeAffinity(view: View, query: VolumeQuery): VolumePlan |
 
   if (isDown) {
     const { since, until } = waitForDownNode(view, service, node);
-    if (affinity === 'require' || now >= until) return lost('node is down');
+    // A node cannot return if another node has taken over both its hostname and its address.
+    const { Addr } = node.Status;
+    const isReplaced = Addr !== undefined && findRejoinedHost(view, site, query)?.node.Status.Addr === Addr;
+    if (affinity === 'require' || isReplaced || now >= until) return lost('node is down');
     const limit = formatDuration(msToNanos(Math.round((until - since) / 1000) * 1000));
     return { kind: 'await-node', site, until, reason: `node is down; the task moves after ${limit}` };
   }

@@ -1,6 +1,7 @@
 import { RucheError } from '../../base/index.ts';
 import {
   expandContainer,
+  isTerminal,
   localVolumeMounts,
   type Node,
   runningSince,
@@ -11,7 +12,7 @@ import {
   volumeLocationId,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isNewer, newestOf, slotRefOf } from '../tasks/index.ts';
+import { isAssigned, isLive, isNewer, newestOf, slotRefOf } from '../tasks/index.ts';
 
 /**
  * Returns where a slot last ran with local volumes, or `undefined` if it never did. The slot's tasks are consulted
@@ -20,15 +21,31 @@ import { isNewer, newestOf, slotRefOf } from '../tasks/index.ts';
 export function findVolumeSite(view: View, serviceId: ServiceId, slot: number): VolumeSite | undefined {
   const stored = view.get('volumeLocation', volumeLocationId(serviceId, slot));
   const last = newestOf([...view.tasksOfSlot(serviceId, slot)].filter((task) => hasUsedLocalVolumes(view, task)));
-  const template = last && view.template(serviceId, last.Internal.SpecVersion);
-  if (last?.NodeID === undefined || template === undefined) return stored;
-  if (stored !== undefined && stored.TaskVersion >= last.Version.Index) return stored;
-  const node = view.get('node', last.NodeID);
+  if (last === undefined || (stored !== undefined && stored.TaskVersion >= last.Version.Index)) return stored;
+  return siteOf(view, last) ?? stored;
+}
+
+/**
+ * Returns where a slot is about to run with local volumes. A start-first update does not stop a task that is still
+ * starting, so that task may run and write data before its replacement does.
+ */
+export function findStartingSite(view: View, serviceId: ServiceId, slot: number): VolumeSite | undefined {
+  const starting = [...view.tasksOfSlot(serviceId, slot)].filter(
+    (task) => isLive(task) && isAssigned(task) && !isTerminal(task.Status.State) && mountsLocalVolumes(view, task),
+  );
+  const newest = newestOf(starting);
+  return newest && siteOf(view, newest);
+}
+
+function siteOf(view: View, task: Task): VolumeSite | undefined {
+  const template = view.template(task.ServiceID, task.Internal.SpecVersion);
+  if (task.NodeID === undefined || template === undefined) return undefined;
+  const node = view.get('node', task.NodeID);
   return {
-    NodeID: last.NodeID,
-    Hostname: node?.Description?.Hostname ?? last.NodeID,
-    Volumes: volumeNames(template, last, node),
-    TaskVersion: last.Version.Index,
+    NodeID: task.NodeID,
+    Hostname: node?.Description?.Hostname ?? task.NodeID,
+    Volumes: volumeNames(template, task, node),
+    TaskVersion: task.Version.Index,
   };
 }
 
@@ -37,7 +54,11 @@ export function findVolumeSite(view: View, serviceId: ServiceId, slot: number): 
  * it does not tie its slot to a node on which it may be unable to start.
  */
 export function hasUsedLocalVolumes(view: View, task: Task): boolean {
-  if (!hasRun(task) || slotRefOf(task).kind !== 'slot') return false;
+  return hasRun(task) && mountsLocalVolumes(view, task);
+}
+
+function mountsLocalVolumes(view: View, task: Task): boolean {
+  if (slotRefOf(task).kind !== 'slot') return false;
   return localVolumeMounts(view.template(task.ServiceID, task.Internal.SpecVersion)?.Spec).length > 0;
 }
 

@@ -154,6 +154,21 @@ describe('on a healthy cluster', () => {
     expectAtHome(s);
   });
 
+  test('follows a first task that is still starting, because start-first lets it run', () => {
+    const world = new World();
+    const home = world.addNode().ID;
+    world.agents.setBehavior('db:1', { startMs: 20_000 });
+    const { ID } = world.createService(db({ UpdateConfig: { Order: 'start-first' } }));
+    world.run(10);
+    world.addNodes(2);
+    const first = only(world.live(ID));
+    expect(first.Status.State).toBe('starting');
+    world.updateService(ID, forceUpdate);
+    world.run(60);
+    expect(only(world.live(ID)).ID).not.toBe(first.ID);
+    expect(only(world.live(ID))).toMatchObject({ NodeID: home, Status: { State: 'running' } });
+  });
+
   test('does not tie a slot to a node on which it never ran', () => {
     const world = new World();
     world.addNodes(2);
@@ -361,6 +376,17 @@ describe('when the host leaves the swarm and joins it again', () => {
     expect(errorOf(s.current())).toBe(
       'host1 joined the swarm again: the task has the data in volume data only if that host kept it',
     );
+  });
+
+  test('does not wait for the old node if the new one also has its address', () => {
+    const s = scenario();
+    s.world.loseNode(s.home);
+    const rejoined = rejoin(s);
+    for (const id of [s.home, rejoined])
+      s.world.changeNode(id, (node) => ({ ...node, Status: { ...node.Status, Addr: '192.0.2.1' } }));
+    s.world.updateService(s.ID, forceUpdate);
+    s.world.run(10);
+    expect(s.current()).toMatchObject({ NodeID: rejoined, Status: { State: 'running' } });
   });
 
   test('moves to another host if the new node is not eligible', () => {

@@ -79,6 +79,8 @@ function checkAssignment(world: World, view: View, commit: Commit, task: Task, l
   const node = view.get('node', last.NodeID ?? '');
   if (node === undefined || commit.changes.some(({ id }) => id === node.ID)) return;
   if (node.Status.State === 'down' && commit.storeTime >= (node.Internal.DownSince ?? 0) + WAIT_MS) return;
+  // The host has left the swarm and joined it again as another node.
+  if (node.Status.State === 'down' && isSameHost(node, view.get('node', task.NodeID ?? ''))) return;
   // Any task that was using the node's capacity when the scheduler decided justifies the move, except the slot's own.
   const own = new Set(tasksInSameSlot(view, task).map(({ ID }) => ID));
   const hasRecentChange = [...view.tasksOfNode(node.ID)].some(
@@ -92,6 +94,10 @@ function checkAssignment(world: World, view: View, commit: Commit, task: Task, l
   const hasCapacity = hasCapacityFor(asIfReady, usage, template);
   if (hasCapacity && !hasRecentChange)
     fail(`left its volume on ${node.Description?.Hostname}, which is ${node.Status.State}`);
+}
+
+function isSameHost(node: Node, other: Node | undefined): boolean {
+  return other?.Description?.Hostname === node.Description?.Hostname && other?.Status.Addr === node.Status.Addr;
 }
 
 function hasVolume(view: View, task: Task): boolean {
