@@ -55,6 +55,14 @@ describe(
     const addresses = (port: number) => swarm.lab.hosts.map((host) => `${labHostAddress(swarm.lab, host)}:${port}`);
     const taskIds = (service: string) => docker(['service', 'ps', '-q', '-f', 'desired-state=running', service]);
 
+    /** Starts a rolling update and waits until it has completed. */
+    async function updateService(name: string, flags: string): Promise<void> {
+      await docker(words(`service update -qd --no-resolve-image ${flags} ${name}`));
+      const format = '{{if .UpdateStatus}}{{.UpdateStatus.State}}{{end}}';
+      const hasCompleted = async () => (await docker(['service', 'inspect', '-f', format, name])) === 'completed';
+      await waitFor(`the update of ${name} has completed`, hasCompleted, 120_000);
+    }
+
     /** Returns the body of a successful response, or `undefined`. */
     async function fetchText(address: string | undefined, path = '/'): Promise<string | undefined> {
       const response = await fetch(`http://${address}${path}`, { signal: AbortSignal.timeout(5_000) }).catch(
@@ -84,6 +92,8 @@ describe(
     beforeAll(async () => {
       const traefik = join(await installFromConda('traefik=3'), 'bin/traefik');
       swarm = await LabSwarm.up(`proxies-${process.pid}`, { managers: 3, workers: 1 });
+      // On a busy host, a daemon can need more than the default 15 s to restart, and its tasks would then be replaced.
+      await docker(words('swarm update --dispatcher-heartbeat 10s'));
       await docker(words('network create -d overlay web'));
       await docker(words('config create nginx -'), NGINX_CONFIG);
       await createService(
@@ -124,18 +134,15 @@ describe(
       const [proxiesBefore, backendBefore] = [await proxyTasks(), await taskIds('backend')];
       const load = startClient([], { targets: [...addresses(TRAEFIK_PORT), ...addresses(NGINX_PORT)], everyMs: 200 });
       onTestFinished(() => void load.child.kill('SIGKILL'));
+      await waitFor('the load has started', async () =>
+        (await succeed('ss', ['-Htnp'])).includes(`pid=${load.child.pid},`),
+      );
 
       await swarm.restart();
       expect(await taskIds('backend')).toBe(backendBefore);
-      await docker(words('service update -qd --no-resolve-image --hostname updated backend'));
-      await waitFor(
-        'the update has completed',
-        async () => {
-          const format = '{{if .UpdateStatus}}{{.UpdateStatus.State}}{{end}}';
-          return (await docker(['service', 'inspect', '-f', format, 'backend'])) === 'completed';
-        },
-        120_000,
-      );
+      await updateService('backend', '--hostname updated');
+      const backendAfter = (await taskIds('backend')).split('\n');
+      expect(backendAfter.filter((id) => !backendBefore.includes(id))).toHaveLength(REPLICAS);
       for (const port of [TRAEFIK_PORT, NGINX_PORT]) expect(await fetchText(addresses(port)[0])).toBe('updated');
 
       load.child.kill('SIGTERM');
@@ -147,7 +154,7 @@ describe(
       expect(await serversAfterTwoPolls('backend')).toEqual([vip.split('/')[0]]);
     }, 400_000);
 
-    test('Traefik has the task IPs of a new or updated service within two polls', async () => {
+    test('Traefik has the task IPs of a new, updated or scaled service within two polls', async () => {
       const expectCurrentRoutes = async (replicas: number, body: string) => {
         await waitForConvergence(swarm, 'direct', replicas);
         const servers = await serversAfterTwoPolls('direct');
@@ -169,8 +176,10 @@ describe(
         ...['busybox', 'sh', '-c', 'printf $BODY > /tmp/direct; exec httpd -f -h /tmp'],
       );
       await expectCurrentRoutes(REPLICAS, 'first');
-      await docker(words('service update -qd --no-resolve-image --env-add BODY=second --replicas 3 direct'));
+      await updateService('direct', '--env-add BODY=second --replicas 3');
       await expectCurrentRoutes(3, 'second');
+      await docker(words('service scale -d direct=1'));
+      await expectCurrentRoutes(1, 'second');
     });
   },
 );
