@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { run } from './command.ts';
+import { encodeQuery } from './dns-query.ts';
 
 /** Minimum number of queries to send before stopping. */
 const MIN_QUERIES = 100;
@@ -54,7 +55,7 @@ function poll(server: string, query: string, minQueries: number): void {
  * the result.
  */
 export function startDnsPoller(namespace: string, server: string, name: string): () => Promise<DnsPollResult> {
-  const source = `(${poll.toString()})(${JSON.stringify(server)}, ${JSON.stringify(encodeQuery(name))}, ${MIN_QUERIES})`;
+  const source = `(${poll.toString()})(${JSON.stringify(server)}, ${JSON.stringify(encodeQuery({ type: 'A', name }))}, ${MIN_QUERIES})`;
   const enter = `--net=/run/netns/${namespace}`;
   const child = spawn('nsenter', [enter, process.execPath, '-e', source], { stdio: ['pipe', 'pipe', 'inherit'] });
   let output = '';
@@ -72,14 +73,9 @@ export function startDnsPoller(namespace: string, server: string, name: string):
 
 /** Resolves a name once over TCP and returns the last address in the response. */
 export async function resolveOverTcp(namespace: string, server: string, name: string): Promise<string> {
-  const message = Buffer.from(encodeQuery(name), 'base64');
+  const message = Buffer.from(encodeQuery({ type: 'A', name }), 'base64');
   const bytes = [0, message.length, ...message].map((byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('');
   const script = `printf '${bytes}' | busybox nc -w 5 ${server} 53 | tail -c 4 | od -An -tu1`;
   const { stdout } = await run('nsenter', [`--net=/run/netns/${namespace}`, 'sh', '-c', script]);
   return stdout.trim().split(/ +/).join('.');
-}
-
-function encodeQuery(name: string): string {
-  const labels = name.split('.').flatMap((label) => [label.length, ...Buffer.from(label)]);
-  return Buffer.from([0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...labels, 0, 0, 1, 0, 1]).toString('base64');
 }

@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { resolve } from 'node:path';
 
 /** The default address that the server returns for every name. */
 export const UPSTREAM_ANSWER = '192.0.2.77';
@@ -19,14 +20,14 @@ function serve(address: string, answer: readonly number[]): void {
   socket.bind(53, address, () => process.stdout.write('ready'));
 }
 
-/** Starts an upstream DNS server in a network namespace that has the given address. */
+/** Starts an upstream DNS server in the network namespace with this name or path, which must have the address. */
 export async function startUpstream(
   namespace: string,
   address: string,
   answer = UPSTREAM_ANSWER,
 ): Promise<ChildProcess> {
   const source = `(${serve.toString()})(${JSON.stringify(address)}, ${JSON.stringify(answer.split('.').map(Number))})`;
-  const enter = `--net=/run/netns/${namespace}`;
+  const enter = `--net=${resolve('/run/netns', namespace)}`;
   const child = spawn('nsenter', [enter, process.execPath, '-e', source], { stdio: ['ignore', 'pipe', 'inherit'] });
   await once(child.stdout, 'data');
   return child;

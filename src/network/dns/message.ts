@@ -152,11 +152,14 @@ export function writeErrorResponse(message: Buffer): Buffer | undefined {
 
 /** Converts a name to its lookup key: lowercase wire format (length-prefixed labels) without the final zero. */
 export function wireName(name: string): string {
+  return encodeLabels(name.toLowerCase());
+}
+
+function encodeLabels(name: string): string {
   return name
     .split('.')
     .map((label) => String.fromCharCode(label.length) + label)
-    .join('')
-    .toLowerCase();
+    .join('');
 }
 
 /** Splits a name in wire format into its labels. */
@@ -167,9 +170,9 @@ export function labelsOf(wire: string): readonly string[] {
   return labels;
 }
 
-/** Encodes a name as record data. */
+/** Encodes a name as record data, and preserves its case as Docker does. */
 export function nameData(name: string): Buffer {
-  return Buffer.from(`${wireName(name)}\0`, 'latin1');
+  return Buffer.from(`${encodeLabels(name)}\0`, 'latin1');
 }
 
 // Adds the TCP framing: | u16 length | message |

@@ -1,14 +1,19 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import type { Service } from '../../../src/model/index.ts';
 import { hostNameServers } from '../../../src/network/dns/resolv-conf.ts';
 import { NAME_SERVER } from '../../../src/network/index.ts';
 import { ownerName } from '../../../src/node/runtime/embedded/embedded.ts';
 import { findHelperProcesses } from '../../../src/os/index.ts';
+import { apiCallOk } from '../../support/api-call.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { resolveOverTcp, startDnsPoller } from '../../support/dns-poller.ts';
+import { type Question, queryDns } from '../../support/dns-query.ts';
+import { requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { createDaemonFixture, type EngineKind } from '../../support/engines.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { startService } from '../../support/services.ts';
 import { startUpstream, UPSTREAM_ANSWER } from '../../support/upstream-dns.ts';
@@ -165,4 +170,234 @@ test('restarts netd immediately when it dies, and stops it when the node leaves 
   );
   await daemon.dockerOk(['swarm', 'leave', '--force']);
   await waitFor('netd has exited', async () => (await findNetdPids()).length === 0);
+});
+
+/** Docker in swarm mode, or Ruche on one of its engines. */
+type Platform = 'swarm' | EngineKind;
+
+/**
+ * A query and its expected records. Addresses are written as `web.1@front` or `VIP web@front`. In a query, `{name web.1}`
+ * stands for a container's name, and `{id web.1}` for its short ID.
+ */
+type Row = readonly [
+  query: string,
+  swarm: string,
+  differences?: {
+    /** The response of Ruche's DNS server. */
+    readonly ruche?: string;
+    /** The response of a Docker Engine's resolver, which knows the containers on its node and forwards other names. */
+    readonly engine?: string;
+  },
+];
+
+const FORWARDED = 'forwarded';
+/** The table in docs/reference/networking.md, as seen from the networks `front`, `back` and `aside`. */
+const NAMES: readonly Row[] = [
+  ['A web', 'VIP web@front'],
+  ['A WEB', 'VIP web@front'],
+  ['A www', 'VIP web@front'],
+  ['A tasks.web', 'web.1@front, web.2@front'],
+  ['A tasks.www', 'web.1@front, web.2@front'],
+  ['A {name web.1}', 'web.1@front'],
+  ['A {id web.1}', 'web.1@front'],
+  ['A web.1', FORWARDED],
+  ['A member-2', 'web.2@front'],
+  ['A direct', 'direct.1@front, direct.2@front'],
+  ['A shared', 'direct.1@front, direct.2@front'],
+  ['A {name Global}', 'Global@front'],
+  ['A db.example.test', 'Global@front'],
+  ['A same', 'VIP same@back, same.1@back', { ruche: 'VIP same@back', engine: 'same.1@back' }],
+
+  ['A web.front', 'VIP web@front'],
+  ['A tasks.www.front', 'web.1@front, web.2@front'],
+  ['A member-2.front', 'web.2@front'],
+  ['A {id web.1}.front', 'web.1@front'],
+  ['A web.back', FORWARDED],
+
+  ['A both', 'VIP Global@front, direct.1@front, direct.2@front'],
+  ['A by-name', 'VIP same@back'],
+  ['A by-name.front', 'VIP Global@front'],
+  ['A by-kind', 'VIP Global@front'],
+  ['A inside', 'VIP inside@aside'],
+
+  ['A starting', FORWARDED, { ruche: 'VIP starting@front' }],
+  ['A tasks.starting', FORWARDED, { ruche: 'NODATA' }],
+  ['A starting-host', FORWARDED, { engine: 'starting.1@front' }],
+
+  ['PTR web.1@front', '{name web.1}.front'],
+  ['PTR Global@front', '{name Global}.front'],
+  ['PTR VIP web@front', FORWARDED, { ruche: 'web.front' }],
+  ['SRV _8080._tcp.web', FORWARDED, { ruche: 'port 80' }],
+  ['AAAA web', 'NODATA'],
+  ['MX web', 'NODATA'],
+  ['TXT web', FORWARDED, { ruche: 'NODATA' }],
+  ['A example.org', FORWARDED],
+];
+
+/** The embedded engine does not attach standalone containers to cluster networks. */
+const STANDALONE_NAMES: readonly Row[] = [
+  ['A box', 'box@front'],
+  ['A box-alias', 'box@front'],
+  ['A box-host', 'box@front'],
+  ['A {id box}', 'box@front'],
+  ['A box.front', 'box@front'],
+  ['A mixed', 'VIP web@front, box@front', { engine: 'box@front' }],
+  ['PTR box@front', 'box.front'],
+];
+
+const SERVICES = {
+  web: '--network name=front,alias=www,alias=mixed --replicas 2 --hostname member-{{.Task.Slot}} -p 8080:80',
+  direct: '--network name=front,alias=both --replicas 2 --endpoint-mode dnsrr --hostname shared',
+  Global: '--network name=front,alias=both,alias=by-name,alias=by-kind --mode global --hostname db.example.test',
+  same: '--network name=back,alias=by-name --hostname same --dns 127.0.0.1',
+  inside: '--network name=aside,alias=by-kind --dns-option ndots:2',
+  starting: '--network front --hostname starting-host --health-cmd false --health-interval 1h',
+  client: `--network front --network back --network aside --dns ${CUSTOM_SERVER}`,
+};
+const TASK_COUNT = 9;
+
+interface InspectedContainer {
+  readonly Id: string;
+  readonly Name: string;
+  readonly State: { readonly Pid: number };
+  readonly NetworkSettings: { readonly Networks: Record<string, { readonly IPAddress: string }> };
+}
+
+describe.each<Platform>(['swarm', 'embedded', 'docker'])('names on %s', (platform) => {
+  describe('compared with Docker Swarm', requiresDockerd, () => {
+    const cleanups: Array<() => Promise<unknown>> = [];
+    const hasStandalone = platform !== 'embedded';
+    /** The containers by their names without IDs, such as `web.1`. */
+    const containers = new Map<string, InspectedContainer>();
+    /** The addresses by their names in the table. */
+    const addresses = new Map([[FORWARDED, UPSTREAM_ANSWER]]);
+    let socket: string;
+    const docker = (line: string) => succeed('docker', ['-H', `unix://${socket}`, ...line.split(/\s+/)]);
+    const pidOf = (name: string) => String(containers.get(name)?.State.Pid);
+
+    async function startPlatform(host: NetworkNamespace): Promise<string> {
+      if (platform !== 'swarm') {
+        const fixture = await createDaemonFixture(platform, { network: host });
+        cleanups.push(fixture.dispose);
+        return fixture.daemon.socket;
+      }
+      cleanups.push(() => host.dispose());
+      const dockerd = await startDockerd('dns', host);
+      cleanups.push(() => dockerd.stop());
+      return dockerd.socket;
+    }
+
+    async function serveUpstream(namespace: string, address: string): Promise<void> {
+      const upstream = await startUpstream(namespace, address);
+      cleanups.push(async () => upstream.kill());
+    }
+
+    beforeAll(async () => {
+      const [host, bridge] = (await NetworkNamespace.createBridged(1)) as [NetworkNamespace, NetworkNamespace];
+      cleanups.push(() => bridge.dispose());
+      socket = await startPlatform(host);
+      await succeed('ip', ['-n', host.name, 'address', 'add', CUSTOM_SERVER, 'dev', 'lo']);
+      await serveUpstream(host.name, CUSTOM_SERVER);
+      await docker(`swarm init --advertise-addr ${host.host}`);
+      const networks = new Map<string, string>();
+      for (const [name, flag] of Object.entries({ front: '--attachable', back: '--attachable', aside: '--internal' }))
+        networks.set(await docker(`network create -d overlay ${flag} ${name}`), name);
+      const sleep = '--stop-signal KILL busybox sleep 86400';
+      for (const [name, flags] of Object.entries(SERVICES))
+        await docker(`service create -qd --no-resolve-image --name ${name} ${flags} ${sleep}`);
+      const hasStarted = async () => (await docker('ps -q')).split('\n').length === TASK_COUNT;
+      await waitFor('all tasks have started', hasStarted, 120_000);
+      const names = '--name box --hostname box-host --network-alias box-alias --network-alias mixed';
+      if (hasStandalone)
+        await docker(`run -d ${names} --network front --dns ${CUSTOM_SERVER} --dns-option ndots:2 ${sleep}`);
+
+      for (const container of JSON.parse(await docker(`inspect ${await docker('ps -q')}`)) as InspectedContainer[]) {
+        const name = container.Name.slice(1).replaceAll(/\.\w{25}/g, '');
+        containers.set(name, container);
+        for (const [networkName, { IPAddress }] of Object.entries(container.NetworkSettings.Networks))
+          addresses.set(`${name}@${networkName}`, IPAddress);
+      }
+      for (const { Spec, Endpoint } of (await apiCallOk(socket, 'GET', '/services')) as readonly Service[])
+        for (const { NetworkID, Addr } of Endpoint?.VirtualIPs ?? [])
+          addresses.set(`VIP ${Spec.Name}@${networks.get(NetworkID)}`, Addr.replace(/\/.*/, ''));
+    }, 240_000);
+    afterAll(async () => {
+      const errors: unknown[] = [];
+      for (const cleanup of cleanups.toReversed()) await cleanup().catch((error: unknown) => errors.push(error));
+      expect(errors).toEqual([]);
+    });
+
+    const expand = (text: string) =>
+      text.replace(/\{(name|id) (.+)\}/, (_, field: string, name: string) => {
+        const { Id = '', Name = '' } = containers.get(name) ?? {};
+        return field === 'id' ? Id.slice(0, 12) : Name.slice(1);
+      });
+
+    function toQuestion([query]: Row): Question {
+      const type = query.slice(0, query.indexOf(' ')) as Question['type'];
+      const subject = query.slice(type.length + 1);
+      if (type !== 'PTR') return { type, name: expand(subject) };
+      return { type, name: `${addresses.get(subject)?.split('.').reverse().join('.')}.in-addr.arpa` };
+    }
+
+    async function expectTable(client: string, server: string, protocol: 'udp' | 'tcp', rows: readonly Row[]) {
+      const labels = new Map([...addresses].map(([label, address]) => [address, label]));
+      const hasEngineResolver = platform === 'docker' && server !== NAME_SERVER;
+      const expected = rows.map(([query, swarm, { ruche = swarm, engine } = {}]) => {
+        const fromRuche = hasEngineResolver ? (engine ?? ruche) : ruche;
+        return `${query}: ${expand(platform === 'swarm' ? swarm : fromRuche)}`;
+      });
+      const queryAll = async () =>
+        (await queryDns(pidOf(client), server, protocol, rows.map(toQuestion))).map((records, index) => {
+          const texts = records.map((record) => labels.get(record) ?? record);
+          return `${rows[index]?.[0]}: ${texts.sort().join(', ')}`;
+        });
+      await expect.poll(queryAll, { interval: 500, timeout: 30_000 }).toEqual(expected);
+    }
+
+    const rows = [...NAMES, ...(hasStandalone ? STANDALONE_NAMES : [])];
+    const servers = platform === 'swarm' ? ['127.0.0.11'] : ['127.0.0.11', NAME_SERVER];
+
+    test.each(servers)('a task gets the documented responses from %s over UDP', async (server) => {
+      await expectTable('client.1', server, 'udp', rows);
+    });
+
+    test.each(servers)('a task gets the documented responses from %s over TCP', async (server) => {
+      // The upstream server of this test accepts only UDP.
+      const answeredLocally = rows.filter(([, swarm]) => swarm !== FORWARDED);
+      await expectTable('client.1', server, 'tcp', answeredLocally);
+    });
+
+    test('a task that sets ndots and is only on an internal network resolves service names', async () => {
+      await expectTable('inside.1', '127.0.0.11', 'udp', [
+        ['A client', 'VIP client@aside'],
+        ['A tasks.client', 'client.1@aside'],
+      ]);
+    });
+
+    if (hasStandalone)
+      test('a standalone container resolves only the names on its own network', async () => {
+        await expectTable('box', '127.0.0.11', 'udp', [
+          ['A web', 'VIP web@front'],
+          ['A tasks.web', 'web.1@front, web.2@front'],
+          ['A member-1', 'web.1@front'],
+          ['A by-name', 'VIP Global@front'],
+          ['A same.back', FORWARDED],
+        ]);
+      });
+
+    test("a task resolves service names itself and other names through a --dns server on the task's loopback", async () => {
+      await serveUpstream(`/proc/${pidOf('same.1')}/ns/net`, '127.0.0.1');
+      const resolve = async (name: string) => {
+        const ping = ['exec', containers.get('same.1')?.Id ?? '', 'ping', '-4', '-c', '1', '-W', '1', name];
+        const { stdout, stderr } = await run('docker', ['-H', `unix://${socket}`, ...ping]);
+        return /\((.+?)\)/.exec(stdout)?.[1] ?? stderr;
+      };
+      expect(await Promise.all(['client', 'example.org', 'printer'].map(resolve))).toEqual([
+        addresses.get('VIP client@back'),
+        UPSTREAM_ANSWER,
+        UPSTREAM_ANSWER,
+      ]);
+    });
+  });
 });
