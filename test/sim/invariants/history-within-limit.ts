@@ -64,8 +64,8 @@ function slotsOverLimit(view: View): ReadonlyMap<string, string> {
     // form a chain with one task before it. In a global service, other tasks can lie in between. If no task is live,
     // the last one is retained instead.
     const live = Math.max(1, tasks.length - terminated);
-    const chains = 1 + Math.min(maxAttempts, countUpdateRetries(service, tasks));
-    const restartHistoryLimit = tasks.some(hasSlot) ? maxAttempts + chains + live : 2 * maxAttempts + live;
+    const retries = Math.min(maxAttempts, countUpdateRetries(service, tasks));
+    const restartHistoryLimit = (tasks.some(hasSlot) ? maxAttempts + 1 : 2 * maxAttempts) + retries + live;
     const limit = maxAttempts > 0 ? restartHistoryLimit : taskHistoryLimit(view.cluster()?.Spec ?? {});
     // The last task of a finished slot is retained regardless of the limit.
     if (tasks.length > limit && terminated > (hasAbandonedAttempt(service, tasks) ? 2 : 1))

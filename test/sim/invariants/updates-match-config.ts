@@ -126,7 +126,7 @@ function checkOrder(world: World, view: View, after: Task, changes: Commit['chan
   const isUpdate = changes.some(
     (other) => other.table === 'task' && other.before === undefined && isSuccessor(other.after, after),
   );
-  if (!isUpdate || changes.some((other) => isFallbackFor(other, after))) return;
+  if (!isUpdate || changes.some((other) => isFallbackFor(other, after, service))) return;
   // The node that has the slot's volume cannot run both tasks, and the successor reports this.
   if (tasksInSameSlot(view, after).some(({ Internal }) => Internal.VolumeNotice?.Kind === 'stop-first')) return;
   // A shutdown in the same entry as a new spec was decided and applied before that spec.
@@ -143,12 +143,14 @@ function isUnavailable(node: Node | undefined): boolean {
   return node === undefined || node.Status.State === 'down' || node.Spec.Availability === 'drain';
 }
 
-/** Returns whether a change gives up on a successor that could not be placed, and reports the fallback on it. */
-function isFallbackFor(changed: Changed, predecessor: Task): boolean {
-  if (changed.table !== 'task' || changed.before === undefined || !isSuccessor(changed.after, predecessor))
+/** Returns whether a change gives up on a successor that could not be placed, and reports the fallback. */
+function isFallbackFor(changed: Changed, predecessor: Task, { UpdateStatus }: Service): boolean {
+  if (changed.table !== 'task' || changed.before === undefined || !isSuccessor(changed.before, predecessor))
     return false;
+  // With a low history limit, the reaper deletes the successor in the same entry. Only the service has the report then.
+  const report = changed.after === undefined ? UpdateStatus?.Message : changed.after.Status.Err;
   const wasUnassigned = compareStates(changed.before.Status.State, 'assigned') < 0;
-  return wasUnassigned && changed.after?.Status.Err?.startsWith('fell back to stop-first') === true;
+  return wasUnassigned && report?.includes('fell back to stop-first') === true;
 }
 
 function hasNewSpec({ before, after }: Extract<Changed, { readonly table: 'service' }>): boolean {
