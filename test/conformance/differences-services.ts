@@ -79,6 +79,12 @@ const creation: readonly Difference[] = [
 const updates: readonly Difference[] = [
   {
     group: 'service-update',
+    calls: ['service inspect: web after same spec'],
+    expectedMismatches: ['.PreviousSpec.Mode.Replicated.Replicas: expected 2 got 1'],
+    reason: 'improvement: an update that changes nothing keeps the previous spec',
+  },
+  {
+    group: 'service-update',
     calls: ['tasks list: web after label only (no new tasks)'],
     expectedMismatches: [': 3 items expected, got 2'],
     reason: 'a scaled-down task stops within two seconds in Docker but immediately in Ruche, so it is no longer listed',

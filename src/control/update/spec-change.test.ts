@@ -53,6 +53,12 @@ test.each<readonly [string, readonly Step[], string | undefined]>([
   expect(describeSpec(run(steps).PreviousSpec)).toBe(expected);
 });
 
+test('saves an update that passed its monitor period and only waits for its last delay', () => {
+  const config = { Monitor: seconds(2), Delay: seconds(30) };
+  expect(run(['web:2', 10], config).UpdateStatus?.State).toBe('updating');
+  expect(describeSpec(run(['web:2', 10, 'web:3'], config).PreviousSpec)).toBe('web:2 x1');
+});
+
 test.each<readonly [string, readonly Step[]]>([
   ['two bad updates in a row', ['bad:1', 1, 'bad:2', 60]],
   ['a bad update that is deployed again while it is monitored', ['bad:1', 3, 'again', 60]],

@@ -1,11 +1,15 @@
+import type { Instant } from '../../base/index.ts';
 import {
   equalCanonical,
   isEquivalentSpec,
   isJob,
   type PullCredentials,
+  parseInstant,
   type Service,
   type ServiceSpec,
+  type Task,
   type Timestamp,
+  updatePolicy,
   withNextJobIteration,
 } from '../../model/index.ts';
 import type { Change, View } from '../../store/index.ts';
@@ -30,7 +34,7 @@ export function updateSpec(view: View, service: Service, update: SpecUpdate, now
   // A new version would start a new rollout, which would not monitor the tasks that this one has already created.
   if (isUnchanged && isRolling(service) && equalCanonical(Credentials, update.credentials))
     return { kind: 'put', table: 'service', object: service };
-  const savesCurrent = !isUnchanged && (service.PreviousSpec === undefined || isRollbackTarget(view, service));
+  const savesCurrent = !isUnchanged && (service.PreviousSpec === undefined || isRollbackTarget(view, service, now));
   const previous = savesCurrent
     ? { spec: service.Spec, credentials: Credentials }
     : service.PreviousSpec && { spec: service.PreviousSpec, credentials: PreviousCredentials };
@@ -55,7 +59,7 @@ export function rollBackSpec(view: View, service: Service, previousSpec: Service
     service,
     { spec: previousSpec, credentials: PreviousCredentials },
     { spec: service.Spec, credentials: Credentials },
-    isRollbackTarget(view, service) ? {} : { PreviousSpecUnfinished: true },
+    isRollbackTarget(view, service, now) ? {} : { PreviousSpecUnfinished: true },
   );
   const UpdateStatus = { State: 'rollback_started', StartedAt: now, Message: 'manually requested rollback' } as const;
   return newVersion(isJob(previousSpec) ? swapped : { ...swapped, UpdateStatus }, service, now);
@@ -65,8 +69,22 @@ export function rollBackSpec(view: View, service: Service, previousSpec: Service
  * Reports whether the current spec is a better target for a rollback than the previous one. During a manual rollback
  * from a failed spec, that is the case even before the rollback finishes.
  */
-function isRollbackTarget(view: View, service: Service): boolean {
-  return service.Internal.PreviousSpecUnfinished === true || isRolloutFinished(view, service);
+function isRollbackTarget(view: View, service: Service, now: Timestamp): boolean {
+  if (service.Internal.PreviousSpecUnfinished === true || isRolloutFinished(view, service)) return true;
+  return hasPassedMonitoring(view, service, parseInstant(now) ?? 0);
+}
+
+/**
+ * Reports whether all tasks of an update in progress have run for the monitor period. The docker CLI returns at that
+ * point, while the update may still wait for its last delay.
+ */
+function hasPassedMonitoring(view: View, service: Service, now: Instant): boolean {
+  if (service.UpdateStatus?.State !== 'updating' || service.Internal.Rollout?.Failed.length !== 0) return false;
+  const latestStart = now - updatePolicy(service.Spec).monitorMs;
+  const live = [...view.tasksOfService(service.ID)].filter(isLive);
+  const hasPassed = (task: Task) =>
+    task.Status.State === 'running' && task.Internal.AppliedAt <= latestStart && !isDirty(view, service, task);
+  return live.length > 0 && live.every(hasPassed);
 }
 
 /** Reports whether the current spec was rolled out completely, or needed no rollout. */

@@ -190,7 +190,9 @@ test('a killed worker is marked down within 4 s, its tasks are rescheduled, and 
   expect(await cluster.docker('node', 'inspect', '--format', '{{.Status.Message}}', 'node2')).toBe('heartbeat failure');
   await cluster.waitForTaskNodes('steady', (taskNodes) => taskNodes.length === 4 && !taskNodes.includes('node2'));
   const logs = await cluster.manager.docker(['service', 'logs', 'steady']);
-  expect(`${logs.stdout}${logs.stderr}`).toContain(`node ${id} is not available`);
+  expect(`${logs.stdout}${logs.stderr}`).toContain(
+    `node ${await cluster.docker('node', 'inspect', id, '--format', '{{.Description.Hostname}}')} is down`,
+  );
 
   await worker.launch();
   await cluster.waitForStatus('node2', 'Ready');

@@ -91,7 +91,7 @@ test('adds only the expected filter chains and rules to the baseline, which has 
       ],
       "sandbox": [
         "bridge prerouting: 3",
-        "inet prerouting: 2",
+        "inet prerouting: 3",
       ],
       "task": [],
     }

@@ -36,7 +36,9 @@ export class DriverPlugin {
   constructor({ name, socket, directory = PLUGIN_DIRECTORY }: DriverPluginOptions) {
     this.#socket = socket;
     this.#link = `${directory}/${name}.sock`;
-    this.#server = createServer((request, response) => void handleRequest(this.#protocol, request, response));
+    // If an idle connection closes just as the engine sends a request, the engine retries without the request body.
+    const options = { keepAliveTimeout: 0 };
+    this.#server = createServer(options, (request, response) => void handleRequest(this.#protocol, request, response));
   }
 
   /** Sets the driver that handles address and endpoint requests from now on. */
