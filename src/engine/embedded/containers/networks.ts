@@ -34,7 +34,8 @@ export function toApiNetworks(record: ContainerRecord, format: 'inspect' | 'list
         ...(ipv6 !== '' && { IPv6Address: ipv6.split('/')[0] }),
       };
       const endpoint = {
-        IPAMConfig: isPredefined ? null : assigned,
+        // After a restart, the node recovers a task's bridge address from the inspect format of this field.
+        IPAMConfig: network.addresses.length === 0 || (isPredefined && format === 'list') ? null : assigned,
         Links: null,
         Aliases: isPredefined || format === 'list' ? null : aliases,
         MacAddress: isRunning && network.addresses.length > 0 ? deriveMac(network.addresses) : '',
