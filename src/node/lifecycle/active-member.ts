@@ -253,7 +253,7 @@ export class ActiveMember {
 
   /** True if the cluster has demoted this manager and its manager component has not been stopped yet. */
   get isDemoted(): boolean {
-    return this.#roles.desiredRole === 'worker' && this.#member.role === 'manager';
+    return this.#roles.desiredRole === 'worker' && this.#member.role === 'manager' && !this.#roles.isResigning;
   }
 
   /** The role that the cluster expects of this node. It is `manager` even before the manager component has started. */

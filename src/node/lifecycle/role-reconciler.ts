@@ -83,6 +83,11 @@ export class RoleReconciler<Component extends RunningComponent> {
     return this.#component;
   }
 
+  /** True while a manager without a Raft log is still requesting its demotion, which would undo a promotion. */
+  get isResigning(): boolean {
+    return this.#isLogLost;
+  }
+
   /** The role that the cluster last assigned. */
   get desiredRole(): NodeRole | undefined {
     return this.#desiredRole;
