@@ -1,4 +1,4 @@
-// Usage: npm run bench -- NAME [--json] [--quick] [--only TEXT] [--host SOCKET]
+// Usage: npm run bench -- NAME [ARGUMENT...] [--json] [--quick] [--only TEXT] [--host SOCKET]
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -11,7 +11,7 @@ const benchNames = readdirSync(join(import.meta.dirname, 'cases')).flatMap(
   (file) => /^([a-z-]+)\.ts$/.exec(file)?.[1] ?? [],
 );
 const { values, positionals } = readArguments();
-const [name] = positionals;
+const [name, ...args] = positionals;
 if (name === undefined || !benchNames.includes(name)) exitWithUsage();
 
 const interrupted = new AbortController();
@@ -19,6 +19,7 @@ process.once('SIGINT', () => interrupted.abort());
 process.once('SIGTERM', () => interrupted.abort());
 const { bench }: { bench: Bench } = await import(`./cases/${name}.ts`);
 const results = bench.run({
+  args,
   quick: values.quick,
   host: values.host,
   only: values.only,
@@ -73,7 +74,7 @@ function readArguments() {
 
 function exitWithUsage(): never {
   process.stderr.write(
-    `Usage: npm run bench -- NAME [--json] [--quick] [--only TEXT] [--host SOCKET]\nNAME is one of: ${benchNames.join(', ')}\n`,
+    `Usage: npm run bench -- NAME [ARGUMENT...] [--json] [--quick] [--only TEXT] [--host SOCKET]\nNAME is one of: ${benchNames.join(', ')}\n`,
   );
   process.exit(2);
 }

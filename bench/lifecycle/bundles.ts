@@ -87,7 +87,7 @@ async function cgroupMounts(): Promise<readonly string[]> {
 }
 
 /** Removes a cgroup and its descendants. Skips cgroups that are still in use. */
-async function removeCgroup(path: string): Promise<void> {
+export async function removeCgroup(path: string): Promise<void> {
   if (!existsSync(path)) return;
   for (const entry of await readdir(path, { withFileTypes: true }))
     if (entry.isDirectory()) await removeCgroup(join(path, entry.name));

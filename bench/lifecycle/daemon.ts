@@ -23,6 +23,13 @@ export interface LoopDelay {
   readonly max: number;
 }
 
+interface StartOptions {
+  /** A command that executes the daemon without forking, such as `nsenter` with its options. */
+  readonly prefix?: readonly string[];
+  /** Defaults to true. The measurement wakes the daemon 200 times per second, which adds to its CPU time. */
+  readonly measuresLoopDelay?: boolean;
+}
+
 /** A Ruche daemon in a temporary directory. It runs from the built bundle if one exists, and otherwise from source. */
 export class Daemon {
   readonly directory: string;
@@ -39,7 +46,11 @@ export class Daemon {
   }
 
   /** Starts the daemon and resolves when its API responds. Cleans up on failure. */
-  static async start(engine: 'embedded' | 'docker', dockerSocket?: string): Promise<Daemon> {
+  static async start(
+    engine: 'embedded' | 'docker',
+    dockerSocket?: string,
+    { prefix = [], measuresLoopDelay = true }: StartOptions = {},
+  ): Promise<Daemon> {
     const directory = await mkdtemp(join(tmpdir(), `ruche-bench-${engine}-`));
     const pathTo = (name: string) => join(directory, name);
     const configuration = {
@@ -54,15 +65,16 @@ export class Daemon {
     const bundle = join(REPOSITORY, 'dist/ruche.mjs');
     const program = existsSync(bundle) ? bundle : join(REPOSITORY, 'src/cli/main.ts');
     const preload = ['--import', join(import.meta.dirname, 'loop-delay.mjs')];
+    const [file = '', ...args] = [...prefix, process.execPath, ...preload, program];
     // Use a separate process group, so that Ctrl-C reaches only the benchmark, which then cleans up.
-    const child = spawn(process.execPath, [...preload, program, 'daemon', '--config', pathTo('ruche.json')], {
+    const child = spawn(file, [...args, 'daemon', '--config', pathTo('ruche.json')], {
       stdio: ['ignore', 'pipe', 'pipe'],
       detached: true,
     });
     const daemon = new Daemon(directory, child);
     try {
       await daemon.#waitForReady();
-      child.kill('SIGUSR2');
+      if (measuresLoopDelay) child.kill('SIGUSR2');
       return daemon;
     } catch (error) {
       await daemon.dispose();

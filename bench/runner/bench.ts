@@ -1,6 +1,8 @@
 import type { Result } from './statistics.ts';
 
 export interface BenchOptions {
+  /** The arguments after the name of the benchmark. */
+  readonly args: readonly string[];
   /** Runs fewer cases and samples, so that the benchmark takes at most about a minute on two idle cores. */
   readonly quick: boolean;
   /** The socket of an external daemon. If set, only the cases that use the API run, against that daemon. */
