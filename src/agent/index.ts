@@ -25,5 +25,9 @@ export {
   type TaskNetwork,
 } from './dependencies.ts';
 export { agentError } from './errors.ts';
+export { type AppliedAssignments, reconcile, templateKey } from './session/reconcile.ts';
 export type { SessionClusterInfo } from './session/session.ts';
+export { SessionLoop } from './session/session-loop.ts';
+export { StatusOutbox } from './session/status-outbox.ts';
 export { fileStateStorage } from './state/storage.ts';
+export { DRAIN_TIMEOUT_MS } from './task/state-machine.ts';

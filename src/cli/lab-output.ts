@@ -1,16 +1,20 @@
-import { type HostState, hostPaths, type Lab, labHostAddress } from '../lab/index.ts';
+import { type HostState, hostPaths, type Lab, labHostAddress, type PoolStatus } from '../lab/index.ts';
 
 const GIB = 1024 ** 3;
+/** Without a terminal, a long step prints its progress at this interval, in milliseconds. */
+const LINE_INTERVAL_MS = 5_000;
 
-/** Prints a lab's startup progress: one updating line on a terminal, and otherwise one line per step. */
+/** Prints a lab's startup progress: one updating line on a terminal, and otherwise at least one line per step. */
 export class Progress {
   readonly #output: Pick<NodeJS.WriteStream, 'write' | 'isTTY'>;
   readonly #startedAt: number;
   readonly #steps = new Map<string, string>();
+  #printedAt: number;
 
   constructor(output: Pick<NodeJS.WriteStream, 'write' | 'isTTY'>, startedAt: number) {
     this.#output = output;
     this.#startedAt = startedAt;
+    this.#printedAt = startedAt;
   }
 
   report(step: string, count: number, total: number): void {
@@ -18,7 +22,10 @@ export class Progress {
     if (this.#output.isTTY) {
       this.#steps.set(step, `${step} ${count}/${total}`);
       this.#output.write(`\r${[...this.#steps.values()].join('  ')}  ${seconds} s `);
-    } else if (count === total) this.#output.write(`${step} ${count}/${total} after ${seconds} s\n`);
+    } else if (count === total || performance.now() - this.#printedAt >= LINE_INTERVAL_MS) {
+      this.#printedAt = performance.now();
+      this.#output.write(`${step} ${count}/${total} after ${seconds} s\n`);
+    }
   }
 
   finish(): void {
@@ -35,10 +42,11 @@ export function formatLabInstructions(lab: Lab, alias?: string): string {
   if (first === undefined) return '';
   const last = lab.hosts.at(-1) ?? first;
   const labFlag = lab.name === DEFAULT_LAB ? '' : ` --lab ${lab.name}`;
+  const simulated = lab.simulatedWorkers ? ` and ${lab.simulatedWorkers} simulated workers` : '';
   return [
     '',
     lab.isSwarm
-      ? `A swarm of ${lab.hosts.length} hosts is ready:`
+      ? `A swarm of ${lab.hosts.length} hosts${simulated} is ready:`
       : `${lab.hosts.length} hosts are running without a swarm:`,
     '',
     `  export DOCKER_HOST=unix://${hostPaths(lab, first).socket}`,
@@ -54,13 +62,15 @@ export function formatLabInstructions(lab: Lab, alias?: string): string {
 }
 
 /** Formats a lab as a summary line followed by one line per host. */
-export function formatLab(lab: Lab, states: readonly HostState[]): string {
+export function formatLab(lab: Lab, states: readonly HostState[], pools: readonly PoolStatus[] = []): string {
+  const connected = pools.reduce((sum, pool) => sum + pool.connected, 0);
   const resources = [
     ...(lab.cpus > 0 ? [`${lab.cpus} CPUs`] : []),
     ...(lab.memoryBytes > 0 ? [`${(lab.memoryBytes / GIB).toFixed(1)} GiB`] : []),
   ];
   const details = [
     ...(resources.length > 0 ? [`each host has ${resources.join(' and ')}`] : []),
+    ...(lab.simulatedWorkers ? [`${connected} of ${lab.simulatedWorkers} simulated workers connected`] : []),
     ...(lab.partition !== undefined ? [`partitioned ${lab.partition}`] : []),
     ...(lab.builder !== undefined ? ['setup incomplete'] : []),
   ];

@@ -1,12 +1,13 @@
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { assert } from '../base/index.ts';
-import { daemonError, readConfiguration } from '../daemon/index.ts';
+import { assert, messageOf } from '../base/index.ts';
+import { createLog, daemonError, readConfiguration, systemEnvironment } from '../daemon/index.ts';
 import {
   checkPrerequisites,
   type DaemonLaunchOptions,
   ensureLab,
+  fetchPoolStatuses,
   fetchRole,
   findHost,
   findLab,
@@ -19,6 +20,7 @@ import {
   type LabSpec,
   labError,
   listLabs,
+  POOL_COMMAND,
   parseGroups,
   parseSize,
   partitionLab,
@@ -28,17 +30,20 @@ import {
   requireName,
   requireNoBuilder,
   restartHosts,
+  runPool,
   upgradeHosts,
   watchLab,
 } from '../lab/index.ts';
 import { spawn } from '../os/index.ts';
 import { selfCommand, shellAlias } from './executable.ts';
 import { DEFAULT_LAB, formatLab, formatLabInstructions, Progress } from './lab-output.ts';
+import { version } from './version.ts';
 
 interface UpFlags {
   readonly lab: string;
   readonly managers: string;
-  readonly workers: string;
+  readonly workers?: string;
+  readonly simulatedWorkers: string;
   readonly cpus: string;
   readonly memory: string;
   readonly names?: string;
@@ -51,6 +56,8 @@ interface UpFlags {
 interface LabFlag {
   readonly lab?: string;
 }
+
+const DEFAULT_WORKERS = 5;
 
 const labOption = ['--lab <name>', 'Name of the lab (required if there is more than one)'] as const;
 
@@ -65,7 +72,8 @@ export function registerLab(program: Command): void {
     .description('Create a lab and its swarm, or start the stopped hosts of an existing lab')
     .option('--lab <name>', 'Name of the lab', DEFAULT_LAB)
     .option('--managers <number>', 'Number of manager hosts', '3')
-    .option('--workers <number>', 'Number of worker hosts', '5')
+    .option('--workers <number>', `Number of worker hosts (default: ${DEFAULT_WORKERS}, or 0 with simulated workers)`)
+    .option('--simulated-workers <number>', 'Number of workers that join the swarm but only simulate their tasks', '0')
     .option('--cpus <number>', 'CPUs that each host advertises, or 0 for all', '0')
     .option('--memory <size>', 'Memory that each host advertises, such as 4g, or 0 for all', '0')
     .option('--names <a,b,…>', 'Comma-separated host names, managers first (default: node1, node2, ...)')
@@ -129,17 +137,21 @@ export function registerLab(program: Command): void {
     .option('--lab <name>', 'Name of the lab', DEFAULT_LAB)
     .option('--all', 'Remove all labs on this machine')
     .action(down);
+  lab.command(`${POOL_COMMAND} <directory>`, { hidden: true }).action(simulateWorkers);
 }
 
 async function up(flags: UpFlags): Promise<void> {
   await checkPrerequisites();
+  const simulatedWorkers = parseCount('--simulated-workers', flags.simulatedWorkers);
+  const defaultWorkers = simulatedWorkers > 0 ? 0 : DEFAULT_WORKERS;
   const spec: LabSpec = {
     name: requireName(flags.lab),
     hosts: planHosts(
       parseCount('--managers', flags.managers),
-      parseCount('--workers', flags.workers),
+      flags.workers === undefined ? defaultWorkers : parseCount('--workers', flags.workers),
       flags.names?.split(','),
     ),
+    simulatedWorkers,
     cpus: parseAmount('--cpus', flags.cpus),
     memoryBytes: parseSize(flags.memory),
     isSwarm: flags.swarm,
@@ -174,6 +186,17 @@ async function up(flags: UpFlags): Promise<void> {
   }
   process.stderr.write('\nremoving the lab\n');
   await removeLab(lab);
+}
+
+/** Runs one process of simulated workers for `lab up`. */
+async function simulateWorkers(directory: string): Promise<void> {
+  try {
+    await runPool(directory, { ...systemEnvironment(), log: createLog('warn'), version });
+  } catch (error) {
+    // The workers that have already started would keep the process alive.
+    process.stderr.write(`${messageOf(error)}\n`);
+    process.exit(1);
+  }
 }
 
 /** Runs a command against the lab and returns its output. If the command fails, a newly created lab is removed. */
@@ -219,7 +242,7 @@ async function list(): Promise<void> {
         const role = await fetchRole(lab, state.host);
         return { ...state, ...(role !== undefined && { role }) };
       });
-      return formatLab(lab, await Promise.all(states));
+      return formatLab(lab, await Promise.all(states), await fetchPoolStatuses(lab));
     }),
   );
   process.stdout.write(texts.length === 0 ? 'No labs found. To create one, run: ruche lab up\n' : texts.join('\n'));

@@ -15,6 +15,19 @@ export const labError = defineErrors({
     message: ({ managers, workers, max }: { managers: number; workers: number; max: number }) =>
       `a lab must have at least one manager and at most ${max} hosts; got ${managers} managers and ${workers} workers`,
   },
+  'lab-simulated-too-many': {
+    kind: 'invalid',
+    message: ({ count, max }: { count: number; max: number }) =>
+      `a lab can have at most ${max} simulated workers; got ${count}`,
+  },
+  'lab-simulated-needs-swarm': {
+    kind: 'invalid',
+    message: () => 'simulated workers need a swarm to join; remove either --no-swarm or --simulated-workers',
+  },
+  'lab-simulated-failed': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) => `failed to start the simulated workers: ${reason}`,
+  },
   'lab-size-invalid': {
     kind: 'invalid',
     message: ({ text }: { text: string }) => `invalid size ${JSON.stringify(text)}: use a value such as 4g or 512m`,

@@ -75,8 +75,8 @@ export async function isUp(socket: string): Promise<boolean> {
   return response?.ok === true;
 }
 
-/** Returns the last relevant line of a daemon's log. Errors include it because a failed lab's logs are deleted. */
-async function lastLogLine(log: string): Promise<string> {
+/** Returns the last relevant line of a log. Errors include it because a failed lab's logs are deleted. */
+export async function lastLogLine(log: string): Promise<string> {
   const lines = (await readFile(log, 'utf8')).trim().split('\n');
   return lines.findLast((line) => !line.startsWith('{')) ?? lines.at(-1) ?? 'no log output';
 }

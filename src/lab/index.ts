@@ -7,6 +7,7 @@
  *   batches.
  * - The lab drives the daemons through their public API. No supervisor process stays running, only the daemons and a
  *   port forwarder.
+ * - `simulated/` contains workers that have no host. They use the real protocol, and each process runs a pool of them.
  */
 
 export { labError } from './errors.ts';
@@ -26,7 +27,10 @@ export { hostCommand } from './plan/daemon.ts';
 export { findHost, type Host, type Lab, type LabSpec, parseSize, planHosts, requireName } from './plan/lab.ts';
 export { hostPaths, labHostAddress, RETAINED_IMAGES_DIRECTORY } from './plan/names.ts';
 export { parseGroups } from './plan/partition.ts';
+export { SIMULATED_LABEL } from './plan/simulated.ts';
 export { checkPrerequisites } from './prerequisites.ts';
 export { powerOff } from './processes.ts';
+export { fetchPoolStatuses, POOL_COMMAND } from './simulated/launch.ts';
+export { type PoolStatus, runPool } from './simulated/pool.ts';
 export { findLab, listLabs, watchLab } from './state.ts';
 export { fetchRole } from './swarm.ts';

@@ -10,6 +10,7 @@ import { type Host, type Lab, type LabSpec, matchesSpec } from './plan/lab.ts';
 import { hostPaths } from './plan/names.ts';
 import { linkStateBatch, partitionBatch, waitForLinkBatches } from './plan/network.ts';
 import { blockedPairs, describePartition } from './plan/partition.ts';
+import { checkSimulatedWorkers } from './plan/simulated.ts';
 import {
   isLabCommand,
   ownerPrefixes,
@@ -19,14 +20,19 @@ import {
   stopDaemon,
   stopPortForwarder,
 } from './processes.ts';
+import { ensureSimulatedWorkers, stopSimulatedWorkers } from './simulated/launch.ts';
 import { claimLab, listLabs, removeLabFiles, unmountBelow, writeLab } from './state.ts';
 import { initSwarm, joinSwarm, waitForRejoin } from './swarm.ts';
 
 export interface BuildOptions extends DaemonLaunchOptions {
   /** Cancels the operation. A partially built lab is removed, but a lab that already existed is kept. */
   readonly signal: AbortSignal;
-  /** Called when `count` of `total` hosts have completed a step. */
-  readonly onProgress: (step: 'network' | 'daemons' | 'swarm', count: number, total: number) => void;
+  /** Called when `count` of `total` nodes have completed a step. */
+  readonly onProgress: (
+    step: 'network' | 'daemons' | 'swarm' | 'simulated workers',
+    count: number,
+    total: number,
+  ) => void;
 }
 
 /**
@@ -36,6 +42,7 @@ export interface BuildOptions extends DaemonLaunchOptions {
  * @throws {RucheError} `lab-exists` if a lab with the same name has a different spec.
  */
 export async function ensureLab(spec: LabSpec, options: BuildOptions): Promise<Lab> {
+  checkSimulatedWorkers(spec);
   const existing = (await listLabs()).find(({ name }) => name === spec.name);
   if (existing === undefined) return buildLab(spec, options);
   requireNoBuilder(existing);
@@ -46,6 +53,7 @@ export async function ensureLab(spec: LabSpec, options: BuildOptions): Promise<L
   if (!matchesSpec(existing, spec)) throw labError('lab-exists', { name: spec.name });
   await restartHosts(existing, existing.hosts, options, options.signal);
   await Promise.all(existing.hosts.map((host) => waitForRejoin(existing, host, options.signal)));
+  await ensureSimulatedWorkers(existing, options);
   return existing;
 }
 
@@ -58,6 +66,7 @@ async function buildLab(spec: LabSpec, options: BuildOptions): Promise<Lab> {
     await createNetwork(lab);
     options.onProgress('network', lab.hosts.length, lab.hosts.length);
     await startHosts(lab, options);
+    await ensureSimulatedWorkers(lab, options);
     const { builder: _, ...built } = lab;
     await writeLab(built);
     await startPortForwarder(built);
@@ -111,6 +120,7 @@ export async function removeLab(lab: Lab): Promise<void> {
 
 async function removeRuntimeState(lab: Lab): Promise<void> {
   await stopPortForwarder(lab);
+  await stopSimulatedWorkers(lab);
   const owners = await ownerPrefixes(lab, lab.hosts);
   await powerOff(lab, lab.hosts);
   await Promise.all([removeNetwork(lab), removeCgroups(owners)]);

@@ -17,16 +17,37 @@ export async function initSwarm(lab: Lab, host: Host, signal: AbortSignal): Prom
 
 /** Joins a host to the swarm of `first` with the token for its role, as `docker swarm join` does. */
 export async function joinSwarm(lab: Lab, host: Host, first: Host, signal: AbortSignal): Promise<void> {
-  // The Engine API defines this response shape.
-  const { JoinTokens } = (await swarmRequest(lab, first, '/swarm', signal)) as {
-    readonly JoinTokens: { readonly Worker: string; readonly Manager: string };
-  };
+  const JoinTokens = await fetchJoinTokens(lab, first, signal);
   await swarmRequest(lab, host, '/swarm/join', signal, {
     ListenAddr: `0.0.0.0:${MANAGER_PORT}`,
     AdvertiseAddr: `${labHostAddress(lab, host)}:${MANAGER_PORT}`,
     RemoteAddrs: [`${labHostAddress(lab, first)}:${MANAGER_PORT}`],
     JoinToken: host.role === 'manager' ? JoinTokens.Manager : JoinTokens.Worker,
   });
+}
+
+interface JoinTokens {
+  readonly Worker: string;
+  readonly Manager: string;
+}
+
+async function fetchJoinTokens(lab: Lab, manager: Host, signal: AbortSignal): Promise<JoinTokens> {
+  // The Engine API defines this response shape.
+  return ((await swarmRequest(lab, manager, '/swarm', signal)) as { readonly JoinTokens: JoinTokens }).JoinTokens;
+}
+
+/** Returns the worker join token from the first host that is currently a manager. */
+export async function fetchWorkerToken(lab: Lab, signal: AbortSignal): Promise<string> {
+  for (const host of lab.hosts)
+    if ((await fetchRole(lab, host)) === 'manager') return (await fetchJoinTokens(lab, host, signal)).Worker;
+  throw labError('lab-simulated-failed', { reason: 'no host of the lab is a manager' });
+}
+
+/** Returns the `host:port` of the hosts that were created as managers. */
+export function managerAddresses(lab: Lab): string[] {
+  return lab.hosts
+    .filter(({ role }) => role === 'manager')
+    .map((host) => `${labHostAddress(lab, host)}:${MANAGER_PORT}`);
 }
 
 /** A cluster with all of its hosts running recovers well within this time. */

@@ -8,9 +8,13 @@ export { type BackupSummary, backupPort, readBackup, restoreBackup } from './bac
 export type { NodeConfig, NodeEnvironment } from './context.ts';
 export { nodeError } from './errors.ts';
 export { CertificateRenewer } from './identity/certificate-renewer.ts';
+export { rootAuthorizer } from './identity/peer-authorization.ts';
+export { openPeers } from './identity/peers.ts';
 export type { MemberReport } from './lifecycle/active-member.ts';
 export { AgentTransport } from './lifecycle/agent-transport.ts';
+export { joinAt } from './lifecycle/join.ts';
 export { KnownManagers } from './lifecycle/known-managers.ts';
+export { rucheVersion } from './lifecycle/node-description.ts';
 export { requireSameEngine, requireSupportedLevel } from './lifecycle/preflight.ts';
 export { RoleReconciler, type RoleReconcilerOptions, type RunningComponent } from './lifecycle/role-reconciler.ts';
 export { isManagerNow } from './lifecycle/role-requests.ts';

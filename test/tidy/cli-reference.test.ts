@@ -22,7 +22,10 @@ test('docs/reference/cli.md matches the command definitions', async () => {
 
 /** Returns the commands that can be run, without the groups that only contain other commands. */
 function leafCommands(command: Command): Command[] {
-  return command.commands.length === 0 ? [command] : command.commands.flatMap(leafCommands);
+  if (command.commands.length === 0) return [command];
+  // Hidden commands are internal.
+  const visible = command.createHelp().visibleCommands(command);
+  return command.commands.filter((child) => visible.includes(child)).flatMap(leafCommands);
 }
 
 function fullName(command: Command): string {

@@ -45,9 +45,11 @@ describe('packages', () => {
 
   test('test support is in test/support, not in src', () => {
     const isSupport = /[/-](testing|suite|fixtures?|fakes?|mocks?|stubs?|simulated|world)(\.ts$|[/-])/;
+    // Simulated workers are a feature of `ruche lab`.
+    const isFeature = /^src\/lab\/(simulated\/|plan\/simulated\.ts$)/;
     const violations = production
       .map((file) => file.path)
-      .filter((path) => path.startsWith('src/') && isSupport.test(path));
+      .filter((path) => path.startsWith('src/') && isSupport.test(path) && !isFeature.test(path));
     expect(violations).toEqual([]);
   });
 

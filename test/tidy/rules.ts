@@ -49,7 +49,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
     'diagnostics',
   ],
   client: ['base'],
-  lab: ['base', 'os', 'client', 'node'],
+  lab: ['base', 'model', 'os', 'ca', 'rpc', 'agent', 'client', 'node'],
   cli: ['base', 'os', 'model', 'api', 'client', 'engine', 'diagnostics', 'node', 'daemon', 'lab'],
   daemon: ['base', 'model', 'os', 'store', 'ca', 'rpc', 'replication', 'manager', 'api', 'node'],
 };

@@ -16,6 +16,8 @@ export interface Host {
 export interface LabSpec {
   readonly name: string;
   readonly hosts: readonly Host[];
+  /** The number of workers that have no host and only simulate their tasks. Defaults to 0. */
+  readonly simulatedWorkers?: number;
   /** The capacity that tasks may reserve on each host. 0 means the machine's full capacity. */
   readonly cpus: number;
   readonly memoryBytes: number;
@@ -69,10 +71,10 @@ export function requireName(name: string): string {
   return name;
 }
 
-/** Returns whether an existing lab has the hosts, capacity and swarm setting of the spec. */
+/** Returns whether an existing lab has the nodes, capacity and swarm setting of the spec. */
 export function matchesSpec(lab: Lab, spec: LabSpec): boolean {
-  const fingerprint = ({ hosts, cpus, memoryBytes, isSwarm }: LabSpec) =>
-    JSON.stringify([hosts.map(({ name, role }) => [name, role]), cpus, memoryBytes, isSwarm]);
+  const fingerprint = ({ hosts, cpus, memoryBytes, isSwarm, simulatedWorkers = 0 }: LabSpec) =>
+    JSON.stringify([hosts.map(({ name, role }) => [name, role]), cpus, memoryBytes, isSwarm, simulatedWorkers]);
   return fingerprint(lab) === fingerprint(spec);
 }
 

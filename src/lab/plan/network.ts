@@ -1,6 +1,7 @@
 import type { Host, Lab } from './lab.ts';
 import { bridgePort, hostNamespace, labGateway, labHostAddress, labNamespace, labSubnet, labTable } from './names.ts';
 import { publishedChains } from './published-ports.ts';
+import { SIMULATED_SUBNET } from './simulated.ts';
 
 /** A script that is passed to one program on stdin. It runs in `namespace`, by default the machine's. */
 export interface Batch {
@@ -102,13 +103,17 @@ ${publishedChains(lab)}  chain source_nat {
 `;
 }
 
-/** Silently drops packets between the source and destination pairs in the set, as a broken link would. */
+/**
+ * Silently drops packets between the source and destination pairs in the set, as a broken link would. It also drops
+ * packets to simulated workers, which would otherwise leave the machine.
+ */
 function partitionTable(lab: Lab): string {
   return `table bridge ${labTable(lab)} {
   set blocked_pairs { type ipv4_addr . ipv4_addr; }
   chain between_hosts {
     type filter hook forward priority 0;
     ip saddr . ip daddr @blocked_pairs drop
+    ip daddr ${SIMULATED_SUBNET} drop
   }
 }
 `;

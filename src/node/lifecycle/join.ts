@@ -4,6 +4,7 @@ import { managerError } from '../../manager/index.ts';
 import {
   type AgentConnection,
   type AgentMessage,
+  joinTransport,
   type ManagerMessage,
   type RemoteManager,
   rpcError,
@@ -15,7 +16,7 @@ import type { MemberContext } from '../context.ts';
 import { nodeError } from '../errors.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
 import { rootAuthorizer } from '../identity/peer-authorization.ts';
-import { tlsCredentialsOf } from '../identity/peers.ts';
+import { commonPeerOptions, type PeerContext, tlsCredentialsOf } from '../identity/peers.ts';
 
 /** The timeout for one response. The manager must persist the new node before it responds. */
 const RESPONSE_TIMEOUT_MS = 10_000;
@@ -30,6 +31,23 @@ export interface JoinOptions {
   /** The manager's host and port, for error messages. */
   readonly address: string;
   readonly message: JoinMessage;
+}
+
+/** Like `joinCluster`, over a TLS connection to the manager at `address`, which is a host and port. */
+export function joinAt(
+  context: PeerContext & Pick<MemberContext, 'wall'>,
+  address: string,
+  message: JoinMessage,
+  signal: AbortSignal,
+): Promise<Joined> {
+  const { clock, wall } = context;
+  const transport = joinTransport({
+    ...commonPeerOptions(context),
+    address,
+    network: (roots) => tlsNetwork(tlsCredentialsOf({ identity: () => undefined, roots: () => roots }), clock),
+    authorize: rootAuthorizer(undefined, wall),
+  });
+  return joinCluster({ clock, transport, address, message }, signal);
 }
 
 /**

@@ -23,16 +23,13 @@ import {
   type NodeId,
   newId,
 } from '../../model/index.ts';
-import { joinTransport, tlsNetwork } from '../../rpc/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import { DATA_KEY_BYTES } from '../../wal/index.ts';
 import { hostInterfaces, parseRemoteAddress, probeListen, splitAddress, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
 import { nodeError } from '../errors.ts';
-import { rootAuthorizer } from '../identity/peer-authorization.ts';
-import { commonPeerOptions, tlsCredentialsOf } from '../identity/peers.ts';
 import { interfaceOf } from './address-change.ts';
-import { joinCluster } from './join.ts';
+import { joinAt } from './join.ts';
 import type { Member } from './member-file.ts';
 import { applyConfiguration, withInternal } from './node-description.ts';
 
@@ -118,14 +115,8 @@ export async function joinSwarm(
   description: NodeDescription,
   signal: AbortSignal,
 ): Promise<NewMember> {
-  const { clock, wall, random, configuration } = context;
+  const { random, configuration } = context;
   const remote = parseRemoteAddress(remoteAddress);
-  const transport = joinTransport({
-    ...commonPeerOptions(context),
-    address: remote,
-    network: (roots) => tlsNetwork(tlsCredentialsOf({ identity: () => undefined, roots: () => roots }), clock),
-    authorize: rootAuthorizer(undefined, wall),
-  });
   const signing = await newSigningRequest();
   const problem = await probeListen(listen);
   const message = {
@@ -139,7 +130,7 @@ export async function joinSwarm(
     ...(advertise === undefined ? {} : { address: advertise.host }),
     ...(problem === undefined ? {} : { listenProblem: problem }),
   } as const;
-  const joined = await joinCluster({ clock, transport, address: remote, message }, signal).catch((error: unknown) => {
+  const joined = await joinAt(context, remote, message, signal).catch((error: unknown) => {
     // Log the failure here, because no manager sees a token for another swarm or a man-in-the-middle attack.
     if (error instanceof RucheError)
       context.log.warn({ address: remote, code: error.code, reason: error.message }, 'failed to join the swarm');

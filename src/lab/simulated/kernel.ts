@@ -1,0 +1,38 @@
+import type { NetworkId, ServiceId } from '../../model/index.ts';
+import type { Assignments } from '../../rpc/index.ts';
+
+/**
+ * The kernel of a simulated worker. It applies every endpoint change instantly and stores no endpoints, because a copy
+ * for each of thousands of workers would not fit in memory. It only keeps statistics about what the worker received.
+ */
+export class SimulatedKernel {
+  /** The number of endpoint records and removals received. */
+  recordCount = 0;
+  /** The networks for which a record has been received. */
+  readonly #receivedNetworks = new Set<NetworkId>();
+  /** The networks that a task of this worker has been attached to. */
+  readonly #taskNetworks = new Set<NetworkId>();
+  readonly #ingressServices: Set<ServiceId>;
+  #ingress: NetworkId | undefined;
+
+  /** @param ingressServices Collects the services whose endpoints arrive on the ingress network. Workers share it. */
+  constructor(ingressServices: Set<ServiceId>) {
+    this.#ingressServices = ingressServices;
+  }
+
+  apply({ tasks, records = [], removedRecords = [] }: Assignments): void {
+    for (const { NetworksAttachments = [] } of tasks)
+      for (const { Network } of NetworksAttachments) this.#taskNetworks.add(Network);
+    this.recordCount += records.length + removedRecords.length;
+    for (const record of records) {
+      this.#receivedNetworks.add(record.Network);
+      if (record.Kind === 'network' && record.Ingress) this.#ingress = record.Network;
+      else if (record.Kind === 'task' && record.Network === this.#ingress) this.#ingressServices.add(record.ServiceID);
+    }
+  }
+
+  /** The number of networks, other than the ingress network, that sent records although no local task has used them. */
+  get foreignNetworkCount(): number {
+    return [...this.#receivedNetworks].filter((id) => id !== this.#ingress && !this.#taskNetworks.has(id)).length;
+  }
+}

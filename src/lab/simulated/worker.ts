@@ -1,0 +1,213 @@
+import {
+  type AgentLog,
+  type AppliedAssignments,
+  reconcile,
+  type SessionClusterInfo,
+  SessionLoop,
+  StatusOutbox,
+  templateKey,
+} from '../../agent/index.ts';
+import type { StoredIdentity } from '../../ca/index.ts';
+import type { NodeDescription, ServiceId, TaskId, TaskTemplate } from '../../model/index.ts';
+import {
+  CertificateRenewer,
+  KnownManagers,
+  type NodeEnvironment,
+  openPeers,
+  rootAuthorizer,
+} from '../../node/index.ts';
+import {
+  type AgentConnection,
+  type AssignedTask,
+  type Assignments,
+  agentTransport,
+  certificateRenew,
+  type Fence,
+  type LogOptions,
+  type LogRecord,
+  type Peers,
+  type RemoteManager,
+  rpcError,
+} from '../../rpc/index.ts';
+import { simulatedAddress, simulatedHostname } from '../plan/simulated.ts';
+import { SimulatedIdentity } from './identity.ts';
+import { SimulatedKernel } from './kernel.ts';
+import { SimulatedTasks } from './tasks.ts';
+
+/** What a simulated worker needs to return as the same node after its process has restarted. */
+export interface SavedWorker {
+  readonly number: number;
+  readonly identity: StoredIdentity;
+  readonly managers: readonly RemoteManager[];
+}
+
+/** The dependencies that the workers of one process share. */
+export interface WorkerContext extends NodeEnvironment {
+  readonly log: AgentLog;
+  readonly describe: (number: number) => NodeDescription;
+  readonly save: (worker: SavedWorker) => void;
+  readonly ingressServices: Set<ServiceId>;
+}
+
+/** A worker that runs the agent's session protocol over mutual TLS, with a simulated engine and kernel. */
+export class SimulatedWorker {
+  readonly kernel: SimulatedKernel;
+  readonly tasks: SimulatedTasks;
+  state: 'connecting' | 'connected' | 'removed' = 'connecting';
+  /** The number of sessions that have been opened. */
+  sessionCount = 0;
+  readonly #context: WorkerContext;
+  readonly #number: number;
+  readonly #identity: SimulatedIdentity;
+  readonly #managers: KnownManagers;
+  readonly #peers: Peers;
+  readonly #renewer: CertificateRenewer;
+  readonly #sessions: SessionLoop;
+  readonly #assignments = new SimulatedAssignments();
+  readonly #firstSession = Promise.withResolvers<void>();
+  #connection: AgentConnection | undefined;
+  /** The bytes received on earlier connections. */
+  #earlierBytes = 0;
+
+  constructor(context: WorkerContext, { number, identity: stored, managers }: SavedWorker) {
+    const { clock, wall, random, log } = context;
+    const outbox = new StatusOutbox();
+    const identity = new SimulatedIdentity(stored, (isRenewed) => this.#onIdentityChanged(isRenewed));
+    const { nodeId } = identity.certificateInfo;
+    this.#context = context;
+    this.#number = number;
+    this.#identity = identity;
+    this.kernel = new SimulatedKernel(context.ingressServices);
+    this.tasks = new SimulatedTasks({ clock, random, outbox });
+    this.#managers = new KnownManagers(nodeId, managers, random);
+    this.#peers = openPeers(context, {
+      nodeId,
+      identity: () => identity.identity(),
+      roots: () => identity.roots(),
+      authorize: rootAuthorizer(identity.certificateInfo.clusterId, wall),
+      addressOf: (id) => this.#managers.addressOf(id),
+    });
+    this.#renewer = new CertificateRenewer({
+      ...context,
+      identity,
+      requestCertificate: (request) => {
+        const target = this.#managers.next();
+        if (target === undefined) throw rpcError('peer-unreachable', { reason: 'no manager is known to this node' });
+        return this.#peers.call(target, certificateRenew, { request });
+      },
+    });
+    const transport = agentTransport({ peers: this.#peers, clock, random, manager: () => this.#managers.next() });
+    this.#sessions = new SessionLoop({
+      nodeId,
+      // A simulated worker never reboots.
+      bootId: nodeId,
+      address: simulatedAddress(number),
+      clock,
+      random,
+      log,
+      outbox,
+      transport: { connect: async (signal) => this.#track(await transport.connect(signal)) },
+      describe: async () => ({ ...context.describe(number), TLSInfo: identity.tlsInfo }),
+      fence: () => this.#assignments.fence,
+      assign: (assignments) => this.#assign(assignments),
+      waitForApplied: () => Promise.resolve(),
+      onDrained: (ids) => {
+        for (const id of ids) this.tasks.onDrained(id);
+      },
+      readLogs: (_taskId, options) => this.#logs(options),
+      willRestart: () => true,
+      onOpened: () => {
+        this.state = 'connected';
+        this.sessionCount++;
+        this.#firstSession.resolve();
+      },
+      onClusterInfo: (info) => this.#onClusterInfo(info),
+      onLost: (reason) => {
+        this.state = 'connecting';
+        log.warn({ hostname: simulatedHostname(number), reason }, 'session lost');
+      },
+      onRemoved: () => {
+        this.state = 'removed';
+        this.#renewer.stop();
+        this.#peers.close('this node was removed');
+        for (const id of this.#assignments.tasks.keys()) this.tasks.remove(id);
+        this.#firstSession.resolve();
+      },
+    });
+  }
+
+  /** Runs the worker until its node is removed. Resolves when it has opened its first session. */
+  start(): Promise<void> {
+    const running = this.#sessions.run(new AbortController().signal);
+    return Promise.race([running, this.#firstSession.promise]);
+  }
+
+  /** The size of all session messages received so far, without framing and TLS overhead. */
+  get receivedBytes(): number {
+    return this.#earlierBytes + (this.#connection?.receivedBytes?.() ?? 0);
+  }
+
+  #track(connection: AgentConnection): AgentConnection {
+    this.#earlierBytes = this.receivedBytes;
+    this.#connection = connection;
+    return connection;
+  }
+
+  #assign(assignments: Assignments): 'acknowledge' | 'more' | 'needComplete' | 'stale' {
+    const decision = reconcile(this.#assignments, assignments);
+    if (decision.kind === 'duplicate') return 'acknowledge';
+    if (decision.kind !== 'apply') return decision.kind;
+    this.#assignments.apply(assignments, decision);
+    this.kernel.apply(assignments);
+    for (const task of assignments.tasks) this.tasks.assign(task);
+    for (const id of decision.removed) this.tasks.remove(id);
+    return decision.isLast ? 'acknowledge' : 'more';
+  }
+
+  async *#logs({ stdout }: LogOptions): AsyncGenerator<LogRecord> {
+    if (!stdout) return;
+    const text = `This task has no output, because ${simulatedHostname(this.#number)} is a simulated worker.\n`;
+    yield { stream: 'stdout', at: new Date(this.#context.wall.now()).toISOString(), bytes: Buffer.from(text) };
+  }
+
+  #onClusterInfo({ managers, role, trust }: SessionClusterInfo): void {
+    if (this.#managers.update(managers)) this.#save();
+    this.#identity.trust(trust?.rootCertificates ?? []);
+    this.#renewer.setDesired(role, trust?.desiredIssuer);
+  }
+
+  #onIdentityChanged(isRenewed: boolean): void {
+    this.#save();
+    if (isRenewed) this.#peers.renew();
+    else this.#sessions.checkDescription();
+  }
+
+  #save(): void {
+    this.#context.save({ number: this.#number, identity: this.#identity.identity(), managers: this.#managers.all });
+  }
+}
+
+/** The assignments that a simulated worker has applied. Unlike the agent's cache, it omits the endpoint records. */
+class SimulatedAssignments implements AppliedAssignments {
+  fence: Fence | undefined;
+  readonly tasks = new Map<TaskId, AssignedTask>();
+  readonly templates = new Map<string, TaskTemplate>();
+  partialSet: { readonly fence: Fence; nextChunk: number; readonly tasks: Set<TaskId> } | undefined;
+
+  apply(incoming: Assignments, { removed, isLast }: { removed: readonly TaskId[]; isLast: boolean }): void {
+    const { kind, fence, chunk, tasks, templates, removedTemplates } = incoming;
+    for (const task of tasks) this.tasks.set(task.ID, task);
+    for (const id of removed) this.tasks.delete(id);
+    for (const template of templates) this.templates.set(templateKey(template), template);
+    for (const key of removedTemplates) this.templates.delete(key);
+    if (isLast) {
+      this.fence = fence;
+      this.partialSet = undefined;
+    } else if (kind === 'complete') {
+      if (this.partialSet === undefined || chunk?.number === 1)
+        this.partialSet = { fence, nextChunk: 1, tasks: new Set() };
+      this.partialSet.nextChunk++;
+      for (const { ID } of tasks) this.partialSet.tasks.add(ID);
+    }
+  }
+}
